@@ -50,6 +50,8 @@ pub(crate) struct Tab {
 enum Shown {
     Paid,
     Declined,
+    /// Another request has completed the order.
+    OrderCompleted,
     Unknown,
 }
 
@@ -86,6 +88,14 @@ impl World {
         }
     }
 
+    /// Long after all faults, each customer tries once more, with a good card.
+    pub(crate) fn pay_all_orders_again(&mut self) {
+        self.plan.declines = 0;
+        for order in 0..ORDERS {
+            self.open_tab(order, "z", 0);
+        }
+    }
+
     fn open_tab(&mut self, order: usize, letter: &str, start_us: u64) -> usize {
         let Order { client, number, .. } = &self.ledger.orders[order];
         let name = format!("{client}-{number}-{letter}");
@@ -111,7 +121,9 @@ impl World {
         tab.cards_left -= 1;
         tab.key = self.ledger.keys.len();
         let name = format!("{}{}", tab.name, tab.key);
-        self.ledger.keys.push(Key { name, order: tab.order, ..Key::default() });
+        let is_unsent = self.plan.keyless && tab.name.ends_with('b');
+        let (order, card) = (tab.order, tab.cards_left);
+        self.ledger.keys.push(Key { name, order, card, is_unsent, ..Key::default() });
     }
 
     pub(crate) fn client_event(&mut self, event: ClientEvent) {
@@ -141,13 +153,14 @@ impl World {
         if self.frozen_for_us(gateway).is_some() {
             return self.retry(tab, 0);
         }
-        let Key { name, order, .. } = &self.ledger.keys[self.ledger.tabs[tab].key];
+        let Key { name, order, card, is_unsent, .. } = &self.ledger.keys[self.ledger.tabs[tab].key];
         let Order { client, number, .. } = &self.ledger.orders[*order];
-        let mut request = Model::post("/payments", Some(name));
+        let mut request = Model::post("/payments", Some(name.as_str()).filter(|_| !is_unsent));
+        request.request.push(pair("x-request-id", name.as_bytes()));
         request.request.push(pair("x-client", client.as_bytes()));
         request.request.push(pair("content-type", b"application/json"));
-        // Each key has its own card, by which the service's ledger knows the key.
-        let body = json!({"order": number, "card": name}).to_string();
+        // The service's ledger knows a request by the member `key`.
+        let body = json!({"order": number, "card": card, "key": name}).to_string();
         let stream = self.gateways[gateway].gateway.open(request, false);
         self.ledger.tabs[tab].request = Some((gateway, stream));
         self.gateways[gateway].gateway.request_piece(stream, body.as_bytes(), true);
@@ -196,6 +209,7 @@ impl World {
                 noted.heard_success = Some(heard);
             }
             Shown::Declined => noted.heard_decline = Some(heard),
+            Shown::OrderCompleted => noted.has_heard_order_completed = true,
             // Whatever its hint says, a stored decline is what a charged key must not end with.
             Shown::Unknown if has_result && heard == "402 (declined)" => {
                 noted.heard_decline = Some(heard)
@@ -235,6 +249,9 @@ fn problem_code(response: &ClientResponse) -> Option<String> {
 fn shown(response: &ClientResponse) -> Shown {
     let has_hint = header(&response.headers, "x-should-retry").is_some();
     let standing = header(&response.headers, "idempotency-key-standing");
+    if problem_code(response).is_some_and(|code| code == "idempotency-order-completed") {
+        return Shown::OrderCompleted;
+    }
     if problem_code(response).is_some_and(|code| code == "idempotency-replay-unavailable") {
         return match standing {
             Some(b"succeeded") => Shown::Paid,

@@ -162,7 +162,7 @@ impl World {
         let operations = operations_in(&call.body);
         for operation in &operations {
             if let OperationEvent::Filter { event, .. } = &operation.event {
-                let key = self.ledger.key_named(&event.subject().key);
+                let key = self.ledger.key_named(&event.subject().request_id);
                 self.ledger.note_handled(key, at, self.now_us);
             }
         }

@@ -16,6 +16,10 @@ const CLAIM_US: u64 = SECOND;
 pub(crate) enum Promise {
     /// A key is charged at most once. A service that only rolls back may charge twice, but not in calls that overlap.
     ChargedOnce,
+    /// Under `once_per`, an order is charged at most once, unless its service only rolls back.
+    OrderChargedOnce,
+    /// Under `once_per`, a customer with a good card can pay an order that is not paid.
+    FreeOrderCanBePaid,
     /// A gateway never has two open calls for one key.
     OneOpenCall,
     NoAttemptAfterSuccess,
@@ -33,7 +37,7 @@ pub(crate) enum Promise {
     OneResult,
     /// When the faults end, every key gets its result, and the gateways have nothing left to do.
     EveryKeyEnds,
-    /// Under `ask`, only an order with several keys may need a person.
+    /// Under `ask`, only an order with several keys may need a person, and under `once_per` none does.
     AskingNeedsNoPerson,
 }
 
@@ -48,6 +52,8 @@ pub(crate) enum Exception {
     DeclineAfterForgottenCharge,
     /// The operator has told Latchkey that an authorised payment is paid. Latchkey can only show the later decline.
     AuthorisedInFile,
+    /// A request without a key runs again after a decline, also if that copy was under way before the decline.
+    RepeatWithoutKey,
     /// A server lists a second success in the background, so its death can lose that entry.
     EntryOfDeadServer,
     /// A gateway that dies loses the answers that it has not reported.
@@ -114,6 +120,9 @@ impl World {
         }
         for order in 0..self.ledger.orders.len() {
             self.judge_list(order, &listed);
+            if self.plan.once_per {
+                self.judge_order(order);
+            }
         }
         self.judge_end().await;
     }
@@ -137,6 +146,33 @@ impl World {
         for (exception, text) in findings {
             self.broken_unless(exception, Promise::ChargedOnce, key, &text);
         }
+    }
+
+    fn judge_order(&mut self, order: usize) {
+        let charges: Vec<_> =
+            self.ledger.charges_of_order(order).map(|charge| charge.key).collect();
+        let Some(last_key) = self.ledger.keys.iter().rposition(|key| key.order == order) else {
+            return;
+        };
+        if let Some(second) = charges.iter().find(|key| **key != charges[0]) {
+            let exception = charges.iter().find_map(|key| self.forgotten_charge(*key));
+            let text = format!("it was charged, and so was {}", self.ledger.keys[charges[0]].name);
+            self.broken_unless(exception, Promise::OrderChargedOnce, *second, &text);
+        }
+        if charges.is_empty() {
+            let exception =
+                self.is_order_paid_by_file(order).then_some(Exception::AuthorisedInFile);
+            self.broken_unless(
+                exception,
+                Promise::FreeOrderCanBePaid,
+                last_key,
+                "nothing has paid its order",
+            );
+        }
+    }
+
+    fn is_order_paid_by_file(&self, order: usize) -> bool {
+        self.ledger.keys.iter().any(|key| key.order == order && key.is_paid_by_file)
     }
 
     /// Whether the gateway of `first` could not reach a server before another gateway began `second`.
@@ -201,8 +237,17 @@ impl World {
         if noted.receipts.len() > 1 {
             self.broken(Promise::OneResult, key, format!("clients got {:?}", noted.receipts));
         }
-        if let Some(heard) = success.filter(|_| !is_charged) {
-            let exception = is_paid_by_file.then_some(Exception::AuthorisedInFile);
+        let noted = &self.ledger.keys[key];
+        let (order, is_unsent) = (noted.order, noted.is_unsent);
+        let is_same_request_charged = self.plan.once_per
+            && self
+                .ledger
+                .charges_of_order(order)
+                .any(|it| self.ledger.keys[it.key].card == noted.card);
+        if let Some(heard) = success.filter(|_| !is_charged && !is_same_request_charged) {
+            let is_order_paid_by_file = self.plan.once_per && self.is_order_paid_by_file(order);
+            let exception =
+                (is_paid_by_file || is_order_paid_by_file).then_some(Exception::AuthorisedInFile);
             self.broken_unless(
                 exception,
                 Promise::SuccessIsTrue,
@@ -210,9 +255,16 @@ impl World {
                 &format!("it was not charged, and got {heard}"),
             );
         }
+        if self.ledger.keys[key].has_heard_order_completed && is_charged {
+            let what = "it was charged, and heard that another request has completed its order";
+            let exception = self.forgotten_charge(key);
+            self.broken_unless(exception, Promise::DeclineIsTrue, key, what);
+        }
         let Some(heard) = decline else { return };
         if is_charged {
-            let exception = self.forgotten_charge(key).filter(|_| heard.contains("(declined)"));
+            let is_repeat = is_unsent && self.ledger.has(key, Booking::Declined);
+            let forgotten = self.forgotten_charge(key).filter(|_| heard.contains("(declined)"));
+            let exception = forgotten.or(is_repeat.then_some(Exception::RepeatWithoutKey));
             self.broken_unless(
                 exception,
                 Promise::DeclineIsTrue,
@@ -283,7 +335,7 @@ impl World {
             return;
         }
         for summary in self.get(0, "/keys").await["keys"].as_array().unwrap() {
-            let key = self.ledger.key_named(summary["key"].as_str().unwrap());
+            let key = self.ledger.key_named(summary["request_id"].as_str().unwrap());
             // Its client has a success that a gateway could not store, and does not come back.
             let has_crashed = self.gateways.iter().any(|process| process.crashed_at_us.is_some());
             let exception = has_crashed.then_some(Exception::AnswerOfDeadGateway);

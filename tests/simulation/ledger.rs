@@ -30,6 +30,10 @@ pub(crate) struct Order {
 pub(crate) struct Key {
     pub(crate) name: String,
     pub(crate) order: usize,
+    /// Under `once_per`, two tabs can have the same card.
+    pub(crate) card: usize,
+    /// Whether its requests lack the key. The ledger still knows them by its name.
+    pub(crate) is_unsent: bool,
     /// What the service gets in its place. Empty before the first attempt.
     pub(crate) upstream_key: String,
     /// The service has promised that no attempt up to this fence takes effect.
@@ -43,6 +47,7 @@ pub(crate) struct Key {
     pub(crate) receipts: BTreeSet<String>,
     pub(crate) heard_success: Option<String>,
     pub(crate) heard_decline: Option<String>,
+    pub(crate) has_heard_order_completed: bool,
 }
 
 /// What the service's records say about an attempt.

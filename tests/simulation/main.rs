@@ -120,10 +120,14 @@ fn each_safeguard_of_the_rule_for_attempts_is_needed() {
         (Safeguard::ClosedAttemptsAreFree, Ask, RunAgain, Promise::AskingNeedsNoPerson),
         (Safeguard::OpenCallBlocksRetries, Reexecute, RolledBack, Promise::ChargedOnce),
         (Safeguard::OtherKeysCount, Hold, RunAgain, Promise::NoReleasedKeyAfterPayment),
+        (Safeguard::OneTryAtATime, Hold, RunAgain, Promise::OrderChargedOnce),
     ] {
         let run = |seed, without| {
             Run::of(seed, |plan| {
-                *plan = Plan { policy, duplicates, without, ..plan.on_a_bad_day() };
+                let once_per = safeguard == Safeguard::OneTryAtATime;
+                let keyless = false;
+                *plan =
+                    Plan { policy, once_per, keyless, duplicates, without, ..plan.on_a_bad_day() };
                 if safeguard == Safeguard::OpenCallBlocksRetries {
                     (plan.manner, plan.listen_ms) = (Manner::Direct, Some(20_000));
                 }

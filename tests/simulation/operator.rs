@@ -53,18 +53,21 @@ impl World {
             .get(server, if is_impatient { "/keys?asking=true" } else { "/keys?stuck=true" })
             .await;
         let mut summaries: Vec<&Value> = list["keys"].as_array().unwrap().iter().collect();
-        summaries.sort_by_key(|summary| summary["key"].as_str());
+        summaries.sort_by_key(|summary| summary["request_id"].as_str());
 
         let mut lines = Vec::new();
         let prefers_file = self.chance(35);
         for summary in summaries {
-            let key = self.ledger.key_named(summary["key"].as_str().unwrap());
+            let key = self.ledger.key_named(summary["request_id"].as_str().unwrap());
             self.ledger.note_handled(key, server, self.now_us);
             self.ledger.keys[key].upstream_key =
                 summary["upstream_key"].as_str().unwrap().to_owned();
             let order = self.ledger.keys[key].order;
             let is_only_key = self.ledger.keys.iter().filter(|key| key.order == order).count() == 1;
-            if self.plan.policy == OnAmbiguous::Ask && !is_impatient && is_only_key {
+            if self.plan.policy == OnAmbiguous::Ask
+                && !is_impatient
+                && (is_only_key || self.plan.once_per)
+            {
                 self.broken(
                     Promise::AskingNeedsNoPerson,
                     key,

@@ -52,6 +52,10 @@ pub(crate) struct Faults {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Plan {
     pub(crate) policy: OnAmbiguous,
+    /// Whether the rule has `once_per`. Otherwise the order is only its label.
+    pub(crate) once_per: bool,
+    /// Whether second tabs send no key.
+    pub(crate) keyless: bool,
     pub(crate) duplicates: Duplicates,
     pub(crate) manner: Manner,
     /// `None` leaves the rule's default.
@@ -72,6 +76,7 @@ pub(crate) struct Plan {
 
 impl Plan {
     pub(crate) fn draw(random: &mut Rng) -> Self {
+        let seed = random.get_seed();
         let policy = one_of(random, [OnAmbiguous::Hold, OnAmbiguous::Ask, OnAmbiguous::Reexecute]);
         let duplicates = if policy.holds() {
             Duplicates::Run
@@ -80,6 +85,8 @@ impl Plan {
         };
         Self {
             policy,
+            once_per: seed % 5 >= 3,
+            keyless: seed % 5 == 4,
             duplicates,
             manner: one_of(random, [Manner::Direct, Manner::Cluster, Manner::Attached]),
             listen_ms: one_of(random, [None, None, Some(0), Some(20_000)]),
@@ -126,7 +133,7 @@ impl Plan {
         }
         let on_conflict =
             if self.waits { json!({"wait": {"timeout_ms": 9_000}}) } else { json!({"reject": {}}) };
-        let json = json!({
+        let mut json = json!({
             "namespace": "shop",
             "secrets": [{"id": "s", "env": "S"}],
             "state": {"cluster": "state", "timeout_ms": STATE_TIMEOUT_US / MS, "stream": self.streams},
@@ -143,6 +150,13 @@ impl Plan {
                 "retry": {"attempts_max": self.attempts_max},
             }]
         });
+        if self.once_per {
+            let rule = json["rules"][0].as_object_mut().unwrap();
+            rule.remove("label");
+            rule.insert("once_per".to_owned(), json!("body:order"));
+            rule.insert("key".to_owned(), json!({"required": !self.keyless}));
+            rule.insert("fingerprint".to_owned(), json!({"body": "json", "body_exclude": ["key"]}));
+        }
         let holds = self.policy.holds();
         Setup { json, manner: self.manner, passes: false, holds, response_body_max_bytes: 1 << 20 }
     }

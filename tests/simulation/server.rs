@@ -186,7 +186,7 @@ fn key_of_success(operation: &Operation) -> Option<String> {
     else {
         return None;
     };
-    (outcome.status == 201).then(|| ticket.subject.key.clone())
+    (outcome.status == 201).then(|| ticket.subject.request_id.clone())
 }
 
 fn failed() -> wire::Result {

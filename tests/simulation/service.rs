@@ -93,7 +93,7 @@ impl World {
         let body = envoy.calls.borrow().get(&call).map(|call| call.body.clone());
         let body = body.or_else(|| process.gateway.model(call, |model| model.whole_body.clone()));
         let body: Value = serde_json::from_slice(&body.expect("the call is open")).unwrap();
-        let key = self.ledger.key_named(body["card"].as_str().unwrap());
+        let key = self.ledger.key_named(body["key"].as_str().unwrap());
         let (upstream_key, fence) = {
             let execution = &envoy.executions.borrow()[&call];
             (String::from_utf8(execution.key.clone()).unwrap(), execution.fence)

@@ -83,8 +83,10 @@ impl World {
         world.plan_faults();
         world.after(SECOND, Event::Operator(OperatorEvent::Visit));
 
-        while !world.is_at_rest() && world.now_us < END_US {
-            world.step().await;
+        world.run_until_at_rest().await;
+        if plan.once_per {
+            world.pay_all_orders_again();
+            world.run_until_at_rest().await;
         }
         // The servers write what they have buffered.
         let end_us = world.now_us + 3 * SECOND;
@@ -98,6 +100,12 @@ impl World {
     pub(crate) async fn start_server(&mut self, number: usize) -> Server {
         let link = StoreLink::new(self.store.clone());
         Server::start(number, link, &self.clock, &self.plan, self.output.0.clone()).await
+    }
+
+    async fn run_until_at_rest(&mut self) {
+        while !self.is_at_rest() && self.now_us < END_US {
+            self.step().await;
+        }
     }
 
     fn is_at_rest(&self) -> bool {

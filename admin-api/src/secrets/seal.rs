@@ -1,8 +1,9 @@
 //! With the gateways' secrets and the client's own key, operators can read and record responses.
 
 use latchkey_api::problem::Code;
-use latchkey_core::fingerprint::Secret;
+use latchkey_core::fingerprint::{Secret, later_derived_key};
 use latchkey_core::key::identity::Identity;
+use latchkey_core::record::order::TRIES_MAX;
 use latchkey_core::record::{LocationDigest, Outcome, Record};
 use latchkey_core::seal::{Lock, Sealed};
 
@@ -31,7 +32,7 @@ impl<'a> ResponseCipher<'a> {
         let id = &record.candidate.fingerprint.secret;
         let mut secrets =
             text.split_whitespace().map(|secret| Secret::new(id.clone(), secret.as_bytes()));
-        let is_it = |it: &Secret| it.derived_key(&identity) == record.candidate.derived_key;
+        let is_it = |it: &Secret| has_derived_key(it, identity, record);
         secrets.find(is_it).map(|secret| Self { secret: [secret], identity, record }).ok_or_else(|| {
             let why = if text.trim().is_empty() {
                 format!(
@@ -65,4 +66,20 @@ impl<'a> ResponseCipher<'a> {
     fn lock<'b>(&'b self, key: &'b str) -> Lock<'b> {
         Lock { identity: &self.identity, key, fingerprint: &self.record.candidate.fingerprint }
     }
+}
+
+/// Whether the derived key of `record` comes from `secret`.
+fn has_derived_key(secret: &Secret, identity: Identity, record: &Record) -> bool {
+    let stored = &record.candidate.derived_key;
+    let first = secret.derived_key(&record.try_key().unwrap_or(identity));
+    if first == *stored {
+        return true;
+    }
+    // Without a client's key, the derived key also depends on how many declines came before the try.
+    let Some(order) = record.of_order.as_ref().filter(|order| order.key.is_none()) else {
+        return false;
+    };
+    let kept = u32::try_from(order.earlier.len()).unwrap_or(u32::MAX);
+    let mut declines = (1..=order.dropped_declines.saturating_add(kept)).rev().take(2 * TRIES_MAX);
+    declines.any(|declines| later_derived_key(&first, declines) == *stored)
 }

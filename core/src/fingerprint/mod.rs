@@ -444,7 +444,8 @@ impl Secret {
 
 /// The derived key of an order's requests without a key, after the order has had this many `declines`. `first` is
 /// the one before any decline.
-pub(crate) fn later_derived_key(first: &str, declines: u32) -> String {
+#[must_use]
+pub fn later_derived_key(first: &str, declines: u32) -> String {
     uuid(framed_digest([first.as_bytes(), &declines.to_be_bytes()]))
 }
 

@@ -70,6 +70,7 @@ struct Case {
 }
 
 /// A store, and the build of Latchkey in front of it.
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag of the benchmark")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Deployment {
     /// Where keys are remembered.
@@ -82,6 +83,8 @@ pub struct Deployment {
     pub http: bool,
     /// Whether each key has a label of its own.
     pub labels: bool,
+    /// Whether each key pays an order of its own, under `once_per`.
+    pub once_per: bool,
 }
 
 /// How much is measured.

@@ -137,7 +137,14 @@ impl Row {
         let build = samples.iter().find_map(|it| it.deployment.build);
         let labels = one.deployment.labels && build.is_some();
         let base = (
-            Deployment { build, tls: false, http: false, labels, ..one.deployment },
+            Deployment {
+                build,
+                tls: false,
+                http: false,
+                labels,
+                once_per: false,
+                ..one.deployment
+            },
             Case { proxy: Proxy::Direct, ..one.case },
         );
         let to_base = |value| ratio(&|it| (it.deployment, it.case) == base, value);
@@ -176,9 +183,10 @@ impl Row {
         let tls = if self.deployment.tls { ", TLS" } else { "" };
         let http = if self.deployment.http { ", HTTP" } else { "" };
         let labels = if self.deployment.labels { ", labels" } else { "" };
+        let once_per = if self.deployment.once_per { ", once_per" } else { "" };
         match self.case.proxy {
             Proxy::Bare => "Envoy alone".to_owned(),
-            Proxy::Direct => format!("Latchkey, {store}{build}{tls}{http}{labels}"),
+            Proxy::Direct => format!("Latchkey, {store}{build}{tls}{http}{labels}{once_per}"),
             Proxy::AtOnce => format!("Latchkey, {store}, at once"),
             Proxy::Listener => format!("Latchkey, {store}, internal listener"),
             Proxy::Observed => format!("Latchkey, {store}, observe mode"),

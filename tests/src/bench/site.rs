@@ -42,7 +42,7 @@ impl Site {
         cases: Vec<Case>,
         workers: u32,
     ) -> anyhow::Result<Self> {
-        let Deployment { store, build, tls, http, labels } = deployment;
+        let Deployment { store, build, tls, http, labels, once_per } = deployment;
         let has = |proxy| cases.contains(&Case::first(proxy));
         let options =
             Options { bench: true, build, peer: has(Proxy::Peer), tls, ..Options::on(store) };
@@ -53,6 +53,9 @@ impl Site {
             }
             if labels {
                 setup.rule("direct")["label"] = LABEL_HEADER.into();
+            }
+            if once_per {
+                setup.rule("direct")["once_per"] = LABEL_HEADER.into();
             }
             if has(Proxy::AtOnce) { add_rules(setup) } else { Ok(()) }
         };
@@ -80,7 +83,8 @@ impl Site {
             let processes = self.processes(case.proxy, gateway);
             let calls_before = self.stage.counted("batches").await?;
             let before = CpuTime::of(&processes);
-            let (to, has_labels) = (gateway.address(), self.deployment.labels);
+            let (to, has_labels) =
+                (gateway.address(), self.deployment.labels || self.deployment.once_per);
             let load = Load { to, proxy: case.proxy, keys, has_labels, body: size.body };
             let measured = load.run(size.connections, duration).await;
             let measured = measured.with_context(|| format!("{case:?}, {size}"))?;

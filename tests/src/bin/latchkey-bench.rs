@@ -60,6 +60,9 @@ struct Cost {
     /// Also measures with a label on each key, in both builds.
     #[arg(long)]
     labels: bool,
+    /// Also measures with `once_per`, and an order for each key.
+    #[arg(long)]
+    once_per: bool,
     /// Where to put a picture of it, as SVG.
     #[arg(long, value_name = "FILE")]
     picture: Option<PathBuf>,
@@ -223,6 +226,7 @@ async fn measure(cost: Cost) -> anyhow::Result<ExitCode> {
         tls,
         http,
         labels,
+        once_per,
         picture,
     } = cost;
     let size =
@@ -233,7 +237,14 @@ async fn measure(cost: Cost) -> anyhow::Result<ExitCode> {
     let build = against.map(|folder| &*folder.leak() as &Path);
     let mut deployments = Vec::new();
     for store in store {
-        let usual = Deployment { store, build: None, tls: false, http: false, labels: false };
+        let usual = Deployment {
+            store,
+            build: None,
+            tls: false,
+            http: false,
+            labels: false,
+            once_per: false,
+        };
         for deployment in [
             usual,
             Deployment { build, ..usual },
@@ -241,6 +252,7 @@ async fn measure(cost: Cost) -> anyhow::Result<ExitCode> {
             Deployment { http, ..usual },
             Deployment { labels, ..usual },
             Deployment { labels, build, ..usual },
+            Deployment { once_per, ..usual },
         ] {
             if !deployments.contains(&deployment) {
                 deployments.push(deployment);

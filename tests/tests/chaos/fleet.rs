@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::sleep;
 
-use crate::history::History;
+use crate::history::{History, ONCE_PER_BOOK};
 
 /// A new payment begins this often, also while others hang.
 const PACE: Duration = Duration::from_millis(40);
@@ -80,6 +80,9 @@ impl Fleet {
             }
             if asks {
                 questions::add_rule(setup);
+            }
+            if books.contains(&ONCE_PER_BOOK) {
+                add_once_per_rule(setup);
             }
             change(setup);
             Ok(())
@@ -164,6 +167,14 @@ impl Fleet {
         );
         Ok(twice)
     }
+}
+
+fn add_once_per_rule(setup: &mut Setup) {
+    let mut rule = setup.rule("payments").clone();
+    rule["name"] = "checkouts".into();
+    rule["match"]["methods"][0] = "PATCH".into();
+    rule["once_per"] = "body:reference".into();
+    setup.filter["rules"].as_array_mut().expect("the stage has rules").push(rule);
 }
 
 async fn pay(

@@ -1,17 +1,27 @@
-//! What clients saw of one key, and whether that fits the ledger.
+//! What clients saw of one key or order, and whether that fits the ledger.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::Instant;
 
+use hyper::Method;
+use latchkey_tests::client::Request;
 use latchkey_tests::payments::Execution;
 use latchkey_tests::questions;
 use latchkey_tests::scenario::{OUTCOME_UNKNOWN, pay};
+use serde_json::json;
+
+/// Stands for the rule with `once_per`, which guards PATCH in the book `/payments`.
+pub(crate) const ONCE_PER_BOOK: &str = "/once";
+
+/// How many keys the clients of one order take turns with.
+const KEYS_PER_ORDER: usize = 3;
 
 #[derive(Debug)]
 pub(crate) struct History {
     pub(crate) name: String,
     path: String,
+    requests: usize,
     pub(crate) began: Instant,
     /// When a client first got a response that ends its retries, or else the late answer after that.
     pub(crate) settled: Option<Instant>,
@@ -34,6 +44,7 @@ impl History {
         Self {
             name,
             path,
+            requests: 0,
             began: Instant::now(),
             settled: None,
             seen: Vec::new(),
@@ -41,10 +52,22 @@ impl History {
         }
     }
 
+    fn next_request(&mut self) -> Request {
+        self.requests += 1;
+        let Some(behaviour) = self.path.strip_prefix(ONCE_PER_BOOK) else {
+            return pay(&self.path, &self.name);
+        };
+        let key = format!("{}-{}", self.name, self.requests % KEYS_PER_ORDER);
+        let body = json!({ "amount": 1200, "currency": "EUR", "reference": self.name });
+        Request::new(Method::PATCH, &format!("/payments{behaviour}")).key(&key).json(&body)
+    }
+
     /// Sends the payment to all `gateways` at once. Returns whether a response ends the retries.
     pub(crate) async fn send(&mut self, gateways: &[SocketAddr]) -> bool {
-        let request = pay(&self.path, &self.name);
-        let responses = futures_util::future::join_all(gateways.iter().map(|it| request.send(*it)));
+        let requests: Vec<_> =
+            gateways.iter().map(|gateway| (self.next_request(), *gateway)).collect();
+        let responses =
+            futures_util::future::join_all(requests.iter().map(|(request, to)| request.send(*to)));
         let mut seen = Vec::new();
         for response in responses.await.into_iter().flatten() {
             let id = || response.json()["id"].as_i64().unwrap_or(-1);
@@ -98,10 +121,14 @@ impl History {
         let fences: BTreeSet<_> = ledger.iter().map(|it| it.fence).collect();
         let holds = !self.path.starts_with("/orders");
         let asks = self.path.starts_with(questions::BOOK);
+        let has_one_key = !self.path.starts_with(ONCE_PER_BOOK);
         let is_stuck = self.seen.last() == Some(&Seen::Stuck);
         let promises = [
             (self.seen.iter().any(is_wrong), "a response that is not this payment's"),
-            (ledger.iter().any(|it| it.key != ledger[0].key), "two keys for the service"),
+            (
+                has_one_key && ledger.iter().any(|it| it.key != ledger[0].key),
+                "two keys for the service",
+            ),
             (fences.len() < ledger.len(), "one claim was sent twice"),
             (holds && paid.len() > 1 && !may_be_lost, "paid twice under hold"),
             (asks && is_stuck && !may_be_lost, "left for a person under ask"),

@@ -5,6 +5,7 @@ mod executions;
 mod failures;
 mod keys;
 mod operators;
+mod orders;
 mod platforms;
 mod programs;
 mod responses;

@@ -1,6 +1,7 @@
 //! Valid configurations, and the errors for invalid ones.
 
 mod errors;
+mod orders;
 mod profiles;
 mod properties;
 mod rules;

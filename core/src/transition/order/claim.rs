@@ -22,7 +22,7 @@ use crate::record::{Fence, Record, State};
 use crate::time::StoreTime;
 use crate::transition::{Env, Safeguard, Step, claim as key_claim, verdict};
 
-/// How many tries of an order need no pause.
+/// After this many tries of an order, the next one still needs no pause.
 const TRIES_WITHOUT_PAUSE: usize = 8;
 
 /// The pause is this times the square of the further tries, in µs: 3 s after 20 tries, and 3 minutes after 100.
@@ -130,10 +130,15 @@ fn as_claim_of<'c>(
     own_claim
 }
 
+/// The pause after this many `tries`, in µs.
+pub(in crate::transition) const fn pause_us(tries: usize) -> u64 {
+    let further = tries.saturating_sub(TRIES_WITHOUT_PAUSE) as u64;
+    further.saturating_pow(2).saturating_mul(PAUSE_UNIT_US)
+}
+
 /// When another try than the current one may begin an attempt.
 fn next_try_at(tries: &Tries) -> StoreTime {
-    let further = tries.count().saturating_sub(TRIES_WITHOUT_PAUSE) as u64;
-    let pause_us = further.saturating_pow(2).saturating_mul(PAUSE_UNIT_US);
+    let pause_us = pause_us(tries.count());
     let after_pause =
         if pause_us > 0 { StoreTime(tries.latest_fence().0).plus(pause_us) } else { StoreTime(0) };
     // A new key must not get around the service's `Retry-After`.

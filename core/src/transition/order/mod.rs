@@ -25,6 +25,8 @@ use crate::record::attempts::ClearedBy;
 use crate::record::counter::{Counter, Counts};
 use crate::record::key_standing::{KeyStanding, Standing};
 use crate::record::{CompletedBy, ExecutionId, Record, Sealed, State};
+#[cfg(test)]
+pub(super) use claim::pause_us;
 use tries::Tries;
 
 /// What the key of a reopened try hears.

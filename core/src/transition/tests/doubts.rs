@@ -20,6 +20,7 @@ const fn name(doubt: &Doubt) -> &'static str {
     match doubt {
         Doubt::StillWorking { .. } => "still working",
         Doubt::ServiceSaidDone => "said done",
+        Doubt::OrderPaid => "order paid",
         Doubt::OtherKeySucceeded(_) => "other succeeded",
         Doubt::OtherKeyOpen(_) => "other open",
         Doubt::LineFitsOtherKey(_) => "line fits other",

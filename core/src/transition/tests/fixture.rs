@@ -8,6 +8,7 @@ use crate::operation::{
 };
 use crate::record::counter::Counts;
 use crate::record::key_standing::Standing;
+use crate::record::order::OrderDigest;
 use crate::record::{ExecutionId, Fence, OnAmbiguous, REST_US, Record, Sealed, Subject, Terms};
 use crate::time::StoreTime;
 use crate::transition;
@@ -102,6 +103,17 @@ pub(super) fn claim(number: u8, on_ambiguous: OnAmbiguous) -> Claim {
         heeds_loss: false,
         deliveries: Vec::new(),
         previous: Vec::new(),
+    }
+}
+
+/// Execution `number` claims an order, with this `key` and `card`. An empty key is none.
+pub(super) fn order_claim(number: u8, key: &str, card: u8, on_ambiguous: OnAmbiguous) -> Claim {
+    let order = Some(OrderDigest::new(None, &[b"1001".to_vec()]));
+    Claim {
+        subject: Subject { key: key.to_owned(), order, ..subject() },
+        candidates: vec![Candidate { derived_key: format!("derived-{key}"), ..candidate(card) }],
+        deliveries: vec![[card; 32]],
+        ..claim(number, on_ambiguous)
     }
 }
 

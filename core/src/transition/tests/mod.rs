@@ -6,6 +6,7 @@ mod doubts;
 mod fixture;
 mod handover;
 mod hints;
+mod labels;
 mod late_answers;
 mod model;
 mod older_servers;

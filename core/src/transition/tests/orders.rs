@@ -1,226 +1,337 @@
-//! Several keys of one order: their histories, a held key that runs again, and second successes.
+//! Orders under `once_per`: what the exhaustive model of orders leaves out.
 
-use super::fixture::*;
+use super::fixture::{
+    ASK, HOLD, LEASE, REEXECUTE, SECOND, START, Store, TTL, failure, granted, order_claim, outcome,
+    replay,
+};
+use crate::data_loss::{Trace, replaces};
+use crate::doubt::{Case, Decision, Doubt, OtherKeys, doubts};
 use crate::key::identity::Identity;
-use crate::label::Standing::{self, Declined, Running, Succeeded, Unknown, WaitsForRetry};
-use crate::label::recheck::{self, OrderKey};
-use crate::label::second_success::second_successes;
-use crate::label::{KEYS_MAX, LabelHistory, LabelledKey, OrderHistory};
-use crate::operation::{Fail, FailKind, FilterEvent, OperatorEvent, Reply, Verdict};
-use crate::record::Sealed;
-use crate::time::StoreTime;
-use crate::transition::OtherKeysVerdict::{Hold, Run, Wait};
-use crate::transition::duplicates::Finding;
+use crate::operation::{
+    Claim, Event, Fail, FailKind, FilterEvent, Operation, OperatorEvent, OperatorReply, Reply,
+    Ticket, Verdict,
+};
+use crate::record::order::TRIES_MAX;
+use crate::record::{OnAmbiguous, Redirect, Sealed};
+use crate::transition::duplicates::{Cause, Finding};
+use crate::wire::{decode_operation, encode_operation, encode_record, is_refusal_of_orders};
 
-/// A key that has run and got its standing `number` seconds after the start.
-fn note(number: u8, standing: Standing) -> LabelledKey {
-    let at_us = START.0 + u64::from(number) * SECOND;
-    LabelledKey {
-        identity: Identity([number; 32]).to_hex(),
-        client: subject().client,
-        rule: subject().rule,
-        standing,
-        at_us,
-        fence: at_us,
-        revision: 1,
-        until_us: at_us + TTL,
-        may_be_dropped: false,
-        is_order: false,
+impl Store {
+    #[track_caller]
+    fn runs(&mut self, claim: Claim) -> Ticket {
+        claim.ticket(granted(self.claim(claim.clone())))
+    }
+
+    #[track_caller]
+    fn refuses(&mut self, claim: Claim) -> Verdict {
+        let reply = self.claim(claim);
+        let Reply::NotClaimed(verdict) = reply else { panic!("the claim was answered {reply:?}") };
+        verdict
+    }
+
+    fn reopen(&mut self, derived_key: &str) -> OperatorReply {
+        self.operator(self.seen(), OperatorEvent::Reopen { derived_key: derived_key.to_owned() })
     }
 }
 
-/// A labelled key that an operator has released ten seconds after the start.
-fn released(accepts_other_keys: bool) -> Store {
-    let (mut store, _) = held();
-    store.record.as_mut().unwrap().subject.label = "order-1001".to_owned();
-    store.pass(10 * SECOND);
-    store.operator(store.seen(), OperatorEvent::Release { force: false, accepts_other_keys });
+/// Key `a` has run with card 1.
+fn first_try(policy: OnAmbiguous) -> (Store, Ticket) {
+    let mut store = Store::new();
+    let ticket = store.runs(order_claim(1, "a", 1, policy));
+    (store, ticket)
+}
+
+fn answered(status: u16) -> Store {
+    let (mut store, ticket) = first_try(HOLD);
+    store.answer(&ticket, status);
     store
 }
 
-// --- a held key runs again ---
+fn status_of(verdict: &Verdict) -> Option<u16> {
+    if let Verdict::Completed(outcome) = verdict { Some(outcome.status) } else { None }
+}
 
 #[test]
-fn a_held_key_runs_again_only_if_no_other_key_may_have_paid() {
-    let table = [
-        (Succeeded, false, Hold),
-        (Running, true, Wait),
-        (Unknown, true, Wait),
-        (Unknown, false, Hold),
-        (WaitsForRetry, true, Run),
-        (Declined, false, Run),
-    ];
-    let (plain, overridden) = (released(false), released(true));
-    for (standing, is_open, expected) in table {
-        let verdict = |store: &Store, second| {
-            let other = OrderKey { note: note(second, standing), is_open };
-            recheck::verdict(store.the_record(), Some(&[other]))
+fn a_paid_order_is_replayed_to_the_same_request_and_closed_to_any_other() {
+    let mut store = answered(201);
+    for key in ["a", "b", ""] {
+        assert_eq!(store.refuses(order_claim(2, key, 1, HOLD)), replay(1), "{key}");
+    }
+    for key in ["b", ""] {
+        let completed = Verdict::OrderCompleted { status: 201 };
+        assert_eq!(store.refuses(order_claim(2, key, 2, HOLD)), completed, "{key}");
+    }
+    assert_eq!(store.refuses(order_claim(2, "a", 2, HOLD)), Verdict::Mismatch);
+}
+
+#[test]
+fn a_declined_key_keeps_its_decline_after_another_key_has_paid() {
+    let mut store = answered(402);
+    let second = store.runs(order_claim(2, "b", 2, HOLD));
+    assert_eq!((second.candidate.derived_key.as_str(), second.attempt), ("derived-b", 1));
+    store.complete(&second);
+    assert_eq!(status_of(&store.refuses(order_claim(3, "a", 1, HOLD))), Some(402));
+}
+
+#[test]
+fn a_key_that_has_waited_for_another_runs_after_that_ones_failure() {
+    for status in [402, 429] {
+        let (mut store, first) = first_try(HOLD);
+        if status == 402 {
+            store.answer(&first, status)
+        } else {
+            store.fail(&first, FailKind::Retryable)
         };
-        assert_eq!(verdict(&plain, 5), expected, "{standing:?}");
-        assert_eq!(verdict(&overridden, 5), Run, "the operator knew of {standing:?}");
-        assert_eq!(verdict(&overridden, 15), expected, "{standing:?} is news");
+        store.runs(Claim { waited: true, ..order_claim(2, "b", 1, HOLD) });
     }
 }
 
 #[test]
-fn a_payment_outweighs_a_running_key_and_counts_from_when_it_became_known() {
-    let running = OrderKey { note: note(15, Running), is_open: true };
-    let paid_late = LabelledKey { at_us: START.0 + 20 * SECOND, ..note(5, Succeeded) };
-    let others = [running, OrderKey { note: paid_late, is_open: false }];
-    assert_eq!(recheck::verdict(released(true).the_record(), Some(&others)), Hold);
-}
-
-#[test]
-fn done_about_another_key_counts_from_when_it_came() {
-    let (mut other, ticket) = held();
-    other.pass(20 * SECOND);
-    other.note_done(&ticket);
-    let note = LabelledKey::of(Identity([2; 32]), other.the_record());
-    let others = [OrderKey { note, is_open: true }];
-    assert_eq!(recheck::verdict(released(true).the_record(), Some(&others)), Hold);
-}
-
-#[test]
-fn unreadable_keys_hold_a_key_unless_its_operator_has_overridden_a_doubt() {
-    assert_eq!(recheck::verdict(released(false).the_record(), None), Hold);
-    assert_eq!(recheck::verdict(released(true).the_record(), None), Run);
-}
-
-#[test]
-fn the_claim_of_a_key_that_was_held_follows_the_verdict_on_other_keys() {
-    let mut store = released(false);
-    store.env.other_keys = Wait;
-    assert!(matches!(store.claim(claim(2, HOLD)), Reply::NotClaimed(Verdict::RetryLater { .. })));
-    store.env.other_keys = Hold;
-    assert_eq!(store.claim(claim(2, HOLD)), Reply::NotClaimed(Verdict::Held { last_status: None }));
-}
-
-#[test]
-fn other_keys_do_not_stop_a_key_that_was_never_held_or_whose_labels_repeat() {
-    let (mut never_held, _) = retryable(HOLD);
-    never_held.record.as_mut().unwrap().subject.label = "order-1001".to_owned();
-    let mut instalment = released(false);
-    instalment.record.as_mut().unwrap().terms.label_repeats = true;
-    for mut store in [never_held, instalment] {
-        store.env.other_keys = Hold;
-        granted(store.claim(claim(2, HOLD)));
-    }
-}
-
-// --- second successes ---
-
-#[test]
-fn each_success_after_the_first_under_one_rule_is_listed_in_any_order() {
-    let (store, _) = completed();
-    let record = Some(store.the_record());
-    let refund = LabelledKey { rule: "refunds".to_owned(), ..note(3, Succeeded) };
-    let mut keys = [
-        (note(1, Declined), record),
-        (note(2, Succeeded), None),
-        (refund, record),
-        (note(4, Unknown), record),
-        (note(5, Succeeded), record),
-        (note(6, Succeeded), record),
-    ];
-    assert!(second_successes("payments", &keys[..4], START).is_empty());
-    for _ in 0..2 {
-        let found = second_successes("payments", &keys, START);
-        let identities = Vec::from_iter(found.iter().map(|second| second.identity));
-        assert_eq!(identities, [Identity([5; 32]), Identity([6; 32])]);
-        keys.reverse();
+fn an_unclear_result_holds_the_order_and_is_still_replayed_to_its_key() {
+    for status in [409, 424, 500] {
+        let mut store = answered(status);
+        assert_eq!((store.state(), store.counts.holds), ("held", 1), "{status}");
+        assert_eq!(store.the_record().subject.key, "a");
+        assert_eq!(status_of(&store.refuses(order_claim(2, "a", 1, HOLD))), Some(status));
+        let held = Verdict::Held { last_status: Some(status) };
+        assert_eq!(store.refuses(order_claim(3, "b", 1, HOLD)), held);
+        assert_eq!(store.release(false), OperatorReply::Released);
+        store.runs(order_claim(4, "b", 2, HOLD));
     }
 }
 
 #[test]
-fn a_later_look_repeats_the_entry_that_a_done_has_made() {
-    let (paid, _) = completed();
-    let (mut asked, ticket) = held();
-    let execution = ticket.execution;
-    let done = OperatorEvent::NoteDone { execution, status: 200, is_order_paid_twice: true };
-    asked.operator(asked.seen(), done);
-    let keys =
-        [(note(1, Succeeded), asked.record.as_ref()), (note(2, Succeeded), paid.record.as_ref())];
-    let found = second_successes("payments", &keys, START.plus(60_000_000));
-    let found = Vec::from_iter(found.iter().map(|second| (second.identity, second.finding)));
-    let by_done = Finding::of_second_payment(ticket.fence, START.plus(1_000_000));
-    assert_eq!(found, [(Identity([1; 32]), by_done)]);
+fn the_service_is_asked_about_an_unclear_result() {
+    let (mut store, ticket) = first_try(ASK);
+    store.answer(&ticket, 409);
+    assert_eq!(
+        store.refuses(order_claim(2, "b", 2, ASK)),
+        Verdict::Asking { last_status: Some(409) }
+    );
+    assert_eq!(store.close(), OperatorReply::Released);
+    store.runs(order_claim(3, "b", 2, ASK));
 }
 
 #[test]
-fn a_refusal_after_a_503_may_hide_a_second_success() {
-    let (paid, _) = completed();
-    for (status, listed) in [(422, 1), (402, 0)] {
-        let (mut store, first) = live(REEXECUTE);
-        store.filter(FilterEvent::Fail(Fail {
-            status: Some(503),
-            ..failure(&first, FailKind::Unavailable)
-        }));
-        let ticket = store.claimed(2, REEXECUTE);
-        store.filter(FilterEvent::Complete { ticket, outcome: Sealed { status, ..outcome(2) } });
-        let second = (note(2, store.standing()), store.record.as_ref());
-        let keys = [(note(1, Succeeded), paid.record.as_ref()), second];
-        assert_eq!(second_successes("payments", &keys, START).len(), listed, "{status}");
+fn a_try_that_waits_for_its_retry_after_a_possible_effect_blocks_other_keys_but_not_itself() {
+    for kind in [FailKind::Ambiguous, FailKind::Unavailable, FailKind::SendAgain] {
+        let (mut store, ticket) = first_try(REEXECUTE);
+        store.fail(&ticket, kind);
+        assert_eq!(store.state(), "retryable", "{kind:?}");
+        let held = Verdict::Held { last_status: None };
+        assert_eq!(store.refuses(order_claim(2, "b", 2, REEXECUTE)), held, "{kind:?}");
+        assert_eq!(store.state(), "held", "{kind:?}");
+        assert_eq!(store.runs(order_claim(3, "a", 1, REEXECUTE)).attempt, 2, "{kind:?}");
     }
-}
-
-// --- histories ---
-
-fn history_of_client(standings: impl IntoIterator<Item = Standing>) -> LabelHistory {
-    let mut history = LabelHistory::default();
-    for (number, standing) in (1..).zip(standings) {
-        history.add_for_client(&note(number, standing));
-    }
-    history
 }
 
 #[test]
-fn other_clients_that_fill_a_history_do_not_hide_a_clients_keys() {
-    let (early, late) = (note(1, Unknown), note(100, Succeeded));
-    let mut shared = LabelHistory::default();
-    shared.add(&early);
-    assert!(shared.for_client(&early).is_empty(), "one history is enough so far");
-    for number in 2..40 {
-        shared.add(&LabelledKey { client: format!("shop-{number}"), ..note(number, Succeeded) });
-    }
-    shared.add(&late);
-    let mut own = LabelHistory::default();
-    for note in shared.for_client(&late) {
-        own.add_for_client(&note);
-    }
-    assert_eq!(own.keys, [early, late.clone()]);
+fn a_redirect_keeps_the_order_for_the_request_that_follows_it() {
+    for key in ["a", ""] {
+        let mut store = Store::new();
+        let ticket = store.runs(order_claim(1, key, 1, HOLD));
+        let redirect = Some(Box::new(Redirect { from: [1; 32], to: [2; 32] }));
+        let outcome = Sealed { status: 307, redirect, ..outcome(1) };
+        store.filter(FilterEvent::Complete { ticket, outcome });
+        assert_eq!(store.state(), "completed");
+        let held = Verdict::Held { last_status: Some(307) };
+        assert_eq!(store.refuses(order_claim(2, "b", 3, HOLD)), held);
 
-    let order = OrderHistory::new(shared, &own, START);
-    assert_eq!((order.keys.len(), order.keys.last()), (KEYS_MAX + 1, Some(&late)));
-    assert_eq!((order.lacks_own_keys, order.lacks_other_clients), (false, true));
+        let follower = store.runs(order_claim(3, key, 2, HOLD));
+        store.fail(&follower, FailKind::Retryable);
+        assert!(matches!(store.refuses(order_claim(4, "b", 3, HOLD)), Verdict::Held { .. }));
+    }
 }
 
 #[test]
-fn keys_that_an_older_server_has_left_out_are_missing_until_they_have_expired() {
-    let until = START.plus(TTL);
-    let mut shared = LabelHistory { overflows_until_us: Some(until.0), ..LabelHistory::default() };
-    let lacks_own_keys = |shared: &LabelHistory, now: StoreTime| {
-        OrderHistory::new(shared.clone(), &LabelHistory::default(), now).lacks_own_keys
-    };
-    assert!(lacks_own_keys(&shared, until));
-    shared.add(&note(1, Running));
-    assert_eq!((lacks_own_keys(&shared, START), lacks_own_keys(&shared, until)), (true, false));
+fn a_request_without_a_key_gets_a_new_derived_key_after_a_decline_and_only_then() {
+    let mut store = Store::new();
+    let first = store.runs(order_claim(1, "", 1, HOLD));
+    store.fail(&first, FailKind::Retryable);
+    let other_card = store.runs(order_claim(2, "", 2, HOLD));
+    store.fail(&other_card, FailKind::Ambiguous);
+    store.release(false);
+    let released = store.runs(order_claim(3, "", 2, HOLD));
+    store.answer(&released, 402);
+    let after_decline = store.runs(order_claim(4, "", 2, HOLD));
+    store.fail(&after_decline, FailKind::Retryable);
+    let retry = store.runs(order_claim(5, "", 2, HOLD));
+
+    let [first, other_card, released, after_decline, retry] =
+        [first, other_card, released, after_decline, retry].map(|it| it.candidate.derived_key);
+    assert_eq!([&other_card, &released], [&first, &first]);
+    assert_ne!(after_decline, first);
+    assert_eq!(retry, after_decline);
 }
 
 #[test]
-fn declines_make_room_in_a_clients_history() {
-    let history = history_of_client([Declined; 2 * KEYS_MAX].into_iter().chain([Succeeded]));
-    assert_eq!(history.keys.last().map(|key| key.standing), Some(Succeeded));
-    assert_eq!((history.keys.len(), history.overflows_until_us), (KEYS_MAX, None));
+fn a_new_key_does_not_get_around_the_services_retry_after() {
+    let (mut store, ticket) = first_try(HOLD);
+    let busy = Fail { retry_after_us: 9 * SECOND, ..failure(&ticket, FailKind::Retryable) };
+    store.filter(FilterEvent::Fail(busy));
+    assert!(matches!(store.refuses(order_claim(2, "b", 2, HOLD)), Verdict::RetryLater { .. }));
+    store.pass(9 * SECOND);
+    store.runs(order_claim(3, "b", 2, HOLD));
 }
 
 #[test]
-fn a_clients_full_history_keeps_its_latest_success_and_a_count() {
-    let mut history = history_of_client([Unknown; KEYS_MAX].into_iter().chain([Succeeded; 3]));
-    let latest = note(KEYS_MAX as u8 + 3, Succeeded);
-    for repeated in [&latest, &note(KEYS_MAX as u8 + 1, Succeeded)] {
-        assert!(!history.add_for_client(repeated));
+fn pauses_grow_with_the_declines_and_no_count_ends_them() {
+    let (mut store, mut pauses) = (Store::new(), Vec::new());
+    for number in 1..=60 {
+        let claim = order_claim(number, &format!("key-{number}"), number, HOLD);
+        let mut ticket = None;
+        match store.claim(claim.clone()) {
+            Reply::Claimed(claimed) => ticket = Some(claim.ticket(claimed)),
+            Reply::NotClaimed(Verdict::RetryLater { after_us }) => pauses.push(after_us),
+            other => panic!("try {number} was answered {other:?}"),
+        }
+        store.pass(pauses.last().copied().unwrap_or(0));
+        let ticket = ticket.unwrap_or_else(|| store.runs(claim));
+        let outcome = Sealed { status: 402, text: vec![number; 10_000], ..outcome(number) };
+        store.filter(FilterEvent::Complete { ticket, outcome });
     }
-    let order = OrderHistory::new(LabelHistory::default(), &history, START);
-    assert_eq!(order.keys.last(), Some(&latest));
-    assert_eq!((order.successes_left_out, order.lacks_own_keys), (2, true));
+    assert!(pauses.len() == 51 && pauses.is_sorted(), "{pauses:?}");
+    assert!(encode_record(store.the_record().clone()).len() < 100_000);
+    let oldest = store.refuses(order_claim(99, "key-1", 1, HOLD));
+    assert_eq!(oldest, Verdict::Observed { status: 402 }, "it has lost only its body");
+}
+
+#[test]
+fn the_pauses_let_no_order_reach_the_limit_of_tries_within_the_longest_retention() {
+    let total_us: u64 = (0..TRIES_MAX).map(crate::transition::order::pause_us).sum();
+    assert!(total_us > crate::bounds::TTL_MAX_S * SECOND);
+}
+
+#[test]
+fn a_decline_that_expires_still_counts_for_the_derived_key() {
+    let mut store = Store::new();
+    let mut derived_keys = std::collections::BTreeSet::new();
+    for number in 1..=4 {
+        let ticket = store.runs(order_claim(number, "", 1, HOLD));
+        store.answer(&ticket, 402);
+        store.pass(TTL - SECOND);
+        assert!(derived_keys.insert(ticket.candidate.derived_key));
+    }
+    assert_eq!(store.the_record().tries().count(), 2);
+}
+
+#[test]
+fn a_late_success_of_a_released_try_closes_the_order_and_is_listed_if_another_has_run() {
+    for (second_status, is_listed) in [(201, true), (402, false)] {
+        let (mut store, first) = first_try(HOLD);
+        store.pass(LEASE);
+        store.release(false);
+        let second = store.runs(order_claim(2, "b", 2, HOLD));
+        store.answer(&second, second_status);
+        assert_eq!(store.complete(&first), Reply::Reported);
+
+        let finding = Finding::of_order(store.the_record(), store.env.now);
+        assert_eq!(finding.map(|it| it.cause), is_listed.then_some(Cause::OrderPaidTwice));
+        assert_eq!(store.counts.suspected_duplicates, u64::from(is_listed));
+        assert_eq!(store.refuses(order_claim(3, "a", 1, HOLD)), replay(1));
+        let completed = Verdict::OrderCompleted { status: 201 };
+        assert_eq!(store.refuses(order_claim(4, "c", 3, HOLD)), completed);
+    }
+}
+
+#[test]
+fn a_success_that_the_store_has_lost_still_closes_the_order() {
+    let (mut store, first) = first_try(HOLD);
+    store.lose();
+    let second = store.runs(order_claim(2, "b", 2, HOLD));
+    store.complete(&first);
+    store.answer(&second, 402);
+    assert_eq!(
+        store.refuses(order_claim(3, "c", 3, HOLD)),
+        Verdict::OrderCompleted { status: 201 }
+    );
+}
+
+#[test]
+fn reopening_frees_the_order_once_and_never_a_newer_try() {
+    let (mut store, first) = first_try(HOLD);
+    assert_eq!(store.reopen("derived-a"), OperatorReply::Live);
+    store.answer(&first, 202);
+    assert_eq!(store.reopen("derived-x"), OperatorReply::NotFound);
+    assert_eq!(store.reopen("derived-a"), OperatorReply::Reopened);
+
+    // Late copies of the old success.
+    store.answer(&first, 202);
+    store.note_done(&first);
+    assert_eq!(store.refuses(order_claim(2, "a", 1, HOLD)), Verdict::Observed { status: 402 });
+    let second = store.runs(order_claim(3, "b", 2, HOLD));
+    store.complete(&second);
+    assert_eq!(store.reopen("derived-a"), OperatorReply::AlreadyReopened);
+    assert_eq!(
+        store.refuses(order_claim(4, "c", 3, HOLD)),
+        Verdict::OrderCompleted { status: 201 }
+    );
+    assert_eq!(store.counts.suspected_duplicates, 0);
+}
+
+#[test]
+fn an_order_that_a_redirect_has_made_stuck_can_be_reopened() {
+    let mut store = answered(302);
+    assert_eq!(
+        store.refuses(order_claim(2, "b", 2, HOLD)),
+        Verdict::Held { last_status: Some(302) }
+    );
+    assert_eq!(store.reopen("derived-a"), OperatorReply::Reopened);
+    store.runs(order_claim(3, "b", 2, HOLD));
+}
+
+#[test]
+fn only_a_paid_order_raises_a_doubt_against_its_deletion() {
+    for (status, expected) in [(201, vec![Doubt::OrderPaid]), (402, Vec::new())] {
+        let (store, others) = (answered(status), OtherKeys::default());
+        let record = store.the_record();
+        let case = Case { record, decision: Decision::Release, evidence: None, others: &others };
+        assert_eq!(doubts(&case, store.env.now), expected);
+    }
+}
+
+#[test]
+fn a_stored_error_runs_again_without_the_orders_earlier_declines() {
+    let mut store = answered(402);
+    let ticket = store.runs(order_claim(2, "b", 2, HOLD));
+    let outcome = Sealed { status: 404, shows_no_work: true, ..outcome(2) };
+    store.filter(FilterEvent::Complete { ticket, outcome });
+    store.pass(6 * SECOND);
+    let forget = OperatorEvent::ForgetError { location: None };
+    assert_eq!(store.operator(store.seen(), forget), OperatorReply::Forgotten);
+    assert_eq!(status_of(&store.refuses(order_claim(3, "a", 1, HOLD))), Some(402));
+    store.runs(order_claim(4, "b", 2, HOLD));
+}
+
+#[test]
+fn an_earlier_try_is_no_sign_of_a_loss_and_a_backups_success_replaces_a_free_order() {
+    let (mut store, first) = first_try(HOLD);
+    store.answer(&first, 402);
+    let declined = store.the_record().clone();
+    let second = store.runs(order_claim(2, "b", 2, HOLD));
+    assert_eq!(Trace::of(first.execution, first.fence, store.record.as_ref()), Trace::Kept);
+    assert!(!replaces(&declined, store.the_record()));
+    store.complete(&second);
+    let paid = store.the_record().clone();
+    assert!(replaces(&paid, &declined));
+    store.reopen("derived-b");
+    assert!(!replaces(&paid, store.the_record()));
+}
+
+#[test]
+fn an_older_server_finds_no_operation_and_no_record_that_it_knows() {
+    let claim = order_claim(1, "a", 1, HOLD);
+    let identity = Identity::of(&claim.subject);
+    let event = Event::Filter { void_after: START, event: FilterEvent::Claim(claim) };
+    let operation = Operation { identity, event };
+    let mut message = encode_operation(operation.clone()).unwrap();
+    assert_eq!(decode_operation(message.clone()), Ok(operation));
+
+    message.on_order.clear();
+    assert!(is_refusal_of_orders(&decode_operation(message).unwrap_err().to_string()));
+    assert_eq!(
+        encode_record(answered(201).the_record().clone())[0],
+        2,
+        "older servers read only 1"
+    );
 }

@@ -44,7 +44,8 @@
 //! an outcome was lost under `reexecute`. `tests/limits.rs` shows what the safeguards do not cover.
 //!
 //! [`names`] is a second, smaller model. It checks that gateways with different names for a key
-//! create one record only, and do not block each other. Its marks never expire.
+//! create one record only, and do not block each other. Its marks never expire. [`orders`] is a third
+//! one, in which two keys pay one order.
 //!
 //! # What it does not check
 //!
@@ -84,6 +85,7 @@ mod execution;
 mod faults;
 mod message;
 mod names;
+mod orders;
 mod packed;
 mod question;
 mod safeguards;

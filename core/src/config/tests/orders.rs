@@ -1,0 +1,90 @@
+//! `once_per`, and the settings that would break its promise.
+
+use serde_json::{Value, json};
+
+use crate::config::{Config, Part};
+
+const DAY_US: u64 = 86_400_000_000;
+
+/// Each of `rules` adds to a rule with `once_per`.
+fn read(rules: &[Value]) -> Result<Config, String> {
+    let complete = |(number, fields): (usize, &Value)| {
+        let mut rule = json!({
+            "name": format!("rule-{number}"),
+            "paths": [format!("/path-{number}")],
+            "client": { "jwt_claim": "sub" },
+            "once_per": "body:order.id",
+        });
+        rule.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
+        rule
+    };
+    let file = json!({ "rules": Vec::from_iter(rules.iter().enumerate().map(complete)) });
+    Config::from_json(file.to_string().as_bytes()).map_err(|errors| errors.to_string())
+}
+
+#[test]
+fn an_order_has_one_part_or_several_and_stays_for_thirty_days() {
+    let rule = read(&[json!({ "once_per": ["x-shop", "query:order"] })]).unwrap().rules.remove(0);
+    let parts = [Part::Header("x-shop".to_owned()), Part::Query("order".to_owned())];
+    assert_eq!(rule.once_per.unwrap().parts, parts);
+    for (fields, days) in
+        [(json!({}), 30), (json!({ "profile": "ucp" }), 30), (json!({ "ttl_s": 86_400 }), 1)]
+    {
+        assert_eq!(read(&[fields]).unwrap().rules[0].terms.ttl_us, days * DAY_US);
+    }
+}
+
+#[test]
+fn a_setting_that_could_pay_an_order_twice_or_block_it_is_rejected() {
+    for (fields, place) in [
+        (json!({ "on_state_failure": "pass", "key": { "required": false } }), "on_state_failure"),
+        (json!({ "client": { "header": "x-client", "missing": "bypass" } }), "client.missing"),
+        (
+            json!({ "fingerprint": { "body": "ignore" }, "key": { "scope": "url" } }),
+            "fingerprint.body",
+        ),
+        (json!({ "client": { "fixed": "shop" } }), "open_to_strangers"),
+        (
+            json!({ "client": { "header": "x-client", "missing": "anonymous" } }),
+            "open_to_strangers",
+        ),
+        (json!({ "open_to_strangers": true }), "open_to_strangers"),
+        (json!({ "source": "stripe-events" }), "once_per"),
+        (json!({ "label_repeats": true }), "label_repeats"),
+        (json!({ "once_per": "Idempotency-Key" }), "once_per"),
+        (json!({ "once_per": "body" }), "once_per"),
+        (json!({ "once_per": "order.id" }), "once_per"),
+        (json!({ "once_per": [] }), "once_per"),
+        (json!({ "once_per": 7 }), "once_per"),
+        (json!({ "once_per": null, "orders": "payments" }), "orders"),
+    ] {
+        let error = read(std::slice::from_ref(&fields)).unwrap_err();
+        assert!(error.contains(&format!("rules[0].{place}:")), "{fields}: {error}");
+    }
+    read(&[json!({ "client": { "fixed": "shop" }, "open_to_strangers": false })]).unwrap();
+}
+
+#[test]
+fn several_rules_say_which_of_them_share_their_orders() {
+    let named = |name| json!({ "orders": name });
+    assert!(
+        read(&[named("payments"), json!({})]).unwrap_err().contains("rules[1].orders: is missing")
+    );
+    let with_instalment =
+        json!({ "orders": "payments", "once_per": ["body:order.id", "body:part"] });
+    assert!(read(&[named("payments"), with_instalment]).unwrap_err().contains("never find"));
+    read(&[named("payments"), named("payments"), named("refunds")]).unwrap();
+}
+
+#[test]
+fn an_unnamed_order_belongs_to_the_rule_of_its_path_or_else_of_its_name_or_else_to_all() {
+    let config = read(&[json!({ "orders": "payments" }), json!({ "orders": "refunds" })]).unwrap();
+    let owners = |request, name| {
+        Vec::from_iter(
+            config.rules.iter().map(|rule| !config.is_foreign_order(rule, request, name)),
+        )
+    };
+    assert_eq!(owners("POST /path-0/7", "rule-1"), [true, false]);
+    assert_eq!(owners("", "rule-1"), [false, true]);
+    assert_eq!(owners("POST /gone", "gone"), [true, true]);
+}

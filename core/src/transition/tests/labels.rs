@@ -1,0 +1,226 @@
+//! Several keys of one order: their histories, a held key that runs again, and second successes.
+
+use super::fixture::*;
+use crate::key::identity::Identity;
+use crate::label::Standing::{self, Declined, Running, Succeeded, Unknown, WaitsForRetry};
+use crate::label::recheck::{self, OrderKey};
+use crate::label::second_success::second_successes;
+use crate::label::{KEYS_MAX, LabelHistory, LabelledKey, OrderHistory};
+use crate::operation::{Fail, FailKind, FilterEvent, OperatorEvent, Reply, Verdict};
+use crate::record::Sealed;
+use crate::time::StoreTime;
+use crate::transition::OtherKeysVerdict::{Hold, Run, Wait};
+use crate::transition::duplicates::Finding;
+
+/// A key that has run and got its standing `number` seconds after the start.
+fn note(number: u8, standing: Standing) -> LabelledKey {
+    let at_us = START.0 + u64::from(number) * SECOND;
+    LabelledKey {
+        identity: Identity([number; 32]).to_hex(),
+        client: subject().client,
+        rule: subject().rule,
+        standing,
+        at_us,
+        fence: at_us,
+        revision: 1,
+        until_us: at_us + TTL,
+        may_be_dropped: false,
+        is_order: false,
+    }
+}
+
+/// A labelled key that an operator has released ten seconds after the start.
+fn released(accepts_other_keys: bool) -> Store {
+    let (mut store, _) = held();
+    store.record.as_mut().unwrap().subject.label = "order-1001".to_owned();
+    store.pass(10 * SECOND);
+    store.operator(store.seen(), OperatorEvent::Release { force: false, accepts_other_keys });
+    store
+}
+
+// --- a held key runs again ---
+
+#[test]
+fn a_held_key_runs_again_only_if_no_other_key_may_have_paid() {
+    let table = [
+        (Succeeded, false, Hold),
+        (Running, true, Wait),
+        (Unknown, true, Wait),
+        (Unknown, false, Hold),
+        (WaitsForRetry, true, Run),
+        (Declined, false, Run),
+    ];
+    let (plain, overridden) = (released(false), released(true));
+    for (standing, is_open, expected) in table {
+        let verdict = |store: &Store, second| {
+            let other = OrderKey { note: note(second, standing), is_open };
+            recheck::verdict(store.the_record(), Some(&[other]))
+        };
+        assert_eq!(verdict(&plain, 5), expected, "{standing:?}");
+        assert_eq!(verdict(&overridden, 5), Run, "the operator knew of {standing:?}");
+        assert_eq!(verdict(&overridden, 15), expected, "{standing:?} is news");
+    }
+}
+
+#[test]
+fn a_payment_outweighs_a_running_key_and_counts_from_when_it_became_known() {
+    let running = OrderKey { note: note(15, Running), is_open: true };
+    let paid_late = LabelledKey { at_us: START.0 + 20 * SECOND, ..note(5, Succeeded) };
+    let others = [running, OrderKey { note: paid_late, is_open: false }];
+    assert_eq!(recheck::verdict(released(true).the_record(), Some(&others)), Hold);
+}
+
+#[test]
+fn done_about_another_key_counts_from_when_it_came() {
+    let (mut other, ticket) = held();
+    other.pass(20 * SECOND);
+    other.note_done(&ticket);
+    let note = LabelledKey::of(Identity([2; 32]), other.the_record());
+    let others = [OrderKey { note, is_open: true }];
+    assert_eq!(recheck::verdict(released(true).the_record(), Some(&others)), Hold);
+}
+
+#[test]
+fn unreadable_keys_hold_a_key_unless_its_operator_has_overridden_a_doubt() {
+    assert_eq!(recheck::verdict(released(false).the_record(), None), Hold);
+    assert_eq!(recheck::verdict(released(true).the_record(), None), Run);
+}
+
+#[test]
+fn the_claim_of_a_key_that_was_held_follows_the_verdict_on_other_keys() {
+    let mut store = released(false);
+    store.env.other_keys = Wait;
+    assert!(matches!(store.claim(claim(2, HOLD)), Reply::NotClaimed(Verdict::RetryLater { .. })));
+    store.env.other_keys = Hold;
+    assert_eq!(store.claim(claim(2, HOLD)), Reply::NotClaimed(Verdict::Held { last_status: None }));
+}
+
+#[test]
+fn other_keys_do_not_stop_a_key_that_was_never_held_or_whose_labels_repeat() {
+    let (mut never_held, _) = retryable(HOLD);
+    never_held.record.as_mut().unwrap().subject.label = "order-1001".to_owned();
+    let mut instalment = released(false);
+    instalment.record.as_mut().unwrap().terms.label_repeats = true;
+    for mut store in [never_held, instalment] {
+        store.env.other_keys = Hold;
+        granted(store.claim(claim(2, HOLD)));
+    }
+}
+
+// --- second successes ---
+
+#[test]
+fn each_success_after_the_first_under_one_rule_is_listed_in_any_order() {
+    let (store, _) = completed();
+    let record = Some(store.the_record());
+    let refund = LabelledKey { rule: "refunds".to_owned(), ..note(3, Succeeded) };
+    let mut keys = [
+        (note(1, Declined), record),
+        (note(2, Succeeded), None),
+        (refund, record),
+        (note(4, Unknown), record),
+        (note(5, Succeeded), record),
+        (note(6, Succeeded), record),
+    ];
+    assert!(second_successes("payments", &keys[..4], START).is_empty());
+    for _ in 0..2 {
+        let found = second_successes("payments", &keys, START);
+        let identities = Vec::from_iter(found.iter().map(|second| second.identity));
+        assert_eq!(identities, [Identity([5; 32]), Identity([6; 32])]);
+        keys.reverse();
+    }
+}
+
+#[test]
+fn a_later_look_repeats_the_entry_that_a_done_has_made() {
+    let (paid, _) = completed();
+    let (mut asked, ticket) = held();
+    let execution = ticket.execution;
+    let done = OperatorEvent::NoteDone { execution, status: 200, is_order_paid_twice: true };
+    asked.operator(asked.seen(), done);
+    let keys =
+        [(note(1, Succeeded), asked.record.as_ref()), (note(2, Succeeded), paid.record.as_ref())];
+    let found = second_successes("payments", &keys, START.plus(60_000_000));
+    let found = Vec::from_iter(found.iter().map(|second| (second.identity, second.finding)));
+    let by_done = Finding::of_second_payment(ticket.fence, START.plus(1_000_000));
+    assert_eq!(found, [(Identity([1; 32]), by_done)]);
+}
+
+#[test]
+fn a_refusal_after_a_503_may_hide_a_second_success() {
+    let (paid, _) = completed();
+    for (status, listed) in [(422, 1), (402, 0)] {
+        let (mut store, first) = live(REEXECUTE);
+        store.filter(FilterEvent::Fail(Fail {
+            status: Some(503),
+            ..failure(&first, FailKind::Unavailable)
+        }));
+        let ticket = store.claimed(2, REEXECUTE);
+        store.filter(FilterEvent::Complete { ticket, outcome: Sealed { status, ..outcome(2) } });
+        let second = (note(2, store.standing()), store.record.as_ref());
+        let keys = [(note(1, Succeeded), paid.record.as_ref()), second];
+        assert_eq!(second_successes("payments", &keys, START).len(), listed, "{status}");
+    }
+}
+
+// --- histories ---
+
+fn history_of_client(standings: impl IntoIterator<Item = Standing>) -> LabelHistory {
+    let mut history = LabelHistory::default();
+    for (number, standing) in (1..).zip(standings) {
+        history.add_for_client(&note(number, standing));
+    }
+    history
+}
+
+#[test]
+fn other_clients_that_fill_a_history_do_not_hide_a_clients_keys() {
+    let (early, late) = (note(1, Unknown), note(100, Succeeded));
+    let mut shared = LabelHistory::default();
+    shared.add(&early);
+    assert!(shared.for_client(&early).is_empty(), "one history is enough so far");
+    for number in 2..40 {
+        shared.add(&LabelledKey { client: format!("shop-{number}"), ..note(number, Succeeded) });
+    }
+    shared.add(&late);
+    let mut own = LabelHistory::default();
+    for note in shared.for_client(&late) {
+        own.add_for_client(&note);
+    }
+    assert_eq!(own.keys, [early, late.clone()]);
+
+    let order = OrderHistory::new(shared, &own, START);
+    assert_eq!((order.keys.len(), order.keys.last()), (KEYS_MAX + 1, Some(&late)));
+    assert_eq!((order.lacks_own_keys, order.lacks_other_clients), (false, true));
+}
+
+#[test]
+fn keys_that_an_older_server_has_left_out_are_missing_until_they_have_expired() {
+    let until = START.plus(TTL);
+    let mut shared = LabelHistory { overflows_until_us: Some(until.0), ..LabelHistory::default() };
+    let lacks_own_keys = |shared: &LabelHistory, now: StoreTime| {
+        OrderHistory::new(shared.clone(), &LabelHistory::default(), now).lacks_own_keys
+    };
+    assert!(lacks_own_keys(&shared, until));
+    shared.add(&note(1, Running));
+    assert_eq!((lacks_own_keys(&shared, START), lacks_own_keys(&shared, until)), (true, false));
+}
+
+#[test]
+fn declines_make_room_in_a_clients_history() {
+    let history = history_of_client([Declined; 2 * KEYS_MAX].into_iter().chain([Succeeded]));
+    assert_eq!(history.keys.last().map(|key| key.standing), Some(Succeeded));
+    assert_eq!((history.keys.len(), history.overflows_until_us), (KEYS_MAX, None));
+}
+
+#[test]
+fn a_clients_full_history_keeps_its_latest_success_and_a_count() {
+    let mut history = history_of_client([Unknown; KEYS_MAX].into_iter().chain([Succeeded; 3]));
+    let latest = note(KEYS_MAX as u8 + 3, Succeeded);
+    for repeated in [&latest, &note(KEYS_MAX as u8 + 1, Succeeded)] {
+        assert!(!history.add_for_client(repeated));
+    }
+    let order = OrderHistory::new(LabelHistory::default(), &history, START);
+    assert_eq!(order.keys.last(), Some(&latest));
+    assert_eq!((order.successes_left_out, order.lacks_own_keys), (2, true));
+}

@@ -1,0 +1,91 @@
+//! Many keys pay each order at the same moment, through two gateways with a server each.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+
+use anyhow::ensure;
+use futures_util::future::try_join_all;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use latchkey_harness::redis::Cluster;
+use latchkey_tests::client::Request;
+use latchkey_tests::scenario::IN_PROGRESS;
+use latchkey_tests::stage::{Options, Setup, Side, Stage, StoreKind};
+use serde_json::json;
+
+const ORDERS: usize = 200;
+const KEYS: usize = 10;
+
+/// How many orders are being paid at any moment.
+const AT_ONCE: usize = 8;
+
+async fn pay_with_all_keys(order: usize, gateways: [SocketAddr; 2]) -> anyhow::Result<()> {
+    let pay = async |key: usize| {
+        // Some keys bring the same request, and some another one.
+        let amount = 1200 + key % 3;
+        let body =
+            json!({ "amount": amount, "currency": "EUR", "reference": format!("order-{order}") });
+        let request = Request::post("/direct").key(&format!("key-{order}-{key}")).json(&body);
+        request.send(gateways[key % 2]).await
+    };
+    let mut first_responses = 0;
+    for response in try_join_all((0..KEYS).map(pay)).await? {
+        match (response.status, response.problem().as_deref()) {
+            (201, None) => first_responses += usize::from(!response.is_replayed()),
+            (409, Some(IN_PROGRESS | "idempotency-order-completed")) => {}
+            _ => anyhow::bail!("order {order} got {response}"),
+        }
+    }
+    ensure!(first_responses == 1, "order {order} got {first_responses} first responses");
+    Ok(())
+}
+
+/// `url` makes the store's address of the process that the stage has started, if any.
+async fn each_order_is_charged_once(kind: StoreKind, url: impl FnOnce(String) -> String) {
+    let options = Options { gateways: 0, durable: false, ..Options::on(kind) };
+    Stage::prove(options, async |stage| {
+        stage.server.kill();
+        let url = url(stage.store().map(|store| store.address().to_string()).unwrap_or_default());
+        let once = |setup: &mut Setup| {
+            setup.rule("direct")["once_per"] = json!("body:reference");
+            setup.be_patient()
+        };
+        let mut a = Side::start(stage, "a", &url, once).await?;
+        let mut b = Side::start(stage, "b", &url, once).await?;
+        let gateways = [a.gateway().address(), b.gateway().address()];
+        let orders = stream::iter(0..ORDERS).map(Ok);
+        orders.try_for_each_concurrent(AT_ONCE, |order| pay_with_all_keys(order, gateways)).await?;
+
+        let mut charges = BTreeMap::<_, usize>::new();
+        for execution in stage.all_executions().await? {
+            *charges.entry(execution.reference).or_default() += 1;
+        }
+        ensure!(
+            charges.len() == ORDERS && charges.values().all(|count| *count == 1),
+            "{charges:?}"
+        );
+        Ok(())
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn ten_keys_at_once_charge_each_order_once_on_sqlite() {
+    each_order_is_charged_once(StoreKind::Sqlite, |_| "sqlite:shared.sqlite".to_owned()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn ten_keys_at_once_charge_each_order_once_on_postgres() {
+    let url = |address| format!("postgres://postgres@{address}/postgres?sslmode=disable");
+    each_order_is_charged_once(StoreKind::Postgres, url).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn ten_keys_at_once_charge_each_order_once_on_redis() {
+    each_order_is_charged_once(StoreKind::Redis, |address| format!("redis://{address}")).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn ten_keys_at_once_charge_each_order_once_on_a_redis_cluster() {
+    let cluster = Cluster::start(0).await;
+    each_order_is_charged_once(StoreKind::Sqlite, |_| cluster.url()).await;
+}
