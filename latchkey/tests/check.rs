@@ -92,3 +92,35 @@ fn a_gateway_that_other_machines_reach_gets_no_public_key() {
     let key = kept.lines().find_map(|it| it.strip_prefix("LATCHKEY_API_KEYS=")).unwrap();
     assert!(first.contains(key) && !first.contains("demo-key") && first == again, "{first}");
 }
+
+#[test]
+fn each_printed_rule_takes_an_order_or_gets_a_suggestion() {
+    let folder = folder();
+    for target in [&[][..], &["--for", "envoy-gateway"], &["--for", "istio-sidecar"]] {
+        let print = |flags: &[&str]| {
+            let printed = latchkey(&[&["envoy-config"], target, flags].concat(), folder.path());
+            let texts = [printed.stdout, printed.stderr].map(|it| String::from_utf8(it).unwrap());
+            assert_eq!(printed.status.code(), Some(0), "{}", texts[1]);
+            texts
+        };
+        assert!(print(&[])[1].contains("--once-per"));
+        let [text, notes] =
+            print(&["--once-per", "body:id", "--once-per", "x-part", "--label", "ref"]);
+        let text = text.replace(char::is_whitespace, "");
+        assert!(text.contains(r#""once_per":["body:id","x-part"]"#), "{text}");
+        assert!(
+            text.contains(r#""label":"ref""#) && !notes.contains("--once-per"),
+            "{text}{notes}"
+        );
+    }
+}
+
+#[test]
+fn up_rejects_an_invalid_order_before_it_writes_anything() {
+    let folder = folder();
+    let line = ["up", "--data-dir", "data", "--envoy", "missing", "--once-per", "order.id"];
+    let failed = latchkey(&line, folder.path());
+    let error = String::from_utf8(failed.stderr).unwrap();
+    assert!(error.contains("--once-per: write `body:order.id`"), "{error}");
+    assert!(!failed.status.success() && !folder.path().join("data").exists());
+}

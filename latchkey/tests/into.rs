@@ -190,6 +190,43 @@ fn a_refusal_prints_and_changes_nothing() {
 }
 
 #[test]
+fn a_rule_without_an_order_gets_a_suggestion_and_takes_it_later() {
+    let folder = Folder::new();
+    assert!(folder.succeed(&format!("{ADD} --write")).stderr.contains("--once-per body:order.id"));
+    assert!(!folder.succeed(&format!("{ADD} --label order")).stderr.contains("--once-per"));
+
+    let changed = folder.succeed("--into envoy.yaml --once-per body:order.id --write");
+    for finding in ["warning[order-numbers-guessable]", "note[orders-not-covered]"] {
+        assert!(changed.stderr.contains(finding), "{}", changed.stderr);
+    }
+    let text = folder.read("envoy.yaml");
+    assert!(text.contains(r#""once_per": "body:order.id""#), "{text}");
+    assert!(text.contains(r#""open_to_strangers": false"#), "{text}");
+    assert!(folder.succeed(&format!("{ADD} --write")).stderr.contains("up to date"));
+
+    let refused = folder.run("--into envoy.yaml --once-per body:invoice --write");
+    assert!(refused.stderr.contains("error[orders-reopened]"), "{}", refused.stderr);
+    assert_eq!((refused.code, folder.read("envoy.yaml")), (Some(1), text));
+}
+
+#[test]
+fn an_invalid_order_or_label_names_its_flag_and_writes_nothing() {
+    let folder = Folder::new();
+    for command in [&format!("{ADD} --write"), "--files .", "--for istio-sidecar"] {
+        for (flag, value) in [
+            ("--once-per", "order.id"),
+            ("--once-per", "body:a,body:b"),
+            ("--label", "authorization"),
+        ] {
+            let failed = folder.run(&format!("{command} {flag} {value}"));
+            assert_eq!((failed.code, failed.stdout.as_str()), (Some(2), ""), "{command}");
+            assert!(failed.stderr.contains(&format!("line: {flag}: ")), "{}", failed.stderr);
+        }
+    }
+    folder.assert_untouched();
+}
+
+#[test]
 fn flags_that_would_be_ignored_are_errors() {
     let folder = Folder::new();
     for line in [
@@ -201,6 +238,8 @@ fn flags_that_would_be_ignored_are_errors() {
         "--into envoy.yaml --config rules.json --client-fixed shop",
         "--into envoy.yaml --upstream 127.0.0.1:8081",
         "--into envoy.yaml --diff --write",
+        "--into envoy.yaml --config rules.json --once-per body:order",
+        "--config rules.json --label order",
     ] {
         let failed = folder.run(line);
         assert!(failed.code == Some(2) && failed.stderr.contains("Usage:"), "{line}");

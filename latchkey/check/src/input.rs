@@ -176,11 +176,13 @@ impl InputError {
     }
 }
 
-/// The flag of `envoy-config --into` that stands for a field of its rule.
+/// The flag that stands for a field of a rule.
 fn flag(field: &str) -> String {
     match field.split_once(".client.") {
         Some((_, name)) => format!("--client-{}", name.replace('_', "-")),
         None if field.contains(".path") => "--path".to_owned(),
+        None if field.contains(".once_per") => "--once-per".to_owned(),
+        None if field.contains(".label") => "--label".to_owned(),
         None => String::new(),
     }
 }

@@ -20,6 +20,7 @@ mod into;
 mod lint;
 mod network;
 mod node;
+mod order_flags;
 mod output;
 mod read;
 mod route_list;
@@ -33,11 +34,12 @@ pub use input::{Document, InputError};
 pub use into::{Fitted, IntoError, IntoRequest, into};
 pub use lint::{Lint, Severity};
 pub use network::Network;
+pub use order_flags::{OrderFlags, suggest_order};
 pub use output::{Output, human, json, report};
 pub use write::{
     IMAGE, Local, Manifests, Platform, PlatformError, STATE_SERVICE, Target, TargetError, Values,
-    envoy_config, envoy_config_without_authentication, has_only_senders, local, manifests,
-    needs_api_key, prints_api_keys, variables,
+    default_rules, envoy_config, envoy_config_without_authentication, has_only_senders, local,
+    manifests, needs_api_key, prints_api_keys, variables,
 };
 
 /// Checks files, and returns what `latchkey check` prints. `strict` makes warnings errors.

@@ -111,6 +111,16 @@ lints! {
     AskWithOneAttempt = ("ask-with-one-attempt", Warning):
         "An attempt that your service has not done still counts. So the key is out of attempts, and needs a person."
         => "Set `retry.attempts_max` to 2 or more.";
+    OrderNumbersGuessable = ("order-numbers-guessable", Warning):
+        "An order belongs to a client name. If shoppers share that name, one of them can send another's \
+         order number first, and the real payment is then rejected."
+        => "Let your service make order numbers that nobody can guess, such as random UUIDs. You can then \
+         ignore this finding. Or name each shopper with `client.jwt_claim` or `client.header`.";
+    OrdersNeedStorage = ("orders-need-storage", Note):
+        "With `once_per`, the default of `ttl_s` is 30 days instead of 24 hours. So the store holds about \
+         30 times as many responses."
+        => "Give the store room for 30 days of orders, or set `ttl_s` in the rule. An order that has \
+         expired can be paid again. See [One payment per order](orders.md).";
     HostCompared = ("host-compared", Note):
         "A client that retries at another host gets an error instead of its response."
         => "If the hosts are one service, set `fingerprint.host` to `ignore`. Keep the old fingerprint \
@@ -471,6 +481,19 @@ lints! {
         "Requests without a rule pass unguarded, also retries of finished requests."
         => "Keep a rule for these requests. If you want to stop guarding them, follow [Remove \
          Latchkey](removing.md).";
+    OrdersReopened = ("orders-reopened", Error):
+        "The gateway no longer finds these orders, so a new key pays a paid order again."
+        => "Keep the old values in `previous` or `previous_namespace`. The finding prints the entry. See \
+         [Change a rule](changes.md#orders).";
+    OrdersUnguarded = ("orders-unguarded", Warning):
+        "Stored keys do not run again. But without `once_per`, a new key pays an order that is already \
+         paid or still running."
+        => "Keep `once_per`, unless your service itself rejects a second payment of an order.";
+    OrdersNotCovered = ("orders-not-covered", Note):
+        "Latchkey only knows the orders that begin after every gateway has `once_per`. A new key can pay \
+         an earlier order again."
+        => "Upgrade all servers first, because older ones reject the rule's requests. Then change all \
+         gateways soon after each other. Keep your service's own check for earlier orders.";
     PreviousRemoved = ("previous-removed", Warning):
         "This is only safe after the retention has passed since a gateway or client last used the \
          earlier value."

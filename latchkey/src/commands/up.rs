@@ -11,6 +11,7 @@ pub(crate) const HELP: &str = "\
 Examples:
   latchkey up
   latchkey up --upstream 127.0.0.1:8080
+  latchkey up --upstream 127.0.0.1:8080 --once-per body:order.id
   latchkey up --upstream 127.0.0.1:8080 --config filter.json";
 
 pub(crate) fn run(arguments: &UpArguments) -> ExitCode {

@@ -4,8 +4,11 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
-use latchkey_check::{Document, Endpoint, Values, human, local, needs_api_key, variables};
-use latchkey_core::config::Config;
+use latchkey_check::{
+    Document, Endpoint, Findings, Lint, Values, human, local, needs_api_key, suggest_order,
+    variables,
+};
+use latchkey_core::config::{Config, Part};
 
 use super::addresses::{chosen, free, reachable, service};
 use super::arguments::UpArguments;
@@ -30,16 +33,22 @@ pub(super) struct Gateway {
     pub(super) variables: Vec<(String, String)>,
     /// If a rule wants the client's name.
     pub(super) api_key: Option<String>,
+    /// The parts of `once_per` in the first rule that has it.
+    pub(super) order: Vec<Part>,
 }
 
 impl Gateway {
     /// Writes the files to `folder`, and starts the sample service if there is no other.
-    pub(super) async fn prepare(arguments: &UpArguments, folder: PathBuf) -> Result<Self> {
-        let rules = rules(arguments)?;
+    pub(super) async fn prepare(
+        arguments: &UpArguments,
+        rules: Document,
+        folder: PathBuf,
+    ) -> Result<Self> {
         let names = variables(Some(&rules))?;
-        if let Ok(config) = Config::from_json(rules.text.as_bytes()) {
-            questions::check(&arguments.ask, &arguments.ask_trial, &config)?;
-        }
+        let config = Config::from_json(rules.text.as_bytes())?;
+        questions::check(&arguments.ask, &arguments.ask_trial, &config)?;
+        let order = config.rules.into_iter().find_map(|rule| rule.once_per);
+        let order = order.map(|once_per| once_per.parts).unwrap_or_default();
         let upstream = match &arguments.upstream {
             Some(upstream) => service(upstream)?,
             None => sample::start().await?,
@@ -78,36 +87,63 @@ impl Gateway {
             filter,
         };
         let envoy = local(&values, &rules, envoy_admin.port())?;
+        let example = built_in_rules(arguments, "local")?;
         let write = || {
             std::fs::write(folder.join(FILTER_FILE), FILTER)?;
             std::fs::write(folder.join(ENVOY_FILE), &envoy.text)?;
-            std::fs::write(folder.join("example-rules.json"), RULES)?;
+            std::fs::write(folder.join("example-rules.json"), &example.text)?;
             if arguments.upstream.is_some() {
                 remember(&folder.join("upstream"), &upstream.to_string())?;
             }
             environment::keep(&folder.join(environment::FILE), &names)
         };
         let secrets = write().with_context(|| format!("cannot write to {}", folder.display()))?;
-        if arguments.config.is_some() && !envoy.findings.all().is_empty() {
-            crate::output::print_aside(&human(&envoy.findings));
-        }
+        print_findings(arguments, &envoy.findings);
         ensure!(
             envoy.findings.exit_code(false) == 0,
             "these rules do not work here. Correct them, or adapt the output of `latchkey envoy-config`"
         );
+        if let Some(suggestion) = suggest_order(&rules, arguments.config.is_none()) {
+            log("up", &suggestion);
+        }
         let variables = names.into_iter().zip(secrets).collect();
-        Ok(Self { folder, listen, upstream, state, dashboard, envoy_admin, variables, api_key })
+        Ok(Self {
+            folder,
+            listen,
+            upstream,
+            state,
+            dashboard,
+            envoy_admin,
+            variables,
+            api_key,
+            order,
+        })
     }
 }
 
-fn rules(arguments: &UpArguments) -> Result<Document> {
+pub(super) fn rules(arguments: &UpArguments) -> Result<Document> {
     if let Some(file) = &arguments.config {
         return Ok(Document::read(file)?);
     }
     // Your service's clients must not get the sample's responses.
     let namespace = if arguments.upstream.is_some() { "local" } else { "sample" };
+    built_in_rules(arguments, namespace)
+}
+
+fn built_in_rules(arguments: &UpArguments, namespace: &str) -> Result<Document> {
     let text = RULES.replacen("local", namespace, 1);
-    Ok(Document { name: "rules.json".to_owned(), text })
+    Ok(arguments.order.flags().add_to(&Document { name: "rules.json".to_owned(), text }, 0)?)
+}
+
+/// The built-in rule has findings that do no harm on one machine, so only that about orders is shown.
+fn print_findings(arguments: &UpArguments, findings: &Findings) {
+    if arguments.config.is_none() {
+        for finding in findings.all().iter().filter(|it| it.lint == Lint::OrderNumbersGuessable) {
+            log("up", &format!("{}. Use {}", finding.what, finding.instead));
+        }
+    } else if !findings.all().is_empty() {
+        crate::output::print_aside(&human(findings));
+    }
 }
 
 /// Warns if the service has another address than the last time. It may be another service.

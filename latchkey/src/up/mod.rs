@@ -4,6 +4,7 @@ mod addresses;
 mod arguments;
 mod child;
 mod envoy;
+mod example;
 mod gateway;
 mod questions;
 mod sample;
@@ -24,9 +25,11 @@ use gateway::Gateway;
 
 /// Runs the gateway until a signal stops it.
 pub(crate) async fn run(arguments: &UpArguments) -> Result<()> {
+    // First, so that a mistake in a flag writes and downloads nothing.
+    let rules = gateway::rules(arguments)?;
     let (folder, _lock) = folder(arguments)?;
     let program = envoy::find(arguments.envoy.as_deref(), &folder)?;
-    let gateway = Gateway::prepare(arguments, folder).await?;
+    let gateway = Gateway::prepare(arguments, rules, folder).await?;
     let (mut interrupt, mut terminate) =
         (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
     let mut signalled =
@@ -101,18 +104,11 @@ fn token_command(gateway: &Gateway, is_registered: bool) -> String {
 
 fn invitation(arguments: &UpArguments, gateway: &Gateway, dashboard: &str, token: &str) -> String {
     let address = addresses::reachable(gateway.listen);
-    let (service, hint) = match arguments.upstream {
-        Some(_) => (
-            gateway.upstream.to_string(),
-            "Use a path and a body that your service knows, and that a rule matches.".to_owned(),
-        ),
-        None => (
-            "a sample payment service".to_owned(),
-            format!("Or press Pay twice at http://{address}/"),
-        ),
+    let service = match arguments.upstream {
+        Some(_) => gateway.upstream.to_string(),
+        None => "a sample payment service".to_owned(),
     };
-    let api_key =
-        gateway.api_key.iter().map(|key| format!(" -H 'x-api-key: {key}'")).collect::<String>();
+    let hint = hint(arguments, gateway);
     let folder = gateway.folder.display();
     let unknown_outcome = if arguments.ask.is_empty() {
         "a key waits there for your decision, and retries get 409"
@@ -121,13 +117,14 @@ fn invitation(arguments: &UpArguments, gateway: &Gateway, dashboard: &str, token
     };
     // Keys are kept, so each start needs its own.
     let key = format!("order-{}", getrandom::u32().unwrap_or_default());
+    let curl =
+        example::curl(&address.to_string(), &key, gateway.api_key.as_deref(), &gateway.order);
     format!(
         "
 Latchkey is ready at http://{address}, in front of {service}.
 
 Send this twice. The second response is a replay.
-  curl -i http://{address}/payments -H 'idempotency-key: {key}'{api_key} \\
-    -H 'content-type: application/json' -d '{{\"amount\":1200,\"currency\":\"EUR\",\"reference\":\"{key}\"}}'
+  {curl}
 
 {hint}
 
@@ -142,4 +139,30 @@ Ctrl-C stops everything.
 
 "
     )
+}
+
+/// What else to try, after the first two requests.
+fn hint(arguments: &UpArguments, gateway: &Gateway) -> String {
+    let mut lines = Vec::new();
+    if !gateway.order.is_empty() {
+        lines.push("Then change only the key. The order is not paid again.".to_owned());
+        if arguments.config.is_none() {
+            let line = "Each POST and PATCH without an order gets 400. To guard only some paths, use --config.";
+            lines.push(line.to_owned());
+        }
+    }
+    // The sample's page sends its order only in this field.
+    let page_has_order =
+        gateway.order.iter().all(|part| part.path().is_some_and(|it| it == ["reference"]));
+    if arguments.upstream.is_some() {
+        lines.push(
+            "Use a path and a body that your service knows, and that a rule matches.".to_owned(),
+        );
+    } else if page_has_order {
+        lines.push(format!(
+            "Or press Pay twice at http://{}/",
+            addresses::reachable(gateway.listen)
+        ));
+    }
+    lines.join("\n")
 }

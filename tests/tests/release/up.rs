@@ -130,6 +130,23 @@ pub(crate) async fn guards_a_service(latchkey: &Path) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn with_once_per_the_printed_request_pays_once_with_any_key() -> Result<()> {
+    let (home, (service, upstream)) = (Home::new()?, Service::start().await?);
+    let flags =
+        ["--upstream", &upstream, "--once-per", "body:order.id", "--once-per", "query:part"];
+    let (up, _) = home.up(&Tools::find()?.latchkey, &flags).await?;
+    let log = up.log()?;
+    assert!(log.contains("guesses an order's number"), "{log}");
+    let (_, rest) = log.split_once("is a replay.\n").context("no command to pay")?;
+    let first = rest.split("\n\n").next().context("no command to pay")?;
+    let second = first.replace("idempotency-key: ", "idempotency-key: other-");
+    let pay = |command| output(home.command("sh").args(["-c", command]));
+    let replayed = [pay(first)?, pay(&second)?].map(|it| it.contains("idempotent-replayed: true"));
+    assert_eq!((replayed, service.payments()), ([false, true], 1), "{}", up.log()?);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_binary_guards_a_service() -> Result<()> {
     guards_a_service(&file(&format!("latchkey-{}-linux", crate::VERSION), "")?).await
 }

@@ -1,6 +1,7 @@
 //! What a change of the configuration does to stored keys: `latchkey check --against`.
 
 mod naming;
+mod orders;
 mod remedy;
 mod report;
 mod requests;
@@ -15,6 +16,7 @@ use crate::read::Gateway;
 use crate::yaml::Yaml;
 use remedy::Remedies;
 use report::Report;
+use requests::Moves;
 pub(crate) use version::Version;
 
 /// A filter's configuration has these fields, and Envoy's has none of them.
@@ -65,8 +67,12 @@ pub(crate) fn check(
             let remedies = &mut remedies[if filter.is_some() { 0 } else { at }];
             let mut report = Report { old, new: &news[at], found, remedies };
             settings::check(&mut report);
-            for moved in requests::moves(&mut report) {
+            let Moves { of_rules, newly_guarded } = requests::moves(&mut report);
+            for moved in of_rules {
                 rule::check(&moved, &mut report);
+            }
+            for (to, example) in newly_guarded {
+                orders::not_covered(to, &example, &mut report);
             }
         }
     }

@@ -13,9 +13,18 @@ pub(super) type Loss = (Lint, &'static str, String);
 
 /// How a rule names keys now, and then how it did.
 pub(super) fn all(config: &Config, rule: &Rule) -> Vec<Previous> {
-    let Rule { key, client, fingerprints, previous, .. } = rule.clone();
-    let present = Previous { namespace: config.namespace.clone(), key, client, fingerprints };
-    [present].into_iter().chain(previous).collect()
+    let Rule { key, client, fingerprints, once_per, previous, .. } = rule.clone();
+    let namespace = config.namespace.clone();
+    let present = Previous { namespace, key, client, fingerprints, once_per };
+    let mut namings = vec![present];
+    for mut entry in previous {
+        // The filter reads orders only if the rule has `once_per`, and then under each entry.
+        if rule.once_per.is_none() || entry.once_per.is_none() {
+            entry.once_per.clone_from(&rule.once_per);
+        }
+        namings.push(entry);
+    }
+    namings
 }
 
 /// The worst that happens under `new` to keys that `old` named and `recipe` compared.
@@ -28,6 +37,20 @@ pub(super) fn loss(old: &Previous, recipe: &Recipe, new: &[Previous]) -> Option<
         old.key.headers.iter().map(Some).chain(old.key.headers.is_empty().then_some(None));
     let retries = headers.flat_map(|header| values.map(|value| Retry { old, header, value }));
     retries.filter_map(|it| it.loss(recipe, new)).min_by_key(|it| it.0 != Lint::KeysForgotten)
+}
+
+/// The changed fields among those that say to whom a key or an order belongs.
+pub(super) fn owner_changes(old: &Previous, new: &Previous) -> Vec<&'static str> {
+    let is_anonymous = |it: &Previous| it.client.missing == MissingClient::Anonymous;
+    differing([
+        ("namespace", old.namespace != new.namespace),
+        ("client", (&old.client.name, &old.client.realm) != (&new.client.name, &new.client.realm)),
+        ("client.missing", is_anonymous(old) && !is_anonymous(new)),
+    ])
+}
+
+fn differing<const N: usize>(fields: [(&'static str, bool); N]) -> Vec<&'static str> {
+    fields.into_iter().filter_map(|(field, differs)| differs.then_some(field)).collect()
 }
 
 /// One way in which a client can have sent its key.
@@ -53,15 +76,8 @@ impl Retry<'_> {
     /// The fields that give the key another name. `fallback` is the key that any naming found.
     fn changes(&self, new: &Previous, fallback: Option<&Key>) -> Vec<&'static str> {
         let old = self.old;
-        let is_anonymous = |it: &Previous| it.client.missing == MissingClient::Anonymous;
         let key = self.key(&new.key).or(fallback.cloned());
         let fields = [
-            ("namespace", old.namespace != new.namespace),
-            (
-                "client",
-                (&old.client.name, &old.client.realm) != (&new.client.name, &new.client.realm),
-            ),
-            ("client.missing", is_anonymous(old) && !is_anonymous(new)),
             ("key.scope", old.key.scope != new.key.scope),
             // The other place can hold another value.
             ("key.body", old.key.body != new.key.body),
@@ -71,7 +87,7 @@ impl Retry<'_> {
                 has_same_place(&old.key, &new.key) && key.is_some() && key != self.key(&old.key),
             ),
         ];
-        fields.into_iter().filter_map(|(field, differs)| differs.then_some(field)).collect()
+        owner_changes(old, new).into_iter().chain(differing(fields)).collect()
     }
 
     fn loss(&self, recipe: &Recipe, new: &[Previous]) -> Option<Loss> {
@@ -95,20 +111,22 @@ impl Retry<'_> {
             return Some((Lint::KeysForgotten, fields.first()?, what));
         }
         if key.is_none() {
-            return Some(self.unread(&stored, &present.key));
+            return Some(self.unread(&stored, present));
         }
         let is_known = same.iter().any(|it| knows(it, recipe));
         let what = "retries get 503. You change `fingerprint`";
         (!is_known).then(|| (Lint::KeysRefused, "fingerprint", what.to_owned()))
     }
 
-    /// Why `new` finds no valid key.
-    fn unread(&self, stored: &Key, new: &KeyRule) -> Loss {
+    /// Why `present` finds no valid key.
+    fn unread(&self, stored: &Key, present: &Previous) -> Loss {
+        let new = &present.key;
         if let Some(header) = self.header.filter(|_| !self.is_seen_by(new)) {
             let (lint, result) = match new.required {
                 true => {
                     (Lint::KeysRefused, "get 400, or run again if the new header has another key")
                 }
+                false if present.once_per.is_some() => (Lint::KeysForgotten, "run again"),
                 false => (Lint::KeysForgotten, "pass unguarded and run again"),
             };
             return (lint, "key.header", format!("retries {result}. `{header}` is no longer read"));

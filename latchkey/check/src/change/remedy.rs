@@ -9,6 +9,9 @@ use crate::finding::{Finding, Fix};
 /// The fields of a rule that an entry of `previous` can have.
 const FIELDS: [&str; 5] = ["profile", "source", "key", "client", "fingerprint"];
 
+/// An entry needs these too if both rules have `once_per`.
+const ORDER_FIELDS: [&str; 2] = ["once_per", "orders"];
+
 /// Findings wait here until all fixes are known: a rule that replaces several needs an entry for each.
 pub(super) struct Remedies {
     written: Value,
@@ -27,7 +30,9 @@ impl Remedies {
     /// finding's `instead`.
     pub(super) fn add(&mut self, finding: Finding, old: &Version<'_>, from: usize, to: usize) {
         let (before, after) = (&old.written["rules"][from], &self.fixed["rules"][to]);
-        let changed = FIELDS.into_iter().filter(|it| before[it] != after[it]);
+        let has_orders = !before["once_per"].is_null() && !after["once_per"].is_null();
+        let fields = FIELDS.into_iter().chain(ORDER_FIELDS.into_iter().filter(|_| has_orders));
+        let changed = fields.filter(|it| before[it] != after[it]);
         let mut entry: Map<_, _> = changed.map(|it| (it.to_owned(), before[it].clone())).collect();
         let (namespace, earlier) = (&old.written["namespace"], &self.fixed["previous_namespace"]);
         // The filter also reads a list of values as a rule, which has no place for a fix.

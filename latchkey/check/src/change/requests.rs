@@ -27,10 +27,18 @@ pub(super) struct Move {
     pub(super) example: String,
 }
 
+/// Where the requests of both configurations have gone.
+#[derive(Default)]
+pub(super) struct Moves {
+    pub(super) of_rules: Vec<Move>,
+    /// The new rules that take requests which passed unguarded, each with an example.
+    pub(super) newly_guarded: Vec<(usize, String)>,
+}
+
 /// An example for each pair of old and new handling.
 type Examples = BTreeMap<[Handling; 2], String>;
 
-pub(super) fn moves(report: &mut Report<'_>) -> Vec<Move> {
+pub(super) fn moves(report: &mut Report<'_>) -> Moves {
     let (old, new) = (report.old, report.new);
     let configs = [&old.config, &new.config];
     // Routes that only one side shows count as unchanged.
@@ -59,11 +67,15 @@ pub(super) fn moves(report: &mut Report<'_>) -> Vec<Move> {
             }
         }
     }
-    let moves = examples.into_iter().filter_map(|([from, to], example)| {
-        let Handling::Rule(from) = from else { return None };
-        Some(Move { from, to, example })
-    });
-    moves.collect()
+    let mut moves = Moves::default();
+    for ([from, to], example) in examples {
+        if let Handling::Rule(from) = from {
+            moves.of_rules.push(Move { from, to, example });
+        } else if let (Handling::Pass, Handling::Rule(to)) = (from, to) {
+            moves.newly_guarded.push((to, example));
+        }
+    }
+    moves
 }
 
 /// Each method once. The first that fits becomes the example.

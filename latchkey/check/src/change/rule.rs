@@ -5,7 +5,7 @@ use latchkey_core::record::OnAmbiguous;
 
 use super::report::retention;
 use super::requests::Move;
-use super::{Lint, Report, naming};
+use super::{Lint, Report, naming, orders};
 use crate::read::Handling;
 
 const ROLLOUT: &str = ". During the rollout, retries of new keys get 503 at old gateways, which lack the new fingerprint";
@@ -23,7 +23,10 @@ pub(super) fn check(moved: &Move, report: &mut Report<'_>) {
     let mut change = RuleChange { old, from: moved.from, keys, report };
     let keep = "keep a rule for these requests until their keys expire";
     match moved.to {
-        Handling::Rule(to) => change.compare(to),
+        Handling::Rule(to) => {
+            change.compare(to);
+            orders::check(moved, to, report);
+        }
         _ if old.mode == RuleMode::Observe => {}
         Handling::Pass => {
             change.add(
@@ -100,7 +103,11 @@ impl RuleChange<'_, '_> {
             olds.iter().flat_map(|it| it.fingerprints.iter().map(move |recipe| (it, recipe)));
         let mut losses = stored.map(|(old, recipe)| naming::loss(old, recipe, &news));
         if let Some((lint, field, mut what)) = losses.next().flatten() {
-            if field != "key.header" && naming::finds_marks(&self.old.previous, &news) {
+            if lint == Lint::KeysForgotten && orders::finds(&news, &olds[0]) {
+                what = format!(
+                    "retries of declined keys may run again, but no order is paid twice. You change `{field}`"
+                );
+            } else if field != "key.header" && naming::finds_marks(&self.old.previous, &news) {
                 what = what.replace("run again", "get 503 at first, and later run again");
             }
             let field = if field == "namespace" {

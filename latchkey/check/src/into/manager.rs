@@ -39,6 +39,9 @@ pub(super) fn plan(
         let reason = "The rules in the file still only observe. To enforce them, change their `mode` to `enforce`.";
         plan.explain(reason.to_owned());
     }
+    if request.is_from_flags && (request.rules.is_some() || !request.order.once_per.is_empty()) {
+        rules::shared_orders(&target.config).for_each(|reason| plan.explain(reason));
+    }
     if !request.attached && is_hand_written(target) {
         return keep(target, changes, request, plan);
     }

@@ -33,6 +33,7 @@ use crate::finding::{Findings, Place};
 use crate::input::{Document, InputError};
 use crate::lint::{Lint, Severity};
 use crate::network::Network;
+use crate::order_flags::OrderFlags;
 use crate::read::Gateway;
 use crate::{change, checks, coverage, edit};
 
@@ -44,6 +45,8 @@ pub struct IntoRequest {
     /// Whether `rules` only has the `paths` and the `client` of one rule, as flags give them. All
     /// other settings of the rules in the file then stay.
     pub is_from_flags: bool,
+    /// For the rule that the flags mean, or for the only rule of the file.
+    pub order: OrderFlags,
     /// Whether all rules only observe.
     pub observe: bool,
     /// Whether all rules execute attached.

@@ -6,6 +6,7 @@ use serde_json::Value;
 use super::IntoRequest;
 use crate::edit::{self, Change};
 use crate::input::{Document, InputError};
+use crate::order_flags::OrderFlags;
 use crate::read::Guard;
 use crate::rules::execute_cluster;
 use crate::write::TOKEN;
@@ -31,11 +32,18 @@ pub(super) fn for_manager(
     let Some(requested) = &request.rules else {
         let reason = "it has no rules of Latchkey yet. Name the paths and the client, as in \
                       `--path /v1/payments --client-jwt-claim sub`, or pass `--config`";
-        return existing.ok_or_else(|| InputError::whole(&envoy.name, reason.to_owned()));
+        let existing = existing.ok_or_else(|| InputError::whole(&envoy.name, reason.to_owned()))?;
+        if !request.order.is_empty() && existing.config()?.rules.len() > 1 {
+            let reason = "it has several rules, so `--once-per` and `--label` do not tell which one to \
+                          change. Write `once_per` or `label` into the rule, or name it with its `--path` \
+                          and its client";
+            return Err(InputError::whole(&envoy.name, reason.to_owned()));
+        }
+        return request.order.add_to(&existing, 0);
     };
     let config = requested.config()?;
     if let Some(existing) = existing.as_ref().filter(|_| request.is_from_flags) {
-        return with_flags(existing, &json(requested)["rules"][0]);
+        return with_flags(existing, &json(requested)["rules"][0], &request.order);
     }
     let written = json(requested);
     let before = existing.as_ref().map(json).unwrap_or_default();
@@ -50,11 +58,15 @@ pub(super) fn for_manager(
         changes.push(Change::set("state.token_env", TOKEN));
         changes.push(Change::set("state.token_optional", true));
     }
-    changed(requested, &changes)
+    request.order.add_to(&changed(requested, &changes)?, 0)
 }
 
-/// The rules of the file, in which one rule has the `paths` and the `client` of `flags`.
-fn with_flags(existing: &Document, flags: &Value) -> Result<Document, InputError> {
+/// The rules of the file, in which one rule has the `paths` and the `client` of `flags`, and the `order`.
+fn with_flags(
+    existing: &Document,
+    flags: &Value,
+    order: &OrderFlags,
+) -> Result<Document, InputError> {
     let Some(at) = rule_for_flags(&existing.config()?, flags) else {
         let reason = "it has several rules, and `--path` does not tell which one to change. Edit the \
                       rules in the file and leave out `--path`, or pass `--config`";
@@ -72,7 +84,7 @@ fn with_flags(existing: &Document, flags: &Value) -> Result<Document, InputError
     });
     client.extend(flags["client"].as_object().cloned().unwrap_or_default());
     rule["client"] = client.into();
-    changed(existing, &[Change::set(format!("rules[{at}]"), rule)])
+    order.add_to(&changed(existing, &[Change::set(format!("rules[{at}]"), rule)])?, at)
 }
 
 /// The index of the rule that flags mean: the one with their paths. If all paths are new, it is the
@@ -118,6 +130,20 @@ pub(super) fn execute_clusters(guard: &Guard<'_>) -> Vec<String> {
     let config = guard.embedded().and_then(|(_, text)| Config::from_json(text.as_bytes()).ok());
     let rules = config.iter().flat_map(|it| &it.rules);
     rules.filter_map(execute_cluster).map(|(cluster, _)| cluster.to_owned()).collect()
+}
+
+/// A reason for each rule whose paths share their orders. `--path` never adds a second rule, so a user
+/// who names payments and refunds would block the refund of each paid order.
+pub(super) fn shared_orders(config: &Config) -> impl Iterator<Item = String> {
+    let rules =
+        config.rules.iter().filter(|it| it.once_per.is_some() && it.matches.paths.len() > 1);
+    rules.map(|rule| {
+        format!(
+            "All paths of the rule `{}` share their orders, so each order succeeds at only one of them. \
+             A path for refunds needs its own rule, with another name in `orders`.",
+            rule.name
+        )
+    })
 }
 
 /// The paths of all rules, for a message.

@@ -5,6 +5,7 @@ use latchkey_core::fingerprint::BodyMode;
 use latchkey_core::http::problem::ErrorFormat;
 use serde_json::Value;
 
+use super::passes_without_key;
 use crate::finding::{Findings, Place};
 use crate::lint::Lint;
 
@@ -56,7 +57,7 @@ pub(super) fn check(
         add("on_conflict.wait", "`limits.waiters_max` is 0", "raise that limit, or use `reject`");
     }
     let passes_some =
-        !rule.key.required || rule.clients().any(|it| it.missing == MissingClient::Bypass);
+        passes_without_key(rule) || rule.clients().any(|it| it.missing == MissingClient::Bypass);
     if rule.unkeyed_retries == UnkeyedRetries::Keep && !passes_some {
         add("unkeyed_retries", "no request passes this rule unguarded", "remove it");
     }

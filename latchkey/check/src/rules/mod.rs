@@ -1,6 +1,7 @@
 //! Mistakes in the filter's rules.
 
 mod effect;
+mod orders;
 mod proxies;
 mod questions;
 
@@ -14,6 +15,7 @@ use serde_json::Value;
 
 use crate::finding::{Findings, Place};
 use crate::lint::Lint;
+pub(crate) use orders::has_shared_client;
 
 /// How the names of headers with credentials end, without `-` and `_`. Clients renew credentials.
 const CREDENTIALS: [&str; 9] = [
@@ -48,7 +50,8 @@ pub(crate) fn check(
         shared_names(&config.rules[..at], rule, &place, found);
         fingerprint(rule, &place, found);
         effect::check(config, rule, &written["rules"][at], &place, found);
-        if !rule.key.required && written["rules"][at]["key"]["required"].is_null() {
+        orders::check(rule, &written["rules"][at], &place, found);
+        if passes_without_key(rule) && written["rules"][at]["key"]["required"].is_null() {
             let what = format!("the rule `{}` does not say whether it requires a key", rule.name);
             let instead = r#"`"required": true` to reject requests without a key, or `false` to let them pass"#;
             found.add(Lint::KeyOptionalByDefault, place(".key"), what, instead);
@@ -69,6 +72,11 @@ pub(crate) fn check(
             found.add(Lint::RuleShadowed, place(".match"), what, instead);
         }
     }
+}
+
+/// With `once_per`, the order guards a request that has no key.
+pub(crate) fn passes_without_key(rule: &Rule) -> bool {
+    !rule.key.required && rule.once_per.is_none()
 }
 
 /// Two sources can give the same name to different clients. You choose fixed names yourself.
@@ -156,6 +164,8 @@ fn client(rule: &Rule, client: &ClientRule, place: &dyn Fn(&str) -> Place, found
     // One sender for each rule is how events are meant to be set up.
     if let ClientName::Fixed(name) = &client.name
         && !rule.is_for_events()
+        // `order-numbers-guessable` says more.
+        && (rule.once_per.is_none() || *client != rule.client)
     {
         let what = format!("all clients of the rule `{}` are `{name}`", rule.name);
         let instead =
@@ -164,7 +174,11 @@ fn client(rule: &Rule, client: &ClientRule, place: &dyn Fn(&str) -> Place, found
     }
     if client.missing == MissingClient::Anonymous {
         let what = "all clients without a name count as one client";
-        let instead = "`\"missing\": \"reject\"`, or `bypass` if they need no guard";
+        let instead = if rule.once_per.is_some() {
+            r#"`"missing": "reject"`, unless guests must be able to pay"#
+        } else {
+            r#"`"missing": "reject"`, or `bypass` if they need no guard"#
+        };
         found.add(Lint::ClientsAnonymous, place(".client.missing"), what, instead);
     }
 }

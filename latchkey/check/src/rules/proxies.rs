@@ -10,15 +10,26 @@ use crate::lint::Lint;
 /// Envoy's configuration does not show a proxy, so a finding for all those rules would help nobody.
 pub(super) fn check(rule: &Rule, place: &dyn Fn(&str) -> Place, found: &mut Findings) {
     let holds = rule.terms.on_ambiguous.holds();
-    if holds && rule.key.upstream == UpstreamKey::Derived && is_in_other_headers(&rule.key) {
-        let what = format!(
-            "the rule `{}` adds `Idempotency-Key` to requests that have their key in another header",
-            rule.name
-        );
-        let instead =
-            r#"`"upstream": "operation"` in `key`, unless your service needs `Idempotency-Key`"#;
-        found.add(Lint::ProxyRepeats, place(".key"), what, instead);
+    if !holds || rule.key.upstream != UpstreamKey::Derived {
+        return;
     }
+    let requests = if is_in_other_headers(&rule.key) {
+        "requests that have their key in another header"
+    } else if guards_without_key_and_body(rule) {
+        "requests that have an order, but no key"
+    } else {
+        return;
+    };
+    let what = format!("the rule `{}` adds `Idempotency-Key` to {requests}", rule.name);
+    let instead =
+        r#"`"upstream": "operation"` in `key`, unless your service needs `Idempotency-Key`"#;
+    found.add(Lint::ProxyRepeats, place(".key"), what, instead);
+}
+
+fn guards_without_key_and_body(rule: &Rule) -> bool {
+    let is_outside_body = |part: &Part| matches!(part, Part::Header(_) | Part::Query(_));
+    !rule.key.required
+        && rule.once_per.as_ref().is_some_and(|order| order.parts.iter().all(is_outside_body))
 }
 
 /// Whether a request can have a key without a body, and without a header that Go knows.

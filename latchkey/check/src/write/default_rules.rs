@@ -7,7 +7,10 @@ use super::template;
 use crate::input::{Document, InputError};
 
 /// One rule for payments, for clients as `platform` knows them. A plain Envoy has no platform.
-pub(super) fn default_rules(platform: Option<Platform>) -> Result<Document, InputError> {
+///
+/// # Errors
+/// If the template has a bug.
+pub fn default_rules(platform: Option<Platform>) -> Result<Document, InputError> {
     let values = json!({ "platform": platform.map(Platform::name) });
     let text = template::render("default-rules.json", &values)?;
     Ok(Document { name: "default rules".to_owned(), text })

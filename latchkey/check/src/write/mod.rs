@@ -18,26 +18,24 @@ mod template;
 mod tests;
 mod tls;
 
-use std::path::Path;
-
 use crate::{Document, Findings, InputError, Output, check, human};
 use authentication::Authentication;
 pub use bootstrap::Values;
 use bootstrap::Variant;
-use default_rules::default_rules;
+pub use default_rules::default_rules;
 pub use local::{Local, local};
 pub use manifests::{IMAGE, Manifests, STATE_SERVICE};
 pub use platform::{Platform, PlatformError, Target, TargetError};
 pub(crate) use state::TOKEN;
 
 /// Returns what `latchkey envoy-config` prints: the configuration, and what `latchkey check` finds
-/// in it. `config` is a file with the filter's configuration.
+/// in it. `config` is the filter's configuration.
 #[must_use]
-pub fn envoy_config(values: &Values, config: Option<&Path>) -> Output {
+pub fn envoy_config(values: &Values, config: Option<&Document>) -> Output {
     let mut next_steps = Vec::new();
-    let mut output = printed(config, |document| {
-        let text = bootstrap::render(values, document, Variant::USUAL)?;
-        if let Some(document) = document {
+    let mut output = printed(|| {
+        let text = bootstrap::render(values, config, Variant::USUAL)?;
+        if let Some(document) = config {
             next_steps = Authentication::new(&document.config()?).next_steps();
         }
         checked(text)
@@ -50,9 +48,9 @@ pub fn envoy_config(values: &Values, config: Option<&Path>) -> Output {
 
 /// Like [`envoy_config`], for a gateway that asks nobody for an API key.
 #[must_use]
-pub fn envoy_config_without_authentication(values: &Values, config: Option<&Path>) -> Output {
+pub fn envoy_config_without_authentication(values: &Values, config: Option<&Document>) -> Output {
     let variant = Variant { authenticates: false, ..Variant::USUAL };
-    printed(config, |config| checked(bootstrap::render(values, config, variant)?))
+    printed(|| checked(bootstrap::render(values, config, variant)?))
 }
 
 fn checked(text: String) -> Result<(String, Findings), InputError> {
@@ -76,8 +74,8 @@ pub fn prints_api_keys(config: &Document) -> bool {
 /// Returns what `latchkey envoy-config --for` prints: the manifests, and what `latchkey check` finds in the
 /// rules.
 #[must_use]
-pub fn manifests(values: &Manifests, config: Option<&Path>) -> Output {
-    printed(config, |config| {
+pub fn manifests(values: &Manifests, config: Option<&Document>) -> Output {
+    printed(|| {
         let mut findings = check(config, None)?;
         if let Some(config) = config.filter(|_| values.platform != Platform::IstioSidecar) {
             manifests::check_gateway(config, &mut findings)?;
@@ -103,12 +101,8 @@ pub fn variables(config: Option<&Document>) -> Result<Vec<String>, InputError> {
     Ok(config.secrets.into_iter().map(|it| it.env).chain([token]).collect())
 }
 
-fn printed(
-    config: Option<&Path>,
-    render: impl FnOnce(Option<&Document>) -> Result<(String, Findings), InputError>,
-) -> Output {
-    let config = config.map(Document::read).transpose();
-    match config.and_then(|config| render(config.as_ref())) {
+fn printed(render: impl FnOnce() -> Result<(String, Findings), InputError>) -> Output {
+    match render() {
         Ok((stdout, findings)) => {
             let stderr = if findings.all().is_empty() { String::new() } else { human(&findings) };
             Output { stdout, stderr, code: findings.exit_code(false) }

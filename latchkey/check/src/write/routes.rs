@@ -10,6 +10,7 @@ use serde::Serialize;
 
 use super::authentication::{client_headers, is_open};
 use super::template::{quoted, yaml_string};
+use crate::rules::passes_without_key;
 
 /// What the template knows as `routing`.
 #[derive(Serialize)]
@@ -75,7 +76,7 @@ impl<'a> Routing<'a> {
 }
 
 fn has_optional_key_in_body(rule: &Rule) -> bool {
-    !rule.key.required && rule.keys().any(KeyRule::reads_body)
+    passes_without_key(rule) && rule.keys().any(KeyRule::reads_body)
 }
 
 /// How routes match the rule's paths. A rule also guards its path with a final slash, so the routes that

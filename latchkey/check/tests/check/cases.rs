@@ -52,6 +52,15 @@ const CASES: &[Case] = &[
         ask_briefly(rule);
         rule["retry"]["attempts_max"] = json!(1);
     })),
+    ("order-numbers-guessable", |it| it.rule(|rule| {
+        (rule["once_per"], rule["ttl_s"]) = (json!("body:order"), json!(86_400));
+        (rule["client"], rule["open_to_strangers"]) = (json!({ "fixed": "shop" }), json!(false));
+    })),
+    ("orders-need-storage", |it| it.rule(|rule| rule["once_per"] = json!("body:order"))),
+    ("proxy-repeats", |it| it.rule(|rule| {
+        (rule["once_per"], rule["ttl_s"]) = (json!("query:order"), json!(86_400));
+        rule["key"]["required"] = json!(false);
+    })),
     ("host-compared", |it| it.configure(|config| {
         config["on_unmatched"] = json!("reject");
         config["rules"][0]["match"]["hosts"] = json!(["127.0.0.1", "127.0.0.2"]);
@@ -553,6 +562,7 @@ fn every_lint_has_a_change() {
         .map(|(id, _)| *id)
         .chain(crate::changes::LINTS)
         .chain(crate::networks::LINTS)
+        .chain(crate::orders::LINTS)
         .chain(crate::rerouting::LINTS)
         .chain(crate::into::LINTS)
         .collect();

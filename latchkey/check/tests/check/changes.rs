@@ -16,7 +16,7 @@ pub(crate) const LINTS: [&str; 7] =
     [FORGOTTEN, REFUSED, UNGUARDED, REMOVED, UNDECIDED, TERMS, ENFORCED];
 
 /// A configuration from the fields of its rules, which `|` separates. Top-level fields move up.
-fn config(rules: &str) -> Value {
+pub(crate) fn config(rules: &str) -> Value {
     let mut config = json!({ "namespace": "a", "secrets": [{ "id": "a", "env": "A" }], "state": { "cluster": "a" }, "on_unmatched": "pass", "previous_namespace": null, "rules": [] });
     for (at, fields) in rules.split(" | ").enumerate() {
         let mut rule = json!({ "name": format!("r{at}"), "match": { "path_prefix": "/pay" }, "client": { "header": "x-a" }, "execute": { "direct": true }, "on_ambiguous": "hold" });
@@ -29,7 +29,7 @@ fn config(rules: &str) -> Value {
     config
 }
 
-fn compare(old: &Value, new: &Value) -> Findings {
+pub(crate) fn compare(old: &Value, new: &Value) -> Findings {
     let is_filter = new.get("rules").is_some();
     let (old, new) = (document("old", &old.to_string()), document("new", &new.to_string()));
     check_against(
@@ -45,7 +45,7 @@ fn changes(old: &Value, new: &Value) -> Vec<&'static str> {
     ids(&compare(old, new)).into_iter().filter(|it| LINTS.contains(it)).collect()
 }
 
-fn fixed(old: &Value, mut new: Value) -> Value {
+pub(crate) fn fixed(old: &Value, mut new: Value) -> Value {
     let output: Value = serde_json::from_str(&latchkey_check::json(&compare(old, &new))).unwrap();
     for fix in output["findings"].as_array().unwrap().iter().filter_map(|it| it.get("fix")) {
         let (parent, field) = fix["pointer"].as_str().unwrap().rsplit_once('/').unwrap();

@@ -14,5 +14,6 @@ mod manual;
 mod near;
 mod networks;
 mod observing;
+mod orders;
 mod output;
 mod rerouting;

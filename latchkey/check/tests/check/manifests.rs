@@ -3,6 +3,8 @@
 use latchkey_check::{IMAGE, Manifests, Output, Platform, STATE_SERVICE, manifests};
 use serde_json::Value;
 
+use crate::bootstrap::document;
+
 const PLATFORMS: [(Platform, &str); 3] = [
     (Platform::EnvoyGateway, "envoy-gateway"),
     (Platform::IstioGateway, "istio-gateway"),
@@ -24,9 +26,7 @@ fn values(platform: Platform) -> Manifests {
 
 /// The output for this configuration of the filter.
 fn with(config: &str, values: &Manifests) -> Output {
-    let file = tempfile::NamedTempFile::new().unwrap();
-    std::fs::write(file.path(), config).unwrap();
-    manifests(values, Some(file.path()))
+    manifests(values, Some(&document("filter.json", config)))
 }
 
 #[test]

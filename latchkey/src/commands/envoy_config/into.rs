@@ -5,7 +5,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
-use latchkey_check::{Document, Fitted, IntoError, IntoRequest, Output, human, variables};
+use latchkey_check::{
+    Document, Fitted, IntoError, IntoRequest, Output, human, suggest_order, variables,
+};
 use serde_json::{Value, json};
 use similar::TextDiff;
 
@@ -103,6 +105,7 @@ pub(super) fn run(file: &Path, arguments: &EnvoyConfigArguments) -> Result<Outpu
     let request = IntoRequest {
         rules: config.map_err(|error| error.to_string())?.or_else(|| flags.rules()),
         is_from_flags: arguments.config.is_none(),
+        order: arguments.order.flags(),
         observe: flags.observe,
         attached: flags.attached,
         listener: flags.listener.clone(),
@@ -122,6 +125,7 @@ pub(super) fn run(file: &Path, arguments: &EnvoyConfigArguments) -> Result<Outpu
     };
 
     let mut notes = new.reasons.clone();
+    notes.extend(suggest_order(&new.rules, arguments.config.is_none()));
     if !flags.diff {
         // These come first, because Envoy cannot start from the new configuration without them.
         notes.extend(write_files(file, arguments, &old, &new)?);

@@ -10,12 +10,13 @@ use std::path::PathBuf;
 use clap::Args;
 use clap::builder::ArgPredicate::IsPresent;
 use latchkey_check::{
-    Document, Endpoint, IMAGE, Manifests, Output, Platform, STATE_SERVICE, Target, Values,
-    envoy_config, envoy_config_without_authentication, has_only_senders, manifests,
-    prints_api_keys, variables,
+    Document, Endpoint, IMAGE, InputError, Manifests, Output, Platform, STATE_SERVICE, Target,
+    Values, default_rules, envoy_config, envoy_config_without_authentication, has_only_senders,
+    manifests, prints_api_keys, suggest_order, variables,
 };
 
 use crate::api_keys;
+use crate::commands::shared::order_arguments::OrderArguments;
 use crate::embedded::FILTER_FILE;
 
 /// The exit code if a file cannot be read or written.
@@ -31,6 +32,7 @@ takes the public keys of the manual, and any other gets a random key in latchkey
 Examples:
   latchkey envoy-config --into envoy.yaml --path /v1/payments --client-jwt-claim sub --diff
   latchkey envoy-config --into envoy.yaml --config rules.json --write
+  latchkey envoy-config --into envoy.yaml --once-per body:order.id --write
   latchkey envoy-config > new-envoy.yaml
   latchkey envoy-config --upstream payments.internal:8080 --state latchkey.internal:7070
   latchkey envoy-config --config filter.json --filter /etc/envoy/latchkey_plugin.wasm
@@ -94,6 +96,9 @@ pub struct EnvoyConfigArguments {
     pub config: Option<PathBuf>,
 
     #[command(flatten)]
+    order: OrderArguments,
+
+    #[command(flatten)]
     existing: into::IntoArguments,
 }
 
@@ -101,26 +106,43 @@ pub(crate) fn run(arguments: EnvoyConfigArguments) -> Output {
     if let Some(file) = &arguments.existing.into {
         return into::run(file, &arguments).unwrap_or_else(|why| unusable(&why));
     }
+    let rules = match rules(&arguments) {
+        Ok(rules) => rules,
+        Err(error) => return unusable(&error.to_string()),
+    };
+    let suggestion = suggest_order(&rules, arguments.config.is_none());
+    let mut output = print(arguments, &rules);
+    if !output.stdout.is_empty() {
+        output.stderr += &as_lines(suggestion.as_slice());
+    }
+    output
+}
+
+/// The rules of --config, or else the default rule with --once-per and --label.
+fn rules(arguments: &EnvoyConfigArguments) -> Result<Document, InputError> {
+    match &arguments.config {
+        Some(file) => Document::read(file),
+        None => arguments.order.flags().add_to(&default_rules(arguments.platform)?, 0),
+    }
+}
+
+fn print(arguments: EnvoyConfigArguments, rules: &Document) -> Output {
     let EnvoyConfigArguments { listen, upstream, state, state_tls, filter, .. } = arguments;
     // Only --into takes their defaults away.
     let (Some(state), Some(filter)) = (state, filter) else {
         return unusable("pass --state and --filter");
     };
-    let config = arguments.config.as_deref();
     if let Some(platform) = arguments.platform {
         let EnvoyConfigArguments { target, xds_listener, xds_routes, .. } = arguments;
         let values =
             Manifests { platform, target, xds_listener, xds_routes, state, state_tls, filter };
-        return manifests(&values, config);
+        return manifests(&values, Some(rules));
     }
     let needs_filter = filter == FILTER_FILE;
     let folder = arguments.files.or_else(files::folder_of_output);
-    // A pipe can be read only once, which is left to the printing.
-    let document = config.filter(|it| it.is_file()).and_then(|it| Document::read(it).ok());
-    let has_other_credentials = document.as_ref().is_some_and(|it| !prints_api_keys(it));
-    let api_keys = if arguments.no_authentication || has_other_credentials {
+    let api_keys = if arguments.no_authentication || !prints_api_keys(rules) {
         Ok(Vec::new())
-    } else if document.as_ref().is_some_and(has_only_senders) {
+    } else if has_only_senders(rules) {
         api_keys::given()
     } else {
         api_keys::find(listen, folder.as_deref())
@@ -130,19 +152,18 @@ pub(crate) fn run(arguments: EnvoyConfigArguments) -> Output {
         Err(why) => return unusable(&why),
     };
     let has_keys = !api_keys.is_empty();
-    let print = if arguments.no_authentication {
+    let render = if arguments.no_authentication {
         envoy_config_without_authentication
     } else {
         envoy_config
     };
     let mut output =
-        print(&Values { listen, upstream, state, state_tls, filter, api_keys }, config);
+        render(&Values { listen, upstream, state, state_tls, filter, api_keys }, Some(rules));
     if has_keys {
         output.stderr += "latchkey: the configuration contains API keys, so keep it private\n";
     }
     if let Some(folder) = folder.filter(|_| !output.stdout.is_empty()) {
-        let document = config.map(Document::read).transpose().ok();
-        let names = document.and_then(|it| variables(it.as_ref()).ok()).unwrap_or_default();
+        let names = variables(Some(rules)).unwrap_or_default();
         let notes = files::write(&folder, needs_filter, &names).unwrap_or_else(|why| {
             output.code = EXIT_UNUSABLE;
             vec![why]

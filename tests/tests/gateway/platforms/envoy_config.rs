@@ -34,7 +34,7 @@ fn validate(
     let mut latchkey = program(&tools.latchkey);
     latchkey.arg("envoy-config").args(flags).arg("--filter").arg(filter);
     let printed = latchkey.env("LATCHKEY_API_KEYS", SECRET).current_dir(folder).output()?;
-    let stderr = String::from_utf8_lossy(&printed.stderr)
+    let stderr = super::without_suggestion(&printed.stderr)
         .replace("latchkey: the configuration contains API keys, so keep it private\n", "");
     let is_known =
         stderr.is_empty() || stderr.starts_with(finding) && stderr.matches("at: ").count() == 1;

@@ -132,7 +132,7 @@ async fn play(stage: &Stage, platform: &Platform, version: &str) -> anyhow::Resu
         print.args(["--xds-listener", "tcp-80", "--xds-routes", "http-80"]);
     }
     let printed = print.output()?;
-    let stderr = String::from_utf8_lossy(&printed.stderr);
+    let stderr = without_suggestion(&printed.stderr);
     let is_known = stderr.is_empty()
         || stderr.starts_with("warning[api-key-public]") && stderr.matches("at: ").count() == 1;
     ensure!(printed.status.success() && is_known, "envoy-config: {stderr}");
@@ -175,4 +175,10 @@ async fn play(stage: &Stage, platform: &Platform, version: &str) -> anyhow::Resu
         }
     }
     Ok(())
+}
+
+/// What `latchkey envoy-config` says, apart from its suggestion for a rule that names no order.
+fn without_suggestion(stderr: &[u8]) -> String {
+    let stderr = String::from_utf8_lossy(stderr);
+    stderr.split_inclusive('\n').filter(|line| !line.contains("body:order.id")).collect()
 }

@@ -1,0 +1,111 @@
+//! What happens to the orders of requests that move from an old rule to a new one.
+
+use latchkey_core::config::{Previous, Rule, RuleMode};
+
+use super::report::retention;
+use super::requests::Move;
+use super::{Lint, Report, naming};
+
+/// Compares the old rule of `moved` with the new rule `to`.
+pub(super) fn check(moved: &Move, to: usize, report: &mut Report<'_>) {
+    let (old, new) = (&report.old.config.rules[moved.from], &report.new.config.rules[to]);
+    // `rule` reports a rule that no longer enforces.
+    if new.mode == RuleMode::Observe {
+        return;
+    }
+    let olds = naming::all(&report.old.config, old);
+    let news = naming::all(&report.new.config, new);
+    if old.mode == RuleMode::Observe {
+        if old.once_per.is_none() || !finds(&news, &olds[0]) {
+            not_covered(to, &moved.example, report);
+        }
+        return;
+    }
+    let keys = format!(
+        "the orders of the rule `{}`, such as for {}. They last {}",
+        old.name,
+        moved.example,
+        retention(&[old])
+    );
+    match (&old.once_per, &new.once_per) {
+        (None, None) => {}
+        (None, Some(_)) => not_covered(to, &moved.example, report),
+        (Some(_), None) => {
+            let what = format!(
+                "a new key can pay a paid order again. The rule `{}` has no `once_per`",
+                new.name
+            );
+            let instead =
+                "keep `once_per`, unless your service rejects a second payment of an order";
+            report.add_for(&keys, Lint::OrdersUnguarded, &format!("rules[{to}]"), what, instead);
+        }
+        (Some(_), Some(_)) => {
+            if !finds(&news, &olds[0]) {
+                reopened(&changes(&olds[0], &news[0]), keys, moved.from, to, report);
+            } else if olds.iter().any(|it| it.once_per.is_some() && !finds(&news, it)) {
+                let what = "orders with an earlier name are no longer found".to_owned();
+                let instead = "keep `previous` and `previous_namespace` until their orders expire. If you \
+                               change another field, add its old value to each entry of `previous`";
+                let field = format!("rules[{to}].previous");
+                report.add_for(&keys, Lint::PreviousRemoved, &field, what, instead);
+            }
+        }
+    }
+}
+
+/// Notes that the new rule `to` does not know the earlier orders of requests such as `example`.
+pub(super) fn not_covered(to: usize, example: &str, report: &mut Report<'_>) {
+    let Rule { name, mode, once_per, .. } = &report.new.config.rules[to];
+    if once_per.is_none() || *mode == RuleMode::Observe {
+        return;
+    }
+    let what = format!(
+        "the rule `{name}` does not cover orders that were paid or begun before every gateway has this \
+         change, such as for {example}"
+    );
+    let instead = "upgrade all servers first, and then change all gateways quickly. Keep your service's \
+                   own check for earlier orders";
+    report.add(Lint::OrdersNotCovered, &format!("rules[{to}].once_per"), what, instead);
+}
+
+fn reopened(fields: &[&str], keys: String, from: usize, to: usize, report: &mut Report<'_>) {
+    let unless = match fields {
+        ["client"] => ", unless each client keeps its name",
+        ["once_per"] => ", unless the new parts have the same values",
+        _ => "",
+    };
+    let what = format!(
+        "a new key can pay a paid order again{unless}. You change `{}`",
+        fields.join("` and `")
+    );
+    let field = match fields.first() {
+        Some(&"namespace") | None => "namespace".to_owned(),
+        Some(field) => format!("rules[{to}].{field}"),
+    };
+    let mut finding = report.finding(Lint::OrdersReopened, &field, what, "");
+    finding.keys = Some(keys);
+    report.remedies.add(finding, report.old, from, to);
+}
+
+/// Whether one of the namings in `new` finds the orders that `old` has named.
+pub(super) fn finds(new: &[Previous], old: &Previous) -> bool {
+    old.once_per.is_some() && new.iter().any(|it| changes(old, it).is_empty())
+}
+
+/// The fields that give an order another name. The key and the rule's own name are not among them.
+fn changes(old: &Previous, new: &Previous) -> Vec<&'static str> {
+    let mut fields = naming::owner_changes(old, new);
+    match (&old.once_per, &new.once_per) {
+        (Some(old), Some(new)) => {
+            if old.parts != new.parts {
+                fields.push("once_per");
+            }
+            // A rule that gets a name in `orders` still finds the orders that it stored without one.
+            if old.orders.is_some() && old.orders != new.orders {
+                fields.push("orders");
+            }
+        }
+        (Some(_), None) | (None, Some(_) | None) => fields.push("once_per"),
+    }
+    fields
+}

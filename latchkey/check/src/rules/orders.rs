@@ -1,0 +1,45 @@
+//! What `once_per` asks of the service and of the store.
+
+use latchkey_core::config::{ClientName, MissingClient, Rule};
+use serde_json::Value;
+
+use crate::finding::{Findings, Place};
+use crate::lint::Lint;
+
+const DAY_US: u64 = 86_400 * 1_000_000;
+
+/// `written` is the rule without its defaults.
+pub(super) fn check(
+    rule: &Rule,
+    written: &Value,
+    place: &dyn Fn(&str) -> Place,
+    found: &mut Findings,
+) {
+    if rule.once_per.is_none() {
+        return;
+    }
+    let name = &rule.name;
+    if has_shared_client(rule) {
+        let what = format!(
+            "callers of the rule `{name}` share one client name, so whoever guesses an order's number can \
+             block that order"
+        );
+        let instead =
+            "random order numbers that your service makes, or a client name for each shopper";
+        found.add(Lint::OrderNumbersGuessable, place(".once_per"), what, instead);
+    }
+    // Whoever writes `ttl_s` has thought about it.
+    if written["ttl_s"].is_null() {
+        let days = rule.terms.ttl_us / DAY_US;
+        let what = format!("the rule `{name}` keeps each order and its responses for {days} days");
+        let instead = "no change if your store has room. Otherwise a lower `ttl_s`, after which an order \
+                       can be paid again";
+        found.add(Lint::OrdersNeedStorage, place(".once_per"), what, instead);
+    }
+}
+
+/// Whether several callers can have one client name, and so share their orders.
+pub(crate) fn has_shared_client(rule: &Rule) -> bool {
+    matches!(rule.client.name, ClientName::Fixed(_))
+        || rule.client.missing == MissingClient::Anonymous
+}
