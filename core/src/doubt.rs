@@ -392,8 +392,13 @@ fn shows_earlier_instalments(case: &Case<'_>, evidence: &Evidence) -> bool {
 /// A key that has run again may have been released by this very file. Whoever repeats the command says
 /// "now" again, although the file cannot know the last attempt.
 #[must_use]
-pub const fn accepts_export_from_now(record: &Record) -> bool {
-    record.attempt <= 1
+pub fn accepts_export_from_now(record: &Record) -> bool {
+    !has_run_before(record)
+}
+
+/// Whether the key has had an earlier attempt, or its order another try.
+fn has_run_before(record: &Record) -> bool {
+    record.attempt > 1 || record.tries().count() > 1
 }
 
 fn cannot_check(case: &Case<'_>) -> Option<Doubt> {
@@ -434,8 +439,8 @@ fn too_old_to_release(case: &Case<'_>, evidence: &Evidence, now: StoreTime) -> O
         if line.latest < began {
             return Some(Doubt::EvidenceTooOld { evidence_at: line.latest, needed_at: began });
         }
-        let has_other_attempts =
-            case.record.attempt > 1 || case.others.keys.iter().any(|other| line_fits(case, other));
+        let has_other_attempts = has_run_before(case.record)
+            || case.others.keys.iter().any(|other| line_fits(case, other));
         let needed_at = if has_other_attempts { ended } else { began };
         let is_contradicted = evidence.exported_at.is_some_and(|at| at < began);
         if line.earliest >= needed_at && !is_contradicted {

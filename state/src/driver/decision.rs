@@ -132,7 +132,9 @@ impl Question<'_> {
                 news.label = LabelNote::of(self.name, record);
             }
             let names = || KeyNames::of(self.name, record, self.clients_key(stored_key.as_deref()));
-            if has_changed && !record.unresolved() {
+            // Operators find an order by any try, and the try before this one may have ended without a result.
+            let follows_other_try = begins_attempt(&replies) && record.tries().count() > 1;
+            if has_changed && (!record.unresolved() || follows_other_try) {
                 news.completed = Some(names());
             }
             // Releases without the index wrote no trail either. A record with a trail is in the index.
