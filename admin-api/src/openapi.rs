@@ -73,6 +73,7 @@ pub(super) fn routes() -> OpenApiRouter<Arc<Admin>> {
         .routes(routes!(operations::end_proposal::decline))
         .routes(routes!(operations::keep::keep))
         .routes(routes!(operations::keep::bulk_keep))
+        .routes(routes!(operations::reopen::reopen))
         .routes(routes!(operations::stored_errors::list))
         .routes(routes!(operations::stored_errors::preview))
         .routes(routes!(operations::stored_errors::rerun))

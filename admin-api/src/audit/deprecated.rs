@@ -14,6 +14,7 @@ const NEWER_ACTIONS: &[Action] = &[
     Action::RevokeReportLink,
     Action::CheckDuplicate,
     Action::ChangeSelection,
+    Action::Reopen,
 ];
 
 /// Whether the sender of `headers` can read an entry with `action`. Newer command lines call

@@ -13,6 +13,7 @@ use super::names::identity;
 use super::operations::proposal;
 use super::record::visible_record;
 use super::timeline::happening;
+use super::tries;
 use super::view::View;
 use crate::auth::extract::Viewer;
 use crate::http::problem::{ApiError, ApiResult};
@@ -45,10 +46,11 @@ pub(super) async fn detail(
     identity: Identity,
 ) -> ApiResult<KeyDetail> {
     let record = visible_record(admin, actor, identity).await?;
-    let acts = acts(admin, &identity, record.created_at.0).await?;
+    let first_used_at = tries::first_used_at(&record);
+    let acts = acts(admin, &identity, first_used_at.0).await?;
     let blocked = admin.endpoint.conflicts().of_key(&admin.driver, identity).await?;
     // A deleted key may have had this identity.
-    let blocked = Some(blocked).filter(|it| it.last_at_us >= record.created_at.0);
+    let blocked = Some(blocked).filter(|it| it.last_at_us >= first_used_at.0);
     let mut proposal = proposal::read(admin, identity, &record).await?;
     if let Some(it) = &mut proposal {
         it.response

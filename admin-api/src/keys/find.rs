@@ -9,12 +9,13 @@ use futures_util::{StreamExt as _, TryStreamExt as _};
 use latchkey_api::keys::list::{FindKeys, FoundKeys};
 use latchkey_api::keys::{IDENTITY_DIGITS_MIN, KeySummary};
 use latchkey_core::key::identity::Identity;
-use latchkey_core::record::{Record, Subject};
+use latchkey_core::record::Record;
 
 use super::deprecated::find::{FindRequest, FindResponse, one};
 use super::deprecated::unindexed;
 use super::names::{TEXT_MAX, read_key};
 use super::open::{WaitingKeys, open_keys};
+use super::tries;
 use super::view::View;
 use crate::Admin;
 use crate::auth::extract::Viewer;
@@ -33,7 +34,8 @@ const READ_AT_ONCE: usize = 32;
 ///
 /// Keys are found by their label, the client's key, an event's ID, the key that the service gets, the
 /// latest execution's request id, and the identity. For keys without a final result, a part of the label
-/// or key is enough, and so are the first digits of the identity.
+/// or key is enough, and so are the first digits of the identity. An order is also found by the keys of its
+/// earlier tries.
 #[utoipa::path(
     post, path = "/keys/find", tag = "keys", request_body = FindRequest,
     responses((status = 200, body = FindResponse), ApiError),
@@ -113,6 +115,28 @@ enum Rank {
 }
 
 impl Wanted<'_> {
+    /// The key, or the try of an order that the text names.
+    ///
+    /// Key A was declined, and key B is stuck. Whoever searches for A gets A's fence, so that a script cannot
+    /// release B by A's name.
+    fn summary(&self, admin: &Admin, identity: Identity, record: &Record) -> KeySummary {
+        let clients_key = |tried: &Record| {
+            self.keys.iter().find(|key| tries::has_clients_key(identity, tried, key))
+        };
+        let is_named = |tried: &&Record| {
+            let ids = [&tried.candidate.derived_key, &tried.subject.request_id];
+            ids.iter().any(|id| id.eq_ignore_ascii_case(self.text)) || clients_key(tried).is_some()
+        };
+        let named = record.tries().rfind(is_named).unwrap_or(record);
+        let mut summary = View::now(admin).summary(&identity, named);
+        // A completed record does not have its key any more.
+        summary.key = clients_key(named).cloned().unwrap_or(summary.key);
+        if !std::ptr::eq(named, record) {
+            (summary.is_earlier_try, summary.stuck, summary.asking) = (true, false, false);
+        }
+        summary
+    }
+
     fn rank(&self, found: &KeySummary) -> Option<Rank> {
         let Self { query, scope, text, lower, keys } = self;
         if !scope.has(&found.namespace)
@@ -140,17 +164,13 @@ async fn summaries(
     identities: BTreeSet<Identity>,
 ) -> ApiResult<Vec<KeySummary>> {
     let read = identities.into_iter().map(async |identity| {
-        let summary = |record: Record| {
-            let mut summary = View::now(admin).summary(&identity, &record);
-            // A completed record does not have its key any more.
-            let is_it = |key: &&String| {
-                Identity::of(&Subject { key: (*key).clone(), ..record.subject.clone() }) == identity
-            };
-            summary.key = wanted.keys.iter().find(is_it).cloned().unwrap_or(summary.key);
-            summary
-        };
-        ApiResult::Ok(admin.driver.get(identity).await?.map(summary))
+        let found = admin.driver.bookkeeping().search.record_or_order(identity).await?;
+        ApiResult::Ok(found.map(|(identity, record)| wanted.summary(admin, identity, &record)))
     });
     let read = futures_util::stream::iter(read).buffer_unordered(READ_AT_ONCE);
-    Ok(read.try_collect::<Vec<_>>().await?.into_iter().flatten().collect())
+    let mut found: Vec<_> = read.try_collect::<Vec<_>>().await?.into_iter().flatten().collect();
+    // Several names can lead to one order.
+    found.sort_by(|one, other| one.identity.cmp(&other.identity));
+    found.dedup_by(|one, other| one.identity == other.identity);
+    Ok(found)
 }

@@ -18,6 +18,7 @@ mod redact;
 pub(crate) mod responses;
 mod secret;
 mod timeline;
+mod tries;
 pub(crate) mod view;
 
 /// How many keys are read at once. Records may hold large responses.

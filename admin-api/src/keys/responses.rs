@@ -8,7 +8,7 @@ use latchkey_api::audit::{Action, AuditEntry, Phase};
 use latchkey_api::keys::operations::OperationOutcome;
 use latchkey_api::keys::{HeaderLine, OpenResponse, OpenedResponse, StoredBody};
 use latchkey_api::problem::Code;
-use latchkey_core::record::{Outcome, Response, State as RecordState};
+use latchkey_core::record::{Outcome, Response};
 use latchkey_core::request::age::MADE_AT_HEADER;
 use latchkey_core::request::headers::stored;
 
@@ -16,6 +16,7 @@ use super::names::{identity, read_key};
 use super::record::visible_record;
 use super::redact::{HIDDEN, redacted};
 use super::secret::response_cipher;
+use super::tries;
 use crate::auth::extract::Viewer;
 use crate::http::json::Body;
 use crate::http::problem::{ApiError, ApiResult};
@@ -27,7 +28,7 @@ const SHOWN_BYTES_MAX: usize = 64 << 10;
 /// Open a stored response
 ///
 /// Responses are encrypted with the client's key, so you need that key, for example from the
-/// customer. You also need the permission to see bodies, and the audit log gets an entry, also for a wrong key. Fields that
+/// customer. An order needs no key. You also need the permission to see bodies, and the audit log gets an entry, also for a wrong key. Fields that
 /// `admin_redact` names are redacted.
 #[utoipa::path(
     post, path = "/keys/{identity}/response", tag = "keys", request_body = OpenResponse,
@@ -49,12 +50,18 @@ pub(crate) async fn open_response(
         );
         return Err(ApiError::new(Code::Forbidden, why));
     }
-    let RecordState::Completed { outcome, .. } = &record.state else {
+    let Some((outcome, _)) = tries::stored_result(&record) else {
         return Err(ApiError::new(Code::NotFound, "The key has no stored response."));
     };
-    let key = read_key(&key);
+    let key = read_key(&key).filter(|_| !record.is_order());
     let key = key.as_ref().map_or("", |key| key.as_str());
-    let opened = response_cipher(&admin, &actor, identity, &record).await?.open(outcome, key);
+    let cipher = response_cipher(&admin, &actor, identity, &record).await?;
+    let opened = if record.is_order() && outcome.text.is_empty() {
+        // The try was reopened, or the order had no room for its response.
+        Some(Outcome::Tombstone { status: outcome.status, location: None })
+    } else {
+        cipher.open(outcome, key)
+    };
     // The right key gets this too, or guessing would go on.
     if !admin.rates.wrong_keys.allow(&actor.name, opened.is_none()) {
         return Err(ApiError::new(

@@ -54,6 +54,9 @@ fn deed(action: Action, outcome: Option<OperationOutcome>) -> String {
         }
         (Action::Forget, Some(OperationOutcome::Forgotten)) => return "Deleted the key".to_owned(),
         (Action::Keep, Some(OperationOutcome::Kept)) => return "Kept the key longer".to_owned(),
+        (Action::Reopen, Some(OperationOutcome::Reopened)) => {
+            return "Reopened the order".to_owned();
+        }
         (Action::WithdrawProposal, _) => return "Withdrew the proposal".to_owned(),
         (Action::DeclineProposal, _) => return "Declined the proposal".to_owned(),
         (Action::SeeBody, _) => return "Viewed the stored response".to_owned(),
@@ -62,6 +65,7 @@ fn deed(action: Action, outcome: Option<OperationOutcome>) -> String {
         (Action::Resolve, _) => "resolve the key".to_owned(),
         (Action::Forget, _) => "delete the key".to_owned(),
         (Action::Keep, _) => "keep the key longer".to_owned(),
+        (Action::Reopen, _) => "reopen the order".to_owned(),
         (other, _) => other.name().replace('_', " "),
     };
     match outcome {

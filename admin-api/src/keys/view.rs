@@ -11,6 +11,7 @@ use latchkey_state::Moment;
 use latchkey_state::reports::conflicts::Blocked;
 
 use super::attempts::happenings;
+use super::tries;
 use crate::Admin;
 
 /// Digits of a fingerprint.
@@ -147,6 +148,8 @@ impl<'a> View<'a> {
             rule: subject.rule.clone(),
             client: subject.client.clone(),
             key: subject.key.clone(),
+            is_order: record.is_order(),
+            is_earlier_try: false,
             label: subject.label.clone(),
             upstream_key: record.candidate.derived_key.clone(),
             request: subject.request.clone(),
@@ -190,8 +193,11 @@ impl<'a> View<'a> {
         timeline.extend(acts);
         timeline.sort_by_key(|it| it.at_us);
         let fingerprint = hex::encode(&record.candidate.fingerprint.digest);
+        let summary = self.summary(identity, record);
         KeyDetail {
-            summary: self.summary(identity, record),
+            tries: tries::shown(record),
+            release_note: summary.release_note().map(str::to_owned),
+            summary,
             fingerprint_prefix: fingerprint.chars().take(FINGERPRINT_DIGITS).collect(),
             on_ambiguous: record.terms.on_ambiguous.name().to_owned(),
             standing: Standing::of(record).name().to_owned(),
@@ -217,7 +223,7 @@ pub(super) fn key_prefix(key: &str) -> String {
 }
 
 fn response(record: &Record) -> Option<StoredResponse> {
-    let State::Completed { outcome, by } = &record.state else { return None };
+    let (outcome, by) = tries::stored_result(record)?;
     let by_operator = match by {
         CompletedBy::Execution(_) => false,
         CompletedBy::Operator => true,

@@ -47,6 +47,7 @@ fn body(path: &str) -> Option<Value> {
             json!({ "keys": keys, "reason": "a test", "days": 30 })
         }
         "/keys/{identity}/response" => json!({ "key": KEY }),
+        "/orders/reopen" => json!({ "upstream_key": "an-upstream-key", "reason": "a test" }),
         "/stored-errors/preview" => json!({ "rule": "payments", "status": 404 }),
         "/stored-errors/rerun" => {
             let errors = json!({ "rule": "payments", "status": 404 });

@@ -9,6 +9,7 @@ mod keys;
 mod manual;
 mod middleware;
 mod monitoring;
+mod order;
 mod properties;
 mod questions;
 mod settlements;

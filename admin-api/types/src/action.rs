@@ -55,4 +55,6 @@ pub enum Action {
     CheckDuplicate,
     /// A change of many selected keys in the background was started, stopped, continued or deleted.
     ChangeSelection,
+    /// An order was reopened, because its payment has failed after its answer.
+    Reopen,
 }

@@ -15,6 +15,8 @@ pub(crate) mod tests {
             rule: "payments".to_owned(),
             client: "anna".to_owned(),
             key: "order-17".to_owned(),
+            is_order: false,
+            is_earlier_try: false,
             label: String::new(),
             key_prefix: String::new(),
             upstream_key: "3a0c8916".to_owned(),

@@ -104,13 +104,17 @@ pub const fn outcome(outcome: OperationOutcome) -> (&'static str, Tone) {
         OperationOutcome::Released
         | OperationOutcome::Resolved
         | OperationOutcome::Forgotten
+        | OperationOutcome::Reopened
         | OperationOutcome::Kept => Tone::Good,
-        OperationOutcome::AlreadyReleased | OperationOutcome::AlreadyCompleted => Tone::Calm,
+        OperationOutcome::AlreadyReleased
+        | OperationOutcome::AlreadyCompleted
+        | OperationOutcome::AlreadyReopened => Tone::Calm,
         OperationOutcome::Live
         | OperationOutcome::Refused
         | OperationOutcome::TooSoon
         | OperationOutcome::Changed
         | OperationOutcome::NeedsApproval
+        | OperationOutcome::NotFoundYet
         | OperationOutcome::Unknown => Tone::Warn,
         OperationOutcome::NotFound => Tone::Bad,
     };
@@ -172,6 +176,7 @@ pub const fn action(action: Action) -> &'static str {
         Action::RevokeReportLink => "Revoke report link",
         Action::CheckDuplicate => "Mark checked",
         Action::ChangeSelection => "Change selection",
+        Action::Reopen => "Reopen order",
     }
 }
 
@@ -184,7 +189,7 @@ pub const fn is_about_a_key(action: Action) -> bool {
 /// Whether an action changes a key, and so has a result of its own.
 #[must_use]
 pub const fn changes_a_key(action: Action) -> bool {
-    matches!(action, Action::Release | Action::Resolve | Action::Forget)
+    matches!(action, Action::Release | Action::Resolve | Action::Forget | Action::Reopen)
 }
 
 /// What happened to a key.
@@ -254,6 +259,7 @@ mod tests {
             detail: String::new(),
             key: None,
             doubts: Vec::new(),
+            note: None,
         };
         assert_eq!(sentence(&[operated(Released)]), "Released.");
         let text = sentence(&[Released, Changed, Released].map(operated));

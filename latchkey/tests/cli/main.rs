@@ -2,6 +2,7 @@
 
 mod deprecated;
 mod night;
+mod orders;
 mod refusals;
 mod rights;
 mod settle;

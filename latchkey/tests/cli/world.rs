@@ -7,6 +7,7 @@ use latchkey_core::key::{KeySyntax, parse};
 use latchkey_core::operation::{
     Claim, Event, Fail, FailKind, FilterEvent, Operation, Reply, Ticket, Timing,
 };
+use latchkey_core::record::order::OrderDigest;
 use latchkey_core::record::{ExecutionId, OnAmbiguous, Subject, Terms};
 use latchkey_core::seal::Sealed;
 use latchkey_core::time::StoreTime;
@@ -92,6 +93,21 @@ impl World {
         self.filter(key, FilterEvent::Complete { ticket, outcome });
     }
 
+    /// A try of order 1001 that gets `status`. Returns its upstream key.
+    pub(crate) fn try_order(&self, key: &str, execution: u8, status: u16) -> String {
+        let mut claim = Claim { execution: ExecutionId([execution; 16]), ..claim(key) };
+        "1001".clone_into(&mut claim.subject.label);
+        claim.subject.order = Some(OrderDigest::new(None, &[b"1001".to_vec()]));
+        let order = Identity::of(&claim.subject);
+        let reply = self.send(order, FilterEvent::Claim(claim.clone()));
+        let Reply::Claimed(claimed) = reply else { panic!("not claimed: {reply:?}") };
+        let ticket = claim.ticket(claimed);
+        let upstream_key = ticket.candidate.derived_key.clone();
+        let outcome = Sealed { status, ..Sealed::default() };
+        self.send(order, FilterEvent::Complete { ticket, outcome });
+        upstream_key
+    }
+
     /// Another attempt with `key`.
     pub(crate) fn retry(&self, key: &str) {
         self.retry_under(key, |_| {});
@@ -105,8 +121,11 @@ impl World {
     }
 
     fn filter(&self, key: &str, event: FilterEvent) -> Reply {
+        self.send(Identity::from_hex(&identity(key)).unwrap(), event)
+    }
+
+    fn send(&self, identity: Identity, event: FilterEvent) -> Reply {
         let event = Event::Filter { void_after: StoreTime(1 << 53), event };
-        let identity = Identity::from_hex(&identity(key)).unwrap();
         let operations = vec![encode_operation(Operation { identity, event }).unwrap()];
         let batch = BatchRequest { gateway: None, operations }.encode_to_vec();
         let response = self.server.batch(&[], &batch);

@@ -6,6 +6,7 @@
 mod aliases;
 mod entries;
 mod find;
+mod orders;
 mod stored_errors;
 mod successes;
 
@@ -68,8 +69,16 @@ impl KeyNames {
     /// A completed record no longer has the client's `key`, so the caller supplies it.
     pub(crate) fn of(identity: Name, record: &Record, key: &str) -> Self {
         let Subject { label, request_id, .. } = &record.subject;
+        let mut names = vec![key, label, request_id, &record.candidate.derived_key];
+        // The try before may have ended without a result, so that the index lacks it. A paid order outlives
+        // the items of its older tries. To add all tries each time would take quadratic room.
+        let earlier_max = if record.has_stored_success() { usize::MAX } else { 1 };
+        for earlier in record.tries().rev().skip(1).take(earlier_max) {
+            let Subject { key, request_id, .. } = &earlier.subject;
+            names.extend([key, request_id, &earlier.candidate.derived_key].map(String::as_str));
+        }
         let mut items = Vec::new();
-        for name in [key, label, request_id, &record.candidate.derived_key] {
+        for name in names {
             if !name.is_empty() {
                 items.push(Item::new(name, &identity.0, record.expires_at()));
             }

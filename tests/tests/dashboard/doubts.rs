@@ -7,7 +7,7 @@ use latchkey_tests::scenario::{
 };
 use latchkey_tests::stage::{Options, Setup, StoreKind};
 use latchkey_tests::wait::until;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::looks::is_readable;
 use super::stand::{Seat, Visit, held_once, prove_with, with_labels};
@@ -207,6 +207,49 @@ async fn a_second_operator_has_to_tick_the_doubt_too() {
         ben.click(TICK_BOX).await?;
         send(&ben).await?;
         ben.sees("[data-outcome=released]").await
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_order_shows_its_tries_and_is_only_deleted_with_a_tick_once_it_is_paid() {
+    let once_per_order = |setup: &mut Setup| {
+        let rule = setup.rule("payments");
+        (rule["once_per"], rule["second_person"]) = ("body:reference".into(), true.into());
+        Ok(())
+    };
+    prove_with(Options::on(StoreKind::Redis), once_per_order, async |act, visit| {
+        let pay_with = |key, path| pay_without_key(path, "1001").key(key);
+        let declined = pay_with("card-a", "/payments/flaky?status=402&times=1");
+        check_status(&act.send(&declined).await?, 402)?;
+        check_status(&act.send(&pay_with("card-b", "/payments")).await?, 201)?;
+        let anna = visit.sign_in(act, "operator", "/").await?;
+        let paid = until("the order is paid", async || {
+            let found = visit.find(act, &anna.token, "acme", "card-b").await.ok();
+            Ok(found.filter(|order| order["state"] == "completed"))
+        })
+        .await?;
+        anna.opens(act, visit, "card-a", "forget").await?;
+        give_reason(&anna).await?;
+        cannot_be_sent(&anna).await?;
+        anna.sees(&format!("{TICK_BOX}[value=order_paid]")).await?;
+        anna.click_named("dialog[open] button", "Cancel").await?;
+        anna.click_named("#response button", "Show response").await?;
+        anna.sees("#response pre").await?;
+        ensure!(anna.count("#tries tbody tr").await? == 2);
+
+        let service = ["token", "create", "--name", "billing", "--role", "operator"];
+        let reopen = json!({ "upstream_key": paid["upstream_key"], "reason": "3-D Secure failed" });
+        visit
+            .api(act, act.stage.latchkey(&service)?.trim(), "/orders/reopen", Some(&reopen))
+            .await?;
+        anna.sees("#proposal").await?;
+        is_readable(&anna, "order").await?;
+        anna.click_named("#proposal button", "Approve").await?;
+        give_reason(&anna).await?;
+        send(&anna).await?;
+        anna.sees_named("#tries .badge", "Reopened").await?;
+        check_status(&act.send(&pay_with("card-c", "/payments")).await?, 201)
     })
     .await;
 }

@@ -30,9 +30,10 @@ pub(crate) fn shown(doubt: &doubt::Doubt, record: &Record) -> Doubt {
             (DoubtKind::ServiceSaidDone, fact.to_owned(), None)
         }
         doubt::Doubt::OrderPaid => {
-            let fact =
-                format!("Order {order} is paid. Without its record, any key can pay it again.");
-            (DoubtKind::OtherKeySucceeded, fact, None)
+            let name =
+                if order.is_empty() { "This order".to_owned() } else { format!("Order {order}") };
+            let fact = format!("{name} is paid. If you delete it, any request can pay it again.");
+            (DoubtKind::OrderPaid, fact, None)
         }
         doubt::Doubt::OtherKeySucceeded(other) => {
             let fact = if other.is_same_rule {

@@ -50,6 +50,8 @@ struct OtherRecord {
     subject: Subject,
     standing: Standing,
     since: StoreTime,
+    /// For an order: the names of its tries' keys.
+    try_keys: Vec<Identity>,
 }
 
 /// The other keys for each of `keys`, in their order, as far as `scope` sees them. A failure is a gap.
@@ -175,6 +177,7 @@ async fn read_records(admin: &Admin, identities: BTreeSet<Identity>, search: Sea
                 Search::BeforeRerun => Standing::before_rerun(&record),
             },
             since: record.standing_since(),
+            try_keys: record.tries().filter_map(Record::try_key).collect(),
             subject: record.subject,
         });
         records.insert(identity, other);
@@ -264,7 +267,8 @@ impl Gatherer<'_> {
         } else {
             // A completed record no longer has its key, but its identity is made of the key.
             let key = self.record.subject.key.clone();
-            Identity::of_key(&Subject { key, ..other.subject.clone() }) == Some(identity)
+            let name = Identity::of_key(&Subject { key, ..other.subject.clone() });
+            name.is_some_and(|name| name == identity || other.try_keys.contains(&name))
         };
         let is_known = |key: &OtherKey| key.identity == Some(identity) && key.shares == shares;
         let is_new = identity != self.identity && !self.others.keys.iter().any(is_known);

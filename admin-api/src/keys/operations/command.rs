@@ -1,4 +1,4 @@
-//! What an operator asks for: a release, a result, a deletion, or more time.
+//! What an operator asks for: a release, a result, a deletion, more time, or to reopen an order.
 
 use latchkey_api::audit::Action;
 use latchkey_api::keys::operations::SeenKey;
@@ -37,6 +37,7 @@ pub(crate) enum What {
     Resolve { outcome: Outcome, force: bool, grounds: Grounds },
     Forget { grounds: Grounds },
     Keep { days: u32 },
+    Reopen { upstream_key: String },
 }
 
 impl What {
@@ -47,6 +48,7 @@ impl What {
             Self::Resolve { force, .. } => (Action::Resolve, *force),
             Self::Forget { .. } => (Action::Forget, false),
             Self::Keep { .. } => (Action::Keep, false),
+            Self::Reopen { .. } => (Action::Reopen, false),
         }
     }
 
@@ -54,17 +56,20 @@ impl What {
     pub(crate) const fn outcome(&self) -> Option<&Outcome> {
         match self {
             Self::Resolve { outcome, .. } => Some(outcome),
-            Self::Release { .. } | Self::Forget { .. } | Self::Keep { .. } => None,
+            Self::Release { .. }
+            | Self::Forget { .. }
+            | Self::Keep { .. }
+            | Self::Reopen { .. } => None,
         }
     }
 
-    /// `None` if the change decides nothing.
+    /// `None` if no doubt can speak against the change.
     pub(super) const fn grounds(&self) -> Option<&Grounds> {
         match self {
             Self::Release { grounds, .. }
             | Self::Resolve { grounds, .. }
             | Self::Forget { grounds } => Some(grounds),
-            Self::Keep { .. } => None,
+            Self::Keep { .. } | Self::Reopen { .. } => None,
         }
     }
 

@@ -31,6 +31,7 @@ mod outcome;
 mod prepare;
 pub(crate) mod proposal;
 pub(crate) mod proposed_keys;
+pub(crate) mod reopen;
 mod run;
 pub(crate) mod stored_errors;
 pub(crate) mod supplied;
@@ -93,7 +94,8 @@ pub(crate) async fn resolve(
 
 /// Delete a finished key
 ///
-/// The next request with this key runs as a new one.
+/// The next request with this key runs as a new one. An order is deleted with all its tries. If the key has
+/// `doubts` against a release, such as `order_paid`, you need `despite`.
 #[utoipa::path(
     post, path = "/keys/{identity}/forget", tag = "operations", request_body = Forget,
     params(("identity" = String, Path, description = "64 hexadecimal digits", pattern = "^[0-9a-fA-F]{64}$")),

@@ -8,6 +8,8 @@ use crate::time_text;
 
 pub(super) const PROPOSED: &str = detail(OperationOutcome::NeedsApproval, false);
 
+pub(super) const NOT_FOUND_YET: &str = detail(OperationOutcome::NotFoundYet, false);
+
 pub(super) const REPEATED: &str =
     "You cannot approve your own proposal. It still waits for another operator.";
 
@@ -75,10 +77,10 @@ const fn of_reply(reply: &Reply) -> OperationOutcome {
         Reply::Operator(reply) => match reply {
             OperatorReply::Released => OperationOutcome::Released,
             OperatorReply::AlreadyReleased => OperationOutcome::AlreadyReleased,
-            OperatorReply::Resolved | OperatorReply::Reopened => OperationOutcome::Resolved,
-            OperatorReply::AlreadyCompleted | OperatorReply::AlreadyReopened => {
-                OperationOutcome::AlreadyCompleted
-            }
+            OperatorReply::Resolved => OperationOutcome::Resolved,
+            OperatorReply::AlreadyCompleted => OperationOutcome::AlreadyCompleted,
+            OperatorReply::Reopened => OperationOutcome::Reopened,
+            OperatorReply::AlreadyReopened => OperationOutcome::AlreadyReopened,
             OperatorReply::Forgotten => OperationOutcome::Forgotten,
             OperatorReply::Kept | OperatorReply::StoppedAsking | OperatorReply::NotedDone => {
                 OperationOutcome::Kept
@@ -122,6 +124,17 @@ const fn detail(outcome: OperationOutcome, force: bool) -> &'static str {
             "The key is new again. The next request with it is sent to the service."
         }
         OperationOutcome::Kept => "The key is kept longer. It still needs a decision.",
+        OperationOutcome::Reopened => {
+            "This try now counts as declined. The order can be paid again, unless another try has paid it."
+        }
+        OperationOutcome::AlreadyReopened => {
+            "This try already counts as declined. Nothing was changed."
+        }
+        OperationOutcome::NotFoundYet => {
+            "No order with this upstream key was found, but a new try can be missing for a few seconds. Nothing \
+             was changed. Repeat the call. If that does not help within minutes, check the key and the token's \
+             namespaces, or add the order's `identity`."
+        }
         OperationOutcome::Live => {
             "A request is still running. Nothing was changed. Wait until it ends, or use force: \
              the service may then process both."

@@ -11,7 +11,7 @@ use latchkey_api::problem::Code;
 use latchkey_core::doubt::{Case, NamedBy, OtherKeys, is_order_taken};
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Event, OperatorEvent, OperatorReply, Reply, Seen};
-use latchkey_core::record::{Fence, Outcome, Record};
+use latchkey_core::record::{Fence, Outcome, Record, State};
 use latchkey_core::transition::{self, Env};
 use latchkey_state::StoreError;
 use tokio::time::{Instant, timeout_at};
@@ -53,13 +53,15 @@ pub(crate) struct Change {
     pub(super) key: Option<AuditedKey>,
     /// The label, or else the key. A completed record no longer has the key.
     pub(super) name: String,
+    /// What could not be checked before a release.
+    pub(super) note: Option<&'static str>,
 }
 
 /// What the store gets.
 pub(super) enum Step {
     Apply(Box<Event>),
     Propose(Box<Draft>),
-    /// Nothing, because these doubts speak against the change.
+    /// Nothing, because these doubts speak against the change, or because of what `detail` says.
     Doubted {
         doubts: Vec<Doubt>,
         detail: String,
@@ -115,6 +117,7 @@ pub(crate) async fn prepare_with(
         label: None,
         key: None,
         name: String::new(),
+        note: None,
     };
     let read = timeout_at(deadline, admin.driver.get(identity)).await;
     let record = match read.unwrap_or_else(|_| Err(late())) {
@@ -137,7 +140,14 @@ pub(crate) async fn prepare_with(
     change.label = Some(subject.label.clone()).filter(|it| !it.is_empty());
     change.key = Some(audited_key(&record));
     change.name = change.label.clone().unwrap_or_else(|| subject.key.clone());
+    if action == Action::Release {
+        change.note = View::now(admin).summary(&identity, &record).release_note();
+    }
     let mut event = match what {
+        What::Reopen { upstream_key } => {
+            let by = Requester { actor, reason };
+            return prepare_reopening(admin, by, &record, upstream_key, change).await;
+        }
         What::Release { grounds: Grounds::Answer, .. } => OperatorEvent::Close,
         What::Release { .. } => OperatorEvent::Release { force, accepts_other_keys: false },
         What::Forget { grounds: Grounds::StoredError { location } } => {
@@ -232,13 +242,30 @@ pub(crate) async fn prepare_with(
             }
         }
         is_rerun = true;
+        if record.is_order()
+            && let State::Completed { outcome, .. } = &record.state
+        {
+            // Anna has proposed to delete one try, and a plain delete would take the whole order.
+            event = OperatorEvent::ForgetError { location: outcome.location.as_deref().copied() };
+        }
     }
     let (actor, reason) = (actor.name.clone(), reason.to_owned());
     let response = what.outcome().and_then(supplied::as_supplied);
     let (status, despite) = (change.status, doubts::kinds(&change.despite));
     let id = String::new();
-    let own =
-        Proposal { id, actor, reason, action, seen, force, status, response, despite, is_rerun };
+    let own = Proposal {
+        id,
+        actor,
+        reason,
+        action,
+        seen,
+        force,
+        status,
+        response,
+        despite,
+        is_rerun,
+        upstream_key: None,
+    };
     change.needs_pointer = proposed_keys::needs_pointer(View::now(admin), &record);
     let propose =
         |proposal, detail| Step::Propose(Box::new(Draft { proposal, replaces: stored_id, detail }));
@@ -255,6 +282,66 @@ pub(crate) async fn prepare_with(
             Step::Apply(if_as_seen(&event))
         }
         (_, None) => propose(own, outcome::PROPOSED),
+    };
+    Ok(change)
+}
+
+/// Prepares that the try with `upstream_key` counts as declined.
+///
+/// With `second_person`, the call is a proposal, as a service's answer to a question is. A service repeats
+/// its calls, so this one never replaces a different proposal.
+async fn prepare_reopening(
+    admin: &Admin,
+    Requester { actor, reason }: Requester<'_>,
+    record: &Record,
+    upstream_key: &str,
+    mut change: Change,
+) -> ApiResult<Change> {
+    change.key = Some(AuditedKey { upstream_key: upstream_key.to_owned(), ..audited_key(record) });
+    change.seen = SeenKey { fence: record.fence.0, revision: record.revision };
+    let event = Box::new(Event::Operator {
+        seen: Seen { fence: record.fence, revision: record.revision },
+        event: OperatorEvent::Reopen { derived_key: upstream_key.to_owned() },
+    });
+    if !record.terms.second_person {
+        return Ok(Change { step: Step::Apply(event), ..change });
+    }
+    if let Some(reply) = reply_if_unchanged(admin, record.clone(), &event) {
+        return Ok(Change { step: Step::Skip(Ok(reply)), ..change });
+    }
+    let own = Proposal {
+        id: String::new(),
+        actor: actor.name.clone(),
+        reason: reason.to_owned(),
+        action: Action::Reopen,
+        seen: change.seen,
+        force: false,
+        status: None,
+        response: None,
+        despite: Vec::new(),
+        is_rerun: false,
+        upstream_key: Some(upstream_key.to_owned()),
+    };
+    let Found { stored_id, waiting: first } =
+        proposal::find(admin, change.identity, record).await?;
+    change.needs_pointer = proposed_keys::needs_pointer(View::now(admin), record);
+    let propose =
+        |proposal, detail| Step::Propose(Box::new(Draft { proposal, replaces: stored_id, detail }));
+    change.step = match first {
+        Some(first) if !proposal::is_same_change(&first, &own) => {
+            let detail = format!(
+                "A different proposal of {} waits for this order. Nothing was changed. Repeat the call \
+                 when that proposal has ended.",
+                first.actor
+            );
+            Step::Doubted { doubts: Vec::new(), detail }
+        }
+        Some(first) if proposal::is_same_author(&first, &own) => propose(first, outcome::REPEATED),
+        Some(first) if proposal::begin_approval(admin, change.identity, &first).await? => {
+            change.proposed_by = Some(first.actor);
+            Step::Apply(event)
+        }
+        Some(_) | None => propose(own, outcome::PROPOSED),
     };
     Ok(change)
 }

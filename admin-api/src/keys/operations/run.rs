@@ -207,7 +207,18 @@ async fn change(admin: Arc<Admin>, intents: Vec<Intent>) -> Vec<Operated> {
 
 fn operated(change: &Change, (outcome, detail): (OperationOutcome, &str)) -> Operated {
     let (identity, name) = (change.identity.to_hex(), change.name.clone());
-    Operated { identity, name, outcome, detail: detail.to_owned(), key: None, doubts: Vec::new() }
+    let is_release =
+        matches!(outcome, OperationOutcome::Released | OperationOutcome::NeedsApproval);
+    let note = change.note.filter(|_| is_release).map(str::to_owned);
+    Operated {
+        identity,
+        name,
+        outcome,
+        detail: detail.to_owned(),
+        key: None,
+        doubts: Vec::new(),
+        note,
+    }
 }
 
 async fn summary(admin: &Admin, identity: Identity) -> ApiResult<Option<KeySummary>> {

@@ -217,6 +217,9 @@ fn next_after(operated: &Operated) -> Next {
         | OperationOutcome::AlreadyCompleted
         | OperationOutcome::Forgotten
         | OperationOutcome::Kept
+        | OperationOutcome::Reopened
+        | OperationOutcome::AlreadyReopened
+        | OperationOutcome::NotFoundYet
         | OperationOutcome::Live
         | OperationOutcome::TooSoon
         | OperationOutcome::Changed

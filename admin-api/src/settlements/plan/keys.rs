@@ -56,13 +56,23 @@ pub(crate) async fn open(
     Ok(keys)
 }
 
+fn name_of(record: &Record, by: MatchBy) -> &str {
+    match by {
+        MatchBy::Label => &record.subject.label,
+        MatchBy::Key => &record.subject.key,
+        MatchBy::UpstreamKey => &record.candidate.derived_key,
+    }
+}
+
 impl OpenKey {
     pub(crate) fn name(&self, by: MatchBy) -> &str {
-        match by {
-            MatchBy::Label => &self.record.subject.label,
-            MatchBy::Key => &self.record.subject.key,
-            MatchBy::UpstreamKey => &self.record.candidate.derived_key,
-        }
+        name_of(&self.record, by)
+    }
+
+    /// The names that only the earlier tries of an order have. A declined try no longer has its client's key.
+    pub(crate) fn earlier_names(&self, by: MatchBy) -> impl Iterator<Item = &str> {
+        let names = self.record.tries().map(move |order_try| name_of(order_try, by));
+        names.filter(move |name| !name.is_empty() && *name != self.name(by))
     }
 
     /// What people call it: its label, or else the name that is compared.

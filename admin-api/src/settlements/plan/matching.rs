@@ -9,7 +9,7 @@ use std::ops::Range;
 use latchkey_api::settlements::SettleChoices;
 
 use super::keys::OpenKey;
-use super::meaning::Meanings;
+use super::meaning::{Meanings, Role};
 use super::width::Widths;
 use crate::settlements::file::template::Template;
 use crate::settlements::file::words::{
@@ -26,6 +26,8 @@ const HEADER_LINES_MAX: usize = 30;
 /// What a line names. Keys are places in the list of open keys.
 pub(super) enum Match {
     Key(usize),
+    /// The line is about an earlier try of this order, so it decides nothing.
+    EarlierTry(usize),
     SeveralKeys {
         count: usize,
         differ_in_client_or_rule: bool,
@@ -87,6 +89,8 @@ struct Matcher<'a> {
     client: Template,
     /// The open keys by name and, if a client is chosen, by client.
     by_name: HashMap<(&'a str, &'a str), Vec<usize>>,
+    /// The same for the earlier tries of orders.
+    by_earlier_name: HashMap<(&'a str, &'a str), Vec<usize>>,
     by_outline: HashMap<Outline, Vec<usize>>,
     /// In ascending order.
     by_number: Vec<NumberedKey>,
@@ -94,6 +98,8 @@ struct Matcher<'a> {
     name_bytes_max: usize,
     /// Many lines can resemble the same many keys. Only the first line has to block them.
     already_blocked: HashSet<Similar>,
+    /// The same for the names of earlier tries, each with its client.
+    blocking_names: HashSet<(String, String)>,
     /// For each name of several keys, by the first key: whether they differ in client or rule.
     shared_names: HashMap<usize, bool>,
     matches: Matches,
@@ -142,10 +148,12 @@ impl<'a> Matcher<'a> {
             name,
             client: Template::parse(&choices.client, table)?,
             by_name: HashMap::new(),
+            by_earlier_name: HashMap::new(),
             by_outline: HashMap::new(),
             by_number: Vec::new(),
             name_bytes_max: 0,
             already_blocked: HashSet::new(),
+            blocking_names: HashSet::new(),
             shared_names: HashMap::new(),
             matches: Matches { name_columns, ..Matches::default() },
         };
@@ -157,11 +165,14 @@ impl<'a> Matcher<'a> {
     }
 
     fn index(&mut self, place: usize, key: &'a OpenKey) {
+        let client = if self.choices.client.is_empty() { "" } else { key.client() };
+        for name in key.earlier_names(self.choices.by) {
+            self.by_earlier_name.entry((name, client)).or_default().push(place);
+        }
         let name = key.name(self.choices.by);
         if name.is_empty() {
             return;
         }
-        let client = if self.choices.client.is_empty() { "" } else { key.client() };
         self.by_name.entry((name, client)).or_default().push(place);
         if !key.is_stuck() {
             return;
@@ -194,8 +205,12 @@ impl<'a> Matcher<'a> {
         // Without a readable client, the line may be about any client.
         let client = self.client.fill(line).unwrap_or_default();
         let has_name = self.matches.name_columns.iter().all(|it| !line.cell(*it).is_empty());
+        let earlier_try = has_name.then(|| self.match_earlier_try(line, &name, &client)).flatten();
         if has_name && let Some(found) = self.match_exactly(line, &name, &client) {
             return found;
+        }
+        if let Some(order) = earlier_try {
+            return Match::EarlierTry(order);
         }
         if has_totals(line) {
             return Match::NoName("This line has totals.");
@@ -223,6 +238,39 @@ impl<'a> Matcher<'a> {
                 Match::NoName("The line has the wrong number of cells, and names no stuck key.")
             }
         }
+    }
+
+    /// An order with an earlier try that `text` names.
+    ///
+    /// Try 1 was released, and try 2 is stuck. If the file says that try 1 is paid and try 2 has failed, a
+    /// release would pay the order twice. So a paid line blocks the order.
+    fn match_earlier_try(&mut self, line: &Line, text: &str, client: &str) -> Option<usize> {
+        if self.by_earlier_name.is_empty() {
+            return None;
+        }
+        let mut names = vec![text];
+        if self.choices.contains {
+            names.extend(possible_names(text));
+        }
+        let is_paid = self.meanings.role(line) == Role::Paid;
+        let mut first = None;
+        for name in names {
+            let Some(orders) = self.by_earlier_name.get(&(name, client)) else { continue };
+            first = first.or(orders.first().copied());
+            if !is_paid || !self.blocking_names.insert((name.to_owned(), client.to_owned())) {
+                continue;
+            }
+            for order in orders {
+                self.matches.blocked.entry(*order).or_insert_with(|| {
+                    format!(
+                        "Line {} says that an earlier try of this order is paid. Check it with your \
+                         provider, and decide the order on its own.",
+                        line.number
+                    )
+                });
+            }
+        }
+        first
     }
 
     fn match_exactly(&mut self, line: &Line, text: &str, client: &str) -> Option<Match> {

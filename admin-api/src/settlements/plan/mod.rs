@@ -154,6 +154,7 @@ impl Plan {
                     histories.missing.insert(MissingChoice::ClientOrRule);
                 }
                 Match::Key(_)
+                | Match::EarlierTry(_)
                 | Match::SeveralKeys { .. }
                 | Match::Unclear { .. }
                 | Match::NoKey
@@ -193,6 +194,17 @@ impl Plan {
                     )
                 };
                 Ruling { key: Some(*key), ..ruling }
+            }
+            Match::EarlierTry(order) => {
+                let ruling = if *role == Role::Paid {
+                    let why = "This line says that an earlier try of the order is paid. Check it with your \
+                               provider, and decide the order on its own.";
+                    Ruling::new(Verdict::Unsafe, why)
+                } else {
+                    let why = "This line is about an earlier try of the order. Only the current try can be stuck.";
+                    Ruling::new(Verdict::NotStuck, why)
+                };
+                Ruling { key: Some(*order), ..ruling }
             }
             Match::SeveralKeys { count, differ_in_client_or_rule } => {
                 let remedy = if *differ_in_client_or_rule {

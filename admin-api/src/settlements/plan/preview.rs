@@ -161,6 +161,13 @@ fn notes(plan: &Plan, keys_without_line: &[usize]) -> Vec<String> {
                        the file has a column with times, name it with --time-column.";
         notes.push(warning.to_owned());
     }
+    let releases = plan.rulings.iter().filter(|ruling| ruling.verdict == Verdict::ToRelease);
+    let mut released = releases.filter_map(Ruling::changed_key).map(|key| &plan.keys[key].record);
+    if released.any(|record| record.subject.label.is_empty() && !record.is_order()) {
+        let warning = "This file releases keys without a label. Latchkey cannot check whether their \
+                       clients have already paid with other keys.";
+        notes.push(warning.to_owned());
+    }
     let absent = keys_without_line.iter().map(|key| plan.keys[*key].name(*by));
     notes.extend(list("Stuck, but not in the file", absent));
     notes.extend(list("Not stuck, but paid more than once", &plan.paid_twice_without_key));

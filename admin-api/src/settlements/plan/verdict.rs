@@ -48,9 +48,12 @@ impl Verdict {
                 Self::Changed
             }
             OperationOutcome::Kept => Self::Kept,
-            OperationOutcome::Forgotten | OperationOutcome::Refused | OperationOutcome::TooSoon => {
-                Self::Failed
-            }
+            OperationOutcome::Forgotten
+            | OperationOutcome::Reopened
+            | OperationOutcome::AlreadyReopened
+            | OperationOutcome::NotFoundYet
+            | OperationOutcome::Refused
+            | OperationOutcome::TooSoon => Self::Failed,
             OperationOutcome::NeedsApproval => Self::NeedsApproval,
             OperationOutcome::Unknown => Self::Unknown,
         }

@@ -217,3 +217,18 @@ async fn an_order_that_is_paid_between_proposal_and_approval_needs_both_people_a
     assert_eq!(change(&ben, "release", despite.clone()).await["outcome"], "needs_approval");
     assert_eq!(change(&anna, "release", despite).await["outcome"], "released");
 }
+
+#[tokio::test]
+async fn a_release_without_a_label_says_what_it_could_not_check_and_is_made() {
+    for (label, has_note) in [("", true), ("1001", false)] {
+        let world = World::start().await;
+        let mut first = for_order("first");
+        label.clone_into(&mut first.subject.label);
+        hold(&world, first).await;
+        let before = page(&world).await;
+        assert_eq!(before["release_note"].is_string(), has_note);
+        let released = change(&world, "release", json!({})).await;
+        assert_eq!(released["outcome"], "released");
+        assert_eq!(released["note"], before["release_note"]);
+    }
+}

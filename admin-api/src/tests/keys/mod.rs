@@ -9,5 +9,7 @@ pub(crate) mod operations;
 mod orders;
 pub(crate) mod proposals;
 pub(crate) mod reading;
+mod reopening;
 pub(crate) mod retention;
 pub(crate) mod stored_errors;
+mod tries;

@@ -14,6 +14,7 @@ mod cases;
 mod files;
 mod formats;
 mod histories;
+mod orders;
 mod requests;
 mod rights;
 mod running;

@@ -3,7 +3,7 @@
 //! The dashboard and the command line show it. The server's tests compare it with what really
 //! happens.
 
-use super::summary::KeyState;
+use super::summary::{KeyState, KeySummary};
 
 /// What an operator does to a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,6 +34,12 @@ const RETRY_RUNS: &str = "The client's next retry is sent to the service. First 
 pub const STILL_LISTENING: &str = "The service may still be working, even if its records show nothing yet. The gateway listens for \
      its late answer, which decides the key without you. If you decide now, the operation may run \
      twice, or get the wrong result.";
+
+const RELEASES_ORDER: &str =
+    "A release frees the whole order: the next request runs, also with another key.";
+
+const DELETES_ORDER: &str =
+    "This deletes the whole order with all its tries. The next request for it runs, with any key.";
 
 const RETRIES_GET_RESULT: &str =
     "Every retry gets the result that you enter. Nothing more is sent to the service.";
@@ -91,6 +97,30 @@ impl KeyAction {
                 Effect::Impossible("This key has no final result yet. Release or resolve it first.")
             }
         }
+    }
+
+    /// What else you should know before you do this to `key`.
+    #[must_use]
+    pub fn note(self, key: &KeySummary) -> Option<&'static str> {
+        match (self, self.effect(key.state)) {
+            (Self::Resolve, _) | (_, Effect::Impossible(_)) => None,
+            (Self::Release, _) if key.is_order => Some(RELEASES_ORDER),
+            (Self::Release, _) => key.release_note(),
+            (Self::Delete, _) => key.is_order.then_some(DELETES_ORDER),
+        }
+    }
+
+    /// Each note about `keys` once, with the number of keys that it is about.
+    #[must_use]
+    pub fn notes(self, keys: &[KeySummary]) -> Vec<(&'static str, usize)> {
+        let mut notes: Vec<(&str, usize)> = Vec::new();
+        for note in keys.iter().filter_map(|key| self.note(key)) {
+            match notes.iter_mut().find(|(known, _)| *known == note) {
+                Some((_, count)) => *count += 1,
+                None => notes.push((note, 1)),
+            }
+        }
+        notes
     }
 
     /// Whether it may record a success for an operation that never ran.

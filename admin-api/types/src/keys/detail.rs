@@ -5,6 +5,7 @@ use strum::{EnumIter, IntoStaticStr};
 
 use super::doubts::KeyDoubts;
 use super::operations::Proposal;
+use super::orders::OrderTry;
 use super::responses::StoredResponse;
 use super::summary::KeySummary;
 use crate::questions::KeyQuestions;
@@ -31,6 +32,12 @@ pub struct KeyDetail {
     /// Why the key is left to a person although its rule or this server is set up for asking, in sentences.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub not_asking_because: Option<String>,
+    /// The tries of an order, oldest first. An order keeps at most 1,200. Empty for a key.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub tries: Vec<OrderTry>,
+    /// What Latchkey cannot check before a release, in sentences. Unlike a doubt, it refuses nothing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub release_note: Option<String>,
     /// The key's history, oldest first.
     pub timeline: Vec<Happening>,
     /// How many retries were rejected. Other servers add theirs within seconds.

@@ -50,13 +50,15 @@ pub enum DoubtKind {
     CannotCheck,
     /// The service has answered a question about this key with "done".
     ServiceSaidDone,
+    /// The order is paid. If you delete it, any request can pay it again.
+    OrderPaid,
 }
 
 /// What speaks against each decision about a key.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct KeyDoubts {
-    /// Against a release, and against deleting a key that has no result.
+    /// Against a release, and against deleting the key.
     pub release: Vec<Doubt>,
     /// Against recording a success: a status below 400, except 307 and 308.
     pub success: Vec<Doubt>,

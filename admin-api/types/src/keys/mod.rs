@@ -5,6 +5,7 @@ mod detail;
 pub mod doubts;
 pub mod list;
 pub mod operations;
+pub mod orders;
 mod responses;
 pub mod retention;
 pub mod stored_errors;

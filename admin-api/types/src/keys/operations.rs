@@ -98,7 +98,7 @@ pub struct Proposal {
     pub actor: String,
     /// Their reason.
     pub reason: String,
-    /// `release`, `resolve` or `forget`.
+    /// `release`, `resolve`, `forget` or `reopen`.
     pub action: Action,
     /// The version of the key that they saw.
     pub seen: SeenKey,
@@ -114,6 +114,9 @@ pub struct Proposal {
     /// Whether it lets a stored error run again. An approval then checks the other keys of the order.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_rerun: bool,
+    /// For `reopen`: the upstream key of the try whose payment has failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub upstream_key: Option<String>,
 }
 
 /// Ends a proposal without changing its key. The response is the [`Proposal`] that has ended.
@@ -214,6 +217,9 @@ pub struct Operated {
     /// The doubts that were not overridden. If there are any, the outcome is `refused`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub doubts: Vec<Doubt>,
+    /// What Latchkey could not check before a release, in sentences.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub note: Option<String>,
 }
 
 /// The results of a bulk operation.
@@ -256,6 +262,12 @@ pub enum OperationOutcome {
     NeedsApproval,
     /// The store did not answer. The key may have been changed, or not.
     Unknown,
+    /// The try counts as declined.
+    Reopened,
+    /// The try was reopened or declined before; nothing was changed.
+    AlreadyReopened,
+    /// No order with this try was found, but a search can miss a new one; nothing was changed.
+    NotFoundYet,
 }
 
 /// The reason in `text`, if it is valid: 1 to [`REASON_MAX`] characters on one line.
@@ -286,7 +298,7 @@ pub(crate) fn reason_schema() -> Object {
 // === impl Proposal ===
 
 impl Proposal {
-    /// What it does to the key.
+    /// What it does to the key, unless it reopens an order.
     #[must_use]
     pub fn key_action(&self) -> KeyAction {
         let is_it = |it: &KeyAction| it.name() == <&str>::from(self.action);
@@ -296,6 +308,12 @@ impl Proposal {
     /// What it is about, in a sentence.
     #[must_use]
     pub fn sentence(&self) -> String {
+        if let Some(upstream_key) = &self.upstream_key {
+            return format!(
+                "{} wants to reopen the order, because its try {upstream_key} has failed. Reason: {}",
+                self.actor, self.reason
+            );
+        }
         let what = match (self.key_action(), self.status) {
             (_, Some(status)) => format!("record the status {status}"),
             (KeyAction::Delete, None) => "delete the key".to_owned(),
@@ -366,6 +384,9 @@ impl OperationOutcome {
             Self::NotFound => "Key not found",
             Self::NeedsApproval => "Needs approval",
             Self::Unknown => "Result unknown: reload the key",
+            Self::Reopened => "Reopened",
+            Self::AlreadyReopened => "Already reopened",
+            Self::NotFoundYet => "Order not found yet",
         }
     }
 
@@ -378,8 +399,15 @@ impl OperationOutcome {
             | Self::Resolved
             | Self::AlreadyCompleted
             | Self::Forgotten
-            | Self::Kept => 200,
-            Self::Live | Self::Refused | Self::TooSoon | Self::Changed | Self::NeedsApproval => 409,
+            | Self::Kept
+            | Self::Reopened
+            | Self::AlreadyReopened => 200,
+            Self::Live
+            | Self::Refused
+            | Self::TooSoon
+            | Self::Changed
+            | Self::NeedsApproval
+            | Self::NotFoundYet => 409,
             Self::NotFound => 404,
             Self::Unknown => 504,
         }

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// A stored response. To read it, you need the client's key.
+/// A stored response. To read it, you need the client's key, unless it is an order's.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct StoredResponse {
@@ -31,7 +31,8 @@ pub struct HeaderLine {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct OpenResponse {
-    /// The key that the client sent.
+    /// The key that the client sent. An order's response needs none.
+    #[serde(default)]
     pub key: String,
 }
 

@@ -45,6 +45,10 @@ pub const ASKING_LABEL: &str = "Asking the service";
 /// What people see instead of the state while a proposal for a key waits for a second operator.
 pub const APPROVAL_LABEL: &str = "Needs approval";
 
+/// What a release of a key without a label says.
+const NO_LABEL_NOTE: &str = "Latchkey cannot check whether the client has already paid with another key, \
+    because the key has no label. For future keys, set `once_per` or `label` in the rule.";
+
 /// A key in a list.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -57,8 +61,15 @@ pub struct KeySummary {
     pub rule: String,
     /// The client's name. Empty for anonymous clients.
     pub client: String,
-    /// The key that the client sent. Empty once the key is completed.
+    /// The key that the client sent. Empty once the key is completed, and if an order's request had none.
     pub key: String,
+    /// Whether this is an order of a rule with `once_per`. The other fields then describe its current try.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_order: bool,
+    /// Whether a search has found an order by the name of an earlier try. The other fields then describe that
+    /// try, so a change with its `fence` is refused.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_earlier_try: bool,
     /// Your own number for the operation, from the rule's `label`. Empty if it has none.
     #[serde(default)]
     pub label: String,
@@ -195,6 +206,14 @@ impl KeySummary {
     #[must_use]
     pub const fn state_label_without_proposal(&self) -> &'static str {
         if self.asking { ASKING_LABEL } else { self.state.label() }
+    }
+
+    /// What Latchkey cannot check before a release of this key. An order needs no such check.
+    #[must_use]
+    pub fn release_note(&self) -> Option<&'static str> {
+        let is_unchecked =
+            self.label.is_empty() && !self.is_order && self.state != KeyState::Completed;
+        is_unchecked.then_some(NO_LABEL_NOTE)
     }
 
     /// What happened to the last attempt, in a sentence.

@@ -10,7 +10,7 @@ use crate::app::widgets::parts::live;
 use crate::app::widgets::{dialog, icons, parts};
 use crate::logic::failure::Failure;
 use crate::logic::route::Route;
-use crate::logic::words;
+use crate::logic::words::{self, Tone};
 
 /// The dialog.
 pub(crate) fn find(app: App) -> AnyView {
@@ -37,7 +37,8 @@ pub(crate) fn find(app: App) -> AnyView {
             }
             match answer {
                 Ok(all) => match all.keys.as_slice() {
-                    [key] => {
+                    // The page is about the current try, so the list first says that you named another one.
+                    [key] if !key.is_earlier_try => {
                         app.finding.set(false);
                         app.go(&Route::Key(key.identity.clone()), "");
                     }
@@ -94,9 +95,14 @@ fn listed(FoundKeys { keys, more, .. }: &FoundKeys) -> AnyView {
     }
     let rows = keys.iter().map(|key| {
         let link = href(&Route::Key(key.identity.clone()), "");
+        let badge = if key.is_earlier_try {
+            parts::badge("Earlier try of this order", Tone::Calm, icons::of_tone(Tone::Calm))
+        } else {
+            parts::key_badge(key)
+        };
         view! {
             <li data-identity=key.identity.clone()>
-                <a href=link>{key.name().to_owned()}</a>{parts::key_badge(key)}
+                <a href=link>{key.name().to_owned()}</a>{badge}
                 <span class="faint">{key.last_status.map(|it| format!("Status {it} \u{b7} "))}{key.request.clone()}" \u{b7} "{words::client(&key.client).to_owned()}</span>
             </li>
         }

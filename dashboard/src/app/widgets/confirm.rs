@@ -2,7 +2,9 @@
 
 use latchkey_api::access::EndAccess;
 use latchkey_api::duplicates::{CheckDuplicates, CheckedDuplicates};
-use latchkey_api::keys::operations::EndProposal;
+use latchkey_api::keys::operations::{EndProposal, Operated};
+use latchkey_api::keys::orders::Reopen;
+use latchkey_api::problem::{Code, Problem};
 use leptos::prelude::*;
 use serde::de::IgnoredAny;
 
@@ -12,6 +14,7 @@ use crate::app::App;
 use crate::app::browser::fetch;
 use crate::app::browser::poll::Poll;
 use crate::logic::actions::barred;
+use crate::logic::failure::Failure;
 
 /// What you are asked to confirm.
 #[derive(Clone, Default)]
@@ -39,6 +42,8 @@ pub(crate) enum RequestBody {
     Proposal { id: String },
     /// Your reason, and the entries of "May have run twice" that you have checked.
     Duplicates { ids: Vec<String> },
+    /// Your reason, an order, and its try that has failed.
+    Reopen { identity: String, upstream_key: String },
 }
 
 /// A page's dialog, and its current question.
@@ -122,7 +127,27 @@ async fn send(Question { path, body, .. }: Question, reason: String) -> fetch::A
         RequestBody::Proposal { id } => {
             fetch::post(&path, &EndProposal { proposal: id, reason }).await
         }
+        RequestBody::Reopen { identity, upstream_key } => {
+            let reopen = Reopen { upstream_key, reason, identity: Some(identity) };
+            ended_if_done(fetch::post(&path, &reopen).await?)
+        }
     }
+}
+
+/// An operation that has changed nothing keeps the dialog open, with its reason.
+fn ended_if_done(Operated { outcome, detail, .. }: Operated) -> fetch::ApiResult<Ended> {
+    let status = outcome.status();
+    if status == 200 {
+        return Ok(Ended { _id: IgnoredAny });
+    }
+    Err(Failure::Problem(Box::new(Problem {
+        r#type: String::new(),
+        title: outcome.label().to_owned(),
+        status,
+        detail,
+        code: if status >= 500 { Code::Internal } else { Code::Unprocessable },
+        request: String::new(),
+    })))
 }
 
 /// What has ended. A problem has no id.

@@ -121,7 +121,7 @@ fn outcome(entry: &AuditEntry) -> &'static str {
         (
             Phase::Outcome,
             None,
-            Action::Release | Action::Resolve | Action::Forget | Action::Keep,
+            Action::Release | Action::Resolve | Action::Forget | Action::Keep | Action::Reopen,
         ) => "unknown",
         (Phase::Outcome, None, Action::Expire) => "undecided",
         (

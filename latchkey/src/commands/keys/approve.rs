@@ -5,7 +5,7 @@ use latchkey_api::keys::operations::{Proposal, Selected};
 
 use super::change::{Overrides, Wanted, is_done, plan, report, unknown};
 use super::find::{Filters, Which};
-use super::{details, find};
+use super::{details, find, reopen};
 use crate::commands::shared::arguments::ChangeArguments;
 use crate::commands::shared::failure::Failure;
 use crate::commands::shared::http::Client;
@@ -53,6 +53,10 @@ pub(super) fn run(
     if id.as_ref().is_some_and(|it| *it != details::proposal_id(proposal)) {
         let why = "A different proposal waits now. Nothing was changed. Read it with `latchkey keys show`.";
         return Err(Failure::NotDone(why.to_owned()));
+    }
+    if let Some(upstream_key) = &proposal.upstream_key {
+        print_aside(&details::all(&detail));
+        return reopen::confirm_and_send(&client, change, &identity, upstream_key);
     }
     let action = proposal.key_action();
     let Proposal { seen, force, status, response, .. } = proposal.clone();

@@ -164,6 +164,10 @@ pub(super) fn plan(keys: &[KeySummary], action: KeyAction, force: bool) -> Strin
         };
         plan += &format!("\n{} ({count}): {effect}\n", state.label());
     }
+    for (note, count) in action.notes(keys) {
+        let about = if keys.len() > 1 { format!(" ({count})") } else { String::new() };
+        plan += &format!("\nNote{about}: {note}\n");
+    }
     // Older servers do not say how long a result stays.
     let shortest_us = keys.iter().map(|key| key.resolved_retention_us).min().unwrap_or(0);
     if action == KeyAction::Resolve && shortest_us > 0 {

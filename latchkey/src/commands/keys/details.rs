@@ -2,6 +2,7 @@
 
 use latchkey_api::Named as _;
 use latchkey_api::keys::operations::Proposal;
+use latchkey_api::keys::orders::{self, OrderTry};
 use latchkey_api::keys::{Happening, KeyDetail, KeyState, KeySummary};
 use latchkey_api::questions::AnsweredQuestion;
 
@@ -11,9 +12,28 @@ use crate::text;
 /// Digits of an execution in a timeline.
 const EXECUTION_DIGITS: usize = 8;
 
+/// How many of an order's tries are shown, unless you ask for all.
+const TRIES_SHOWN: usize = 20;
+
 /// The details of a key.
 pub(super) fn all(detail: &KeyDetail) -> String {
+    with_tries(detail, TRIES_SHOWN)
+}
+
+/// The same with the latest `tries_max` tries of an order.
+pub(super) fn with_tries(detail: &KeyDetail, tries_max: usize) -> String {
     let mut output = facts(detail);
+    if !detail.tries.is_empty() {
+        let meaning = orders::meaning(&detail.tries);
+        output += &format!("\n{meaning} The other lines are about its current try.\n");
+        let shown = orders::latest(&detail.tries, tries_max);
+        output += &try_table(&shown);
+        if shown.len() < detail.tries.len() {
+            let (shown, all) = (shown.len(), detail.tries.len());
+            output +=
+                &format!("{shown} of {all} tries. `latchkey keys show --all-tries` lists all.\n");
+        }
+    }
     if !detail.timeline.is_empty() {
         output += &format!("\nTimeline\n{}", timeline(&detail.timeline, detail.now_us));
     }
@@ -41,8 +61,9 @@ pub(super) fn all(detail: &KeyDetail) -> String {
             (true, None) => "an operator's",
             (false, _) => "the service's",
         };
+        let lock = if detail.summary.is_order { "" } else { " with the client's key" };
         output += &format!(
-            "\nOutcome: {by}, status {}. The response is encrypted with the client's key.\n",
+            "\nOutcome: {by}, status {}. The response is encrypted{lock}.\n",
             response.status
         );
     }
@@ -74,6 +95,7 @@ fn facts(detail: &KeyDetail) -> String {
     let too_long = key.stuck && key.state == KeyState::InProgress;
     let too_long = if too_long { " for too long" } else { "" };
     let name = match &*key.key {
+        "" if key.is_order => "none, or not stored any more".to_owned(),
         "" => "not stored any more".to_owned(),
         name => name.to_owned(),
     };
@@ -134,6 +156,23 @@ fn meaning(key: &KeySummary) -> &'static str {
         KeyState::Held => "we don't know whether the request went through",
         KeyState::Completed => "all retries get the stored result",
     }
+}
+
+fn try_table(tries: &[&OrderTry]) -> String {
+    let mut table = Table::new(&["TRY", "BEGAN", "UPSTREAM KEY", "STANDING", "STATUS", "NOTE"]);
+    for order_try in tries {
+        let notes = [(order_try.is_current, "current"), (order_try.is_reopened, "reopened")];
+        let notes: Vec<_> = notes.iter().filter(|(holds, _)| *holds).map(|(_, it)| *it).collect();
+        table.add([
+            order_try.number.to_string(),
+            text::time(order_try.created_at_us),
+            order_try.upstream_key.clone(),
+            order_try.standing.clone(),
+            order_try.status.map(|status| status.to_string()).unwrap_or_default(),
+            notes.join(", "),
+        ]);
+    }
+    table.lines()
 }
 
 /// Scripts count columns, so only the last one has words for people.

@@ -47,7 +47,7 @@ pub struct Filters {
 /// The keys of a change.
 #[derive(Args, Clone, Debug)]
 pub struct Which {
-    /// Keys, each by a whole name: the client's key, 8 or more digits of an identity, the upstream
+    /// Keys, each by a whole name: the label, the client's key, 8 or more digits of an identity, the upstream
     /// key, or a request id
     #[arg(id = "key", value_name = "KEY")]
     pub keys: Vec<String>,
@@ -96,6 +96,13 @@ fn one(
             text::shown(name)
         ))),
         [] => Err(not_found(name)),
+        [key] if key.is_earlier_try && whole => Err(Failure::NotDone(format!(
+            "This name belongs to an earlier try of the order {}, and only the current try can be changed. \
+             Nothing was changed. Look at the order with `latchkey keys show {}`, and use that identity to \
+             change it.",
+            text::shown(key.name()),
+            key.identity,
+        ))),
         [key] if found.exact || !whole => Ok((key.clone(), found.now_us)),
         several => {
             // A client can have one key under several identities. Only the wide table has whole ones.

@@ -34,7 +34,8 @@ pub(super) fn table(keys: &[KeySummary], now_us: u64, wide: bool) -> Table {
         let mut cells = vec![
             identity,
             name(&key.key),
-            key.state_label_without_proposal().to_owned(),
+            if key.is_earlier_try { "Earlier try" } else { key.state_label_without_proposal() }
+                .to_owned(),
             cause,
             text::age(key.created_at_us, now_us),
             format!("{}/{}", key.sent, key.attempts_max),

@@ -14,6 +14,7 @@ mod keep;
 mod key_table;
 mod list;
 mod release;
+mod reopen;
 mod resolve;
 mod show;
 mod stored_errors;
@@ -68,6 +69,13 @@ pub enum KeysCommand {
     #[command(name = "delete", alias = "forget", after_long_help = SERVER_HELP)]
     Delete(delete::DeleteArguments),
 
+    /// Let an order be paid again, because its pending payment has failed
+    ///
+    /// For rules with `once_per`. The try with this upstream key counts as declined. Other tries stay as
+    /// they are.
+    #[command(after_long_help = SERVER_HELP)]
+    Reopen(reopen::ReopenArguments),
+
     /// List the stored errors and redirects that retries keep getting
     #[command(after_long_help = SERVER_HELP)]
     Errors(Watched),
@@ -103,6 +111,7 @@ pub(crate) fn run(command: &KeysCommand) -> Result<(), Failure> {
         KeysCommand::Settle(arguments) => settlements::run(arguments),
         KeysCommand::Keep(arguments) => keep::run(arguments),
         KeysCommand::Delete(arguments) => delete::run(arguments),
+        KeysCommand::Reopen(arguments) => reopen::run(arguments),
         KeysCommand::Errors(watched) => watch(watched, || stored_errors::list(watched)),
         KeysCommand::Rerun(arguments) => stored_errors::rerun(arguments),
         KeysCommand::Approve(arguments) => approve::run(arguments),

@@ -13,7 +13,7 @@ use crate::output::{print, print_json};
 /// The arguments of `keys show`.
 #[derive(Args, Debug)]
 pub struct ShowArguments {
-    /// The client's key or a part of it, the first digits of an identity, the upstream key, or a
+    /// The label or the client's key, or a part of either, the first digits of an identity, the upstream key, or a
     /// request id; - reads it from standard input
     #[arg(value_name = "KEY", required = true)]
     pub key: Option<String>,
@@ -25,6 +25,10 @@ pub struct ShowArguments {
     /// Only keys of this client; '' for anonymous clients
     #[arg(long, value_name = "NAME")]
     pub client: Option<String>,
+
+    /// List all tries of an order, and not only the latest 20
+    #[arg(long)]
+    pub all_tries: bool,
 
     /// Where.
     #[command(flatten)]
@@ -39,6 +43,8 @@ pub(super) fn run(arguments: &ShowArguments) -> Result<(), Failure> {
     terminal::check_no_key_is_left(arguments.key.iter().chain(&arguments.deprecated.client_key))?;
     if arguments.server.json {
         print_json(&response.text);
+    } else if arguments.all_tries {
+        print(&details::with_tries(&response.body, usize::MAX));
     } else {
         print(&details::all(&response.body));
     }

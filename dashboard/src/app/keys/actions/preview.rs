@@ -37,7 +37,12 @@ pub(super) fn preview(action: KeyAction, keys: &[KeySummary]) -> AnyView {
     let listening = (listening > 0 && keys.len() > 1).then(|| {
         view! { <section class="risky" id="timed-out"><p>{words::keys(listening)}" timed out. "{STILL_LISTENING}</p></section> }
     });
-    view! { {intro}<div class="preview" role="region" tabindex="0" aria-label="What will happen">{listening}{states}</div> }
+    let mut notes = Vec::new();
+    for (note, count) in action.notes(keys) {
+        let about = (keys.len() > 1).then(|| format!("{}: ", words::keys(count)));
+        notes.push(view! { <p data-note="">{about}{note}</p> });
+    }
+    view! { {intro}<div class="preview" role="region" tabindex="0" aria-label="What will happen">{listening}{states}</div>{notes} }
         .into_any()
 }
 

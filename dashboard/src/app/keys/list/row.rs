@@ -30,7 +30,11 @@ pub(super) fn row(it: Page, row: Row) -> AnyView {
     let state = key.clone();
     let state = Memo::new(move |_| state.with(|key| (key.state, key.stuck)));
     let (name, request) = key.with_untracked(|it| {
-        let key = if it.label.is_empty() { String::new() } else { format!(" \u{b7} {}", it.key) };
+        let key = if it.label.is_empty() || it.key.is_empty() {
+            String::new()
+        } else {
+            format!(" \u{b7} {}", it.key)
+        };
         (it.name().to_owned(), format!("{}{key}", it.request))
     });
     let toggle = toggled(it, identity.clone());

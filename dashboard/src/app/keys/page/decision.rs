@@ -91,7 +91,9 @@ pub(super) fn decision(it: Page, detail: &KeyDetail) -> AnyView {
 
 /// What speaks against any decision.
 fn doubts_notice(detail: &KeyDetail) -> Option<AnyView> {
-    let all = detail.doubts.all();
+    let mut all = detail.doubts.all();
+    // Every paid order has this doubt, so only the dialog that deletes the order shows it.
+    all.retain(|doubt| doubt.kind != DoubtKind::OrderPaid);
     if all.is_empty() {
         return None;
     }
@@ -122,6 +124,7 @@ fn action_button(it: Page, action: KeyAction, key: &KeySummary) -> AnyView {
     let id = format!("why-{}", action.name());
     // Deleting can make a payment run twice, and is the only thing that a completed key offers.
     let (described, is_rare) = (id.clone(), action == KeyAction::Delete);
+    let note = action.note(key).map(|note| view! { <p class="faint" data-note="">{note}</p> });
     let says = move || match (why.get(), action.effect(state)) {
         (Some(why), _) => why,
         (None, Effect::Does(text) | Effect::DoesByForce(text) | Effect::Impossible(text)) => {
@@ -135,6 +138,7 @@ fn action_button(it: Page, action: KeyAction, key: &KeySummary) -> AnyView {
                 {button(action, state)}
             </button>
             <p class="faint" id=id>{live(says)}</p>
+            {note}
         </div>
     }
     .into_any()

@@ -7,6 +7,7 @@ mod proposal;
 mod questions;
 mod response;
 mod timeline;
+mod tries;
 
 use latchkey_api::keys::KeyDetail;
 use latchkey_api::keys::actions::KeyAction;
@@ -106,6 +107,7 @@ const LEASE_STEP_US: u64 = 500_000;
 /// The key's name, or the beginning of the identity while that is loading.
 fn name(it: Page, identity: &str) -> String {
     it.detail.with(|detail| match detail {
+        Some(detail) if detail.summary.is_order => format!("Order {}", detail.summary.name()),
         Some(detail) => detail.summary.name().to_owned(),
         None => format!("Key {}", start(identity)),
     })
@@ -141,6 +143,7 @@ fn known(it: Page, identity: &str) -> AnyView {
         <section class="card decision" aria-labelledby="heading">
             {steady(decision::evidence)}{expiry::warning(it)}{steady(decision::decision)}
         </section>
+        {tries::tries(it)}
         {part(questions::answers)}
         <section class="card" aria-labelledby="timeline-title">
             <h2 id="timeline-title">"Timeline"</h2>{part(timeline::timeline)}{timeline::unfold_button(it)}

@@ -25,16 +25,36 @@ pub(super) fn notice(page: Page, detail: &KeyDetail, proposal: &Proposal) -> Any
         path: format!("/keys/{}/proposal/{path_end}", detail.summary.identity),
         body: RequestBody::Proposal { id: proposal.id.clone() },
     };
-    let (shown_detail, shown_proposal) = (detail.clone(), proposal.clone());
-    let approve = move |_| page.app.acting.approve(&shown_detail, shown_proposal.clone());
+    let approve = match &proposal.upstream_key {
+        Some(upstream_key) if may_approve => {
+            page.confirming.button("primary", reopening(detail, upstream_key))
+        }
+        _ => {
+            let (detail, proposal) = (detail.clone(), proposal.clone());
+            let approve = move |_| page.app.acting.approve(&detail, proposal.clone());
+            view! { <button type="button" class="primary" id="approve" disabled=!may_approve on:click=approve>"Approve\u{2026}"</button> }
+                .into_any()
+        }
+    };
     let more = view! {
         {actions::proposed_response(proposal)}
         <div class="buttons start">
-            <button type="button" class="primary" id="approve" disabled=!may_approve on:click=approve>"Approve\u{2026}"</button>
+            {approve}
             {page.confirming.button("", end)}
         </div>
     };
     let title = "Needs approval".to_owned();
     let notice = parts::notice(Tone::Busy, title, proposal.sentence(), Some(more.into_any()));
     view! { <div id="proposal">{notice}</div> }.into_any()
+}
+
+fn reopening(detail: &KeyDetail, upstream_key: &str) -> Question {
+    let (identity, upstream_key) = (detail.summary.identity.clone(), upstream_key.to_owned());
+    Question {
+        action: "Approve",
+        title: format!("Approve that order {} is reopened", detail.summary.name()),
+        consequence: "The try counts as declined, so the order can be paid again. First make sure that its payment has failed.",
+        path: "/orders/reopen".to_owned(),
+        body: RequestBody::Reopen { identity, upstream_key },
+    }
 }

@@ -1,5 +1,5 @@
-//! The stored response. It is encrypted with the client's key, so people have to enter that. Each view
-//! is in the audit log.
+//! The stored response. It is encrypted with the client's key, so people have to enter that, except for an
+//! order. Each view is in the audit log.
 
 use latchkey_api::keys::{HeaderLine, OpenResponse, OpenedResponse, StoredBody, StoredResponse};
 use leptos::prelude::*;
@@ -23,17 +23,26 @@ enum Content {
 
 /// The response, if there is one.
 pub(super) fn response(it: Page, identity: String) -> AnyView {
-    let stored =
-        Memo::new(move |_| it.detail.with(|it| it.as_ref().and_then(|it| it.response.clone())));
+    // With the fence, an order's next try closes the response of the try before.
+    let stored = Memo::new(move |_| {
+        it.detail.with(|detail| {
+            let detail = detail.as_ref()?;
+            Some((detail.response.clone()?, detail.summary.is_order, detail.summary.fence))
+        })
+    });
     let was_asked = move || {
         it.detail
             .with_untracked(|detail| detail.as_ref().is_some_and(|key| key.questions.is_some()))
     };
-    let drawn = move || stored.get().map(|stored| filled(it.app, &identity, &stored, was_asked()));
+    let drawn = move || {
+        stored.get().map(|(stored, is_order, _)| {
+            filled(&stored, was_asked(), content(it.app, identity.clone(), !is_order))
+        })
+    };
     live(drawn)
 }
 
-fn filled(app: App, identity: &str, stored: &StoredResponse, was_asked: bool) -> AnyView {
+fn filled(stored: &StoredResponse, was_asked: bool, content: AnyView) -> AnyView {
     let from = match (stored.by_operator, was_asked) {
         (true, true) => "from the service's answer or an operator. The timeline says which.",
         (true, false) => "entered by an operator.",
@@ -43,13 +52,13 @@ fn filled(app: App, identity: &str, stored: &StoredResponse, was_asked: bool) ->
         <section id="response" class="card" aria-labelledby="response-title">
             <h2 id="response-title">"Stored response"</h2>
             <p><strong class="response-status">{stored.status}</strong>" "{from}</p>
-            {content(app, identity.to_owned())}
+            {content}
         </section>
     }
     .into_any()
 }
 
-fn content(app: App, identity: String) -> AnyView {
+fn content(app: App, identity: String, needs_key: bool) -> AnyView {
     let shown = RwSignal::new(Content::Closed);
     let open = Callback::new(move |key: String| {
         let path = format!("/keys/{identity}/response");
@@ -66,39 +75,44 @@ fn content(app: App, identity: String) -> AnyView {
         });
     });
     let drawn = move || match shown.get() {
-        Content::Closed => form(app, open),
+        Content::Closed => form(app, open, needs_key),
         Content::Opening => parts::waiting(),
         Content::Open(opened) => opened_response(&opened),
         Content::Failed(failure) => {
-            view! { {parts::failed(&failure)} {form(app, open)} }.into_any()
+            view! { {parts::failed(&failure)} {form(app, open, needs_key)} }.into_any()
         }
     };
     live(drawn)
 }
 
-fn form(app: App, open: Callback<String>) -> AnyView {
+fn form(app: App, open: Callback<String>, needs_key: bool) -> AnyView {
     let key = RwSignal::new(String::new());
     let may = move || app.me().is_some_and(|me| me.may_see_bodies);
-    let why = move || {
-        if may() {
+    let why = move || match (may(), needs_key) {
+        (true, true) => {
             "It is encrypted with the client's key. The audit log records that you viewed it."
-        } else {
-            "You don't have access to stored responses."
         }
+        (true, false) => "The audit log records that you viewed it.",
+        (false, _) => "You don't have access to stored responses.",
     };
     let submit = move |event: web_sys::SubmitEvent| {
         event.prevent_default();
         open.run(key.get_untracked().trim().to_owned());
     };
-    view! {
-        <form class="action" on:submit=submit>
+    let field = needs_key.then(|| {
+        view! {
             <label class="field wide">
                 <span>"The client's key"</span>
                 <input type="text" name="client-key" autocomplete="off" spellcheck="false"
                     aria-describedby="why-key" disabled=move || !may() bind:value=key />
             </label>
+        }
+    });
+    view! {
+        <form class="action" on:submit=submit>
+            {field}
             <button type="submit"
-                disabled=move || !may() || key.with(|key| key.trim().is_empty())>
+                disabled=move || !may() || (needs_key && key.with(|key| key.trim().is_empty()))>
                 "Show response"
             </button>
             <p class="faint" id="why-key">{live(why)}</p>

@@ -1,0 +1,180 @@
+//! Reopens an order whose payment has failed after its answer, as after 202 or 3-D Secure.
+//!
+//! A service calls this, and repeats the call until it gets 200. The call names a try, and not a version of
+//! the order, so a late copy changes no newer try.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::State;
+use axum::http::header::RETRY_AFTER;
+use axum::http::{HeaderValue, StatusCode};
+use axum::response::{IntoResponse as _, Response};
+use latchkey_api::audit::{Action, AuditEntry, AuditedKey, Phase};
+use latchkey_api::keys::operations::{Operated, OperationOutcome, SeenKey};
+use latchkey_api::keys::orders::{Reopen, UPSTREAM_KEY_MAX};
+use latchkey_core::key::identity::Identity;
+use latchkey_state::endpoint::STORE_TIMEOUT;
+use tokio::time::{Instant, timeout};
+
+use super::command::late;
+use super::{Requester, Target, What, commit, outcome, prepare};
+use crate::auth::Actor;
+use crate::auth::extract::Operator;
+use crate::http::json::Body;
+use crate::http::problem::{ApiError, ApiResult};
+use crate::keys::names::identity;
+use crate::keys::open::{WaitingKeys, open_keys};
+use crate::keys::tries;
+use crate::{Admin, audit};
+
+/// How many records with one upstream key are read. Usually there is one.
+const READ_MAX: usize = 16;
+
+/// When to come again, in seconds. Servers write the search index once a second.
+const COME_AGAIN_S: u16 = 2;
+
+/// A try of an order.
+struct FoundTry {
+    order: Target,
+    /// As the record spells it.
+    upstream_key: String,
+}
+
+/// Reopen an order whose pending payment has failed
+///
+/// The try with this upstream key then counts as declined, so the order can be paid again. A repeated or late
+/// call gets 200 and changes nothing. If the response has `Retry-After`, repeat the call: the try has no
+/// answer yet, or was not found yet.
+#[utoipa::path(
+    post, path = "/orders/reopen", operation_id = "reopen_order", tag = "operations", request_body = Reopen,
+    responses(
+        (status = 200, body = Operated), (status = 409, body = Operated), (status = 504, body = Operated),
+        ApiError,
+    ),
+)]
+pub(crate) async fn reopen(
+    State(admin): State<Arc<Admin>>,
+    Operator(actor): Operator,
+    Body(request, _room): Body<Reopen>,
+) -> ApiResult<Response> {
+    let reason = audit::reason(&request.reason)?;
+    let upstream_key = valid_upstream_key(&request.upstream_key)?;
+    let order = request.identity.as_deref().map(identity).transpose()?;
+    let finding = timeout(STORE_TIMEOUT, find(&admin, &actor, upstream_key, order));
+    let by = Requester { actor: &actor, reason };
+    let Some(FoundTry { order, upstream_key }) = finding.await.map_err(|_| late())?? else {
+        note_not_found(&admin, by, upstream_key).await?;
+        return Ok(response(not_found_yet()));
+    };
+    let what = What::Reopen { upstream_key };
+    let change = prepare(&admin, by, order, &what, Instant::now() + STORE_TIMEOUT).await?;
+    let operated = commit(admin, &actor, reason, vec![change], false).await?.pop();
+    // The order may have been deleted since the search.
+    let operated = operated.filter(|it| it.outcome != OperationOutcome::NotFound);
+    Ok(response(operated.unwrap_or_else(not_found_yet)))
+}
+
+fn valid_upstream_key(text: &str) -> ApiResult<&str> {
+    let text = text.trim();
+    if !(1..=UPSTREAM_KEY_MAX).contains(&text.chars().count()) || text.contains(char::is_control) {
+        let why = format!("upstream_key: use 1 to {UPSTREAM_KEY_MAX} characters on one line.");
+        return Err(ApiError::unprocessable(why));
+    }
+    // A service may pass on the header's value with its quotes.
+    Ok(text.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).unwrap_or(text))
+}
+
+/// The try with `upstream_key`, in the named `order` or else in any order that `actor` sees.
+async fn find(
+    admin: &Admin,
+    actor: &Actor,
+    upstream_key: &str,
+    order: Option<Identity>,
+) -> ApiResult<Option<FoundTry>> {
+    if let Some(order) = order {
+        return find_among(admin, actor, upstream_key, BTreeSet::from([order])).await;
+    }
+    let (search, now) = (&admin.driver.bookkeeping().search, admin.driver.moment().now);
+    let indexed = search.find(&[upstream_key], now, READ_MAX).await?;
+    let found = find_among(admin, actor, upstream_key, indexed.identities.into_iter().collect());
+    if let Some(found) = found.await? {
+        return Ok(Some(found));
+    }
+    // The index lacks a try that is running or stuck.
+    let open = open_keys(admin, WaitingKeys::Skipped).await?;
+    let identities = open
+        .within(&actor.sees())
+        .filter(|key| key.is_order && key.upstream_key.eq_ignore_ascii_case(upstream_key))
+        .filter_map(|key| Identity::from_hex(&key.identity))
+        .collect();
+    find_among(admin, actor, upstream_key, identities).await
+}
+
+async fn find_among(
+    admin: &Admin,
+    actor: &Actor,
+    upstream_key: &str,
+    identities: BTreeSet<Identity>,
+) -> ApiResult<Option<FoundTry>> {
+    let mut found = None;
+    for identity in identities {
+        let Some(record) = admin.driver.get(identity).await? else { continue };
+        if !record.is_order() || !actor.sees().has(&record.subject.namespace) {
+            continue;
+        }
+        let Some(named) = tries::with_upstream_key(&record, upstream_key) else { continue };
+        let seen = SeenKey { fence: record.fence.0, revision: record.revision };
+        let upstream_key = named.candidate.derived_key.clone();
+        if found.replace(FoundTry { order: Target { identity, seen }, upstream_key }).is_some() {
+            let why = "Several orders have a try with this upstream key. Nothing was changed. Add the \
+                       `identity` of one order.";
+            return Err(ApiError::unprocessable(why));
+        }
+    }
+    Ok(found)
+}
+
+/// If the service gives up, only these entries show that a payment has failed.
+async fn note_not_found(admin: &Admin, by: Requester<'_>, upstream_key: &str) -> ApiResult<()> {
+    let (client, rule, upstream_key) = (String::new(), String::new(), upstream_key.to_owned());
+    let entry = AuditEntry {
+        reason: by.reason.to_owned(),
+        key: Some(AuditedKey { client, rule, upstream_key }),
+        ..audit::entry(&admin.driver, by.actor, Action::Reopen)
+    };
+    let intent = admin.log.append(std::slice::from_ref(&entry)).await?.pop();
+    let outcome = Some(OperationOutcome::NotFoundYet);
+    admin.log.append(&[AuditEntry { phase: Phase::Outcome, intent, outcome, ..entry }]).await?;
+    Ok(())
+}
+
+fn not_found_yet() -> Operated {
+    Operated {
+        identity: String::new(),
+        name: String::new(),
+        outcome: OperationOutcome::NotFoundYet,
+        detail: outcome::NOT_FOUND_YET.to_owned(),
+        key: None,
+        doubts: Vec::new(),
+        note: None,
+    }
+}
+
+fn response(mut operated: Operated) -> Response {
+    if operated.outcome == OperationOutcome::Live {
+        "This try has no final answer yet. Nothing was changed. Repeat the call in a few seconds. If the \
+         order is stuck, an operator can resolve it."
+            .clone_into(&mut operated.detail);
+    }
+    let status = StatusCode::from_u16(operated.outcome.status()).unwrap_or(StatusCode::CONFLICT);
+    // A proposal waits for a person, so to repeat the call would not help.
+    let must_come_again =
+        !status.is_success() && operated.outcome != OperationOutcome::NeedsApproval;
+    let mut response = (status, Json(operated)).into_response();
+    if must_come_again {
+        response.headers_mut().insert(RETRY_AFTER, HeaderValue::from(COME_AGAIN_S));
+    }
+    response
+}

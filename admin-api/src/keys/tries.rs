@@ -1,0 +1,54 @@
+//! The tries of an order: how operators see them, and which of them a name belongs to.
+
+use latchkey_api::keys::orders::OrderTry;
+use latchkey_core::key::identity::Identity;
+use latchkey_core::record::{CompletedBy, Record, Sealed, State, Subject};
+use latchkey_core::time::StoreTime;
+
+/// The tries of an order, oldest first. None for a key.
+pub(super) fn shown(record: &Record) -> Vec<OrderTry> {
+    if !record.is_order() {
+        return Vec::new();
+    }
+    // An old try becomes the current one again if its key runs again.
+    let mut tries: Vec<_> = record.tries().collect();
+    tries.sort_by_key(|tried| tried.created_at);
+    let mut shown = Vec::with_capacity(tries.len());
+    for (tried, number) in tries.into_iter().zip(1..) {
+        shown.push(OrderTry {
+            number,
+            created_at_us: tried.created_at.0,
+            upstream_key: tried.candidate.derived_key.clone(),
+            standing: tried.try_standing().name().to_owned(),
+            status: tried.last_status(),
+            is_reopened: tried.is_reopened(),
+            is_current: std::ptr::eq(tried, record),
+        });
+    }
+    shown
+}
+
+/// When the key was first used, or the oldest try of the order began.
+pub(super) fn first_used_at(record: &Record) -> StoreTime {
+    record.tries().map(|tried| tried.created_at).min().unwrap_or(record.created_at)
+}
+
+/// The latest try that the service knows by `upstream_key`. Tries without a client's key can share one.
+pub(super) fn with_upstream_key<'r>(record: &'r Record, upstream_key: &str) -> Option<&'r Record> {
+    record.tries().rfind(|tried| tried.candidate.derived_key.eq_ignore_ascii_case(upstream_key))
+}
+
+/// Whether the client has sent `key` for this try, or for this key's record. A completed record no longer has
+/// its key, but a name that is made of the key.
+pub(super) fn has_clients_key(identity: Identity, tried: &Record, key: &str) -> bool {
+    let name = if tried.is_order() { tried.try_key() } else { Some(identity) };
+    let subject = Subject { key: key.to_owned(), ..tried.subject.clone() };
+    name.is_some() && Identity::of_key(&subject) == name
+}
+
+/// The result that the key's retries get. An order has one even while it is held, if that result is unclear.
+pub(super) fn stored_result(record: &Record) -> Option<(&Sealed, CompletedBy)> {
+    let own_state = record.of_order.as_ref().and_then(|facts| facts.own_state.as_ref());
+    let State::Completed { outcome, by } = own_state.unwrap_or(&record.state) else { return None };
+    Some((outcome, *by))
+}

@@ -1,0 +1,80 @@
+//! Orders, which a rule with `once_per` stores in the place of keys, and their tries.
+
+use serde::{Deserialize, Serialize};
+
+/// The longest upstream key, in characters.
+pub const UPSTREAM_KEY_MAX: usize = 255;
+
+/// What one key has done for an order. Without keys, a try is one request and its retries.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct OrderTry {
+    /// Its place among the tries that the order still has, from 1.
+    pub number: usize,
+    /// When it began, in µs since the Unix epoch.
+    pub created_at_us: u64,
+    /// The `Idempotency-Key` that the service got.
+    pub upstream_key: String,
+    /// `running`, `unknown`, `waits_for_retry`, `succeeded` or `declined`.
+    pub standing: String,
+    /// The status of its result, or else of its last attempt.
+    pub status: Option<u16>,
+    /// Whether its payment has failed after its answer, so that the order was reopened.
+    pub is_reopened: bool,
+    /// Whether a release, a result or a question is about this try.
+    pub is_current: bool,
+}
+
+/// Says that a payment has failed after its answer, so that its order can be paid again.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+pub struct Reopen {
+    /// The `Idempotency-Key` that the service got with the payment.
+    #[cfg_attr(feature = "openapi", schema(min_length = 1, max_length = 255))]
+    pub upstream_key: String,
+    /// Why, for the audit log; 1 to 500 characters.
+    #[cfg_attr(feature = "openapi", schema(schema_with = super::operations::reason_schema))]
+    pub reason: String,
+    /// The order's identity. With it, the server needs no search to find the order.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", schema(pattern = "^[0-9a-fA-F]{64}$"))]
+    pub identity: Option<String>,
+}
+
+/// Where the order with these `tries` stands, in sentences.
+#[must_use]
+pub fn meaning(tries: &[OrderTry]) -> &'static str {
+    let has = |standing: &str| tries.iter().any(|tried| tried.standing == standing);
+    if has("succeeded") {
+        "This order has succeeded. No further request for it runs."
+    } else if has("unknown") {
+        "This order may have been paid. No other key runs until its current try has a clear result."
+    } else if has("running") {
+        "This order has a running try. No other key runs until that try has ended."
+    } else {
+        "This order is not paid. A request with a new key runs."
+    }
+}
+
+/// The latest `most` of `tries`, and the current one.
+#[must_use]
+pub fn latest(tries: &[OrderTry], most: usize) -> Vec<&OrderTry> {
+    let left_out = tries.len().saturating_sub(most);
+    tries.iter().filter(|tried| tried.number > left_out || tried.is_current).collect()
+}
+
+impl OrderTry {
+    /// Its standing as people read it.
+    #[must_use]
+    pub fn label(&self) -> &'static str {
+        match self.standing.as_str() {
+            _ if self.is_reopened => "Reopened",
+            "running" => "Running",
+            "waits_for_retry" => "No effect",
+            "succeeded" => "Succeeded",
+            "declined" => "Declined",
+            _ => "Unknown",
+        }
+    }
+}
