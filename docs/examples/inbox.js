@@ -42,8 +42,9 @@ const TOLERANCE_S = 5 * 60;
 // How long a question waits for a lock. Latchkey asks again later.
 const WAIT_MS = 1000;
 
-/** There is no result yet. Return 503, with `outcome` in the header `Idempotency-Outcome`. */
+/** There is no result yet. Return `status`, with `outcome` in the header `Idempotency-Outcome`. */
 class InboxError extends Error {
+  status = 503;
   outcome = "ambiguous";
 }
 /** This attempt changed nothing. */
@@ -52,6 +53,11 @@ class RolledBack extends InboxError {
 }
 /** The effect may be committed. A retry is safe. */
 class Unknown extends InboxError {}
+/** The key belongs to a request with another digest. That is no decline: that request may have paid this order. */
+class KeyReused extends InboxError {
+  status = 409;
+  outcome = "final";
+}
 /** The call is unsafe, so nothing has started. */
 class UsageError extends TypeError {}
 
@@ -72,20 +78,22 @@ function adoptEvent(db, consumer, id) {
 /**
  * Runs `effect` once for each key, and returns its committed result, as JSON keeps it, to all attempts.
  * The effect must write only through its argument. Pass `fence` as the header's text.
+ * `digest` is a text or a Buffer that all retries share, such as the order and the amount. Another one throws KeyReused.
  */
-function once(db, key, fence, effect) {
+function once(db, key, fence, effect, digest) {
   return drive(db, function* () {
     check(key, fence);
+    digest = hashed(digest);
     // While it waits, the rest of the program would write in its transaction.
     if (isSqlite(db) && effect[Symbol.toStringTag] === "AsyncFunction") throw new UsageError(NO_ASYNC);
     fence = BigInt(fence);
     const attempt = { started: false, escaped: false };
     while (true) {
       try {
-        const response = yield* transaction(db, (tx) => claimAndRun(tx, key, fence, effect, attempt));
+        const response = yield* transaction(db, (tx) => claimAndRun(tx, key, fence, digest, effect, attempt));
         return result(key, response, SUPERSEDED);
       } catch (cause) {
-        if (attempt.started) return yield* recover(db, key, fence, attempt.escaped, cause);
+        if (attempt.started) return yield* recover(db, key, fence, digest, attempt.escaped, cause);
         if (cause instanceof UsageError || cause instanceof InboxError) throw cause;
         if (!isConflict(cause)) throw new RolledBack(`The effect did not start: ${cause}`, { cause });
       }
@@ -96,14 +104,15 @@ function once(db, key, fence, effect) {
 /**
  * Runs `work`, such as a call to a provider, and returns its result as JSON keeps it. Call it before `once`.
  * `work` gets a key for the provider. It is the same in all attempts, since a step whose result was lost runs again.
- * Once a step has begun, `answer` never says not_done for `key`.
+ * Once a step has begun, `answer` never says not_done for `key`. Pass the same `digest` as to `once`.
  */
-async function step(db, key, fence, name, work) {
+async function step(db, key, fence, name, work, digest) {
   check(key, fence);
+  digest = hashed(digest);
   const stepKey = uuidV5(`${key}/${name}`);
   let stored;
   try {
-    stored = await drive(db, () => retried(db, (tx) => beginStep(tx, key, BigInt(fence), stepKey)));
+    stored = await drive(db, () => retried(db, (tx) => beginStep(tx, key, BigInt(fence), digest, stepKey)));
   } catch (cause) {
     if (cause instanceof UsageError || cause instanceof InboxError) throw cause;
     throw new RolledBack(`The step did not start: ${cause}`, { cause });
@@ -118,10 +127,11 @@ async function step(db, key, fence, name, work) {
 }
 
 /** Returns the step's stored result, or else marks that a step has begun. */
-function* beginStep({ sql }, key, fence, stepKey) {
+function* beginStep({ sql }, key, fence, digest, stepKey) {
   // This holds the key, as a question does. So either the question sees the mark, or we see its fence.
   const row = yield sql(CLAIM, key, fence, null);
   if (row.response === BLOCKED) throw blocked(key);
+  yield* compareDigest(sql, key, fence, digest, row.response === null && fence >= BigInt(row.highest));
   const stored = (yield sql("SELECT response FROM inbox WHERE key = ?", stepKey))?.response ?? null;
   if (stored !== null) return stored;
   if (fence < BigInt(row.highest)) throw new RolledBack(SUPERSEDED);
@@ -131,6 +141,37 @@ function* beginStep({ sql }, key, fence, stepKey) {
 
 /** The row with this key says that a step has begun. It is no column, so that existing tables need no migration. */
 const stepMark = (key) => `latchkey:step-began:${key}`;
+
+/** The row with this key has the SHA-256 of the request's digest as its response. */
+const digestRow = (key) => `latchkey:digest:${key}`;
+
+function hashed(digest) {
+  if (digest === undefined || digest === null) return null;
+  if (typeof digest !== "string" && !Buffer.isBuffer(digest)) throw new UsageError("Invalid digest. Pass a text or a Buffer.");
+  return createHash("sha256").update(digest).digest("hex");
+}
+
+/** Only a request that starts its work ties the key to its digest. An older result does not say whose it is. */
+function* compareDigest(sql, key, fence, digest, isStarting) {
+  if (!digest) return;
+  const { response: stored } = yield sql(CLAIM, digestRow(key), fence, isStarting ? digest : null);
+  // The error rolls back, so the row keeps the fence of the last attempt that had the row's digest.
+  if (stored !== null && stored !== digest) {
+    throw new KeyReused(`Key ${key} belongs to a different request. Check what that request did.`);
+  }
+}
+
+/**
+ * Whether the key's digest was last seen before the request that the question is about.
+ * A key pays order 7, expires at the gateway, and comes again for order 8. A question has no digest, so done would
+ * give order 8 the receipt of order 7. The gateway's fence is the time of its attempt, in microseconds.
+ */
+function* isFromEarlierUse(sql, question) {
+  const find = "SELECT CAST(fence AS text) AS highest FROM inbox WHERE key = ? AND response IS NOT NULL";
+  const row = yield sql(find, digestRow(question.key));
+  const firstFence = 1000 * Date.parse(question.first_attempt_at);
+  return Boolean(row) && BigInt(row.highest) < firstFence && firstFence <= question.fence;
+}
 
 /** In the namespace for OIDs, so that a step has the same key as in Rust and Python. */
 function uuidV5(name) {
@@ -214,6 +255,9 @@ function* findOrClose({ sql, connection }, question, retentionS) {
   // This waits for an open transaction. It leaves the fence, so that an attempt between two steps can finish.
   const { response } = yield sql(CLAIM, key, 0n, null);
   if (response === BLOCKED) return { doubt: blocked(key).message };
+  if (response !== null && (yield* isFromEarlierUse(sql, question))) {
+    return { doubt: "The inbox has a result from an earlier use of this key, which may be another request." };
+  }
   if (response !== null) return { response };
   if (yield sql("SELECT 1 FROM inbox WHERE key = ?", stepMark(key))) {
     return { doubt: "A step at a provider has begun, and the operation has no result. Check it at the provider." };
@@ -255,9 +299,11 @@ function check(key, fence) {
   }
 }
 
-function* claimAndRun({ sql, connection }, key, fence, effect, attempt) {
+function* claimAndRun({ sql, connection }, key, fence, digest, effect, attempt) {
   const row = yield sql(CLAIM, key, fence, null);
-  if (row.response !== null || fence < BigInt(row.highest)) return row.response;
+  const isStarting = row.response === null && fence >= BigInt(row.highest);
+  yield* compareDigest(sql, key, fence, digest, isStarting);
+  if (!isStarting) return row.response;
   yield sql(STORE, key, BLOCKED);
   yield sql("SAVEPOINT inbox");
   attempt.started = true;
@@ -296,11 +342,14 @@ function* claimAndRun({ sql, connection }, key, fence, effect, attempt) {
 }
 
 /** A COMMIT can fail after it worked, so this waits for it and asks the table. Older attempts then do nothing. */
-function* recover(db, key, fence, escaped, cause) {
+function* recover(db, key, fence, digest, escaped, cause) {
   let row;
   try {
     row = yield* query(db, CLAIM, key, fence, escaped ? BLOCKED : null);
-  } catch {
+    // After our rollback, another request may have stored the result.
+    if (digest && row.response !== null) yield* retried(db, ({ sql }) => compareDigest(sql, key, fence, digest, false));
+  } catch (error) {
+    if (error instanceof KeyReused) throw error;
     throw new Unknown(`The outcome is unknown: ${cause}`, { cause });
   }
   return result(key, row.response, `The effect was rolled back: ${cause}`, cause);
@@ -422,5 +471,6 @@ function drive(db, generator) {
 }
 
 module.exports = {
-  TABLE, MIGRATION, InboxError, RolledBack, Unknown, UsageError, eventFor, adoptEvent, once, step, answer, isSigned,
+  TABLE, MIGRATION, InboxError, RolledBack, Unknown, KeyReused, UsageError,
+  eventFor, adoptEvent, once, step, answer, isSigned,
 };

@@ -10,6 +10,7 @@ Threads can share a connection if they use it only through this file.
 """
 
 import base64
+import hashlib
 import hmac
 import inspect
 import json
@@ -51,6 +52,8 @@ _BLOCKED = "blocked"
 _NO_ASYNC = "The effect must not be async. From async code, call `once` with `asyncio.to_thread`."
 # The row with this key says that a step has begun. It is no column, so that existing tables need no migration.
 _STEP_MARK = "latchkey:step-began:{key}"
+# The row with this key has the SHA-256 of the request's digest as its response.
+_DIGEST_ROW = "latchkey:digest:{key}"
 _SUPERSEDED = "A newer attempt has started, or a question has closed this attempt."
 # How far Latchkey's clock may be from ours. The libraries of Standard Webhooks allow the same.
 _TOLERANCE_S = 5 * 60
@@ -59,8 +62,9 @@ _WAIT_MS = 1000
 
 
 class InboxError(Exception):
-    """There is no result yet. Return 503, with `outcome` in the header `Idempotency-Outcome`."""
+    """There is no result yet. Return `status`, with `outcome` in the header `Idempotency-Outcome`."""
 
+    status = 503
     outcome = "ambiguous"
 
 
@@ -72,6 +76,13 @@ class RolledBack(InboxError):
 
 class Unknown(InboxError):
     """The effect may be committed. A retry is safe."""
+
+
+class KeyReused(InboxError):
+    """The key belongs to a request with another digest. That is no decline: that request may have paid this order."""
+
+    status = 409
+    outcome = "final"
 
 
 class UsageError(TypeError):
@@ -98,18 +109,22 @@ def adopt_event(db, consumer, id):
     return id if row and row[0] in (None, consumer) else named
 
 
-def once(db, key, fence, effect):
+def once(db, key, fence, effect, digest=None):
     """Runs `effect` once for each key, and returns its committed result, as JSON keeps it, to all attempts.
 
     The effect must write only through its argument. Pass `fence` as the header's text, or as an int.
+    `digest` is a text or bytes that all retries share, such as the order and the amount. Another one raises KeyReused.
     """
     key, fence = _checked(key, fence, effect)
+    digest = _hashed(digest)
     started, escaped, cause = False, False, None
     while not started:
         try:
             with _transaction(db) as (sql, handle):
                 highest, response = sql(_CLAIM, key, fence, None)
-                if response is None and fence >= highest:
+                is_starting = response is None and fence >= highest
+                _compare_digest(sql, key, fence, digest, is_starting)
+                if is_starting:
                     sql(_STORE, key, _BLOCKED)
                     sql("SAVEPOINT inbox")
                     started = True
@@ -130,7 +145,7 @@ def once(db, key, fence, effect):
         except Exception as error:
             if started:
                 cause = error
-            elif isinstance(error, UsageError):
+            elif isinstance(error, (UsageError, KeyReused)):
                 raise
             elif not _is_conflict(error):
                 raise RolledBack(f"The effect did not start: {error}") from error
@@ -144,29 +159,38 @@ def once(db, key, fence, effect):
         if not row or row[1] is None:
             # This waits for a commit that still runs. From now on, older attempts do nothing.
             row = _query(db, _CLAIM, key, fence, _BLOCKED if escaped else None)
+        # After our rollback, another request may have stored the result.
+        if digest and row[1] is not None and (cause or row[1] != response):
+            _reject_other_digest(key, digest, _query(db, _CLAIM, _DIGEST_ROW.format(key=key), 0, None)[1])
+    except KeyReused:
+        raise
     except Exception as error:
         raise Unknown(f"The outcome is unknown: {cause or error}") from error
     return _result(key, row[1], f"The effect was rolled back: {cause or 'its transaction failed'}", cause)
 
 
-def step(db: Any, key: str, fence: int | str, name: str, work: Callable[[str], Any]) -> Any:
+def step(
+    db: Any, key: str, fence: int | str, name: str, work: Callable[[str], Any], digest: str | bytes | None = None
+) -> Any:
     """Runs `work`, such as a call to a provider, and returns its result as JSON keeps it. Call it before `once`.
 
     `work` gets a key for the provider. It is the same in all attempts, since a step whose result was lost runs again.
-    Once a step has begun, `answer` never says not_done for `key`.
+    Once a step has begun, `answer` never says not_done for `key`. Pass the same `digest` as to `once`.
     """
     key, fence = _checked(key, fence, work)
+    digest = _hashed(digest)
     step_key = str(uuid.uuid5(uuid.NAMESPACE_OID, f"{key}/{name}"))
     while True:
         try:
             # This holds the key, as a question does. So either the question sees the mark, or we see its fence.
             with _transaction(db) as (sql, _):
                 highest, response = sql(_CLAIM, key, fence, None)
+                _compare_digest(sql, key, fence, digest, response is None and fence >= highest)
                 stored = sql("SELECT response FROM inbox WHERE key = ?", step_key)
                 if fence >= highest:
                     sql(_CLAIM, _STEP_MARK.format(key=key), fence, None)
             break
-        except UsageError:
+        except (UsageError, KeyReused):
             raise
         except Exception as error:
             if not _is_conflict(error):
@@ -272,6 +296,9 @@ def _find_or_close(
     if response == _BLOCKED:
         return None, str(_blocked(key, None))
     if response is not None:
+        row = sql("SELECT fence FROM inbox WHERE key = ? AND response IS NOT NULL", _DIGEST_ROW.format(key=key))
+        if row and _is_from_earlier_use(row[0], question):
+            return None, "The inbox has a result from an earlier use of this key, which may be another request."
         return response, None
     if sql("SELECT 1 FROM inbox WHERE key = ?", _STEP_MARK.format(key=key)):
         return None, "A step at a provider has begun, and the operation has no result. Check it at the provider."
@@ -289,6 +316,40 @@ def _is_retained(question: dict[str, Any], retention_s: float) -> bool:
     except (KeyError, TypeError, ValueError):
         return False
     return time.time() - first_attempt + _TOLERANCE_S < retention_s
+
+
+def _is_from_earlier_use(fence: int, question: dict[str, Any]) -> bool:
+    """Whether the attempt with this fence came before the request that the question is about.
+
+    A key pays order 7, expires at the gateway, and comes again for order 8. A question has no digest, so done would
+    give order 8 the receipt of order 7. The gateway's fence is the time of its attempt, in microseconds.
+    """
+    try:
+        first_fence = round(datetime.fromisoformat(question["first_attempt_at"]).timestamp() * 1e6)
+    except (KeyError, TypeError, ValueError):
+        return False
+    return fence < first_fence <= question["fence"]
+
+
+def _hashed(digest: str | bytes | None) -> str | None:
+    if digest is None:
+        return None
+    if not isinstance(digest, (str, bytes)):
+        raise UsageError("Invalid digest. Pass a text or bytes.")
+    return hashlib.sha256(digest.encode(errors="surrogatepass") if isinstance(digest, str) else digest).hexdigest()
+
+
+def _compare_digest(sql: Callable[..., Any], key: str, fence: int, digest: str | None, is_starting: bool) -> None:
+    """Only a request that starts its work ties the key to its digest. An older result does not say whose it is."""
+    if digest:
+        _, stored = sql(_CLAIM, _DIGEST_ROW.format(key=key), fence, digest if is_starting else None)
+        # The error rolls back, so the row keeps the fence of the last attempt that had the row's digest.
+        _reject_other_digest(key, digest, stored)
+
+
+def _reject_other_digest(key: str, digest: str, stored: str | None) -> None:
+    if stored not in (None, digest):
+        raise KeyReused(f"Key {key} belongs to a different request. Check what that request did.")
 
 
 @contextmanager

@@ -7,7 +7,7 @@
 const { randomUUID } = require("node:crypto");
 const { createServer } = require("node:http");
 const { buffer, json } = require("node:stream/consumers");
-const { TABLE, answer, once } = require("./inbox.js");
+const { TABLE, KeyReused, answer, once } = require("./inbox.js");
 
 const PAYMENTS = "CREATE TABLE IF NOT EXISTS payments (id text, order_id text, amount bigint);";
 const QUESTION_BYTES_MAX = 64 * 1024;
@@ -70,11 +70,13 @@ async function handlePayment({ db, pay }, request) {
   // A decline is a result, so retries get it too. An exception rolls back, and a retry runs again.
   const decline = () => ({ order, declined: "The amount is above the limit." });
   try {
-    const receipt = await once(db, key, fence, amount > 100_000 ? decline : pay(order, amount));
+    // A key can come again after it has expired at the gateway. The digest keeps its receipt from another order.
+    const receipt = await once(db, key, fence, amount > 100_000 ? decline : pay(order, amount), `${amount} ${order}`);
     return [statusOf(receipt), receipt];
   } catch (error) {
     console.error(`${key}: ${error.message}`);
-    return [503, { error: "Retry with the same key." }, { "Idempotency-Outcome": error.outcome ?? "ambiguous" }];
+    const text = error instanceof KeyReused ? "This key belongs to a different request." : "Retry with the same key.";
+    return [error.status ?? 503, { error: text }, { "Idempotency-Outcome": error.outcome ?? "ambiguous" }];
   }
 }
 

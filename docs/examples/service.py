@@ -20,7 +20,7 @@ from typing import Any, NamedTuple
 from wsgiref.simple_server import WSGIServer, make_server
 from wsgiref.types import StartResponse, WSGIEnvironment
 
-from inbox import TABLE, InboxError, answer, once
+from inbox import TABLE, InboxError, KeyReused, answer, once
 
 PAYMENTS = "CREATE TABLE IF NOT EXISTS payments (id text, order_id text, amount bigint);"
 BODY_BYTES_MAX = 64 * 1024
@@ -76,10 +76,14 @@ def handle_payment(headers: dict[str, str], body: bytes) -> Reply:
     if not isinstance(order, str) or type(amount) is not int:
         return Reply(400, {"error": "Send JSON with an order and an amount."})
     try:
-        receipt = once(db, key, fence, lambda tx: pay(tx, order, amount))
+        # A key can come again after it has expired at the gateway. The digest keeps its receipt from another order.
+        receipt = once(db, key, fence, lambda tx: pay(tx, order, amount), digest=f"{amount} {order}")
+    except KeyReused as error:
+        logger.error("%s", error)
+        return Reply(error.status, {"error": "This key belongs to a different request."}, error.outcome)
     except InboxError as error:
         logger.error("%s: %s", key, error)
-        return Reply(503, {"error": "Retry with the same key."}, error.outcome)
+        return Reply(error.status, {"error": "Retry with the same key."}, error.outcome)
     return Reply(status_of(receipt), receipt)
 
 

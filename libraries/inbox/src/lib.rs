@@ -4,10 +4,12 @@
 
 mod attempt;
 mod database;
+mod digest;
 mod error;
 mod outbox;
 mod questions;
 
+use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde::Serialize;
@@ -36,15 +38,24 @@ const FENCE_AHEAD_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 const NOT_MIGRATED: &str = "the tables of latchkey-inbox lack columns that this call needs. Add \
                             `latchkey_inbox::MIGRATION` to your migrations";
 
+/// Why a transaction holds a key. Only an effect that commits ties the key to its digest.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Purpose {
+    Run,
+    Look,
+}
+
 /// Runs operations once. Its tables are [`POSTGRES_TABLES`] or [`SQLITE_TABLES`], and then [`MIGRATION`].
 #[derive(Debug)]
 pub struct Inbox<DB: Database> {
     pool: Pool<DB>,
+    /// The SHA-256 of the request's digest, in hexadecimal.
+    digest: Option<Arc<str>>,
 }
 
 impl<DB: Database> Clone for Inbox<DB> {
     fn clone(&self) -> Self {
-        Self { pool: self.pool.clone() }
+        Self { pool: self.pool.clone(), digest: self.digest.clone() }
     }
 }
 
@@ -63,7 +74,7 @@ where
     /// An inbox in this database.
     #[must_use]
     pub const fn new(pool: Pool<DB>) -> Self {
-        Self { pool }
+        Self { pool, digest: None }
     }
 
     /// Runs `effect` in a transaction and stores its result with the key. If the key has a result, it returns
@@ -73,14 +84,18 @@ where
     /// rolled back, and a retry runs `effect` again.
     ///
     /// # Errors
-    /// If there is no result yet.
+    /// If there is no result yet, or the key belongs to [another request](Self::with_digest).
     pub async fn once<T: Serialize + DeserializeOwned>(
         &self,
         attempt: &Attempt,
         effect: impl AsyncFnOnce(&mut DB::Connection) -> Result<T, BoxError>,
     ) -> Result<T, Error> {
-        let (mut tx, stored) = self.claim(attempt).await?;
+        let (mut tx, stored) = self.claim(attempt, Purpose::Run).await?;
         if let Some(stored) = stored {
+            if self.digest.is_some() {
+                // This notes that the result fits this attempt. If it fails, a question only gets `still_working`.
+                let _ = tx.commit().await;
+            }
             return read(&stored);
         }
         let cause = match run(&mut tx, attempt, effect).await {
@@ -99,6 +114,7 @@ where
             Ok(Some(stored)) => read(&stored),
             Ok(None) => Err(Error::RolledBack(cause)),
             Err(Error::Superseded) => Err(Error::Superseded),
+            Err(error) if error.is_key_reused() => Err(error),
             Err(Error::RolledBack(_) | Error::Unknown(_)) => Err(Error::Unknown(cause)),
         }
     }
@@ -112,7 +128,7 @@ where
     /// Once a step has begun, [`answer`](Self::answer) never says `not_done` for this key.
     ///
     /// # Errors
-    /// If there is no result yet.
+    /// If there is no result yet, or the key belongs to [another request](Self::with_digest).
     pub async fn step<T: Serialize + DeserializeOwned>(
         &self,
         attempt: &Attempt,
@@ -124,7 +140,7 @@ where
             return read(&stored);
         }
         let result = work(&step.key).await.map_err(Error::Unknown)?;
-        self.once(&step, async |_| Ok(result)).await
+        self.without_digest().once(&step, async |_| Ok(result)).await
     }
 
     /// Like [`Attempt::event_for`], for a consumer that used [`Attempt::event`] before. Keep calling it.
@@ -175,6 +191,11 @@ where
         }
     }
 
+    /// For the key of a step. The digest belongs to the key of the step's operation.
+    fn without_digest(&self) -> Self {
+        Self::new(self.pool.clone())
+    }
+
     /// Asks each time, because the migration can run while the program does.
     async fn is_migrated(&self) -> sqlx::Result<bool> {
         Ok(sqlx::query(DB::MIGRATED).fetch_optional(&self.pool).await?.is_some())
@@ -194,22 +215,30 @@ where
     /// mark, or the step sees that the question has closed its attempt.
     async fn begin_step(&self, attempt: &Attempt, step: &Attempt) -> Result<Option<String>, Error> {
         loop {
-            let (mut tx, stored) = self.claim(step).await?;
+            let (mut tx, stored) = self.without_digest().claim(step, Purpose::Run).await?;
             if stored.is_some() {
-                return Ok(stored);
+                match self.has_other_digest(&mut tx, attempt, false).await {
+                    Ok(false) => return Ok(stored),
+                    Ok(true) => return Err(Error::key_reused()),
+                    Err(error) if is_conflict(&error) => continue,
+                    Err(error) => return Err(Error::RolledBack(error.into())),
+                }
             }
-            let marked = async {
-                let (fence, _) = Self::hold(&mut tx, &attempt.key, attempt.fence).await?;
+            let refusal = async {
+                let (fence, result) = Self::hold(&mut tx, &attempt.key, attempt.fence).await?;
                 // Unlike `claim`, this also stops a closed attempt after a newer one has stored a result.
                 if fence > attempt.fence {
-                    return Ok(false);
+                    return Ok(Some(Error::Superseded));
+                }
+                if self.has_other_digest(&mut tx, attempt, result.is_none()).await? {
+                    return Ok(Some(Error::key_reused()));
                 }
                 Self::hold(&mut tx, &attempt::step_mark(&attempt.key), attempt.fence).await?;
-                sqlx::Result::Ok(true)
+                sqlx::Result::Ok(None)
             };
-            let committed = match marked.await {
-                Ok(true) => tx.commit().await,
-                Ok(false) => return Err(Error::Superseded),
+            let committed = match refusal.await {
+                Ok(None) => tx.commit().await,
+                Ok(Some(refusal)) => return Err(refusal),
                 Err(error) => Err(error),
             };
             match committed {
@@ -231,7 +260,7 @@ where
 
     /// Returns the stored result. From now on, attempts with a lower fence do nothing.
     async fn look(&self, attempt: &Attempt) -> Result<Option<String>, Error> {
-        let (tx, stored) = self.claim(attempt).await?;
+        let (tx, stored) = self.claim(attempt, Purpose::Look).await?;
         tx.commit().await.map_err(|error| Error::Unknown(error.into()))?;
         Ok(stored)
     }
@@ -240,13 +269,21 @@ where
     async fn claim(
         &self,
         attempt: &Attempt,
+        purpose: Purpose,
     ) -> Result<(Transaction<'static, DB>, Option<String>), Error> {
         loop {
             let begun = self.pool.begin_with(DB::BEGIN).await;
             let mut tx = begun.map_err(|error| Error::RolledBack(error.into()))?;
-            match Self::hold(&mut tx, &attempt.key, attempt.fence).await {
-                Ok((fence, None)) if fence > attempt.fence => return Err(Error::Superseded),
-                Ok((_, stored)) => return Ok((tx, stored)),
+            let held = async {
+                let (fence, stored) = Self::hold(&mut tx, &attempt.key, attempt.fence).await?;
+                let is_starting = purpose == Purpose::Run && stored.is_none();
+                let is_reused = self.has_other_digest(&mut tx, attempt, is_starting).await?;
+                sqlx::Result::Ok((fence, stored, is_reused))
+            };
+            match held.await {
+                Ok((fence, None, _)) if fence > attempt.fence => return Err(Error::Superseded),
+                Ok((_, _, true)) => return Err(Error::key_reused()),
+                Ok((_, stored, false)) => return Ok((tx, stored)),
                 // Above `read committed`, Postgres does not show what the other attempt has just committed.
                 Err(error) if is_conflict(&error) => {}
                 Err(error) => return Err(Error::RolledBack(error.into())),

@@ -5,7 +5,7 @@ mod protocol;
 mod route;
 mod signature;
 
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use http::{HeaderMap, Response};
 use serde::de::DeserializeOwned;
@@ -28,6 +28,8 @@ const STEP_BEGAN: &str =
     "A step at a provider has begun, and the operation has no result. Check it at the provider.";
 const TOO_OLD: &str =
     "The inbox has no result, but may have deleted it: the first attempt is too old.";
+const EARLIER_USE: &str =
+    "The inbox has a result from an earlier use of this key, which may be another request.";
 const UNREADABLE: &str =
     "The service cannot read what the inbox has stored for this key. Check inbox.response.";
 
@@ -132,6 +134,10 @@ where
         // least the stored one. So 8 stops the attempts up to fence 7, and lets the next one run.
         let (_, stored) = Self::hold(&mut tx, &question.key, question.fence + 1).await?;
         if let Some(stored) = stored {
+            let digest_fence = Self::fence_of_digest(&mut tx, &question.key).await?;
+            if digest_fence.is_some_and(|fence| is_from_earlier_use(fence, question)) {
+                return Ok(Decision::StillWorking(EARLIER_USE.to_owned()));
+            }
             return Ok(Decision::Done(stored));
         }
 
@@ -159,6 +165,19 @@ enum Decision<T> {
     Done(T),
     NotDone,
     StillWorking(String),
+}
+
+/// Whether the attempt with this `fence` came before the request that `question` is about.
+///
+/// A key pays order 7, expires at the gateway, and comes again for order 8. A question has no digest, so `done`
+/// would give order 8 the receipt of order 7. The gateway's fence is the time of its attempt, in microseconds.
+fn is_from_earlier_use(fence: i64, question: &Question) -> bool {
+    let Ok(first_attempt) = humantime::parse_rfc3339(&question.first_attempt_at) else {
+        return false;
+    };
+    let since_epoch = first_attempt.duration_since(UNIX_EPOCH).unwrap_or_default();
+    let first_fence = i64::try_from(since_epoch.as_micros()).unwrap_or(i64::MAX);
+    fence < first_fence && first_fence <= question.fence
 }
 
 fn is_lock_timeout(error: &sqlx::Error) -> bool {

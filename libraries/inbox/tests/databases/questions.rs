@@ -221,3 +221,18 @@ async fn the_axum_route_sends_a_binary_response_as_base64() {
         json!({ "status": 200, "headers": headers, "body_base64": "/wE=" })
     );
 }
+
+#[tokio::test]
+async fn a_result_from_an_earlier_use_of_the_key_is_done_only_after_the_same_digest() {
+    let (_folder, pool) = open().await;
+    let inbox = Inbox::new(pool);
+    let (seven, eight) = (inbox.with_digest("order 7"), inbox.with_digest("order 8"));
+    seven.once(&attempt(1), pay).await.unwrap();
+    // The gateway's fences are times. This one is after the question's first attempt.
+    let new_use = Attempt { fence: i64::MAX - 1, ..attempt(1) };
+    assert_still_working(&ask(&inbox, new_use.fence).await, "earlier use");
+    assert!(eight.once(&new_use, pay).await.unwrap_err().is_key_reused());
+    assert_still_working(&ask(&inbox, new_use.fence).await, "earlier use");
+    seven.once(&new_use, pay).await.unwrap();
+    assert_eq!(ask(&inbox, new_use.fence).await["answer"], "done");
+}

@@ -142,3 +142,50 @@ async fn keys_are_deleted_after_their_retention() {
     inbox.delete_older_than(DAY).await.unwrap();
     assert_eq!(inbox.once(&attempt(3), pay).await.unwrap(), 2, "a new operation");
 }
+
+#[track_caller]
+fn assert_key_reused<T: std::fmt::Debug>(result: &Result<T, Error>) {
+    assert!(result.as_ref().is_err_and(Error::is_key_reused), "{result:?}");
+}
+
+#[tokio::test]
+async fn a_result_goes_only_to_requests_with_its_digest_or_without_one() {
+    let (_folder, pool) = open().await;
+    let inbox = Inbox::new(pool.clone());
+    let (seven, eight) = (inbox.with_digest("order 7"), inbox.with_digest("order 8"));
+    let failed = eight.once::<i64>(&attempt(1), async |_| Err("no bank".into())).await;
+    assert!(matches!(failed, Err(Error::RolledBack(_))), "{failed:?}");
+    assert_eq!(seven.once(&attempt(2), pay).await.unwrap(), 1, "a rollback keeps no digest");
+
+    let refused = eight.once(&attempt(3), pay).await;
+    assert_key_reused(&refused);
+    let response = axum::response::IntoResponse::into_response(refused.unwrap_err());
+    assert_eq!(response.status(), 409);
+    assert_eq!(response.headers()["idempotency-outcome"], "final");
+    assert_eq!(seven.once(&attempt(4), pay).await.unwrap(), 1);
+    assert_eq!(inbox.once(&attempt(5), pay).await.unwrap(), 1);
+
+    let older = Attempt::event("stored without a digest");
+    for inbox in [&inbox, &seven, &eight] {
+        assert_eq!(inbox.once(&older, pay).await.unwrap(), 2);
+    }
+    assert_eq!(payments(&pool).await, 2);
+
+    sqlx::query(MAKE_OLD).execute(&pool).await.unwrap();
+    inbox.delete_older_than(DAY).await.unwrap();
+    assert_eq!(eight.once(&attempt(6), pay).await.unwrap(), 3, "the digest expires with its key");
+}
+
+#[tokio::test]
+async fn a_step_ties_the_key_to_its_digest() {
+    let (_folder, pool) = open().await;
+    let inbox = Inbox::new(pool);
+    let (seven, eight) = (inbox.with_digest("order 7"), inbox.with_digest("order 8"));
+    seven.step(&attempt(1), "charge", async |_| Ok(())).await.unwrap();
+    for name in ["charge", "notify"] {
+        assert_key_reused(&eight.step::<()>(&attempt(2), name, async |_| panic!("it began")).await);
+    }
+    assert_key_reused(&eight.once(&attempt(2), pay).await);
+    seven.step::<()>(&attempt(3), "charge", async |_| panic!("it ran again")).await.unwrap();
+    assert_eq!(seven.once(&attempt(3), pay).await.unwrap(), 1);
+}

@@ -9,7 +9,7 @@ const { setImmediate: turn, setTimeout: sleep } = require("node:timers/promises"
 const pg = require("pg");
 const inbox = require("../../../../docs/examples/inbox.js");
 
-const { MIGRATION, RolledBack, Unknown, UsageError, adoptEvent, eventFor } = inbox;
+const { MIGRATION, KeyReused, RolledBack, Unknown, UsageError, adoptEvent, eventFor, step } = inbox;
 const database = process.argv[2];
 const POSTGRES = database.startsWith("postgres://");
 const open = (options) => (POSTGRES ? new pg.Pool({ connectionString: database, ...options }) : new DatabaseSync(database));
@@ -129,6 +129,27 @@ check("the argument ends with the effect", async () => {
   let kept;
   await once(db, key, 1, (tx) => void (kept = tx));
   assert.throws(() => execute(kept, "SELECT 1"), /has ended/);
+});
+
+check("a result goes only to requests with its digest or without one", async () => {
+  await assertRejects(/Invalid digest/, db, key, 1, pay, 7);
+  await assert.rejects(once(db, key, 1, payAnd(fail), "order 8"), RolledBack);
+  const receipt = await once(db, key, 2, pay, "order 7");
+  await assert.rejects(once(db, key, 3, pay, "order 8"), KeyReused);
+  for (const digest of [Buffer.from("order 7"), undefined]) assert.equal(await once(db, key, 4, pay, digest), receipt);
+  assert.deepEqual(await paid(), [receipt]);
+});
+
+check("a result without a digest fits every request", async () => {
+  for (const digest of [undefined, "order 7", "order 8"]) assert.deepEqual([await once(db, key, 1, pay, digest)], await paid());
+});
+
+check("a step ties the key to its digest", async () => {
+  await step(db, key, 1, "charge", String, "order 7");
+  for (const name of ["charge", "notify"]) await assert.rejects(step(db, key, 2, name, fail, "order 8"), KeyReused);
+  await assert.rejects(once(db, key, 2, pay, "order 8"), KeyReused);
+  await step(db, key, 3, "charge", fail, "order 7");
+  assert.deepEqual([await once(db, key, 3, pay, "order 7")], await paid());
 });
 
 check("events", async () => {

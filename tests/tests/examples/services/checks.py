@@ -11,7 +11,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import suppress
 
 import libraries
-from inbox import MIGRATION, InboxError, RolledBack, Unknown, UsageError, adopt_event, event_for, once
+from inbox import MIGRATION, InboxError, KeyReused, RolledBack, Unknown, UsageError, adopt_event, event_for, once, step
 
 database, library = sys.argv[1:]
 POSTGRES = libraries.is_postgres(database)
@@ -159,6 +159,36 @@ class Checks(unittest.TestCase):
             self.assert_retry_pays()
         else:
             self.assert_blocks(self.pay_and(swallow), payments=0)
+
+    def test_result_goes_only_to_requests_with_its_digest_or_without_one(self):
+        self.assertRaisesRegex(UsageError, "Invalid digest", once, db, self.key, 1, self.pay, 7)
+        self.assertRaises(RolledBack, once, db, self.key, 1, self.pay_and(self.fail_now), "order 8")
+        receipt = once(db, self.key, 2, self.pay, "order 7")
+        self.assertRaises(KeyReused, once, db, self.key, 3, self.pay, "order 8")
+        self.assertEqual([once(db, self.key, 4, self.pay, digest) for digest in [b"order 7", None]], [receipt] * 2)
+        self.assertEqual(self.paid(), [receipt])
+
+    def test_result_without_a_digest_fits_every_request(self):
+        receipts = {once(db, self.key, 1, self.pay, digest) for digest in [None, "order 7", "order 8"]}
+        self.assertEqual(list(receipts), self.paid())
+
+    def test_step_ties_the_key_to_its_digest(self):
+        step(db, self.key, 1, "charge", str, "order 7")
+        for name in ["charge", "notify"]:
+            self.assertRaises(KeyReused, step, db, self.key, 2, name, self.fail_now, "order 8")
+        self.assertRaises(KeyReused, once, db, self.key, 2, self.pay, "order 8")
+        step(db, self.key, 3, "charge", self.fail_now, "order 7")
+        self.assertEqual([once(db, self.key, 3, self.pay, "order 7")], self.paid())
+
+    @only(POSTGRES and library == "driver")
+    def test_failed_request_does_not_get_the_result_of_one_that_waited(self):
+        with libraries.connect(database) as other, ThreadPoolExecutor() as threads:
+            waiting = []
+            start = lambda _: waiting.append(threads.submit(once, other, self.key, 2, self.pay, "order 8"))
+            effect = self.pay_and(start, lambda _: until_a_query_waits(), self.fail_now)
+            # Either request can get the key first after the rollback.
+            self.assertRaises((KeyReused, RolledBack), once, db, self.key, 1, effect, "order 7")
+            self.assertEqual([waiting[0].result()], self.paid())
 
     def test_events(self):
         consumers = ["billing", "mail"] * 2

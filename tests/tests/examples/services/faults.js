@@ -15,11 +15,11 @@ function fail(receipt) {
 }
 
 const { once } = inbox;
-inbox.once = async (db, key, fence, effect) => {
+inbox.once = async (db, key, fence, effect, digest) => {
   const receipt = await once(db, key, fence, (tx) => {
     const result = effect(tx);
     return result.then ? result.then(fail) : fail(result);
-  });
+  }, digest);
   if (isDue("crash", receipt)) process.kill(process.pid, "SIGKILL");
   return receipt;
 };

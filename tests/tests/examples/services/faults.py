@@ -20,7 +20,7 @@ def is_due(fault, order):
     return True
 
 
-def once(db, key, fence, effect):
+def once(db, key, fence, effect, digest):
     def failing(tx):
         receipt = effect(tx)
         if is_due("fail", receipt["order"]):
@@ -28,7 +28,7 @@ def once(db, key, fence, effect):
         return receipt
 
     try:
-        receipt = real_once(db, key, fence, failing)
+        receipt = real_once(db, key, fence, failing, digest)
     finally:
         if library == "django":
             db.close()  # As Django does after a request.

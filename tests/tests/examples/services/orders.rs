@@ -234,6 +234,7 @@ async fn the_example_services_read_the_headers_and_report_the_outcome() -> anyho
             (guarded.clone().json(&json!([])), 400, None),
             (guarded.clone(), 201, None),
             (guarded.clone(), 201, None),
+            (guarded.clone().json(&json!({ "order": "c", "amount": 1 })), 409, Some("final")),
             (guarded.clone().header("idempotency-operation", "late"), 503, Some("retryable")),
             (guarded.header("idempotency-operation", "escaped"), 503, Some("ambiguous")),
         ];

@@ -11,7 +11,7 @@ const pg = require("pg");
 
 const INBOX = require.resolve("../../../../docs/examples/inbox.js");
 const inbox = require(INBOX);
-const { TABLE, RolledBack, Unknown, UsageError, answer, isSigned, step } = inbox;
+const { TABLE, KeyReused, RolledBack, Unknown, UsageError, answer, isSigned, step } = inbox;
 const database = process.argv[2];
 const POSTGRES = database.startsWith("postgres://");
 const open = (options) => (POSTGRES ? new pg.Pool({ connectionString: database, ...options }) : new DatabaseSync(database));
@@ -235,6 +235,17 @@ check("the test vector of Standard Webhooks is valid for five minutes", () => {
   assert.ok(accepts({ secret: `${SECRET} ${vector.secret}\n`, signature: `v1,AAAA v1a,AAAA v1,ä ${vector.signature}` }));
   assert.ok(!accepts({ secret: SECRET }));
   for (const signature of ["", "v1,", "v1,g0hM", vector.signature.replace("v1", "v2")]) assert.ok(!accepts({ signature }));
+});
+
+check("a result from an earlier use of the key is done only after the same digest", async () => {
+  await once(db, key, 1, pay, "order 7");
+  // The gateway's fences are times. This one is after the question's first attempt.
+  const fence = Number.MAX_SAFE_INTEGER;
+  assertStillWorking(await ask(fence), /earlier use/);
+  await assert.rejects(once(db, key, fence, pay, "order 8"), KeyReused);
+  assertStillWorking(await ask(fence), /earlier use/);
+  await once(db, key, fence, pay, "order 7");
+  assert.equal((await ask(fence)).answer, "done");
 });
 
 check("the example service answers with the response that was lost", async (context) => {

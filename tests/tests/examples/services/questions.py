@@ -15,7 +15,7 @@ from datetime import timedelta
 from pathlib import Path
 
 import inbox
-from inbox import TABLE, RolledBack, Unknown, UsageError, answer, is_signed, once, step
+from inbox import TABLE, KeyReused, RolledBack, Unknown, UsageError, answer, is_signed, once, step
 from signing import SECRET, post, question, sign
 
 import libraries
@@ -225,6 +225,16 @@ class Questions(unittest.TestCase):
         self.assertFalse(accepts(SECRET))
         for wrong in ["", "v1,", signature[:10], signature.replace("v1", "v2")]:
             self.assertFalse(accepts(signature=wrong), wrong)
+
+    def test_a_result_from_an_earlier_use_of_the_key_is_done_only_after_the_same_digest(self):
+        once(db, self.key, 1, self.pay, "order 7")
+        # The gateway's fences are times. This one is after the question's first attempt.
+        fence = 2**53 - 1
+        self.assert_still_working(self.ask(fence), "earlier use")
+        self.assertRaises(KeyReused, once, db, self.key, fence, self.pay, "order 8")
+        self.assert_still_working(self.ask(fence), "earlier use")
+        once(db, self.key, fence, self.pay, "order 7")
+        self.assertEqual(self.ask(fence)["answer"], "done")
 
     @only(library == "driver")
     def test_the_example_service_answers_with_the_response_that_was_lost(self):
