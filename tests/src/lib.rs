@@ -18,6 +18,7 @@ pub mod questions;
 pub mod savings;
 pub mod scenario;
 pub mod scripted;
+pub mod second_tab;
 pub mod stage;
 pub mod traffic;
 

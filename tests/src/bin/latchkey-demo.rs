@@ -9,7 +9,7 @@ use latchkey_tests::client::{Client, HOST_NAME};
 use latchkey_tests::interruption::until_interrupted;
 use latchkey_tests::scenario::{self, Act, Narrator};
 use latchkey_tests::stage::{Options, Setup, Stage, StoreKind};
-use latchkey_tests::{questions, savings, scenario_steps, traffic};
+use latchkey_tests::{questions, savings, scenario_steps, second_tab, traffic};
 
 /// Shows retried payments through a real Envoy, then stays up to be tried by hand.
 #[derive(Parser)]
@@ -56,8 +56,9 @@ async fn show(arguments: &Arguments) -> anyhow::Result<ExitCode> {
     };
     let mut stage = Stage::start_with(options, for_the_shop).await?;
     let savings = savings::compare(&stage).await?;
+    let tabs = second_tab::pay_in_two_tabs(&stage).await?;
     let crash = questions::crash_in_mid_payment(&mut stage).await?;
-    println!("\n{savings}\n\n{crash}");
+    println!("\n{savings}\n\n{tabs}\n\n{crash}");
     traffic::leave_one_stuck(stage.gateway()).await?;
     invite(&stage)?;
     traffic::go_on(stage.gateway()).await
@@ -68,6 +69,7 @@ fn for_the_shop(setup: &mut Setup) -> anyhow::Result<()> {
     setup.rule("payments")["key"]["required"] = false.into();
     setup.rule("payments")["label"] = "reference".into();
     questions::add_rule(setup);
+    second_tab::add_rule(setup);
     setup.ingress.insert_before(
         "- match: { prefix:",
         r#"- match: { path: "/" }
@@ -118,6 +120,7 @@ fn invite(stage: &Stage) -> anyhow::Result<()> {
 Now try it yourself. Everything stays up until you press Ctrl-C.
 
   Press Pay twice at http://{gateway}/
+  Then open the order in a second tab, and pay there too.
 
   Dashboard  {dashboard}
              The link signs in one browser, within 10 minutes. Then use http://latchkey.localhost:{plane}/

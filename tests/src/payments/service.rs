@@ -20,7 +20,7 @@ use super::ledger::{Arrival, Ledger, LedgerError};
 use super::responses::{as_asked, created};
 
 /// The books that payments are kept in.
-const BOOKS: [&str; 4] = ["payments", "orders", "direct", "transfers"];
+const BOOKS: [&str; 5] = ["payments", "orders", "direct", "transfers", "checkout"];
 
 /// The largest body taken; above what the gateway in front lets pass.
 const BODY_BYTES_MAX: usize = 8 * 1024 * 1024;
@@ -81,8 +81,10 @@ struct Service {
 
 /// The service.
 pub(super) fn router(ledger: Arc<Ledger>, approvals: Arc<Approvals>, gate: Arc<Gate>) -> Router {
+    let shop = include_str!("../../../latchkey/src/up/shop.html")
+        .replace("<main>", &format!("<main data-checkout=\"{}\">", crate::second_tab::BOOK));
     Router::new()
-        .route("/", get(Html(include_str!("../../../latchkey/src/up/shop.html"))))
+        .route("/", get(Html(shop)))
         .route("/{book}", post(pay))
         .route("/{book}/{behaviour}", get(show).post(behave).patch(behave))
         .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))

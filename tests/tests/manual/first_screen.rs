@@ -5,6 +5,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use latchkey_tests::browser::Browser;
 use latchkey_tests::manual::{ROOT, commands};
 use latchkey_tests::processes::{Process, Watchdog};
 use latchkey_tests::tools::{output, program};
@@ -18,6 +19,26 @@ fn shell(command: &str) -> Command {
     let mut shell = program(Path::new("sh"));
     shell.current_dir(ROOT).args(["-c", &format!("exec {command}")]);
     shell
+}
+
+/// Pays in the demo's shop, and then follows its link to a second tab.
+#[tokio::main]
+async fn check_second_tab_is_stopped(shop: &str) -> anyhow::Result<()> {
+    let browser = Browser::start().await?;
+    let page = browser.page().await?;
+    page.goto(shop).await?;
+    page.click("#pay").await?;
+    page.sees_named("#total", "You pressed Pay once, and paid €12.").await?;
+    page.sees("#tab").await?;
+    let first_key = page.text("#key").await?;
+    let link = page.evaluate("document.getElementById('tab').href").await?;
+
+    page.goto(link.as_str().context("no link")?).await?;
+    assert_ne!(page.text("#key").await?, first_key);
+    page.click("#pay").await?;
+    let is_stopped =
+        "/Latchkey replayed|409/.test(document.getElementById('responses').textContent)";
+    page.until("the second tab is stopped", is_stopped).await.map(drop)
 }
 
 #[test]
@@ -39,10 +60,13 @@ fn the_first_screen_leads_to_a_replay() -> anyhow::Result<()> {
     }
     let (shown, promised) = (demo.log()?, "Latchkey prevented 20 double charges");
     assert!(screen.contains(promised) && shown.contains(promised), "{shown}");
+    assert!(shown.contains("idempotency-order-completed"), "no second tab: {shown}");
     let (_, rest) = shown.split_once("is a replay.\n").context("no command to pay")?;
     let pay = rest.split("\n\n").next().unwrap_or_default();
     let replayed = [output(&mut shell(pay))?, output(&mut shell(pay))?]
         .map(|it| it.contains("idempotent-replayed: true"));
     assert_eq!(replayed, [false, true]);
+    let (_, shop) = shown.split_once("Press Pay twice at ").context("no shop")?;
+    check_second_tab_is_stopped(shop.lines().next().unwrap_or_default())?;
     demo.terminate(DEADLINE).map(drop)
 }

@@ -52,6 +52,7 @@ tested_pages! {
     introduction: "docs/introduction.md",
     notifications: "docs/notifications.md",
     observe: "docs/observe.md",
+    orders: "docs/orders.md",
     platforms: "docs/platforms.md",
     regions: "docs/regions.md",
     removing: "docs/removing.md",
