@@ -2,7 +2,8 @@
 //
 //     PAY_URL=... PAY_ORDER=/var/orders/7 PAY_BODY='{"order": "7", "amount": 1200}' java Pay.java
 //
-// Exit code 0: paid. 10: not paid, so use a new order. Any other: unknown, so run it again with the same order.
+// Exit code 0: paid. 10: not paid, so use a new order. 11: another request has completed the order, so look it up.
+// Any other: unknown, so run it again with the same order.
 
 import java.io.IOException;
 import java.net.URI;
@@ -27,6 +28,11 @@ class Pay {
             .POST(HttpRequest.BodyPublishers.ofString(body))
             .build();
         var response = pay(HttpClient.newHttpClient(), request);
+        // This request did not run, and no other key would. The request that did may have had another card or amount.
+        if (response != null && response.headers().firstValue("Idempotency-Order-Status").isPresent()) {
+            System.out.println("Already completed: " + response.statusCode() + " " + response.body());
+            System.exit(11);
+        }
         var result = response == null ? "unknown" : resultOf(response);
         var paid = result.equals("succeeded");
         var declined = result.equals("declined");

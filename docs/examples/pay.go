@@ -3,7 +3,8 @@
 //	go build pay.go
 //	PAY_URL=... PAY_ORDER=/var/orders/7 PAY_BODY='{"order": "7", "amount": 1200}' ./pay
 //
-// Exit code 0: paid. 10: not paid, so use a new order. Any other: unknown, so run it again with the same order.
+// Exit code 0: paid. 10: not paid, so use a new order. 11: another request has completed the order, so look it up.
+// Any other: unknown, so run it again with the same order.
 package main
 
 import (
@@ -47,6 +48,11 @@ func main() {
 	if err != nil {
 		fmt.Println("Unknown:", err)
 		os.Exit(1)
+	}
+	// This request did not run, and no other key would. The request that did may have had another card or amount.
+	if response.Header.Get("Idempotency-Order-Status") != "" {
+		fmt.Println("Already completed:", response.StatusCode, text)
+		os.Exit(11)
 	}
 	switch status := response.StatusCode; resultOf(response, text) {
 	case "succeeded":

@@ -2,7 +2,8 @@
 //
 //     PAY_URL=... PAY_ORDER=/var/orders/7 PAY_BODY='{"order": "7", "amount": 1200}' node pay.js
 //
-// Exit code 0: paid. 10: not paid, so use a new order. Any other: unknown, so run it again with the same order.
+// Exit code 0: paid. 10: not paid, so use a new order. 11: another request has completed the order, so look it up.
+// Any other: unknown, so run it again with the same order.
 
 const { randomUUID } = require("node:crypto");
 const fs = require("node:fs");
@@ -90,6 +91,12 @@ async function main(pay) {
   if (!/^https?:\/\//.test(url)) throw new Error("PAY_URL must start with http:// or https://");
   const headers = { "Idempotency-Key": storedKey(order, body), "Content-Type": "application/json" };
   const response = await pay(url, headers, body, Date.now() + DEADLINE_MS);
+  // This request did not run, and no other key would. The request that did may have had another card or amount.
+  if (response?.headers["idempotency-order-status"]) {
+    console.log("Already completed:", response.status, response.body);
+    process.exitCode = 11;
+    return;
+  }
   const result = response && resultOf(response);
   const paid = result === "succeeded";
   const declined = result === "declined";

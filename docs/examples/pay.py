@@ -2,7 +2,8 @@
 
     PAY_URL=... PAY_ORDER=/var/orders/7 PAY_BODY='{"order": "7", "amount": 1200}' python3 pay.py
 
-Exit code 0: paid. 10: not paid, so use a new order. Any other: unknown, so run it again with the same order.
+Exit code 0: paid. 10: not paid, so use a new order. 11: another request has completed the order, so look it up.
+Any other: unknown, so run it again with the same order.
 """
 
 import asyncio
@@ -98,6 +99,10 @@ async def main():
     if response is None:
         print("Unknown: no response")
         return 1
+    # This request did not run, and no other key would. The request that did may have had another card or amount.
+    if "Idempotency-Order-Status" in response.headers:
+        print("Already completed:", response.status_code, response.text)
+        return 11
     result = result_of(response)
     if result == "succeeded":
         print("Paid:", response.status_code, response.text)

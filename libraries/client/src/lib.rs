@@ -42,7 +42,7 @@ use std::time::Duration;
 
 use tower::retry::budget::TpsBudget;
 
-pub use standing::{KeyStanding, key_status};
+pub use standing::{KeyStanding, key_status, order_status};
 
 /// Retries for one client: a middleware for `reqwest`, and a layer for `tower`.
 ///

@@ -4,6 +4,7 @@ use http::{HeaderMap, StatusCode};
 
 const STANDING: &str = "idempotency-key-standing";
 const STATUS: &str = "idempotency-key-status";
+const ORDER_STATUS: &str = "idempotency-order-status";
 
 /// What Latchkey knows about the request that has a key. Only `Declined` makes a new key safe.
 ///
@@ -49,4 +50,13 @@ impl KeyStanding {
 #[must_use]
 pub fn key_status(headers: &HeaderMap) -> Option<StatusCode> {
     StatusCode::from_bytes(headers.get(STATUS)?.as_bytes()).ok()
+}
+
+/// Reads `Idempotency-Order-Status`, which only the error `idempotency-order-completed` has.
+///
+/// Another request has completed the order with this status, perhaps with another card or amount. Your request
+/// did not run. Do not call it paid, and do not use a new key: look the order up.
+#[must_use]
+pub fn order_status(headers: &HeaderMap) -> Option<StatusCode> {
+    StatusCode::from_bytes(headers.get(ORDER_STATUS)?.as_bytes()).ok()
 }

@@ -1,7 +1,7 @@
 //! What a program reads about a key in a response's headers.
 
 use http::{HeaderMap, HeaderValue, StatusCode};
-use latchkey_client::{KeyStanding, key_status};
+use latchkey_client::{KeyStanding, key_status, order_status};
 
 fn header(name: &'static str, value: &'static str) -> HeaderMap {
     let mut headers = HeaderMap::new();
@@ -30,4 +30,12 @@ fn a_missing_or_invalid_status_is_none() {
     assert_eq!(key_status(&header("idempotency-key-status", "201")), Some(StatusCode::CREATED));
     assert_eq!(key_status(&header("idempotency-key-status", "paid")), None);
     assert_eq!(key_status(&HeaderMap::new()), None);
+}
+
+#[test]
+fn the_status_of_an_order_is_not_that_of_the_key() {
+    let completed = header("idempotency-order-status", "201");
+    assert_eq!(order_status(&completed), Some(StatusCode::CREATED));
+    assert_eq!((key_status(&completed), KeyStanding::of(&completed)), (None, None));
+    assert_eq!(order_status(&header("idempotency-key-status", "201")), None);
 }

@@ -14,6 +14,7 @@ use futures_util::future::{join_all, try_join_all};
 use latchkey_tests::client::Request;
 use latchkey_tests::scenario::{OUTCOME_UNKNOWN, check_problem, is_in_progress, play};
 use latchkey_tests::scripted::{Scripted, path, response};
+use latchkey_tests::second_tab;
 use latchkey_tests::stage::{LEASE_MS, Setup, Stage};
 use serde_json::json;
 
@@ -50,6 +51,7 @@ async fn each_client_pays_once_under_faults_and_restarts() -> Result<()> {
         patient(setup);
         setup.filter["state"]["timeout_ms"] = 3_000.into();
         setup.rule("payments")["store"]["no_store"] = "tombstone".into();
+        second_tab::add_rule(setup);
         service.stand_behind(setup)
     };
     play(change, async |act| {
@@ -63,6 +65,7 @@ async fn each_client_pays_once_under_faults_and_restarts() -> Result<()> {
                 order("cuts").check(async |it| cuts(it, stage).await),
                 order("twice").check(async |it| two_at_once(it, stage).await),
                 order("reused").check(async |it| reused_key(it, stage).await),
+                order("completed").check(async |it| completed_order(it, stage).await),
                 join_all([("gone-201", 201), ("gone-402", 402)].map(|(case, status)| {
                     order(case).check(async move |it| no_replay(it, service, status).await)
                 })),
@@ -70,8 +73,8 @@ async fn each_client_pays_once_under_faults_and_restarts() -> Result<()> {
                     order(case).check(async move |it| stops(it, service, &answer, verdict).await)
                 })),
             );
-            let (a, b, c, d, e, f, gone, rest) = results;
-            [a, b, c, d, e, f].into_iter().chain(gone).chain(rest)
+            let (a, b, c, d, e, f, completed, gone, rest) = results;
+            [a, b, c, d, e, f, completed].into_iter().chain(gone).chain(rest)
         }));
         let errors = results.await.into_iter().flatten().filter_map(Result::err);
         let errors: Vec<_> = errors.map(|error| format!("{error:#}")).collect();
@@ -216,6 +219,22 @@ async fn reused_key(order: &Order<'_>, stage: &Stage) -> Result<()> {
     drop(attempt);
     run.gets(PAYS, |it| it.status == 422).await?;
     run.ends(if order.client.name == "form" { Verdict::Paid } else { Verdict::Unknown }).await?;
+    order.executed(stage, 1).await
+}
+
+/// Under a rule with `once_per`, another key has paid the order with another amount.
+async fn completed_order(order: &Order<'_>, stage: &Stage) -> Result<()> {
+    let other = json!({ "amount": 1, "currency": "EUR", "reference": order.name });
+    let other = Request::post(second_tab::BOOK).key(&order.name).json(&other);
+    latchkey_tests::wait::until("the other key has paid", async || {
+        Ok((other.send(stage.gateway()).await?.status == 201).then_some(()))
+    })
+    .await?;
+    let mut run = order.start(Limit::None).await?;
+    let (attempt, answer) = run.answer(second_tab::BOOK).await?;
+    check_problem(&answer, 409, second_tab::ORDER_COMPLETED)?;
+    attempt.send(&answer).await;
+    run.ends(Verdict::Completed).await?;
     order.executed(stage, 1).await
 }
 

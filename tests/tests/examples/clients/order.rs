@@ -24,6 +24,8 @@ static STARTING: Semaphore = Semaphore::const_new(3);
 pub(super) enum Verdict {
     Paid,
     NotPaid,
+    /// Another request has completed the order.
+    Completed,
     Unknown,
 }
 

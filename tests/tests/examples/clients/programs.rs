@@ -230,22 +230,28 @@ impl Program {
 
     /// What it says after its end, and its log.
     pub(super) async fn result(&mut self) -> Result<(Verdict, String)> {
-        let (is_paid, is_declined, log) = match self {
+        match self {
             Self::Process(child) => {
                 let mut log = String::new();
                 child.stderr.take().context("no log")?.read_to_string(&mut log).await?;
-                let code = child.wait().await?.code();
-                (code == Some(0), code == Some(10), log)
+                let verdict = match child.wait().await?.code() {
+                    Some(0) => Verdict::Paid,
+                    Some(10) => Verdict::NotPaid,
+                    Some(11) => Verdict::Completed,
+                    _ => Verdict::Unknown,
+                };
+                Ok((verdict, log))
             }
             Self::Page(page) => {
                 let (text, log) = (page.text("output").await?, page.evaluate("log").await?);
-                (text.starts_with("Paid"), text.starts_with("Declined"), log.to_string())
+                let verdict = match text.as_str() {
+                    text if text.starts_with("Paid") => Verdict::Paid,
+                    text if text.starts_with("Declined") => Verdict::NotPaid,
+                    text if text.contains("already completed") => Verdict::Completed,
+                    _ => Verdict::Unknown,
+                };
+                Ok((verdict, log.to_string()))
             }
-        };
-        match (is_paid, is_declined) {
-            (true, _) => Ok((Verdict::Paid, log)),
-            (_, true) => Ok((Verdict::NotPaid, log)),
-            _ => Ok((Verdict::Unknown, log)),
         }
     }
 

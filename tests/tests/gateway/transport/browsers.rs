@@ -180,3 +180,54 @@ async fn the_form_pays_once_with_a_corrected_card_more_clicks_and_reloads() {
     })
     .await;
 }
+
+/// This shop writes a new key into each page, so only `once_per` can stop the second tab.
+#[tokio::test(flavor = "multi_thread")]
+async fn two_tabs_of_the_form_pay_an_order_once_and_another_card_works_after_a_decline() {
+    let change = |setup: &mut Setup| {
+        setup.rule("payments")["once_per"] = "body:reference".into();
+        Cors::Filter.set(setup, "")?;
+        setup.ingress.replace("exact: \"\"", "prefix: \"http://127.0.0.1:\"")
+    };
+    play_scripted(&EVERY_MODE[1..2], change, async |act, upstream, _| {
+        let browser = Browser::start().await?;
+        let first = browser.page().await?;
+        let second = browser.tab(&first).await?;
+        let show_form = async |tab: &Page, order: &str, key: &str| {
+            let url =
+                format!("http://{}{}?key=acme-demo-key", act.gateway(), path("payments", order));
+            let html = FORM.replace("{{ url }}", &url).replace("{{ reference }}", order);
+            let html = html.replace("{{ key }}", &format!("{order}-{key}"));
+            let front = Front::start(act.gateway(), "", &html).await?;
+            tab.goto(&format!("http://{}/", front.address)).await
+        };
+        let (declined, paid) = (response(402, &[], "wrong card"), response(201, &[], "paid"));
+
+        upstream.respond_with("in-turn", &[&declined, &paid]);
+        show_form(&first, "in-turn", "first").await?;
+        check_form_shows(&first, Some("4241"), "Declined").await?;
+        show_form(&second, "in-turn", "second").await?;
+        check_form_shows(&second, Some("4242"), "Paid").await?;
+        first.evaluate("form.card.value = '4243'; form.requestSubmit()").await?;
+        first.until("the order is completed", "state === 'completed'").await?;
+        let text = first.text("output").await?;
+        ensure!(text.starts_with("This order is already completed"), "{text}");
+        let state = first.evaluate("form.requestSubmit(); state").await?;
+        ensure!(state == "completed", "the form sends again");
+        upstream.received("in-turn", 2)?;
+
+        upstream.respond_with("at-once", &[&paid]);
+        show_form(&first, "at-once", "first").await?;
+        show_form(&second, "at-once", "second").await?;
+        let pay = async |tab: &Page, card: &str| {
+            tab.evaluate(&format!("form.card.value = '{card}'; form.requestSubmit()")).await?;
+            tab.until("the tab has a result", "state !== 'sending' && state").await
+        };
+        let states = tokio::try_join!(pay(&first, "4242"), pay(&second, "4243"))?;
+        let mut states = [states.0.as_str(), states.1.as_str()];
+        states.sort_unstable();
+        ensure!(states == [Some("completed"), Some("paid")], "{states:?}");
+        upstream.received("at-once", 1).map(drop)
+    })
+    .await;
+}
