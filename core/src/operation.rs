@@ -283,6 +283,8 @@ pub enum OperatorEvent {
     Reopen {
         /// The try's derived key.
         derived_key: String,
+        /// The latest attempt that the service had got when the payment failed.
+        fence: Option<Fence>,
     },
 }
 

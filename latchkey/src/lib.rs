@@ -22,6 +22,7 @@ mod environment;
 pub mod help;
 pub mod logs;
 pub mod manual;
+mod order_arguments;
 mod output;
 mod running_up;
 pub mod serve;

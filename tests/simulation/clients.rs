@@ -200,8 +200,12 @@ impl World {
         self.tell(key, format!("The client gets {heard}, and shows {shown:?}."));
         let has_result =
             text("idempotent-replayed").is_some() || heard.contains("replay-unavailable");
+        let is_pending =
+            response.status == 202 || text("idempotency-key-status").is_some_and(|it| it == "202");
         let noted = &mut self.ledger.keys[key];
         match shown {
+            // The customer leaves for their bank's page.
+            Shown::Paid if is_pending => {}
             Shown::Paid => {
                 if response.status == 201 && text("idempotency-status").is_none() {
                     noted.receipts.insert(String::from_utf8_lossy(&response.body).into_owned());

@@ -326,6 +326,10 @@ impl World {
     }
 
     async fn judge_end(&mut self) {
+        if self.ledger.untold_failures > 0 {
+            let attempt = self.ledger.attempts.iter().rfind(|it| it.was_pending).unwrap();
+            self.broken(Promise::EveryKeyEnds, attempt.key, "the service cannot reopen some order");
+        }
         let waiting: Vec<_> =
             self.ledger.tabs.iter().filter(|tab| !tab.is_done).map(|tab| tab.key).collect();
         for key in &waiting {

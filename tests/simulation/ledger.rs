@@ -14,6 +14,8 @@ pub(crate) struct Ledger {
     pub(crate) closed_before_arrival: Vec<(serde_json::Value, u64)>,
     /// Until when a proxy answers all payments with 503.
     pub(crate) maintenance_until_us: u64,
+    /// The pending payments whose failure the service has yet to tell the admin API.
+    pub(crate) untold_failures: usize,
 }
 
 pub(crate) struct Order {
@@ -57,6 +59,8 @@ pub(crate) enum Booking {
     Working,
     /// The service is still working, and its records show an authorisation.
     Authorised,
+    /// The service has answered 202, and the payment will fail.
+    Pending,
     Charged,
     Declined,
     Nothing,
@@ -76,6 +80,8 @@ pub(crate) struct Attempt {
     pub(crate) booking: Booking,
     /// Whether a proxy has answered in place of the service.
     pub(crate) is_given_up: bool,
+    /// Whether its payment is or was pending.
+    pub(crate) was_pending: bool,
     /// When the gateway got the service's decline.
     pub(crate) declined_to_gateway_at_us: Option<u64>,
 }
@@ -99,6 +105,10 @@ impl Ledger {
         self.attempts_of(key).any(|attempt| attempt.booking == booking)
     }
 
+    pub(crate) fn may_still_pay(&self, key: usize) -> bool {
+        self.attempts_of(key).any(Attempt::is_running) || self.has(key, Booking::Pending)
+    }
+
     pub(crate) fn charges_of_order(&self, order: usize) -> impl Iterator<Item = &Attempt> {
         self.attempts.iter().filter(move |attempt| {
             attempt.booking == Booking::Charged && self.keys[attempt.key].order == order
@@ -115,6 +125,8 @@ impl Ledger {
     }
 
     pub(crate) fn is_at_rest(&self) -> bool {
-        self.tabs.iter().all(|tab| tab.is_done) && !self.attempts.iter().any(Attempt::is_running)
+        self.tabs.iter().all(|tab| tab.is_done)
+            && self.untold_failures == 0
+            && !self.attempts.iter().any(Attempt::is_running)
     }
 }

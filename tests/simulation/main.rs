@@ -12,6 +12,7 @@ mod fleet;
 mod judge;
 mod ledger;
 mod operator;
+mod pending;
 mod plan;
 mod server;
 mod service;

@@ -24,9 +24,7 @@ pub(crate) enum OperatorEvent {
 
 impl World {
     pub(crate) async fn operator_event(&mut self, event: OperatorEvent) {
-        let first = self.random.usize(..2);
-        let server = [first, 1 - first].into_iter().find(|at| self.servers[*at].link.is_reliable());
-        match (event, server) {
+        match (event, self.reliable_server()) {
             (event, None) => self.after(SECOND, Event::Operator(event)),
             (OperatorEvent::Settle(lines), Some(server)) => self.settle(server, &lines).await,
             (OperatorEvent::Visit, Some(server)) => {
@@ -38,11 +36,16 @@ impl World {
         }
     }
 
+    pub(crate) fn reliable_server(&mut self) -> Option<usize> {
+        let first = self.random.usize(..2);
+        [first, 1 - first].into_iter().find(|at| self.servers[*at].link.is_reliable())
+    }
+
     pub(crate) async fn get(&self, server: usize, path: &str) -> Value {
         self.servers[server].api(&self.operator_token, path, None).await
     }
 
-    async fn post(&self, server: usize, path: &str, body: Value) -> Value {
+    pub(crate) async fn post(&self, server: usize, path: &str, body: Value) -> Value {
         self.servers[server].api(&self.operator_token, path, Some(body)).await
     }
 
@@ -73,6 +76,10 @@ impl World {
                     key,
                     format!("it is {}", summary["state"]),
                 );
+            }
+            // Only the provider knows how a pending payment ends.
+            if self.ledger.has(key, Booking::Pending) {
+                continue;
             }
             let booking = [Booking::Charged, Booking::Authorised]
                 .into_iter()

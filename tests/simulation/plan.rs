@@ -56,6 +56,8 @@ pub(crate) struct Plan {
     pub(crate) once_per: bool,
     /// Whether second tabs send no key.
     pub(crate) keyless: bool,
+    /// Whether some payments get 202, and fail later.
+    pub(crate) pending: bool,
     pub(crate) duplicates: Duplicates,
     pub(crate) manner: Manner,
     /// `None` leaves the rule's default.
@@ -87,6 +89,8 @@ impl Plan {
             policy,
             once_per: seed % 5 >= 3,
             keyless: seed % 5 == 4,
+            // A service that forgets duplicates could not tell which of a key's payments has failed.
+            pending: seed % 10 >= 8 && duplicates != Duplicates::RolledBack,
             duplicates,
             manner: one_of(random, [Manner::Direct, Manner::Cluster, Manner::Attached]),
             listen_ms: one_of(random, [None, None, Some(0), Some(20_000)]),

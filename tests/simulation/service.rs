@@ -14,6 +14,8 @@ use crate::world::{Event, World};
 /// The longest work on a request. It ends within five minutes of any contact.
 const WORK_MAX_US: u64 = 295 * SECOND;
 
+pub(crate) const PENDING: &str = "pending";
+
 pub(crate) enum ServiceEvent {
     /// The service ends its work on an attempt.
     Finish {
@@ -121,6 +123,7 @@ impl World {
             ended_us: self.now_us,
             booking: Booking::Working,
             is_given_up: false,
+            was_pending: false,
             declined_to_gateway_at_us: None,
         });
         self.tell(key, format!("Gateway {gateway} sends attempt {number}."));
@@ -142,7 +145,9 @@ impl World {
         let earlier = || self.ledger.attempts_of(key).filter(|it| it.number < number);
         let charge = earlier().find(|it| it.booking == Booking::Charged);
         let is_running = earlier().any(Attempt::is_running);
+        let is_pending = self.ledger.has(key, Booking::Pending);
         match (self.plan.duplicates, charge) {
+            (Duplicates::Replayed, _) if is_pending => Some(says(202, PENDING)),
             (Duplicates::Replayed, Some(charge)) => Some(says(201, &receipt(charge))),
             (Duplicates::Replayed, None) if is_running => Some(says(409, "still running")),
             (Duplicates::Replayed, None) if self.ledger.has(key, Booking::Declined) => {
@@ -151,7 +156,7 @@ impl World {
             (Duplicates::Refused, _) if is_running && number % 3 == 0 => {
                 Some(says(422, "duplicate, try again").with("transient-error", b"true"))
             }
-            (Duplicates::Refused, _) if is_running || charge.is_some() => {
+            (Duplicates::Refused, _) if is_running || is_pending || charge.is_some() => {
                 Some(says(422, "duplicate"))
             }
             _ => None,
@@ -162,6 +167,9 @@ impl World {
     fn result(&mut self, attempt: usize) -> Work {
         if !self.chance(self.plan.declines) {
             return Work(Booking::Charged, says(201, &receipt(&self.ledger.attempts[attempt])));
+        }
+        if self.plan.pending && self.chance(40) {
+            return Work(Booking::Pending, says(202, PENDING));
         }
         let response = match self.random.u8(..6) {
             0 => says(422, "invalid card"),
@@ -216,6 +224,9 @@ impl World {
         self.ledger.attempts[attempt].booking = booking;
         self.ledger.attempts[attempt].ended_us = self.now_us;
         self.tell(key, format!("The service ends attempt {number}. Its ledger says: {booking:?}."));
+        if booking == Booking::Pending {
+            self.plan_failure(attempt);
+        }
         if !is_given_up {
             self.respond(attempt, response);
         }
@@ -270,6 +281,11 @@ impl World {
         if let Some(charge) = charge {
             answer["answer"] = json!("done");
             answer["response"] = json!({"status": 201, "body": receipt(charge)});
+            return;
+        }
+        if self.ledger.has(key, Booking::Pending) {
+            answer["answer"] = json!("done");
+            answer["response"] = json!({"status": 202, "body": PENDING});
             return;
         }
         let is_running = self.ledger.attempts_of(key).any(Attempt::is_running);

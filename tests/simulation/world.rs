@@ -18,6 +18,7 @@ use crate::fleet::{FleetEvent, GatewayProcess};
 use crate::judge::Judgement;
 use crate::ledger::Ledger;
 use crate::operator::OperatorEvent;
+use crate::pending::PendingEvent;
 use crate::plan::{BUSY_US, EPOCH_US, MS, Plan, SECOND};
 use crate::server::{Output, Server};
 use crate::service::ServiceEvent;
@@ -34,6 +35,7 @@ pub(crate) enum Event {
     Client(ClientEvent),
     Fleet(FleetEvent),
     Service(ServiceEvent),
+    Pending(PendingEvent),
     Operator(OperatorEvent),
     Fault(Fault),
 }
@@ -134,6 +136,7 @@ impl World {
                 Event::Client(event) => self.client_event(event),
                 Event::Fleet(event) => self.fleet_event(event),
                 Event::Service(event) => self.service_event(event),
+                Event::Pending(event) => self.pending_event(event).await,
                 Event::Operator(event) => self.operator_event(event).await,
                 Event::Fault(fault) => self.fault(fault).await,
             }

@@ -19,6 +19,7 @@ pub(super) fn shown(record: &Record) -> Vec<OrderTry> {
             number,
             created_at_us: tried.created_at.0,
             upstream_key: tried.candidate.derived_key.clone(),
+            fence: tried.fence.0,
             standing: tried.try_standing().name().to_owned(),
             status: tried.last_status(),
             is_reopened: tried.is_reopened(),

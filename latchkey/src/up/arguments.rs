@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use clap::Args;
 use latchkey_check::Endpoint;
 
-use crate::commands::shared::order_arguments::OrderArguments;
+use crate::order_arguments::OrderArguments;
 
 /// The arguments of `up`.
 #[derive(Args, Debug)]

@@ -37,7 +37,7 @@ pub(crate) enum What {
     Resolve { outcome: Outcome, force: bool, grounds: Grounds },
     Forget { grounds: Grounds },
     Keep { days: u32 },
-    Reopen { upstream_key: String },
+    Reopen { upstream_key: String, fence: Option<u64> },
 }
 
 impl What {

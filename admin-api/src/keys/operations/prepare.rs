@@ -144,9 +144,10 @@ pub(crate) async fn prepare_with(
         change.note = View::now(admin).summary(&identity, &record).release_note();
     }
     let mut event = match what {
-        What::Reopen { upstream_key } => {
+        What::Reopen { upstream_key, fence } => {
             let by = Requester { actor, reason };
-            return prepare_reopening(admin, by, &record, upstream_key, change).await;
+            return prepare_reopening(admin, by, &record, upstream_key, fence.map(Fence), change)
+                .await;
         }
         What::Release { grounds: Grounds::Answer, .. } => OperatorEvent::Close,
         What::Release { .. } => OperatorEvent::Release { force, accepts_other_keys: false },
@@ -295,13 +296,14 @@ async fn prepare_reopening(
     Requester { actor, reason }: Requester<'_>,
     record: &Record,
     upstream_key: &str,
+    fence: Option<Fence>,
     mut change: Change,
 ) -> ApiResult<Change> {
     change.key = Some(AuditedKey { upstream_key: upstream_key.to_owned(), ..audited_key(record) });
     change.seen = SeenKey { fence: record.fence.0, revision: record.revision };
     let event = Box::new(Event::Operator {
         seen: Seen { fence: record.fence, revision: record.revision },
-        event: OperatorEvent::Reopen { derived_key: upstream_key.to_owned() },
+        event: OperatorEvent::Reopen { derived_key: upstream_key.to_owned(), fence },
     });
     if !record.terms.second_person {
         return Ok(Change { step: Step::Apply(event), ..change });

@@ -35,6 +35,13 @@ const READ_MAX: usize = 16;
 /// When to come again, in seconds. Servers write the search index once a second.
 const COME_AGAIN_S: u16 = 2;
 
+const NO_ANSWER_YET: &str = "This try has no final answer yet. Nothing was changed. Repeat the call in a few \
+                             seconds. If the order is stuck, an operator can resolve it.";
+
+const RAN_AGAIN: &str = "This try has had a newer attempt, which may have paid. Nothing was changed. If no \
+                         attempt has paid, repeat the call with the latest attempt's `Idempotency-Fence` in \
+                         `fence`.";
+
 /// A try of an order.
 struct FoundTry {
     order: Target,
@@ -68,7 +75,7 @@ pub(crate) async fn reopen(
         note_not_found(&admin, by, upstream_key).await?;
         return Ok(response(not_found_yet()));
     };
-    let what = What::Reopen { upstream_key };
+    let what = What::Reopen { upstream_key, fence: request.fence };
     let change = prepare(&admin, by, order, &what, Instant::now() + STORE_TIMEOUT).await?;
     let operated = commit(admin, &actor, reason, vec![change], false).await?.pop();
     // The order may have been deleted since the search.
@@ -164,14 +171,14 @@ fn not_found_yet() -> Operated {
 
 fn response(mut operated: Operated) -> Response {
     if operated.outcome == OperationOutcome::Live {
-        "This try has no final answer yet. Nothing was changed. Repeat the call in a few seconds. If the \
-         order is stuck, an operator can resolve it."
-            .clone_into(&mut operated.detail);
+        NO_ANSWER_YET.clone_into(&mut operated.detail);
+    } else if operated.outcome == OperationOutcome::Changed {
+        RAN_AGAIN.clone_into(&mut operated.detail);
     }
     let status = StatusCode::from_u16(operated.outcome.status()).unwrap_or(StatusCode::CONFLICT);
-    // A proposal waits for a person, so to repeat the call would not help.
-    let must_come_again =
-        !status.is_success() && operated.outcome != OperationOutcome::NeedsApproval;
+    let needs_person =
+        matches!(operated.outcome, OperationOutcome::NeedsApproval | OperationOutcome::Changed);
+    let must_come_again = !status.is_success() && !needs_person;
     let mut response = (status, Json(operated)).into_response();
     if must_come_again {
         response.headers_mut().insert(RETRY_AFTER, HeaderValue::from(COME_AGAIN_S));

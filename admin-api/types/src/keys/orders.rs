@@ -15,6 +15,8 @@ pub struct OrderTry {
     pub created_at_us: u64,
     /// The `Idempotency-Key` that the service got.
     pub upstream_key: String,
+    /// The `Idempotency-Fence` of its latest attempt, or a higher number.
+    pub fence: u64,
     /// `running`, `unknown`, `waits_for_retry`, `succeeded` or `declined`.
     pub standing: String,
     /// The status of its result, or else of its last attempt.
@@ -33,6 +35,10 @@ pub struct Reopen {
     /// The `Idempotency-Key` that the service got with the payment.
     #[cfg_attr(feature = "openapi", schema(min_length = 1, max_length = 255))]
     pub upstream_key: String,
+    /// The highest `Idempotency-Fence` that the service had got with this key when the payment failed. You need it
+    /// if the try has had several attempts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fence: Option<u64>,
     /// Why, for the audit log; 1 to 500 characters.
     #[cfg_attr(feature = "openapi", schema(schema_with = super::operations::reason_schema))]
     pub reason: String,
@@ -64,7 +70,20 @@ pub fn latest(tries: &[OrderTry], most: usize) -> Vec<&OrderTry> {
     tries.iter().filter(|tried| tried.number > left_out || tried.is_current).collect()
 }
 
+/// The latest of `tries` that the service knows by `upstream_key`.
+#[must_use]
+pub fn with_upstream_key<'t>(tries: &'t [OrderTry], upstream_key: &str) -> Option<&'t OrderTry> {
+    tries.iter().rfind(|tried| tried.upstream_key.eq_ignore_ascii_case(upstream_key))
+}
+
 impl OrderTry {
+    /// The call by which an operator says that none of its attempts has paid the order with this `identity`.
+    #[must_use]
+    pub fn reopening(&self, identity: &str, reason: String) -> Reopen {
+        let (upstream_key, identity) = (self.upstream_key.clone(), Some(identity.to_owned()));
+        Reopen { upstream_key, fence: Some(self.fence), reason, identity }
+    }
+
     /// Its standing as people read it.
     #[must_use]
     pub fn label(&self) -> &'static str {

@@ -7,11 +7,13 @@
 //! |---|---|
 //! | `claim` | Which try a request belongs to, and what it gets if another try has the order. |
 //! | `tries` | Which try is the current one, and how long earlier tries stay. |
+//! | `reopen` | Whether the failure of a pending payment frees the order. |
 //! | `stuck` | When an order needs a person although its try does not. |
 //! | [`names`] | Whether a key belongs to the order that its request names. |
 
 mod claim;
 pub mod names;
+mod reopen;
 mod stuck;
 mod tries;
 
@@ -21,16 +23,12 @@ use crate::key::identity::Identity;
 use crate::operation::{
     Event, FailKind, FilterEvent, OperatorEvent, OperatorReply, Reply, Verdict,
 };
-use crate::record::attempts::ClearedBy;
 use crate::record::counter::{Counter, Counts};
 use crate::record::key_standing::{KeyStanding, Standing};
-use crate::record::{CompletedBy, ExecutionId, Record, Sealed, State};
+use crate::record::{ExecutionId, Record, State};
 #[cfg(test)]
 pub(super) use claim::pause_us;
 use tries::Tries;
-
-/// What the key of a reopened try hears.
-const REOPENED_STATUS: u16 = 402;
 
 /// A [`Step`] whose record is among the [`Tries`].
 struct Decided {
@@ -116,7 +114,9 @@ fn apply_decision(
     env: &Env,
 ) -> Decided {
     let place = match decision {
-        OperatorEvent::Reopen { derived_key } => return reopen(tries, derived_key, env),
+        OperatorEvent::Reopen { derived_key, fence } => {
+            return reopen::reopen(tries, derived_key, *fence, env);
+        }
         OperatorEvent::NoteDone { execution, .. } => tries.place_of(*execution),
         OperatorEvent::Release { .. }
         | OperatorEvent::Resolve { .. }
@@ -146,31 +146,6 @@ fn apply_decision(
         *tries = Tries::open(None);
     }
     decided
-}
-
-/// Turns the answer that the try with `derived_key` has got into a decline.
-fn reopen(tries: &mut Tries, derived_key: &str, env: &Env) -> Decided {
-    let replied = |reply| Decided::unchanged(Reply::Operator(reply));
-    // Requests without a key share a derived key until one of them is declined, so the last one speaks for it.
-    let place = tries.last_place(|tried| tried.candidate.derived_key == derived_key);
-    let Some(tried) = tries.get(place) else { return replied(OperatorReply::NotFound) };
-    if tried.try_standing() == Standing::Declined {
-        return replied(OperatorReply::AlreadyReopened);
-    }
-    if !matches!(stuck::own_state(tried), State::Completed { .. }) {
-        return replied(OperatorReply::Live);
-    }
-    tries.change(place, |mut tried| {
-        if let Some(tried) = &mut tried {
-            tried.attempts.clear(ClearedBy::Operator, |_| true);
-            let outcome =
-                Sealed { status: REOPENED_STATUS, is_said_declined: true, ..Sealed::default() };
-            tried.enter_as_is(State::Completed { outcome, by: CompletedBy::Operator }, env);
-            let facts = tried.facts();
-            (facts.own_state, facts.is_reopened) = (None, true);
-        }
-        Step::changed(tried, Reply::Operator(OperatorReply::Reopened))
-    })
 }
 
 /// Where the key with this name stands, if it is a try of `order`.

@@ -57,6 +57,10 @@ impl Tries {
         self.list.get(place?)
     }
 
+    pub(super) fn iter(&self) -> impl Iterator<Item = &Record> {
+        self.list.iter()
+    }
+
     pub(super) fn last_place(&self, is_wanted: impl Fn(&Record) -> bool) -> Option<usize> {
         self.list.iter().rposition(is_wanted)
     }

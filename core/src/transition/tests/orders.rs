@@ -12,7 +12,7 @@ use crate::operation::{
     Ticket, Verdict,
 };
 use crate::record::order::TRIES_MAX;
-use crate::record::{OnAmbiguous, Redirect, Sealed};
+use crate::record::{Fence, OnAmbiguous, Redirect, Sealed};
 use crate::transition::duplicates::{Cause, Finding};
 use crate::wire::{decode_operation, encode_operation, encode_record, is_refusal_of_orders};
 
@@ -30,7 +30,12 @@ impl Store {
     }
 
     fn reopen(&mut self, derived_key: &str) -> OperatorReply {
-        self.operator(self.seen(), OperatorEvent::Reopen { derived_key: derived_key.to_owned() })
+        self.reopen_up_to(derived_key, None)
+    }
+
+    fn reopen_up_to(&mut self, derived_key: &str, fence: Option<Fence>) -> OperatorReply {
+        let derived_key = derived_key.to_owned();
+        self.operator(self.seen(), OperatorEvent::Reopen { derived_key, fence })
     }
 }
 
@@ -267,6 +272,39 @@ fn reopening_frees_the_order_once_and_never_a_newer_try() {
         Verdict::OrderCompleted { status: 201 }
     );
     assert_eq!(store.counts.suspected_duplicates, 0);
+}
+
+#[test]
+fn a_late_call_to_reopen_never_undoes_a_newer_attempt_of_the_same_try() {
+    // Without keys, a request with another card has the same derived key too.
+    for (key, card) in [("a", 1), ("", 1), ("", 2)] {
+        let mut store = Store::new();
+        let first = store.runs(order_claim(1, key, 1, HOLD));
+        let derived_key = first.candidate.derived_key.clone();
+        store.fail(&first, FailKind::Ambiguous);
+        assert_eq!(store.reopen(&derived_key), OperatorReply::Live);
+        store.release(false);
+        store.pass(SECOND);
+        let second = store.runs(order_claim(2, key, card, HOLD));
+        store.answer(&second, 202);
+
+        assert_eq!(store.reopen(&derived_key), OperatorReply::Changed);
+        let late = store.reopen_up_to(&derived_key, Some(first.fence));
+        assert_eq!(late, OperatorReply::AlreadyReopened);
+        let refused = store.refuses(order_claim(3, "b", 3, HOLD));
+        assert_eq!(refused, Verdict::OrderCompleted { status: 202 });
+        assert_eq!(store.reopen_up_to(&derived_key, Some(second.fence)), OperatorReply::Reopened);
+    }
+}
+
+#[test]
+fn a_released_try_is_reopened_so_that_its_late_answer_does_not_close_the_order() {
+    let (mut store, first) = first_try(HOLD);
+    store.fail(&first, FailKind::Ambiguous);
+    store.release(false);
+    assert_eq!(store.reopen("derived-a"), OperatorReply::Reopened);
+    store.answer(&first, 202);
+    store.runs(order_claim(2, "b", 2, HOLD));
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use latchkey_api::access::EndAccess;
 use latchkey_api::duplicates::{CheckDuplicates, CheckedDuplicates};
 use latchkey_api::keys::operations::{EndProposal, Operated};
-use latchkey_api::keys::orders::Reopen;
+use latchkey_api::keys::orders::OrderTry;
 use latchkey_api::problem::{Code, Problem};
 use leptos::prelude::*;
 use serde::de::IgnoredAny;
@@ -43,7 +43,7 @@ pub(crate) enum RequestBody {
     /// Your reason, and the entries of "May have run twice" that you have checked.
     Duplicates { ids: Vec<String> },
     /// Your reason, an order, and its try that has failed.
-    Reopen { identity: String, upstream_key: String },
+    Reopen { identity: String, failed: OrderTry },
 }
 
 /// A page's dialog, and its current question.
@@ -127,9 +127,8 @@ async fn send(Question { path, body, .. }: Question, reason: String) -> fetch::A
         RequestBody::Proposal { id } => {
             fetch::post(&path, &EndProposal { proposal: id, reason }).await
         }
-        RequestBody::Reopen { identity, upstream_key } => {
-            let reopen = Reopen { upstream_key, reason, identity: Some(identity) };
-            ended_if_done(fetch::post(&path, &reopen).await?)
+        RequestBody::Reopen { identity, failed } => {
+            ended_if_done(fetch::post(&path, &failed.reopening(&identity, reason)).await?)
         }
     }
 }

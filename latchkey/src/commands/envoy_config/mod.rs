@@ -16,8 +16,8 @@ use latchkey_check::{
 };
 
 use crate::api_keys;
-use crate::commands::shared::order_arguments::OrderArguments;
 use crate::embedded::FILTER_FILE;
+use crate::order_arguments::OrderArguments;
 
 /// The exit code if a file cannot be read or written.
 const EXIT_UNUSABLE: u8 = 2;

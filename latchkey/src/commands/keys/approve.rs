@@ -56,7 +56,7 @@ pub(super) fn run(
     }
     if let Some(upstream_key) = &proposal.upstream_key {
         print_aside(&details::all(&detail));
-        return reopen::confirm_and_send(&client, change, &identity, upstream_key);
+        return reopen::confirm_and_send(&client, change, &detail, upstream_key);
     }
     let action = proposal.key_action();
     let Proposal { seen, force, status, response, .. } = proposal.clone();

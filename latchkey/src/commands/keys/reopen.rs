@@ -3,7 +3,7 @@
 use clap::Args;
 use latchkey_api::keys::actions::KeyAction;
 use latchkey_api::keys::operations::Operated;
-use latchkey_api::keys::orders::Reopen;
+use latchkey_api::keys::{KeyDetail, orders};
 
 use super::change::{is_done, report, unknown};
 use super::{details, find};
@@ -36,24 +36,22 @@ pub(super) fn run(arguments: &ReopenArguments) -> Result<(), Failure> {
     let client = Client::new(&change.server)?;
     let detail = find::detail(&client, order.as_ref().unwrap_or(upstream_key), None)?.body;
     print_aside(&details::all(&detail));
-    let Some(named) =
-        detail.tries.iter().find(|it| it.upstream_key.eq_ignore_ascii_case(upstream_key))
-    else {
+    confirm_and_send(&client, change, &detail, upstream_key)
+}
+
+/// Reopens the order, or approves that. The call speaks for all attempts that `detail` shows.
+pub(super) fn confirm_and_send(
+    client: &Client,
+    change: &ChangeArguments,
+    detail: &KeyDetail,
+    upstream_key: &str,
+) -> Result<(), Failure> {
+    let Some(named) = orders::with_upstream_key(&detail.tries, upstream_key) else {
         return Err(Failure::NotDone(format!(
             "{} is not the upstream key of an order's try. Nothing was changed.",
             text::shown(upstream_key)
         )));
     };
-    confirm_and_send(&client, change, &detail.summary.identity, &named.upstream_key)
-}
-
-/// Reopens the order with this `identity`, or approves that.
-pub(super) fn confirm_and_send(
-    client: &Client,
-    change: &ChangeArguments,
-    identity: &str,
-    upstream_key: &str,
-) -> Result<(), Failure> {
     print_aside(&format!(
         "\nThe try {} will count as declined, so the order can be paid again. First make sure that its \
          payment has failed.\n\n",
@@ -61,8 +59,7 @@ pub(super) fn confirm_and_send(
     ));
     let reason = terminal::reason(change)?;
     terminal::confirm(change)?;
-    let (upstream_key, identity) = (upstream_key.to_owned(), Some(identity.to_owned()));
-    let request = Reopen { upstream_key, reason, identity };
+    let request = named.reopening(&detail.summary.identity, reason);
     let results = [client.post::<Operated>("/orders/reopen", &request).map_err(unknown)?];
     report(&results, change.server.json);
     is_done(KeyAction::Release, &results)

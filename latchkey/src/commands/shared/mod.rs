@@ -8,7 +8,6 @@ pub(crate) mod failure;
 mod find_up;
 pub(crate) mod http;
 pub(crate) mod open_store;
-pub(crate) mod order_arguments;
 pub(crate) mod response;
 pub(crate) mod table;
 pub(crate) mod terminal;

@@ -2,6 +2,7 @@
 
 use latchkey_api::keys::KeyDetail;
 use latchkey_api::keys::operations::Proposal;
+use latchkey_api::keys::orders::{self, OrderTry};
 use leptos::prelude::*;
 
 use super::Page;
@@ -25,10 +26,12 @@ pub(super) fn notice(page: Page, detail: &KeyDetail, proposal: &Proposal) -> Any
         path: format!("/keys/{}/proposal/{path_end}", detail.summary.identity),
         body: RequestBody::Proposal { id: proposal.id.clone() },
     };
-    let approve = match &proposal.upstream_key {
-        Some(upstream_key) if may_approve => {
-            page.confirming.button("primary", reopening(detail, upstream_key))
-        }
+    let failed = proposal
+        .upstream_key
+        .as_ref()
+        .and_then(|key| orders::with_upstream_key(&detail.tries, key));
+    let approve = match failed {
+        Some(failed) if may_approve => page.confirming.button("primary", reopening(detail, failed)),
         _ => {
             let (detail, proposal) = (detail.clone(), proposal.clone());
             let approve = move |_| page.app.acting.approve(&detail, proposal.clone());
@@ -48,13 +51,13 @@ pub(super) fn notice(page: Page, detail: &KeyDetail, proposal: &Proposal) -> Any
     view! { <div id="proposal">{notice}</div> }.into_any()
 }
 
-fn reopening(detail: &KeyDetail, upstream_key: &str) -> Question {
-    let (identity, upstream_key) = (detail.summary.identity.clone(), upstream_key.to_owned());
+fn reopening(detail: &KeyDetail, failed: &OrderTry) -> Question {
+    let (identity, failed) = (detail.summary.identity.clone(), failed.clone());
     Question {
         action: "Approve",
         title: format!("Approve that order {} is reopened", detail.summary.name()),
         consequence: "The try counts as declined, so the order can be paid again. First make sure that its payment has failed.",
         path: "/orders/reopen".to_owned(),
-        body: RequestBody::Reopen { identity, upstream_key },
+        body: RequestBody::Reopen { identity, failed },
     }
 }

@@ -1,0 +1,80 @@
+//! Frees an order whose pending payment has failed.
+//!
+//! The service's call can come late. A newer try has another derived key, but a newer attempt of the same try has
+//! not: the 202 is lost, the payment fails, an operator releases the key, and its retry pays. So a call speaks only
+//! for the attempts up to its fence, or for the first one if it names no fence.
+
+use super::tries::Tries;
+use super::{Decided, stuck};
+use crate::operation::{OperatorReply, Reply};
+use crate::record::attempts::ClearedBy;
+use crate::record::key_standing::Standing;
+use crate::record::{CompletedBy, Fence, Record, Sealed, State};
+use crate::transition::{Env, Step};
+
+/// What the key of a reopened try hears.
+const REOPENED_STATUS: u16 = 402;
+
+/// An attempt that may have begun a payment.
+struct Payment {
+    fence: Fence,
+    /// Whether an operator or the service has since said that it has not paid.
+    is_cleared: bool,
+}
+
+/// Turns the try with `derived_key` into a decline.
+pub(super) fn reopen(
+    tries: &mut Tries,
+    derived_key: &str,
+    fence: Option<Fence>,
+    env: &Env,
+) -> Decided {
+    let replied = |reply| Decided::unchanged(Reply::Operator(reply));
+    let is_named = |tried: &Record| tried.candidate.derived_key == derived_key;
+    // Requests without a key share a derived key until one of them is declined, so the last one speaks for it.
+    let place = tries.last_place(is_named);
+    let Some(tried) = tries.get(place) else { return replied(OperatorReply::NotFound) };
+    if tried.try_standing() == Standing::Declined {
+        return replied(OperatorReply::AlreadyReopened);
+    }
+
+    let payments: Vec<_> = tries.iter().filter(|it| is_named(it)).flat_map(payments).collect();
+    let last_failed = fence.or_else(|| payments.iter().map(|payment| payment.fence).min());
+    let has_failed = |payment: &&Payment| Some(payment.fence) <= last_failed;
+    if !payments.iter().all(|payment| has_failed(&payment)) {
+        // Without a fence, the call could also be about the newer attempt.
+        let is_known =
+            fence.is_some() && payments.iter().filter(has_failed).all(|it| it.is_cleared);
+        let reply = if is_known { OperatorReply::AlreadyReopened } else { OperatorReply::Changed };
+        return replied(reply);
+    }
+    let has_answer = matches!(stuck::own_state(tried), State::Completed { .. });
+    if !has_answer && tried.try_standing() != Standing::WaitsForRetry {
+        return replied(OperatorReply::Live);
+    }
+
+    tries.change(place, |mut tried| {
+        if let Some(tried) = &mut tried {
+            tried.attempts.clear(ClearedBy::Operator, |_| true);
+            let outcome =
+                Sealed { status: REOPENED_STATUS, is_said_declined: true, ..Sealed::default() };
+            tried.enter_as_is(State::Completed { outcome, by: CompletedBy::Operator }, env);
+            let facts = tried.facts();
+            (facts.own_state, facts.is_reopened) = (None, true);
+        }
+        Step::changed(tried, Reply::Operator(OperatorReply::Reopened))
+    })
+}
+
+fn payments(tried: &Record) -> impl Iterator<Item = Payment> {
+    let listed = tried.attempts.iter().filter(|attempt| attempt.fate.may_be_success());
+    // The list lacks a running attempt, and a first one that has simply completed its key.
+    let has_unlisted = tried.attempts.get(tried.fence).is_none()
+        && matches!(
+            stuck::own_state(tried),
+            State::InProgress { .. } | State::Completed { by: CompletedBy::Execution(_), .. }
+        );
+    listed
+        .map(|attempt| Payment { fence: attempt.fence, is_cleared: attempt.cleared_by.is_some() })
+        .chain(has_unlisted.then_some(Payment { fence: tried.fence, is_cleared: false }))
+}
