@@ -112,7 +112,11 @@ pub(super) fn failed() -> wire::Result {
 pub(super) fn unreadable() -> wire::Result {
     let why = "version 9".to_owned();
     wire::Result {
-        kind: Some(wire::result::Kind::Unreadable(wire::Unreadable { why, verdict: None })),
+        kind: Some(wire::result::Kind::Unreadable(wire::Unreadable {
+            why,
+            verdict: None,
+            order: Vec::new(),
+        })),
         ..wire::Result::default()
     }
 }
