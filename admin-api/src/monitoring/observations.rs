@@ -6,10 +6,10 @@ use std::sync::Arc;
 use axum::Json;
 use axum::extract::State;
 use latchkey_api::observations::{
-    ObservationList, Observed, ObservedAs, ObservedClient, ObservedRequest,
+    ObservationList, Observed, ObservedAs, ObservedClient, ObservedRequest, OrderPaidTwice,
 };
 use latchkey_api::statistics::{By, Whole};
-use latchkey_state::reports::observations::{Listed, What};
+use latchkey_state::reports::observations::{Listed, ListedOrder, What};
 
 use crate::Admin;
 use crate::auth::extract::Viewer;
@@ -20,7 +20,8 @@ const CLIENTS_MAX: usize = 20;
 
 /// List requests that rules only observed
 ///
-/// What rules in observe mode would have done: duplicates, reused keys and rejected requests.
+/// What rules in observe mode would have done: duplicates, orders that were paid twice, reused keys and
+/// rejected requests.
 #[utoipa::path(
     get, path = "/observations", operation_id = "list_observations", tag = "statistics",
     responses((status = 200, body = ObservationList), ApiError),
@@ -40,10 +41,14 @@ pub(crate) async fn list(
         .map(|it| it.sums.observed);
     let (day, requests) = (day.unwrap_or_default(), listed.into_iter().map(request).collect());
     let mut list = ObservationList { day, requests, ..ObservationList::default() };
-    let found = |it: &Observed| it.ran_twice() + it.would_reject() + it.blocked;
-    if found(&day) > 0 {
+    let mut orders = admin.endpoint.observations().orders_paid_twice(&admin.driver).await?;
+    orders.retain(|it| scope.has(&it.namespace));
+    list.orders_paid_twice = orders.into_iter().map(order).collect();
+    let found =
+        |it: &Observed| (it.orders_paid_twice, it.ran_twice() + it.would_reject() + it.blocked);
+    if found(&day) != (0, 0) {
         let mut clients = admin.statistics.wholes(&scope, By::Client, MINUTES_MAX).await?;
-        clients.retain(|it| found(&it.sums.observed) > 0);
+        clients.retain(|it| found(&it.sums.observed) != (0, 0));
         clients.sort_by_key(|it| Reverse(found(&it.sums.observed)));
         let client =
             |it: Whole| ObservedClient { rule: it.rule, client: it.client, day: it.sums.observed };
@@ -51,6 +56,12 @@ pub(crate) async fn list(
         list.hours = admin.statistics.hours(&scope, |span| span.sums.observed.ran_twice()).await?;
     }
     Ok(Json(list))
+}
+
+fn order(listed: ListedOrder) -> OrderPaidTwice {
+    let ListedOrder { order, rule, client, payments, mut request_ids, last_at_us, .. } = listed;
+    request_ids.retain(|id| !id.is_empty());
+    OrderPaidTwice { order, rule, client, payments, request_ids, last_at_us }
 }
 
 fn request(listed: Listed) -> ObservedRequest {

@@ -50,6 +50,7 @@ pub(crate) async fn show(
         rules_without_address: rules_without_address(&admin().0, &actor.sees()).await?,
     };
     overview.observations.requests.truncate(OBSERVED_MAX);
+    overview.observations.orders_paid_twice.truncate(OBSERVED_MAX);
     Ok(Json(overview))
 }
 

@@ -52,6 +52,25 @@ pub struct ObservedRequest {
     pub last_at_us: u64,
 }
 
+/// An order that was paid more than once under a rule with `once_per` that only observed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct OrderPaidTwice {
+    /// The order's number, or its label if the rule has `label`.
+    pub order: String,
+    /// The rule of the payment that was reported last.
+    pub rule: String,
+    /// The client.
+    pub client: String,
+    /// How often the order was paid.
+    pub payments: u64,
+    /// The IDs of its first 8 payments in the gateway's log, the earliest first. Requests without an ID are
+    /// left out.
+    pub request_ids: Vec<String>,
+    /// When its last payment was found, in µs since the Unix epoch.
+    pub last_at_us: u64,
+}
+
 /// The observed requests of a client in the last 24 hours.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -73,9 +92,13 @@ pub struct ObservationList {
     /// The requests that ran twice in each of the last 24 hours, the latest at the end.
     #[serde(default)]
     pub hours: Vec<u64>,
-    /// The 20 clients with the most requests that ran twice, or would have been rejected or blocked.
+    /// The 20 clients with the most orders that were paid twice, and then with the most requests that ran twice,
+    /// or would have been rejected or blocked.
     #[serde(default)]
     pub clients: Vec<ObservedClient>,
     /// What servers found last, at most 512. The latest comes first.
     pub requests: Vec<ObservedRequest>,
+    /// The orders that were paid again in the last 24 hours, at most 512. The latest comes first.
+    #[serde(default)]
+    pub orders_paid_twice: Vec<OrderPaidTwice>,
 }

@@ -71,7 +71,7 @@ pub struct Observations {
 /// A request that passed under a rule that only observes. Sent after its response.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Observation {
-    /// The identity of its key. Without a key, a digest of its client and content.
+    /// The identity of its key. Without a key, a digest of its client and content, unless it has an order.
     #[prost(bytes = "vec", tag = "1")]
     pub name: ::prost::alloc::vec::Vec<u8>,
     /// The keyed digest of the request. Empty without a key.
@@ -128,6 +128,31 @@ pub struct Observation {
     /// Whether its response is a redirect that the rule would have let the same request follow.
     #[prost(bool, tag = "20")]
     pub redirects: bool,
+    /// Under a rule with `once_per`. Older servers ignore it: see `ObservationsReply`.
+    #[prost(message, optional, tag = "21")]
+    pub order: ::core::option::Option<ObservedOrder>,
+}
+/// The order of an observed request.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ObservedOrder {
+    /// The name of the order's record.
+    #[prost(bytes = "vec", tag = "1")]
+    pub identity: ::prost::alloc::vec::Vec<u8>,
+    /// As in `Subject`.
+    #[prost(string, tag = "2")]
+    pub label: ::prost::alloc::string::String,
+    /// The keyed digest of the request, also without a key.
+    #[prost(bytes = "vec", tag = "3")]
+    pub fingerprint: ::prost::alloc::vec::Vec<u8>,
+    #[prost(enumeration = "OrderResult", tag = "4")]
+    pub result: i32,
+}
+/// The reply to `Observations`. Older servers send an empty one.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ObservationsReply {
+    /// Whether the server reads `Observation.order`.
+    #[prost(bool, tag = "1")]
+    pub knows_orders: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Operation {
@@ -642,6 +667,40 @@ pub struct OverBudget {
     pub after_us: u64,
     #[prost(uint32, tag = "4")]
     pub window_s: u32,
+}
+/// What an observed request has done to its order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum OrderResult {
+    /// Nothing.
+    Unspecified = 0,
+    Paid = 1,
+    Declined = 2,
+    Unknown = 3,
+}
+impl OrderResult {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "ORDER_RESULT_UNSPECIFIED",
+            Self::Paid => "ORDER_RESULT_PAID",
+            Self::Declined => "ORDER_RESULT_DECLINED",
+            Self::Unknown => "ORDER_RESULT_UNKNOWN",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "ORDER_RESULT_UNSPECIFIED" => Some(Self::Unspecified),
+            "ORDER_RESULT_PAID" => Some(Self::Paid),
+            "ORDER_RESULT_DECLINED" => Some(Self::Declined),
+            "ORDER_RESULT_UNKNOWN" => Some(Self::Unknown),
+            _ => None,
+        }
+    }
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]

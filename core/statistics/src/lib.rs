@@ -176,6 +176,10 @@ statistics! {
         /// after a failed connection counts too.
         #[serde(default)]
         resent: ObservedResent = 48,
+        /// Orders that were paid more than once under a rule with `once_per`. Each order counts once, when
+        /// its second payment is found. If both payments had the same key, the second is also in `prevented`.
+        #[serde(default)]
+        orders_paid_twice: ObservedOrdersPaidTwice = 49,
     }
 }
 

@@ -22,9 +22,12 @@ impl Observed {
             return None;
         }
         let twice = self.ran_twice();
-        let mut text = match twice {
-            0 => format!("None of {} ran twice in the last 24 hours.", requests(self.requests)),
-            _ => format!("{twice} of {} ran twice in the last 24 hours.", requests(self.requests)),
+        let all = requests(self.requests);
+        let mut text = match (self.orders_paid_twice, twice) {
+            (0, 0) => format!("None of {all} ran twice in the last 24 hours."),
+            (0, _) => format!("{twice} of {all} ran twice in the last 24 hours."),
+            (orders, 0) => paid_twice(orders),
+            (orders, _) => format!("{} {twice} of {all} ran twice.", paid_twice(orders)),
         };
         if twice > 0 {
             text += &format!(" Latchkey would have prevented {} of them.", self.prevented);
@@ -56,6 +59,13 @@ impl Observed {
     }
 }
 
+fn paid_twice(orders: u64) -> String {
+    let were = if orders == 1 { "order was" } else { "orders were" };
+    format!(
+        "{orders} {were} paid twice in the last 24 hours. Latchkey would have let each order pay once."
+    )
+}
+
 fn requests(number: u64) -> String {
     format!("{number} request{}", if number == 1 { "" } else { "s" })
 }
@@ -75,6 +85,12 @@ mod tests {
             day.summary().unwrap(),
             "142 of 9000 requests ran twice in the last 24 hours. Latchkey would have prevented 139 of them."
         );
+        assert_eq!(
+            Observed { orders_paid_twice: 1, ..quiet }.summary().unwrap(),
+            "1 order was paid twice in the last 24 hours. Latchkey would have let each order pay once."
+        );
+        let both = Observed { orders_paid_twice: 2, ..day }.summary().unwrap();
+        assert!(both.starts_with("2 orders were") && both.contains(" 142 of 9000 "), "{both}");
         let resent = Observed { resent: 7, ..day }.summary().unwrap();
         assert!(resent.contains("139 of them. Envoy's own retries caused 7."), "{resent}");
         let more =

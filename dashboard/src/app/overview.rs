@@ -38,7 +38,9 @@ fn known(app: App, data: page::Data<Overview>) -> AnyView {
     let is_observing = Memo::new(move |_| data.with(|it| it.as_ref().is_some_and(only_observes)));
     // Lost data has a banner on every page, and observe mode has its card.
     let has_other_trouble = Memo::new(move |_| {
-        let ran_twice = |it: &Overview| it.observations.day.ran_twice() > 0;
+        let ran_twice = |it: &Overview| {
+            it.observations.day.ran_twice() > 0 || it.observations.day.orders_paid_twice > 0
+        };
         app.loss.with(Option::is_some) || data.with(|data| data.as_ref().is_some_and(ran_twice))
     });
     let verdict = move || {

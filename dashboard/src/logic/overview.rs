@@ -233,9 +233,14 @@ fn gateways(overview: &Overview) -> Option<Finding> {
 
 /// If all rules only observe, the overview shows their findings in full instead.
 fn observed_duplicates(overview: &Overview) -> Option<Finding> {
-    let ran_twice = overview.observations.day.ran_twice();
-    let text = format!("Observe mode: {} ran twice in 24 hours", many(ran_twice, "request"));
-    let is_shown = ran_twice > 0 && !only_observes(overview);
+    let day = &overview.observations.day;
+    let found = match (day.orders_paid_twice, day.ran_twice()) {
+        (0, 0) => return None,
+        (0, requests) => format!("{} ran twice", many(requests, "request")),
+        (orders, _) => format!("{} paid twice", many(orders, "order")),
+    };
+    let text = format!("Observe mode: {found} in 24 hours");
+    let is_shown = !only_observes(overview);
     is_shown.then_some(Finding { tone: Tone::Warn, text, to: Link::Window(Route::Traffic) })
 }
 
@@ -396,6 +401,9 @@ mod tests {
             let mut overview = overview(sums, Open::default());
             overview.observations.day.requests = 10;
             overview.observations.day.prevented = 2;
+            assert_eq!(findings(&overview, clock).len(), lines);
+            overview.observations.day.prevented = 0;
+            overview.observations.day.orders_paid_twice = 1;
             assert_eq!(findings(&overview, clock).len(), lines);
         }
     }

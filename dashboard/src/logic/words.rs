@@ -50,7 +50,9 @@ pub fn observed_as(request: &ObservedRequest) -> String {
         ObservedAs::Allowed if request.resent => "let Envoy retry: it has no key".to_owned(),
         ObservedAs::Prevented => "prevented this duplicate".to_owned(),
         ObservedAs::Allowed => "let this retry run: the first result was unknown".to_owned(),
-        ObservedAs::Blocked => "returned the first error again, or held the key".to_owned(),
+        ObservedAs::Blocked => {
+            "returned the first error again, or held the key or order".to_owned()
+        }
         ObservedAs::Alike => "prevented this retry if it had the same key".to_owned(),
         ObservedAs::KeyReused => "rejected it: the key was used for another request".to_owned(),
         ObservedAs::Rejected => format!("rejected it: {}", request.rejected.replace('_', " ")),

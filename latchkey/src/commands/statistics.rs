@@ -65,7 +65,7 @@ pub(crate) fn run(arguments: &StatsArguments) -> Result<(), Failure> {
 
 /// What rules in observe mode would have done, if there are any.
 fn observed(wholes: &[Whole]) {
-    let heads = [
+    let mut heads = vec![
         "RULE",
         "CLIENT",
         "OBSERVED",
@@ -76,6 +76,9 @@ fn observed(wholes: &[Whole]) {
         "WOULD BLOCK",
         "BY ENVOY",
     ];
+    // Only rules with `once_per` know orders. For other rules, a 0 would promise too much.
+    let has_orders = wholes.iter().any(|it| it.sums.observed.orders_paid_twice > 0);
+    heads.extend(has_orders.then_some("ORDERS PAID TWICE"));
     let mut table = Table::new(&heads);
     let observing: Vec<_> = wholes.iter().filter(|it| it.sums.observed.requests > 0).collect();
     for Whole { rule, client, sums: Sums { observed: it, .. }, .. } in &observing {
@@ -88,6 +91,7 @@ fn observed(wholes: &[Whole]) {
             it.blocked,
             it.resent,
         ];
+        let numbers = numbers.into_iter().chain(has_orders.then_some(it.orders_paid_twice));
         table.add([rule.clone(), client.clone()].into_iter().chain(numbers.map(|n| n.to_string())));
     }
     if !observing.is_empty() {

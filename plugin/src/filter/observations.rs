@@ -16,6 +16,13 @@ const CALL_MAX: usize = 1000;
 /// How long reports gather, unless a call is full.
 const GATHER_US: u64 = 1_000_000;
 
+/// How often a worker says that the server is too old.
+const WARNING_EVERY_US: u64 = 60_000_000;
+
+const SERVER_TOO_OLD: &str = "latchkey: the server is too old for `once_per`. It ignores the orders of observed \
+     requests, so it counts no order that was paid twice, and does not protect these orders once the rule \
+     enforces. Upgrade all Latchkey servers";
+
 /// The most memory for bodies that pass, in bytes per worker.
 const COPIED_BYTES_MAX: usize = 32 * 1024 * 1024;
 
@@ -25,6 +32,7 @@ pub(super) struct Observations {
     waiting: RefCell<Vec<Observation>>,
     refused_events: RefCell<Vec<Observation>>,
     last_call_us: Cell<u64>,
+    next_warning_us: Cell<u64>,
     copied_bytes: Rc<Cell<usize>>,
 }
 
@@ -33,6 +41,7 @@ pub(super) struct Observations {
 pub(super) struct Taken {
     observations: usize,
     refused_events: usize,
+    has_orders: bool,
 }
 
 /// A body that passes. Its memory counts until it is dropped.
@@ -76,7 +85,8 @@ impl Observations {
         for observation in observations.iter_mut().chain(&mut refused_events) {
             observation.ago_us = now_us.saturating_sub(observation.ago_us);
         }
-        let taken = Taken { observations: count, refused_events: refused_events.len() };
+        let has_orders = observations.iter().any(|it| it.order.is_some());
+        let taken = Taken { observations: count, refused_events: refused_events.len(), has_orders };
         let message = wire::Observations {
             namespace: namespace.to_owned(),
             observations,
@@ -95,6 +105,16 @@ impl Observations {
         if !arrived {
             metrics.add(Metric::Unreported, taken.observations.saturating_add(done));
         }
+    }
+
+    /// What to log about the server's `reply` to a call that has arrived.
+    pub(super) fn warning(&self, taken: Taken, reply: &[u8], now_us: u64) -> Option<&'static str> {
+        let knows_orders = wire::ObservationsReply::decode(reply).is_ok_and(|it| it.knows_orders);
+        if !taken.has_orders || knows_orders || now_us < self.next_warning_us.get() {
+            return None;
+        }
+        self.next_warning_us.set(now_us.saturating_add(WARNING_EVERY_US));
+        Some(SERVER_TOO_OLD)
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -126,5 +146,28 @@ impl Copied {
 impl Drop for Copied {
     fn drop(&mut self) {
         self.all.set(self.all.get().saturating_sub(self.bytes.len()));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_server_that_ignores_orders_gets_a_warning_each_minute() {
+        let observations = Observations::default();
+        let call = |order: Option<wire::ObservedOrder>, reply: &[u8], now_s: u64| {
+            observations.waiting.borrow_mut().push(Observation { order, ..Observation::default() });
+            let now_us = now_s.saturating_mul(1_000_000);
+            let (taken, _) = observations.take(now_us, "shop").unwrap();
+            observations.warning(taken, reply, now_us)
+        };
+        let order = || Some(wire::ObservedOrder::default());
+        let new_reply = wire::ObservationsReply { knows_orders: true }.encode_to_vec();
+        assert_eq!(call(None, b"", 1), None);
+        assert_eq!(call(order(), &new_reply, 2), None);
+        assert_eq!(call(order(), b"", 3), Some(SERVER_TOO_OLD));
+        assert_eq!(call(order(), b"", 62), None);
+        assert_eq!(call(order(), b"", 63), Some(SERVER_TOO_OLD));
     }
 }

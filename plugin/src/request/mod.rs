@@ -157,8 +157,7 @@ pub fn admit(config: &Config, headers: Headers, attributes: &dyn Attributes) -> 
                 RuleMode::Enforce => key
                     .and_then(|key| decide(index, rule, key, headers, attributes))
                     .unwrap_or_else(Decision::Reject),
-                RuleMode::Observe => key
-                    .and_then(|key| observe::decide(index, rule, key, headers, attributes))
+                RuleMode::Observe => observe::decide(index, rule, key, headers, attributes)
                     .unwrap_or_else(Decision::ObserveRefused),
             };
             Admission { rule: Some(index), decision }

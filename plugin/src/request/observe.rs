@@ -6,7 +6,8 @@ use latchkey_core::http::problem::{Kind, Problem};
 use latchkey_core::key::identity::Identity;
 use latchkey_core::observe::name_by_content;
 use latchkey_core::record::Subject;
-use latchkey_core::wire::state_v1::Observation;
+use latchkey_core::request::find_key::{self, OrderError};
+use latchkey_core::wire::state_v1::{Observation, ObservedOrder};
 
 use super::{
     Attributes, Decision, Headers, Plan, client, description, is_guardable, key_missing, plan, text,
@@ -16,11 +17,17 @@ use super::{
 pub(super) fn decide(
     index: usize,
     rule: &Rule,
-    has_key: bool,
+    has_key: Result<bool, Problem>,
     headers: Headers,
     attributes: &dyn Attributes,
 ) -> Result<Decision, Problem> {
-    let decision = if !has_key && !rule.keys().any(KeyRule::reads_body) && is_guardable(&headers) {
+    let decision = if rule.once_per.is_some() && is_guardable(&headers) {
+        // A request with a missing or an invalid key pays its order too.
+        plan(index, rule, has_key.unwrap_or(false), headers, attributes)?
+    } else if matches!(has_key, Ok(false))
+        && !rule.keys().any(KeyRule::reads_body)
+        && is_guardable(&headers)
+    {
         // The content shows what looks like a retry.
         match plan(index, rule, false, headers, attributes) {
             Ok(decision @ Decision::Guard(_)) => decision,
@@ -28,7 +35,7 @@ pub(super) fn decide(
             Ok(_) | Err(_) => Decision::Unkeyed,
         }
     } else {
-        super::decide(index, rule, has_key, headers, attributes)?
+        super::decide(index, rule, has_key?, headers, attributes)?
     };
     let Decision::Guard(plan) = decision else { return Ok(Decision::Pass) };
     Ok(Decision::Observe(plan))
@@ -77,7 +84,11 @@ impl Plan {
         self.client().clone_into(&mut observation.client);
         observation.strangers = rule.terms_for(self.client()).strangers.map(Into::into);
         let is_known = self.client.is_ok();
-        let subject = self.names(config, rule, body).map(|names| names.into_iter().next());
+        let order = self.order(config, rule, body);
+        // A key without an order has run all the same, so it needs its name.
+        let keys_only = order.is_err().then(|| Rule { once_per: None, ..rule.clone() });
+        let names = self.names(config, keys_only.as_ref().unwrap_or(rule), body);
+        let subject = names.map(|names| names.into_iter().next());
         let digest = |recipe: &Recipe| {
             let of_new_key = self.with_parts(body, |parts| {
                 recipe.variants(parts).first().map_or(recipe, AsRef::as_ref).digest(parts)
@@ -86,7 +97,15 @@ impl Plan {
         };
         if let Err(problem) = &subject {
             problem.kind.outcome().clone_into(&mut observation.rejected);
+        } else if order.is_err() {
+            Kind::OrderMissing.outcome().clone_into(&mut observation.rejected);
         }
+        if let (Ok(Some(order)), Some(recipe)) = (order, rule.fingerprints.first()) {
+            observation.order =
+                Some(ObservedOrder { fingerprint: digest(recipe).to_vec(), ..order });
+        }
+        // Equal content only suggests a retry. A rule with `once_per` compares orders instead.
+        let compares_content = rule.once_per.is_none();
         match subject {
             Ok(Some((subject, recipes))) => {
                 let Some(key) = Identity::of_key(&subject) else { return observation };
@@ -95,12 +114,14 @@ impl Plan {
                 let fingerprint = digest(recipe);
                 observation.fingerprint = fingerprint.to_vec();
                 // With `ignore`, all requests have one fingerprint.
-                if recipe.body != BodyMode::Ignore {
+                if compares_content && recipe.body != BodyMode::Ignore {
                     let client = identity(config, &observation.client);
                     observation.other_name = name_by_content(&client, &fingerprint).to_vec();
                 }
             }
-            Ok(None) | Err(Problem { kind: Kind::KeyMissing, .. }) if is_known => {
+            Ok(None) | Err(Problem { kind: Kind::KeyMissing, .. })
+                if compares_content && is_known =>
+            {
                 // Byte for byte: two orders that differ in anything are two orders.
                 let client = identity(config, &observation.client);
                 observation.name = name_by_content(&client, &digest(&Recipe::default())).to_vec();
@@ -108,6 +129,33 @@ impl Plan {
             Ok(None) | Err(_) => {}
         }
         observation
+    }
+
+    /// The request's order, without its fingerprint. `None` without `once_per`, or if the client is unknown.
+    ///
+    /// Unlike [`Self::names`], this also finds the order of a request that the rule rejects for its key.
+    fn order(
+        &self,
+        config: &Config,
+        rule: &Rule,
+        body: &[u8],
+    ) -> Result<Option<ObservedOrder>, OrderError> {
+        let (Some(once_per), Ok(Some(client))) = (&rule.once_per, &self.client) else {
+            return Ok(None);
+        };
+        let request = find_key::Request { headers: &self.headers, body };
+        let order = request.order(once_per)?;
+        let subject = Subject {
+            namespace: config.namespace.clone(),
+            client: client.clone(),
+            order: Some(order.digest(once_per.orders.as_deref())),
+            ..Subject::default()
+        };
+        Ok(Some(ObservedOrder {
+            identity: Identity::of(&subject).0.to_vec(),
+            label: if rule.label.is_empty() { order.label() } else { request.label(&rule.label) },
+            ..ObservedOrder::default()
+        }))
     }
 }
 
@@ -168,6 +216,31 @@ mod tests {
         let grpc = without("idempotency-key", &[("content-type", b"application/grpc")]);
         let config = config(&json!({ "mode": "observe", "key": { "required": false } }));
         assert!(matches!(admit(&config, grpc, &()).decision, Decision::Pass));
+    }
+
+    #[test]
+    fn a_request_has_its_order_with_any_key_or_none() {
+        let fields = json!({ "once_per": "x-order", "open_to_strangers": false });
+        let order = [("x-order", &b"1001"[..])];
+        let with_key = observe(&fields, request(&order), b"1");
+        let identity = |seen: &Observation| seen.order.clone().unwrap().identity;
+        assert_eq!(with_key.order.as_ref().unwrap().label, "1001");
+        assert_eq!(with_key.name, observe(&json!({}), request(&order), b"1").name);
+        assert!(with_key.other_name.is_empty());
+
+        let long = "k".repeat(300);
+        let invalid = request(&[order[0], ("idempotency-key", long.as_bytes())]);
+        for (headers, rejected) in
+            [(without("idempotency-key", &order), "key_missing"), (invalid, "key_invalid")]
+        {
+            let seen = observe(&fields, headers, b"2");
+            assert_eq!((seen.rejected.as_str(), seen.name.len()), (rejected, 0));
+            assert_eq!(identity(&seen), identity(&with_key));
+        }
+
+        let no_order = observe(&fields, request(&[]), b"1");
+        assert_eq!((no_order.rejected.as_str(), no_order.order), ("order_missing", None));
+        assert_eq!(no_order.name, with_key.name);
     }
 
     #[test]

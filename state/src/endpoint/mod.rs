@@ -313,13 +313,13 @@ impl Endpoint {
         ))
     }
 
-    async fn observe(&self, request: Request) -> Result<(), CallError> {
+    async fn observe(&self, request: Request) -> Result<Vec<u8>, CallError> {
         let tokens = self.tokens();
         let (access, (body, _room)) = self.read(request, &tokens).await?;
         self.note(body, access).await
     }
 
-    async fn note(&self, body: Bytes, access: Option<&Access>) -> Result<(), CallError> {
+    async fn note(&self, body: Bytes, access: Option<&Access>) -> Result<Vec<u8>, CallError> {
         let mut reported = reports::decode(body)?;
         if access.is_some_and(|access| !access.allows(&reported.namespace)) {
             return Err(CallError::Namespace(reported.namespace));
@@ -333,7 +333,8 @@ impl Endpoint {
             Refusals::note(driver, &namespace, &refusals).await
         };
         match timeout(STORE_TIMEOUT, noted).await {
-            Ok(noted) => noted.map_err(|error| CallError::Unavailable(error.to_string())),
+            Ok(Ok(())) => Ok(reports::reply()),
+            Ok(Err(error)) => Err(CallError::Unavailable(error.to_string())),
             Err(_) => Err(CallError::Unavailable("the store did not respond in time".to_owned())),
         }
     }
@@ -474,5 +475,8 @@ async fn answer(State(endpoint): State<Endpoint>, request: Request) -> Response 
 }
 
 async fn observe(State(endpoint): State<Endpoint>, request: Request) -> Response {
-    endpoint.observe(request).await.into_response()
+    match endpoint.observe(request).await {
+        Ok(reply) => ([(CONTENT_TYPE, HeaderValue::from_static(PROTOBUF))], reply).into_response(),
+        Err(error) => error.into_response(),
+    }
 }

@@ -1,7 +1,7 @@
 //! Decodes a gateway's reports of observed requests and refused events.
 
 use axum::body::Bytes;
-use latchkey_core::wire::state_v1::Observation;
+use latchkey_core::wire::state_v1::{Observation, ObservationsReply, ObservedOrder};
 use latchkey_core::wire::{Message, TEXT_BYTES_MAX};
 
 use super::error::CallError;
@@ -26,6 +26,11 @@ pub(super) fn decode(body: Bytes) -> Result<Reported, CallError> {
     Ok(Reported { namespace, observations: reports(observations)?, refusals: reports(refusals)? })
 }
 
+/// The reply, by which a filter knows that this server has not ignored its orders.
+pub(super) fn reply() -> Vec<u8> {
+    ObservationsReply { knows_orders: true }.encode_to_vec()
+}
+
 fn reports(encoded: Vec<Bytes>) -> Result<Vec<Observation>, CallError> {
     if encoded.len() > REPORTS_MAX {
         return Err(CallError::TooMany);
@@ -35,11 +40,21 @@ fn reports(encoded: Vec<Bytes>) -> Result<Vec<Observation>, CallError> {
     if !reports.iter().all(is_short) {
         return Err(CallError::Undecodable("a text is too long".to_owned()));
     }
+    if !reports.iter().filter_map(|report| report.order.as_ref()).all(is_valid_order) {
+        return Err(CallError::Undecodable("an order is invalid".to_owned()));
+    }
     Ok(reports)
 }
 
 fn invalid(error: impl std::fmt::Display) -> CallError {
     CallError::Undecodable(error.to_string())
+}
+
+/// A mark without a fingerprint could not be read again.
+fn is_valid_order(order: &ObservedOrder) -> bool {
+    order.identity.len() == 32
+        && order.fingerprint.len() == 32
+        && order.label.len() <= TEXT_BYTES_MAX
 }
 
 fn is_short(it: &Observation) -> bool {

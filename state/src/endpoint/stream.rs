@@ -125,7 +125,7 @@ impl Calls {
         match kind {
             PING => Ok(Vec::new()),
             BATCH => self.endpoint.apply(body, access).await,
-            OBSERVATIONS => self.endpoint.note(body, access).await.map(|()| Vec::new()),
+            OBSERVATIONS => self.endpoint.note(body, access).await,
             _ => Err(CallError::Undecodable(format!("unknown kind {kind}"))),
         }
     }

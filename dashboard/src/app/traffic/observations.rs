@@ -1,6 +1,8 @@
 //! What rules that only observe would have done.
 
-use latchkey_api::observations::{ObservationList, ObservedClient, ObservedRequest};
+use latchkey_api::observations::{
+    ObservationList, ObservedClient, ObservedRequest, OrderPaidTwice,
+};
 use leptos::prelude::*;
 
 use super::super::App;
@@ -21,6 +23,9 @@ const HEADS: [&str; 8] = [
     "Would block",
 ];
 
+const ORDER_HEADS: [&str; 6] =
+    ["Order paid twice", "Rule", "Client", "Payments", "Request IDs", "Last"];
+
 /// A sentence, and the requests behind it. Nothing if no rule observes.
 pub(crate) fn card(app: App, data: page::Data<Data>) -> AnyView {
     let observations = Memo::new(move |_| {
@@ -31,7 +36,9 @@ pub(crate) fn card(app: App, data: page::Data<Data>) -> AnyView {
         observations.with(|it| {
             let summary = it.day.summary().unwrap_or_default();
             let (first, rest) = summary.split_at(summary.find('.').map_or(0, |end| end + 1));
-            saved::sentence("", first.to_owned(), rest.to_owned(), &it.hours)
+            // The bars show requests, so they do not belong next to a sentence about orders.
+            let hours: &[u64] = if it.day.orders_paid_twice > 0 { &[] } else { &it.hours };
+            saved::sentence("", first.to_owned(), rest.to_owned(), hours)
         })
     };
     let clients = move || {
@@ -50,7 +57,7 @@ pub(crate) fn card(app: App, data: page::Data<Data>) -> AnyView {
             view! {
                 <section class="card" id="observed">
                     <h2>"Observe mode"</h2>
-                    {parts::live(sentence)}{parts::live(clients)}
+                    {parts::live(sentence)}{orders(app, observations)}{parts::live(clients)}
                     <div>{parts::copy_button(app, "Copy as Markdown", "the findings", move || observations.with_untracked(markdown))}</div>
                     <details><summary>"Requests"</summary>{part_of(app, observations)}</details>
                 </section>
@@ -76,11 +83,44 @@ fn cells(ObservedClient { rule, client, day }: &ObservedClient) -> [String; 8] {
 fn markdown(list: &ObservationList) -> String {
     let row = |it| format!("| {} |\n", cells(it).map(|cell| cell.replace('|', "\\|")).join(" | "));
     let (summary, rows) = (list.day.summary().unwrap_or_default(), list.clients.iter().map(row));
-    format!(
+    let mut text = format!(
         "{summary}\n\n| {} |\n|---|---|---|---|---|---|---|---|\n{}",
         HEADS.join(" | "),
         rows.collect::<String>()
-    )
+    );
+    if !list.orders_paid_twice.is_empty() {
+        text += &format!("\n| {} |\n|---|---|---|---|---|\n", ORDER_HEADS[..5].join(" | "));
+    }
+    for OrderPaidTwice { order, rule, client, payments, request_ids, .. } in &list.orders_paid_twice
+    {
+        let cells: [&str; 5] =
+            [order, rule, words::client(client), &count(*payments), &request_ids.join(", ")];
+        text += &format!("| {} |\n", cells.map(|cell| cell.replace('|', "\\|")).join(" | "));
+    }
+    text
+}
+
+/// The orders that were paid twice. Nothing if there are none.
+fn orders(app: App, observations: Memo<ObservationList>) -> AnyView {
+    let row = move |order: &OrderPaidTwice| {
+        view! {
+            <tr>
+                <th scope="row" class="wraps">{order.order.clone()}</th>
+                <td>{order.rule.clone()}</td>
+                <td>{words::client(&order.client).to_owned()}</td>
+                <td class="number">{count(order.payments)}</td>
+                <td class="reason"><code>{order.request_ids.join(", ")}</code></td>
+                <td>{parts::ago(app, order.last_at_us)}</td>
+            </tr>
+        }
+        .into_any()
+    };
+    parts::live(move || {
+        let list = observations.with(|it| it.orders_paid_twice.clone());
+        let rows = list.iter().map(row).collect_view().into_any();
+        (!list.is_empty())
+            .then(|| parts::table("observed-orders", "Orders paid twice", &ORDER_HEADS, 3..4, rows))
+    })
 }
 
 fn part_of(app: App, observations: Memo<ObservationList>) -> AnyView {

@@ -524,6 +524,12 @@ impl Running {
             Pending::Observations(taken) => {
                 self.is_reporting = false;
                 let arrived = matches!(answer, CallResult::Ended { status: Some(200), .. });
+                if let CallResult::Ended { status: Some(200), body, .. } = &answer
+                    && let Some(warning) =
+                        self.shared.observations.warning(taken, body, self.host.now_us())
+                {
+                    self.host.warn(warning);
+                }
                 self.shared.observations.ended(
                     &self.shared.metrics,
                     taken,

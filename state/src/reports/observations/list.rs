@@ -14,7 +14,7 @@ use crate::statistics::{Statistic, Width};
 use crate::tables::buffered::Mergeable;
 
 /// A finding stays as long as the statistics that count it.
-const KEPT_US: u64 = Width::Minute.kept_s() * 1_000_000;
+pub(super) const KEPT_US: u64 = Width::Minute.kept_s() * 1_000_000;
 
 /// The most findings: a few screens of them. The oldest makes room.
 pub const LISTED_MAX: usize = 512;

@@ -4,6 +4,7 @@
 //! found over all gateways and servers. It also lists the latest findings.
 
 mod list;
+mod orders;
 #[cfg(test)]
 mod tests;
 
@@ -22,8 +23,10 @@ use latchkey_core::wire::state_v1::Observation;
 use sha2::{Digest as _, Sha256};
 
 pub use list::{LISTED_MAX, Listed, What};
+pub use orders::ListedOrder;
 
 use list::Cause;
+use orders::OrderList;
 
 use crate::allowances::{Allowances, Share};
 
@@ -37,6 +40,7 @@ use crate::{Collection, Driver, Kept, Name, StoreError};
 #[derive(Debug, Default)]
 pub struct Observations {
     findings: Buffered<list::List>,
+    orders: Buffered<OrderList>,
     strangers_runs: Allowances,
 }
 
@@ -59,12 +63,21 @@ impl Observations {
         Ok(self.findings.read(driver.side_data(), &[]).await?.list())
     }
 
+    /// The orders that were paid again in the last day, the latest first.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn orders_paid_twice(&self, driver: &Driver) -> Result<Vec<ListedOrder>, StoreError> {
+        Ok(self.orders.read(driver.side_data(), &[]).await?.list())
+    }
+
     pub(crate) fn dropped(&self) -> Dropped {
         self.findings.dropped("observations")
     }
 
     pub(crate) async fn flush(&self, driver: &Driver, is_last: bool) -> Result<(), StoreError> {
-        self.findings.flush(driver.side_data(), is_last).await
+        let orders = self.orders.flush(driver.side_data(), is_last).await;
+        self.findings.flush(driver.side_data(), is_last).await.and(orders)
     }
 
     /// Whether the store may keep `run`. Unconfirmed runs of strangers have a limit.
@@ -74,7 +87,7 @@ impl Observations {
             .is_none_or(|most| self.strangers_runs.admit(share, &run.name, most, now))
     }
 
-    /// Counts a gateway's observations, and compares each run with the earlier runs of its name.
+    /// Counts a gateway's observations, and compares each run with the earlier runs of its name and order.
     pub(crate) async fn note(
         &self,
         driver: &Driver,
@@ -83,7 +96,8 @@ impl Observations {
     ) -> Result<(), StoreError> {
         let Reported { namespace, observations, .. } = reported;
         let now = driver.moment().now;
-        let tally = Tally { findings: &self.findings, statistics, namespace: &namespace, now };
+        let Self { findings, orders, .. } = self;
+        let tally = Tally { findings, orders, statistics, namespace: &namespace, now };
         for observation in &observations {
             tally.count(observation, Statistic::Observed);
             if !observation.rejected.is_empty() {
@@ -96,17 +110,28 @@ impl Observations {
                 tally.list(observation, what, Cause::EnvoysRetry);
             }
         }
+        let runs_by_order = orders::group(&observations);
         let runs_by_name = self.group_runs(&namespace, observations, now);
+        let keys = Self::note_runs(driver, &tally, &runs_by_name).await;
+        orders::note(driver, &tally, &runs_by_order).await.and(keys)
+    }
+
+    /// Marks the keys that ran, and compares each run with the earlier runs of its name.
+    async fn note_runs(
+        driver: &Driver,
+        tally: &Tally<'_>,
+        runs_by_name: &BTreeMap<Name, Runs>,
+    ) -> Result<(), StoreError> {
+        let Tally { namespace, now, .. } = *tally;
 
         // The first run of each name goes to the store, unless another server has stored a run before.
         let past_runs = Table::<PastRun>::new(driver.side_data(), Collection::Observed);
         let mut first_runs = Vec::new();
-        for (name, runs) in &runs_by_name {
+        for (name, runs) in runs_by_name {
             first_runs.push((*name, PastRun::new(&runs.first, now), kept(&runs.first, now)));
         }
         let stored_runs = past_runs.add_all(first_runs).await;
-        let Marking { mut records, mut result } =
-            mark_keys(driver, &namespace, &runs_by_name).await;
+        let Marking { mut records, mut result } = mark_keys(driver, namespace, runs_by_name).await;
 
         let mut names = Vec::new();
         let mut uncompared: Vec<Vec<&Observation>> = Vec::new();
@@ -192,6 +217,7 @@ impl Runs {
 /// Where the results of one gateway's report go.
 struct Tally<'a> {
     findings: &'a Buffered<list::List>,
+    orders: &'a Buffered<OrderList>,
     statistics: &'a Statistics,
     namespace: &'a str,
     now: StoreTime,

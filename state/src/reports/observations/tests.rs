@@ -1,6 +1,7 @@
 //! Reports of several gateways that reach the store at the same time.
 
 use futures_util::future::join_all;
+use latchkey_core::wire::state_v1::{ObservedOrder, OrderResult};
 
 use super::*;
 use crate::StoreClock;
@@ -58,4 +59,49 @@ async fn only_one_retry_is_allowed_after_an_unknown_outcome_when_their_reports_o
     let unknown = Observation { may_rerun: true, status: 0, ..run(1, false) };
     let found = findings(unknown, vec![run(1, false); 3]).await;
     assert_eq!(found, [(Statistic::ObservedAllowed, 1), (Statistic::ObservedPrevented, 2)].into());
+}
+
+/// A success of order 1001 with the key `key`.
+fn payment(key: u8) -> Observation {
+    let order = ObservedOrder {
+        identity: vec![200; 32],
+        label: "1001".to_owned(),
+        fingerprint: vec![key; 32],
+        result: OrderResult::Paid.into(),
+    };
+    let request_id = key.to_string();
+    Observation { name: vec![key; 32], request_id, order: Some(order), ..run(key, false) }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_order_is_listed_once_with_all_payments_when_their_reports_overlap() {
+    let (store, driver) =
+        Faulty::empty(&StoreClock::manual(StoreTime(1_800_000_000_000_000))).await;
+    let (servers, statistics) = (<[Observations; 2]>::default(), Statistics::default());
+    let report = |namespace: &str, key: u8| {
+        let (namespace, observations) = (namespace.to_owned(), vec![payment(key)]);
+        let reported = Reported { namespace, observations, refusals: Vec::new() };
+        servers[usize::from(key % 2)].note(&driver, &statistics, reported)
+    };
+    store.fail_all(Fault::IsSlow);
+    for result in join_all((1..=5).map(|key| report("default", key))).await {
+        result.unwrap();
+    }
+    report("other", 6).await.unwrap();
+    for server in &servers {
+        server.flush(&driver, true).await.unwrap();
+    }
+    let [order] = &servers[0].orders_paid_twice(&driver).await.unwrap()[..] else {
+        panic!("not one order");
+    };
+    assert_eq!((order.order.as_str(), order.payments, order.request_ids.len()), ("1001", 5, 5));
+    assert_eq!(servers[0].list(&driver).await.unwrap(), []);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_success_after_another_keys_unknown_outcome_is_blocked_once() {
+    let mut unknown = Observation { status: 0, ago_us: 1, ..payment(1) };
+    unknown.order.as_mut().unwrap().set_result(OrderResult::Unknown);
+    let found = findings(unknown, vec![payment(2), payment(3)]).await;
+    assert_eq!(found, [(Statistic::ObservedBlocked, 1)].into());
 }

@@ -41,7 +41,8 @@ impl Server {
         if header(&call.headers, ":path") == Some(b"/state/v1/observations") {
             let taken = wire::Observations::decode(&call.body[..]).expect("valid observations");
             assert!(taken.observations.len() + taken.refusals.len() > 0, "a call without reports");
-            return Upstream::answer(200, b"");
+            let reply = wire::ObservationsReply { knows_orders: true };
+            return Upstream::answer(200, &reply.encode_to_vec());
         }
         let request = wire::BatchRequest::decode(&call.body[..]).expect("a valid batch");
         let operations = request.operations.into_iter();

@@ -7,7 +7,7 @@ use futures_util::future::try_join_all;
 use hyper::Method;
 use latchkey_tests::browser::Browser;
 use latchkey_tests::client::{Client, Request, Response};
-use latchkey_tests::scenario::{check_status, pay, pay_without_key};
+use latchkey_tests::scenario::{check_problem, check_status, pay, pay_without_key};
 use latchkey_tests::stage::{Options, Setup, Stage, StoreKind};
 use latchkey_tests::wait::until;
 use serde_json::{Value, json};
@@ -136,6 +136,7 @@ async fn a_days_duplicates_are_found_without_a_false_alarm() {
             "key_reused": 1,
             "rejected": 4,
             "resent": 0,
+            "orders_paid_twice": 0,
         });
         ensure!(found["day"] == expected, "{found:#}");
         let list = found["requests"].as_array().context("no list")?;
@@ -219,6 +220,87 @@ async fn a_new_key_for_each_attempt_is_found_as_alike() {
         .await?;
         ensure!(found["day"]["alike"] == 2 && found["day"]["prevented"] == 0, "{found:#}");
         Ok(())
+    })
+    .await;
+}
+
+/// A payment's reference is its order. `orders` are refunds, which need a key.
+fn once_per_reference(setup: &mut Setup) -> anyhow::Result<()> {
+    setup.dynamic_listeners = true;
+    for (rule, orders) in [("payments", "payments"), ("orders", "refunds")] {
+        setup.rule(rule)["once_per"] = json!("body:reference");
+        setup.rule(rule)["orders"] = json!(orders);
+    }
+    setup.rule("payments")["key"] = json!({ "required": false });
+    observe(setup)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn orders_that_were_paid_twice_are_listed_and_stay_paid_once_the_rule_enforces() {
+    let options = Options { gateways: 2, ..Options::on(StoreKind::Sqlite) };
+    Stage::prove_with(options, once_per_reference, async |stage| {
+        let day = Day::new(stage)?;
+        let order = |number: &str| pay_without_key("/payments", number);
+        let other_amount = json!({ "amount": 1, "currency": "EUR", "reference": "thrice" });
+        day.paid(1, &order("thrice").key("tab-1")).await?;
+        check_status(&day.send(1, &order("thrice").key("tab-2")).await?, 201)?;
+        day.paid(1, &order("thrice").json(&other_amount)).await?;
+        // The rule would have rejected these two, but they have paid all the same.
+        day.paid(2, &pay_without_key("/orders", "refunded-twice")).await?;
+
+        // Another client, a refund and a try after a decline are no second payments.
+        day.paid(1, &order("once").key("once")).await?;
+        day.paid(1, &order("once").client(Client::Globex)).await?;
+        day.paid(1, &pay_without_key("/orders", "once").key("refund")).await?;
+        let declined = |number| pay_without_key("/payments/answer?status=402", number);
+        for number in ["second-card", "unpaid"] {
+            check_status(&day.send(1, &declined(number)).await?, 402)?;
+        }
+        day.paid(1, &order("second-card")).await?;
+        let without_order = Request::post("/payments/answer").key("no-order").json(&json!({}));
+        day.paid(1, &without_order).await?;
+
+        // The server counts requests before it compares them.
+        let listed = |found: &Value, order: &str| {
+            let orders = found["orders_paid_twice"].as_array();
+            let order = orders.and_then(|it| it.iter().find(|it| it["order"] == order));
+            order.cloned().unwrap_or_default()
+        };
+        let found = until("the payments are compared", async || {
+            let found = day.findings(12).await?;
+            let payments =
+                ["thrice", "refunded-twice"].map(|it| listed(&found, it)["payments"].as_u64());
+            let has_all = payments == [Some(3), Some(2)]
+                && found["requests"].to_string().contains("order_missing");
+            Ok((has_all && found["day"]["orders_paid_twice"].as_u64() >= Some(2)).then_some(found))
+        })
+        .await?;
+        let expected = json!({
+            "requests": 12, "orders_paid_twice": 2, "rejected": 3,
+            "prevented": 0, "allowed": 0, "blocked": 0, "alike": 0, "key_reused": 0, "resent": 0,
+        });
+        ensure!(found["day"] == expected, "{found:#}");
+        let thrice = listed(&found, "thrice");
+        let ids = thrice["request_ids"].as_array().map(Vec::len);
+        ensure!(thrice["client"] == "acme" && ids == Some(3), "{thrice:#}");
+
+        stage.first_gateway().push_with(|setup| {
+            setup.filter["mode"] = json!("enforce");
+            Ok(())
+        })?;
+        until("the rule enforces", async || {
+            let response = day.send(0, &without_order).await;
+            Ok(response.ok().filter(|response| response.status == 400))
+        })
+        .await?;
+        for (path, number) in [("/payments", "thrice"), ("/orders", "refunded-twice")] {
+            let new_amount = json!({ "amount": 2, "currency": "EUR", "reference": number });
+            let response = day.send(0, &pay(path, number).json(&new_amount)).await?;
+            check_problem(&response, 409, "idempotency-order-completed")?;
+        }
+        let retry = day.send(0, &order("thrice").key("tab-1")).await?;
+        check_problem(&retry, 409, "idempotency-replay-unavailable")?;
+        day.paid(1, &order("unpaid")).await
     })
     .await;
 }

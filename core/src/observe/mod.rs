@@ -1,7 +1,10 @@
 //! What a rule would have done with requests that it only observes.
 //!
 //! A gateway reports each request after its response. The store keeps one run of each request
-//! ([`PastRun`]), and others are compared with it.
+//! ([`PastRun`]), and others are compared with it. Under a rule with `once_per`, [`order`] also compares the
+//! requests of each order.
+
+pub mod order;
 
 use serde::{Deserialize, Serialize};
 
@@ -15,7 +18,7 @@ use crate::record::mark::{Mark, MarkKind, Stored};
 use crate::record::{OnAmbiguous, Record, State, Strangers};
 use crate::retention::strangers::{Leftover, of_final_error};
 use crate::time::StoreTime;
-use crate::wire::state_v1::Observation;
+use crate::wire::state_v1::{Observation, OrderResult};
 
 /// Two equal requests without a common key look like a retry if they are no further apart. Clients retry
 /// within seconds, and people order the same thing again after minutes.
@@ -80,7 +83,7 @@ pub fn note_outcome(observation: &mut Observation, response: &UpstreamResponse<'
         return;
     }
     let on_ambiguous = rule.terms.on_ambiguous;
-    match meaning(origin, response, on_ambiguous, &rule.statuses) {
+    let order_result = match meaning(origin, response, on_ambiguous, &rule.statuses) {
         Meaning::Failed(
             FailKind::NeverSent | FailKind::Retryable | FailKind::SendAgain | FailKind::Unavailable,
         ) => return,
@@ -89,15 +92,26 @@ pub fn note_outcome(observation: &mut Observation, response: &UpstreamResponse<'
             let hung_up = response.details.is_some_and(|it| it.starts_with(b"downstream_"));
             let goes_on = hung_up && rule.execute != Execute::Attached;
             observation.may_rerun = on_ambiguous == OnAmbiguous::Reexecute && !goes_on;
+            OrderResult::Unknown
         }
-        Meaning::Final => observation.status = response.status.map_or(0, u32::from),
-    }
+        Meaning::Final => {
+            let status = response.status.unwrap_or(0);
+            observation.status = status.into();
+            order::final_result(status, response.is_said_declined())
+        }
+    };
     observation.failed = matches!(origin, Origin::Upstream(400..) | Origin::Filter(400..));
+    if let Some(order) = &mut observation.order {
+        order.set_result(order_result);
+        // Otherwise a key that pays after a 200 with `declined` would count as having run twice.
+        observation.failed |= order_result == OrderResult::Declined;
+    }
     // After an error, only a key can keep a retry from running.
     let has_key = !observation.fingerprint.is_empty();
     observation.ran = !observation.failed || has_key && !observation.may_rerun;
     observation.resent = is_resent(response);
-    let passes_unguarded = !has_key && observation.rejected.is_empty();
+    let passes_unguarded =
+        !has_key && observation.order.is_none() && observation.rejected.is_empty();
     observation.may_resend = passes_unguarded && rule.unkeyed_retries == UnkeyedRetries::Keep;
 }
 
@@ -333,6 +347,38 @@ mod tests {
         assert_eq!(outcome(&hold, 404, "route_not_found", "0"), nothing);
         assert_eq!(outcome(&hold, 201, "lua_response", "0"), ran);
         assert_eq!(outcome(&hold, 503, "lua_response", "0"), failed);
+    }
+
+    #[test]
+    fn only_a_success_pays_an_order() {
+        use OrderResult::{Declined, Paid, Unknown, Unspecified};
+        let rule = Rule { unkeyed_retries: UnkeyedRetries::Keep, ..rule("hold") };
+        for (status, said, expected) in [
+            (201, None, Paid),
+            (202, None, Paid),
+            (303, None, Paid),
+            (200, Some("declined"), Declined),
+            (402, None, Declined),
+            (200, Some("ambiguous"), Unknown),
+            (302, None, Unknown),
+            (409, None, Unknown),
+            (500, None, Unknown),
+            (307, None, Unspecified),
+            (429, None, Unspecified),
+        ] {
+            let response = UpstreamResponse {
+                status: Some(status),
+                details: Some(b"via_upstream"),
+                attempts: Some(b"1"),
+                outcome: said.map(str::as_bytes),
+                ..UpstreamResponse::default()
+            };
+            let mut run = Observation { order: Some(<_>::default()), ..Observation::default() };
+            note_outcome(&mut run, &response, &rule);
+            assert_eq!(order::result(&run), expected, "{status} {said:?}");
+            assert!(run.failed || expected != Declined, "{status} {said:?}");
+            assert!(!run.may_resend, "the rule guards an order's request without a key");
+        }
     }
 
     #[test]
