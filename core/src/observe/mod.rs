@@ -96,15 +96,16 @@ pub fn note_outcome(observation: &mut Observation, response: &UpstreamResponse<'
         }
         Meaning::Final => {
             let status = response.status.unwrap_or(0);
+            // A mark keeps only the status, by which a 200 with `declined` would be a success.
+            let status = if response.is_said_declined() && status < 400 { 402 } else { status };
             observation.status = status.into();
             order::final_result(status, response.is_said_declined())
         }
     };
-    observation.failed = matches!(origin, Origin::Upstream(400..) | Origin::Filter(400..));
+    observation.failed = matches!(origin, Origin::Upstream(400..) | Origin::Filter(400..))
+        || order_result == OrderResult::Declined;
     if let Some(order) = &mut observation.order {
         order.set_result(order_result);
-        // Otherwise a key that pays after a 200 with `declined` would count as having run twice.
-        observation.failed |= order_result == OrderResult::Declined;
     }
     // After an error, only a key can keep a retry from running.
     let has_key = !observation.fingerprint.is_empty();
@@ -376,7 +377,7 @@ mod tests {
             let mut run = Observation { order: Some(<_>::default()), ..Observation::default() };
             note_outcome(&mut run, &response, &rule);
             assert_eq!(order::result(&run), expected, "{status} {said:?}");
-            assert!(run.failed || expected != Declined, "{status} {said:?}");
+            assert!(expected != Declined || run.failed && run.status >= 400, "{status} {said:?}");
             assert!(!run.may_resend, "the rule guards an order's request without a key");
         }
     }

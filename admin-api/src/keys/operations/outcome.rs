@@ -128,7 +128,7 @@ const fn detail(outcome: OperationOutcome, force: bool) -> &'static str {
             "This try now counts as declined. The order can be paid again, unless another try has paid it."
         }
         OperationOutcome::AlreadyReopened => {
-            "This try already counts as declined. Nothing was changed."
+            "This payment already counts as failed. Nothing was changed."
         }
         OperationOutcome::NotFoundYet => {
             "No order with this upstream key was found, but a new try can be missing for a few seconds. Nothing \

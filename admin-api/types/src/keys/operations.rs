@@ -264,7 +264,7 @@ pub enum OperationOutcome {
     Unknown,
     /// The try counts as declined.
     Reopened,
-    /// The try was reopened or declined before; nothing was changed.
+    /// The try was reopened before, or has run again after a release; nothing was changed.
     AlreadyReopened,
     /// No order with this try was found, but a search can miss a new one; nothing was changed.
     NotFoundYet,

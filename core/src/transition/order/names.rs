@@ -64,8 +64,12 @@ pub fn obstacle(
         let is_this_key = |tried: &Record| keys.iter().any(|key| tried.try_key() == Some(key.name));
         order.tries().any(|tried| !tried.frees_order() || is_this_key(tried))
     });
-    let would_run = |stored: &Stored| {
-        matches!(stored, Stored::Record(Record { state: State::Retryable { .. }, .. }))
+    let would_run = |stored: &Stored| match stored {
+        Stored::Record(record) => matches!(record.state, State::Retryable { .. }),
+        Stored::Mark(mark) => {
+            matches!(mark.kind, MarkKind::Observed { status: None, .. })
+                && !claim.terms.on_ambiguous.holds()
+        }
     };
     if own_records().any(|stored| !(would_run(stored) && is_order_in_the_way)) {
         return Some(Obstacle::Detour(Detour::Order(None)));

@@ -34,9 +34,10 @@ pub(super) fn reopen(
     // Requests without a key share a derived key until one of them is declined, so the last one speaks for it.
     let place = tries.last_place(is_named);
     let Some(tried) = tries.get(place) else { return replied(OperatorReply::NotFound) };
-    if tried.try_standing() == Standing::Declined {
+    if tried.is_reopened() {
         return replied(OperatorReply::AlreadyReopened);
     }
+    let is_declined = tried.try_standing() == Standing::Declined;
 
     let payments: Vec<_> = tries.iter().filter(|it| is_named(it)).flat_map(payments).collect();
     let last_failed = fence.or_else(|| payments.iter().map(|payment| payment.fence).min());
@@ -45,8 +46,12 @@ pub(super) fn reopen(
         // Without a fence, the call could also be about the newer attempt.
         let is_known =
             fence.is_some() && payments.iter().filter(has_failed).all(|it| it.is_cleared);
-        let reply = if is_known { OperatorReply::AlreadyReopened } else { OperatorReply::Changed };
-        return replied(reply);
+        let is_done = is_known || is_declined;
+        return replied(if is_done {
+            OperatorReply::AlreadyReopened
+        } else {
+            OperatorReply::Changed
+        });
     }
     let has_answer = matches!(stuck::own_state(tried), State::Completed { .. });
     if !has_answer && tried.try_standing() != Standing::WaitsForRetry {
@@ -56,9 +61,14 @@ pub(super) fn reopen(
     tries.change(place, |mut tried| {
         if let Some(tried) = &mut tried {
             tried.attempts.clear(ClearedBy::Operator, |_| true);
-            let outcome =
-                Sealed { status: REOPENED_STATUS, is_said_declined: true, ..Sealed::default() };
-            tried.enter_as_is(State::Completed { outcome, by: CompletedBy::Operator }, env);
+            // A declined try keeps its response. It only needs to know that its 202 may still be reported.
+            if is_declined {
+                tried.revision = tried.revision.saturating_add(1);
+            } else {
+                let outcome =
+                    Sealed { status: REOPENED_STATUS, is_said_declined: true, ..Sealed::default() };
+                tried.enter_as_is(State::Completed { outcome, by: CompletedBy::Operator }, env);
+            }
             let facts = tried.facts();
             (facts.own_state, facts.is_reopened) = (None, true);
         }

@@ -2,7 +2,7 @@
 
 use super::fixture::{
     ASK, HOLD, LEASE, REEXECUTE, SECOND, START, Store, TTL, failure, granted, order_claim, outcome,
-    replay,
+    release, replay,
 };
 use crate::data_loss::{Trace, replaces};
 use crate::doubt::{Case, Decision, Doubt, OtherKeys, doubts};
@@ -11,9 +11,12 @@ use crate::operation::{
     Claim, Event, Fail, FailKind, FilterEvent, Operation, OperatorEvent, OperatorReply, Reply,
     Ticket, Verdict,
 };
+use crate::record::mark::{Mark, MarkKind, Stored};
 use crate::record::order::TRIES_MAX;
 use crate::record::{Fence, OnAmbiguous, Redirect, Sealed};
 use crate::transition::duplicates::{Cause, Finding};
+use crate::transition::names::NameInStore;
+use crate::transition::order::names::obstacle;
 use crate::wire::{decode_operation, encode_operation, encode_record, is_refusal_of_orders};
 
 impl Store {
@@ -298,13 +301,32 @@ fn a_late_call_to_reopen_never_undoes_a_newer_attempt_of_the_same_try() {
 }
 
 #[test]
-fn a_released_try_is_reopened_so_that_its_late_answer_does_not_close_the_order() {
-    let (mut store, first) = first_try(HOLD);
-    store.fail(&first, FailKind::Ambiguous);
-    store.release(false);
-    assert_eq!(store.reopen("derived-a"), OperatorReply::Reopened);
-    store.answer(&first, 202);
-    store.runs(order_claim(2, "b", 2, HOLD));
+fn a_decided_try_is_reopened_too_so_that_its_late_answer_does_not_close_the_order() {
+    let failed =
+        OperatorEvent::Resolve { outcome: Sealed { status: 402, ..outcome(1) }, force: false };
+    for decision in [release(false), failed] {
+        let (mut store, first) = first_try(HOLD);
+        store.fail(&first, FailKind::Ambiguous);
+        store.operator(store.seen(), decision);
+        assert_eq!(store.reopen("derived-a"), OperatorReply::Reopened);
+        store.answer(&first, 202);
+        store.runs(order_claim(2, "b", 2, HOLD));
+    }
+}
+
+#[test]
+fn an_observed_key_that_would_run_again_respects_its_paid_order() {
+    let order = Stored::Record(answered(201).record.unwrap());
+    for (policy, status, goes_to_order) in
+        [(REEXECUTE, None, true), (REEXECUTE, Some(402), false), (HOLD, None, false)]
+    {
+        let claim = order_claim(2, "b", 2, policy);
+        let kind = MarkKind::Observed { namespace: String::new(), fingerprint: Vec::new(), status };
+        let mark = Stored::Mark(Mark { until: START.plus(TTL), kind });
+        let key = NameInStore { name: Identity([1; 32]), stored: Some(&mark) };
+        let record = NameInStore { name: Identity::of(&claim.subject), stored: Some(&order) };
+        assert_eq!(obstacle(&claim, &[key], &[record]).is_none(), goes_to_order, "{status:?}");
+    }
 }
 
 #[test]
