@@ -96,7 +96,7 @@ impl World {
         }
     }
 
-    fn open_tab(&mut self, order: usize, letter: &str, start_us: u64) -> usize {
+    pub(crate) fn open_tab(&mut self, order: usize, letter: &str, start_us: u64) -> usize {
         let Order { client, number, .. } = &self.ledger.orders[order];
         let name = format!("{client}-{number}-{letter}");
         let cards_left = if self.random.bool() { CARDS_MAX } else { 1 };

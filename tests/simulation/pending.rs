@@ -58,19 +58,14 @@ impl World {
                 "changed" if is_paid => return self.ledger.untold_failures -= 1,
                 // A person looks at the newer attempt, once that has ended.
                 "changed" if !self.ledger.may_still_pay(key) => call = self.call_about(key),
-                "not_found_yet" => self.name_order(server, key, &mut call).await,
+                // A server that has died may have lost the try's place in the search index. The customer tries
+                // again, and that brings it back.
+                "not_found_yet" => {
+                    self.open_tab(self.ledger.keys[key].order, "r", 0);
+                }
                 _ => {}
             }
         }
         self.within(20 * SECOND, Event::Pending(PendingEvent::Reopen { key, call, is_copy }));
-    }
-
-    /// A server that has died may have lost the try's place in the search index.
-    async fn name_order(&self, server: usize, key: usize, call: &mut Value) {
-        let noted = &self.ledger.keys[key];
-        let client = self.ledger.orders[noted.order].client;
-        let query = json!({"text": noted.name, "client": client});
-        call["identity"] =
-            self.post(server, "/keys/find", query).await["keys"][0]["identity"].take();
     }
 }

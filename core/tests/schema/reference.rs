@@ -165,7 +165,7 @@ fn every_example_of_a_field_is_valid() {
     for (object, pointer) in [(&schema, ""), (&schema["$defs"]["Rule"], "/rules/0")] {
         for field in fields(&schema, object, "") {
             let (_, Some(example)) = text_and_example(field.schema) else { continue };
-            let mut config = json!({ "rules": [{ "name": "a", "client": { "fixed": "a" } }] });
+            let mut config = json!({ "rules": [{ "name": "a", "client": { "header": "a" } }] });
             let members: serde_json::Map<_, _> =
                 serde_json::from_str(&format!("{{{example}}}")).expect(&field.path);
             config.pointer_mut(pointer).unwrap().as_object_mut().unwrap().extend(members);

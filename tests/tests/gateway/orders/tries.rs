@@ -27,7 +27,9 @@ fn buy(order: &str, key: &str, card: &str) -> Request {
 }
 
 fn script(upstream: &Scripted, order: &str, statuses: &[u16]) {
-    let responses = statuses.iter().map(|status| response(*status, &[], &format!("got {status}")));
+    let headers = ["location: /receipts/1", "etag: \"1\"", "content-type: text/plain"];
+    let responses =
+        statuses.iter().map(|status| response(*status, &headers, &format!("got {status}")));
     upstream.respond_with(order, &Vec::from_iter(responses));
 }
 
