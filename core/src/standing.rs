@@ -53,6 +53,12 @@ impl Fate {
     }
 }
 
+/// Whether a result with `status` says if its order is paid. A 409 can mean "paid already", whoever reports it.
+#[must_use]
+pub fn decides_order(status: u16) -> bool {
+    is_success(status) || status >= 400 && Fate::of_result(status, false) == Fate::Declined
+}
+
 impl Standing {
     /// The standing of the key with this `record`.
     #[must_use]

@@ -200,8 +200,10 @@ impl World {
         self.tell(key, format!("The client gets {heard}, and shows {shown:?}."));
         let has_result =
             text("idempotent-replayed").is_some() || heard.contains("replay-unavailable");
-        let is_pending =
-            response.status == 202 || text("idempotency-key-status").is_some_and(|it| it == "202");
+        let is_pending = response.status == 202
+            || ["idempotency-key-status", "idempotency-order-status"]
+                .into_iter()
+                .any(|name| text(name).is_some_and(|status| status == "202"));
         let noted = &mut self.ledger.keys[key];
         match shown {
             // The customer leaves for their bank's page.
@@ -213,7 +215,7 @@ impl World {
                 noted.heard_success = Some(heard);
             }
             Shown::Declined => noted.heard_decline = Some(heard),
-            Shown::OrderCompleted => noted.has_heard_order_completed = true,
+            Shown::OrderCompleted => noted.has_heard_order_completed |= !is_pending,
             // Whatever its hint says, a stored decline is what a charged key must not end with.
             Shown::Unknown if has_result && heard == "402 (declined)" => {
                 noted.heard_decline = Some(heard)

@@ -49,6 +49,7 @@ pub(crate) struct Key {
     pub(crate) receipts: BTreeSet<String>,
     pub(crate) heard_success: Option<String>,
     pub(crate) heard_decline: Option<String>,
+    /// A pending payment does not count, because it fails.
     pub(crate) has_heard_order_completed: bool,
 }
 

@@ -99,6 +99,8 @@ impl Server {
         self.tasks.spawn(async move {
             loop {
                 let _tried_again = driver.ping().await;
+                let _tried_again = driver.watch().await;
+                assert_eq!(driver.last_loss(), None, "the store has lost nothing");
                 let _tried_again = endpoint.budgets().flush().await;
                 let _tried_again = driver.bookkeeping().flush().await;
                 sleep(PERIOD).await;

@@ -191,6 +191,10 @@ impl World {
                 let status = one_of(&mut self.random, [202, 402]);
                 Work(either, says(status, "ambiguous").with("idempotency-outcome", b"ambiguous"))
             }
+            5 => {
+                let response = says(503, "rolled back").with("idempotency-outcome", b"retryable");
+                Work(Booking::Nothing, response)
+            }
             _ => Work(either, says(500, "crashed")),
         }
     }

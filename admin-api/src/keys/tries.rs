@@ -49,7 +49,6 @@ pub(super) fn has_clients_key(identity: Identity, tried: &Record, key: &str) -> 
 
 /// The result that the key's retries get. An order has one even while it is held, if that result is unclear.
 pub(super) fn stored_result(record: &Record) -> Option<(&Sealed, CompletedBy)> {
-    let own_state = record.of_order.as_ref().and_then(|facts| facts.own_state.as_ref());
-    let State::Completed { outcome, by } = own_state.unwrap_or(&record.state) else { return None };
+    let State::Completed { outcome, by } = record.own_state() else { return None };
     Some((outcome, *by))
 }

@@ -35,7 +35,7 @@ pub struct Try {
     pub key: Option<Identity>,
     /// Set while the order is held only for the sake of other keys: what the try's own retries find.
     pub own_state: Option<State>,
-    /// Whether the service may have done a part of the work, and has asked for the next request.
+    /// Whether the service may have done a part of the work, although the try's own key may send its next request.
     pub is_unfinished: bool,
     /// Whether the service has said that this payment has failed after all.
     pub is_reopened: bool,
@@ -117,6 +117,19 @@ impl Record {
     #[must_use]
     pub fn latest_fence(&self) -> Fence {
         self.tries().map(|tried| tried.fence).max().unwrap_or(self.fence)
+    }
+
+    /// Whether the key of `execution` has a result. Its order may be open again, for another key or as a stuck one.
+    #[must_use]
+    pub fn has_result_for(&self, execution: ExecutionId) -> bool {
+        let tried = self.tries().rfind(|tried| tried.knows(execution)).unwrap_or(self);
+        matches!(tried.own_state(), State::Completed { .. })
+    }
+
+    /// The state that the try's own key finds.
+    #[must_use]
+    pub fn own_state(&self) -> &State {
+        self.of_order.as_ref().and_then(|facts| facts.own_state.as_ref()).unwrap_or(&self.state)
     }
 
     /// Whether `execution` has claimed this try.

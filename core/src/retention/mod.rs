@@ -27,9 +27,13 @@ pub enum Waiting {
 }
 
 impl Record {
-    /// When retention ends and the key is absent again.
+    /// When retention ends and the key is absent again. An order stays for as long as any of its tries.
     #[must_use]
     pub fn expires_at(&self) -> StoreTime {
+        self.tries().map(Self::try_expires_at).max().unwrap_or_default()
+    }
+
+    fn try_expires_at(&self) -> StoreTime {
         if let Some(early) = self.refusal_expires_at() {
             return early.min(self.changed_at.plus(self.terms.ttl_us));
         }

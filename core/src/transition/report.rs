@@ -238,6 +238,11 @@ fn stay_unknown(record: &mut Record, fail: &Fail, env: &Env) {
     record.enter(state, env);
 }
 
+/// Neither a retryable 503 nor the wish for a retry says that another request may take the key, or its order.
+pub(super) fn may_have_acted(fail: &Fail) -> bool {
+    fail.kind == FailKind::SendAgain || fail.status.is_some_and(may_hide_success)
+}
+
 /// Ends the key's latest attempt as `fail` says. The key then waits for a retry, or is held.
 fn end_attempt(mut record: Record, fail: &Fail, env: &Env) -> Step {
     let last_status = fail.status;
@@ -245,8 +250,7 @@ fn end_attempt(mut record: Record, fail: &Fail, env: &Env) -> Step {
     if !unknown {
         // It costs the client no attempt.
         record.sent = record.sent.saturating_sub(1);
-        // Neither a 503 nor the wish for a retry says that another request may take the key.
-        if fail.kind == FailKind::SendAgain || last_status.is_some_and(may_hide_success) {
+        if may_have_acted(fail) {
             record.note_effect();
         }
     }

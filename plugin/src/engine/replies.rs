@@ -189,12 +189,18 @@ impl Engine {
                 }
                 let claim = &mut execution.claim;
                 let identity = match detour {
-                    Detour::OrderName { index, rule: name, request: stored }
-                        if self.config.is_foreign_order(rule, &stored, &name) =>
+                    Detour::OrderName { index, rule: ref name, request: ref stored }
+                        if self.config.is_foreign_order(rule, stored, name) =>
                     {
                         request.digests.drop_previous(index, claim).map(|()| execution.identity)
                     }
-                    detour => request.digests.follow(detour, claim, &request.send, &self.secrets),
+                    Detour::Name(_)
+                    | Detour::Host(_)
+                    | Detour::FirstFraming
+                    | Detour::Order(_)
+                    | Detour::OrderName { .. } => {
+                        request.digests.follow(detour, claim, &request.send, &self.secrets)
+                    }
                 };
                 match identity {
                     Some(identity) => execution.identity = identity,

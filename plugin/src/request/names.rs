@@ -37,6 +37,18 @@ fn digests(order: Option<&Order>, once_per: Option<&OncePer>) -> OrderDigests {
     OrderDigests { own: Some(order.digest(name)), unnamed: name.map(|_| order.digest(None)) }
 }
 
+/// The request's order, and what has found it. Clients do not move its number at the same moment as the rule.
+fn order_of<'r>(
+    request: &find_key::Request<'_, impl AsRef<[u8]>>,
+    rule: &'r Rule,
+) -> Result<Option<(Order, &'r OncePer)>, Problem> {
+    let Some(own) = &rule.once_per else { return Ok(None) };
+    let find = |once_per| request.order(once_per).map(|order| (order, once_per));
+    let mut earlier = rule.previous.iter().filter_map(|it| it.once_per.as_ref());
+    let found = find(own).or_else(|error| earlier.find_map(|it| find(it).ok()).ok_or(error));
+    found.map(Some).map_err(|error| order_missing(&error))
+}
+
 impl Plan {
     /// Each name once, with the recipes of its keys. None if the request has no key and needs none.
     pub(super) fn names<'r>(
@@ -58,18 +70,17 @@ impl Plan {
             (Ok(None), None) => None,
         };
         let client = std::mem::replace(&mut self.client, Ok(None))?;
-        let order = rule.once_per.as_ref().map(|once_per| request.order(once_per)).transpose();
-        let order = order.map_err(|error| order_missing(&error))?;
+        let (order, once_per) = order_of(&request, rule)?.unzip();
 
         let present = Naming {
             key: key.cloned(),
             namespace: &config.namespace,
             client: client.as_deref(),
             scope: rule.key.scope,
-            orders: digests(order.as_ref(), rule.once_per.as_ref()),
+            orders: digests(order.as_ref(), once_per),
             recipes: &rule.fingerprints,
         };
-        let mut namings = Vec::with_capacity(1 + old.len());
+        let mut namings = Vec::with_capacity(old.len().saturating_add(1));
         for ((it, old), client) in rule.previous.iter().zip(&old).zip(&self.previous_clients) {
             let old_rule = it.once_per.as_ref().filter(|_| order.is_some());
             let old_order = old_rule.and_then(|once_per| request.order(once_per).ok());

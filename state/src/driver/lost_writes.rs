@@ -60,7 +60,8 @@ fn is_lost(written: &Written, answer: SwapResult) -> bool {
         Trace::Missing | Trace::Repeated => true,
         // The record can have the execution's claim, and still lack its outcome.
         Trace::Kept => {
-            written.is_final && fate.changed_record.is_some_and(|found| found.record.unresolved())
+            let found = fate.changed_record.filter(|_| written.is_final);
+            found.is_some_and(|found| !found.record.has_result_for(written.execution))
         }
     }
 }

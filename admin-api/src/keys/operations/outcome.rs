@@ -132,7 +132,7 @@ const fn detail(outcome: OperationOutcome, force: bool) -> &'static str {
         }
         OperationOutcome::NotFoundYet => {
             "No order with this upstream key was found, but a new try can be missing for a few seconds. Nothing \
-             was changed. Repeat the call. If that does not help within minutes, check the key and the token's \
+             was changed. Repeat the call. If that does not help within minutes, check that this is the derived key, and the token's \
              namespaces, or add the order's `identity`."
         }
         OperationOutcome::Live => {

@@ -12,6 +12,7 @@ use latchkey_core::doubt::{Case, NamedBy, OtherKeys, is_order_taken};
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Event, OperatorEvent, OperatorReply, Reply, Seen};
 use latchkey_core::record::{Fence, Outcome, Record, State};
+use latchkey_core::standing::decides_order;
 use latchkey_core::transition::{self, Env};
 use latchkey_state::StoreError;
 use tokio::time::{Instant, timeout_at};
@@ -156,6 +157,13 @@ pub(crate) async fn prepare_with(
         }
         What::Forget { .. } => OperatorEvent::Forget,
         What::Keep { days } => OperatorEvent::Keep { for_us: u64::from(*days) * DAY_US },
+        What::Resolve { outcome, .. } if record.is_order() && !decides_order(outcome.status()) => {
+            return Err(ApiError::unprocessable(format!(
+                "The status {} does not say whether this order is paid. Nothing was changed. Record a payment \
+                 with a status such as 201, and a failure with one such as 402.",
+                outcome.status()
+            )));
+        }
         What::Resolve { outcome, .. } => {
             let outcome =
                 response_cipher(admin, actor, identity, &record).await?.seal(outcome.clone())?;

@@ -76,6 +76,10 @@ async fn an_order_is_listed_resolved_and_read_with_and_without_keys() {
         let unclear = open_response(&order, &order.world).await;
         assert!(unclear.text.contains("17"), "{}", unclear.text);
 
+        for status in [307, 409, 500] {
+            let refused = order.change("resolve", json!({ "status": status })).await;
+            assert_eq!(refused["code"], "unprocessable", "{refused}");
+        }
         let result = json!({ "status": 201, "response": { "body": "{\"id\": 18}" } });
         assert_eq!(order.change("resolve", result).await["outcome"], "resolved");
         let resolved = open_response(&order, &order.world).await;

@@ -38,6 +38,9 @@ pub const STILL_LISTENING: &str = "The service may still be working, even if its
 const RELEASES_ORDER: &str =
     "A release frees the whole order: the next request runs, also with another key.";
 
+const RESOLVES_ORDER: &str = "A success closes the whole order. A failure, such as 402, frees it: a request with \
+    another key then runs.";
+
 const DELETES_ORDER: &str =
     "This deletes the whole order with all its tries. The next request for it runs, with any key.";
 
@@ -103,7 +106,8 @@ impl KeyAction {
     #[must_use]
     pub fn note(self, key: &KeySummary) -> Option<&'static str> {
         match (self, self.effect(key.state)) {
-            (Self::Resolve, _) | (_, Effect::Impossible(_)) => None,
+            (_, Effect::Impossible(_)) => None,
+            (Self::Resolve, _) => key.is_order.then_some(RESOLVES_ORDER),
             (Self::Release, _) if key.is_order => Some(RELEASES_ORDER),
             (Self::Release, _) => key.release_note(),
             (Self::Delete, _) => key.is_order.then_some(DELETES_ORDER),

@@ -73,6 +73,8 @@ fn several_rules_say_which_of_them_share_their_orders() {
     let with_instalment =
         json!({ "orders": "payments", "once_per": ["body:order.id", "body:part"] });
     assert!(read(&[named("payments"), with_instalment]).unwrap_err().contains("never find"));
+    let shorter = json!({ "orders": "payments", "ttl_s": 3_600 });
+    assert!(read(&[named("payments"), shorter]).unwrap_err().contains("the same ttl_s"));
     read(&[named("payments"), named("payments"), named("refunds")]).unwrap();
 }
 

@@ -83,7 +83,7 @@ pub(super) fn is_own(tried: &Record, claim: &Claim) -> bool {
     if !claim.subject.key.is_empty() || is_over {
         return false;
     }
-    let follows_redirect = matches!(stuck::own_state(tried), State::Completed { outcome, .. }
+    let follows_redirect = matches!(tried.own_state(), State::Completed { outcome, .. }
         if outcome.redirect.as_ref().is_some_and(|redirect| claim.deliveries.contains(&redirect.to)));
     let mut requests = tried.hops().iter().map(|hop| &hop.candidate).chain([&tried.candidate]);
     follows_redirect || requests.any(|request| is_same_request(claim, request))

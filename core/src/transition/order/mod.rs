@@ -18,11 +18,11 @@ mod stuck;
 mod tries;
 
 use super::duplicates::Finding;
+use super::report::may_have_acted;
 use super::{Env, Step, apply_to_key, verdict};
 use crate::key::identity::Identity;
-use crate::operation::{
-    Event, FailKind, FilterEvent, OperatorEvent, OperatorReply, Reply, Verdict,
-};
+use crate::operation::{Event, FilterEvent, OperatorEvent, OperatorReply, Reply, Verdict};
+use crate::record::attempts::Attempt;
 use crate::record::counter::{Counter, Counts};
 use crate::record::key_standing::{KeyStanding, Standing};
 use crate::record::{ExecutionId, Record, State};
@@ -91,11 +91,13 @@ fn apply_report(tries: &mut Tries, report: &FilterEvent, event: &Event, env: &En
     }
     tries.change(place, |tried| {
         let mut step = stuck::as_own_key_sees_it(tried, |own| apply_to_key(own, event, env));
-        let asks_again =
-            matches!(report, FilterEvent::Fail(fail) if fail.kind == FailKind::SendAgain);
+        let has_acted = matches!(report, FilterEvent::Fail(fail) if may_have_acted(fail));
         if let Some(tried) = &mut step.record {
+            let is_cleared = |attempt: &Attempt| attempt.cleared_by.is_some();
+            let is_own_and_counts = tried.execution == execution_of(report)
+                && !tried.attempts.get(tried.fence).is_some_and(is_cleared);
             let waits = matches!(tried.state, State::Retryable { released: false, .. });
-            if step.changed && asks_again && waits && !tried.is_closed() {
+            if step.changed && has_acted && waits && is_own_and_counts {
                 tried.facts().is_unfinished = true;
             }
             // Operators find a held order by its key, which a result has removed.
@@ -169,8 +171,7 @@ pub(super) fn standing_for(
         }
     };
     let is_replay = matches!(verdict, Verdict::Completed(_) | Verdict::Observed { .. });
-    let has_own_result =
-        own.is_some_and(|own| matches!(stuck::own_state(own), State::Completed { .. }));
+    let has_own_result = own.is_some_and(|own| matches!(own.own_state(), State::Completed { .. }));
     if is_replay && !has_own_result {
         return order.paid_try().or(own).map(stuck::own_standing);
     }

@@ -4,8 +4,8 @@
 //! not: the 202 is lost, the payment fails, an operator releases the key, and its retry pays. So a call speaks only
 //! for the attempts up to its fence, or for the first one if it names no fence.
 
+use super::Decided;
 use super::tries::Tries;
-use super::{Decided, stuck};
 use crate::operation::{OperatorReply, Reply};
 use crate::record::attempts::ClearedBy;
 use crate::record::key_standing::Standing;
@@ -53,7 +53,7 @@ pub(super) fn reopen(
             OperatorReply::Changed
         });
     }
-    let has_answer = matches!(stuck::own_state(tried), State::Completed { .. });
+    let has_answer = matches!(tried.own_state(), State::Completed { .. });
     if !has_answer && tried.try_standing() != Standing::WaitsForRetry {
         return replied(OperatorReply::Live);
     }
@@ -81,7 +81,7 @@ fn payments(tried: &Record) -> impl Iterator<Item = Payment> {
     // The list lacks a running attempt, and a first one that has simply completed its key.
     let has_unlisted = tried.attempts.get(tried.fence).is_none()
         && matches!(
-            stuck::own_state(tried),
+            tried.own_state(),
             State::InProgress { .. } | State::Completed { by: CompletedBy::Execution(_), .. }
         );
     listed

@@ -14,14 +14,9 @@ use crate::record::key_standing::{KeyStanding, Standing};
 use crate::record::{Record, State};
 use crate::transition::{Env, Step, lease_left_us};
 
-/// The state that the try's own key finds.
-pub(super) fn own_state(tried: &Record) -> &State {
-    tried.of_order.as_ref().and_then(|facts| facts.own_state.as_ref()).unwrap_or(&tried.state)
-}
-
 /// What the try's own key hears about itself.
 pub(super) fn own_standing(tried: &Record) -> KeyStanding {
-    match own_state(tried) {
+    match tried.own_state() {
         own if *own == tried.state => KeyStanding::of(tried),
         own => KeyStanding::of(&Record { state: own.clone(), ..tried.clone() }),
     }

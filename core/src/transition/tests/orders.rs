@@ -21,6 +21,7 @@ use crate::wire::{decode_operation, encode_operation, encode_record, is_refusal_
 
 impl Store {
     #[track_caller]
+    #[expect(clippy::needless_pass_by_value, reason = "like the other requests")]
     fn runs(&mut self, claim: Claim) -> Ticket {
         claim.ticket(granted(self.claim(claim.clone())))
     }
@@ -187,14 +188,13 @@ fn pauses_grow_with_the_declines_and_no_count_ends_them() {
     let (mut store, mut pauses) = (Store::new(), Vec::new());
     for number in 1..=60 {
         let claim = order_claim(number, &format!("key-{number}"), number, HOLD);
-        let mut ticket = None;
-        match store.claim(claim.clone()) {
-            Reply::Claimed(claimed) => ticket = Some(claim.ticket(claimed)),
-            Reply::NotClaimed(Verdict::RetryLater { after_us }) => pauses.push(after_us),
-            other => panic!("try {number} was answered {other:?}"),
+        let mut reply = store.claim(claim.clone());
+        if let Reply::NotClaimed(Verdict::RetryLater { after_us }) = reply {
+            pauses.push(after_us);
+            store.pass(after_us);
+            reply = store.claim(claim.clone());
         }
-        store.pass(pauses.last().copied().unwrap_or(0));
-        let ticket = ticket.unwrap_or_else(|| store.runs(claim));
+        let ticket = claim.ticket(granted(reply));
         let outcome = Sealed { status: 402, text: vec![number; 10_000], ..outcome(number) };
         store.filter(FilterEvent::Complete { ticket, outcome });
     }
@@ -326,6 +326,45 @@ fn an_observed_key_that_would_run_again_respects_its_paid_order() {
         let key = NameInStore { name: Identity([1; 32]), stored: Some(&mark) };
         let record = NameInStore { name: Identity::of(&claim.subject), stored: Some(&order) };
         assert_eq!(obstacle(&claim, &[key], &[record]).is_none(), goes_to_order, "{status:?}");
+    }
+}
+
+#[test]
+fn a_retryable_status_that_can_hide_a_success_lets_only_its_own_key_run() {
+    for (status, lets_other_key_run) in [(429, true), (500, false), (503, false)] {
+        let (mut store, first) = first_try(HOLD);
+        let fail = Fail { status: Some(status), ..failure(&first, FailKind::Retryable) };
+        store.filter(FilterEvent::Fail(fail));
+        let other = store.claim(order_claim(2, "b", 2, HOLD));
+        assert_eq!(matches!(other, Reply::Claimed(_)), lets_other_key_run, "{status}");
+        if !lets_other_key_run {
+            let retry = store.runs(order_claim(3, "a", 1, HOLD));
+            store.answer(&retry, 402);
+            store.runs(order_claim(4, "b", 2, HOLD));
+        }
+    }
+}
+
+#[test]
+fn a_try_with_a_shorter_retention_does_not_shorten_that_of_its_order() {
+    let mut store = answered(402);
+    let mut short = order_claim(2, "b", 2, HOLD);
+    short.terms.ttl_us = TTL / 10;
+    let second = store.runs(short);
+    store.answer(&second, 402);
+    store.pass(TTL / 2);
+    assert_eq!(status_of(&store.refuses(order_claim(3, "a", 1, HOLD))), Some(402));
+}
+
+#[test]
+fn a_key_keeps_its_result_while_its_order_is_open_again() {
+    for status in [402, 302] {
+        let (mut store, first) = first_try(HOLD);
+        assert!(!store.record.as_ref().unwrap().has_result_for(first.execution));
+        store.answer(&first, status);
+        store.claim(order_claim(2, "b", 2, HOLD));
+        let order = store.record.unwrap();
+        assert!(order.unresolved() && order.has_result_for(first.execution), "{status}");
     }
 }
 

@@ -127,3 +127,38 @@ async fn no_change_of_once_per_runs_a_key_again_or_reopens_an_order() {
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_order_gets_a_second_part_without_a_loss_for_old_clients_or_new_instalments() {
+    let whole = |setup: &mut Setup| {
+        setup.rule("payments")["once_per"] = json!("body:reference");
+        setup.be_patient()
+    };
+    let in_parts = |setup: &mut Setup| {
+        setup.rule("payments")["once_per"] = json!(["body:reference", "x-instalment"]);
+        setup.rule("payments")["previous"] = json!([{ "once_per": "body:reference" }]);
+        setup.be_patient()
+    };
+    Stage::prove(Options { gateways: 0, ..Options::on(StoreKind::Sqlite) }, async |stage| {
+        let url = "sqlite:shared.sqlite";
+        let mut old = Side::start(stage, "old", url, whole).await?;
+        let mut new = Side::start(stage, "new", url, in_parts).await?;
+        let (old, new) = (old.gateway().address(), new.gateway().address());
+        let instalment = async |order: &str, number: &str| {
+            let body = json!({ "amount": 1, "currency": "EUR", "reference": order });
+            let request = Request::post(CARD).key(&format!("{order}-{number}")).json(&body);
+            request.header("x-instalment", number).send(new).await
+        };
+
+        let paid = send(old, CARD, "old", "a").await?;
+        check_replay(&paid, &send(new, CARD, "old", "a").await?)?;
+        check_problem(&instalment("old", "1").await?, 409, ORDER_COMPLETED)?;
+        for number in ["1", "2"] {
+            check_status(&instalment("new", number).await?, 201)?;
+        }
+        let without_instalment = send(new, CARD, "new", "a").await?;
+        ensure!(without_instalment.status != 201, "{without_instalment}");
+        Ok(())
+    })
+    .await;
+}

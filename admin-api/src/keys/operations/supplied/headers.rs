@@ -6,6 +6,7 @@
 //! For the security headers of browsers, see <https://owasp.org/www-project-secure-headers/>.
 
 use latchkey_api::keys::HeaderLine;
+use latchkey_core::http::classify::OUTCOME_HEADER;
 use latchkey_core::http::syntax::is_valid;
 use latchkey_core::request::headers::{is_ours_in_responses, stored};
 
@@ -128,6 +129,12 @@ pub(super) fn check(line @ HeaderLine { name, value }: &HeaderLine) -> Result<()
     }
     // Some proxies and frameworks read `_` as `-`.
     let plain_name = name.replace('_', "-");
+    if plain_name == OUTCOME_HEADER {
+        return Err(format!(
+            "{name:?} cannot be supplied, because here only the status says what has happened. Record a decline \
+             with a status such as 402."
+        ));
+    }
     if let Some(why) = why_forbidden(&plain_name) {
         return Err(format!(
             "{name:?} cannot be supplied, because {why}. Leave it out. If the client needs its value, put that \

@@ -98,5 +98,16 @@ pub(in crate::config::validate) fn say_who_shares(list: &Field<'_>, rules: &[Rul
                 other.name
             ));
         }
+        let forgets_at_other_time = |other: &&Rule| {
+            other.once_per.as_ref().is_some_and(|its| its.orders == once_per.orders)
+                && other.terms.ttl_us != rule.terms.ttl_us
+        };
+        if let Some(other) = rules.iter().take(index).find(forgets_at_other_time) {
+            field.at("ttl_s").error(format!(
+                "differs from that of the rule `{}`, which has the same orders. One rule could pay an order \
+                 again that the other has forgotten. Give both the same ttl_s",
+                other.name
+            ));
+        }
     }
 }
