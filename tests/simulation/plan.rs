@@ -56,7 +56,7 @@ pub(crate) struct Plan {
     pub(crate) once_per: bool,
     /// Whether second tabs send no key.
     pub(crate) keyless: bool,
-    /// Whether some payments get 202, and fail later.
+    /// Whether, under `once_per`, some payments get 202 and fail later.
     pub(crate) pending: bool,
     pub(crate) duplicates: Duplicates,
     pub(crate) manner: Manner,

@@ -168,7 +168,7 @@ impl World {
         if !self.chance(self.plan.declines) {
             return Work(Booking::Charged, says(201, &receipt(&self.ledger.attempts[attempt])));
         }
-        if self.plan.pending && self.chance(40) {
+        if self.plan.once_per && self.plan.pending && self.chance(40) {
             return Work(Booking::Pending, says(202, PENDING));
         }
         let response = match self.random.u8(..6) {
@@ -191,7 +191,7 @@ impl World {
                 let status = one_of(&mut self.random, [202, 402]);
                 Work(either, says(status, "ambiguous").with("idempotency-outcome", b"ambiguous"))
             }
-            5 => {
+            5 if self.plan.once_per => {
                 let response = says(503, "rolled back").with("idempotency-outcome", b"retryable");
                 Work(Booking::Nothing, response)
             }

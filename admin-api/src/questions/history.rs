@@ -6,7 +6,7 @@
 use latchkey_api::questions::{Answer, AnsweredQuestion, KeyQuestions};
 use latchkey_core::key::identity::{Identity, framed_digest};
 use latchkey_core::questions::pause_us;
-use latchkey_core::record::Record;
+use latchkey_core::record::{Fence, Record};
 use latchkey_core::time::StoreTime;
 use latchkey_state::tables::{RowChange, Table};
 use latchkey_state::{Collection, Kept, Moment, Name, StoreError};
@@ -86,10 +86,12 @@ impl StoredQuestions {
         self.fence == attempt.record.fence.0 && self.is_trial == attempt.is_trial
     }
 
-    /// A key that was deleted or has expired can be used again, for another request.
-    fn drop_answers_before(&mut self, record: &Record) {
+    /// A key that was deleted or has expired can be used again, for another request. And the tries of an order
+    /// share its row.
+    fn keep_only_answers_about(&mut self, record: &Record) {
         let first_fence = record.created_at.0.min(record.fence.0);
-        self.answers.retain(|answer| answer.fence >= first_fence);
+        let is_own = |fence| std::ptr::eq(record.try_with_fence(Fence(fence)), record);
+        self.answers.retain(|answer| answer.fence >= first_fence && is_own(answer.fence));
     }
 
     fn add(&mut self, new: AnsweredQuestion) {
@@ -127,7 +129,7 @@ pub(crate) async fn of_key(
     record: &Record,
 ) -> Result<Option<KeyQuestions>, StoreError> {
     let Some(mut stored) = table(admin).get(Name(identity.0)).await? else { return Ok(None) };
-    stored.drop_answers_before(record);
+    stored.keep_only_answers_about(record);
     let is_current = stored.fence == record.fence.0;
     if !is_current && stored.answers.is_empty() {
         return Ok(None);
@@ -153,7 +155,7 @@ pub(crate) async fn begin<'a>(
     let take = |stored: Option<StoredQuestions>, moment: Moment| {
         let mut stored = stored.unwrap_or_default();
         let Some(due) = stored.due(&attempt, moment.now) else { return (None, None) };
-        stored.drop_answers_before(attempt.record);
+        stored.keep_only_answers_about(attempt.record);
         let was_done = stored.answers.iter().any(|it| it.answer == Answer::Done);
         let count = due.count.saturating_add(1);
         let begun = StoredQuestions {
