@@ -75,6 +75,7 @@ pub use auth::tokens::{
     remove as remove_token, texts as token_texts,
 };
 pub use http::tls;
+pub use http::tls::PrivateAuthorities;
 pub use http::visitor::{LOCAL_NAME, Peer};
 pub use keys::expiries::audit_expiries;
 pub use keys::open::OPEN_READ_MAX;
@@ -156,7 +157,8 @@ impl AdminPlane {
         let access = Access::new(&settings);
         Self(Arc::new(Admin {
             log: AuditLog::new(Arc::clone(&driver), settings.secrets.clone()),
-            webhooks: webhooks::Caller::new(settings.webhooks.secrets.clone()),
+            webhooks: webhooks::Caller::new(settings.webhooks.secrets.clone())
+                .trusting(settings.webhooks.ask_authorities.clone()),
             statistics: StatisticsReader::new(Arc::clone(&driver)),
             driver,
             endpoint,

@@ -42,6 +42,8 @@ pub struct SsoSettings {
     pub client_id: String,
     /// Its secret.
     pub client_secret_file: std::path::PathBuf,
+    /// Who may have signed the provider's certificate.
+    pub authorities: crate::http::tls::PrivateAuthorities,
     /// The groups that may sign in.
     pub groups: Vec<(String, Rights)>,
 }

@@ -9,8 +9,8 @@ use axum::body::Body;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse as _, Response};
 use futures_util::stream::try_unfold;
+use latchkey_api::csv::{FORMULA_STARTS, csv_line};
 use latchkey_api::problem::Code;
-use latchkey_api::settlements::csv_line;
 use latchkey_api::text::shown;
 
 use crate::Admin;
@@ -46,7 +46,7 @@ pub(crate) fn line(cells: &[&str]) -> String {
 /// CSV cannot say that a cell is text, and a spreadsheet ignores quotes. So a text that a spreadsheet would
 /// change gets a leading `'`. A text that begins with `'` gets one too, so a program can always remove one.
 fn as_text(cell: &str) -> String {
-    let text = without_inner_formulas(&shown(cell));
+    let text = shown(cell);
     let content = text.trim();
     let is_formula = content.starts_with(FORMULA_STARTS);
     if is_formula
@@ -58,20 +58,6 @@ fn as_text(cell: &str) -> String {
     } else {
         text
     }
-}
-
-const FORMULA_STARTS: [char; 4] = ['=', '+', '-', '@'];
-
-/// In many countries, a spreadsheet splits cells at `;`, also between quotes. `x;=1+1` would then have a formula.
-fn without_inner_formulas(text: &str) -> String {
-    let mut parts = text.split(';');
-    let mut safe = parts.next().unwrap_or_default().to_owned();
-    for part in parts {
-        let content = part.trim_start_matches(|it: char| it.is_whitespace() || it == '"');
-        safe.push_str(if content.starts_with(FORMULA_STARTS) { r"\u{3b}" } else { ";" });
-        safe.push_str(part);
-    }
-    safe
 }
 
 /// `0042`, `1.50` and `12e3` would change. `7012` stays as it is.
@@ -139,7 +125,7 @@ mod tests {
 
     #[test]
     fn no_formula_follows_a_semicolon() {
-        assert_eq!(as_text("x;=1+1;y; @z"), r"x\u{3b}=1+1;y\u{3b} @z");
+        assert_eq!(line(&["x;=1+1;y; @z"]), "\"x\\u{3b}=1+1;y\\u{3b} @z\"\n");
     }
 
     #[test]

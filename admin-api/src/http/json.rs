@@ -7,13 +7,18 @@ use axum::extract::rejection::JsonRejection;
 use axum::extract::{DefaultBodyLimit, FromRequest, Json, Request};
 use axum::http::StatusCode;
 use latchkey_api::problem::Code;
+use latchkey_api::selections::SELECTION_MAX;
 use latchkey_state::endpoint::{BodyError, BodyReader, Room};
 use serde::de::DeserializeOwned;
 
+use super::json_tree::count_values;
 use super::problem::ApiError;
 
 /// The longest body in bytes, unless a handler names another limit: a release of 200 keys.
 const BODY_BYTES_MAX: u32 = 128 << 10;
+
+/// The most values in a body. The largest selection has five for each of its keys.
+const VALUES_MAX: usize = 6 * SELECTION_MAX;
 
 /// How many bytes of request bodies the listener holds at once: eight of the longest.
 const BODIES_BYTES_MAX: usize = 32 << 20;
@@ -41,6 +46,10 @@ where
         let whole = Request::from_parts(parts.clone(), body);
         let read = S::as_ref(state).read(whole, BYTES_MAX).await;
         let (bytes, room) = read.map_err(|error| not_read(error, BYTES_MAX))?;
+        if count_values(&bytes) > VALUES_MAX {
+            let why = format!("The limit for a request is {VALUES_MAX} JSON values.");
+            return Err(ApiError::new(Code::TooLarge, why));
+        }
         let mut again = Request::from_parts(parts, bytes.into());
         DefaultBodyLimit::disable().apply(&mut again);
         let body = Json::from_request(again, state).await;

@@ -4,6 +4,7 @@
 
 pub(crate) mod cookie;
 pub(crate) mod json;
+pub(crate) mod json_tree;
 pub(crate) mod problem;
 pub(crate) mod query;
 pub(crate) mod rate;

@@ -4,6 +4,11 @@ use quick_xml::events::{BytesEnd, BytesStart, BytesText, Event};
 use quick_xml::{Reader, Writer};
 use serde_json::Value;
 
+use crate::http::json_tree::start_of;
+
+/// Each value is printed on an indented line, so this many are more than an operator is shown.
+const VALUES_MAX: usize = 20_000;
+
 /// What is shown instead of a hidden value.
 pub(super) const HIDDEN: &str = "(redacted)";
 
@@ -11,7 +16,7 @@ pub(super) const HIDDEN: &str = "(redacted)";
 /// is shown.
 pub(super) fn redacted(text: &str, content_type: &str, names: &[String]) -> String {
     // A card number alone is JSON, too.
-    let json = serde_json::from_str(text).ok().filter(|it: &Value| it.is_object() || it.is_array());
+    let json = start_of(text, VALUES_MAX).filter(|it| it.is_object() || it.is_array());
     if let Some(mut json) = json {
         hide(&mut json, names);
         return serde_json::to_string_pretty(&json).unwrap_or_default();
@@ -133,6 +138,12 @@ mod tests {
         assert!(shown.contains(r#"<p:Amt Ccy="EUR">5 &lt; 6</p:Amt>"#), "{shown}");
         assert!(shown.contains("<p:IBAN>(redacted)</p:IBAN>"), "{shown}");
         assert!(shown.contains(r#"<Card x="1">(redacted)</Card><Pan Number="(redacted)"/>"#));
+    }
+
+    #[test]
+    fn only_the_start_of_a_long_list_is_read_and_its_values_are_hidden() {
+        let shown = of("application/json", &format!("[{}0]", r#"{"card":4242},"#.repeat(200_000)));
+        assert!(!shown.contains("4242") && (64 << 10..1 << 20).contains(&shown.len()));
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! The body of a notification: `text` for Slack, and `type`, `timestamp` and `data` for programs.
 
+use latchkey_api::text::shown;
 use serde_json::json;
 
 use super::sent::News;
@@ -111,8 +112,10 @@ fn quoted(text: &str) -> String {
         _ if char.is_control() || char.is_whitespace() => ' ',
         _ => char,
     };
-    let shown: String = text.chars().take(NAME_MAX).map(harmless).collect();
-    format!("`{}`", escape(&shown))
+    let start: String = text.chars().take(NAME_MAX).map(harmless).collect();
+    // Slack makes a link of an address, even in code.
+    let without_links = shown(&start).replace("://", "[:]//").replace("www.", "www[.]");
+    format!("`{}`", escape(&without_links))
 }
 
 /// Otherwise the label `<!channel>` would alert everybody:

@@ -14,7 +14,7 @@ use latchkey_state::StoreError;
 
 use crate::Admin;
 use crate::http::problem::ApiError;
-use crate::webhooks::{WebhookUrl, host_of};
+use crate::webhooks::{Caller, WebhookSettings, WebhookUrl, host_of};
 use sent::{Turn, TurnResult};
 use situation::Situation;
 
@@ -22,6 +22,7 @@ use situation::Situation;
 pub struct Notifier {
     admin: Arc<Admin>,
     url: WebhookUrl,
+    caller: Caller,
 }
 
 /// Why people may not have heard of something.
@@ -45,7 +46,9 @@ impl Notifier {
     /// `None` if the server has no address for notifications.
     pub(crate) fn new(admin: &Arc<Admin>) -> Option<Self> {
         let url = admin.settings.webhooks.notify_url.clone()?;
-        Some(Self { admin: Arc::clone(admin), url })
+        let WebhookSettings { secrets, notify_authorities, .. } = admin.settings.webhooks.clone();
+        let caller = Caller::new(secrets).trusting(notify_authorities);
+        Some(Self { admin: Arc::clone(admin), url, caller })
     }
 
     /// Sends the messages that are due.
@@ -65,6 +68,9 @@ impl Notifier {
 
     async fn notify(&self, situation: Result<Situation, StoreError>) -> Result<(), NotifyError> {
         let situation = situation?;
+        if self.caller.is_paused(self.url.expose()) {
+            return Ok(());
+        }
         let turn = match sent::take_turn(&self.admin.driver, &situation).await? {
             TurnResult::Taken(turn) => turn,
             TurnResult::NothingToSend => return Ok(()),
@@ -78,7 +84,7 @@ impl Notifier {
     async fn post(&self, situation: &Situation, turn: &Turn) -> Result<(), String> {
         let body = message::body(&self.admin.settings, situation, &turn.news);
         let url = self.url.expose();
-        let why = match self.admin.webhooks.post(url, &turn.message_id, body).await {
+        let why = match self.caller.post(url, &turn.message_id, body).await {
             Ok(response) if (200..300).contains(&response.status) => return Ok(()),
             // The response's body can repeat the URL.
             Ok(response) => format!("{} returned status {}", host_of(url), response.status),

@@ -4,6 +4,7 @@
 //! service that has not committed the payment yet, so it never means "not done".
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use data_encoding::BASE64;
 use latchkey_api::keys::HeaderLine;
@@ -12,9 +13,12 @@ use latchkey_api::text::is_unseen;
 use latchkey_core::http::classify::{OUTCOME_HEADER, UpstreamResponse, is_usually_final};
 use latchkey_core::label::is_success;
 use latchkey_core::record::Record;
-use serde::Deserialize;
-use serde::de::IgnoredAny;
+use serde::de::{IgnoredAny, MapAccess, Visitor};
+use serde::{Deserialize, Deserializer as _};
 use serde_json::Value;
+use serde_json::value::RawValue;
+
+use crate::http::json_tree::count_values;
 
 /// The longest text of a service that is kept, in characters.
 const DETAIL_MAX: usize = 300;
@@ -23,6 +27,10 @@ const DETAIL_MAX: usize = 300;
 const HEADER_LINES_MAX: usize = 64;
 const HEADER_NAME_MAX: usize = 256;
 
+/// Far more than a valid `response` has. Other members are skipped, so they can have any number of values.
+const RESPONSE_VALUES_MAX: usize = 1_000;
+
+const ANSWER_MEMBERS: [&str; 5] = ["key", "fence", "answer", "response", "detail"];
 const RESPONSE_MEMBERS: [&str; 4] = ["status", "headers", "body", "body_base64"];
 
 /// What a question has brought.
@@ -75,14 +83,47 @@ pub(crate) struct Content {
 
 /// A member that appears twice is an error, so an answer cannot say two things.
 #[derive(Deserialize)]
-struct RawAnswer {
+struct RawAnswer<'a> {
     key: String,
     fence: u64,
     answer: String,
-    response: Option<Value>,
-    detail: Option<Value>,
-    #[serde(flatten)]
-    unknown: BTreeMap<String, Value>,
+    #[serde(borrow)]
+    response: Option<&'a RawValue>,
+    #[serde(borrow)]
+    detail: Option<&'a RawValue>,
+}
+
+/// What matters of an answer's other members. One of them may be a misspelt `response`, or a `status` in the
+/// wrong place. To ignore that member would tell the client of a declined card that it has paid.
+#[derive(Default)]
+struct OtherMembers {
+    first_name: Option<String>,
+    /// The first one that belongs in `response`.
+    misplaced_name: Option<String>,
+    status: Option<u16>,
+}
+
+impl<'de> Visitor<'de> for OtherMembers {
+    type Value = Self;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(mut self, mut answer: A) -> Result<Self, A::Error> {
+        while let Some((name, value)) = answer.next_entry::<String, &RawValue>()? {
+            if name == "status" {
+                self.status = value.get().parse().ok();
+            }
+            if RESPONSE_MEMBERS.contains(&name.as_str()) {
+                self.misplaced_name.get_or_insert_with(|| name.clone());
+            }
+            if !ANSWER_MEMBERS.contains(&name.as_str()) {
+                self.first_name.get_or_insert(name);
+            }
+        }
+        Ok(self)
+    }
 }
 
 #[derive(Deserialize)]
@@ -108,9 +149,10 @@ impl ServiceReply {
         if status != 200 {
             return Self::none(&format!("The status is {status}. Only 200 counts as an answer."));
         }
-        // Serde would also read a list as the members in their order.
-        let is_object = body.trim_ascii_start().starts_with(b"{");
-        let Some(raw) = serde_json::from_slice::<RawAnswer>(body).ok().filter(|_| is_object) else {
+        // This also refuses a list, which Serde would read as the members in their order.
+        let others =
+            serde_json::Deserializer::from_slice(body).deserialize_map(OtherMembers::default());
+        let (Ok(raw), Ok(others)) = (serde_json::from_slice::<RawAnswer<'_>>(body), others) else {
             return Self::none(
                 "The body is not a JSON object with the texts `key` and `answer` and the whole number `fence`.",
             );
@@ -124,7 +166,7 @@ impl ServiceReply {
             );
         }
         let statement = match (raw.answer.as_str(), raw.response) {
-            ("done", response) => Statement::Done(read_done(response, &raw.unknown)),
+            ("done", response) => Statement::Done(read_done(response, others)),
             ("not_done", None) => Statement::NotDone,
             ("not_done", Some(_)) => {
                 return Self::none(
@@ -134,8 +176,8 @@ impl ServiceReply {
             ("still_working", _) => Statement::StillWorking,
             _ => return Self::none("`answer` is not `done`, `not_done` or `still_working`."),
         };
-        let detail = raw.detail.as_ref().and_then(Value::as_str).unwrap_or_default();
-        Self { statement, detail: printable(detail) }
+        let detail = raw.detail.and_then(|it| serde_json::from_str::<String>(it.get()).ok());
+        Self { statement, detail: printable(&detail.unwrap_or_default()) }
     }
 
     /// The question has brought no answer, for this reason.
@@ -164,20 +206,21 @@ pub(crate) fn printable(text: &str) -> String {
     text.chars().take(DETAIL_MAX).map(visible).collect()
 }
 
-/// `unknown` has the answer's other members. One of them may be a misspelt `response`, or a `status` in the
-/// wrong place. To ignore that member would tell the client of a declined card that it has paid.
 fn read_done(
-    response: Option<Value>,
-    unknown: &BTreeMap<String, Value>,
+    response: Option<&RawValue>,
+    others: OtherMembers,
 ) -> Result<DoneResult, InvalidResult> {
-    let number = |value: &Value| u16::try_from(value.as_u64()?).ok();
-    let inside = response.as_ref().and_then(|response| number(response.get("status")?));
-    let outside = unknown.get("status").and_then(number);
-    let status = if inside == outside { inside } else { inside.xor(outside) };
+    let response = response.map(|response| {
+        let is_small = count_values(response.get().as_bytes()) <= RESPONSE_VALUES_MAX;
+        let tree = is_small.then(|| serde_json::from_str::<Value>(response.get()).ok());
+        tree.flatten().unwrap_or_default()
+    });
+    let inside = response.as_ref().and_then(|it| u16::try_from(it.get("status")?.as_u64()?).ok());
+    let status = if inside == others.status { inside } else { inside.xor(others.status) };
 
-    let is_misplaced =
-        |name: &&String| response.is_none() || RESPONSE_MEMBERS.contains(&name.as_str());
-    let result = if let Some(name) = unknown.keys().find(is_misplaced) {
+    let misplaced = if response.is_none() { others.first_name } else { others.misplaced_name };
+    let result = if let Some(name) = misplaced {
+        let name = printable(&name);
         Err(format!("`{name}`: is unknown here. Status, headers and body belong in `response`."))
     } else {
         response.map_or(Ok(DoneResult { status: 200, content: None }), read_response)

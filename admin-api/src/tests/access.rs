@@ -163,6 +163,7 @@ async fn a_session_of_sso_has_the_rights_that_its_group_has_now() {
         let sso = group.map(|group| SsoSettings {
             issuer: openidconnect::IssuerUrl::new("http://127.0.0.1:1".to_owned()).unwrap(),
             client_id: String::new(),
+            authorities: <_>::default(),
             client_secret_file: "unused".into(),
             groups: vec![(group.to_owned(), rights(Role::Viewer))],
         });

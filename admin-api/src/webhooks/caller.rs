@@ -1,20 +1,31 @@
 //! Makes one signed call, with limits on its time and on the size of its response.
 
-use std::io::ErrorKind;
-use std::sync::{Arc, OnceLock};
+use std::collections::HashMap;
+use std::io::{ErrorKind, Read as _};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use latchkey_state::stores::tls::system_authorities;
+use tokio::runtime::Handle;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::{Instant, timeout_at};
 use ureq::Agent;
 
+use super::url::basic_credentials;
 use super::{WebhookSecrets, host_of};
-use crate::http::tls::trusting;
+use crate::http::tls::PrivateAuthorities;
 
 /// The limit for a whole call, from looking up the host to the last byte of the response.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// As large as an operator's request to resolve a key: 1 MiB of body in base64, and its headers.
 const RESPONSE_BYTES_MAX: u64 = 4 << 20;
+
+/// Each address can have many calls at once. So all of them share a few places for longer responses.
+const SHORT_BYTES_MAX: u64 = 64 << 10;
+const LONG_RESPONSES_MAX: usize = 4;
+
+/// The longest `Retry-After` that is heeded. Payments wait for these calls.
+const PAUSE_MAX: Duration = Duration::from_secs(300);
 
 /// Services close idle connections, gunicorn after 2 s. A call that meets such a close fails.
 const IDLE_MAX: Duration = Duration::from_secs(1);
@@ -23,7 +34,11 @@ const IDLE_MAX: Duration = Duration::from_secs(1);
 #[derive(Clone)]
 pub(crate) struct Caller {
     secrets: WebhookSecrets,
+    authorities: PrivateAuthorities,
     timeout: Duration,
+    long_responses: Arc<Semaphore>,
+    /// By address.
+    paused_until: Arc<Mutex<HashMap<String, Instant>>>,
     /// Made for the first call, because most servers never need the system's certificates.
     agent: Arc<OnceLock<Agent>>,
     #[cfg(feature = "simulated")]
@@ -35,10 +50,12 @@ pub(crate) struct Caller {
 pub type Network = Arc<dyn Fn(Vec<u8>) -> tokio::sync::oneshot::Receiver<Vec<u8>> + Send + Sync>;
 
 /// A response with any status, also a redirect.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub(crate) struct CallResponse {
     pub(crate) status: u16,
     pub(crate) body: Vec<u8>,
+    /// The place of a long response. Keep it for as long as you keep what you have read from `body`.
+    pub(crate) place: Option<OwnedSemaphorePermit>,
 }
 
 /// Why a call has no complete response. Of the URL, it has only the host.
@@ -56,11 +73,24 @@ impl Caller {
     pub(crate) fn new(secrets: WebhookSecrets) -> Self {
         Self {
             secrets,
+            authorities: PrivateAuthorities::default(),
             timeout: TIMEOUT,
+            long_responses: Arc::new(Semaphore::new(LONG_RESPONSES_MAX)),
+            paused_until: Arc::default(),
             agent: Arc::default(),
             #[cfg(feature = "simulated")]
             network: None,
         }
+    }
+
+    pub(crate) fn trusting(self, authorities: PrivateAuthorities) -> Self {
+        Self { authorities, ..self }
+    }
+
+    /// Whether `url` has answered 429 with a `Retry-After` that has not passed yet.
+    pub(crate) fn is_paused(&self, url: &str) -> bool {
+        let paused_until = self.paused_until.lock().unwrap_or_else(PoisonError::into_inner);
+        paused_until.get(url).is_some_and(|until| Instant::now() < *until)
     }
 
     #[cfg(test)]
@@ -81,7 +111,7 @@ impl Caller {
         #[cfg(feature = "simulated")]
         if let Some(network) = &self.network {
             return match tokio::time::timeout(self.timeout, network(body)).await {
-                Ok(Ok(body)) => Ok(CallResponse { status: 200, body }),
+                Ok(Ok(body)) => Ok(CallResponse { status: 200, body, place: None }),
                 Ok(Err(_)) => Err(CallError::new(host, &ureq::Error::ConnectionFailed)),
                 Err(_) => Err(CallError::Timeout { host }),
             };
@@ -94,7 +124,8 @@ impl Caller {
     }
 
     fn post_blocking(&self, url: &str, id: &str, body: &[u8]) -> Result<CallResponse, ureq::Error> {
-        let agent = self.agent.get_or_init(|| new_agent(self.timeout));
+        let agent = self.agent.get_or_init(|| new_agent(self.timeout, &self.authorities));
+        let deadline = Instant::now() + self.timeout;
         // The receiver compares this time with its own clock, so the store's clock is of no use.
         let now_s = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         let mut request = agent
@@ -105,20 +136,37 @@ impl Caller {
         if let Some(signature) = self.secrets.sign(id, now_s, body) {
             request = request.header("webhook-signature", signature);
         }
+        if let Some(credentials) = basic_credentials(url) {
+            request = request.header("authorization", credentials);
+        }
         let (head, mut body) = request.send(body)?.into_parts();
-        let body = body.with_config().limit(RESPONSE_BYTES_MAX).read_to_vec()?;
-        Ok(CallResponse { status: head.status.as_u16(), body })
+        let retry_after = head.headers.get("retry-after").filter(|_| head.status == 429);
+        if let Some(seconds) = retry_after.and_then(|it| it.to_str().ok()?.parse().ok()) {
+            let until = Instant::now() + Duration::from_secs(seconds).min(PAUSE_MAX);
+            let mut paused_until = self.paused_until.lock().unwrap_or_else(PoisonError::into_inner);
+            paused_until.insert(url.to_owned(), until);
+        }
+
+        let mut reader = body.with_config().limit(RESPONSE_BYTES_MAX).reader();
+        let (mut body, mut place) = (Vec::new(), None);
+        if reader.by_ref().take(SHORT_BYTES_MAX).read_to_end(&mut body)? as u64 == SHORT_BYTES_MAX {
+            let waiting = timeout_at(deadline, Arc::clone(&self.long_responses).acquire_owned());
+            let waited = Handle::current().block_on(waiting);
+            place = waited.map_err(|_| std::io::Error::from(ErrorKind::TimedOut))?.ok();
+            reader.read_to_end(&mut body)?;
+        }
+        Ok(CallResponse { status: head.status.as_u16(), body, place })
     }
 }
 
-fn new_agent(timeout: Duration) -> Agent {
+fn new_agent(timeout: Duration, authorities: &PrivateAuthorities) -> Agent {
     Agent::config_builder()
         .http_status_as_error(false)
         .max_redirects(0)
         .max_redirects_will_error(false)
         .proxy(None)
         .user_agent(concat!("latchkey/", env!("CARGO_PKG_VERSION")))
-        .tls_config(trusting(&system_authorities()))
+        .tls_config(authorities.and_the_systems())
         .timeout_global(Some(timeout))
         .max_idle_age(IDLE_MAX)
         .build()

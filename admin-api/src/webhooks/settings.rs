@@ -3,6 +3,7 @@
 use latchkey_core::questions::AskedRules;
 
 use super::{WebhookSecrets, WebhookUrl};
+use crate::http::tls::PrivateAuthorities;
 
 /// The settings of questions and notifications.
 #[derive(Clone)]
@@ -13,6 +14,10 @@ pub struct WebhookSettings {
     pub asked: AskedRules,
     /// The most questions a second that one address gets.
     pub ask_rate: u32,
+    /// Who may have signed the certificates of those services.
+    pub ask_authorities: PrivateAuthorities,
+    /// Who may have signed the certificate of `notify_url`.
+    pub notify_authorities: PrivateAuthorities,
     /// Where notifications go.
     pub notify_url: Option<WebhookUrl>,
     /// Where people open the dashboard, without a final `/`.
@@ -25,6 +30,8 @@ impl Default for WebhookSettings {
             secrets: WebhookSecrets::default(),
             asked: AskedRules::default(),
             ask_rate: 50,
+            ask_authorities: PrivateAuthorities::default(),
+            notify_authorities: PrivateAuthorities::default(),
             notify_url: None,
             dashboard_url: None,
         }

@@ -1,6 +1,8 @@
 //! The addresses that the server calls.
 
 use axum::http::Uri;
+use data_encoding::BASE64;
+use percent_encoding::percent_decode_str;
 
 /// An `http` or `https` URL that can contain a secret. `Debug` shows only its host.
 #[derive(Clone, PartialEq, Eq)]
@@ -36,6 +38,15 @@ impl std::fmt::Debug for WebhookUrl {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(&host_of(&self.0))
     }
+}
+
+/// The header `Authorization` for the user and password in `url`, which are percent-encoded (RFC 3986, 3.2.1).
+pub(super) fn basic_credentials(url: &str) -> Option<String> {
+    let uri: Uri = url.parse().ok()?;
+    let (credentials, _) = uri.authority()?.as_str().rsplit_once('@')?;
+    let (user, password) = credentials.split_once(':').unwrap_or((credentials, ""));
+    let decoded: Vec<u8> = percent_decode_str(&format!("{user}:{password}")).collect();
+    Some(format!("Basic {}", BASE64.encode(&decoded)))
 }
 
 /// The host and port of `url`. Logs, errors and the admin API show nothing else of it.

@@ -11,6 +11,7 @@ mod action;
 pub mod audit;
 pub mod budgets;
 pub mod client_reports;
+pub mod csv;
 pub mod data_loss;
 pub mod duplicates;
 pub mod gateways;

@@ -371,24 +371,3 @@ impl SettlementState {
         }
     }
 }
-
-/// `cells` as a line of a CSV file, without its end. Spreadsheets run none of them as a formula.
-#[must_use]
-pub fn csv_line(cells: &[&str], separator: char) -> String {
-    let mut line = String::new();
-    for cell in cells {
-        let cell = crate::text::in_reading_order(cell);
-        let is_number = cell.bytes().skip(1).all(|it| it.is_ascii_digit() || b".,".contains(&it));
-        let start = cell.trim_start();
-        let is_formula =
-            start.starts_with(['=', '@']) || start.starts_with(['+', '-']) && !is_number;
-        // A spreadsheet may split at another separator than ours.
-        let quote =
-            if cell.contains([',', ';', '\t', '"', '\r', '\n', separator]) { "\"" } else { "" };
-        let guard = if is_formula { "'" } else { "" };
-        line.extend([quote, guard, &cell.replace('"', "\"\""), quote]);
-        line.push(separator);
-    }
-    line.pop();
-    line
-}

@@ -37,6 +37,8 @@ struct Expected {
 
 /// Fails only if nothing is left to validate.
 pub(super) fn read(json: &[u8]) -> Result<Shape, ConfigErrors> {
+    // Editors on Windows begin a file with a byte order mark.
+    let json = json.strip_prefix("\u{feff}".as_bytes()).unwrap_or(json);
     let mut value: Value = serde_json::from_slice(json)?;
     let first_stop = match parse(json) {
         Ok(config) => return Ok(Shape { config, value, errors: Vec::new() }),

@@ -2,10 +2,10 @@
 
 use latchkey_api::Named as _;
 use latchkey_api::access::{Me, Role};
+use latchkey_api::csv::csv_line;
 use latchkey_api::keys::actions::{Effect, KeyAction};
 use latchkey_api::keys::operations::Operated;
 use latchkey_api::keys::{KeyState, KeySummary};
-use latchkey_api::settlements::csv_line;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 /// What the dialog does to its keys.

@@ -38,7 +38,7 @@ settings:
   secret_file: /run/latchkey/secret # With null, operators cannot read and resolve keys.
 
 # Additions to the server's container, as Kubernetes writes them. For example, for single sign-on with a private authority:
-#   extraEnv: [ { name: SSL_CERT_FILE, value: /run/authority/ca.crt } ]
+#   settings: { admin_oidc_ca_file: /run/authority/ca.crt }
 #   extraVolumes: [ { name: authority, configMap: { name: authority } } ]
 #   extraVolumeMounts: [ { name: authority, mountPath: /run/authority, readOnly: true } ]
 extraEnv: []

@@ -35,6 +35,7 @@ pub(super) fn resolve(settings: &Settings) -> Result<Option<SsoSettings>, Config
         issuer: issuer.parse(issuer_url)?,
         client_id: client_id.parse(|text| Ok(text.to_owned()))?,
         client_secret_file: secret.parse(super::value::readable_file)?,
+        authorities: super::webhooks::authorities(settings, table::ADMIN_OIDC_CA_FILE)?,
         groups: groups.parse(|text| text.split(',').map(group).collect())?,
     }))
 }

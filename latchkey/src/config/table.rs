@@ -154,6 +154,13 @@ table! {
         help: "Groups that may sign in, for example `payments-oncall=operator+bodies,sre=viewer@cards`",
         example: "",
     };
+    ADMIN_OIDC_CA_FILE = Row {
+        name: "admin_oidc_ca_file",
+        kind: Kind::Text("FILE"),
+        default: "",
+        help: "PEM file with private authorities that may have signed the OpenID provider's certificate",
+        example: "",
+    };
     ASK = Row {
         name: "ask",
         kind: Kind::List("RULE=URL"),
@@ -176,12 +183,26 @@ table! {
         help: "The most questions a second that one address gets",
         example: "",
     };
+    ASK_CA_FILE = Row {
+        name: "ask_ca_file",
+        kind: Kind::Text("FILE"),
+        default: "",
+        help: "PEM file with private authorities that may have signed the certificates of the addresses for questions",
+        example: "",
+    };
     NOTIFY_URL = Row {
         name: "notify_url",
         kind: Kind::Text("URL"),
         default: "",
         help: "Address for notifications, for example an incoming webhook of Slack",
         example: "https://chat.example/hooks/abc",
+    };
+    NOTIFY_CA_FILE = Row {
+        name: "notify_ca_file",
+        kind: Kind::Text("FILE"),
+        default: "",
+        help: "PEM file with private authorities that may have signed the certificate of `notify_url`",
+        example: "",
     };
     DASHBOARD_URL = Row {
         name: "dashboard_url",

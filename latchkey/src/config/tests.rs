@@ -306,7 +306,8 @@ fn errors_name_the_setting_its_origin_and_the_solution() {
 }
 
 /// They only work together.
-const SSO_SETTINGS: [&str; 4] = [
+const SSO_SETTINGS: [&str; 5] = [
+    "admin_oidc_ca_file",
     "admin_oidc_client_id",
     "admin_oidc_client_secret_file",
     "admin_oidc_groups",
@@ -357,8 +358,8 @@ fn errors_in_the_file_name_the_line() {
         error(&[], &[("LATCHKEY_CONFIG", "/nowhere/latchkey.toml")], None),
     ];
     insta::assert_snapshot!(wrong.join("\n"), @r#"
-    /etc/latchkey.toml:2: unknown field `lisen`. Use only, listen, metrics_listen, admin_listen, admin_base_path, admin_hosts, admin_trusted_proxies, admin_read_only, admin_environment, admin_stuck_after_s, admin_links, admin_redact, admin_oidc_issuer, admin_oidc_client_id, admin_oidc_client_secret_file, admin_oidc_groups, ask, ask_trial, ask_rate, notify_url, dashboard_url, webhook_secret_file, audit_retention_days, statistics, store, data_dir, store_wait_s, store_must_exist, token_file, secret_file, tls_cert_file, tls_key_file, gateway_ca_file, log, log_format, output_format.
-    /etc/latchkey.toml:1: unknown field `token`. Use only, listen, metrics_listen, admin_listen, admin_base_path, admin_hosts, admin_trusted_proxies, admin_read_only, admin_environment, admin_stuck_after_s, admin_links, admin_redact, admin_oidc_issuer, admin_oidc_client_id, admin_oidc_client_secret_file, admin_oidc_groups, ask, ask_trial, ask_rate, notify_url, dashboard_url, webhook_secret_file, audit_retention_days, statistics, store, data_dir, store_wait_s, store_must_exist, token_file, secret_file, tls_cert_file, tls_key_file, gateway_ca_file, log, log_format, output_format.
+    /etc/latchkey.toml:2: unknown field `lisen`. Use only, listen, metrics_listen, admin_listen, admin_base_path, admin_hosts, admin_trusted_proxies, admin_read_only, admin_environment, admin_stuck_after_s, admin_links, admin_redact, admin_oidc_issuer, admin_oidc_client_id, admin_oidc_client_secret_file, admin_oidc_groups, admin_oidc_ca_file, ask, ask_trial, ask_rate, ask_ca_file, notify_url, notify_ca_file, dashboard_url, webhook_secret_file, audit_retention_days, statistics, store, data_dir, store_wait_s, store_must_exist, token_file, secret_file, tls_cert_file, tls_key_file, gateway_ca_file, log, log_format, output_format.
+    /etc/latchkey.toml:1: unknown field `token`. Use only, listen, metrics_listen, admin_listen, admin_base_path, admin_hosts, admin_trusted_proxies, admin_read_only, admin_environment, admin_stuck_after_s, admin_links, admin_redact, admin_oidc_issuer, admin_oidc_client_id, admin_oidc_client_secret_file, admin_oidc_groups, admin_oidc_ca_file, ask, ask_trial, ask_rate, ask_ca_file, notify_url, notify_ca_file, dashboard_url, webhook_secret_file, audit_retention_days, statistics, store, data_dir, store_wait_s, store_must_exist, token_file, secret_file, tls_cert_file, tls_key_file, gateway_ca_file, log, log_format, output_format.
     store_wait_s (from /etc/latchkey.toml:1): invalid value "4000". Write a number of seconds from 0 to 3600.
     /etc/latchkey.toml:1: `admin_redact` must be a string in quotes.
     /etc/latchkey.toml:2: invalid literal string, expected `'`
@@ -428,8 +429,16 @@ fn sqlite_synchronous_sets_the_option_of_the_url() {
 }
 
 /// `Debug` hides their values, so they have their own tests.
-const WEBHOOK_SETTINGS: [&str; 6] =
-    ["ask", "ask_rate", "ask_trial", "dashboard_url", "notify_url", "webhook_secret_file"];
+const WEBHOOK_SETTINGS: [&str; 8] = [
+    "ask",
+    "ask_ca_file",
+    "ask_rate",
+    "ask_trial",
+    "dashboard_url",
+    "notify_ca_file",
+    "notify_url",
+    "webhook_secret_file",
+];
 
 const WEBHOOK_SECRET: (&str, &str) =
     ("LATCHKEY_WEBHOOK_SECRET", "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw");
@@ -496,6 +505,8 @@ fn webhook_errors_say_what_to_do_and_quote_no_url_or_secret() {
         (signed(&[ask, "--admin-read-only"]), "Turn off admin_read_only"),
         (signed(&[ask, "--admin-listen=off"]), "Set admin_listen"),
         (signed(&[notify, "--admin-listen=off"]), "Set admin_listen"),
+        (signed(&["--ask-ca-file=/missing.pem"]), "cannot use /missing.pem"),
+        (signed(&["--notify-ca-file=/dev/null"]), "contains no PEM certificate"),
         (signed(&["--notify-url=127.0.0.1/hunter2"]), "does not begin with http"),
         (signed(&["--dashboard-url=http://ada:hunter2@127.0.0.1"]), "more than a host and a path"),
         (signed(&["--ask-rate=0"]), "from 1 to 1000"),

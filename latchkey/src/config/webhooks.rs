@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use latchkey_admin_api::{WebhookSecrets, WebhookSettings, WebhookUrl};
+use latchkey_admin_api::{PrivateAuthorities, WebhookSecrets, WebhookSettings, WebhookUrl};
 use latchkey_core::questions::AskedRules;
 
 use super::settings::Settings;
@@ -24,9 +24,23 @@ pub(super) fn resolve(
         secrets: secrets(settings, variables)?,
         asked,
         ask_rate: settings.get(table::ASK_RATE).parse(value::count("questions", 1..=1_000))?,
+        ask_authorities: authorities(settings, table::ASK_CA_FILE)?,
+        notify_authorities: authorities(settings, table::NOTIFY_CA_FILE)?,
         notify_url: settings.get(table::NOTIFY_URL).parse(notify_url)?,
         dashboard_url: settings.get(table::DASHBOARD_URL).parse(dashboard_url)?,
     })
+}
+
+pub(super) fn authorities(
+    settings: &Settings,
+    row: Row,
+) -> Result<PrivateAuthorities, ConfigError> {
+    let file = settings.get(row);
+    if file.is_blank() {
+        Ok(PrivateAuthorities::default())
+    } else {
+        file.parse(PrivateAuthorities::read)
+    }
 }
 
 /// Fails if this server cannot make the calls that its settings ask for. The admin plane makes them.

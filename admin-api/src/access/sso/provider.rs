@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use latchkey_state::stores::tls::system_authorities;
+use data_encoding::BASE64URL_NOPAD;
 use openidconnect::core::{
     CoreAuthDisplay, CoreAuthPrompt, CoreAuthenticationFlow, CoreErrorResponseType,
     CoreGenderClaim, CoreJsonWebKey, CoreJweContentEncryptionAlgorithm, CoreJwsSigningAlgorithm,
@@ -21,7 +21,7 @@ use tokio::sync::Mutex;
 use tokio::time::Instant;
 use ureq::Agent;
 
-use crate::http::tls::trusting;
+use crate::http::json_tree::count_values;
 use crate::settings::SsoSettings;
 
 /// How long a request to the provider may take.
@@ -35,6 +35,9 @@ const TRY_AGAIN: Duration = Duration::from_secs(5);
 
 /// The longest response of a provider, in bytes.
 const BYTES_MAX: u64 = 1 << 20;
+
+/// Enough for a user with thousands of groups.
+const VALUES_MAX: usize = 20_000;
 
 /// The longest name of a user, in characters.
 const NAME_MAX: usize = 100;
@@ -126,7 +129,7 @@ impl Provider {
             .http_status_as_error(false)
             .max_redirects(0)
             .max_redirects_will_error(false)
-            .tls_config(trusting(&system_authorities()))
+            .tls_config(settings.authorities.and_the_systems())
             .timeout_global(Some(TIMEOUT))
             .build()
             .new_agent();
@@ -232,7 +235,22 @@ fn user(claims: &IdTokenClaims<Groups, CoreGenderClaim>) -> User {
 fn send(agent: &Agent, request: HttpRequest) -> Result<HttpResponse, ureq::Error> {
     let (head, mut body) = agent.run(request)?.into_parts();
     let body = body.with_config().limit(BYTES_MAX).read_to_vec()?;
+    if values_with_tokens(&body) > VALUES_MAX {
+        let why = format!("the response has more than {VALUES_MAX} JSON values");
+        return Err(std::io::Error::other(why).into());
+    }
     Ok(HttpResponse::from_parts(head, body))
+}
+
+/// The library builds trees of a response, and of the parts of its ID token, which are JSON in Base64.
+fn values_with_tokens(body: &[u8]) -> usize {
+    #[derive(Deserialize)]
+    struct Tokens {
+        id_token: String,
+    }
+    let token = serde_json::from_slice(body).map(|it: Tokens| it.id_token).unwrap_or_default();
+    let parts = token.split('.').filter_map(|part| BASE64URL_NOPAD.decode(part.as_bytes()).ok());
+    count_values(body) + parts.map(|part| count_values(&part)).sum::<usize>()
 }
 
 async fn blocking<T: Send + 'static>(

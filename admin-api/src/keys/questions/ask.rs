@@ -33,9 +33,13 @@ async fn ask(admin: &Arc<Admin>, server: &str, identity: Identity) -> Asked {
 
     let id = format!("msg_{}", random_hex::<16>());
     let body = question::body(&record, &key.unknown, admin.driver.moment().now);
-    let reply = match admin.webhooks.post(key.url, &id, body).await {
-        Ok(response) => ServiceReply::read(response.status, &response.body, &record),
-        Err(error) => ServiceReply::none(&format!("There is no response to read: {error}.")),
+    let (reply, _place) = match admin.webhooks.post(key.url, &id, body).await {
+        Ok(response) => {
+            (ServiceReply::read(response.status, &response.body, &record), response.place)
+        }
+        Err(error) => {
+            (ServiceReply::none(&format!("There is no response to read: {error}.")), None)
+        }
     };
     let (answer, now, is_trial) = (reply.answer(), admin.driver.moment().now, key.attempt.is_trial);
     admin.question_counts.add(&record.subject.rule, answer);

@@ -91,7 +91,9 @@ impl Asker {
     pub(crate) fn start_questions(&mut self) {
         let now = self.admin.driver.moment().now;
         for (url, queue) in &mut self.queues {
-            while let Some(identity) = queue.start(now) {
+            while !self.admin.webhooks.is_paused(url)
+                && let Some(identity) = queue.start(now)
+            {
                 let asking = ask::about(Arc::clone(&self.admin), self.server.clone(), identity);
                 self.addresses.insert(self.running.spawn(asking).id(), url.clone());
             }

@@ -95,6 +95,11 @@ fn read_any_format(bytes: &[u8], writer: &mut CellWriter<'_>) -> Result<Format, 
         let archive = zip::Archive::open(bytes)?;
         if let Some(content) = archive.unpack("content.xml")? {
             ods::read(&content, &archive.unpack("styles.xml")?.unwrap_or_default(), writer)?;
+        } else if archive.has_only_text_files() {
+            return Err(
+                "The file is a ZIP archive of text files. Unpack it, and settle each of them."
+                    .into(),
+            );
         } else {
             excel::read_xlsx(bytes, writer)?;
         }

@@ -66,6 +66,13 @@ impl<'a> Archive<'a> {
         Ok(Self(entries))
     }
 
+    /// Whether it has CSV files or similar ones, and no workbook. PayPal delivers a long report like that.
+    pub(super) fn has_only_text_files(&self) -> bool {
+        let has =
+            |ending: &[u8]| self.0.iter().any(|it| it.name.to_ascii_lowercase().ends_with(ending));
+        [b".csv", b".tsv", b".txt", b".tab"].into_iter().any(|it| has(it)) && !has(b".rels")
+    }
+
     /// The content of the last entry with this name, if there is one.
     pub(super) fn unpack(&self, name: &str) -> Result<Option<Cow<'a, [u8]>>, String> {
         let Some(entry) = self.0.iter().rfind(|entry| entry.name == name.as_bytes()) else {

@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use latchkey_api::settlements::{
-    ActionCount, PREVIEW_ROWS_MAX, RowAction, RowKey, SettlementRow, csv_line,
-};
+use latchkey_api::csv::csv_line;
+use latchkey_api::settlements::{ActionCount, PREVIEW_ROWS_MAX, RowAction, RowKey, SettlementRow};
 use latchkey_core::time::StoreTime;
 
 use super::Plan;

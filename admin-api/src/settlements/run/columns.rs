@@ -4,7 +4,7 @@
 //! keeps only the columns that the choices name. The other columns stay in their places, but empty.
 
 use csv::ReaderBuilder;
-use latchkey_api::settlements::csv_line;
+use latchkey_api::csv::csv_line;
 
 use super::parts::NOT_IN_FILE;
 use crate::settlements::file;

@@ -3,9 +3,9 @@
 //! They are encrypted like responses. A file can have clients' keys, and the store's administrators
 //! must not be able to record responses by writing a part.
 
+use latchkey_api::csv::csv_line;
 use latchkey_api::keys::operations::{BULK_MAX, SeenKey};
 use latchkey_api::problem::Code;
-use latchkey_api::settlements::csv_line;
 use latchkey_core::doubt::Evidence;
 use latchkey_core::key::identity::Identity;
 use latchkey_state::tables::{Encoding, RowChange, Table};

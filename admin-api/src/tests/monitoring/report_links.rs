@@ -180,7 +180,7 @@ async fn a_report_escapes_characters_that_reorder_text() {
             assert!(!text.contains('\u{202e}') && text.contains("u{202e}"), "{text}");
         }
     }
-    assert_eq!(latchkey_api::settlements::csv_line(&["70\u{202e}21"], ','), r"70\u{202e}21");
+    assert_eq!(latchkey_api::csv::csv_line(&["70\u{202e}21"], ','), r"70\u{202e}21");
 }
 
 /// The store's clock may be wrong. Once it is corrected, the link would work again.

@@ -160,6 +160,7 @@ async fn a_settlement_of_sso_outlasts_its_session_but_not_the_rights_of_its_grou
             let sso = Some(SsoSettings {
                 issuer: openidconnect::IssuerUrl::new("http://127.0.0.1:1".to_owned()).unwrap(),
                 client_id: String::new(),
+                authorities: <_>::default(),
                 client_secret_file: "unused".into(),
                 groups: vec![("sre".to_owned(), rights)],
             });

@@ -2,6 +2,11 @@
 
 use std::time::Duration;
 
+use axum::Router;
+use axum::extract::Path;
+use axum::http::StatusCode;
+use axum::routing::any;
+
 use super::receiver::{Receiver, SECRET};
 use crate::webhooks::{CallError, Caller};
 use crate::{WebhookSecrets, WebhookUrl, host_of};
@@ -99,6 +104,50 @@ async fn a_response_has_room_for_a_body_in_base64_but_is_limited() {
     receiver.respond(200, vec![b'a'; 5 << 20]);
     let error = caller.post(&receiver.url, "msg_1", b"{}".to_vec()).await.err();
     assert_eq!(error, Some(CallError::TooLarge { host: host_of(&receiver.url) }));
+}
+
+#[tokio::test]
+async fn only_a_few_long_responses_are_kept_at_once_and_short_ones_never_wait() {
+    let (receiver, caller) = (Receiver::start().await, Caller::new(secrets()));
+    let post = async |caller: &Caller| caller.post(&receiver.url, "msg_1", Vec::new()).await;
+    receiver.respond(200, vec![b'a'; 1 << 20]);
+    let mut kept = Vec::new();
+    for _ in 0..4 {
+        kept.push(post(&caller).await.unwrap());
+    }
+    let impatient = caller.clone().with_timeout(Duration::ZERO);
+    assert!(matches!(post(&impatient).await, Err(CallError::Timeout { .. })));
+    receiver.respond(200, b"short".to_vec());
+    assert_eq!(post(&caller).await.unwrap().body, b"short");
+    kept.pop();
+    receiver.respond(200, vec![b'a'; 1 << 20]);
+    assert_eq!(post(&caller).await.unwrap().body.len(), 1 << 20);
+}
+
+#[tokio::test]
+async fn a_password_in_the_url_is_decoded() {
+    let receiver = Receiver::start().await;
+    let url = receiver.url.replace("//", "//ann:p%40ss@");
+    Caller::new(secrets()).post(&url, "msg_1", Vec::new()).await.unwrap();
+    assert_eq!(receiver.take()[0].header("authorization"), "Basic YW5uOnBAc3M=");
+}
+
+#[tokio::test]
+async fn only_429_with_retry_after_pauses_an_address() {
+    let respond = async |Path(status): Path<u16>| {
+        (StatusCode::from_u16(status).unwrap(), [("retry-after", "300")])
+    };
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    tokio::spawn(
+        axum::serve(listener, Router::new().route("/{status}", any(respond))).into_future(),
+    );
+    let caller = Caller::new(secrets());
+    for (status, is_paused) in [(429, true), (503, false), (200, false)] {
+        let url = format!("http://{address}/{status}");
+        caller.post(&url, "msg_1", Vec::new()).await.unwrap();
+        assert_eq!(caller.is_paused(&url), is_paused, "{status}");
+    }
 }
 
 #[tokio::test]

@@ -2,10 +2,12 @@
 
 use serde::Deserialize;
 use serde::de::IgnoredAny;
+use serde_json::value::RawValue;
 
 use super::Code;
 use super::frames::{self, END_OF_STREAM, TRAILERS};
 use super::protocol::{GRPC_STATUS, Protocol};
+use crate::http::inflate::InflateError;
 
 type Headers = [(String, Vec<u8>)];
 
@@ -35,19 +37,17 @@ struct StreamError {
 /// An error of Connect, or `google.rpc.Status`. With any other member, it is some other API's error.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct ErrorBody {
-    code: NameOrNumber,
+struct ErrorBody<'a> {
+    /// A name or a number.
+    #[serde(borrow)]
+    code: &'a RawValue,
+    /// grpc-gateway 1 repeats the message here.
+    #[serde(rename = "error")]
+    _error: Option<String>,
     #[serde(rename = "message")]
     _message: Option<IgnoredAny>,
     #[serde(rename = "details")]
     _details: Option<IgnoredAny>,
-}
-
-#[derive(Deserialize)]
-#[serde(untagged)]
-enum NameOrNumber {
-    Name(String),
-    Number(u8),
 }
 
 impl Ending {
@@ -81,8 +81,16 @@ impl Ending {
         let Some(protocol) = framing(headers) else { return failure_in_headers.map(Self::Failed) };
         let encoding = first(headers, "content-encoding").unwrap_or_default();
         let Some(body) = body else { return failure_in_headers.map(Self::FailedAfterMessage) };
-        let Some(body) = frames::inflated(body, encoding) else {
-            return failure_in_headers.map(Self::Failed);
+        let body = match frames::inflated(body, encoding) {
+            Ok(body) => body,
+            Err(error) => {
+                let has_frames = !matches!(protocol, Protocol::ConnectUnary);
+                let is_missing =
+                    has_frames && in_headers.is_none() && error == InflateError::Invalid;
+                return failure_in_headers
+                    .map(Self::Failed)
+                    .or(is_missing.then_some(Self::Missing));
+            }
         };
         let (has_message, in_last_frame) = match protocol {
             Protocol::GrpcWeb(_) => {
@@ -143,14 +151,15 @@ fn is_exhausted(headers: &Headers, body: Option<&[u8]>) -> bool {
         return Code::numbered(value) == exhausted;
     }
     let encoding = first(headers, "content-encoding").unwrap_or_default();
-    let Some(json) = body.and_then(|body| frames::inflated(body, encoding)) else { return false };
+    let Some(json) = body.and_then(|body| frames::inflated(body, encoding).ok()) else {
+        return false;
+    };
     // Serde would also read an array as a struct.
     if !json.trim_ascii_start().starts_with(b"{") {
         return false;
     }
-    serde_json::from_slice(&json).is_ok_and(|error: ErrorBody| match error.code {
-        NameOrNumber::Name(name) => name == exhausted.name,
-        NameOrNumber::Number(number) => number == exhausted.number,
+    serde_json::from_slice(&json).is_ok_and(|ErrorBody { code, .. }| {
+        code.get().trim_matches('"') == exhausted.name || code.get().parse() == Ok(exhausted.number)
     })
 }
 

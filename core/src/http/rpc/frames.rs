@@ -6,7 +6,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 use flate2::read::{GzDecoder, ZlibDecoder};
 
-use crate::http::inflate::inflate;
+use crate::http::inflate::{InflateError, inflate};
 
 /// Marks gRPC-Web's last frame, which has the trailers.
 pub(super) const TRAILERS: u8 = 0x80;
@@ -31,7 +31,11 @@ pub(super) fn last<'a>(body: &'a [u8], last: u8, encoding: &[u8]) -> Option<Cow<
         let (content, after_frame) = after_prefix.split_at_checked(length)?;
         if flags & last != 0 {
             let is_compressed = flags & COMPRESSED != 0;
-            return if is_compressed { inflated(content, encoding) } else { Some(content.into()) };
+            return if is_compressed {
+                inflated(content, encoding).ok()
+            } else {
+                Some(content.into())
+            };
         }
         rest = after_frame;
     }
@@ -57,13 +61,16 @@ pub(super) fn from_text(text: &[u8]) -> Option<Vec<u8>> {
     Some(bytes)
 }
 
-/// `bytes` without their `encoding`. `None` if that is unknown, or the result is too large.
-pub(super) fn inflated<'a>(bytes: &'a [u8], encoding: &[u8]) -> Option<Cow<'a, [u8]>> {
+/// `bytes` without their `encoding`. An unknown encoding counts as invalid.
+pub(super) fn inflated<'a>(
+    bytes: &'a [u8],
+    encoding: &[u8],
+) -> Result<Cow<'a, [u8]>, InflateError> {
     let plain = match encoding.trim_ascii().to_ascii_lowercase().as_slice() {
-        b"" | b"identity" => return Some(bytes.into()),
+        b"" | b"identity" => return Ok(bytes.into()),
         b"gzip" => inflate(GzDecoder::new(bytes), INFLATED_MAX_BYTES),
         b"deflate" => inflate(ZlibDecoder::new(bytes), INFLATED_MAX_BYTES),
-        _ => return None,
+        _ => Err(InflateError::Invalid),
     };
-    plain.ok().map(Cow::Owned)
+    plain.map(Cow::Owned)
 }

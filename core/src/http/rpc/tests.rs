@@ -55,6 +55,17 @@ fn a_failure_is_found_in_each_encoding_of_grpc_web() {
 }
 
 #[test]
+fn frames_that_cannot_be_unpacked_have_no_ending() {
+    let paid = frame(0x80, b"grpc-status: 0");
+    for encoding in ["br", "zstd", "gzip"] {
+        for protocol in [WEB, TEXT, STREAM] {
+            let headers = [protocol, ("content-encoding", encoding)];
+            assert_eq!(ending(200, &headers, &paid), Some(Ending::Missing), "{headers:?}");
+        }
+    }
+}
+
+#[test]
 fn only_a_message_shows_that_the_work_has_begun() {
     let failed = Some(Ending::Failed(Code::UNAVAILABLE));
     let trailers = frame(0x80, b"grpc-status: 14");
@@ -108,7 +119,11 @@ fn a_connect_stream_ends_with_its_last_frame() {
 fn only_a_429_from_grpc_can_follow_the_work() {
     let exhausted = Some(Ending::Failed(Code::RESOURCE_EXHAUSTED));
     assert_eq!(ending(429, &[("grpc-status", "8")], b""), exhausted);
-    for body in [r#"{"code":"resource_exhausted"}"#, r#"{"code":8,"message":"","details":[]}"#] {
+    for body in [
+        r#"{"code":"resource_exhausted"}"#,
+        r#"{"code":8,"message":"","details":[]}"#,
+        r#"{"error":"full","code":8,"message":"full"}"#,
+    ] {
         assert_eq!(ending(429, &[], body.as_bytes()), exhausted, "{body}");
     }
     for body in ["", "[8,0,0]", r#"{"code":429}"#, r#"{"code":8,"limit":100}"#] {

@@ -64,6 +64,17 @@ struct Snapshot {
     age_transactions: i32,
 }
 
+impl Holder {
+    /// The statement that ends its snapshot. Only a session has a process to end.
+    fn remedy(&self) -> &'static str {
+        match self.pid {
+            None if self.application.starts_with("prepared") => "ROLLBACK PREPARED 'NAME'",
+            None => "SELECT pg_drop_replication_slot('NAME')",
+            Some(_) => "SELECT pg_terminate_backend(PID)",
+        }
+    }
+}
+
 impl OldSnapshots {
     /// A scan was slow. Logs a warning if an old snapshot explains that.
     pub(super) fn look_in_background(&self, connections: &Connections) {
@@ -97,7 +108,8 @@ impl OldSnapshots {
             age_s,
             age_transactions,
             "lists and expiry are slow, and an old snapshot keeps Postgres from removing dead rows. \
-             Let it finish, or end it with `SELECT pg_terminate_backend(PID)`"
+             Let it finish, or end it with `{}`",
+            holder.remedy()
         );
         state.last_warning = Some(Warning { holder, at: Instant::now() });
     }
