@@ -15,7 +15,17 @@ from datetime import timedelta
 from pathlib import Path
 
 import inbox
-from inbox import TABLE, KeyReused, RolledBack, Unknown, UsageError, answer, is_signed, once, step
+from inbox import (
+    TABLE,
+    KeyReused,
+    RolledBack,
+    Unknown,
+    UsageError,
+    answer,
+    is_signed,
+    once,
+    step,
+)
 from signing import SECRET, post, question, sign
 
 import libraries
