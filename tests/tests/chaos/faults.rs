@@ -4,13 +4,12 @@ use std::time::{Duration, Instant};
 
 use latchkey_harness::redis::{Cluster, RedisServer};
 use latchkey_tests::chaos::{ChaosProxy, Line};
-use latchkey_tests::questions;
 use latchkey_tests::stage::{Service, Setup, StoreKind};
 use latchkey_tests::wait::until;
+use latchkey_tests::{questions, second_tab};
 use tokio::time::sleep;
 
 use crate::fleet::{Fleet, stage};
-use crate::history::ONCE_PER_BOOK;
 use crate::sentinels::{Sentinels, cut_off, named};
 
 /// Durations of faults in ms: shorter than a call's timeout, an outage or a lease, and longer than all.
@@ -150,7 +149,8 @@ async fn start(store: &str, seed: u64, change: fn(&mut Setup)) -> anyhow::Result
     }
     let link = |n| parts.links.get(n).map(|it: &ChaosProxy| it.address().to_string());
     let [a, b] = [0, 1].map(|n| url.replace("LINK", &link(n).unwrap_or_default()));
-    let clients = (&["/payments", "/direct", "/orders", questions::BOOK, ONCE_PER_BOOK][..], seed);
+    let clients =
+        (&["/payments", "/direct", "/orders", questions::BOOK, second_tab::BOOK][..], seed);
     Ok((Fleet::start(stage, [&a, &b], clients, change).await?, parts))
 }
 

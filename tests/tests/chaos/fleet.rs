@@ -7,14 +7,14 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use latchkey_tests::questions;
 use latchkey_tests::stage::{Options, Setup, Side, Stage, StoreKind, counted};
 use latchkey_tests::wait::until;
+use latchkey_tests::{questions, second_tab};
 use tokio::sync::oneshot;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::sleep;
 
-use crate::history::{History, ONCE_PER_BOOK};
+use crate::history::History;
 
 /// A new payment begins this often, also while others hang.
 const PACE: Duration = Duration::from_millis(40);
@@ -81,8 +81,8 @@ impl Fleet {
             if asks {
                 questions::add_rule(setup);
             }
-            if books.contains(&ONCE_PER_BOOK) {
-                add_once_per_rule(setup);
+            if books.contains(&second_tab::BOOK) {
+                second_tab::add_rule(setup);
             }
             change(setup);
             Ok(())
@@ -167,14 +167,6 @@ impl Fleet {
         );
         Ok(twice)
     }
-}
-
-fn add_once_per_rule(setup: &mut Setup) {
-    let mut rule = setup.rule("payments").clone();
-    rule["name"] = "checkouts".into();
-    rule["match"]["methods"][0] = "PATCH".into();
-    rule["once_per"] = "body:reference".into();
-    setup.filter["rules"].as_array_mut().expect("the stage has rules").push(rule);
 }
 
 async fn pay(

@@ -4,15 +4,10 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::Instant;
 
-use hyper::Method;
 use latchkey_tests::client::Request;
 use latchkey_tests::payments::Execution;
-use latchkey_tests::questions;
-use latchkey_tests::scenario::{OUTCOME_UNKNOWN, pay};
-use serde_json::json;
-
-/// Stands for the rule with `once_per`, which guards PATCH in the book `/payments`.
-pub(crate) const ONCE_PER_BOOK: &str = "/once";
+use latchkey_tests::scenario::{OUTCOME_UNKNOWN, pay, pay_without_key};
+use latchkey_tests::{questions, second_tab};
 
 /// How many keys the clients of one order take turns with.
 const KEYS_PER_ORDER: usize = 3;
@@ -54,12 +49,11 @@ impl History {
 
     fn next_request(&mut self) -> Request {
         self.requests += 1;
-        let Some(behaviour) = self.path.strip_prefix(ONCE_PER_BOOK) else {
+        if !self.path.starts_with(second_tab::BOOK) {
             return pay(&self.path, &self.name);
-        };
+        }
         let key = format!("{}-{}", self.name, self.requests % KEYS_PER_ORDER);
-        let body = json!({ "amount": 1200, "currency": "EUR", "reference": self.name });
-        Request::new(Method::PATCH, &format!("/payments{behaviour}")).key(&key).json(&body)
+        pay_without_key(&self.path, &self.name).key(&key)
     }
 
     /// Sends the payment to all `gateways` at once. Returns whether a response ends the retries.
@@ -121,7 +115,7 @@ impl History {
         let fences: BTreeSet<_> = ledger.iter().map(|it| it.fence).collect();
         let holds = !self.path.starts_with("/orders");
         let asks = self.path.starts_with(questions::BOOK);
-        let has_one_key = !self.path.starts_with(ONCE_PER_BOOK);
+        let has_one_key = !self.path.starts_with(second_tab::BOOK);
         let is_stuck = self.seen.last() == Some(&Seen::Stuck);
         let promises = [
             (self.seen.iter().any(is_wrong), "a response that is not this payment's"),
