@@ -121,7 +121,7 @@ impl<P: Parts> Download<P> {
 
 #[cfg(test)]
 mod tests {
-    use super::{as_text, line};
+    use super::line;
 
     #[test]
     fn no_formula_follows_a_semicolon() {

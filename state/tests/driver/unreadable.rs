@@ -36,7 +36,7 @@ async fn damage(world: &World, identity: Identity, damage: Damage) {
     let mut bytes = before.bytes;
     match damage {
         Damage::Garbage => bytes.truncate(9),
-        Damage::Newer => bytes[0] += 1,
+        Damage::Newer => bytes[0] = 100,
         Damage::NoLease => {
             let mut record = Record::decode(&bytes[1..]).unwrap();
             let Some(record::State::InProgress(state)) = &mut record.state else { panic!() };

@@ -69,7 +69,13 @@ fn a_key_keeps_its_standing_its_doubts_and_the_reply_to_its_retry() {
         if store.the_record().unresolved() {
             assert!(may_run_until(&older) >= may_run_until(&store), "{store:?}");
         }
-        assert_eq!(older.claim(claim(3, REEXECUTE)), store.claim(claim(3, REEXECUTE)));
+        let mut reply = store.claim(claim(3, REEXECUTE));
+        let older_reply = older.claim(claim(3, REEXECUTE));
+        // An older server does not note that a call has ended, so the gateway must look at its own calls.
+        if let (Reply::Claimed(claimed), Reply::Claimed(older)) = (&mut reply, &older_reply) {
+            claimed.may_meet_open_call |= older.may_meet_open_call;
+        }
+        assert_eq!(older_reply, reply);
     }
 }
 
