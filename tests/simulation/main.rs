@@ -136,8 +136,10 @@ fn each_safeguard_of_the_rule_for_attempts_is_needed() {
         };
         let is_broken =
             |run: Run| run.judgement.breaches.iter().any(|breach| breach.promise == promise);
-        let Some(seed) = (0..SAFEGUARD_SEEDS).find(|seed| is_broken(run(*seed, Some(safeguard))))
-        else {
+        // Few seeds need this one. To begin with one that has needed it saves most of the test's time.
+        let first = if safeguard == Safeguard::SuccessOutranks { 76 } else { 0 };
+        let mut seeds = first..first + SAFEGUARD_SEEDS;
+        let Some(seed) = seeds.find(|seed| is_broken(run(*seed, Some(safeguard)))) else {
             panic!("no seed needs {safeguard:?}")
         };
         println!("Without {safeguard:?}, seed {seed} breaks {promise:?}.");
