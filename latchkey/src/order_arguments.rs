@@ -1,7 +1,7 @@
 //! `--once-per` and `--label`, for the commands that write a rule.
 
 use clap::Args;
-use latchkey_check::OrderFlags;
+use latchkey_envoy_files::OrderFlags;
 
 /// Where a request has its order's number. A file of rules has its own fields for that.
 #[derive(Args, Debug)]

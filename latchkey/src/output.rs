@@ -4,7 +4,7 @@ use std::io::Write as _;
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use latchkey_check::Output;
+use latchkey_envoy_files::Output;
 
 use crate::text;
 

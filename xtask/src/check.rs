@@ -13,12 +13,12 @@ use crate::{Failure, Outcome, fail, scripts, wasm};
 /// need Envoy, a store or a browser. `corpus` tries hundreds of thousands of inputs.
 const PROGRAMS: [&str; 16] = [
     "audit",
-    "check",
     "cli",
     "compatibility",
     "deploy",
     "downloads",
     "driver",
+    "files",
     "help",
     "proto",
     "reference",

@@ -1,10 +1,10 @@
-//! `latchkey check`. The crate `latchkey-check` does the work.
+//! `latchkey check`. The crate `latchkey-envoy-files` does the work.
 
 use std::num::NonZeroU32;
 use std::path::PathBuf;
 
 use clap::Args;
-use latchkey_check::{Network, Output, check_files_against};
+use latchkey_envoy_files::{Network, Output, check_files_against};
 
 pub(crate) const HELP: &str = "\
 Exit codes:

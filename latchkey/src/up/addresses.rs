@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream, ToSocketAddrs as _}
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow};
-use latchkey_check::Endpoint;
+use latchkey_envoy_files::Endpoint;
 
 use super::child::log;
 

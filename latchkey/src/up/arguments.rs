@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::Args;
-use latchkey_check::Endpoint;
+use latchkey_envoy_files::Endpoint;
 
 use crate::order_arguments::OrderArguments;
 

@@ -4,11 +4,11 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
-use latchkey_check::{
+use latchkey_core::config::{Config, Part};
+use latchkey_envoy_files::{
     Document, Endpoint, Findings, Lint, Values, human, local, needs_api_key, suggest_order,
     variables,
 };
-use latchkey_core::config::{Config, Part};
 
 use super::addresses::{chosen, free, reachable, service};
 use super::arguments::UpArguments;

@@ -9,7 +9,8 @@ const PAGE: &str = include_str!("../../README.md");
 const SITUATIONS: usize = 31;
 
 /// Where tests are.
-const FOLDERS: [&str; 6] = ["core", "state", "plugin", "admin-api", "latchkey", "tests"];
+const FOLDERS: [&str; 7] =
+    ["core", "state", "plugin", "admin-api", "envoy-files", "latchkey", "tests"];
 
 /// The text of all Rust files, by their names without an extension.
 fn files() -> BTreeMap<String, String> {

@@ -13,7 +13,7 @@ const SOURCES: [&str; 5] = ["core/src", "plugin/src", "state/src", "admin-api/sr
 
 /// The other source folders.
 const OTHER_SOURCES: [&str; 4] =
-    ["admin-api/types/src", "dashboard/src", "latchkey/check/src", "tests/src"];
+    ["admin-api/types/src", "dashboard/src", "envoy-files/src", "tests/src"];
 
 /// A reader can still take in a folder of this size at a glance.
 const ENTRIES_MAX: usize = 22;

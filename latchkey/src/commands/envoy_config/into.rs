@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
-use latchkey_check::{
+use latchkey_envoy_files::{
     Document, Fitted, IntoError, IntoRequest, Output, human, suggest_order, variables,
 };
 use serde_json::{Value, json};
@@ -113,7 +113,7 @@ pub(super) fn run(file: &Path, arguments: &EnvoyConfigArguments) -> Result<Outpu
         state_tls: arguments.state_tls.clone(),
         filter: arguments.filter.clone(),
     };
-    let new = match latchkey_check::into(&old, &request) {
+    let new = match latchkey_envoy_files::into(&old, &request) {
         Ok(new) => new,
         Err(IntoError::Input(error)) => return Err(error.to_string()),
         Err(IntoError::Refused(findings)) => {

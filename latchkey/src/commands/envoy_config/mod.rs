@@ -9,7 +9,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use clap::builder::ArgPredicate::IsPresent;
-use latchkey_check::{
+use latchkey_envoy_files::{
     Document, Endpoint, IMAGE, InputError, Manifests, Output, Platform, STATE_SERVICE, Target,
     Values, default_rules, envoy_config, envoy_config_without_authentication, has_only_senders,
     manifests, prints_api_keys, suggest_order, variables,

@@ -7,8 +7,8 @@ use super::tls::StateTls;
 use super::*;
 use crate::yaml::Yaml;
 
-const BOOTSTRAP: &str = include_str!("../../../../deploy/envoy.yaml");
-const EXECUTE_LISTENER: &str = include_str!("../../../../deploy/execute-listener.yaml");
+const BOOTSTRAP: &str = include_str!("../../../deploy/envoy.yaml");
+const EXECUTE_LISTENER: &str = include_str!("../../../deploy/execute-listener.yaml");
 
 fn render(values: &Values, document: Option<&Document>) -> Result<String, InputError> {
     bootstrap::render(values, document, Variant::USUAL)
@@ -42,14 +42,14 @@ fn changed(text: &str) -> String {
 
 /// Compares a file in `deploy/` with `text`. With `LATCHKEY_UPDATE`, writes the file first.
 fn assert_deployed(name: &str, text: &str) {
-    let file = format!("{}/../../deploy/{name}", env!("CARGO_MANIFEST_DIR"));
+    let file = format!("{}/../deploy/{name}", env!("CARGO_MANIFEST_DIR"));
     if std::env::var_os("LATCHKEY_UPDATE").is_some() {
         std::fs::write(&file, text).unwrap();
     }
     assert!(
         std::fs::read_to_string(&file).unwrap_or_default() == text,
-        "deploy/{name} differs from its template in latchkey/check/src/write/templates. Make your \
-         change there, and run `LATCHKEY_UPDATE=1 cargo test -p latchkey-check`"
+        "deploy/{name} differs from its template in envoy-files/src/write/templates. Make your \
+         change there, and run `LATCHKEY_UPDATE=1 cargo test -p latchkey-envoy-files`"
     );
 }
 

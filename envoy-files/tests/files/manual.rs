@@ -2,9 +2,9 @@
 
 use std::fmt::Write as _;
 
-use latchkey_check::Lint;
+use latchkey_envoy_files::Lint;
 
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/check.md");
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/check.md");
 
 #[test]
 fn the_manual_has_every_finding_with_its_fix() {

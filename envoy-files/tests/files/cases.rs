@@ -1,6 +1,6 @@
 //! One change for each lint.
 
-use latchkey_check::Lint;
+use latchkey_envoy_files::Lint;
 use serde_json::{Value, json};
 
 use crate::bootstrap::{

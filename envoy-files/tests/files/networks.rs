@@ -2,7 +2,7 @@
 
 use std::num::NonZeroU32;
 
-use latchkey_check::{Findings, Network, check_against, human};
+use latchkey_envoy_files::{Findings, Network, check_against, human};
 use serde_json::json;
 
 use crate::bootstrap::{Bootstrap, document, ids};

@@ -1,6 +1,6 @@
 //! Whether one client can get at the keys of another.
 
-use latchkey_check::{Document, Finding, IntoError, IntoRequest};
+use latchkey_envoy_files::{Document, Finding, IntoError, IntoRequest};
 use serde_json::{Value, json};
 
 use crate::bootstrap::{Bootstrap, document, filter, ids};

@@ -1,6 +1,6 @@
 //! `latchkey check --against`.
 
-use latchkey_check::{Findings, Network, check_against, human};
+use latchkey_envoy_files::{Findings, Network, check_against, human};
 use serde_json::{Value, json};
 
 use crate::bootstrap::{Bootstrap, cors, document, ids};
@@ -46,7 +46,8 @@ fn changes(old: &Value, new: &Value) -> Vec<&'static str> {
 }
 
 pub(crate) fn fixed(old: &Value, mut new: Value) -> Value {
-    let output: Value = serde_json::from_str(&latchkey_check::json(&compare(old, &new))).unwrap();
+    let output: Value =
+        serde_json::from_str(&latchkey_envoy_files::json(&compare(old, &new))).unwrap();
     for fix in output["findings"].as_array().unwrap().iter().filter_map(|it| it.get("fix")) {
         let (parent, field) = fix["pointer"].as_str().unwrap().rsplit_once('/').unwrap();
         new.pointer_mut(parent).unwrap()[field] = fix["value"].clone();

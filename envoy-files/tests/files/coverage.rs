@@ -1,6 +1,6 @@
 //! The list of routes, rules that no route reaches, and routes around a rule.
 
-use latchkey_check::{Lint, report};
+use latchkey_envoy_files::{Lint, report};
 use serde_json::{Value, json};
 
 use crate::bootstrap::Bootstrap;
@@ -31,7 +31,7 @@ fn gateway(rule: &str, routes: &str) -> Bootstrap {
 }
 
 fn output(it: &Bootstrap) -> Value {
-    serde_json::from_str(&latchkey_check::json(&it.findings())).unwrap()
+    serde_json::from_str(&latchkey_envoy_files::json(&it.findings())).unwrap()
 }
 
 /// What the findings of this lint say and advise.
@@ -120,7 +120,7 @@ fn a_huge_list_is_cut_and_keeps_the_guarded_routes() {
     let text = report(&found);
     assert!(text.lines().count() < 110 && text.contains("Routes not shown: 2001."), "{text}");
     assert!(text.contains("payments (enforce, direct) for POST"), "{text}");
-    let output: Value = serde_json::from_str(&latchkey_check::json(&found)).unwrap();
+    let output: Value = serde_json::from_str(&latchkey_envoy_files::json(&found)).unwrap();
     assert_eq!(output["routes"][1_999]["coverage"], "guarded");
     assert_eq!(output["routes_omitted"], 101);
 }

@@ -1,6 +1,6 @@
 //! What `--into` makes of a file. `tests/tests/gateway/platforms/existing_envoy/` runs the results.
 
-use latchkey_check::{Fitted, IntoError, IntoRequest, check, into};
+use latchkey_envoy_files::{Fitted, IntoError, IntoRequest, check, into};
 use serde_json::{Value, json};
 
 use crate::bootstrap::{Bootstrap, document, filter, ids, jwt};

@@ -3,7 +3,7 @@
 //! A line with only a `{% tag %}` prints nothing. Values are printed as they are, so a template passes
 //! each text of the user through `yaml_string`, `quoted` or `yaml_list`. `indented` places a part.
 //!
-//! After you change a template, update `deploy/` with `LATCHKEY_UPDATE=1 cargo test -p latchkey-check`.
+//! After you change a template, update `deploy/` with `LATCHKEY_UPDATE=1 cargo test -p latchkey-envoy-files`.
 
 use minijinja::syntax::SyntaxConfig;
 use minijinja::value::Serde;

@@ -1,10 +1,10 @@
 //! The valid files in `deploy/`, and ways to change them.
 
-use latchkey_check::{Document, Findings, check};
+use latchkey_envoy_files::{Document, Findings, check};
 use serde_json::{Value, json};
 
-const BOOTSTRAP: &str = include_str!("../../../../deploy/envoy.yaml");
-const EXECUTE_LISTENER: &str = include_str!("../../../../deploy/execute-listener.yaml");
+const BOOTSTRAP: &str = include_str!("../../../deploy/envoy.yaml");
+const EXECUTE_LISTENER: &str = include_str!("../../../deploy/execute-listener.yaml");
 
 /// Both documents as one, to be changed.
 #[derive(Clone, Debug)]

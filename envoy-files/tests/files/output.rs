@@ -1,6 +1,6 @@
 //! Text and JSON output, and errors.
 
-use latchkey_check::{check, human, json};
+use latchkey_envoy_files::{check, human, json};
 use serde_json::json;
 
 use crate::bootstrap::{Bootstrap, document, ids};
@@ -24,7 +24,7 @@ const FILTER: &str = r#"{
 
 #[test]
 fn text_output_starts_with_errors() {
-    let text = include_str!("../../../../deploy/envoy.yaml");
+    let text = include_str!("../../../deploy/envoy.yaml");
     let text = text.replace("-demo-key", "-own-key");
     let text = text.replace("failure_policy: FAIL_RELOAD", "failure_policy: FAIL_OPEN");
     let text = text.replace(r#""missing": "reject""#, r#""missing": "anonymous""#);

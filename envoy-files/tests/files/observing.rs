@@ -1,6 +1,6 @@
 //! Rules that only observe.
 
-use latchkey_check::{Severity, human};
+use latchkey_envoy_files::{Severity, human};
 use serde_json::{Value, json};
 
 use crate::bootstrap::{Bootstrap, ids};
@@ -21,7 +21,7 @@ fn what_would_break_after_the_switch_is_no_error_yet() {
     let text = human(&found);
     assert!(text.starts_with("warning[direct-skips-route]"), "{text}");
     assert!(text.contains("when: after you switch to enforce. It is an error then"), "{text}");
-    let output: Value = serde_json::from_str(&latchkey_check::json(&found)).unwrap();
+    let output: Value = serde_json::from_str(&latchkey_envoy_files::json(&found)).unwrap();
     assert_eq!(output["findings"][0]["severity"], "warning");
     assert_eq!(output["findings"][0]["severity_when_enforced"], "error");
     assert_eq!((&output["errors"], &output["warnings"]), (&json!(0), &json!(1)));

@@ -1,6 +1,6 @@
 //! Calls that listen for a late answer must leave room for new payments.
 
-use latchkey_check::{Finding, IntoRequest, Lint, Severity};
+use latchkey_envoy_files::{Finding, IntoRequest, Lint, Severity};
 use serde_json::{Value, json};
 
 use crate::bootstrap::{Bootstrap, http_options, ids};

@@ -1,6 +1,6 @@
 //! What `latchkey envoy-config --for` prints.
 
-use latchkey_check::{IMAGE, Manifests, Output, Platform, STATE_SERVICE, manifests};
+use latchkey_envoy_files::{IMAGE, Manifests, Output, Platform, STATE_SERVICE, manifests};
 use serde_json::Value;
 
 use crate::bootstrap::document;
@@ -34,14 +34,14 @@ fn deploy_has_the_output_for_the_default_rules() {
     for (platform, name) in PLATFORMS {
         let printed = manifests(&values(platform), None);
         assert_eq!((printed.stderr.as_str(), printed.code), ("", 0));
-        let file = format!("{}/../../deploy/{name}.yaml", env!("CARGO_MANIFEST_DIR"));
+        let file = format!("{}/../deploy/{name}.yaml", env!("CARGO_MANIFEST_DIR"));
         if std::env::var_os("LATCHKEY_UPDATE").is_some() {
             std::fs::write(&file, &printed.stdout).unwrap();
         }
         let deployed = std::fs::read_to_string(&file).unwrap_or_default();
         assert!(
             deployed == printed.stdout,
-            "deploy/{name}.yaml differs. Update it with `LATCHKEY_UPDATE=1 cargo test -p latchkey-check`"
+            "deploy/{name}.yaml differs. Update it with `LATCHKEY_UPDATE=1 cargo test -p latchkey-envoy-files`"
         );
     }
 }

@@ -1,6 +1,6 @@
 //! Rules with `once_per`: their findings, their changes, and the flags that write them.
 
-use latchkey_check::{IntoError, IntoRequest, OrderFlags, check, human, suggest_order};
+use latchkey_envoy_files::{IntoError, IntoRequest, OrderFlags, check, human, suggest_order};
 use serde_json::{Value, json};
 
 use crate::bootstrap::{document, ids};
