@@ -132,6 +132,27 @@ pub(crate) fn messages<'a>(route: &Route<'a>) -> Vec<(Level, Node<'a>)> {
     all
 }
 
+/// The first setting of a route that a direct call would skip.
+pub(crate) fn first_effect<'a>(route: &Route<'a>) -> Option<Node<'a>> {
+    // The most specific setting explains the most.
+    for (level, message) in messages(route).into_iter().rev() {
+        for (name, field) in fields(&message) {
+            let matters = match level.role(&name) {
+                Role::Describes | Role::ForFilters | Role::Retries => false,
+                Role::Nested => name == "weighted_clusters",
+                Role::Timeout => field.value() != "0s",
+                Role::Changes | Role::Headers | Role::Mirrors | Role::Redirects | Role::Unknown => {
+                    true
+                }
+            };
+            if matters {
+                return Some(field);
+            }
+        }
+    }
+    None
+}
+
 /// The fields of a message, with their names in snake case. Empty lists count as missing.
 pub(crate) fn fields<'a>(message: &Node<'a>) -> Vec<(String, Node<'a>)> {
     let mut fields = Vec::new();

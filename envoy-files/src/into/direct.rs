@@ -3,7 +3,7 @@
 use super::filters;
 use super::plan::Target;
 use super::reach::Reach;
-use crate::execution::{Role, Side, fields, header_changes, levels, messages};
+use crate::execution::{Side, fields, first_effect, header_changes, levels};
 use crate::node::Node;
 use crate::read::{Filter, Route, http_options};
 
@@ -51,7 +51,7 @@ pub(super) fn hindrance(target: &Target<'_>, reach: &Reach<'_>) -> Option<String
     }
     let forwarding = || reach.all().filter(|it| it.forwards());
     let clusters: Vec<&str> = forwarding().flat_map(Route::clusters).collect();
-    let setting = forwarding().find_map(of_route).or_else(|| of_manager(target));
+    let setting = forwarding().find_map(first_effect).or_else(|| of_manager(target));
     if let Some(setting) = setting {
         return Some(skipped(target, &setting));
     }
@@ -101,26 +101,6 @@ fn calls(filter: &Filter<'_>, cluster: &str) -> bool {
 fn skipped(target: &Target<'_>, setting: &Node<'_>) -> String {
     let name = setting.path().rsplit('.').next().unwrap_or_default();
     format!("a direct call would skip `{name}` in {}", target.line(setting.path()))
-}
-
-fn of_route<'a>(route: &Route<'a>) -> Option<Node<'a>> {
-    // The most specific setting explains the most.
-    for (level, message) in messages(route).into_iter().rev() {
-        for (name, field) in fields(&message) {
-            let matters = match level.role(&name) {
-                Role::Describes | Role::ForFilters | Role::Retries => false,
-                Role::Nested => name == "weighted_clusters",
-                Role::Timeout => field.value() != "0s",
-                Role::Changes | Role::Headers | Role::Mirrors | Role::Redirects | Role::Unknown => {
-                    true
-                }
-            };
-            if matters {
-                return Some(field);
-            }
-        }
-    }
-    None
 }
 
 fn of_manager<'a>(target: &Target<'a>) -> Option<Node<'a>> {
