@@ -1,24 +1,27 @@
 # Latchkey in Envoy Gateway. docs/platforms.md explains how to install it.
-#
-# `latchkey envoy-config --for envoy-gateway` prints this with your rules and names. Adapt the lines marked
-# CHANGE.
+# This file has both stages. Apply it as a whole only to update Latchkey. To install or remove Latchkey, print
+# one stage at a time with --stage 1 and --stage 2.
+# `latchkey envoy-config --for envoy-gateway --envoy DUMP` reads the names and routes of your Envoy. Without
+# --envoy, you have to check the lines marked CHANGE.
+
+# STAGE 1 prepares the Envoys, and changes no request.
 
 # The Envoys of the Gateway. Its `infrastructure.parametersRef` has to name this. If the Gateway or its
-# GatewayClass already has an EnvoyProxy, add these fields to that one instead: only one applies.
+# GatewayClass already has an EnvoyProxy, add these fields to that one instead, so that you keep its settings.
 apiVersion: gateway.envoyproxy.io/v1alpha1
 kind: EnvoyProxy
 metadata: { name: latchkey, namespace: default }
 spec:
-  # Envoy Gateway puts Wasm filters before authorisation and rate limits, so clients without access could
-  # get stored responses. An entry has no effect if its second filter does not exist. So these are all that
-  # can exist, in their order. They move every Wasm filter of these Envoys.
-  #
-  # CHANGE: if a dynamic module authenticates clients, put this first. Envoy Gateway 1.7 does not know it.
-  # - { name: envoy.filters.http.wasm, after: envoy.filters.http.dynamic_modules }
+  # Latchkey has to come last, or clients without access could get stored responses, and payments would skip
+  # the later filters. An entry has no effect if its second filter does not exist.
+  # CHANGE: these entries move your own Wasm filters too. If you use dynamic_modules or bandwidth_limit, add them.
   filterOrder:
   - { name: envoy.filters.http.wasm, after: envoy.filters.http.rbac }
   - { name: envoy.filters.http.wasm, after: envoy.filters.http.local_ratelimit }
   - { name: envoy.filters.http.wasm, after: envoy.filters.http.ratelimit }
+  - { name: envoy.filters.http.wasm, after: envoy.filters.http.credential_injector }
+  - { name: envoy.filters.http.wasm, after: envoy.filters.http.compressor }
+  - { name: envoy.filters.http.wasm, after: envoy.filters.http.dynamic_forward_proxy }
   # A pod that stops waits this long for running payments. Envoy Gateway raises the pod's grace period to
   # fit. A payment whose client has hung up has no connection, so the pod always waits.
   shutdown: { minDrainDuration: 60s, drainTimeout: 90s }
@@ -30,6 +33,34 @@ spec:
       - name: envoy.bootstrap.internal_listener
         typed_config:
           "@type": type.googleapis.com/envoy.extensions.bootstrap.internal_listener.v3.InternalListener
+      static_resources:
+        clusters:
+        - name: latchkey # the state endpoint of `latchkey serve`
+          type: STRICT_DNS
+          connect_timeout: 1s
+          # With several servers, Envoy skips those that are not ready.
+          health_checks:
+          - http_health_check: { path: /readyz }
+            timeout: 1s
+            interval: 1s
+            no_traffic_interval: 1s
+            healthy_threshold: 1
+            unhealthy_threshold: 1
+          ignore_health_on_host_removal: true
+          # Only if none is ready, it tries all. So a single server is used as soon as it is back.
+          common_lb_config: { healthy_panic_threshold: { value: 1 } }
+          load_assignment:
+            cluster_name: latchkey
+            # One ready server of the first name is enough.
+            policy: { overprovisioning_factor: 10000 }
+            endpoints:
+            # The chart's headless Service has the address of each server.
+            - lb_endpoints:
+              - endpoint: { address: { socket_address: { address: latchkey-headless.latchkey.svc.cluster.local, port_value: 7070 } } }
+            # The chart's usual Service takes over while DNS lags behind a rollout, or if the first name is missing.
+            - lb_endpoints:
+              - endpoint: { address: { socket_address: { address: latchkey.latchkey.svc.cluster.local, port_value: 7070 } } }
+              priority: 1
   # The first entry keeps Envoy Gateway's own log. The second adds a line for each request that Latchkey
   # handles, which the alerts send you to: https://gateway.envoyproxy.io/docs/tasks/observability/proxy-accesslog/
   telemetry:
@@ -66,45 +97,8 @@ spec:
           - { name: LATCHKEY_SECRET, valueFrom: { secretKeyRef: { name: latchkey-filter, key: secret } } }
           - { name: LATCHKEY_TOKEN, valueFrom: { secretKeyRef: { name: latchkey-filter, key: token } } }
 ---
-# The filter.
-apiVersion: gateway.envoyproxy.io/v1alpha1
-kind: EnvoyExtensionPolicy
-metadata: { name: latchkey, namespace: default }
-spec:
-  targetRefs: [ { group: gateway.networking.k8s.io, kind: HTTPRoute, name: payments } ] # CHANGE
-  wasm:
-  - name: latchkey
-    rootID: latchkey
-    failOpen: false
-    code:
-      type: Image
-      image:
-        # Build and push this image yourself, and pass its name with --filter: see docs/install.md#images.
-        # The default name is not in a registry of this project. Do not pull it.
-        url: "ghcr.io/latchkey/filter:0.5.0" # CHANGE
-        # CHANGE: if your registry needs a login, name a Secret from `kubectl create secret docker-registry`.
-        # pullSecretRef: { name: latchkey-registry }
-    env: { hostKeys: [ LATCHKEY_SECRET, LATCHKEY_TOKEN ] }
-    # CHANGE: docs/filter.md explains each field.
-    config:
-      {
-        "namespace": "demo",
-        "secrets": [ { "id": "1", "env": "LATCHKEY_SECRET" } ],
-        "state": { "cluster": "latchkey", "token_env": "LATCHKEY_TOKEN" },
-        "rules": [
-          {
-            "name": "payments",
-            "match": { "methods": [ "POST" ], "path_prefix": "/payments" },
-            "key": { "required": true },
-            "client": { "header": "x-client-id", "missing": "reject" },
-            "execute": { "cluster": "latchkey_execute", "timeout_ms": 30000 },
-            "on_conflict": { "wait": { "timeout_ms": 35000 } },
-            "on_ambiguous": "hold"
-          }
-        ]
-      }
----
-# What the policies have no field for.
+# What the policies have no field for. The patches for the filter wait here, so that Envoy never gets the filter
+# without them. Until stage 2, they find no filter, and this policy shows `Programmed: False`.
 apiVersion: gateway.envoyproxy.io/v1alpha1
 kind: EnvoyPatchPolicy
 metadata: { name: latchkey, namespace: default }
@@ -112,6 +106,7 @@ spec:
   targetRef: { group: gateway.networking.k8s.io, kind: Gateway, name: eg }
   type: JSONPatch
   jsonPatches:
+  # CHANGE: each listener with a guarded route needs the patches that name this one.
   # The filter holds the headers until the claim is answered. Without this setting, it never sees a body.
   - type: type.googleapis.com/envoy.config.listener.v3.Listener
     name: default/eg/http
@@ -120,8 +115,7 @@ spec:
       jsonPath: "..http_filters[?(@.typed_config.config.name == 'latchkey')].typed_config.config"
       path: allow_on_headers_stop_iteration
       value: true
-  # Gives the patched filter its own VM. Otherwise Envoy before 1.40 goes on using a filter that it
-  # loaded without the patches.
+  # Otherwise Envoy before 1.40 goes on using a filter that it once loaded without the patches.
   - type: type.googleapis.com/envoy.config.listener.v3.Listener
     name: default/eg/http
     operation:
@@ -137,38 +131,21 @@ spec:
       jsonPath: "..http_filters[?(@.typed_config.config.name == 'latchkey')].typed_config.config"
       path: failure_policy
       value: FAIL_RELOAD
-  - type: type.googleapis.com/envoy.config.cluster.v3.Cluster
-    name: latchkey # the state
+  # Envoy holds bodies until their claim is answered. The default limits are 32 KiB, and 64 KiB for HTTP/2.
+  - type: type.googleapis.com/envoy.config.listener.v3.Listener
+    name: default/eg/http
     operation:
       op: add
-      value:
-        name: latchkey # the state endpoint of `latchkey serve`
-        type: STRICT_DNS
-        connect_timeout: 1s
-        # With several servers, Envoy skips those that are not ready.
-        health_checks:
-        - http_health_check: { path: /readyz }
-          timeout: 1s
-          interval: 1s
-          no_traffic_interval: 1s
-          healthy_threshold: 1
-          unhealthy_threshold: 1
-        ignore_health_on_host_removal: true
-        # Only if none is ready, it tries all. So a single server is used as soon as it is back.
-        common_lb_config: { healthy_panic_threshold: { value: 1 } }
-        load_assignment:
-          cluster_name: latchkey
-          # One ready server of the first name is enough.
-          policy: { overprovisioning_factor: 10000 }
-          endpoints:
-          # The chart's headless Service has the address of each server.
-          - lb_endpoints:
-            - endpoint: { address: { socket_address: { address: latchkey-headless.latchkey.svc.cluster.local, port_value: 7070 } } }
-          # The chart's usual Service takes over while DNS lags behind a rollout, or if the first name is missing.
-          - lb_endpoints:
-            - endpoint: { address: { socket_address: { address: latchkey.latchkey.svc.cluster.local, port_value: 7070 } } }
-            priority: 1
-  # Hands the request's metadata and the client's address to the listener below, in two headers.
+      path: /per_connection_buffer_limit_bytes
+      value: 2097152
+  - type: type.googleapis.com/envoy.config.listener.v3.Listener
+    name: default/eg/http
+    operation:
+      op: add
+      jsonPath: "..filters[?(@.name == 'envoy.filters.network.http_connection_manager')].typed_config"
+      path: http2_protocol_options/initial_stream_window_size
+      value: 2097152
+  # Hands the request's metadata and the client's address to the internal listener, in two headers.
   - type: type.googleapis.com/envoy.config.listener.v3.Listener
     name: default/eg/http
     operation:
@@ -220,12 +197,12 @@ spec:
         typed_config:
           "@type": type.googleapis.com/envoy.extensions.filters.http.header_mutation.v3.HeaderMutation
           mutations: { request_mutations: [ { remove: latchkey-context }, { remove: latchkey-context-address } ] }
-  # Envoy executes guarded requests through this listener, with the Gateway's own routes. CHANGE: add the filters
-  # that follow Latchkey before the router.
+  # Envoy executes guarded requests through this listener, with the Gateway's own routes.
   - type: type.googleapis.com/envoy.config.listener.v3.Listener
     name: latchkey_execute
     operation:
       op: add
+      path: ""
       value:
         name: latchkey_execute
         internal_listener: {}
@@ -325,6 +302,7 @@ spec:
     name: latchkey_execute
     operation:
       op: add
+      path: ""
       value:
         name: latchkey_execute
         connect_timeout: 1s
@@ -346,40 +324,47 @@ spec:
           - lb_endpoints:
             - endpoint:
                 address: { envoy_internal_address: { server_listener_name: latchkey_execute, endpoint_id: one } }
+
+# CHANGE: add these fields to the BackendTrafficPolicy of your guarded routes, unless you have chosen other values.
+#   circuitBreaker: { maxConnections: 16384, maxPendingRequests: 16384, maxParallelRequests: 16384 }
+#   timeout: { http: { connectionIdleTimeout: 4s } }
 ---
-# Envoy holds bodies until their claim is answered, and Envoy Gateway's default limit is 32 KiB. Timeouts of
-# routes do not cover requests that wait for their claim. CHANGE: these apply to all routes of the Gateway.
-# requestReceivedTimeout ends slow uploads.
+# STAGE 2 switches the filter on.
 apiVersion: gateway.envoyproxy.io/v1alpha1
-kind: ClientTrafficPolicy
+kind: EnvoyExtensionPolicy
 metadata: { name: latchkey, namespace: default }
 spec:
-  targetRefs: [ { group: gateway.networking.k8s.io, kind: Gateway, name: eg } ]
-  connection: { bufferLimit: 2097152 }
-  # For HTTP/2, this window is the limit instead. Its default is 64 KiB.
-  http2: { initialStreamWindowSize: 2097152 }
-  timeout: { http: { requestReceivedTimeout: 60s, streamIdleTimeout: 300s } }
----
-apiVersion: gateway.envoyproxy.io/v1alpha1
-kind: BackendTrafficPolicy
-metadata: { name: latchkey, namespace: default }
-spec:
-  targetRefs: [ { group: gateway.networking.k8s.io, kind: HTTPRoute, name: payments } ] # CHANGE
-  # The filter gives each client a share. With Envoy's default of 1024 requests, one client's slow requests
-  # could take the place of all others.
-  circuitBreaker: { maxConnections: 16384, maxPendingRequests: 16384, maxParallelRequests: 16384 }
-  # CHANGE: less than your service's keep-alive timeout. If the service closes a connection just as Envoy
-  # sends a payment on it, the outcome is unknown.
-  timeout: { http: { connectionIdleTimeout: 4s } }
----
-# CHANGE: use any authentication that sets a stable client name, which clients cannot forge.
-apiVersion: gateway.envoyproxy.io/v1alpha1
-kind: SecurityPolicy
-metadata: { name: latchkey, namespace: default }
-spec:
-  targetRefs: [ { group: gateway.networking.k8s.io, kind: HTTPRoute, name: payments } ] # CHANGE
-  apiKeyAuth:
-    credentialRefs: [ { name: payments-api-keys } ] # a Secret with an entry for each client
-    extractFrom: [ { headers: [ x-api-key ] } ]
-    forwardClientIDHeader: x-client-id
-    sanitize: true
+  targetRefs:
+  - { group: gateway.networking.k8s.io, kind: HTTPRoute, name: payments } # CHANGE
+  # CHANGE: Envoy Gateway 1.7 and 1.8 reject the next line. Delete it only if your Gateway has no
+  # EnvoyExtensionPolicy. If yours has Wasm filters, read docs/platforms.md#your-own-policies first.
+  mergeType: StrategicMerge
+  wasm:
+  - name: latchkey
+    rootID: latchkey
+    failOpen: false
+    code:
+      type: Image
+      image:
+        # Build and push this image yourself, and pass its name with --filter: see docs/install.md#images.
+        # The default name is not in a registry of this project. Do not pull it.
+        url: "ghcr.io/latchkey/filter:0.5.0" # CHANGE
+        # If your registry needs a login, name a Secret from `kubectl create secret docker-registry`.
+        # pullSecretRef: { name: latchkey-registry }
+    env: { hostKeys: [ LATCHKEY_SECRET, LATCHKEY_TOKEN ] }
+    # CHANGE: with `jwt_claim`, `jwt_payload` has to be the name of the provider in your SecurityPolicy.
+    config:
+      {
+        "namespace": "demo",
+        "rules": [ {
+          "client": { "jwt_claim": "sub", "missing": "reject" },
+          "execute": { "cluster": "latchkey_execute" },
+          "key": { "required": true },
+          "match": { "methods": [ "POST" ], "path_prefix": "/payments" },
+          "name": "payments",
+          "on_ambiguous": "hold",
+          "on_conflict": { "wait": { "timeout_ms": 35000 } }
+        } ],
+        "secrets": [ { "env": "LATCHKEY_SECRET", "id": "1" } ],
+        "state": { "cluster": "latchkey", "token_env": "LATCHKEY_TOKEN" }
+      }

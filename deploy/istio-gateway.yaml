@@ -1,7 +1,10 @@
 # Latchkey in an Istio ingress gateway. docs/platforms.md explains how to install it.
-#
-# `latchkey envoy-config --for istio-gateway` prints this with your rules and names. Adapt the lines marked
-# CHANGE, and add these values to the gateway's Helm chart istio/gateway:
+# This file has both stages. Apply it as a whole only to update Latchkey. To install or remove Latchkey, print
+# one stage at a time with --stage 1 and --stage 2.
+# `latchkey envoy-config --for istio-gateway --envoy DUMP` reads the names and routes of your Envoy. Without
+# --envoy, you have to check the lines marked CHANGE.
+
+# STAGE 1 prepares the pods, and changes no request. Add these values to the gateway's Helm chart istio/gateway:
 #
 #   envVarFrom:
 #   - { name: LATCHKEY_SECRET, valueFrom: { secretKeyRef: { name: latchkey-filter, key: secret } } }
@@ -19,6 +22,7 @@
 #   - name: latchkey-registry
 #     secret: { secretName: latchkey-registry, items: [ { key: .dockerconfigjson, path: config.json } ] }
 
+# STAGE 2 switches the filter on.
 apiVersion: networking.istio.io/v1alpha3
 kind: EnvoyFilter
 metadata:
@@ -55,23 +59,20 @@ spec:
               environment_variables: { host_env_keys: [ LATCHKEY_SECRET, LATCHKEY_TOKEN ] }
             configuration:
               "@type": type.googleapis.com/google.protobuf.StringValue
-              # CHANGE: docs/filter.md explains each field.
               value: |
                 {
                   "namespace": "demo",
-                  "secrets": [ { "id": "1", "env": "LATCHKEY_SECRET" } ],
-                  "state": { "cluster": "outbound|7070||latchkey.latchkey.svc.cluster.local", "token_env": "LATCHKEY_TOKEN" },
-                  "rules": [
-                    {
-                      "name": "payments",
-                      "match": { "methods": [ "POST" ], "path_prefix": "/payments" },
-                      "key": { "required": true },
-                      "client": { "jwt_claim": "sub", "jwt_payload": "payload", "missing": "reject" },
-                      "execute": { "cluster": "latchkey_execute", "timeout_ms": 30000 },
-                      "on_conflict": { "wait": { "timeout_ms": 35000 } },
-                      "on_ambiguous": "hold"
-                    }
-                  ]
+                  "rules": [ {
+                    "client": { "jwt_claim": "sub", "jwt_payload": "payload", "missing": "reject" },
+                    "execute": { "cluster": "latchkey_execute" },
+                    "key": { "required": true },
+                    "match": { "methods": [ "POST" ], "path_prefix": "/payments" },
+                    "name": "payments",
+                    "on_ambiguous": "hold",
+                    "on_conflict": { "wait": { "timeout_ms": 35000 } }
+                  } ],
+                  "secrets": [ { "env": "LATCHKEY_SECRET", "id": "1" } ],
+                  "state": { "cluster": "outbound|7070||latchkey.latchkey.svc.cluster.local", "token_env": "LATCHKEY_TOKEN" }
                 }
   # Hands the request's metadata and the client's address to the internal listener, in two headers. Keep the
   # order of this patch and the next two.
@@ -157,8 +158,8 @@ spec:
       value:
         typed_config:
           "@type": type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager
-          # Timeouts of routes do not cover requests that wait for their claim, and Istio sets no other. CHANGE:
-          # these apply to all routes. request_timeout ends slow uploads.
+          # Timeouts of routes do not cover requests that wait for their claim, and Istio sets no other.
+          # CHANGE: these apply to all routes. request_timeout ends slow uploads.
           request_timeout: 60s
           stream_idle_timeout: 300s
           # For HTTP/2, this window limits the bodies that Envoy can hold. Istio's profile EDGE sets 64 KiB.
@@ -195,8 +196,7 @@ spec:
     match: { context: GATEWAY, listener: { portNumber: 80 } }
     # Envoy holds bodies until their claim is answered.
     patch: { operation: MERGE, value: { per_connection_buffer_limit_bytes: 2097152 } }
-  # Envoy executes guarded requests through this listener, with the gateway's own routes. CHANGE: add the filters
-  # that follow Latchkey before the router.
+  # Envoy executes guarded requests through this listener, with the gateway's own routes.
   - applyTo: LISTENER
     match: { context: GATEWAY }
     patch:

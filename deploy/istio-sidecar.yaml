@@ -1,7 +1,10 @@
 # Latchkey in the sidecar of a service. docs/platforms.md explains how to install it.
-#
-# `latchkey envoy-config --for istio-sidecar` prints this with your rules and names. Adapt the lines marked
-# CHANGE, and add these fields to the pod's template:
+# This file has both stages. Apply it as a whole only to update Latchkey. To install or remove Latchkey, print
+# one stage at a time with --stage 1 and --stage 2.
+# `latchkey envoy-config --for istio-sidecar --envoy DUMP` reads the names and routes of your Envoy. Without
+# --envoy, you have to check the lines marked CHANGE.
+
+# STAGE 1 prepares the pods, and changes no request. Add these fields to the pod's template:
 #
 #   metadata:
 #     # A pod that stops waits for running payments. By default, Istio ends Envoy after 5 s.
@@ -25,7 +28,8 @@
 #       secret: { secretName: latchkey-registry, items: [ { key: .dockerconfigjson, path: config.json } ] }
 
 # Without this, Istio's cluster for the service takes its address from the client's connection. The filter's
-# own requests have none.
+# own requests have none. Only one Sidecar applies to a pod. So if the pod, its namespace or the mesh has one, copy
+# its `egress` and `outboundTrafficPolicy` into this one, or the pod loses these limits.
 apiVersion: networking.istio.io/v1
 kind: Sidecar
 metadata: { name: latchkey, namespace: payments }
@@ -34,18 +38,11 @@ spec:
   ingress:
   - port: { number: 8080, protocol: HTTP, name: http }
     defaultEndpoint: 0.0.0.0:8080
-  # CHANGE: less than your service's keep-alive timeout. If the service closes a connection just as Envoy
+  # CHANGE: below your service's keep-alive timeout. If the service closes a connection just as Envoy
   # sends a payment on it, the outcome is unknown.
   inboundConnectionPool: { http: { idleTimeout: 4s } }
 ---
-# Clients are known by their certificates.
-apiVersion: security.istio.io/v1
-kind: PeerAuthentication
-metadata: { name: latchkey, namespace: payments }
-spec:
-  selector: { matchLabels: { app: payments } }
-  mtls: { mode: STRICT }
----
+# STAGE 2 switches the filter on.
 apiVersion: networking.istio.io/v1alpha3
 kind: EnvoyFilter
 metadata: { name: latchkey, namespace: payments }
@@ -78,7 +75,6 @@ spec:
               environment_variables: { host_env_keys: [ LATCHKEY_SECRET, LATCHKEY_TOKEN ] }
             configuration:
               "@type": type.googleapis.com/google.protobuf.StringValue
-              # CHANGE: docs/filter.md explains each field.
               value: |
                 {
                   "namespace": "demo",
@@ -121,8 +117,8 @@ spec:
       value:
         typed_config:
           "@type": type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager
-          # Timeouts of routes do not cover requests that wait for their claim, and Istio sets no other. CHANGE:
-          # these apply to all routes. request_timeout ends slow uploads.
+          # Timeouts of routes do not cover requests that wait for their claim, and Istio sets no other.
+          # CHANGE: these apply to all routes. request_timeout ends slow uploads.
           request_timeout: 60s
           stream_idle_timeout: 300s
           # Next to Istio's own logs, a line for each request that Latchkey handles. The alerts send you to it.
@@ -165,7 +161,7 @@ spec:
         typed_extension_protocol_options:
           envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
             "@type": type.googleapis.com/envoy.extensions.upstreams.http.v3.HttpProtocolOptions
-            # CHANGE: these replace Istio's options, so repeat the timeout and protocol of the Sidecar above.
+            # These replace Istio's options, so they repeat the timeout and protocol of the Sidecar above.
             common_http_protocol_options: { idle_timeout: 4s }
             explicit_http_config: { http_protocol_options: {} }
             # Envoy marks the filter's direct requests as internal, also for clients from the internet. This

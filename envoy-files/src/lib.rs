@@ -37,9 +37,10 @@ pub use network::Network;
 pub use order_flags::{OrderFlags, suggest_order};
 pub use output::{Output, human, json, report};
 pub use write::{
-    IMAGE, Local, Manifests, Platform, PlatformError, STATE_SERVICE, Target, TargetError, Values,
-    default_rules, envoy_config, envoy_config_without_authentication, has_only_senders, local,
-    manifests, needs_api_key, prints_api_keys, variables,
+    IMAGE, Local, Manifests, Platform, PlatformError, RouteName, RouteNameError, STATE_SERVICE,
+    Stage, StageError, Target, TargetError, Values, default_rules, envoy_config,
+    envoy_config_without_authentication, has_only_senders, local, manifests, needs_api_key,
+    prints_api_keys, variables,
 };
 
 /// Checks files, and returns what `latchkey check` prints. `strict` makes warnings errors.

@@ -1,12 +1,17 @@
 //! Manifests for control planes. Those for the default rules are in `deploy/`.
+//!
+//! They come in two stages. The first changes no request, and the second switches the filter on. Neither
+//! has anything that protects the user's routes, so deleting them takes away only Latchkey.
 
 use latchkey_core::config::{ClientName, Config, Execute, ExecuteTo, Rule};
 use serde::Serialize;
-use serde_json::{Value, json};
 
-use super::authentication::CERTIFICATE_HEADER;
+use super::authentication::{CERTIFICATE_HEADER, client_headers};
+use super::choices::{Choice, with_choices};
 use super::default_rules::default_rules;
-use super::platform::{Platform, Target};
+use super::dump::{self, Question};
+use super::platform::{Platform, RouteName, Stage, Target};
+use super::site::Site;
 use super::state::with_state;
 use super::surroundings::{Surroundings, first_execute_cluster};
 use super::template::{self, yaml_string};
@@ -16,9 +21,6 @@ use crate::{Document, Findings, InputError, Lint};
 
 /// The port of the state endpoint in the chart's Services.
 const CHART_PORT: u16 = 7070;
-
-/// The cluster of the internal listener, for rules that name none.
-const EXECUTE_CLUSTER: &str = "latchkey_execute";
 
 /// The filter's image.
 pub const IMAGE: &str = concat!("ghcr.io/latchkey/filter:", env!("CARGO_PKG_VERSION"));
@@ -31,12 +33,20 @@ pub const STATE_SERVICE: &str = "latchkey.latchkey.svc.cluster.local:7070";
 pub struct Manifests {
     /// Where Envoy runs.
     pub platform: Platform,
-    /// What to guard. By default, the names in `deploy/`.
+    /// The `/config_dump` of one of the Envoys. It has the names, the routes and the filters.
+    pub dump: Option<Document>,
+    /// The only stage to print.
+    pub stage: Option<Stage>,
+    /// What to guard. By default, the names in the dump, or else those in `deploy/`.
     pub target: Option<Target>,
-    /// Envoy's name for the target's listener, if Envoy Gateway does not use the usual one.
+    /// Without a dump: the routes of Envoy Gateway that get the filter.
+    pub routes: Vec<RouteName>,
+    /// Without a dump: Envoy's name for the target's listener, if Envoy Gateway does not use the usual one.
     pub xds_listener: Option<String>,
-    /// Envoy's name for the target's routes, if the control plane does not use the usual one.
+    /// Without a dump: Envoy's name for the target's routes, if it is not the usual one.
     pub xds_routes: Option<String>,
+    /// What sets the header that names a rule's clients, in the user's words.
+    pub client_header_set_by: Option<String>,
     /// The state endpoint of `latchkey serve`.
     pub state: Endpoint,
     /// The directory for Envoy's certificates for the state endpoint, if it uses TLS.
@@ -45,19 +55,31 @@ pub struct Manifests {
     pub filter: String,
 }
 
+/// The result for the user.
+pub(super) struct Printed {
+    /// Empty if the manifests would not be safe. `findings` then say why.
+    pub(super) text: String,
+    pub(super) findings: Findings,
+    /// What was chosen, and what is left to do.
+    pub(super) notes: Vec<String>,
+}
+
 /// The names that the templates can use.
 #[derive(Serialize)]
 struct TemplateValues<'a> {
-    target: Target,
-    /// Envoy's name for the target's listener, as YAML.
-    xds_listener: String,
-    /// Envoy's name for the target's routes, as YAML.
+    platform: &'static str,
+    /// The numbers of the stages to print.
+    stages: &'static [u8],
+    site: &'a Site,
+    /// Envoy's name for the routes of the internal listener, as YAML.
     xds_routes: String,
     state: &'a Endpoint,
     headless_service: Option<String>,
     tls: Option<StateTls<'a>>,
     image: String,
+    is_default_image: bool,
     filter_config: &'a str,
+    client_header_set_by: Option<&'a str>,
     secret_variables: Vec<SecretVariable>,
     surroundings: Surroundings,
 }
@@ -77,108 +99,145 @@ impl SecretVariable {
 }
 
 /// Writes the manifests around the filter's configuration in `file`, or around the default rules.
-pub(super) fn render(values: &Manifests, file: Option<&Document>) -> Result<String, InputError> {
-    let Manifests { platform, xds_listener, xds_routes, state, state_tls, filter, .. } = values;
+pub(super) fn print(values: &Manifests, file: Option<&Document>) -> Result<Printed, InputError> {
     check_flags(values)?;
-    let document = filter_config(values, file)?;
-    let config = document.config()?;
-    if *platform == Platform::IstioSidecar && first_execute_cluster(&config).is_some() {
+    let rules = match file {
+        Some(file) => file.clone(),
+        None => default_rules(Some(values.platform))?,
+    };
+    // Errors must point at the user's own text, so check the text before changing it.
+    let config = rules.config()?;
+    if values.platform == Platform::IstioSidecar && first_execute_cluster(&config).is_some() {
         let reason = "a sidecar has no internal listener. Use `\"execute\": { \"direct\": true }`";
         let path = "rules".to_owned();
-        return Err(InputError { path, ..InputError::whole(&document.name, reason.to_owned()) });
+        return Err(InputError { path, ..InputError::whole(&rules.name, reason.to_owned()) });
     }
-    let target = target(values)?;
-    let surroundings = Surroundings::new(&config, &document)?;
+    let plan = match &values.dump {
+        Some(dump) => dump::read(&Question {
+            dump,
+            platform: values.platform,
+            target: values.target.as_ref(),
+            rules: &rules,
+            config: &config,
+            trusts_client_header: values.client_header_set_by.is_some(),
+            is_switch: values.stage == Some(Stage::Switch),
+        })?,
+        None => assume(values, &rules, &config)?,
+    };
+    if !plan.refusals.all().is_empty() {
+        return Ok(Printed { text: String::new(), findings: plan.refusals, notes: plan.notes });
+    }
+    let mut findings = crate::check(file, None)?;
+    if values.platform != Platform::IstioSidecar {
+        check_gateway(&rules, &config, &plan.site, &mut findings);
+    }
+    let text = render(values, &plan.site, plan.rules)?;
+    Ok(Printed { text, findings, notes: plan.notes })
+}
 
-    let Target { namespace, workload, listener } = &target;
-    let usual_listener = format!("{namespace}/{workload}/{listener}");
-    let usual_routes =
-        if platform.is_istio() { format!("http.{listener}") } else { usual_listener.clone() };
+fn render(values: &Manifests, site: &Site, mut rules: Document) -> Result<String, InputError> {
+    let Manifests { state, state_tls, filter, .. } = values;
+    let platform = site.platform;
+    // Istio names the clusters of services, and balances and encrypts the way to them.
+    let cluster = platform.is_istio().then(|| format!("outbound|{}||{}", state.port, state.host));
+    rules.text = with_state(&rules.text, cluster.as_deref(), true);
+    let surroundings = Surroundings::new(&rules.config()?, &rules)?;
     let template_values = TemplateValues {
-        target,
-        xds_listener: xds_listener.as_deref().map_or(usual_listener, yaml_string),
-        xds_routes: xds_routes.as_deref().map_or(usual_routes, yaml_string),
+        platform: platform.name(),
+        stages: match values.stage {
+            Some(Stage::Prepare) => &[1],
+            Some(Stage::Switch) => &[2],
+            None => &[1, 2],
+        },
+        site,
+        xds_routes: yaml_string(&site.xds_routes),
         state,
         headless_service: headless_service(state),
         tls: state_tls.as_deref().map(|directory| StateTls::new(state, directory)),
         image: if platform.is_istio() { format!("oci://{filter}") } else { filter.clone() },
-        filter_config: document.text.trim(),
+        is_default_image: filter == IMAGE,
+        filter_config: rules.text.trim(),
+        client_header_set_by: values.client_header_set_by.as_deref(),
         secret_variables: surroundings.variables.iter().map(|it| SecretVariable::new(it)).collect(),
         surroundings,
     };
-    template::render(&format!("{}.yaml", platform.name()), &template_values)
+    template::render(platform.template(), &template_values)
 }
 
 /// Rejects the flags that mean nothing on this platform.
 fn check_flags(values: &Manifests) -> Result<(), InputError> {
-    if values.platform.is_istio() && values.state_tls.is_some() {
-        let reason = "Istio encrypts connections in the mesh itself. Omit this flag".to_owned();
-        return Err(InputError::whole("--state-tls", reason));
-    }
-    if values.platform.is_istio() && values.xds_listener.is_some() {
-        let reason = "Istio finds the listener by the port in --target. Omit this flag".to_owned();
-        return Err(InputError::whole("--xds-listener", reason));
-    }
-    Ok(())
-}
-
-/// The filter's configuration, with the way to the state that this platform needs.
-fn filter_config(values: &Manifests, file: Option<&Document>) -> Result<Document, InputError> {
-    let Manifests { platform, state, .. } = values;
-    let mut document = match file {
-        Some(file) => file.clone(),
-        None => default_rules(Some(*platform))?,
-    };
-    // Errors must point at the user's own text, so check the text before changing it.
-    let config = document.config()?;
-    if *platform != Platform::IstioSidecar {
-        document.text = with_gateway_routes(&document.text, &config);
-    }
-    // Istio names the clusters of services, and balances and encrypts the way to them.
-    let cluster = platform.is_istio().then(|| format!("outbound|{}||{}", state.port, state.host));
-    document.text = with_state(&document.text, cluster.as_deref(), true);
-    Ok(document)
-}
-
-/// Lets the rules that choose no way to execute use the gateway's routes. A direct execution would skip
-/// the rewrites and headers of these routes.
-fn with_gateway_routes(text: &str, config: &Config) -> String {
-    if !config.rules.iter().any(|rule| rule.has_default_execute) {
-        return text.to_owned();
-    }
-    let mut written: Value = serde_json::from_str(text).unwrap_or_default();
-    let written_rules = written.get_mut("rules").and_then(Value::as_array_mut);
-    for (written_rule, rule) in written_rules.into_iter().flatten().zip(&config.rules) {
-        if rule.has_default_execute {
-            written_rule["execute"]["cluster"] = json!(EXECUTE_CLUSTER);
+    let not_for_istio = [
+        ("--state-tls", values.state_tls.is_some(), "encrypts connections in the mesh itself"),
+        (
+            "--xds-listener",
+            values.xds_listener.is_some(),
+            "finds the listener by the port in --target",
+        ),
+        ("--route", !values.routes.is_empty(), "runs the filter on all routes of a port"),
+    ];
+    for (flag, is_given, why) in not_for_istio {
+        if is_given && values.platform.is_istio() {
+            return Err(InputError::whole(flag, format!("Istio {why}. Omit this flag")));
         }
     }
-    format!("{written:#}")
+    let listener = values.target.as_ref().map(|it| &it.listener);
+    match listener.filter(|it| values.platform.is_istio() && it.parse::<u16>().is_err()) {
+        Some(name) => {
+            let reason = format!("`{name}` is not a port. Write one, as istio-ingress/ingress/80");
+            Err(InputError::whole("--target", reason))
+        }
+        None => Ok(()),
+    }
 }
 
-fn target(values: &Manifests) -> Result<Target, InputError> {
-    let target = values.target.clone().unwrap_or_else(|| values.platform.example());
-    let listener = &target.listener;
-    if values.platform.is_istio() && listener.parse::<u16>().is_err() {
-        let reason = format!("`{listener}` is not a port. Write one, as istio-ingress/ingress/80");
-        return Err(InputError::whole("--target", reason));
+/// The plan without a dump, from the flags and the usual names.
+fn assume(values: &Manifests, rules: &Document, config: &Config) -> Result<dump::Plan, InputError> {
+    let platform = values.platform;
+    let target = values.target.clone().unwrap_or_else(|| platform.example());
+    let mut site = Site::assumed(platform, target, &values.routes);
+    if let (Some(name), Some(listener)) = (&values.xds_listener, site.listeners.first_mut()) {
+        listener.name.clone_from(name);
     }
-    Ok(target)
+    if let Some(name) = &values.xds_routes {
+        site.xds_routes.clone_from(name);
+    }
+    let mut refusals = Findings::default();
+    for (at, rule) in config.rules.iter().enumerate() {
+        let header = client_headers(rule).next().filter(|_| values.client_header_set_by.is_none());
+        let Some(header) = header else { continue };
+        let what = format!("`{header}` names the clients, and nothing shows what sets that header");
+        let instead =
+            format!("--envoy with the running Envoy's dump, or {}", dump::NAME_THE_SETTER);
+        refusals.add(
+            Lint::ClientForgeable,
+            rules.places()(&format!("rules[{at}].client")),
+            what,
+            instead,
+        );
+    }
+    // A direct execution would skip the rewrites and headers of a gateway's routes.
+    let count = if platform == Platform::IstioSidecar { 0 } else { config.rules.len() };
+    let text = with_choices(&rules.text, config, &vec![Choice::default(); count]);
+    let rules = Document { name: rules.name.clone(), text };
+    // The choices must not make the rules invalid.
+    rules.config()?;
+    Ok(dump::Plan { site, rules, refusals, notes: Vec::new() })
 }
 
 /// Reports the rules that the manifests of a gateway cannot execute as its routes would.
-pub(super) fn check_gateway(document: &Document, found: &mut Findings) -> Result<(), InputError> {
-    for (at, rule) in document.config()?.rules.iter().enumerate() {
+fn check_gateway(document: &Document, config: &Config, site: &Site, found: &mut Findings) {
+    for (at, rule) in config.rules.iter().enumerate() {
         let Execute::Detached { to, .. } = &rule.execute else { continue };
         let place = document.places()(&format!("rules[{at}].execute"));
-        if *to == ExecuteTo::Direct && !rule.has_default_execute {
+        let is_direct = *to == ExecuteTo::Direct && !rule.has_default_execute;
+        if is_direct && site.policies.direct_clusters.is_empty() {
             // The control plane makes the service's cluster, so no manifest removes Envoy's mark there.
             let what = "these manifests do not remove x-envoy-internal, and direct executions keep \
                         a client's header that a route would overwrite";
             let instead =
                 r#"`"cluster": "latchkey_execute"`, or a service that trusts no such header"#;
             found.add(Lint::ClientsLookInternal, place, what, instead);
-        } else if knows_clients_by_certificate(rule) {
+        } else if !is_direct && !site.is_read && knows_clients_by_certificate(rule) {
             let what = "routes cannot set headers from a client's certificate in the internal \
                         listener, so it answers these clients with 403";
             let instead =
@@ -186,7 +245,6 @@ pub(super) fn check_gateway(document: &Document, found: &mut Findings) -> Result
             found.add(Lint::HeaderLost, place, what, instead);
         }
     }
-    Ok(())
 }
 
 fn knows_clients_by_certificate(rule: &Rule) -> bool {

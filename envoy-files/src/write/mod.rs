@@ -1,16 +1,19 @@
 //! `latchkey envoy-config`: the configuration of a plain Envoy, or manifests for a control plane.
 //!
 //! All output comes from the templates in `templates/`. `bootstrap` and `manifests` collect the values
-//! for them. Tests generate Envoy's files in `deploy/` from the same templates.
+//! for them, and `dump/` reads those of a running Envoy. Tests generate Envoy's files in `deploy/` from the same templates.
 
 mod authentication;
 mod bootstrap;
+mod choices;
 mod default_rules;
+mod dump;
 mod local;
 mod manifests;
 pub(crate) mod parts;
 mod platform;
 mod routes;
+mod site;
 mod state;
 mod surroundings;
 mod template;
@@ -25,7 +28,9 @@ use bootstrap::Variant;
 pub use default_rules::default_rules;
 pub use local::{Local, local};
 pub use manifests::{IMAGE, Manifests, STATE_SERVICE};
-pub use platform::{Platform, PlatformError, Target, TargetError};
+pub use platform::{
+    Platform, PlatformError, RouteName, RouteNameError, Stage, StageError, Target, TargetError,
+};
 pub(crate) use state::TOKEN;
 
 /// Returns what `latchkey envoy-config` prints: the configuration, and what `latchkey check` finds
@@ -72,16 +77,19 @@ pub fn prints_api_keys(config: &Document) -> bool {
 }
 
 /// Returns what `latchkey envoy-config --for` prints: the manifests, and what `latchkey check` finds in the
-/// rules.
+/// rules. It prints no manifests that would be unsafe in the Envoy of the dump.
 #[must_use]
 pub fn manifests(values: &Manifests, config: Option<&Document>) -> Output {
-    printed(|| {
-        let mut findings = check(config, None)?;
-        if let Some(config) = config.filter(|_| values.platform != Platform::IstioSidecar) {
-            manifests::check_gateway(config, &mut findings)?;
-        }
-        Ok((manifests::render(values, config)?, findings))
-    })
+    let mut notes = Vec::new();
+    let mut output = printed(|| {
+        let result = manifests::print(values, config)?;
+        notes = result.notes;
+        Ok((result.text, result.findings))
+    });
+    for note in notes {
+        output.stderr += &format!("latchkey: {note}\n");
+    }
+    output
 }
 
 /// Whether the gateway of `latchkey up` asks clients for an API key.

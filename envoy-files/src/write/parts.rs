@@ -14,6 +14,20 @@ pub(crate) fn execute_listener() -> Result<Value, InputError> {
     part("execute-listener", &json!({}))
 }
 
+/// The internal listener of the manifests, without its name. It uses the control plane's `routes`.
+pub(super) fn shared_listener(
+    routes: &str,
+    ignores_certificates: bool,
+) -> Result<Value, InputError> {
+    let site = json!({ "is_read": true, "routes_ignore_certificates": ignores_certificates });
+    part("execute-listener", &json!({ "xds_routes": template::yaml_string(routes), "site": site }))
+}
+
+/// The filters before and after Latchkey that hand a request's context to that listener.
+pub(super) fn context_filters() -> Result<[Value; 2], InputError> {
+    Ok([part("context-save", &json!({}))?, part("context-remove", &json!({}))?])
+}
+
 /// The cluster `name`, which leads to the internal listener of the same name.
 pub(crate) fn execute_cluster(name: &str) -> Result<Value, InputError> {
     let mut cluster =

@@ -9,15 +9,17 @@ use serde::Serialize;
 pub enum Platform {
     /// A Gateway of Envoy Gateway.
     EnvoyGateway,
-    /// An ingress gateway of Istio.
+    /// An ingress gateway of Istio, from its Helm chart.
     IstioGateway,
+    /// A gateway that Istio makes for a Gateway of the Gateway API.
+    IstioGatewayApi,
     /// A service's sidecar of Istio.
     IstioSidecar,
 }
 
 /// The text is not a platform.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("use envoy-gateway, istio-gateway or istio-sidecar")]
+#[error("use envoy-gateway, istio-gateway, istio-gateway-api or istio-sidecar")]
 pub struct PlatformError;
 
 impl FromStr for Platform {
@@ -27,6 +29,7 @@ impl FromStr for Platform {
         match text {
             "envoy-gateway" => Ok(Self::EnvoyGateway),
             "istio-gateway" => Ok(Self::IstioGateway),
+            "istio-gateway-api" => Ok(Self::IstioGatewayApi),
             "istio-sidecar" => Ok(Self::IstioSidecar),
             _ => Err(PlatformError),
         }
@@ -34,12 +37,21 @@ impl FromStr for Platform {
 }
 
 impl Platform {
-    /// Its name on the command line, which is also that of its template.
+    /// Its name on the command line.
     pub(super) fn name(self) -> &'static str {
         match self {
             Self::EnvoyGateway => "envoy-gateway",
             Self::IstioGateway => "istio-gateway",
+            Self::IstioGatewayApi => "istio-gateway-api",
             Self::IstioSidecar => "istio-sidecar",
+        }
+    }
+
+    pub(super) fn template(self) -> &'static str {
+        match self {
+            Self::EnvoyGateway => "envoy-gateway.yaml",
+            Self::IstioGateway | Self::IstioGatewayApi => "istio-gateway.yaml",
+            Self::IstioSidecar => "istio-sidecar.yaml",
         }
     }
 
@@ -52,6 +64,7 @@ impl Platform {
         let [namespace, workload, listener] = match self {
             Self::EnvoyGateway => ["default", "eg", "http"],
             Self::IstioGateway => ["istio-ingress", "ingress", "80"],
+            Self::IstioGatewayApi => ["istio-ingress", "gateway", "80"],
             Self::IstioSidecar => ["payments", "payments", "8080"],
         }
         .map(str::to_owned);
@@ -79,10 +92,6 @@ impl FromStr for Target {
     type Err = TargetError;
 
     fn from_str(text: &str) -> Result<Self, TargetError> {
-        let is_name = |it: &str| {
-            let known = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
-            !it.is_empty() && it.bytes().all(known)
-        };
         match text.split('/').collect::<Vec<_>>()[..] {
             [namespace, workload, listener]
                 if [namespace, workload, listener].into_iter().all(is_name) =>
@@ -92,6 +101,65 @@ impl FromStr for Target {
                 Ok(Self { namespace, workload, listener })
             }
             _ => Err(TargetError),
+        }
+    }
+}
+
+fn is_name(text: &str) -> bool {
+    let known = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
+    !text.is_empty() && text.bytes().all(known)
+}
+
+/// A route of the Gateway API, as `default/payments`.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub struct RouteName {
+    pub(super) namespace: String,
+    pub(super) kind: &'static str,
+    pub(super) name: String,
+}
+
+impl RouteName {
+    pub(super) fn http(namespace: &str, name: &str) -> Self {
+        Self { namespace: namespace.to_owned(), kind: "HTTPRoute", name: name.to_owned() }
+    }
+}
+
+/// The text is not the name of a route.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("write the namespace and the name of an HTTPRoute, as default/payments")]
+pub struct RouteNameError;
+
+impl FromStr for RouteName {
+    type Err = RouteNameError;
+
+    fn from_str(text: &str) -> Result<Self, RouteNameError> {
+        let names = text.split_once('/').filter(|(space, name)| is_name(space) && is_name(name));
+        names.map(|(namespace, name)| Self::http(namespace, name)).ok_or(RouteNameError)
+    }
+}
+
+/// A part of the manifests that the user applies on its own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Stage {
+    /// Stage 1, which changes no request.
+    Prepare,
+    /// Stage 2, which switches the filter on.
+    Switch,
+}
+
+/// The text is not a stage.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("use 1 to prepare the Envoys, and then 2 to switch the filter on")]
+pub struct StageError;
+
+impl FromStr for Stage {
+    type Err = StageError;
+
+    fn from_str(text: &str) -> Result<Self, StageError> {
+        match text {
+            "1" => Ok(Self::Prepare),
+            "2" => Ok(Self::Switch),
+            _ => Err(StageError),
         }
     }
 }

@@ -37,10 +37,12 @@ pub(super) struct Surroundings {
     /// The environment variables that the filter reads.
     pub(super) variables: BTreeSet<String>,
     client_header: String,
+    /// The longest time that a client can wait for its response, rounded up.
+    longest_wait_s: u64,
     request_timeout_s: u64,
     /// Envoy's default for idle streams, unless a rule needs more.
     long_idle_timeout_s: u64,
-    buffer_bytes: u64,
+    pub(super) buffer_bytes: u64,
     /// How long a pod that stops has to wait for its executions.
     drain_s: u64,
 }
@@ -57,6 +59,7 @@ impl Surroundings {
             other_execute_clusters: other_execute_clusters(config),
             variables: secrets.chain(config.state.token_env.clone()).collect(),
             client_header: client_header(config).to_owned(),
+            longest_wait_s: longest_wait_ms(config).div_ceil(1_000),
             request_timeout_s: timeout_s(config, REQUEST_TIMEOUT_S),
             long_idle_timeout_s: timeout_s(config, LONG_IDLE_TIMEOUT_S),
             buffer_bytes: buffer_bytes(config),

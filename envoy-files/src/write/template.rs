@@ -24,6 +24,9 @@ const TEMPLATES: &[(&str, &str)] = templates![
     "default-rules.json",
     "envoy.yaml",
     "envoy-gateway.yaml",
+    "envoy-gateway/patches.yaml",
+    "envoy-gateway/proxy.yaml",
+    "envoy-gateway/wasm.yaml",
     "istio-gateway.yaml",
     "istio-sidecar.yaml",
     "by-hand/execute-listener.yaml",
@@ -36,6 +39,7 @@ const TEMPLATES: &[(&str, &str)] = templates![
     "parts/execute-cluster.yaml",
     "parts/execute-extension.yaml",
     "parts/execute-listener.yaml",
+    "parts/heading.yaml",
     "parts/istio-filter.yaml",
     "parts/jwt-cluster.yaml",
     "parts/jwt-filter.yaml",
@@ -59,6 +63,8 @@ fn environment() -> Result<Environment<'static>, minijinja::Error> {
     let mut environment = Environment::new();
     environment.set_syntax(syntax.build()?);
     environment.set_undefined_behavior(UndefinedBehavior::Strict);
+    environment.add_filter("at_least", |number: u64, least: u64| number.max(least));
+    environment.add_filter("commented", commented);
     environment.add_filter("indented", indented);
     environment.add_filter("quoted", quoted);
     environment.add_filter("yaml_list", |texts: Vec<String>| yaml_list(&texts));
@@ -79,12 +85,21 @@ fn indented(text: &str, depth: usize) -> String {
     lines
 }
 
+/// The lines of `text` as a YAML comment.
+fn commented(text: &str) -> String {
+    let mut lines = String::new();
+    for line in indented(text, 1).lines() {
+        lines += &format!("#{line}\n");
+    }
+    lines
+}
+
 /// Words that YAML reads as other types than strings.
 const NOT_STRINGS: [&str; 9] = ["true", "false", "yes", "no", "on", "off", "null", "y", "n"];
 
 /// A YAML string, with quotes if it needs them.
 pub(super) fn yaml_string(text: &str) -> String {
-    let plain = |it: char| it.is_ascii_alphanumeric() || "_-.".contains(it);
+    let plain = |it: char| it.is_ascii_alphanumeric() || "_-./".contains(it);
     let is_plain = text.starts_with(|it: char| it.is_ascii_alphabetic())
         && text.chars().all(plain)
         && !NOT_STRINGS.contains(&text.to_ascii_lowercase().as_str());

@@ -7,6 +7,7 @@ mod changes;
 mod clients;
 mod control_planes;
 mod coverage;
+mod dumps;
 mod into;
 mod listening;
 mod manifests;

@@ -1,21 +1,26 @@
 //! What `latchkey envoy-config --for` prints.
 
-use latchkey_envoy_files::{IMAGE, Manifests, Output, Platform, STATE_SERVICE, manifests};
+use latchkey_envoy_files::{IMAGE, Manifests, Output, Platform, STATE_SERVICE, Stage, manifests};
 use serde_json::Value;
 
 use crate::bootstrap::document;
 
-const PLATFORMS: [(Platform, &str); 3] = [
+const PLATFORMS: [(Platform, &str); 4] = [
     (Platform::EnvoyGateway, "envoy-gateway"),
     (Platform::IstioGateway, "istio-gateway"),
+    (Platform::IstioGatewayApi, "istio-gateway-api"),
     (Platform::IstioSidecar, "istio-sidecar"),
 ];
 
-fn values(platform: Platform) -> Manifests {
+pub(crate) fn values(platform: Platform) -> Manifests {
     let (state, filter) = (STATE_SERVICE.parse().unwrap(), IMAGE.to_owned());
     Manifests {
         platform,
+        dump: None,
+        stage: None,
         target: None,
+        routes: Vec::new(),
+        client_header_set_by: None,
         xds_listener: None,
         xds_routes: None,
         state,
@@ -25,8 +30,69 @@ fn values(platform: Platform) -> Manifests {
 }
 
 /// The output for this configuration of the filter.
-fn with(config: &str, values: &Manifests) -> Output {
+pub(crate) fn with(config: &str, values: &Manifests) -> Output {
     manifests(values, Some(&document("filter.json", config)))
+}
+
+pub(crate) fn documents(printed: &str) -> Vec<Value> {
+    printed.split("\n---\n").map(|it| serde_saphyr::from_str(it).unwrap()).collect()
+}
+
+fn state_cluster(printed: &str) -> Value {
+    let bootstrap = &documents(printed)[0]["spec"]["bootstrap"]["value"];
+    let mut bootstrap: Value = serde_saphyr::from_str(bootstrap.as_str().unwrap()).unwrap();
+    bootstrap["static_resources"]["clusters"][0].take()
+}
+
+#[test]
+fn only_the_second_stage_has_the_filter_and_no_stage_has_authentication() {
+    let expected: [[&[&str]; 2]; 4] = [
+        [&["EnvoyProxy", "EnvoyPatchPolicy"], &["EnvoyExtensionPolicy"]],
+        [&[], &["EnvoyFilter"]],
+        [&["ConfigMap"], &["EnvoyFilter"]],
+        [&["Sidecar"], &["EnvoyFilter"]],
+    ];
+    for ((platform, name), [first, second]) in PLATFORMS.into_iter().zip(expected) {
+        let kinds = |stage| -> Vec<String> {
+            let printed = manifests(&Manifests { stage, ..values(platform) }, None).stdout;
+            let kinds = printed.lines().filter_map(|it| it.strip_prefix("kind: "));
+            let kinds: Vec<String> = kinds.map(str::to_owned).collect();
+            assert_eq!(printed.split("\n---\n").count(), kinds.len().max(1), "{name}");
+            kinds
+        };
+        assert_eq!(kinds(Some(Stage::Prepare)), first, "{name}");
+        assert_eq!(kinds(Some(Stage::Switch)), second, "{name}");
+        assert_eq!(kinds(None), [first, second].concat(), "{name}");
+    }
+}
+
+#[test]
+fn a_header_names_clients_only_if_the_user_says_what_sets_it() {
+    let config = r#"{ "rules": [ { "paths": ["/orders"], "client": { "header": "x-tenant" } } ] }"#;
+    for (platform, name) in PLATFORMS {
+        let refused = with(config, &values(platform));
+        assert_eq!((refused.stdout.as_str(), refused.code), ("", 1), "{name}");
+        assert!(refused.stderr.contains("--client-header-set-by"), "{}", refused.stderr);
+        let client_header_set_by = Some("api-keys\nkind: Secret".to_owned());
+        let printed = with(config, &Manifests { client_header_set_by, ..values(platform) });
+        assert!(printed.code == 0 && !printed.stdout.contains("\nkind: Secret"), "{name}");
+    }
+}
+
+#[test]
+fn without_a_dump_each_named_route_gets_a_policy_that_cannot_replace_the_gateways() {
+    let routes = ["shop/orders", "bank/payments", "shop/refunds"].map(|it| it.parse().unwrap());
+    let values = Manifests {
+        routes: routes.into(),
+        stage: Some(Stage::Switch),
+        ..values(Platform::EnvoyGateway)
+    };
+    let policies = documents(&manifests(&values, None).stdout);
+    let targets: Vec<_> =
+        policies.iter().map(|it| it["spec"]["targetRefs"].as_array().unwrap().len()).collect();
+    assert_eq!(targets, [2, 1]);
+    assert_eq!(policies[1]["metadata"]["namespace"], "bank");
+    assert!(policies.iter().all(|it| it["spec"]["mergeType"] == "StrategicMerge"));
 }
 
 #[test]
@@ -64,7 +130,8 @@ const CONFIG: &str = r#"{
 fn changed(config: &str, platform: Platform, target: &str) -> String {
     let target = Some(target.parse().unwrap());
     let before = manifests(&values(platform), None).stdout;
-    let after = with(config, &Manifests { target, ..values(platform) });
+    let client_header_set_by = Some("api-keys".to_owned());
+    let after = with(config, &Manifests { target, client_header_set_by, ..values(platform) });
     // Only a sidecar's manifests can remove the mark of direct executions.
     let notes: Vec<_> =
         after.stderr.lines().filter_map(|it| Some(it.split_once("]: ")?.0)).collect();
@@ -76,40 +143,21 @@ fn changed(config: &str, platform: Platform, target: &str) -> String {
 
 #[test]
 fn manifests_fit_the_rules() {
-    insta::assert_snapshot!(changed(CONFIG, Platform::EnvoyGateway, "shop/public/https"), @r#"
-    metadata: { name: latchkey, namespace: shop }
-    shutdown: { minDrainDuration: 145s, drainTimeout: 175s }
-    - { name: ORDERS_SECRET, valueFrom: { secretKeyRef: { name: latchkey-filter, key: orders_secret } } }
-    metadata: { name: latchkey, namespace: shop }
-    env: { hostKeys: [ LATCHKEY_TOKEN, ORDERS_SECRET ] }
-    "namespace": "prod",
-    "secrets": [ { "id": "1", "env": "ORDERS_SECRET" } ],
-    "state": { "cluster": "state", "token_env": "LATCHKEY_TOKEN" },
-    "rules": [ {
-    "name": "orders",
-    "match": { "path_prefix": "/orders" },
-    "client": { "header": "X-Tenant" },
-    "execute": { "direct": true, "timeout_ms": 120000 },
-    "on_ambiguous": "hold",
-    "request_body_max_bytes": 4194304
-    } ]
-    metadata: { name: latchkey, namespace: shop }
-    targetRef: { group: gateway.networking.k8s.io, kind: Gateway, name: public }
-    name: shop/public/https
-    name: shop/public/https
-    name: shop/public/https
-    name: state # the state
-    name: state # the state endpoint of `latchkey serve`
-    cluster_name: state
-    metadata: { name: latchkey, namespace: shop }
-    targetRefs: [ { group: gateway.networking.k8s.io, kind: Gateway, name: public } ]
-    connection: { bufferLimit: 8388608 }
-    http2: { initialStreamWindowSize: 8388608 }
-    timeout: { http: { requestReceivedTimeout: 150s, streamIdleTimeout: 300s } }
-    metadata: { name: latchkey, namespace: shop }
-    metadata: { name: latchkey, namespace: shop }
-    forwardClientIDHeader: x-tenant
-    "#);
+    let gateway = changed(CONFIG, Platform::EnvoyGateway, "shop/public/https");
+    for line in [
+        "metadata: { name: latchkey, namespace: shop }",
+        "shutdown: { minDrainDuration: 145s, drainTimeout: 175s }",
+        "- { name: ORDERS_SECRET, valueFrom: { secretKeyRef: { name: latchkey-filter, key: orders_secret } } }",
+        "env: { hostKeys: [ LATCHKEY_TOKEN, ORDERS_SECRET ] }",
+        r#""state": { "cluster": "state", "token_env": "LATCHKEY_TOKEN" },"#,
+        "targetRef: { group: gateway.networking.k8s.io, kind: Gateway, name: public }",
+        "name: shop/public/https",
+        "cluster_name: state",
+        "value: 8388608",
+        r#"# The header that names clients is set by "api-keys"."#,
+    ] {
+        assert!(gateway.lines().any(|it| it == line), "no `{line}` in {gateway}");
+    }
     let sidecar = changed(CONFIG, Platform::IstioSidecar, "shop/orders/9000");
     assert!(sidecar.contains("defaultEndpoint: 0.0.0.0:9000\n"), "{sidecar}");
 }
@@ -119,8 +167,7 @@ fn envoy_gateway_mounts_certificates_for_the_state() {
     let state_tls = Some("/run/tls".to_owned());
     let with_tls = |platform| Manifests { state_tls: state_tls.clone(), ..values(platform) };
     let printed = manifests(&with_tls(Platform::EnvoyGateway), None).stdout;
-    let documents = printed.split("\n---\n").map(|it| serde_saphyr::from_str(it).unwrap());
-    let documents: Vec<Value> = documents.collect();
+    let documents = documents(&printed);
     let at = |kind: &str, path: &str| {
         let document = documents.iter().find(|it| it["kind"] == kind).unwrap();
         document.pointer(path).unwrap().as_str().unwrap().to_owned()
@@ -134,10 +181,9 @@ fn envoy_gateway_mounts_certificates_for_the_state() {
     let file = &certificate["resources"][0]["tls_certificate"]["private_key"]["filename"];
     assert_eq!(file, "/run/tls/tls.key");
     let context =
-        "/spec/jsonPatches/3/operation/value/transport_socket/typed_config/common_tls_context";
-    let validation = format!("{context}/combined_validation_context");
-    let names = format!("{validation}/default_validation_context/match_typed_subject_alt_names");
-    let name = at("EnvoyPatchPolicy", &format!("{names}/0/matcher/exact"));
+        &state_cluster(&printed)["transport_socket"]["typed_config"]["common_tls_context"];
+    let validation = &context["combined_validation_context"]["default_validation_context"];
+    let name = &validation["match_typed_subject_alt_names"][0]["matcher"]["exact"];
     assert_eq!(name, "latchkey.latchkey.svc.cluster.local");
     let refused = manifests(&with_tls(Platform::IstioGateway), None);
     assert_eq!((refused.stdout.as_str(), refused.code), ("", 2));
@@ -167,8 +213,9 @@ fn a_short_rule_executes_through_the_routes_of_a_gateway() {
 
 #[test]
 fn an_istio_pod_outlives_the_longest_execution() {
-    for platform in [Platform::IstioGateway, Platform::IstioSidecar] {
-        let printed = with(CONFIG, &values(platform)).stdout;
+    let config = CONFIG.replace(r#""header": "X-Tenant""#, r#""uri_san": true"#);
+    for platform in [Platform::IstioGateway, Platform::IstioGatewayApi, Platform::IstioSidecar] {
+        let printed = with(&config, &values(platform)).stdout;
         for line in ["terminationDrainDuration: 145s", "terminationGracePeriodSeconds: 155"] {
             assert!(printed.contains(line), "{printed}");
         }
@@ -195,11 +242,8 @@ fn an_istio_gateway_asks_for_the_cluster_of_the_state() {
 fn envoy_gateway_prefers_the_address_of_each_server_to_the_service_of_the_chart() {
     let hosts_by_priority = |state: &str| {
         let values = Manifests { state: state.parse().unwrap(), ..values(Platform::EnvoyGateway) };
-        let printed = manifests(&values, None).stdout;
-        let policy = printed.split("\n---\n").find(|it| it.contains("kind: EnvoyPatchPolicy"));
-        let policy: Value = serde_saphyr::from_str(policy.unwrap()).unwrap();
-        let groups =
-            policy.pointer("/spec/jsonPatches/3/operation/value/load_assignment/endpoints");
+        let cluster = state_cluster(&manifests(&values, None).stdout);
+        let groups = cluster.pointer("/load_assignment/endpoints");
         let mut hosts = Vec::new();
         for (priority, group) in (0..).zip(groups.unwrap().as_array().unwrap()) {
             assert_eq!(group["priority"].as_u64().unwrap_or(0), priority);

@@ -2,6 +2,7 @@
 
 mod files;
 mod into;
+mod platform;
 mod replace;
 
 use std::net::SocketAddr;
@@ -24,7 +25,8 @@ const EXIT_UNUSABLE: u8 = 2;
 
 pub(crate) const HELP: &str = "\
 Exit codes are those of `latchkey check`. Exit code 1 still prints the configuration, except with --into,
-where it means that nothing was printed or changed. Exit code 2 also means that a file could not be written.
+where it means that nothing was printed or changed. --for prints nothing if the manifests would be unsafe.
+Exit code 2 also means that a file could not be written.
 
 Clients' API keys come from LATCHKEY_API_KEYS, as CLIENT:KEY,CLIENT:KEY. Without it, a gateway on loopback
 takes the public keys of the manual, and any other gets a random key in latchkey.env.
@@ -36,6 +38,7 @@ Examples:
   latchkey envoy-config > new-envoy.yaml
   latchkey envoy-config --upstream payments.internal:8080 --state latchkey.internal:7070
   latchkey envoy-config --config filter.json --filter /etc/envoy/latchkey_plugin.wasm
+  latchkey envoy-config --for envoy-gateway --envoy http://127.0.0.1:19000 --config rules.json --stage 1
   latchkey envoy-config --for envoy-gateway --target default/eg/http --state-tls /run/tls
   latchkey envoy-config --for istio-gateway --target istio-ingress/ingress/80 --config filter.json
   latchkey envoy-config --for istio-sidecar --target payments/payments/8080";
@@ -43,7 +46,7 @@ Examples:
 /// The arguments of `envoy-config`.
 #[derive(Args, Debug)]
 pub struct EnvoyConfigArguments {
-    /// Print manifests for envoy-gateway, istio-gateway or istio-sidecar
+    /// Print manifests for envoy-gateway, istio-gateway, istio-gateway-api or istio-sidecar
     #[arg(long = "for", value_name = "PLATFORM", conflicts_with_all = ["listen", "upstream"])]
     pub platform: Option<Platform>,
 
@@ -99,6 +102,9 @@ pub struct EnvoyConfigArguments {
     order: OrderArguments,
 
     #[command(flatten)]
+    control_plane: platform::PlatformArguments,
+
+    #[command(flatten)]
     existing: into::IntoArguments,
 }
 
@@ -134,8 +140,25 @@ fn print(arguments: EnvoyConfigArguments, rules: &Document) -> Output {
     };
     if let Some(platform) = arguments.platform {
         let EnvoyConfigArguments { target, xds_listener, xds_routes, .. } = arguments;
-        let values =
-            Manifests { platform, target, xds_listener, xds_routes, state, state_tls, filter };
+        let platform::PlatformArguments { envoy, stage, route, client_header_set_by } =
+            arguments.control_plane;
+        let dump = match envoy.as_deref().map(Document::read_envoy).transpose() {
+            Ok(dump) => dump,
+            Err(error) => return unusable(&error.to_string()),
+        };
+        let values = Manifests {
+            platform,
+            dump,
+            stage,
+            target,
+            routes: route,
+            xds_listener,
+            xds_routes,
+            client_header_set_by,
+            state,
+            state_tls,
+            filter,
+        };
         return manifests(&values, Some(rules));
     }
     let needs_filter = filter == FILTER_FILE;

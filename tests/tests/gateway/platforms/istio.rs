@@ -1,6 +1,9 @@
 //! How Istio translates its `EnvoyFilter`.
 
+use std::net::SocketAddr;
+
 use anyhow::{Context as _, bail, ensure};
+use latchkey_tests::tools::{Tools, program};
 use serde_json::{Value, json};
 
 use crate::platforms::Surroundings;
@@ -18,7 +21,21 @@ pub(crate) fn bootstrap() -> Resources {
         "name": "envoy.bootstrap.internal_listener",
         "typed_config": { "@type": format!("type.googleapis.com/{kind}") },
     });
-    Resources { bootstrap: json!({ "bootstrap_extensions": [extension] }), ..Resources::default() }
+    let labels = json!({ "istio": "ingress", "app": "payments" });
+    let node = json!({ "metadata": { "NAMESPACE": "shop", "LABELS": labels } });
+    let bootstrap = json!({ "node": node, "bootstrap_extensions": [extension] });
+    Resources { bootstrap, ..Resources::default() }
+}
+
+/// Checks that the dump of the running Envoy at `source` gives manifests with nothing left to change.
+pub(crate) fn check_dump(platform: &str, source: &str, state: SocketAddr) -> anyhow::Result<()> {
+    let mut print = program(&Tools::find()?.latchkey);
+    print.args(["envoy-config", "--for", platform, "--envoy", source, "--stage", "2"]);
+    let printed = print.args(["--state", &state.to_string(), "--filter", "filter:1"]).output()?;
+    ensure!(printed.status.success(), "{}", String::from_utf8_lossy(&printed.stderr));
+    let text = String::from_utf8(printed.stdout)?;
+    ensure!(!text.contains("CHANGE") && text.contains("namespace: shop"), "{text}");
+    Ok(())
 }
 
 /// Applies the patches of the `EnvoyFilter` to the only listener, and then adds resources.

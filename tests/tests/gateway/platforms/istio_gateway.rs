@@ -53,7 +53,7 @@ pub(crate) fn translate(
     let retries = "connect-failure,refused-stream,unavailable,cancelled,retriable-status-codes";
     let route = json!({
         "match": { "prefix": "/", "case_sensitive": true },
-        "request_headers_to_add": verified_headers(),
+        "request_headers_to_add": verified_headers("payload"),
         "route": {
             "cluster": name,
             "timeout": "0s",

@@ -16,8 +16,11 @@ mod failed_vm;
 mod istio;
 mod istio_gateway;
 mod istio_sidecar;
+mod patches;
+mod published;
 mod requests;
 mod resources;
+mod steps;
 mod updates;
 
 use resources::Resources;
@@ -84,14 +87,19 @@ fn alone(printed: &[Value], _: &Surroundings) -> anyhow::Result<Resources> {
     Ok(Resources { bootstrap, ..Resources::default() })
 }
 
-async fn on_every_envoy(platform: Platform) {
+/// Runs a server without gateways. If it `needs_token`, it has those of [`updates::tokens`].
+async fn with_tokens(needs_token: bool, test: impl AsyncFnOnce(&mut Stage) -> anyhow::Result<()>) {
     let tokens = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(tokens.path(), updates::tokens()).unwrap();
     let flag = &*format!("--token-file={}", tokens.path().display()).leak();
-    // Without a control plane, a filter sends no token to a server on its own machine.
-    let flags: &[&str] = if platform.name == "envoy" { &[] } else { vec![flag].leak() };
+    let flags: &[&str] = if needs_token { vec![flag].leak() } else { &[] };
     let options = Options { gateways: 0, flags, ..Options::on(StoreKind::Sqlite) };
-    Stage::prove(options, async |stage| {
+    Stage::prove(options, test).await;
+}
+
+async fn on_every_envoy(platform: Platform) {
+    // Without a control plane, a filter sends no token to a server on its own machine.
+    with_tokens(platform.name != "envoy", async |stage| {
         let versions = versions();
         ensure!(!versions.is_empty(), "docs/platforms.md has no versions");
         for version in versions {
@@ -167,6 +175,9 @@ async fn play(stage: &Stage, platform: &Platform, version: &str) -> anyhow::Resu
         "latchkey check: {findings}{}",
         String::from_utf8_lossy(&checked.stderr)
     );
+    if platform.name.starts_with("istio") && is_newest {
+        istio::check_dump(platform.name, &source, state)?;
+    }
     if let Some(listeners) = &listeners {
         let replaced = listeners.replace_token_and_secret(stage, client, &name).await;
         replaced.with_context(|| envoy.log_end())?;

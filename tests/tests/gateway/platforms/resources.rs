@@ -113,7 +113,9 @@ pub(crate) fn authorisation() -> Value {
 }
 
 /// The headers that a route sets from what only the first listener knows.
-pub(crate) fn verified_headers() -> Value {
+pub(crate) fn verified_headers(payload: &str) -> Value {
+    let claim =
+        |name: &str| format!("%DYNAMIC_METADATA(envoy.filters.http.jwt_authn:{payload}:{name})%");
     let header = |key: &str, value: &str| {
         json!({
             "header": { "key": key, "value": value },
@@ -121,8 +123,8 @@ pub(crate) fn verified_headers() -> Value {
         })
     };
     json!([
-        header("x-user", "%DYNAMIC_METADATA(envoy.filters.http.jwt_authn:payload:sub)%"),
-        header("x-roles", "%DYNAMIC_METADATA(envoy.filters.http.jwt_authn:payload:roles)%"),
+        header("x-user", &claim("sub")),
+        header("x-roles", &claim("roles")),
         header("x-address", "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%"),
     ])
 }

@@ -11,6 +11,8 @@ use latchkey_tests::stage::Stage;
 use latchkey_tests::wait::until;
 use serde_json::{Value, json};
 
+use crate::platforms::istio_gateway::token;
+
 /// The token that the stage gives to Envoy, and the one that replaces it.
 const OLD_TOKEN: &str = "0123456789abcdef0123456789abcdef";
 const NEW_TOKEN: &str = "ffeeddccbbaa99887766554433221100";
@@ -60,7 +62,7 @@ impl Listeners {
         name: &str,
     ) -> anyhow::Result<()> {
         let slow = format!("{name}-old-token");
-        let request = pay("/payments/on-approval", &slow);
+        let request = pay("/payments/on-approval", &slow).header("authorization", token());
         let running = tokio::spawn(async move { request.send(to).await });
         until("the payment has begun", async || Ok(stage.executions(&slow).await?.pop())).await?;
         self.push(|plugin| {
@@ -75,7 +77,7 @@ impl Listeners {
         })
         .await?;
         // The old filter would replay this key.
-        let request = pay("/payments", name);
+        let request = pay("/payments", name).header("authorization", token());
         let first = request.send(to).await?;
         check_status(&first, 201)?;
         check_replay(&first, &request.send(to).await?)?;

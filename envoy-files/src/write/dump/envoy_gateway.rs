@@ -1,0 +1,239 @@
+//! The names and policies in a dump of an Envoy that Envoy Gateway configures.
+//!
+//! Sources in Envoy Gateway 1.7 to 1.9: `irRoutePrefix` and `irConfigName` in `internal/gatewayapi/helpers.go`,
+//! `buildListenerMetadata` in `listener.go` there, and `BuildProxyArgs` in `internal/infrastructure/common`.
+
+use std::collections::BTreeSet;
+
+use latchkey_core::config::{Execute, ExecuteTo};
+
+use super::mode::{NOT_INTERNAL, direct_clusters};
+use super::question::Question;
+use super::scope::{Scope, check_reached, guarded_routes, is_ours, of_control_plane};
+use crate::input::{Document, InputError};
+use crate::node::Node;
+use crate::read::{Filter, Gateway, Inner, Route, http_options};
+use crate::write::platform::{Platform, RouteName, Target};
+use crate::write::site::{Backends, Policies, Routes, Site, earlier_filters};
+use crate::write::surroundings::{Surroundings, first_execute_cluster};
+
+/// The minor versions of the Envoys that come with Envoy Gateway 1.8 and 1.9. If a user runs a newer Envoy
+/// than that, Kubernetes rejects the fields that we add, and nothing changes.
+const WITH_1_8: u64 = 38;
+const WITH_1_9: u64 = 39;
+
+/// The values in our `BackendTrafficPolicy`.
+const IDLE_TIMEOUT_MS: u64 = 4_000;
+const CONNECTIONS_MAX: u64 = 16_384;
+
+pub(super) fn read<'a>(
+    question: &Question<'_>,
+    gateway: &'a Gateway<'a>,
+) -> Result<(Scope<'a>, Site), InputError> {
+    let (scope, names) = scope(question, gateway)?;
+    check_reached(question, &scope)?;
+    let version = "node.user_agent_build_version.version.minor_number";
+    let minor = gateway.bootstrap.as_ref().and_then(|it| it.number(version)).unwrap_or_default();
+    let mut policies = Policies {
+        merges_proxy: minor >= WITH_1_8,
+        merges_extensions: minor >= WITH_1_9,
+        earlier_filters: earlier_filters(minor >= WITH_1_8),
+        backends: backends(&scope, &names),
+        ..Policies::default()
+    };
+    check_wasm_order(question, gateway, &policies.earlier_filters)?;
+    let mut filtered = names;
+    for (name, filter) in extensions(&scope) {
+        // A merge replaces each list that both policies have.
+        if !policies.merges_extensions || filter.kind == "Wasm" {
+            filtered.remove(&name);
+            policies.to_extend.extend(policy_of(filter));
+        }
+    }
+    policies.filtered = Routes::by_namespace(&filtered);
+    let listeners = scope.listeners(|it| it.listener_name().to_owned());
+    let assumed = Site::assumed(Platform::EnvoyGateway, target(question, &scope)?, &[]);
+    Ok((scope, Site { is_read: true, listeners, policies, ..assumed }))
+}
+
+/// A policy targets a whole `HTTPRoute`, so the filter runs on all its rules, and in all its listeners.
+fn scope<'a>(
+    question: &Question<'_>,
+    gateway: &'a Gateway<'a>,
+) -> Result<(Scope<'a>, BTreeSet<RouteName>), InputError> {
+    let all = of_control_plane(gateway);
+    let mut names = BTreeSet::new();
+    for route in all.iter().flat_map(|it| guarded_routes(gateway, it, question.config)) {
+        names.insert(name_of(&route).ok_or_else(|| {
+            question.error(format!(
+                "the route {} takes guarded requests, and does not come from an HTTPRoute or a \
+                 GRPCRoute of Envoy Gateway. Check --for, or narrow the rule's paths",
+                route.node.path()
+            ))
+        })?);
+    }
+    let (mut managers, mut enabled) = (Vec::new(), Vec::new());
+    for manager in all {
+        let mut routes = gateway.all_routes(manager).unwrap_or_default();
+        routes.retain(|route| name_of(route).is_some_and(|it| names.contains(&it)));
+        if !routes.is_empty() {
+            managers.push(manager);
+            enabled.extend(routes);
+        }
+    }
+    Ok((Scope { gateway, managers, enabled: Some(enabled) }, names))
+}
+
+/// Reads a name such as `httproute/default/payments/rule/0/match/0/www_example_com`.
+fn name_of(route: &Route<'_>) -> Option<RouteName> {
+    let mut parts = route.node.text("name")?.split('/');
+    let kind = match parts.next()? {
+        "httproute" => "HTTPRoute",
+        "grpcroute" => "GRPCRoute",
+        _ => return None,
+    };
+    Some(RouteName { kind, namespace: parts.next()?.to_owned(), name: parts.next()?.to_owned() })
+}
+
+/// Reads `default/waf` in `envoy.filters.http.wasm/envoyextensionpolicy/default/waf/wasm/0`.
+fn policy_of(filter: &Filter<'_>) -> Option<String> {
+    let (_, rest) = filter.name().split_once("/envoyextensionpolicy/")?;
+    Some(rest.split('/').take(2).collect::<Vec<_>>().join("/"))
+}
+
+/// The filters that the user's extension policies run on routes that get Latchkey.
+fn extensions<'a>(scope: &Scope<'a>) -> Vec<(RouteName, &'a Filter<'a>)> {
+    let mut all = Vec::new();
+    for manager in &scope.managers {
+        let routes = scope.gateway.all_routes(manager).unwrap_or_default();
+        for filter in manager.filters.iter().filter(|it| !is_ours(it) && policy_of(it).is_some()) {
+            let running = routes.iter().filter(|it| scope.runs_on(it) && it.runs(filter));
+            all.extend(running.filter_map(name_of).map(|name| (name, filter)));
+        }
+    }
+    all
+}
+
+/// `filterOrder` can only move all Wasm filters together. One of the user's might set a header that a rate
+/// limit reads, so only the user can decide to move it.
+fn check_wasm_order(
+    question: &Question<'_>,
+    gateway: &Gateway<'_>,
+    earlier: &[&str],
+) -> Result<(), InputError> {
+    for manager in of_control_plane(gateway) {
+        let mut filters = manager.filters.iter().skip_while(|it| it.kind != "Wasm" || is_ours(it));
+        let Some(wasm) = filters.next() else { continue };
+        let passed = filters.find(|it| earlier.iter().any(|kind| it.name().starts_with(kind)));
+        if let Some(passed) = passed {
+            return Err(question.error(format!(
+                "Latchkey has to run after `{}`, and that would move your filter `{}` too. If your \
+                 filter works there, move it with `filterOrder` in your EnvoyProxy, and run this \
+                 again. See docs/platforms.md#your-own-policies",
+                passed.name(),
+                wasm.name()
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// The Gateway, which each virtual host has in its metadata.
+fn target(question: &Question<'_>, scope: &Scope<'_>) -> Result<Target, InputError> {
+    let gateway = scope.gateway;
+    let configs = of_control_plane(gateway).into_iter().filter_map(|it| gateway.route_config(it));
+    let hosts = configs.flat_map(|it| it.items("virtual_hosts"));
+    let sources = hosts.flat_map(|it| it.items("metadata.filter_metadata.envoy-gateway.resources"));
+    let names: BTreeSet<_> =
+        sources.filter_map(|it| it.text("namespace").zip(it.text("name"))).collect();
+    // The Envoys' own cluster is `NAMESPACE/NAME` for a Gateway, and only `NAME` for a GatewayClass.
+    let own =
+        gateway.bootstrap.as_ref().and_then(|it| it.text("cluster_manager.local_cluster_name"));
+    let is_merged = names.len() > 1 || own.is_some_and(|it| !it.contains('/'));
+    match names.first().filter(|_| !is_merged) {
+        Some((namespace, name)) => question.confirm(namespace, name),
+        None => Err(question.error(
+            "this Envoy does not belong to one Gateway. The manifests do not support `mergeGateways`, \
+             so give the guarded Gateway a GatewayClass of its own",
+        )),
+    }
+}
+
+/// Our settings for the services' clusters, except those that the user has made.
+fn backends(scope: &Scope<'_>, names: &BTreeSet<RouteName>) -> Backends {
+    let cluster_names = scope.enabled.iter().flatten().flat_map(Route::clusters);
+    let clusters: Vec<_> = cluster_names.filter_map(|it| scope.gateway.cluster(it)).collect();
+    let sets_idle_timeout = clusters.iter().all(|cluster| {
+        let field = "common_http_protocol_options.idle_timeout";
+        let timeout = http_options(cluster).and_then(|it| it.milliseconds(field));
+        timeout.is_none_or(|it| it == IDLE_TIMEOUT_MS)
+    });
+    let is_free = |it: Node<'_>| {
+        let limits = ["max_connections", "max_pending_requests", "max_requests"];
+        limits.iter().all(|field| it.number(field).is_none_or(|max| max == CONNECTIONS_MAX))
+    };
+    let sets_circuit_breaker =
+        clusters.iter().flat_map(|it| it.items("circuit_breakers.thresholds")).all(is_free);
+    let is_needed = sets_idle_timeout || sets_circuit_breaker;
+    let routes = Routes::by_namespace(names.iter().filter(|_| is_needed));
+    Backends { routes, sets_idle_timeout, sets_circuit_breaker }
+}
+
+/// Adds what depends on the final `rules`.
+pub(super) fn finish(
+    question: &Question<'_>,
+    scope: &Scope<'_>,
+    rules: &Document,
+    site: &mut Site,
+    notes: &mut Vec<String>,
+) -> Result<(), InputError> {
+    let config = rules.config()?;
+    let direct = config.rules.iter();
+    let direct =
+        direct.filter(|it| matches!(it.execute, Execute::Detached { to: ExecuteTo::Direct, .. }));
+    site.policies.direct_clusters = direct_clusters(scope, direct);
+    let policies: BTreeSet<_> = extensions(scope).iter().filter_map(|it| policy_of(it.1)).collect();
+    for policy in policies {
+        notes.push(if site.policies.to_extend.contains(&policy) {
+            format!(
+                "the routes of your EnvoyExtensionPolicy {policy} stay unguarded until you add the \
+                 entry that stage 2 has in a comment. A policy of ours would replace yours"
+            )
+        } else {
+            format!(
+                "stage 2 merges with your EnvoyExtensionPolicy {policy} if that targets the Gateway. \
+                 If it targets the route, add the printed `wasm` entry to it instead"
+            )
+        });
+    }
+    match lacks_of_first_stage(scope, rules, site)?.filter(|_| question.is_switch) {
+        Some(lack) => Err(question.error(format!(
+            "{lack}, so stage 2 would make payments fail. Finish stage 1, wait for the new pods, \
+             and read one of them. See docs/platforms.md#envoy-gateway"
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// The first part of stage 1 that has not reached this Envoy.
+fn lacks_of_first_stage(
+    scope: &Scope<'_>,
+    rules: &Document,
+    site: &Site,
+) -> Result<Option<&'static str>, InputError> {
+    let (gateway, config) = (scope.gateway, rules.config()?);
+    let buffer_bytes = Surroundings::new(&config, rules)?.buffer_bytes;
+    let mut clusters =
+        gateway.bootstrap.iter().flat_map(|it| it.items("static_resources.clusters"));
+    if !clusters.any(|it| it.text("name") == Some(&config.state.cluster)) {
+        return Ok(Some("this Envoy does not have the fields of the EnvoyProxy"));
+    }
+    let has_listener = |name| matches!(gateway.inner(name), Inner::Managers(_));
+    let removes_mark = |name: &str| {
+        gateway.cluster(name).is_some_and(|it| it.value().to_string().contains(NOT_INTERNAL))
+    };
+    let is_patched = site.listeners.iter().all(|it| it.buffer_bytes >= buffer_bytes)
+        && first_execute_cluster(&config).is_none_or(has_listener)
+        && site.policies.direct_clusters.iter().all(|it| removes_mark(&it.name));
+    Ok((!is_patched).then_some("this Envoy does not have the patches of the EnvoyPatchPolicy"))
+}

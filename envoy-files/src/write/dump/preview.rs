@@ -1,0 +1,181 @@
+//! Puts Latchkey into a copy of the dump, and refuses what `latchkey check` would report after stage 2.
+
+use latchkey_core::config::Config;
+use serde_json::{Value, json};
+
+use super::mode::providers;
+use super::question::Question;
+use super::scope::{Scope, is_ours};
+use crate::finding::{Finding, Findings};
+use crate::input::{Document, InputError};
+use crate::lint::{Lint, Severity};
+use crate::node::Node;
+use crate::read::{Filter, Manager};
+use crate::write::authentication::client_headers;
+use crate::write::choices::EXECUTE_CLUSTER;
+use crate::write::parts;
+use crate::write::site::Site;
+use crate::write::surroundings::first_execute_cluster;
+
+/// The way out if only the user knows what sets a header.
+pub(in crate::write) const NAME_THE_SETTER: &str = "--client-header-set-by with the name of what \
+    overwrites that header in every request. If nothing does, know clients by `jwt_claim` or `uri_san`";
+
+const FILTER: &str = "latchkey";
+
+/// Errors that the manifests mend with parts that the copy does not get.
+const MENDED: [Lint; 4] = [
+    Lint::BufferTooSmallToStore,
+    Lint::ClusterMissing,
+    Lint::EnvironmentNotPassed,
+    Lint::InternalListenersOff,
+];
+
+/// Why the manifests for `rules` would not be safe in the Envoy of `dump`.
+pub(super) fn refusals(
+    question: &Question<'_>,
+    scope: &Scope<'_>,
+    dump: &Value,
+    site: &Site,
+    rules: &Document,
+) -> Result<Findings, InputError> {
+    let config = rules.config()?;
+    let mut copy = dump.clone();
+    let execute_cluster = first_execute_cluster(&config);
+    add_filters(&mut copy, scope, rules, execute_cluster.is_some())?;
+    if let Some(cluster) = execute_cluster {
+        add_listener(&mut copy, scope, site, cluster)?;
+    }
+    let copy = Document { name: question.dump.name.clone(), text: copy.to_string() };
+    let is_trusted = question.trusts_client_header || tokens_set_headers(scope, &config);
+    let mut refusals = Findings::default();
+    for Finding { lint, place, what, instead, .. } in crate::check(None, Some(&copy))?.all() {
+        // A sidecar's stage 1 gives the cluster an address.
+        let is_mended =
+            MENDED.contains(lint) || (*lint == Lint::DirectWithoutAddress && !question.is_switch);
+        let place = scope.gateway.place(&place.path, place.listener.as_deref());
+        if *lint == Lint::ClientUnproven && !is_trusted {
+            let what = format!("{what}, and the dump does not show what sets that header");
+            refusals.add(Lint::ClientForgeable, place, what, NAME_THE_SETTER);
+        } else if lint.severity() == Severity::Error && !is_mended {
+            refusals.add(*lint, place, what, instead);
+        }
+    }
+    Ok(refusals)
+}
+
+/// Whether each guarded route verifies a token, and sets the rule's headers from its claims.
+fn tokens_set_headers(scope: &Scope<'_>, config: &Config) -> bool {
+    let sets = |provider: &Node<'_>, header: &str| {
+        let mut claims = provider.items("claim_to_headers").into_iter();
+        claims
+            .any(|it| it.text("header_name").is_some_and(|name| name.eq_ignore_ascii_case(header)))
+    };
+    for rule in &config.rules {
+        for (manager, route) in scope.routes(rule) {
+            let providers = providers(manager, &route, rule);
+            let is_set =
+                |header| !providers.is_empty() && providers.iter().all(|it| sets(it, header));
+            if !client_headers(rule).all(is_set) {
+                return false;
+            }
+        }
+    }
+    true
+}
+
+/// Makes Latchkey the last filter before the router, and takes out an earlier installation.
+fn add_filters(
+    copy: &mut Value,
+    scope: &Scope<'_>,
+    rules: &Document,
+    has_listener: bool,
+) -> Result<(), InputError> {
+    let mut ours = vec![filter(rules, scope.enabled.is_some())];
+    if has_listener {
+        let [save, remove] = parts::context_filters()?;
+        ours.insert(0, save);
+        ours.push(remove);
+    }
+    let is_outer = |it: &&Manager<'_>| it.listener_name() != EXECUTE_CLUSTER;
+    for manager in scope.gateway.managers.iter().filter(is_outer) {
+        let Some(list) = manager.node.get("http_filters") else { continue };
+        let value = |it: &Filter<'_>| it.node.value().clone();
+        let mut filters: Vec<Value> =
+            manager.filters.iter().filter(|it| !is_ours(it)).map(value).collect();
+        if scope.managers.iter().any(|it| std::ptr::eq(*it, manager)) {
+            let router = filters.pop();
+            filters.extend(ours.iter().cloned().chain(router));
+        }
+        change(copy, &list, |it| *it = filters.into());
+    }
+    for route in scope.enabled.iter().flatten() {
+        let enabled = json!({ "@type": "type.googleapis.com/envoy.config.route.v3.FilterConfig" });
+        match route.node.get("typed_per_filter_config").filter(|it| it.value().is_object()) {
+            Some(all) => change(copy, &all, |it| it[FILTER] = enabled),
+            None => change(copy, &route.node, |it| {
+                it["typed_per_filter_config"] = json!({ FILTER: enabled });
+            }),
+        }
+    }
+    Ok(())
+}
+
+fn filter(rules: &Document, needs_route: bool) -> Value {
+    json!({ "name": FILTER, "disabled": needs_route, "typed_config": {
+        "@type": "type.googleapis.com/envoy.extensions.filters.http.wasm.v3.Wasm",
+        "config": {
+            "name": FILTER,
+            "allow_on_headers_stop_iteration": true,
+            "failure_policy": "FAIL_RELOAD",
+            "configuration": {
+                "@type": "type.googleapis.com/google.protobuf.StringValue",
+                "value": rules.text,
+            },
+        },
+    } })
+}
+
+/// Adds the internal listener and its cluster, or replaces them.
+fn add_listener(
+    copy: &mut Value,
+    scope: &Scope<'_>,
+    site: &Site,
+    cluster_name: &str,
+) -> Result<(), InputError> {
+    let mut listener = parts::shared_listener(&site.xds_routes, site.routes_ignore_certificates)?;
+    listener["name"] = EXECUTE_CLUSTER.into();
+    let mut cluster = parts::execute_cluster(EXECUTE_CLUSTER)?;
+    cluster["name"] = cluster_name.into();
+    let mut managers = scope.gateway.managers.iter();
+    match managers.find(|it| it.listener_name() == EXECUTE_CLUSTER) {
+        Some(old) => change(copy, &old.listener, |it| *it = listener),
+        None => {
+            append(copy, "ListenersConfigDump", "static_listeners", json!({ "listener": listener }))
+        }
+    }
+    match scope.gateway.cluster(cluster_name) {
+        Some(old) => change(copy, old, |it| *it = cluster),
+        None => {
+            append(copy, "ClustersConfigDump", "static_clusters", json!({ "cluster": cluster }))
+        }
+    }
+    Ok(())
+}
+
+/// Changes the copy of `node`. No name on the way to a listener, a route or a cluster has a dot.
+fn change(copy: &mut Value, node: &Node<'_>, edit: impl FnOnce(&mut Value)) {
+    let pointer = format!("/{}", node.path().replace(']', "").replace(['.', '['], "/"));
+    if let Some(value) = copy.pointer_mut(&pointer) {
+        edit(value);
+    }
+}
+
+fn append(copy: &mut Value, section: &str, list: &str, entry: Value) {
+    let mut sections = copy["configs"].as_array_mut().into_iter().flatten();
+    let Some(section) = sections.find(|it| Node::root(it).kind() == Some(section)) else { return };
+    let mut entries: Vec<Value> =
+        Node::root(section).items(list).iter().map(|it| it.value().clone()).collect();
+    entries.push(entry);
+    section[list] = entries.into();
+}

@@ -1,0 +1,43 @@
+//! What the user wants to know from a dump.
+
+use latchkey_core::config::Config;
+
+use crate::input::{Document, InputError};
+use crate::write::choices::{Choice, with_choices};
+use crate::write::platform::{Platform, Target};
+
+/// What the user asks for.
+pub(in crate::write) struct Question<'a> {
+    pub(in crate::write) dump: &'a Document,
+    pub(in crate::write) platform: Platform,
+    pub(in crate::write) target: Option<&'a Target>,
+    pub(in crate::write) rules: &'a Document,
+    pub(in crate::write) config: &'a Config,
+    /// Whether the user has said what sets the header that names clients.
+    pub(in crate::write) trusts_client_header: bool,
+    /// Whether the user is about to switch the filter on, so that the first stage has to be in the dump.
+    pub(in crate::write) is_switch: bool,
+}
+
+impl Question<'_> {
+    pub(super) fn error(&self, reason: impl Into<String>) -> InputError {
+        InputError::whole(&self.dump.name, reason.into())
+    }
+
+    /// The names in the dump, unless `--target` has others. One of the two is then a mistake.
+    pub(super) fn confirm(&self, namespace: &str, workload: &str) -> Result<Target, InputError> {
+        if self.target.is_some_and(|it| it.namespace != namespace || it.workload != workload) {
+            return Err(self.error(format!(
+                "this Envoy belongs to {namespace}/{workload}, and --target names something else. \
+                 Omit --target, or pass the dump of the other Envoy"
+            )));
+        }
+        let (namespace, workload) = (namespace.to_owned(), workload.to_owned());
+        Ok(Target { namespace, workload, listener: String::new() })
+    }
+
+    pub(super) fn rules_with(&self, choices: &[Choice]) -> Document {
+        let text = with_choices(&self.rules.text, self.config, choices);
+        Document { name: self.rules.name.clone(), text }
+    }
+}

@@ -1,0 +1,143 @@
+//! What the manifests have to know about the Envoys that they guard. It comes from `dump/`, or from flags.
+
+use std::collections::BTreeSet;
+
+use serde::Serialize;
+
+use super::platform::{Platform, RouteName, Target};
+
+/// What the templates know as `site`.
+#[derive(Serialize)]
+pub(super) struct Site {
+    #[serde(skip)]
+    pub(super) platform: Platform,
+    /// Whether it was read from a running Envoy. Otherwise the user has to check some lines.
+    pub(super) is_read: bool,
+    pub(super) namespace: String,
+    /// The name of the Gateway, or the value of the workload's label.
+    pub(super) workload: String,
+    pub(super) listeners: Vec<Listener>,
+    /// Envoy's name for the routes that an internal listener uses.
+    #[serde(skip)]
+    pub(super) xds_routes: String,
+    /// Whether the internal listener can let clients with a certificate pass.
+    pub(super) routes_ignore_certificates: bool,
+    /// Only for Envoy Gateway.
+    pub(super) policies: Policies,
+}
+
+/// A listener that gets the filter, with the limits that it has now.
+#[derive(Default, Serialize)]
+pub(super) struct Listener {
+    /// Envoy Gateway finds a listener by its name in Envoy, and Istio by its port.
+    pub(super) name: String,
+    pub(super) buffer_bytes: u64,
+    pub(super) window_bytes: u64,
+    /// In whole seconds, rounded up. 0 is off.
+    pub(super) request_timeout_s: Option<u64>,
+    pub(super) idle_timeout_s: Option<u64>,
+}
+
+/// What Envoy Gateway's policies target, and what they have to leave alone.
+#[derive(Default, Serialize)]
+pub(super) struct Policies {
+    /// Whether an `EnvoyProxy` can merge with that of the `GatewayClass`.
+    pub(super) merges_proxy: bool,
+    /// Whether an `EnvoyExtensionPolicy` can merge with that of the Gateway.
+    pub(super) merges_extensions: bool,
+    /// The types of filters that Latchkey has to follow, in Envoy Gateway's order.
+    pub(super) earlier_filters: Vec<&'static str>,
+    /// The routes that get the filter from a policy of ours.
+    pub(super) filtered: Vec<Routes>,
+    /// The user's policies, as `namespace/name`, that a policy of ours would replace.
+    pub(super) to_extend: BTreeSet<String>,
+    pub(super) backends: Backends,
+    /// The clusters that the filter calls directly.
+    pub(super) direct_clusters: Vec<DirectCluster>,
+}
+
+/// The settings for connections to the services, as far as the user has chosen none.
+#[derive(Default, Serialize)]
+pub(super) struct Backends {
+    pub(super) routes: Vec<Routes>,
+    pub(super) sets_idle_timeout: bool,
+    pub(super) sets_circuit_breaker: bool,
+}
+
+/// The routes of one namespace. A policy cannot target those of another.
+#[derive(Serialize)]
+pub(super) struct Routes {
+    namespace: String,
+    routes: Vec<RouteName>,
+}
+
+#[derive(Serialize)]
+pub(super) struct DirectCluster {
+    pub(super) name: String,
+    /// Options need a protocol, and a cluster for HTTP/1 may have no options yet.
+    pub(super) speaks_http1: bool,
+}
+
+impl Routes {
+    pub(super) fn by_namespace<'a>(all: impl IntoIterator<Item = &'a RouteName>) -> Vec<Self> {
+        let mut groups: Vec<Self> = Vec::new();
+        for route in all {
+            match groups.iter_mut().find(|it| it.namespace == route.namespace) {
+                Some(group) => group.routes.push(route.clone()),
+                None => groups
+                    .push(Self { namespace: route.namespace.clone(), routes: vec![route.clone()] }),
+            }
+        }
+        groups
+    }
+}
+
+/// The filters that Envoy Gateway puts after Wasm filters, in its order (`newOrderedHTTPFilter` in its
+/// `httpfilters.go`), and whether version 1.7 knows them. Those for gRPC stay behind Latchkey if they can.
+const LATER_FILTERS: [(&str, bool); 9] = [
+    ("envoy.filters.http.dynamic_modules", false),
+    ("envoy.filters.http.geoip", false),
+    ("envoy.filters.http.rbac", true),
+    ("envoy.filters.http.local_ratelimit", true),
+    ("envoy.filters.http.ratelimit", true),
+    ("envoy.filters.http.bandwidth_limit", false),
+    ("envoy.filters.http.credential_injector", true),
+    ("envoy.filters.http.compressor", true),
+    ("envoy.filters.http.dynamic_forward_proxy", true),
+];
+
+/// The filters that have to come before Latchkey. Envoy Gateway 1.7 rejects the names of the `newer` ones.
+pub(super) fn earlier_filters(newer: bool) -> Vec<&'static str> {
+    LATER_FILTERS.iter().filter(|(_, is_old)| *is_old || newer).map(|(name, _)| *name).collect()
+}
+
+impl Site {
+    /// The usual names for `target`, where nothing is known about the Envoys.
+    pub(super) fn assumed(platform: Platform, target: Target, routes: &[RouteName]) -> Self {
+        let Target { namespace, workload, listener } = target;
+        let (name, xds_routes) = if platform.is_istio() {
+            (listener.clone(), format!("http.{listener}"))
+        } else {
+            let name = format!("{namespace}/{workload}/{listener}");
+            (name.clone(), name)
+        };
+        let example = [RouteName::http(&namespace, "payments")];
+        let policies = Policies {
+            // An older version rejects the field. Without it, a newer one would drop the Gateway's policy.
+            merges_extensions: true,
+            earlier_filters: earlier_filters(false),
+            filtered: Routes::by_namespace(if routes.is_empty() { &example } else { routes }),
+            ..Policies::default()
+        };
+        Self {
+            platform,
+            is_read: false,
+            namespace,
+            workload,
+            listeners: vec![Listener { name, ..Listener::default() }],
+            xds_routes,
+            routes_ignore_certificates: false,
+            policies,
+        }
+    }
+}

@@ -1,0 +1,352 @@
+//! What `latchkey envoy-config --for` reads from the dump of a running Envoy.
+
+use latchkey_envoy_files::{Manifests, Output, Platform, Stage};
+use serde_json::{Value, json};
+
+use crate::bootstrap::{document, filter};
+use crate::manifests::{documents, values, with};
+
+const BY_TOKEN: &str =
+    r#"{ "rules": [ { "paths": ["/payments"], "client": { "jwt_claim": "sub" } } ] }"#;
+const BY_HEADER: &str =
+    r#"{ "rules": [ { "paths": ["/payments"], "client": { "header": "x-client-id" } } ] }"#;
+
+const JWT: &str = "envoy.filters.http.jwt_authn";
+const OPTIONS: &str = "envoy.extensions.upstreams.http.v3.HttpProtocolOptions";
+
+/// An Envoy with a listener for each set of routes.
+struct Envoy {
+    platform: Platform,
+    bootstrap: Value,
+    filters: Vec<Value>,
+    /// The name of each listener, and its routes.
+    listeners: Vec<(&'static str, Vec<Value>)>,
+    listener: Value,
+    chain: Value,
+    manager: Value,
+    cluster: Value,
+}
+
+/// A route as Envoy Gateway makes it from the `HTTPRoute` `name`, with a `SecurityPolicy`.
+fn route(name: &str) -> Value {
+    json!({
+        "name": format!("httproute/{name}/rule/0/match/0/*"),
+        "match": { "path_separated_prefix": "/payments" },
+        "route": { "cluster": "service", "upgrade_configs": [{ "upgrade_type": "websocket" }] },
+        "typed_per_filter_config": { JWT: { "requirement_name": "shop" } },
+    })
+}
+
+fn merged(mut base: Value, more: &Value) -> Value {
+    base.as_object_mut().unwrap().extend(more.as_object().cloned().unwrap_or_default());
+    base
+}
+
+impl Envoy {
+    fn gateway(minor: u64) -> Self {
+        let mut jwt = filter(JWT, "jwt_authn.v3.JwtAuthentication");
+        jwt["typed_config"]["providers"] = json!({ "shop_1": { "payload_in_metadata": "shop" } });
+        jwt["typed_config"]["requirement_map"] = json!({ "shop": { "provider_name": "shop_1" } });
+        let version = json!({ "version": { "major_number": 1, "minor_number": minor } });
+        Self {
+            platform: Platform::EnvoyGateway,
+            bootstrap: json!({ "node": { "user_agent_build_version": version } }),
+            filters: vec![jwt],
+            listeners: vec![("tcp-80", vec![route("shop/payments")])],
+            listener: Value::Null,
+            chain: Value::Null,
+            manager: Value::Null,
+            cluster: Value::Null,
+        }
+    }
+
+    fn istio(platform: Platform, labels: &Value) -> Self {
+        let bootstrap =
+            json!({ "node": { "metadata": { "NAMESPACE": "edge", "LABELS": labels } } });
+        Self { platform, bootstrap, ..Self::gateway(39) }
+    }
+
+    fn route(&mut self) -> &mut Value {
+        &mut self.listeners[0].1[0]
+    }
+
+    /// Gives the first route a filter from the user's `EnvoyExtensionPolicy`.
+    fn extend(&mut self, name: &str, kind: &str) {
+        let name = format!("envoy.filters.http.{name}/envoyextensionpolicy/edge/firewall/{name}/0");
+        self.filters.push(merged(filter(&name, kind), &json!({ "disabled": true })));
+        self.route()["typed_per_filter_config"][name] = json!({ "config": {} });
+    }
+
+    fn dump(&self) -> Value {
+        let kind = |name: &str| format!("type.googleapis.com/envoy.{name}");
+        let router = filter("envoy.filters.http.router", "router.v3.Router");
+        let source = json!({ "kind": "Gateway", "namespace": "edge", "name": "public" });
+        let metadata = json!({ "filter_metadata": { "envoy-gateway": { "resources": [source] } } });
+        let (mut listeners, mut configs) = (Vec::new(), Vec::new());
+        for (port, (name, routes)) in (8080..).zip(&self.listeners) {
+            let manager = json!({
+                "@type": kind("extensions.filters.network.http_connection_manager.v3.HttpConnectionManager"),
+                "http_filters": ([self.filters.as_slice(), std::slice::from_ref(&router)].concat()),
+                "normalize_path": true,
+                "rds": { "route_config_name": format!("routes-{port}") },
+            });
+            let chain = json!({ "filters": [{ "typed_config": merged(manager, &self.manager) }] });
+            let listener = json!({
+                "name": name,
+                "address": { "socket_address": { "address": "127.0.0.1", "port_value": port } },
+                "default_filter_chain": merged(chain, &self.chain),
+            });
+            listeners
+                .push(json!({ "active_state": { "listener": merged(listener, &self.listener) } }));
+            let host = json!({ "domains": ["*"], "metadata": metadata, "routes": routes });
+            let config = json!({ "name": format!("routes-{port}"), "virtual_hosts": [host] });
+            configs.push(json!({ "route_config": config }));
+        }
+        let clusters = json!([{ "cluster": merged(json!({ "name": "service" }), &self.cluster) }]);
+        json!({ "configs": [
+            { "@type": kind("admin.v3.BootstrapConfigDump"), "bootstrap": self.bootstrap },
+            { "@type": kind("admin.v3.ClustersConfigDump"), "dynamic_active_clusters": clusters },
+            { "@type": kind("admin.v3.ListenersConfigDump"), "dynamic_listeners": listeners },
+            { "@type": kind("admin.v3.RoutesConfigDump"), "dynamic_route_configs": configs },
+        ] })
+    }
+
+    fn values(&self) -> Manifests {
+        let dump = Some(document("dump.json", &self.dump().to_string()));
+        Manifests { dump, filter: "example/filter:1".to_owned(), ..values(self.platform) }
+    }
+
+    fn print(&self, rules: &str) -> Output {
+        with(rules, &self.values())
+    }
+
+    /// The `spec` of each printed resource of this kind.
+    #[track_caller]
+    fn specs(&self, kind: &str) -> Vec<Value> {
+        let printed = self.print(BY_TOKEN);
+        assert!(printed.code == 0 && !printed.stdout.contains("CHANGE"), "{printed:?}");
+        let all = documents(&printed.stdout).into_iter().filter(|it| it["kind"] == kind);
+        all.map(|mut it| it["spec"].take()).collect()
+    }
+
+    #[track_caller]
+    fn rule(&self) -> Value {
+        self.specs("EnvoyExtensionPolicy")[0]["wasm"][0]["config"]["rules"][0].take()
+    }
+
+    /// The values of the patches for this field.
+    #[track_caller]
+    fn patched(&self, path: &str) -> Vec<(Value, Value)> {
+        let patches = self.specs("EnvoyPatchPolicy")[0]["jsonPatches"].take();
+        let all = patches.as_array().unwrap().iter().filter(|it| it["operation"]["path"] == path);
+        all.map(|it| (it["name"].clone(), it["operation"]["value"].clone())).collect()
+    }
+}
+
+#[track_caller]
+fn assert_refused(output: &Output, words: &str) {
+    assert!(output.stdout.is_empty() && output.code != 0, "{output:?}");
+    assert!(output.stderr.contains(words), "{}", output.stderr);
+}
+
+#[test]
+fn a_plain_route_executes_directly_with_the_names_of_the_dump() {
+    let envoy = Envoy::gateway(37);
+    assert_eq!(envoy.rule()["execute"], json!({ "direct": true }));
+    assert_eq!(envoy.rule()["client"]["jwt_payload"], "shop");
+    assert_eq!(envoy.specs("EnvoyPatchPolicy")[0]["targetRef"]["name"], "public");
+    assert_eq!(envoy.patched("failure_policy"), [(json!("tcp-80"), json!("FAIL_RELOAD"))]);
+    let filters =
+        envoy.patched(&format!("/typed_extension_protocol_options/{OPTIONS}/http_filters"));
+    assert_eq!(filters[0].0, "service");
+}
+
+#[test]
+fn whatever_a_direct_call_would_miss_gets_an_internal_listener() {
+    let changes: [fn(&mut Envoy); 6] = [
+        |it| it.route()["route"]["prefix_rewrite"] = json!("/"),
+        |it| it.route()["request_headers_to_remove"] = json!(["x-debug"]),
+        |it| it.route()["route"]["timeout"] = json!("120s"),
+        |it| it.manager = json!({ "tracing": {} }),
+        |it| {
+            let options = json!({ "@type": OPTIONS, "http_filters": [{ "name": "credentials" }] });
+            it.cluster = json!({ "typed_extension_protocol_options": { OPTIONS: options } });
+        },
+        // `/Payments` takes this rule of the same HTTPRoute.
+        |it| {
+            let action = json!({ "cluster": "service", "host_rewrite_literal": "old" });
+            let other = json!({ "match": { "prefix": "/" }, "route": action });
+            it.listeners[0].1.push(merged(route("shop/payments"), &other));
+        },
+    ];
+    for (at, change) in changes.into_iter().enumerate() {
+        let mut envoy = Envoy::gateway(39);
+        change(&mut envoy);
+        assert_eq!(envoy.rule()["execute"]["cluster"], "latchkey_execute", "change {at}");
+        let manager = &envoy.patched("")[0].1["filter_chains"][0]["filters"][0]["typed_config"];
+        assert_eq!(manager["rds"]["route_config_name"], "routes-8080");
+    }
+}
+
+#[test]
+fn a_rule_waits_as_long_as_its_route() {
+    let mut envoy = Envoy::gateway(39);
+    envoy.route()["route"]["timeout"] = json!("120s");
+    assert_eq!(envoy.rule()["execute"]["timeout_ms"], 120_000);
+}
+
+#[test]
+fn each_route_and_listener_of_a_guarded_path_is_covered() {
+    let mut envoy = Envoy::gateway(39);
+    envoy.route()["match"]["headers"] = json!([{ "name": "x-canary", "present_match": true }]);
+    let other = merged(route("shop/search"), &json!({ "match": { "prefix": "/search" } }));
+    envoy.listeners[0].1.extend([route("bank/payments"), other.clone()]);
+    let redirect =
+        json!({ "name": "httproute/edge/tls/rule/0", "match": { "prefix": "/" }, "redirect": {} });
+    envoy.listeners.extend([
+        ("udp-443", vec![route("shop/second")]),
+        ("tcp-81", vec![other]),
+        ("tcp-82", vec![redirect]),
+    ]);
+    let mut routes = Vec::new();
+    for policy in envoy.specs("EnvoyExtensionPolicy") {
+        let targets = policy["targetRefs"].as_array().unwrap();
+        routes.push(targets.iter().map(|it| it["name"].clone()).collect::<Vec<_>>());
+    }
+    assert_eq!(json!(routes), json!([["payments"], ["payments", "second"]]));
+    let listeners: Vec<_> = envoy.patched("failure_policy").into_iter().map(|it| it.0).collect();
+    assert_eq!(listeners, ["tcp-80", "udp-443"]);
+}
+
+#[test]
+fn the_internal_listener_is_shared_only_by_listeners_with_the_same_routes() {
+    let mut envoy = Envoy::gateway(39);
+    envoy.route()["route"]["prefix_rewrite"] = json!("/");
+    let same = envoy.route().clone();
+    envoy.listeners.push(("tcp-443", vec![same]));
+    assert_eq!(envoy.patched("failure_policy").len(), 2);
+    envoy.route()["route"]["prefix_rewrite"] = json!("/v2");
+    assert_refused(&envoy.print(BY_TOKEN), "routes-8080 and routes-8081");
+}
+
+#[test]
+fn a_header_names_clients_only_if_each_guarded_route_sets_it() {
+    let mut envoy = Envoy::gateway(39);
+    assert_refused(&envoy.print(BY_HEADER), "client-forgeable");
+    let claims = json!([{ "claim_name": "sub", "header_name": "X-Client-Id" }]);
+    envoy.filters[0]["typed_config"]["providers"]["shop_1"]["claim_to_headers"] = claims;
+    assert_eq!(envoy.print(BY_HEADER).code, 0);
+    let open = merged(route("shop/open"), &json!({ "typed_per_filter_config": {} }));
+    envoy.listeners.push(("tcp-81", vec![open]));
+    assert_refused(&envoy.print(BY_HEADER), "client-forgeable");
+}
+
+#[test]
+fn the_user_can_vouch_for_a_script_but_not_for_nothing() {
+    let vouched = |envoy: &Envoy| {
+        let client_header_set_by = Some("firewall".to_owned());
+        with(BY_HEADER, &Manifests { client_header_set_by, ..envoy.values() })
+    };
+    let mut envoy = Envoy::gateway(39);
+    assert_refused(&vouched(&envoy), "no filter before Latchkey sets it");
+    envoy.extend("ext_proc", "ext_proc.v3.ExternalProcessor");
+    assert_refused(&envoy.print(BY_HEADER), "--client-header-set-by");
+    assert_eq!(vouched(&envoy).code, 0);
+}
+
+#[test]
+fn an_extension_policy_of_the_user_is_merged_or_left_alone() {
+    for (minor, name, kind, is_merged) in [
+        (39, "lua", "lua.v3.Lua", true),
+        (38, "lua", "lua.v3.Lua", false),
+        (39, "wasm", "wasm.v3.Wasm", false),
+    ] {
+        let mut envoy = Envoy::gateway(minor);
+        envoy.extend(name, kind);
+        let policies = envoy.specs("EnvoyExtensionPolicy");
+        let merges: Vec<_> = policies.iter().map(|it| it["mergeType"].as_str()).collect();
+        assert_eq!(merges, Vec::from_iter(is_merged.then_some(Some("StrategicMerge"))), "{name}");
+        let printed = envoy.print(BY_TOKEN);
+        assert!(printed.stderr.contains("edge/firewall"), "{}", printed.stderr);
+        assert_eq!(printed.stdout.contains("\n# wasm:\n# - name: latchkey\n"), !is_merged);
+    }
+}
+
+#[test]
+fn a_wasm_filter_of_the_user_is_never_moved() {
+    let mut envoy = Envoy::gateway(39);
+    envoy.extend("wasm", "wasm.v3.Wasm");
+    envoy.filters.push(filter("envoy.filters.http.ratelimit", "ratelimit.v3.RateLimit"));
+    assert_refused(&envoy.print(BY_TOKEN), "filterOrder");
+}
+
+#[test]
+fn limits_that_the_user_has_chosen_stay() {
+    let mut envoy = Envoy::gateway(39);
+    envoy.listener = json!({ "per_connection_buffer_limit_bytes": 9_000_000 });
+    envoy.manager = json!({ "stream_idle_timeout": "90s" });
+    envoy.cluster = json!({ "circuit_breakers": { "thresholds": [{ "max_requests": 50 }] } });
+    assert_eq!(envoy.patched("/per_connection_buffer_limit_bytes")[0].1, 9_000_000);
+    assert_eq!(envoy.patched("stream_idle_timeout"), []);
+    let policy = &envoy.specs("BackendTrafficPolicy")[0];
+    assert!(policy["mergeType"] == "StrategicMerge" && policy["circuitBreaker"].is_null());
+}
+
+#[test]
+fn a_route_that_reads_a_certificate_is_refused_and_others_let_its_client_pass() {
+    let mut envoy = Envoy::gateway(39);
+    let tls = json!({ "@type": "Tls", "common_tls_context": { "validation_context": {} } });
+    envoy.chain = json!({ "transport_socket": { "typed_config": tls } });
+    envoy.route()["route"]["prefix_rewrite"] = json!("/");
+    assert!(envoy.print(BY_TOKEN).stdout.contains("routes_ignore_certificates = true\n"));
+    let header = json!({ "key": "x-user", "value": "%DOWNSTREAM_PEER_SUBJECT%" });
+    envoy.route()["request_headers_to_add"] = json!([{ "header": header }]);
+    assert_refused(&envoy.print(BY_TOKEN), "inner-needs-first-listener");
+}
+
+#[test]
+fn nothing_is_printed_for_an_envoy_in_which_payments_would_fail() {
+    let changes: [(fn(&mut Envoy), &str); 4] = [
+        (|it| it.route()["match"] = json!({ "prefix": "/search" }), "no route sends"),
+        (|it| it.filters.clear(), "jwt-payload-missing"),
+        (
+            |it| it.route()["route"]["request_mirror_policies"] = json!([{ "cluster": "service" }]),
+            "mirror",
+        ),
+        (
+            |it| it.bootstrap["cluster_manager"] = json!({ "local_cluster_name": "eg" }),
+            "mergeGateways",
+        ),
+    ];
+    for (change, words) in changes {
+        let mut envoy = Envoy::gateway(39);
+        change(&mut envoy);
+        assert_refused(&envoy.print(BY_TOKEN), words);
+    }
+    let values = Envoy::gateway(39).values();
+    let early = Manifests { stage: Some(Stage::Switch), ..values.clone() };
+    assert_refused(&with(BY_TOKEN, &early), "Finish stage 1");
+    let other = Manifests { target: Some("edge/private/http".parse().unwrap()), ..values.clone() };
+    assert_refused(&with(BY_TOKEN, &other), "belongs to edge/public");
+    let no_dump = Manifests { dump: Some(document("list.json", "[]")), ..values };
+    assert_refused(&with(BY_TOKEN, &no_dump), "not a whole /config_dump");
+}
+
+#[test]
+fn the_labels_of_an_istio_gateway_say_how_to_select_it() {
+    let from_chart = Envoy::istio(Platform::IstioGateway, &json!({ "istio": "ingress" }));
+    let filter = &from_chart.specs("EnvoyFilter")[0];
+    assert_eq!(filter["workloadSelector"]["labels"], json!({ "istio": "ingress" }));
+    assert_eq!(filter["configPatches"][1]["match"]["listener"]["portNumber"], 8080);
+
+    let labels = json!({ "gateway.networking.k8s.io/gateway-name": "public" });
+    let from_api = Envoy::istio(Platform::IstioGateway, &labels);
+    let filter = &from_api.specs("EnvoyFilter")[0];
+    assert!(filter["targetRefs"][0]["name"] == "public" && filter["workloadSelector"].is_null());
+    let overlay = &documents(&from_api.print(BY_TOKEN).stdout)[0]["data"]["deployment"];
+    let overlay: Value = serde_saphyr::from_str(overlay.as_str().unwrap()).unwrap();
+    assert_eq!(overlay["spec"]["template"]["spec"]["containers"][0]["name"], "istio-proxy");
+
+    let unlabelled = Envoy::istio(Platform::IstioGateway, &json!({}));
+    assert_refused(&unlabelled.print(BY_TOKEN), "the label `istio`");
+}
