@@ -33,6 +33,16 @@ spec:
       - name: envoy.bootstrap.internal_listener
         typed_config:
           "@type": type.googleapis.com/envoy.extensions.bootstrap.internal_listener.v3.InternalListener
+      # Envoy before 1.38 can crash if it gets its first Wasm filter while it runs. So it starts with an empty module.
+      - name: envoy.bootstrap.wasm
+        typed_config:
+          "@type": type.googleapis.com/envoy.extensions.wasm.v3.WasmService
+          singleton: true
+          config:
+            name: start_v8
+            vm_config:
+              runtime: envoy.wasm.runtime.v8
+              code: { local: { inline_bytes: AGFzbQEAAAABCQJgAABgAX8BfwMDAgABBQMBAAEHLQMGbWVtb3J5AgAXcHJveHlfYWJpX3ZlcnNpb25fMF8yXzEAAAZtYWxsb2MAAQoJAgIACwQAQQgL } }
       static_resources:
         clusters:
         - name: latchkey # the state endpoint of `latchkey serve`

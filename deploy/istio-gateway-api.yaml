@@ -24,8 +24,8 @@ data:
             - { name: LATCHKEY_SECRET, valueFrom: { secretKeyRef: { name: latchkey-filter, key: secret } } }
             - { name: LATCHKEY_TOKEN, valueFrom: { secretKeyRef: { name: latchkey-filter, key: token } } }
           # If the filter's registry needs a login, create the Secret latchkey-registry with `kubectl create
-          # secret docker-registry`, and uncomment these lines. Istio has no pull secrets for an EnvoyFilter.
-          #   - { name: DOCKER_CONFIG, value: /etc/latchkey-registry }
+          # secret docker-registry`, and add these items. Istio has no pull secrets for an EnvoyFilter.
+          #   env: [ { name: DOCKER_CONFIG, value: /etc/latchkey-registry } ]
           #   volumeMounts: [ { name: latchkey-registry, mountPath: /etc/latchkey-registry, readOnly: true } ]
           # volumes:
           # - name: latchkey-registry

@@ -22,6 +22,8 @@ pub(super) struct Site {
     pub(super) xds_routes: String,
     /// Whether the internal listener can let clients with a certificate pass.
     pub(super) routes_ignore_certificates: bool,
+    /// Whether Envoy has to start V8 before its workers, or else can crash in stage 2.
+    pub(super) starts_v8: bool,
     /// Only for Envoy Gateway.
     pub(super) policies: Policies,
 }
@@ -137,6 +139,8 @@ impl Site {
             listeners: vec![Listener { name, ..Listener::default() }],
             xds_routes,
             routes_ignore_certificates: false,
+            // In Istio, this takes more resources, so only a dump of an old Envoy adds them.
+            starts_v8: !platform.is_istio(),
             policies,
         }
     }

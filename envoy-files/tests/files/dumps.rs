@@ -60,10 +60,10 @@ impl Envoy {
         }
     }
 
-    fn istio(platform: Platform, labels: &Value) -> Self {
-        let bootstrap =
-            json!({ "node": { "metadata": { "NAMESPACE": "edge", "LABELS": labels } } });
-        Self { platform, bootstrap, ..Self::gateway(39) }
+    fn istio(platform: Platform, minor: u64, labels: &Value) -> Self {
+        let mut envoy = Self { platform, ..Self::gateway(minor) };
+        envoy.bootstrap["node"]["metadata"] = json!({ "NAMESPACE": "edge", "LABELS": labels });
+        envoy
     }
 
     fn route(&mut self) -> &mut Value {
@@ -334,19 +334,35 @@ fn nothing_is_printed_for_an_envoy_in_which_payments_would_fail() {
 
 #[test]
 fn the_labels_of_an_istio_gateway_say_how_to_select_it() {
-    let from_chart = Envoy::istio(Platform::IstioGateway, &json!({ "istio": "ingress" }));
+    let from_chart = Envoy::istio(Platform::IstioGateway, 39, &json!({ "istio": "ingress" }));
     let filter = &from_chart.specs("EnvoyFilter")[0];
     assert_eq!(filter["workloadSelector"]["labels"], json!({ "istio": "ingress" }));
     assert_eq!(filter["configPatches"][1]["match"]["listener"]["portNumber"], 8080);
 
     let labels = json!({ "gateway.networking.k8s.io/gateway-name": "public" });
-    let from_api = Envoy::istio(Platform::IstioGateway, &labels);
+    let from_api = Envoy::istio(Platform::IstioGateway, 39, &labels);
     let filter = &from_api.specs("EnvoyFilter")[0];
     assert!(filter["targetRefs"][0]["name"] == "public" && filter["workloadSelector"].is_null());
     let overlay = &documents(&from_api.print(BY_TOKEN).stdout)[0]["data"]["deployment"];
     let overlay: Value = serde_saphyr::from_str(overlay.as_str().unwrap()).unwrap();
     assert_eq!(overlay["spec"]["template"]["spec"]["containers"][0]["name"], "istio-proxy");
 
-    let unlabelled = Envoy::istio(Platform::IstioGateway, &json!({}));
+    let unlabelled = Envoy::istio(Platform::IstioGateway, 39, &json!({}));
     assert_refused(&unlabelled.print(BY_TOKEN), "the label `istio`");
+}
+
+#[test]
+fn an_old_envoy_starts_v8_in_the_first_stage() {
+    let labels =
+        [json!({ "istio": "a" }), json!({ "gateway.networking.k8s.io/gateway-name": "a" })];
+    for minor in [37, 38] {
+        let istio = labels.iter().map(|it| Envoy::istio(Platform::IstioGateway, minor, it));
+        for envoy in istio.chain([Envoy::gateway(minor)]) {
+            let first =
+                with(BY_TOKEN, &Manifests { stage: Some(Stage::Prepare), ..envoy.values() });
+            assert_eq!(first.stdout.contains("envoy.bootstrap.wasm"), minor == 37, "{first:?}");
+            let all = documents(&envoy.print(BY_TOKEN).stdout);
+            assert!(all.iter().all(|it| it["kind"].is_string()), "{all:?}");
+        }
+    }
 }

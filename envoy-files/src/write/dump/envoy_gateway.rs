@@ -9,7 +9,9 @@ use latchkey_core::config::{Execute, ExecuteTo};
 
 use super::mode::{NOT_INTERNAL, direct_clusters};
 use super::question::Question;
-use super::scope::{Scope, check_reached, guarded_routes, is_ours, of_control_plane};
+use super::scope::{
+    Scope, check_reached, guarded_routes, is_ours, minor_version, of_control_plane,
+};
 use crate::input::{Document, InputError};
 use crate::node::Node;
 use crate::read::{Filter, Gateway, Inner, Route, http_options};
@@ -32,8 +34,7 @@ pub(super) fn read<'a>(
 ) -> Result<(Scope<'a>, Site), InputError> {
     let (scope, names) = scope(question, gateway)?;
     check_reached(question, &scope)?;
-    let version = "node.user_agent_build_version.version.minor_number";
-    let minor = gateway.bootstrap.as_ref().and_then(|it| it.number(version)).unwrap_or_default();
+    let minor = minor_version(gateway);
     let mut policies = Policies {
         merges_proxy: minor >= WITH_1_8,
         merges_extensions: minor >= WITH_1_9,

@@ -22,6 +22,9 @@ use super::surroundings::first_execute_cluster;
 use crate::read::Gateway;
 use crate::{Document, Findings, InputError};
 
+/// From this minor version, a running Envoy can take its first Wasm filter.
+const STARTS_V8_ANY_TIME: u64 = 38;
+
 /// What to print.
 pub(super) struct Plan {
     pub(super) site: Site,
@@ -46,6 +49,7 @@ pub(super) fn read(question: &Question<'_>) -> Result<Plan, InputError> {
     } else {
         envoy_gateway::read(question, &gateway)?
     };
+    site.starts_v8 = scope::minor_version(&gateway) < STARTS_V8_ANY_TIME;
     let mut notes = Vec::new();
     let mut choices = mode::choose(question, &scope, &mut notes);
     let mut preview = |choices: &[Choice]| {
