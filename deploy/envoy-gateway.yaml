@@ -119,7 +119,7 @@ spec:
   # CHANGE: each listener with a guarded route needs the patches that name this one.
   # The filter holds the headers until the claim is answered. Without this setting, it never sees a body.
   - type: type.googleapis.com/envoy.config.listener.v3.Listener
-    name: default/eg/http
+    name: "default/eg/http"
     operation:
       op: add
       jsonPath: "..http_filters[?(@.typed_config.config.name == 'latchkey')].typed_config.config"
@@ -127,7 +127,7 @@ spec:
       value: true
   # Otherwise Envoy before 1.40 goes on using a filter that it once loaded without the patches.
   - type: type.googleapis.com/envoy.config.listener.v3.Listener
-    name: default/eg/http
+    name: "default/eg/http"
     operation:
       op: add
       jsonPath: "..http_filters[?(@.typed_config.config.name == 'latchkey')].typed_config.config.vm_config"
@@ -135,7 +135,7 @@ spec:
       value: { "@type": type.googleapis.com/google.protobuf.StringValue, value: patched }
   # Otherwise a failure of the filter lasts until Envoy restarts.
   - type: type.googleapis.com/envoy.config.listener.v3.Listener
-    name: default/eg/http
+    name: "default/eg/http"
     operation:
       op: add
       jsonPath: "..http_filters[?(@.typed_config.config.name == 'latchkey')].typed_config.config"
@@ -143,13 +143,13 @@ spec:
       value: FAIL_RELOAD
   # Envoy holds bodies until their claim is answered. The default limits are 32 KiB, and 64 KiB for HTTP/2.
   - type: type.googleapis.com/envoy.config.listener.v3.Listener
-    name: default/eg/http
+    name: "default/eg/http"
     operation:
       op: add
       path: /per_connection_buffer_limit_bytes
       value: 2097152
   - type: type.googleapis.com/envoy.config.listener.v3.Listener
-    name: default/eg/http
+    name: "default/eg/http"
     operation:
       op: add
       jsonPath: "..filters[?(@.name == 'envoy.filters.network.http_connection_manager')].typed_config"
@@ -157,7 +157,7 @@ spec:
       value: 2097152
   # Hands the request's metadata and the client's address to the internal listener, in two headers.
   - type: type.googleapis.com/envoy.config.listener.v3.Listener
-    name: default/eg/http
+    name: "default/eg/http"
     operation:
       op: add
       jsonPath: "..http_filters[?(@.typed_config.config.name == 'latchkey')]"
@@ -198,7 +198,7 @@ spec:
               end
   # Your services do not get these headers.
   - type: type.googleapis.com/envoy.config.listener.v3.Listener
-    name: default/eg/http
+    name: "default/eg/http"
     operation:
       op: add
       jsonPath: "..http_filters[?(@.name == 'envoy.filters.http.router')]"
@@ -306,7 +306,7 @@ spec:
                 typed_config:
                   "@type": type.googleapis.com/envoy.extensions.filters.http.router.v3.Router
               rds:
-                route_config_name: default/eg/http
+                route_config_name: "default/eg/http"
                 config_source: { ads: {}, initial_fetch_timeout: 0s, resource_api_version: V3 }
   - type: type.googleapis.com/envoy.config.cluster.v3.Cluster
     name: latchkey_execute

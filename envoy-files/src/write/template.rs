@@ -101,7 +101,7 @@ const NOT_STRINGS: [&str; 9] = ["true", "false", "yes", "no", "on", "off", "null
 
 /// A YAML string, with quotes if it needs them.
 pub(super) fn yaml_string(text: &str) -> String {
-    let plain = |it: char| it.is_ascii_alphanumeric() || "_-./".contains(it);
+    let plain = |it: char| it.is_ascii_alphanumeric() || "_-.".contains(it);
     let is_plain = text.starts_with(|it: char| it.is_ascii_alphabetic())
         && text.chars().all(plain)
         && !NOT_STRINGS.contains(&text.to_ascii_lowercase().as_str());

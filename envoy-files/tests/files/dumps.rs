@@ -14,6 +14,8 @@ const BY_HEADER: &str =
 const JWT: &str = "envoy.filters.http.jwt_authn";
 const OPTIONS: &str = "envoy.extensions.upstreams.http.v3.HttpProtocolOptions";
 
+type Change = fn(&mut Envoy);
+
 /// An Envoy with a listener for each set of routes.
 struct Envoy {
     platform: Platform,
@@ -163,7 +165,7 @@ fn a_plain_route_executes_directly_with_the_names_of_the_dump() {
 
 #[test]
 fn whatever_a_direct_call_would_miss_gets_an_internal_listener() {
-    let changes: [fn(&mut Envoy); 6] = [
+    let changes: [Change; 6] = [
         |it| it.route()["route"]["prefix_rewrite"] = json!("/"),
         |it| it.route()["request_headers_to_remove"] = json!(["x-debug"]),
         |it| it.route()["route"]["timeout"] = json!("120s"),
@@ -306,7 +308,7 @@ fn a_route_that_reads_a_certificate_is_refused_and_others_let_its_client_pass() 
 
 #[test]
 fn nothing_is_printed_for_an_envoy_in_which_payments_would_fail() {
-    let changes: [(fn(&mut Envoy), &str); 4] = [
+    let changes: [(Change, &str); 4] = [
         (|it| it.route()["match"] = json!({ "prefix": "/search" }), "no route sends"),
         (|it| it.filters.clear(), "jwt-payload-missing"),
         (
@@ -365,4 +367,14 @@ fn an_old_envoy_starts_v8_in_the_first_stage() {
             assert!(all.iter().all(|it| it["kind"].is_string()), "{all:?}");
         }
     }
+}
+
+#[test]
+fn a_sidecar_that_takes_clients_without_certificates_is_refused() {
+    let mut envoy = Envoy::istio(Platform::IstioSidecar, 39, &json!({ "app": "payments" }));
+    envoy.listeners[0].0 = "virtualInbound";
+    envoy.chain = json!({ "filter_chain_match": { "destination_port": 9000 } });
+    assert_eq!(envoy.specs("Sidecar")[0]["ingress"][0]["port"]["number"], 9000);
+    let by_certificate = BY_TOKEN.replace(r#""jwt_claim": "sub""#, r#""uri_san": true"#);
+    assert_refused(&envoy.print(&by_certificate), "PeerAuthentication");
 }

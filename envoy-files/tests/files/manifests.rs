@@ -151,7 +151,7 @@ fn manifests_fit_the_rules() {
         "env: { hostKeys: [ LATCHKEY_TOKEN, ORDERS_SECRET ] }",
         r#""state": { "cluster": "state", "token_env": "LATCHKEY_TOKEN" },"#,
         "targetRef: { group: gateway.networking.k8s.io, kind: Gateway, name: public }",
-        "name: shop/public/https",
+        r#"name: "shop/public/https""#,
         "cluster_name: state",
         "value: 8388608",
         r#"# The header that names clients is set by "api-keys"."#,

@@ -70,10 +70,12 @@ fn target(
     let metadata = gateway.bootstrap.as_ref().and_then(|it| it.at("node.metadata"));
     let labels = metadata.as_ref().and_then(|it| it.get("LABELS"));
     let label = |name: &str| labels.as_ref().map(Node::value).and_then(|it| it[name].as_str());
-    let (platform, label_name) = match question.platform {
-        Platform::IstioSidecar => (Platform::IstioSidecar, "app"),
-        _ if label(GATEWAY_NAME).is_some() => (Platform::IstioGatewayApi, GATEWAY_NAME),
-        _ => (Platform::IstioGateway, "istio"),
+    let (platform, label_name) = if question.platform == Platform::IstioSidecar {
+        (Platform::IstioSidecar, "app")
+    } else if label(GATEWAY_NAME).is_some() {
+        (Platform::IstioGatewayApi, GATEWAY_NAME)
+    } else {
+        (Platform::IstioGateway, "istio")
     };
     let namespace = metadata.as_ref().and_then(|it| it.text("NAMESPACE"));
     let (Some(namespace), Some(workload)) = (namespace, label(label_name)) else {

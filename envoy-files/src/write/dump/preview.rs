@@ -14,6 +14,7 @@ use crate::read::{Filter, Manager};
 use crate::write::authentication::client_headers;
 use crate::write::choices::EXECUTE_CLUSTER;
 use crate::write::parts;
+use crate::write::platform::Platform;
 use crate::write::site::Site;
 use crate::write::surroundings::first_execute_cluster;
 
@@ -48,6 +49,7 @@ pub(super) fn refusals(
     }
     let copy = Document { name: question.dump.name.clone(), text: copy.to_string() };
     let is_trusted = question.trusts_client_header || tokens_set_headers(scope, &config);
+    let is_sidecar = question.platform == Platform::IstioSidecar;
     let mut refusals = Findings::default();
     for Finding { lint, place, what, instead, .. } in crate::check(None, Some(&copy))?.all() {
         // A sidecar's stage 1 gives the cluster an address.
@@ -57,6 +59,13 @@ pub(super) fn refusals(
         if *lint == Lint::ClientUnproven && !is_trusted {
             let what = format!("{what}, and the dump does not show what sets that header");
             refusals.add(Lint::ClientForgeable, place, what, NAME_THE_SETTER);
+        } else if *lint == Lint::ClientCertificateOptional && is_sidecar {
+            refusals.add(
+                *lint,
+                place,
+                what,
+                "a PeerAuthentication with the mode STRICT for this pod",
+            );
         } else if lint.severity() == Severity::Error && !is_mended {
             refusals.add(*lint, place, what, instead);
         }

@@ -82,7 +82,7 @@ fn in_snake_case(value: &Value) -> Value {
             fields.iter().map(|(name, it)| (snake(name), in_snake_case(it))).collect()
         }
         Value::Array(items) => items.iter().map(in_snake_case).collect(),
-        other => other.clone(),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => value.clone(),
     }
 }
 
