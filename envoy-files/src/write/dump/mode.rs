@@ -64,10 +64,8 @@ fn hindrance(scope: &Scope<'_>, rule: &Rule) -> Option<String> {
         return Some("this Envoy already has one".to_owned());
     }
     let routes = possible_routes(scope, rule);
-    let of_managers = || {
-        let mut all = scope.managers.iter().flat_map(|it| MANAGER.map(|name| it.node.get(name)));
-        all.find_map(|it| it)
-    };
+    let of_managers =
+        || scope.managers.iter().find_map(|it| MANAGER.iter().find_map(|name| it.node.get(name)));
     let clusters = routes.iter().flat_map(Route::clusters);
     let of_clusters = || clusters.filter_map(|it| scope.gateway.cluster(it)).find_map(own_options);
     let setting = routes.iter().find_map(first_effect).or_else(of_managers).or_else(of_clusters)?;

@@ -9,6 +9,7 @@ use latchkey_envoy_files::{RouteName, Stage};
 #[derive(Args, Debug)]
 #[command(next_help_heading = "Envoy Gateway and Istio")]
 #[group(requires = "platform")]
+#[group(conflicts_with_all = ["into", "listen", "upstream", "no_authentication", "files"])]
 pub(super) struct PlatformArguments {
     /// Read the names, routes and filters from this running Envoy, such as `http://127.0.0.1:19000`, or
     /// from a file with its dump. `-` reads standard input

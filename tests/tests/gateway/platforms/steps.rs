@@ -47,7 +47,7 @@ async fn payments_pass_at_each_step_with_the_new_names_and_a_route_that_sets_hea
 
 async fn play(version: &str, port_names: bool, gateway: Gateway) {
     with_tokens(true, async |stage| {
-        let gateway = Gateway { provider: "shop", ..gateway.clone() };
+        let gateway = Gateway { provider: "shop", ..gateway };
         let mut cluster = Cluster::start(stage, version, port_names, gateway).await?;
         let played = cluster.install_and_remove().await;
         played.with_context(|| cluster.pod.as_ref().map(Service::log_end).unwrap_or_default())
@@ -183,7 +183,7 @@ impl<'a> Cluster<'a> {
         self.pay().await.context("in a new pod")
     }
 
-    /// Sends what has changed, in the order of the xDS protocol.
+    /// Sends what has changed, in the order that control planes use.
     async fn push(&self) -> anyhow::Result<()> {
         let next = tempfile::tempdir_in(&self.folder)?;
         let (resources, _) = self.gateway.translate(&self.surroundings)?;
