@@ -6,7 +6,9 @@
 
 #![forbid(unsafe_code)]
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
+
+use source::Source;
 
 mod change;
 mod checks;
@@ -23,19 +25,22 @@ mod node;
 mod order_flags;
 mod output;
 mod read;
+mod removal;
 mod route_list;
 mod rules;
+mod source;
 mod write;
 mod yaml;
 
 pub use endpoint::{Endpoint, EndpointError};
 pub use finding::{Finding, Findings, Fix, Place};
 pub use input::{Document, InputError};
-pub use into::{Fitted, IntoError, IntoRequest, into};
+pub use into::{Fitted, IntoError, IntoRequest, Removed, into, remove};
 pub use lint::{Lint, Severity};
 pub use network::Network;
 pub use order_flags::{OrderFlags, suggest_order};
 pub use output::{Output, human, json, report};
+pub use source::read_resources;
 pub use write::{
     IMAGE, Local, Manifests, Platform, PlatformError, STATE_SERVICE, Target, TargetError, Values,
     default_rules, envoy_config, envoy_config_without_authentication, has_only_senders, local,
@@ -50,14 +55,16 @@ pub fn check_files(
     strict: bool,
     as_json: bool,
 ) -> Output {
-    check_files_against(filter, envoy, None, Network::default(), strict, as_json)
+    check_files_against(filter, envoy, &[], None, Network::default(), strict, as_json)
 }
 
 /// Like [`check_files`], and compares them with the configuration in `old` and with `network`.
+/// `resources` are the files from which `envoy` loads listeners, routes and clusters.
 #[must_use]
 pub fn check_files_against(
     filter: Option<&Path>,
     envoy: Option<&Path>,
+    resources: &[PathBuf],
     old: Option<&Path>,
     network: Network,
     strict: bool,
@@ -68,9 +75,9 @@ pub fn check_files_against(
         return Output::unusable(&InputError::whole("standard input", reason), as_json);
     }
     let checked = filter.map(Document::read).transpose().and_then(|filter| {
-        let envoy = envoy.map(Document::read_envoy).transpose()?;
+        let envoy = envoy.map(|it| Source::read(it, resources)).transpose()?;
         let old = old.map(Document::read_envoy).transpose()?;
-        check_against(filter.as_ref(), envoy.as_ref(), old.as_ref(), network)
+        check_source(filter.as_ref(), envoy.as_ref(), old.as_ref(), network)
     });
     match checked {
         Ok(findings) => {
@@ -101,19 +108,35 @@ pub fn check_against(
     old: Option<&Document>,
     network: Network,
 ) -> Result<Findings, InputError> {
+    let envoy = envoy.map(|it| Source::new(it, &[])).transpose()?;
+    check_source(filter, envoy.as_ref(), old, network)
+}
+
+fn check_source(
+    filter: Option<&Document>,
+    envoy: Option<&Source>,
+    old: Option<&Document>,
+    network: Network,
+) -> Result<Findings, InputError> {
     let mut found = Findings::default();
     let config = filter.map(Document::config).transpose()?;
     if let (Some(document), Some(config)) = (filter, &config) {
         rules::check(config, &document.text, &document.places(), &mut found);
         network.check_filter(config, &document.places(), &mut found);
     }
-    if let Some(document) = envoy {
-        let yaml = document.yaml()?;
-        let gateway = read::Gateway::new(&document.name, &yaml);
-        checks::check(&gateway, document, config.as_ref(), network, &mut found)?;
+    if let Some(source) = envoy {
+        let document = source.file();
+        let gateway = read::Gateway::new(&document.name, &source.yaml);
+        if gateway.guards().is_empty() {
+            // The filter may be in a part that we could not read.
+            gateway.ensure_readable()?;
+        }
+        checks::check(&gateway, document, config.as_ref(), network, &mut found)
+            .map_err(|error| source.locate(error))?;
         let versions = change::Version::all_in(&gateway, document, filter)?;
         coverage::check(&gateway, &versions, &mut found);
-        into::check(&gateway, document, filter, &mut found);
+        into::check(&gateway, source, filter, &mut found);
+        gateway.report_unreadable(&mut found);
     }
     if let Some(old) = old {
         change::check(filter, envoy, old, &mut found)?;

@@ -159,6 +159,11 @@ lints! {
         => "Name the path and the host that clients send, before any rewrite. Compare the rule with the \
          list of routes. A rule without a path only guards routes that name it in \
          `metadata.filter_metadata.latchkey.rule`.";
+    RuleWidened = ("rule-widened", Warning):
+        "A route that names a rule gives it all of its paths, whatever the rule's own paths are. These \
+         requests then need a key too, or they get 400."
+        => "Name the rule on a separate route for only its paths. If you mean to guard the whole route, \
+         add its path to the rule.";
     RouteBypassesRule = ("route-bypasses-rule", Warning):
         "A rule sees the path that the client sent, before any rewrite. Requests on this route pass \
          unguarded, so their retries run again."
@@ -198,6 +203,14 @@ lints! {
          a rule's requests, they pass unguarded."
         => "Move the transcoder after Latchkey, and execute through an internal listener that has it. \
          You can ignore this finding if it transcodes none of the rule's paths.";
+    BridgeBefore = ("grpc-bridge-before", Warning):
+        "This filter turns calls of gRPC-Web, Connect or Protobuf into gRPC, which Latchkey rejects with \
+         400. If the rule's clients make such calls, none succeeds."
+        => "Move the filter after Latchkey. You can ignore this finding if the rule's clients send plain \
+         HTTP requests.";
+    AllRejected = ("all-requests-rejected", Error):
+        "No request of this rule can succeed. Latchkey rejects native gRPC, and requests without a key."
+        => "Let requests reach Latchkey with the content type and the key that the client sent.";
     GrpcUnguarded = ("grpc-unguarded", Warning):
         "Clients can also call a transcoded method with gRPC. No rule has that path, so retries of \
          such calls run again."
@@ -510,6 +523,10 @@ lints! {
         "A retry can still run if its observed request has not finished, or if it reaches a gateway \
          that still observes."
         => "Switch all gateways soon after each other. See [Observe, then enforce](observe.md).";
+    ValueUnreadable = ("value-unreadable", Warning):
+        "The check needs this value, and cannot read it. It can miss a mistake, such as a timeout that ends \
+         a payment too early."
+        => "If the file is a template, check what it renders, or the running Envoy. Otherwise correct the value.";
     NotJudged = ("not-judged", Note):
         "This part is not in the document, or the check does not support it. Check it yourself."
         => "Check the running Envoy, which has the whole configuration: `latchkey check --envoy \

@@ -1,20 +1,67 @@
-//! Navigation in Envoy's configuration. A value of an unexpected type counts as missing.
+//! Navigation in Envoy's configuration.
+//!
+//! A reader gets `None` both for a missing value and for one that it cannot read, such as
+//! `timeout: ${PAY_TIMEOUT}`. The second kind is noted here, so that no reader can forget to report it.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 
 use serde_json::Value;
 
 /// A wrapper for types that Envoy was not built with.
 const TYPED_STRUCT: &str = "TypedStruct";
 
+/// How the placeholders of `envsubst`, Helm, Jinja and ERB begin.
+const PLACEHOLDERS: [&str; 3] = ["${", "{{", "<%="];
+
+/// What a reader has expected.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Expected {
+    Text,
+    Number,
+    Duration,
+    Boolean,
+    List,
+    Map,
+}
+
+/// The paths of the values that readers could not read.
+pub(crate) type Unreadable = RefCell<BTreeMap<String, Expected>>;
+
 /// A value and its path in the document.
 #[derive(Clone, Debug)]
 pub(crate) struct Node<'a> {
     value: &'a Value,
     path: String,
+    unreadable: Option<&'a Unreadable>,
 }
 
 impl<'a> Node<'a> {
     pub(crate) const fn root(value: &'a Value) -> Self {
-        Self { value, path: String::new() }
+        Self { value, path: String::new(), unreadable: None }
+    }
+
+    /// A root that notes what its readers cannot read.
+    pub(crate) const fn noting(value: &'a Value, unreadable: &'a Unreadable) -> Self {
+        Self { value, path: String::new(), unreadable: Some(unreadable) }
+    }
+
+    const fn child(&self, value: &'a Value, path: String) -> Self {
+        Self { value, path, unreadable: self.unreadable }
+    }
+
+    fn note(&self, expected: Expected) {
+        if let Some(unreadable) = self.unreadable {
+            unreadable.borrow_mut().insert(self.path.clone(), expected);
+        }
+    }
+
+    /// Passes on what a reader has made of this value, and notes if that is nothing.
+    fn read<T>(&self, expected: Expected, read: Option<T>) -> Option<T> {
+        if read.is_none() {
+            self.note(expected);
+        }
+        read
     }
 
     /// Its path in the document.
@@ -38,11 +85,14 @@ impl<'a> Node<'a> {
 
     /// A field, in snake case or in the camel case of protobuf's JSON.
     pub(crate) fn get(&self, field: &str) -> Option<Self> {
+        if self.value.as_str().is_some_and(has_placeholder) {
+            self.note(Expected::Map);
+        }
         let camel = lower_camel(field);
         let (field, value) = [field, camel.as_str()]
             .into_iter()
             .find_map(|name| self.value.get(name).map(|value| (name, value)))?;
-        (!value.is_null()).then(|| Self { value, path: self.path_of(field) })
+        (!value.is_null()).then(|| self.child(value, self.path_of(field)))
     }
 
     /// The items of a list in this field.
@@ -52,49 +102,78 @@ impl<'a> Node<'a> {
 
     /// The items of this list.
     pub(crate) fn list(&self) -> Vec<Self> {
-        let items = self.value.as_array().into_iter().flatten().enumerate();
-        items.map(|(at, value)| Self { value, path: format!("{}[{at}]", self.path) }).collect()
+        let items = self.read(Expected::List, self.value.as_array()).into_iter().flatten();
+        let item = |(at, value)| self.child(value, format!("{}[{at}]", self.path));
+        items.enumerate().map(item).collect()
     }
 
     /// The entries of a map.
     pub(crate) fn entries(&self, field: &str) -> Vec<(&'a str, Self)> {
         let Some(map) = self.at(field) else { return Vec::new() };
-        let entries = map.value.as_object().into_iter().flatten();
+        let entries = map.read(Expected::Map, map.value.as_object()).into_iter().flatten();
         let entry = |(name, value): (&'a String, &'a Value)| {
-            (name.as_str(), Node { value, path: format!("{}.{name}", map.path) })
+            (name.as_str(), map.child(value, format!("{}.{name}", map.path)))
         };
         entries.map(entry).collect()
     }
 
+    /// The fields of this message, with their names in snake case. Empty lists count as missing.
+    pub(crate) fn fields(&self) -> Vec<(String, Self)> {
+        let mut fields = Vec::new();
+        let all = self.read(Expected::Map, self.value.as_object());
+        for name in all.into_iter().flat_map(|it| it.keys()) {
+            let Some(field) = self.get(name) else { continue };
+            if name != "@type" && !field.value.as_array().is_some_and(Vec::is_empty) {
+                fields.push((snake_case(name), field));
+            }
+        }
+        fields
+    }
+
     pub(crate) fn text(&self, fields: &str) -> Option<&'a str> {
-        self.at(fields)?.value.as_str()
+        self.at(fields)?.own_text()
+    }
+
+    /// A text with a placeholder is returned too, because equal placeholders get equal values.
+    fn own_text(&self) -> Option<&'a str> {
+        let text = self.value.as_str();
+        if text.is_none_or(has_placeholder) {
+            self.note(Expected::Text);
+        }
+        text
     }
 
     /// The strings of a list.
     pub(crate) fn texts(&self, fields: &str) -> Vec<&'a str> {
-        self.items(fields).iter().filter_map(|it| it.value.as_str()).collect()
+        self.items(fields).iter().filter_map(Self::own_text).collect()
+    }
+
+    pub(crate) fn boolean(&self, fields: &str) -> Option<bool> {
+        let node = self.at(fields)?;
+        let read = node.value.as_bool().or_else(|| node.value.as_str()?.parse().ok());
+        node.read(Expected::Boolean, read)
     }
 
     pub(crate) fn is_true(&self, fields: &str) -> bool {
-        self.at(fields).is_some_and(|it| {
-            it.value.as_bool().unwrap_or_else(|| it.value.as_str() == Some("true"))
-        })
+        self.boolean(fields) == Some(true)
     }
 
     pub(crate) fn number(&self, fields: &str) -> Option<u64> {
-        let value = self.at(fields)?.value;
-        value.as_u64().or_else(|| value.as_str()?.parse().ok())
+        let node = self.at(fields)?;
+        node.read(Expected::Number, number(node.value))
     }
 
-    /// A duration, as `1.5s`, in ms.
+    /// The value of an enum: its name in capitals, or its number.
+    pub(crate) fn variant(&self, fields: &str) -> Option<String> {
+        let node = self.at(fields)?;
+        let name = || node.own_text().map(str::to_ascii_uppercase);
+        node.value.as_u64().map(|it| it.to_string()).or_else(name)
+    }
+
+    /// A duration, as `1.5s` or `{ seconds: 1, nanos: 500000000 }`, in ms.
     pub(crate) fn milliseconds(&self, fields: &str) -> Option<u64> {
-        let (seconds, fraction) = {
-            let seconds = self.text(fields)?.strip_suffix('s')?;
-            seconds.split_once('.').unwrap_or((seconds, ""))
-        };
-        let thousandths: String = fraction.chars().chain("000".chars()).take(3).collect();
-        let whole = seconds.parse::<u64>().ok()?.checked_mul(1_000)?;
-        whole.checked_add(thousandths.parse().ok()?)
+        let node = self.at(fields)?;
+        node.read(Expected::Duration, milliseconds(node.value))
     }
 
     /// Its type without the package, as `Router`.
@@ -119,6 +198,43 @@ impl<'a> Node<'a> {
         self.get("typed_config").filter(|it| it.kind() == Some(kind))?;
         self.typed_config()
     }
+}
+
+/// Whether a template still has to fill in a part of this text, as in `${HOST}` or `$HOST`.
+pub(crate) fn has_placeholder(text: &str) -> bool {
+    let is_variable = |rest: &str| {
+        let name = rest.as_bytes().first_chunk::<2>();
+        name.is_some_and(|it| it.iter().all(|sign| sign.is_ascii_uppercase() || *sign == b'_'))
+    };
+    PLACEHOLDERS.iter().any(|it| text.contains(it)) || text.split('$').skip(1).any(is_variable)
+}
+
+fn number(value: &Value) -> Option<u64> {
+    value.as_u64().or_else(|| value.as_str()?.parse().ok())
+}
+
+fn milliseconds(value: &Value) -> Option<u64> {
+    let (seconds, thousandths) = if let Some(fields) = value.as_object() {
+        let field = |name: &str| fields.get(name).map_or(Some(0), number);
+        (field("seconds")?, field("nanos")? / 1_000_000)
+    } else {
+        let seconds = value.as_str()?.strip_suffix('s')?;
+        let (whole, fraction) = seconds.split_once('.').unwrap_or((seconds, ""));
+        let thousandths: String = fraction.chars().chain("000".chars()).take(3).collect();
+        (whole.parse().ok()?, thousandths.parse().ok()?)
+    };
+    seconds.checked_mul(1_000)?.checked_add(thousandths)
+}
+
+fn snake_case(name: &str) -> String {
+    let mut snake = String::new();
+    for letter in name.chars() {
+        if letter.is_ascii_uppercase() {
+            snake.push('_');
+        }
+        snake.push(letter.to_ascii_lowercase());
+    }
+    snake
 }
 
 pub(crate) fn lower_camel(field: &str) -> String {

@@ -6,13 +6,21 @@ use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Number, Value};
 use serde_saphyr::{Location, Spanned};
 
+use crate::node::Unreadable;
+
+/// The field in which a joined document has all parts but the first.
+pub(crate) const FILES: &str = "files";
+
 /// A document.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Yaml {
     /// Its content.
     pub(crate) value: Value,
     /// Positions by path, as `listeners[0].name`.
     positions: BTreeMap<String, Position>,
+    /// The name of the file of each item of [`FILES`].
+    file_names: Vec<String>,
+    pub(crate) unreadable: Unreadable,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -46,15 +54,45 @@ impl Yaml {
         })?;
         let mut positions = BTreeMap::new();
         let value = placed(text, tree, None, String::new(), &mut positions);
-        Ok(Self { value, positions })
+        Ok(Self { value, positions, ..Self::default() })
     }
 
     /// Reads Envoy's `/config_dump`, without line numbers. Large ones exceed the limits of
     /// [`Self::read`].
     pub(crate) fn read_dump(text: &str) -> Option<Self> {
-        let value: Value = serde_json::from_str(text).ok()?;
+        let value: Value = serde_json::from_str(text.trim_start_matches('\u{feff}')).ok()?;
         value.get("configs")?;
-        Some(Self { value, positions: BTreeMap::new() })
+        Some(Self { value, ..Self::default() })
+    }
+
+    /// The first of these named documents, with the others in its field [`FILES`].
+    pub(crate) fn join(mut parts: impl Iterator<Item = (String, Self)>) -> Self {
+        let mut joined = parts.next().map(|(_, first)| first).unwrap_or_default();
+        let mut values = Vec::new();
+        for (at, (name, part)) in parts.enumerate() {
+            let positions = part.positions.into_iter();
+            joined
+                .positions
+                .extend(positions.map(|(path, it)| (format!("{FILES}[{at}].{path}"), it)));
+            joined.file_names.push(name);
+            values.push(part.value);
+        }
+        if let Some(fields) = joined.value.as_object_mut().filter(|_| !values.is_empty()) {
+            fields.insert(FILES.to_owned(), values.into());
+        }
+        joined
+    }
+
+    /// The same document, if all of it stands on one line of its file.
+    pub(crate) fn on_line(mut self, line: u64) -> Self {
+        self.positions.values_mut().for_each(|it| *it = Position { line, starts: line, lines: 0 });
+        self
+    }
+
+    /// The file of a field in [`FILES`].
+    pub(crate) fn file_of(&self, path: &str) -> Option<&str> {
+        let (index, _) = path.strip_prefix(FILES)?.strip_prefix('[')?.split_once(']')?;
+        self.file_names.get(index.parse::<usize>().ok()?).map(String::as_str)
     }
 
     /// The line of a field. If the field is missing, the line of its parent.

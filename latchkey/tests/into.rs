@@ -1,7 +1,7 @@
 //! `latchkey envoy-config --into`: what it prints, and what it does to the user's files.
 
 use std::fs::{self, File, Permissions};
-use std::os::unix::fs::{PermissionsExt as _, symlink};
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, symlink};
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -240,6 +240,10 @@ fn flags_that_would_be_ignored_are_errors() {
         "--into envoy.yaml --diff --write",
         "--into envoy.yaml --config rules.json --once-per body:order",
         "--config rules.json --label order",
+        "--remove",
+        "--into envoy.yaml --remove --observe",
+        "--into envoy.yaml --remove --config rules.json",
+        "--into envoy.yaml --remove-path /v1 --path /v2 --client-uri-san",
     ] {
         let failed = folder.run(line);
         assert!(failed.code == Some(2) && failed.stderr.contains("Usage:"), "{line}");
@@ -265,4 +269,74 @@ fn a_full_disk_fails_the_command() {
     let failed = run(Folder::new().command("--no-authentication").stdout(full));
     assert_eq!(failed.code, Some(2));
     assert!(failed.stderr.contains("cannot write the output"), "{}", failed.stderr);
+}
+
+#[test]
+fn a_removal_writes_the_first_file_again_and_keeps_the_secret() {
+    let folder = Folder::new();
+    folder.succeed(&format!("{ADD} --write"));
+    let first = folder.read("envoy.yaml");
+    folder.succeed(&format!("{ADD} --path /v1/quotes --write"));
+    assert_eq!(folder.run(&format!("{ADD} --write")).code, Some(1));
+    assert_eq!(folder.succeed(&format!("{ADD} --stop-guarding")).stdout, first);
+    assert_eq!(folder.succeed("--into envoy.yaml --remove-path /v1/quotes").stdout, first);
+    let removal = folder.succeed("--into envoy.yaml --remove --write");
+    assert!(removal.stderr.contains("every retry runs again"), "{}", removal.stderr);
+    assert_eq!(folder.read("envoy.yaml"), ENVOY);
+    assert!(folder.path("latchkey.env").exists());
+}
+
+#[test]
+fn a_file_for_lds_changes_in_place_so_that_a_running_envoy_does_not_load_it() {
+    let folder = Folder::new();
+    let (start, clusters) = ENVOY.split_once("  clusters:\n").unwrap();
+    let kind = "  - \"@type\": type.googleapis.com/envoy.config.listener.v3.Listener\n    name";
+    let listeners = start
+        .replace("static_resources:\n  listeners:", "resources:")
+        .replacen("  - name", kind, 1);
+    let bootstrap = format!(
+        "dynamic_resources:\n  lds_config: {{ path: /etc/envoy/lds.yaml }}\nstatic_resources:\n  clusters:\n{clusters}"
+    );
+    fs::write(folder.path("envoy.yaml"), &bootstrap).unwrap();
+    assert!(folder.run(&format!("{ADD} --write")).stderr.contains("--resources"));
+
+    fs::write(folder.path("lds.yaml"), &listeners).unwrap();
+    let inode = || fs::metadata(folder.path("lds.yaml")).unwrap().ino();
+    let before = inode();
+    assert_eq!(folder.run(ADD).code, Some(2), "standard output holds only one file");
+    assert!(folder.succeed(&format!("{ADD} --diff")).stdout.contains("+++ lds.yaml"));
+    folder.succeed(&format!("{ADD} --write"));
+    assert!(folder.read("lds.yaml").contains("/v1/payments") && inode() == before);
+    assert_eq!(folder.read("lds.yaml.bak"), listeners);
+    folder.succeed("--into envoy.yaml --remove --write");
+    assert_eq!([folder.read("envoy.yaml"), folder.read("lds.yaml")], [bootstrap, listeners]);
+}
+
+#[test]
+fn no_file_is_paired_with_a_filter_that_is_too_old() {
+    let folder = Folder::new();
+    let refuses = |line: &str| {
+        let before = (folder.names(), folder.read("envoy.yaml"));
+        let run = folder.run(line);
+        assert!(run.code == Some(2) && run.stderr.contains(".wasm is "), "{line}: {}", run.stderr);
+        assert_eq!(
+            (run.stdout.as_str(), (folder.names(), folder.read("envoy.yaml"))),
+            ("", before)
+        );
+    };
+    fs::write(folder.path("latchkey_plugin.wasm"), "another build").unwrap();
+    fs::write(folder.path("old.wasm"), "a filter of 0.3.0").unwrap();
+    refuses("--files .");
+    refuses("--files . --filter old.wasm");
+    refuses(&format!("{ADD} --write"));
+    refuses(&format!("{ADD} --write --filter old.wasm"));
+
+    // A filter that is in use may stay for as long as it knows all fields of the rules.
+    fs::remove_file(folder.path("latchkey_plugin.wasm")).unwrap();
+    folder.succeed(&format!("{ADD} --write"));
+    let filter = fs::read(folder.path("latchkey_plugin.wasm")).unwrap();
+    let older = String::from_utf8_lossy(&filter).replace("once_per", "");
+    fs::write(folder.path("latchkey_plugin.wasm"), older).unwrap();
+    folder.succeed(&format!("{ADD} --path /v1/refunds --write"));
+    refuses("--into envoy.yaml --once-per body:order --write");
 }

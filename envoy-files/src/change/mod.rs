@@ -13,7 +13,7 @@ use crate::finding::Findings;
 use crate::input::{Document, InputError};
 use crate::lint::{Lint, Severity};
 use crate::read::Gateway;
-use crate::yaml::Yaml;
+use crate::source::Source;
 use remedy::Remedies;
 use report::Report;
 use requests::Moves;
@@ -22,25 +22,45 @@ pub(crate) use version::Version;
 /// A filter's configuration has these fields, and Envoy's has none of them.
 const FILTER_FIELDS: [&str; 3] = ["namespace", "secrets", "rules"];
 
+/// The configuration that a change replaces.
+#[derive(Clone, Copy)]
+pub(crate) enum Old<'a> {
+    Filter(&'a Document),
+    Envoy(&'a Source),
+}
+
 /// Compares each filter in `old` with those that replace it.
 pub(crate) fn check(
     filter: Option<&Document>,
-    envoy: Option<&Document>,
+    envoy: Option<&Source>,
     old: &Document,
+    found: &mut Findings,
+) -> Result<(), InputError> {
+    let source = as_envoy(old)?;
+    compare(filter, envoy, source.as_ref().map_or(Old::Filter(old), Old::Envoy), found)
+}
+
+pub(crate) fn compare(
+    filter: Option<&Document>,
+    envoy: Option<&Source>,
+    old: Old<'_>,
     found: &mut Findings,
 ) -> Result<(), InputError> {
     let risks = |it: &Findings| it.count(Severity::Error) + it.count(Severity::Warning);
     let risks_before = risks(found);
-    let old_yaml = as_envoy(old)?;
-    let old_gateway = old_yaml.as_ref().map(|it| Gateway::new(&old.name, it));
+    let (old, old_gateway) = match old {
+        Old::Filter(file) => (file, None),
+        Old::Envoy(source) => {
+            (source.file(), Some(Gateway::new(&source.file().name, &source.yaml)))
+        }
+    };
     let olds = match &old_gateway {
         Some(gateway) => Version::all_in(gateway, old, None)?,
         None => vec![Version::of_file(old)?],
     };
-    let yaml = envoy.map(Document::yaml).transpose()?;
-    let gateway = envoy.zip(yaml.as_ref()).map(|(envoy, yaml)| Gateway::new(&envoy.name, yaml));
+    let gateway = envoy.map(|it| Gateway::new(&it.file().name, &it.yaml));
     let news = match gateway.as_ref().zip(envoy) {
-        Some((gateway, envoy)) => Version::all_in(gateway, envoy, filter)?,
+        Some((gateway, envoy)) => Version::all_in(gateway, envoy.file(), filter)?,
         None => filter.map(Version::of_file).into_iter().collect::<Result<_, _>>()?,
     };
     let unseen = [
@@ -82,10 +102,12 @@ pub(crate) fn check(
 }
 
 /// The content, unless it is a filter's configuration.
-fn as_envoy(document: &Document) -> Result<Option<Yaml>, InputError> {
+fn as_envoy(document: &Document) -> Result<Option<Source>, InputError> {
     if document.config().is_ok() {
         return Ok(None);
     }
-    let yaml = document.yaml()?;
-    Ok(FILTER_FIELDS.iter().all(|it| yaml.value.get(it).is_none()).then_some(yaml))
+    // A document without a filter is no error here. The finding `change-not-judged` reports it.
+    let source =
+        Source::new(document, &[]).or_else(|error| Source::whole(document).or(Err(error)))?;
+    Ok(FILTER_FIELDS.iter().all(|it| source.yaml.value.get(it).is_none()).then_some(source))
 }

@@ -5,7 +5,7 @@ use latchkey_core::request::headers::{ALLOW_CREDENTIALS, ALLOW_ORIGIN};
 use serde_json::{Value, json};
 
 use super::{Case, Findings, Lint, executing};
-use crate::execution::{Edit, HeaderChange, Role, Side, fields, header_changes, levels, messages};
+use crate::execution::{Edit, HeaderChange, Role, Side, header_changes, levels, messages};
 use crate::node::Node;
 use crate::read::{Filter, Manager, Overlap, Route, Traffic, is_generated, overlap};
 use crate::rules::execute_cluster;
@@ -152,7 +152,7 @@ fn requests(
 fn effects<'a>(route: &Route<'a>) -> Vec<Effect<'a>> {
     let mut all = Vec::new();
     for (level, message) in messages(route) {
-        for (name, node) in fields(&message) {
+        for (name, node) in message.fields() {
             // The first listener has redirected, and a client's own router counts no other attempts.
             let is_done = matches!(name.as_str(), "require_tls" | "priority")
                 || name.contains("attempt_count");

@@ -22,8 +22,8 @@ enum Priority {
 
 impl Priority {
     fn of(node: &Node<'_>, field: &str) -> Self {
-        let is_high = node.text(field).is_some_and(|name| name.eq_ignore_ascii_case("HIGH"));
-        if is_high || node.number(field) == Some(1) { Self::High } else { Self::Default }
+        let is_high = matches!(node.variant(field).as_deref(), Some("HIGH" | "1"));
+        if is_high { Self::High } else { Self::Default }
     }
 }
 

@@ -15,6 +15,7 @@ mod order;
 mod paths;
 mod plugin;
 mod protocols;
+mod rejections;
 mod repeats;
 mod replies;
 mod rerouting;
@@ -25,6 +26,7 @@ use latchkey_core::config::{Config, Execute, Rule, RuleMode};
 
 pub(crate) use self::identity::{DECLARE, EARLY, SAME_CLIENTS, should_remove};
 pub(crate) use self::listening::listening_max_that_fits;
+pub(crate) use self::paths::Widening;
 pub(crate) use self::replies::{OWN_REPLIES, mappers_for_our_replies};
 use crate::finding::{Findings, Place};
 use crate::input::{Document, InputError};
@@ -74,7 +76,11 @@ pub(crate) fn check(
         found.add(Lint::UpstreamFilter, gateway.place(filter.node.path(), None), what, instead);
     }
     if guards.is_empty() && discovered.is_empty() && upstream.is_empty() {
-        let instead = "add the filter before the router, as `latchkey envoy-config` does";
+        let instead = if gateway.managers.is_empty() && gateway.may_have_more() {
+            "check the running Envoy, as in `--envoy http://127.0.0.1:9901`. This document has no HTTP listener"
+        } else {
+            "add the filter before the router, as `latchkey envoy-config` does"
+        };
         let place = gateway.place("", None);
         found.add(Lint::FilterNotFound, place, "no Latchkey filter found", instead);
     }
@@ -136,6 +142,7 @@ fn when_enforced(case: &Case<'_>, found: &mut Findings) {
     order::check(case, found);
     identity::check_enforced(case, found);
     protocols::check(case, found);
+    rejections::check(case, found);
     buffers::check(case, found);
     replies::check(case, found);
     markers::check(case, found);

@@ -1,9 +1,9 @@
 //! Whether another path or host leads around a rule.
 
-use latchkey_core::config::{OnUnmatched, Rule};
+use latchkey_core::config::{Match, OnUnmatched, Rule, Target};
 
 use super::{Case, Findings, Lint};
-use crate::read::{RULE, Route};
+use crate::read::{Gateway, Manager, Matcher, RULE, Route, examples};
 use crate::rules::covers;
 
 /// Safe settings for `%2F` in paths.
@@ -11,8 +11,56 @@ const ESCAPED: [&str; 3] = ["REJECT_REQUEST", "UNESCAPE_AND_REDIRECT", "UNESCAPE
 
 pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     paths(case, found);
+    case.config.rules.iter().for_each(|rule| widened(case, rule, found));
     if case.config.on_unmatched == OnUnmatched::Pass {
         case.config.rules.iter().for_each(|rule| hosts(case, rule, found));
+    }
+}
+
+/// A route that names a rule with paths, and takes other paths too.
+pub(crate) struct Widening {
+    pub(crate) path: String,
+    pub(crate) what: String,
+}
+
+impl Widening {
+    pub(crate) const INSTEAD: &str = "name the rule on a separate route that has only the rule's paths. If a \
+        script changes paths, give the rule and that route the paths after the script";
+
+    pub(crate) fn all<'a>(gateway: &Gateway<'a>, manager: &Manager<'a>, rule: &Rule) -> Vec<Self> {
+        let mut routes = gateway.all_routes(manager).unwrap_or_default();
+        routes
+            .retain(|it| !rule.matches.paths.is_empty() && it.node.text(RULE) == Some(&rule.name));
+        routes.iter().filter_map(|route| Self::of(route, rule)).collect()
+    }
+
+    fn of(route: &Route<'_>, rule: &Rule) -> Option<Self> {
+        let matcher = Matcher::of(&route.node)?;
+        let method = rule.matches.methods.iter().find(|it| matcher.has_method(it))?;
+        let regex = matcher.path_regex()?;
+        let any_host = Match { hosts: Vec::new(), ..rule.matches.clone() };
+        let patterns = examples::patterns(&any_host).chain([regex.to_string()]).collect();
+        let is_added = |path: &String| {
+            let target = Target::new(vec![method.as_bytes()], b"", path.as_bytes());
+            let is_plain = !path.contains(['%', '\\', ';']) && !path.contains("/.");
+            is_plain && regex.is_match(path) && !any_host.matches(&target)
+        };
+        let example = examples::of(&patterns)?.into_iter().find(is_added)?;
+        let name = &rule.name;
+        let what = format!(
+            "a route names the rule `{name}`, which therefore also guards `{method} {example}`"
+        );
+        Some(Self { path: route.node.path_of(RULE), what })
+    }
+}
+
+/// Without a script, the list of routes shows what such a route guards.
+fn widened(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
+    let manager = case.guard.manager;
+    if case.guard.before().iter().any(|it| manager.rewrites_path(it)) {
+        for Widening { path, what } in Widening::all(case.gateway, manager, rule) {
+            found.add(Lint::RuleWidened, case.place(&path), what, Widening::INSTEAD);
+        }
     }
 }
 

@@ -88,6 +88,12 @@ fn before(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
         } else if is_transcoder {
             let what = format!("`{name}` comes before the Latchkey filter");
             found.add(Lint::TranscoderBefore, place, what, MOVE);
+        } else if case.leads_to_http2(rule) {
+            let what = format!(
+                "`{name}` comes before the rule `{}`, whose service may speak gRPC",
+                rule.name
+            );
+            found.add(Lint::BridgeBefore, place, what, MOVE);
         }
     }
 }

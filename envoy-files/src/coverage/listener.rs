@@ -9,11 +9,12 @@ use super::host_text;
 use crate::change::Version;
 use crate::node::Node;
 use crate::read::{
-    Choice, Filter, Gateway, Guard, Handling, Manager, RULE, Route, best_domain, examples, handling,
+    Choice, Filter, Gateway, Guard, Handling, Manager, RULE, Route, VirtualHosts, examples,
+    handling,
 };
 
-/// The fields with which a route matches a path, or its beginning, literally.
-const LITERAL: [&str; 3] = ["match.prefix", "match.path", "match.path_separated_prefix"];
+/// Examples of the methods that neither rules nor routes name.
+const OTHER_METHODS: [&str; 3] = ["HEAD", "OPTIONS", "PURGE"];
 
 /// A connection manager that clients reach.
 pub(super) struct Listener<'a> {
@@ -42,6 +43,8 @@ pub(super) struct Probed<'a> {
     pub(super) taken: Vec<(Request<'a>, Verdict<'a>)>,
     /// Whether earlier routes take all its requests.
     pub(super) is_shadowed: bool,
+    /// Whether an example has reached it, also one that `taken` leaves out.
+    is_reached: bool,
 }
 
 #[derive(Clone)]
@@ -139,7 +142,10 @@ impl<'a> Listener<'a> {
             let (paths, is_exact) = host.example_paths(&patterns, budget);
             let names = host.example_hosts(&named_hosts);
             let mut methods = methods.clone();
-            methods.extend(host.routes.iter().filter_map(|it| it.choice.method));
+            for matcher in host.routes.iter().map(|it| &it.choice.matcher) {
+                methods.extend(matcher.only_method());
+                methods.extend(OTHER_METHODS.iter().filter(|_| matcher.asks_for_method()));
+            }
             let has_sent_all =
                 paths.iter().all(|path| self.send(host, &names, &methods, path, budget));
             host.is_complete = is_exact && has_sent_all;
@@ -147,19 +153,20 @@ impl<'a> Listener<'a> {
                 // Half of the examples would call a partly guarded route guarded.
                 host.routes.iter_mut().for_each(|route| route.taken.clear());
             }
-            for route in host.routes.iter_mut().filter(|it| host.is_complete && it.taken.is_empty())
-            {
-                route.is_shadowed = paths.iter().any(|path| route.has_path(path));
+            for route in host.routes.iter_mut().filter(|it| host.is_complete && !it.is_reached) {
+                route.is_shadowed = paths.iter().any(|path| route.has_path(path))
+                    && methods.iter().any(|it| route.choice.matcher.has_method(it));
             }
         }
         self.hosts = hosts;
     }
 
-    /// Each host that a rule names, with the domain that Envoy chooses for it.
-    fn named_hosts(&self, rules: &[&Rule]) -> BTreeMap<String, Option<&'a str>> {
-        let nodes: Vec<_> = self.hosts.iter().map(|it| it.node.clone()).collect();
+    /// Each host that a rule names, with the domains that Envoy can choose for it.
+    fn named_hosts(&self, rules: &[&Rule]) -> BTreeMap<String, Vec<&'a str>> {
+        let Some(probed) = self.routes().next() else { return BTreeMap::new() };
+        let hosts = VirtualHosts::new(&self.manager.node, &probed.route.config);
         let names = rules.iter().flat_map(|it| &it.matches.hosts).map(host_text);
-        names.map(|name| (name.clone(), best_domain(&nodes, &name))).collect()
+        names.map(|name| (name.clone(), hosts.domains_for(&name))).collect()
     }
 
     /// Sends one path with each host and method. Returns false if the budget is spent.
@@ -179,6 +186,7 @@ impl<'a> Listener<'a> {
         for method in methods {
             for at in host.takers(&with_path, method) {
                 let route = &mut host.routes[at];
+                route.is_reached = true;
                 for name in names {
                     let request = Request { method, host: name.clone(), path: path.to_owned() };
                     let verdict = self.verdict(route, &request);
@@ -239,7 +247,7 @@ impl VirtualHost<'_> {
         let mut takers = Vec::new();
         for &at in with_path {
             let choice = &self.routes[at].choice;
-            if choice.method.is_none_or(|it| it == method) {
+            if choice.matcher.has_method(method) {
                 takers.push(at);
                 if choice.condition.is_none() {
                     break;
@@ -275,7 +283,7 @@ impl VirtualHost<'_> {
     }
 
     /// One host for each kind that the rules tell apart.
-    fn example_hosts(&self, named: &BTreeMap<String, Option<&str>>) -> BTreeSet<String> {
+    fn example_hosts(&self, named: &BTreeMap<String, Vec<&str>>) -> BTreeSet<String> {
         let domains = self.node.texts("domains");
         let own = domains
             .iter()
@@ -285,7 +293,7 @@ impl VirtualHost<'_> {
         }
         let mut names: BTreeSet<String> = own.collect();
         for (name, chosen) in named {
-            if chosen.is_some_and(|it| domains.contains(&it)) {
+            if chosen.iter().any(|it| domains.contains(it)) {
                 names.insert(name.clone());
             }
             // The domain `api.*` and the rule's `*.example` share `api.a.example`.
@@ -302,8 +310,15 @@ impl VirtualHost<'_> {
 impl<'a> Probed<'a> {
     fn new(route: Route<'a>) -> Option<Self> {
         let choice = Choice::new(&route)?;
-        let start = LITERAL.iter().find_map(|field| route.node.text(field)).unwrap_or_default();
-        Some(Self { route, choice, start, taken: Vec::new(), is_shadowed: false })
+        let start = choice.matcher.start();
+        Some(Self {
+            route,
+            choice,
+            start,
+            taken: Vec::new(),
+            is_shadowed: false,
+            is_reached: false,
+        })
     }
 
     pub(super) fn has_path(&self, path: &str) -> bool {

@@ -110,9 +110,11 @@ fn requests(route: &Probed<'_>) -> String {
         text("safe_regex.regex").map(|it| format!("~{it}")),
         text("path_match_policy.typed_config.path_template").map(str::to_owned),
     ];
-    let has_condition = route.choice.condition.is_some() && route.choice.path.is_some();
+    let matcher = &route.choice.matcher;
+    let has_methods = matcher.asks_for_method() && matcher.only_method().is_none();
+    let has_condition = (matcher.has_conditions() || has_methods) && route.choice.path.is_some();
     let words = [
-        route.choice.method.map(str::to_owned),
+        matcher.only_method().map(str::to_owned),
         Some(forms.into_iter().flatten().next().unwrap_or_else(|| "?".to_owned())),
         has_condition.then(|| "(conditional)".to_owned()),
     ];

@@ -9,6 +9,7 @@ mod draft;
 mod editor;
 mod lines;
 mod path;
+mod places;
 mod render;
 mod splices;
 mod syntax;
@@ -16,7 +17,9 @@ mod syntax;
 mod tests;
 
 pub(crate) use change::{Action, Change};
-pub(crate) use path::path_of_name;
+pub(crate) use path::{Step, path_of_name, path_of_steps};
+pub(crate) use places::{Spelling, respell, spellings, string_at};
+pub(crate) use render::double_quoted;
 
 use self::draft::Draft;
 use self::editor::Editor;

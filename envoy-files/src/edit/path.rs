@@ -4,8 +4,9 @@ use serde_json::Value;
 
 use crate::node::lower_camel;
 
-/// The first part of a path.
-pub(super) enum Step {
+/// One part of a path.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Step {
     Field(String),
     Item(usize),
 }
@@ -13,6 +14,16 @@ pub(super) enum Step {
 /// The path of a field that has dots in its name, such as `envoy.filters.http.cors`.
 pub(crate) fn path_of_name(parent: &str, name: &str) -> String {
     format!("{parent}[{}]", Value::from(name))
+}
+
+pub(crate) fn path_of_steps(steps: &[Step]) -> String {
+    let is_word = |name: &str| name.chars().all(|it| it.is_ascii_alphanumeric() || it == '_');
+    steps.iter().fold(String::new(), |path, step| match step {
+        Step::Item(index) => format!("{path}[{index}]"),
+        Step::Field(name) if !is_word(name) || name.is_empty() => path_of_name(&path, name),
+        Step::Field(name) if path.is_empty() => name.clone(),
+        Step::Field(name) => format!("{path}.{name}"),
+    })
 }
 
 /// Splits off the first step. `names` are the fields that exist there, which may contain dots.

@@ -148,7 +148,7 @@ pub(super) fn new_line(column: usize) -> String {
 }
 
 /// A string that is valid in both YAML and JSON.
-pub(super) fn double_quoted(string: &str) -> String {
+pub(crate) fn double_quoted(string: &str) -> String {
     let mut text = String::new();
     for sign in Value::from(string).to_string().chars() {
         if needs_escape(sign) {

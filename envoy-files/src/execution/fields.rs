@@ -132,29 +132,6 @@ pub(crate) fn messages<'a>(route: &Route<'a>) -> Vec<(Level, Node<'a>)> {
     all
 }
 
-/// The fields of a message, with their names in snake case. Empty lists count as missing.
-pub(crate) fn fields<'a>(message: &Node<'a>) -> Vec<(String, Node<'a>)> {
-    let mut fields = Vec::new();
-    for name in message.value().as_object().into_iter().flat_map(|it| it.keys()) {
-        let Some(field) = message.get(name) else { continue };
-        if name != "@type" && !field.value().as_array().is_some_and(Vec::is_empty) {
-            fields.push((snake_case(name), field));
-        }
-    }
-    fields
-}
-
-fn snake_case(name: &str) -> String {
-    let mut snake = String::new();
-    for letter in name.chars() {
-        if letter.is_ascii_uppercase() {
-            snake.push('_');
-        }
-        snake.push(letter.to_ascii_lowercase());
-    }
-    snake
-}
-
 /// The conditions of a route that look at the client's connection or at what filters have found.
 pub(crate) fn first_listener_conditions<'a>(route: &Node<'a>) -> Vec<Node<'a>> {
     let conditions = ["match.tls_context", "match.dynamic_metadata", "match.filter_state"];

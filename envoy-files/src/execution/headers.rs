@@ -83,10 +83,9 @@ fn edit_of(item: &Node<'_>) -> Edit {
     if item.get("append").is_some() && !item.is_true("append") {
         return Edit::Overwrite;
     }
-    let name = item.text("append_action").map(str::to_ascii_uppercase);
-    match (name.as_deref(), item.number("append_action")) {
-        (None, None) | (Some("APPEND_IF_EXISTS_OR_ADD"), _) | (_, Some(0)) => Edit::Append,
-        (Some("OVERWRITE_IF_EXISTS_OR_ADD"), _) | (_, Some(2)) => Edit::Overwrite,
+    match item.variant("append_action").as_deref() {
+        None | Some("APPEND_IF_EXISTS_OR_ADD" | "0") => Edit::Append,
+        Some("OVERWRITE_IF_EXISTS_OR_ADD" | "2") => Edit::Overwrite,
         _ => Edit::Conditional,
     }
 }

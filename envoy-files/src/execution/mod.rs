@@ -9,7 +9,5 @@ mod fields;
 mod headers;
 
 pub(crate) use commands::{Command, Source, commands, commands_within, replace_commands};
-pub(crate) use fields::{
-    Level, Role, fields, first_listener_conditions, hashes_by_address, messages,
-};
+pub(crate) use fields::{Level, Role, first_listener_conditions, hashes_by_address, messages};
 pub(crate) use headers::{Edit, HeaderChange, Side, header_changes, is_forwarded, levels};

@@ -6,13 +6,10 @@ use super::plan::{Plan, Target};
 use super::reach::Reach;
 use crate::edit::{Change, path_of_name};
 use crate::node::Node;
-use crate::read::{Gateway, Route, http_options, protocol};
+use crate::read::{Gateway, NOT_INTERNAL, Route, http_options, protocol};
 
 const OPTIONS: &str = "envoy.extensions.upstreams.http.v3.HttpProtocolOptions";
 const IDLE_TIMEOUT: &str = "common_http_protocol_options.idle_timeout";
-
-/// The filter that removes `x-envoy-internal` in a cluster.
-const NOT_INTERNAL: &str = "latchkey_not_internal";
 
 /// Below the keep-alive timeout of Node.js and Apache, which is 5 s.
 const IDLE: &str = "4s";
@@ -100,12 +97,12 @@ fn remove_internal_mark(cluster: &Node<'_>, plan: &mut Plan) {
 
 /// Takes [`NOT_INTERNAL`] out of the clusters that no rule calls directly any more.
 pub(super) fn remove_unused_filters(gateway: &Gateway<'_>, plan: &mut Plan) {
-    let Some(bootstrap) = gateway.bootstrap.as_ref().filter(|_| !plan.has_other_filters) else {
+    if plan.has_other_filters {
         return;
-    };
-    for cluster in bootstrap.items("static_resources.clusters") {
+    }
+    for cluster in gateway.clusters() {
         let is_direct = plan.direct_clusters.iter().any(|it| cluster.text("name") == Some(it));
-        let Some(list) = http_options(&cluster).and_then(|it| it.get("http_filters")) else {
+        let Some(list) = http_options(cluster).and_then(|it| it.get("http_filters")) else {
             continue;
         };
         let filters = list.list();

@@ -3,7 +3,7 @@
 use super::filters;
 use super::plan::Target;
 use super::reach::Reach;
-use crate::execution::{Role, Side, fields, header_changes, levels, messages};
+use crate::execution::{Role, Side, header_changes, levels, messages};
 use crate::node::Node;
 use crate::read::{Filter, Route, http_options};
 
@@ -106,7 +106,7 @@ fn skipped(target: &Target<'_>, setting: &Node<'_>) -> String {
 fn of_route<'a>(route: &Route<'a>) -> Option<Node<'a>> {
     // The most specific setting explains the most.
     for (level, message) in messages(route).into_iter().rev() {
-        for (name, field) in fields(&message) {
+        for (name, field) in message.fields() {
             let matters = match level.role(&name) {
                 Role::Describes | Role::ForFilters | Role::Retries => false,
                 Role::Nested => name == "weighted_clusters",
@@ -146,6 +146,6 @@ fn of_cluster<'a>(cluster: &Node<'a>) -> Option<Node<'a>> {
 }
 
 fn other_field<'a>(message: &Node<'a>, harmless: &[&str]) -> Option<Node<'a>> {
-    let mut all = fields(message).into_iter();
+    let mut all = message.fields().into_iter();
     all.find(|(name, _)| !harmless.contains(&name.as_str())).map(|(_, field)| field)
 }

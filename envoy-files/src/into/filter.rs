@@ -7,7 +7,8 @@ use serde_json::{Value, json};
 
 use super::inner::Carriers;
 use super::plan::{Plan, Target};
-use super::{IntoRequest, filters, rules};
+use super::request::IntoRequest;
+use super::{filters, rules};
 use crate::edit::Change;
 use crate::input::{Document, InputError};
 use crate::read::{CARRIER_AFTER, CARRIER_BEFORE, Filter, Guard, Manager, ROUTE_REFRESHER};

@@ -65,22 +65,6 @@ pub(super) fn of_user<'a>(manager: &'a Manager<'a>) -> impl Iterator<Item = &'a 
     manager.filters.iter().filter(|it| it.our_plugin().is_none() && !it.is_carrier())
 }
 
-/// A filter's configuration with those of all routes for it, as text.
-pub(super) fn settings(manager: &Manager<'_>, filter: &Filter<'_>) -> String {
-    let mut levels: Vec<_> = manager.node.get("route_config").into_iter().collect();
-    for host in manager.node.items("route_config.virtual_hosts") {
-        levels.extend(host.items("routes"));
-        levels.push(host);
-    }
-    let mut text = filter.node.value().to_string();
-    for (name, config) in levels.iter().flat_map(|it| it.entries("typed_per_filter_config")) {
-        if name == filter.name() {
-            text += &config.value().to_string();
-        }
-    }
-    text
-}
-
 fn is_passive(filter: &Filter<'_>) -> bool {
     PASSIVE.contains(&filter.kind) || package(filter) == "grpc_stats"
 }
@@ -99,13 +83,13 @@ pub(super) fn may_change(manager: &Manager<'_>, name: &str) -> bool {
     of_user(manager).filter(|it| !is_passive(it)).any(|filter| {
         !is_declarative(filter)
             || IMPLIED.contains(&name)
-            || settings(manager, filter).to_ascii_lowercase().contains(name)
+            || manager.settings(filter).to_ascii_lowercase().contains(name)
     })
 }
 
 /// Whether a filter may make Envoy forget the route that it has chosen. Lua does so with every change of a header.
 pub(super) fn may_discard_route(manager: &Manager<'_>, filter: &Filter<'_>) -> bool {
-    let settings = settings(manager, filter).replace('_', "").to_ascii_lowercase();
+    let settings = manager.settings(filter).replace('_', "").to_ascii_lowercase();
     let only_if_told = is_passive(filter) || is_declarative(filter) || filter.kind == "ExtAuthz";
     !only_if_told || settings.contains("\"clearroutecache\":true")
 }
@@ -115,7 +99,7 @@ pub(super) fn needs_router(manager: &Manager<'_>, filter: &Filter<'_>) -> Option
     if let Some((_, what)) = WITH_ROUTER.iter().find(|(name, _)| *name == package(filter)) {
         return Some(what);
     }
-    let settings = settings(manager, filter);
+    let settings = manager.settings(filter);
     let mut names = ROUTER_STATE.iter().chain(&["shared_with_upstream", "sharedWithUpstream"]);
     let sets_state = !is_passive(filter) && names.any(|it| settings.contains(it));
     sets_state.then_some("sets filter state for the connection to the service")
@@ -126,17 +110,10 @@ pub(super) fn translates(filter: &Filter<'_>) -> bool {
     ["grpc_json_transcoder", "aws_request_signing", "aws_lambda"].contains(&package(filter))
 }
 
-/// Whether a script changes the path or the method. We cannot tell into what.
-pub(super) fn rewrites_path(manager: &Manager<'_>, filter: &Filter<'_>) -> bool {
-    let is_noise = |it: char| it.is_whitespace() || "\\\"'".contains(it);
-    let code = settings(manager, filter).replace(is_noise, "");
-    filter.kind == "Lua" && ["replace(:path", "replace(:method"].iter().any(|it| code.contains(it))
-}
-
 /// Whether the routes see other paths than clients send.
 pub(super) fn changes_paths(manager: &Manager<'_>) -> bool {
     let changes =
-        |it: &Filter<'_>| package(it) == "grpc_json_transcoder" || rewrites_path(manager, it);
+        |it: &Filter<'_>| package(it) == "grpc_json_transcoder" || manager.rewrites_path(it);
     manager.filters.iter().any(changes)
 }
 

@@ -3,10 +3,12 @@
 use latchkey_core::config::{Execute, ExecuteTo, Rule, RuleMode};
 use serde_json::Value;
 
+use super::fit::fit;
 use super::inner::{self, Listener};
 use super::plan::{Plan, Target};
 use super::reach::Reach;
-use super::{IntoError, IntoRequest, filters, into, manager, obstacles};
+use super::request::{IntoError, IntoRequest};
+use super::{filters, manager, obstacles};
 use crate::execution::first_listener_conditions;
 use crate::finding::{Finding, Findings};
 use crate::input::Document;
@@ -14,6 +16,7 @@ use crate::lint::{Lint, Severity};
 use crate::node::Node;
 use crate::read::{CARRIER_AFTER, CARRIER_BEFORE, Gateway, Inner, RULE, Route};
 use crate::rules::execute_cluster;
+use crate::source::Source;
 
 const RUN_AGAIN: &str =
     "run `latchkey envoy-config --into` with this file again, and add `--write`";
@@ -21,20 +24,22 @@ const RUN_AGAIN: &str =
 /// Adds the findings. `rules` is the filter's configuration, if it has a file of its own.
 pub(crate) fn check<'a>(
     gateway: &'a Gateway<'a>,
-    envoy: &Document,
+    source: &Source,
     rules: Option<&Document>,
     found: &mut Findings,
 ) {
     let guards = gateway.guards();
     if guards.is_empty() && gateway.discovered().is_empty() && rules.is_some() {
         let request = IntoRequest { rules: rules.cloned(), ..IntoRequest::default() };
-        if let Err(IntoError::Refused(refusals)) = into(envoy, &request) {
+        // A plan forgets which values were unreadable so far.
+        let copy = source.clone();
+        if let Err(IntoError::Refused(refusals)) = fit(&copy, &copy, &request) {
             add(&refusals, false, found);
         }
     }
     for guard in &guards {
         let embedded =
-            guard.embedded().map(|(_, text)| Document { name: envoy.name.clone(), text });
+            guard.embedded().map(|(_, text)| Document { name: source.file().name.clone(), text });
         let Some(rules) = rules.cloned().or(embedded) else { continue };
         let Ok(config) = rules.config() else { continue };
         let is_after_switch = config.rules.iter().all(|it| it.mode == RuleMode::Observe);
@@ -90,8 +95,8 @@ fn stale_route(target: &Target<'_>, plan: &mut Plan) -> Option<()> {
         headers.any(|it| it.text("name") != Some(":method"))
             || !first_listener_conditions(&route.node).is_empty()
     };
-    let can_change = routes.len() > 1
-        && (routes.iter().any(has_conditions) || filters::rewrites_path(manager, last));
+    let can_change =
+        routes.len() > 1 && (routes.iter().any(has_conditions) || manager.rewrites_path(last));
     let is_direct =
         |rule: &Rule| matches!(rule.execute, Execute::Detached { to: ExecuteTo::Direct, .. });
     let reads_route = target.config.rules.iter().any(is_direct)

@@ -6,6 +6,7 @@ use serde_json::json;
 use super::plan::{Plan, Target};
 use crate::checks::{EARLY, should_remove};
 use crate::edit::Change;
+use crate::read::HEADER_REMOVAL;
 
 const KIND: &str = "type.googleapis.com/envoy.extensions.http.early_header_mutation.header_mutation.v3.HeaderMutation";
 
@@ -21,7 +22,7 @@ pub(super) fn plan(target: &Target<'_>, plan: &mut Plan) {
     headers.dedup();
     for header in headers {
         let removal = json!({
-            "name": format!("latchkey_remove_{header}"),
+            "name": format!("{HEADER_REMOVAL}{header}"),
             "typed_config": { "@type": KIND, "mutations": [{ "remove": header }] },
         });
         let comment = "Latchkey added this. Only your authentication may set the client's name.";

@@ -6,11 +6,11 @@ use latchkey_core::config::{
 use serde_json::{Value, json};
 
 use super::inner::{self, Listener};
-use super::plan::{Plan, Target};
+use super::plan::{InternalListener, Plan, Target};
 use super::reach::Reach;
+use super::request::IntoRequest;
 use super::{
-    IntoRequest, clusters, cors, direct, filter, filters, header, jwt, limits, obstacles, replies,
-    rules,
+    clusters, cors, direct, filter, filters, header, jwt, limits, obstacles, replies, rules,
 };
 use crate::edit::Change;
 use crate::input::InputError;
@@ -42,6 +42,10 @@ pub(super) fn plan(
     if request.is_from_flags && (request.rules.is_some() || !request.order.once_per.is_empty()) {
         rules::shared_orders(&target.config).for_each(|reason| plan.explain(reason));
     }
+    for reason in target.guard.iter().flat_map(|it| rules::changed_paths(it, &target.config)) {
+        plan.explain(reason);
+    }
+    obstacles::widenings(target, request, plan);
     if !request.attached && is_hand_written(target) {
         return keep(target, changes, request, plan);
     }
@@ -93,7 +97,8 @@ pub(super) fn plan(
         listener.obstacles.drain(..).for_each(|it| it.refuse(target, plan));
         listener.reasons.drain(..).for_each(|it| plan.explain(it));
         if plan.inner.iter().all(|it| it.name != name) {
-            plan.inner.push(listener);
+            let Listener { value, cluster, .. } = listener;
+            plan.inner.push(InternalListener { name, value, cluster });
         }
     }
     Ok(())

@@ -4,10 +4,12 @@ use latchkey_core::config::Rule;
 use serde_json::Value;
 
 use super::filters;
-use super::plan::{DYNAMIC, Plan, Target};
+use super::plan::{Plan, Target};
 use super::reach::Reach;
+use super::request::IntoRequest;
+use crate::checks::Widening;
 use crate::execution::{
-    Role, Side, Source, commands, commands_within, fields, header_changes, levels, messages,
+    Role, Side, Source, commands, commands_within, header_changes, levels, messages,
 };
 use crate::lint::Lint;
 use crate::node::Node;
@@ -16,6 +18,11 @@ use crate::read::{RULE, Route, http_options};
 /// The way out of most obstacles.
 pub(super) const ATTACHED: &str = "`--attached`, in which Envoy's own router sends each request. A client \
                                    that hangs up then leaves a stuck key";
+
+/// The way out for listeners and routes that are not in the file.
+pub(super) const DYNAMIC: &str = "listeners with their routes, in `static_resources` or in a file for LDS. \
+    For Envoy Gateway or Istio, use `latchkey envoy-config --for`. With another control plane, add the \
+    parts that `latchkey envoy-config` prints there";
 
 const OWN_ROUTE: &str = "a separate route for guarded requests, without this setting";
 
@@ -69,7 +76,7 @@ pub(super) fn knows_requests(target: &Target<'_>, plan: &mut Plan) -> bool {
         return false;
     }
     // A user who already has Latchkey after such a script has seen that its rules match.
-    let script = manager.filters.iter().find(|it| filters::rewrites_path(manager, it));
+    let script = manager.filters.iter().find(|it| manager.rewrites_path(it));
     let Some(script) = script.filter(|_| target.guard.is_none()) else { return true };
     let is_named =
         |rule: &Rule| Reach::of(target, rule).routes.iter().any(|it| it.node.text(RULE).is_some());
@@ -80,12 +87,27 @@ pub(super) fn knows_requests(target: &Target<'_>, plan: &mut Plan) -> bool {
         rule.name
     );
     let instead = format!(
-        "`metadata: {{ filter_metadata: {{ latchkey: {{ rule: {} }} }} }}` on each route that guarded \
-         requests take after the script",
+        "the paths as they are after the script, such as `--path /payments`. Confirm them with a route for \
+         only these paths, which has `metadata: {{ filter_metadata: {{ latchkey: {{ rule: {} }} }} }}`. \
+         The rule guards all paths of such a route",
         rule.name
     );
     plan.refuse(Lint::CannotBeAdded, target.place(script.node.path()), &what, &instead);
     false
+}
+
+/// Tells the user about routes that give a rule more than its paths. Who adds Latchkey for some paths
+/// wants no others guarded, so that is refused.
+pub(super) fn widenings(target: &Target<'_>, request: &IntoRequest, plan: &mut Plan) {
+    for rule in target.config.rules.iter().filter(|_| request.rules.is_some()) {
+        for Widening { path, what } in Widening::all(target.gateway, target.manager, rule) {
+            if target.guard.is_none() && request.is_from_flags {
+                plan.refuse(Lint::CannotBeAdded, target.place(&path), &what, Widening::INSTEAD);
+            } else {
+                plan.explain(format!("In {}, {what}.", target.line(&path)));
+            }
+        }
+    }
 }
 
 /// The obstacles for all detached executions on these routes.
@@ -115,7 +137,7 @@ pub(super) fn of_reach(target: &Target<'_>, reach: &Reach<'_>) -> Vec<Obstacle> 
 pub(super) fn of_route(target: &Target<'_>, route: &Route<'_>) -> Vec<Obstacle> {
     let mut all = Vec::new();
     for (level, message) in messages(route) {
-        for (name, field) in fields(&message) {
+        for (name, field) in message.fields() {
             all.extend(of_field(route, level.role(&name), &name, &field));
         }
     }

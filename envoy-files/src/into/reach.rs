@@ -3,10 +3,7 @@
 use latchkey_core::config::Rule;
 
 use super::plan::Target;
-use crate::read::{Overlap, RULE, Route, Traffic, overlap};
-
-/// A client can send these with `X-HTTP-Method-Override: POST`, which the filter guards too.
-const METHODS: [&str; 7] = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"];
+use crate::read::{ANY_METHOD, Overlap, RULE, Route, Traffic, overlap};
 
 /// The routes of a rule, each in the order of the file.
 #[derive(Default)]
@@ -26,7 +23,7 @@ impl<'a> Reach<'a> {
         let mut routes = gateway.routes(manager, Traffic::before(rule));
         routes.retain(runs);
         let mut any_method = rule.clone();
-        any_method.matches.methods = METHODS.map(str::to_owned).to_vec();
+        any_method.matches.methods = ANY_METHOD.map(str::to_owned).to_vec();
         let (mut fallbacks, mut others) = (Vec::new(), Vec::new());
         for route in gateway.all_routes(manager).unwrap_or_default() {
             let is_near = routes.iter().any(|it| it.host.path() == route.host.path());

@@ -5,6 +5,7 @@ use serde_json::json;
 use super::plan::{Plan, Target};
 use crate::checks::{OWN_REPLIES, mappers_for_our_replies};
 use crate::edit::Change;
+use crate::read::REPLY_MAPPER;
 
 const COMMENT: &str =
     "Latchkey generated this mapper. It leaves responses and replays as they are.";
@@ -15,7 +16,7 @@ pub(super) fn plan(target: &Target<'_>, plan: &mut Plan) {
     let Some(list) = manager.at("local_reply_config.mappers") else { return };
     let Some(mapper) = mappers_for_our_replies(manager).into_iter().next() else { return };
     let filter = json!({
-        "name": "latchkey_replies",
+        "name": REPLY_MAPPER,
         "typed_config": {
             "@type": "type.googleapis.com/envoy.extensions.access_loggers.filters.cel.v3.ExpressionFilter",
             "expression": OWN_REPLIES,

@@ -3,7 +3,8 @@
 use serde_json::Value;
 
 use super::plan::Plan;
-use super::{IntoRequest, inner, rules};
+use super::request::IntoRequest;
+use super::{inner, rules};
 use crate::edit::Change;
 use crate::endpoint::Endpoint;
 use crate::input::InputError;

@@ -1,9 +1,11 @@
 //! The filter's configuration: where it comes from, and what is added to it.
 
-use latchkey_core::config::{Config, DEFAULT_RULE, PathMatch};
+use std::collections::BTreeSet;
+
+use latchkey_core::config::{Config, DEFAULT_RULE, PathMatch, Rule};
 use serde_json::Value;
 
-use super::IntoRequest;
+use super::request::IntoRequest;
 use crate::edit::{self, Change};
 use crate::input::{Document, InputError};
 use crate::order_flags::OrderFlags;
@@ -39,7 +41,7 @@ pub(super) fn for_manager(
                           and its client";
             return Err(InputError::whole(&envoy.name, reason.to_owned()));
         }
-        return request.order.add_to(&existing, 0);
+        return request.order.add_to(&without_removed(&existing, request)?, 0);
     };
     let config = requested.config()?;
     if let Some(existing) = existing.as_ref().filter(|_| request.is_from_flags) {
@@ -59,6 +61,103 @@ pub(super) fn for_manager(
         changes.push(Change::set("state.token_optional", true));
     }
     request.order.add_to(&changed(requested, &changes)?, 0)
+}
+
+/// # Errors
+/// If none of these filters has a path or a rule that the request removes.
+pub(super) fn ensure_removable<'g>(
+    guards: impl Iterator<Item = &'g Guard<'g>>,
+    envoy: &Document,
+    request: &IntoRequest,
+) -> Result<(), InputError> {
+    let configs: Vec<Config> = guards.filter_map(config_of).collect();
+    let rules = || configs.iter().flat_map(|it| &it.rules);
+    let has_path = |path: &&String| rules().any(|rule| !places_of(rule, path).is_empty());
+    let has_rule = |name: &&String| rules().any(|rule| rule.name == **name);
+    let missing = match (
+        request.removed_paths.iter().find(|it| !has_path(it)),
+        request.removed_rules.iter().find(|it| !has_rule(it)),
+    ) {
+        (Some(path), _) => format!("no rule has the path `{path}`"),
+        (None, Some(name)) => format!("no rule is named `{name}`"),
+        (None, None) => return Ok(()),
+    };
+    let mut known: Vec<String> =
+        rules().map(|it| format!("`{}` for {}", it.name, paths_of(it))).collect();
+    known.dedup();
+    let known = if known.is_empty() { "no valid rules".to_owned() } else { known.join(", and ") };
+    Err(InputError::whole(&envoy.name, format!("{missing}. The file has {known}")))
+}
+
+/// The indexes of the rule's paths that have this text. The list of routes shows a prefix with a `*`.
+fn places_of(rule: &Rule, path: &str) -> Vec<usize> {
+    let is_same =
+        |own: &str| own == path || (rule.matches.ignore_case && own.eq_ignore_ascii_case(path));
+    let is_meant = |at: &usize| match &rule.matches.paths[*at] {
+        PathMatch::Prefix(own) => is_same(own) || is_same(&format!("{own}*")),
+        PathMatch::Exact(own) => is_same(own),
+        PathMatch::Regex(regex) => regex.pattern() == path,
+    };
+    (0..rule.matches.paths.len()).filter(is_meant).collect()
+}
+
+/// The rules of the file, without the paths and rules that the request removes. A rule goes with its
+/// last path.
+fn without_removed(existing: &Document, request: &IntoRequest) -> Result<Document, InputError> {
+    if request.removed_paths.is_empty() && request.removed_rules.is_empty() {
+        return Ok(existing.clone());
+    }
+    let config = existing.config()?;
+    let (mut changes, mut rules_left) = (Vec::new(), 0);
+    for (at, rule) in config.rules.iter().enumerate() {
+        let paths = request.removed_paths.iter().flat_map(|it| places_of(rule, it));
+        let paths: BTreeSet<usize> = paths.collect();
+        let is_emptied = !paths.is_empty() && paths.len() == rule.matches.paths.len();
+        if is_emptied || request.removed_rules.contains(&rule.name) {
+            changes.push(Change::remove(format!("rules[{at}]")));
+            continue;
+        }
+        rules_left += 1;
+        changes
+            .extend(paths.iter().map(|path| Change::remove(format!("rules[{at}].paths[{path}]"))));
+    }
+    if rules_left == 0 {
+        let reason = "this would leave a Latchkey filter without rules. To take the filter out, use \
+                      `--remove`, and `--listener` if only one listener should lose it";
+        return Err(InputError::whole(&existing.name, reason.to_owned()));
+    }
+    changed(existing, &changes)
+}
+
+/// A reason for each rule that has other paths than in the filter's old configuration.
+pub(super) fn changed_paths(guard: &Guard<'_>, new: &Config) -> Vec<String> {
+    let Some(old) = config_of(guard) else { return Vec::new() };
+    let mut reasons = Vec::new();
+    for before in &old.rules {
+        let (name, paths) = (&before.name, paths_of(before));
+        match new.rules.iter().find(|it| it.name == *name).map(paths_of) {
+            Some(now) if now == paths => {}
+            Some(now) => {
+                reasons.push(format!("The rule `{name}` is now for {now}, and was for {paths}."))
+            }
+            None => reasons.push(format!("The rule `{name}` for {paths} is removed.")),
+        }
+    }
+    reasons
+}
+
+fn paths_of(rule: &Rule) -> String {
+    let text = |path: &PathMatch| match path {
+        PathMatch::Prefix(path) => format!("`{path}*`"),
+        PathMatch::Exact(path) => format!("`{path}`"),
+        PathMatch::Regex(regex) => format!("`{}`", regex.pattern()),
+    };
+    let paths: Vec<String> = rule.matches.paths.iter().map(text).collect();
+    if paths.is_empty() { "the routes that name it".to_owned() } else { paths.join(" and ") }
+}
+
+fn config_of(guard: &Guard<'_>) -> Option<Config> {
+    Config::from_json(guard.embedded()?.1.as_bytes()).ok()
 }
 
 /// The rules of the file, in which one rule has the `paths` and the `client` of `flags`, and the `order`.
@@ -127,7 +226,7 @@ pub(super) fn observing(written: &Value) -> Vec<Change> {
 
 /// The clusters through which a filter in the file executes.
 pub(super) fn execute_clusters(guard: &Guard<'_>) -> Vec<String> {
-    let config = guard.embedded().and_then(|(_, text)| Config::from_json(text.as_bytes()).ok());
+    let config = config_of(guard);
     let rules = config.iter().flat_map(|it| &it.rules);
     rules.filter_map(execute_cluster).map(|(cluster, _)| cluster.to_owned()).collect()
 }

@@ -48,7 +48,9 @@ impl<'a> Case<'a> {
             let fields = ["match.prefix", "match.path", "match.path_separated_prefix"];
             fields.iter().filter_map(|field| route.node.text(field)).any(names_grpc_service)
         };
+        let is_grpc_regex = |path: &PathMatch| matches!(path, PathMatch::Regex(it) if names_grpc_service(&it.pattern().replace('\\', "")));
         paths.clone().any(names_grpc_service)
+            || rule.matches.paths.iter().any(is_grpc_regex)
             || self.routes(rule).iter().any(is_grpc_route)
             || (paths.clone().any(|path| path == "/") && self.leads_to_http2(rule))
     }
@@ -85,12 +87,18 @@ impl<'a> Case<'a> {
     }
 }
 
-/// Whether a path starts like `/package.Service`. `/v1.0/payments` and `/index.php` do not.
+/// Whether a path ends like `/package.v1.Service/Method`, or starts like `/package.Service`.
+/// `/v1.0/payments` and `/index.php` do not.
 fn names_grpc_service(path: &str) -> bool {
     const FILES: [&str; 7] = ["php", "asp", "aspx", "jsp", "cgi", "json", "html"];
-    let first = path.split('/').nth(1).unwrap_or_default();
     let is_name = |it: &str| it.starts_with(|it: char| it.is_ascii_alphabetic());
-    first.rsplit_once('.').is_some_and(|(package, service)| {
-        is_name(package) && is_name(service) && !FILES.contains(&service)
-    })
+    let is_service = |segment: &str| {
+        segment.rsplit_once('.').is_some_and(|(package, service)| {
+            is_name(package) && is_name(service) && !FILES.contains(&service)
+        })
+    };
+    // A gateway can serve gRPC below a prefix. Only a version tells that from `/shops/acme.example/pay`.
+    let has_version = |segment: &&str| segment.matches('.').count() > 1 && segment.contains(".v");
+    let first = path.split('/').nth(1);
+    first.into_iter().chain(path.rsplit('/').nth(1).filter(has_version)).any(is_service)
 }

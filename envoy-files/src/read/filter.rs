@@ -1,6 +1,7 @@
 //! HTTP filters, and which of them are Latchkey's.
 
 use latchkey_core::config::Config;
+use serde_json::Value;
 
 use crate::node::Node;
 
@@ -13,6 +14,18 @@ pub(crate) const CARRIER_AFTER: &str = "latchkey_carry_end";
 
 /// The filter before these, which makes Envoy choose the route again.
 pub(crate) const ROUTE_REFRESHER: &str = "latchkey_route";
+
+/// The filter that `--into` adds to a cluster, to remove `x-envoy-internal`.
+pub(crate) const NOT_INTERNAL: &str = "latchkey_not_internal";
+
+/// The filter of the mapper that `--into` puts before the user's mappers of local replies.
+pub(crate) const REPLY_MAPPER: &str = "latchkey_replies";
+
+/// How the names begin of the extensions that remove a client's header.
+pub(crate) const HEADER_REMOVAL: &str = "latchkey_remove_";
+
+/// How the names begin that `--into` gives to the user's routes.
+pub(crate) const GIVEN_ROUTE_NAME: &str = "latchkey_route_";
 
 /// The carriers in the manifests.
 const CARRIERS_OF_MANIFESTS: [&str; 2] = ["latchkey_context_save", "latchkey_context_remove"];
@@ -103,6 +116,12 @@ impl<'a> Filter<'a> {
             Config::from_json(text.as_bytes()).is_ok()
         };
         (named() || configured()).then_some(plugin)
+    }
+
+    /// The embedded configuration as it is written, if this is a Latchkey filter. It may be invalid.
+    pub(crate) fn our_rules(&self) -> Option<Value> {
+        let text = embedded(&self.our_plugin()?).map(|(_, text)| text).unwrap_or_default();
+        Some(serde_json::from_str(&text).unwrap_or_default())
     }
 
     /// Whether it should be a Latchkey filter, but its configuration is missing or another's.

@@ -61,6 +61,30 @@ impl<'a> Manager<'a> {
         ]
     }
 
+    /// A filter's configuration with those of all routes for it, as text.
+    pub(crate) fn settings(&self, filter: &Filter<'_>) -> String {
+        let mut levels: Vec<_> = self.node.get("route_config").into_iter().collect();
+        for host in self.node.items("route_config.virtual_hosts") {
+            levels.extend(host.items("routes"));
+            levels.push(host);
+        }
+        let mut text = filter.node.value().to_string();
+        for (name, config) in levels.iter().flat_map(|it| it.entries("typed_per_filter_config")) {
+            if name == filter.name() {
+                text += &config.value().to_string();
+            }
+        }
+        text
+    }
+
+    /// Whether a script changes the path or the method. We cannot tell into what.
+    pub(crate) fn rewrites_path(&self, filter: &Filter<'_>) -> bool {
+        let is_noise = |it: char| it.is_whitespace() || "\\\"'".contains(it);
+        let code = self.settings(filter).replace(is_noise, "");
+        filter.kind == "Lua"
+            && ["replace(:path", "replace(:method"].iter().any(|it| code.contains(it))
+    }
+
     /// Whether a `header_mutation` filter sets this header on all requests (`request_mutations`) or
     /// responses (`response_mutations`).
     pub(crate) fn sets(&self, list: &str, header: (&str, &str)) -> bool {

@@ -5,12 +5,14 @@ mod conditions;
 pub(crate) mod examples;
 mod filter;
 mod guard;
+mod hosts;
 pub(crate) mod jwt;
 mod manager;
-mod overlap;
+mod matcher;
 mod resources;
 mod routes;
 mod routing;
+mod unreadable;
 
 use crate::finding::Place;
 use crate::node::Node;
@@ -18,12 +20,16 @@ use crate::yaml::Yaml;
 
 pub(crate) use case::Case;
 pub(crate) use conditions::{Changes, Input};
-pub(crate) use filter::{CARRIER_AFTER, CARRIER_BEFORE, Filter, ROUTE_REFRESHER};
+pub(crate) use filter::{
+    CARRIER_AFTER, CARRIER_BEFORE, Filter, GIVEN_ROUTE_NAME, HEADER_REMOVAL, NOT_INTERNAL,
+    REPLY_MAPPER, ROUTE_REFRESHER,
+};
 pub(crate) use guard::Guard;
+pub(crate) use hosts::VirtualHosts;
 pub(crate) use manager::{Manager, is_set};
-pub(crate) use overlap::{Overlap, overlap};
+pub(crate) use matcher::{ANY_METHOD, Matcher, Overlap, overlap};
 use resources::Resources;
-pub(crate) use routes::{RULE, Route, Traffic, best_domain};
+pub(crate) use routes::{RULE, Route, Traffic};
 pub(crate) use routing::{Choice, Handling, Routing, handling};
 
 /// A document with Envoy's configuration.
@@ -53,7 +59,7 @@ pub(crate) enum Inner<'a> {
 impl<'a> Gateway<'a> {
     pub(crate) fn new(document: &'a str, yaml: &'a Yaml) -> Self {
         let Resources { bootstrap, are_complete, listeners, clusters, route_configs, extensions } =
-            Resources::of(&Node::root(&yaml.value));
+            Resources::of(&Node::noting(&yaml.value, &yaml.unreadable));
         let managers = listeners.iter().flat_map(|it| Manager::all_of(it, &extensions)).collect();
         Self { document, yaml, bootstrap, are_complete, managers, clusters, route_configs }
     }
@@ -61,7 +67,7 @@ impl<'a> Gateway<'a> {
     /// A place in this document.
     pub(crate) fn place(&self, path: &str, listener: Option<&str>) -> Place {
         Place {
-            document: self.document.to_owned(),
+            document: self.yaml.file_of(path).unwrap_or(self.document).to_owned(),
             path: path.to_owned(),
             line: self.yaml.line(path),
             listener: listener.filter(|it| !it.is_empty()).map(str::to_owned),

@@ -1,6 +1,7 @@
 //! Where a document has its resources.
 
 use super::Node;
+use crate::yaml::FILES;
 
 /// The resources of a bootstrap, of a file for discovery, or of Envoy's `/config_dump`.
 pub(super) struct Resources<'a> {
@@ -20,12 +21,14 @@ impl<'a> Resources<'a> {
     }
 
     fn of_file(root: &Node<'a>) -> Self {
-        let named = |kind: &str| {
-            root.items("resources").into_iter().filter(|it| it.kind() == Some(kind)).collect()
-        };
+        let files = [vec![root.clone()], root.items(FILES)].concat();
+        let resources: Vec<_> = files.iter().flat_map(|it| it.items("resources")).collect();
+        let named =
+            |kind: &str| resources.iter().filter(|it| it.kind() == Some(kind)).cloned().collect();
         let all =
             |list: &str, kind: &str| -> Vec<Node<'a>> { [root.items(list), named(kind)].concat() };
-        let bootstrap = root.get("static_resources").map(|_| root.clone());
+        let bootstrap = root.get("static_resources").or(root.get("dynamic_resources"));
+        let bootstrap = bootstrap.map(|_| root.clone());
         Self {
             are_complete: bootstrap.is_some() && root.get("dynamic_resources").is_none(),
             bootstrap,

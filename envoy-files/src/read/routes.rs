@@ -1,8 +1,8 @@
 //! The routes for a rule's requests.
 
-use latchkey_core::config::{Host, NO_RULE, PathMatch, Rule};
+use latchkey_core::config::{NO_RULE, PathMatch, Rule};
 
-use super::{Filter, Gateway, Manager, Node, Overlap, overlap};
+use super::{Filter, Gateway, Manager, Matcher, Node, Overlap, VirtualHosts, overlap};
 
 /// The metadata with which a route names its rule.
 pub(crate) const RULE: &str = "metadata.filter_metadata.latchkey.rule";
@@ -40,9 +40,18 @@ impl<'a> Traffic<'a> {
         Self { rule, named: false, paths }
     }
 
-    /// Each of its paths. `None` stands for any path.
-    fn paths(self) -> Vec<Option<&'a PathMatch>> {
-        if self.paths.is_empty() { vec![None] } else { self.paths.iter().map(Some).collect() }
+    /// Each of its paths, also as these routes spell it. `None` stands for any path.
+    fn paths(self, routes: &[Node<'_>]) -> Vec<Option<PathMatch>> {
+        if self.paths.is_empty() {
+            return vec![None];
+        }
+        let mut paths = self.paths.to_vec();
+        if self.rule.matches.ignore_case {
+            for matcher in routes.iter().filter_map(Matcher::of) {
+                paths.extend(self.paths.iter().filter_map(|it| matcher.respell(it)));
+            }
+        }
+        paths.into_iter().map(Some).collect()
     }
 
     /// The overlap of one path with this route, and whether this rule guards the route.
@@ -70,15 +79,17 @@ impl<'a> Gateway<'a> {
     /// This manager's routes for the rule's requests. Empty if the routes are not in this document.
     pub(crate) fn routes(&self, manager: &Manager<'a>, traffic: Traffic<'_>) -> Vec<Route<'a>> {
         let Some(config) = self.route_config(manager) else { return Vec::new() };
-        let hosts = hosts_for(config.items("virtual_hosts"), &traffic.rule.matches.hosts);
+        let hosts =
+            VirtualHosts::new(&manager.node, &config).for_hosts(&traffic.rule.matches.hosts);
         let mut taken = Vec::new();
         for host in hosts {
             // The paths of which some requests have not found their route yet.
-            let mut unrouted = traffic.paths();
-            for node in host.items("routes") {
+            let routes = host.items("routes");
+            let mut unrouted = traffic.paths(&routes);
+            for node in routes {
                 let mut is_taken = false;
                 unrouted.retain(|path| {
-                    let (overlap, guarded) = traffic.on(&node, *path);
+                    let (overlap, guarded) = traffic.on(&node, path.as_ref());
                     is_taken |= overlap != Overlap::None && guarded;
                     overlap != Overlap::All
                 });
@@ -133,45 +144,4 @@ impl<'a> Route<'a> {
     pub(crate) fn forwards(&self) -> bool {
         self.node.get("route").is_some()
     }
-}
-
-/// The virtual hosts for requests to `hosts`. Envoy chooses one virtual host for an exact name.
-fn hosts_for<'a>(all: Vec<Node<'a>>, hosts: &[Host]) -> Vec<Node<'a>> {
-    let chosen: Vec<Option<&str>> = hosts
-        .iter()
-        .map(|host| match host {
-            Host::Exact(name) => best_domain(&all, name),
-            Host::Below(_) => None,
-        })
-        .collect();
-    let may = |node: &Node<'a>| {
-        hosts.is_empty()
-            || hosts.iter().zip(&chosen).any(|(host, chosen)| match host {
-                Host::Exact(_) => node.texts("domains").iter().any(|it| Some(*it) == *chosen),
-                Host::Below(end) => node.texts("domains").iter().any(|it| is_below(it, end)),
-            })
-    };
-    all.into_iter().filter(may).collect()
-}
-
-/// The domain that Envoy matches: the exact name, or else the longest wildcard.
-pub(crate) fn best_domain<'a>(hosts: &[Node<'a>], name: &str) -> Option<&'a str> {
-    let domains = hosts.iter().flat_map(|it| it.texts("domains"));
-    let fits = domains.filter(|domain| match domain.split_once('*') {
-        Some((start, end)) => name.starts_with(start) && name.ends_with(end),
-        None => without_port(domain).eq_ignore_ascii_case(name),
-    });
-    fits.max_by_key(|domain| (!domain.contains('*'), domain.len()))
-}
-
-/// Whether one of Envoy's domains can match a host that ends in `end`.
-fn is_below(domain: &str, end: &str) -> bool {
-    match domain.split_once('*') {
-        Some((_, tail)) => tail.ends_with(end) || end.ends_with(tail),
-        None => without_port(domain).to_ascii_lowercase().ends_with(end),
-    }
-}
-
-fn without_port(domain: &str) -> &str {
-    domain.split_once(':').map_or(domain, |(host, _)| host)
 }

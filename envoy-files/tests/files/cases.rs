@@ -159,6 +159,36 @@ const CASES: &[Case] = &[
         it.filters(0).insert(0, filter("connect", "connect_grpc_bridge.v3.FilterConfig"));
         it.rule(|rule| rule["match"]["path_prefix"] = json!("/pay.v1.Pay/Charge"));
     }),
+    ("grpc-before", |it| {
+        it.filters(0).insert(0, filter("connect", "connect_grpc_bridge.v3.FilterConfig"));
+        it.rule(|rule| rule["match"]["path_prefix"] = json!("/api/pay.v1.Pay/Charge"));
+    }),
+    ("grpc-before", |it| {
+        it.filters(0).insert(0, filter("connect", "connect_grpc_bridge.v3.FilterConfig"));
+        it.rule(|rule| rule["match"] = json!({ "path_regex": r"/pay\.v1\.Pay/(Charge|Refund)" }));
+    }),
+    ("grpc-bridge-before", |it| {
+        it.filters(0).insert(0, filter("connect", "connect_grpc_bridge.v3.FilterConfig"));
+        it.rule(|rule| rule["match"]["path_prefix"] = json!("/Pay/Charge"));
+        http_options(it, 0)["explicit_http_config"] = json!({ "http2_protocol_options": {} });
+    }),
+    ("all-requests-rejected", |it| {
+        it.execute_directly();
+        *it.route(0, "match.grpc") = json!({});
+    }),
+    ("all-requests-rejected", |it| {
+        let header = json!({ "key": "Content-Type", "value": "application/grpc+json" });
+        mutate_first(it, &json!({ "append": { "header": header, "append_action": "OVERWRITE_IF_EXISTS_OR_ADD" } }));
+    }),
+    ("all-requests-rejected", |it| mutate_first(it, &json!({ "remove": "Idempotency-Key" }))),
+    ("rule-widened", |it| {
+        let mut script = filter("script", "lua.v3.Lua");
+        script["typed_config"]["inline_code"] = json!("it:headers():replace(':path', '/pay')");
+        it.filters(0).insert(0, script);
+        it.rule(|rule| (rule["name"], rule["match"]["path_prefix"]) = (json!("pay"), json!("/pay")));
+        *it.route(0, "metadata.filter_metadata.latchkey.rule") = json!("pay");
+    }),
+    ("value-unreadable", |it| *it.plugin("allow_on_headers_stop_iteration") = json!("${STOP}")),
     ("transcoder-before", |it| it.filters(0).insert(0, transcoder())),
     ("direct-skips-filters", |it| {
         it.execute_directly();
@@ -508,6 +538,13 @@ fn wrapping_script() -> Value {
     let code = "function envoy_on_response(it) it:body():setBytes('{}') end";
     script["typed_config"]["default_source_code"]["inline_string"] = json!(code);
     script
+}
+
+/// A filter in front that makes this change to every request.
+fn mutate_first(it: &mut Bootstrap, mutation: &Value) {
+    let mut first = filter("first", "header_mutation.v3.HeaderMutation");
+    first["typed_config"]["mutations"] = json!({ "request_mutations": [mutation] });
+    it.filters(0).insert(0, first);
 }
 
 fn public_key(it: &mut Bootstrap) {

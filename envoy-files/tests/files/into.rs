@@ -1,6 +1,6 @@
 //! What `--into` makes of a file. `tests/tests/gateway/platforms/existing_envoy/` runs the results.
 
-use latchkey_envoy_files::{Fitted, IntoError, IntoRequest, check, into};
+use latchkey_envoy_files::{Fitted, IntoError, IntoRequest, check, into, remove};
 use serde_json::{Value, json};
 
 use crate::bootstrap::{Bootstrap, document, filter, ids, jwt};
@@ -36,6 +36,7 @@ pub(crate) fn run(envoy: &Bootstrap, request: &IntoRequest) -> Result<Fitted, In
 }
 
 /// The new file. It passes `check --strict`, and a second run changes nothing, with or without rules.
+/// If Latchkey is new in it, a removal gives back the old file.
 pub(crate) fn fitted(envoy: &Bootstrap, request: &IntoRequest) -> Bootstrap {
     let new = document("envoy.json", &run(envoy, request).unwrap().text);
     let findings = check(None, Some(&new)).unwrap();
@@ -43,10 +44,14 @@ pub(crate) fn fitted(envoy: &Bootstrap, request: &IntoRequest) -> Bootstrap {
     for again in [request, &IntoRequest::default()] {
         assert_eq!(into(&new, again).unwrap().text, new.text);
     }
+    let old = format!("{:#}", envoy.0);
+    if !old.contains("latchkey_plugin.wasm") {
+        assert_eq!(remove(&new, &[], None).unwrap().text, old);
+    }
     Bootstrap(serde_json::from_str(&new.text).unwrap())
 }
 
-fn rules(envoy: &mut Bootstrap) -> Value {
+pub(crate) fn rules(envoy: &mut Bootstrap) -> Value {
     serde_json::from_str(envoy.plugin("configuration.value").as_str().unwrap()).unwrap()
 }
 
@@ -381,7 +386,7 @@ fn a_replay_loses_the_header_of_a_canary_route_that_its_payment_did_not_take() {
     );
 }
 
-fn with_flags(paths: &[&str]) -> IntoRequest {
+pub(crate) fn with_flags(paths: &[&str]) -> IntoRequest {
     let rules = json!({ "rules": [{ "paths": paths, "client": { "jwt_claim": "sub" } }] });
     IntoRequest { is_from_flags: true, ..with_rules(&rules.to_string()) }
 }

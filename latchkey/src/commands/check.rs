@@ -37,9 +37,14 @@ pub struct CheckArguments {
     /// Envoy's configuration: a file, `-` for standard input, or the address of a running Envoy's
     /// admin endpoint, as http://127.0.0.1:9901
     ///
-    /// Files are YAML or JSON: a bootstrap, a file of resources, or Envoy's /config_dump.
+    /// Files are YAML or JSON: a bootstrap, a file of resources, a ConfigMap with these, or Envoy's
+    /// /config_dump.
     #[arg(long, value_name = "SOURCE", group = "input")]
     pub envoy: Option<PathBuf>,
+
+    /// A file from which Envoy loads listeners, routes or clusters, such as lds.yaml. Repeat it for more
+    #[arg(long, value_name = "FILE", requires = "envoy")]
+    pub resources: Vec<PathBuf>,
 
     /// The configuration that you replace: the filter's JSON, or anything that --envoy takes
     ///
@@ -65,9 +70,9 @@ pub struct CheckArguments {
 }
 
 pub(crate) fn run(arguments: CheckArguments) -> Output {
-    let CheckArguments { filter, envoy, against, strict, json, .. } = arguments;
+    let CheckArguments { filter, envoy, resources, against, strict, json, .. } = arguments;
     let round_trip_ms = arguments.round_trip_ms.unwrap_or(0);
     let network = Network { round_trip_ms, mbit_per_s: arguments.mbit_per_s };
     let [filter, envoy, old] = [&filter, &envoy, &against].map(Option::as_deref);
-    check_files_against(filter, envoy, old, network, strict, json)
+    check_files_against(filter, envoy, &resources, old, network, strict, json)
 }

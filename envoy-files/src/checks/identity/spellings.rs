@@ -7,7 +7,9 @@ use latchkey_core::config::Rule;
 use super::{Proof, jwt_proves, opaque, proof};
 use crate::checks::{Case, Findings, Lint};
 use crate::node::Node;
-use crate::read::{Choice, Filter, Gateway, Manager, Overlap, RULE, Route, Traffic, overlap};
+use crate::read::{
+    ANY_METHOD, Filter, Gateway, Manager, Matcher, Overlap, RULE, Route, Traffic, overlap,
+};
 
 /// The manager's field that changes requests before any route or filter sees them.
 pub(crate) const EARLY: &str = "early_header_mutation_extensions";
@@ -91,8 +93,8 @@ fn is_users(filter: &Filter<'_>) -> bool {
 /// can send them with any method, and name the guarded one in `X-HTTP-Method-Override`.
 fn is_fallback(route: &Route<'_>, rule: &Rule) -> bool {
     let mut any_method = rule.clone();
-    let method = Choice::new(route).and_then(|it| it.method);
-    any_method.matches.methods.extend(method.map(str::to_owned));
+    let method = Matcher::of(&route.node).and_then(|it| it.only_method());
+    any_method.matches.methods.extend(ANY_METHOD.into_iter().chain(method).map(str::to_owned));
     rule.matches.paths.iter().any(|it| overlap(&route.node, &any_method, Some(it)) != Overlap::None)
 }
 

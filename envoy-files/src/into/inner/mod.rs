@@ -15,11 +15,11 @@ use super::plan::{Plan, Target};
 use super::reach::{Reach, has};
 use super::{filters, rules};
 use crate::edit::Change;
-use crate::execution::{fields, hashes_by_address};
+use crate::execution::hashes_by_address;
 use crate::input::InputError;
 use crate::node::Node;
 pub(super) use crate::read::is_generated;
-use crate::read::{Route, http_options};
+use crate::read::{Manager, Route, http_options};
 use crate::write::parts;
 
 const NAME: &str = "latchkey_execute";
@@ -63,7 +63,8 @@ pub(super) fn name(target: &Target<'_>, kept: &[String], plan: &Plan) -> String 
         return name;
     }
     let listeners = gateway.bootstrap.iter().flat_map(|it| it.items("static_resources.listeners"));
-    let listeners: Vec<&str> = listeners.filter_map(|it| it.text("name")).collect();
+    let mut listeners: Vec<&str> = listeners.filter_map(|it| it.text("name")).collect();
+    listeners.extend(gateway.managers.iter().map(Manager::listener_name));
     let (mut name, mut number) = (NAME.to_owned(), 1);
     while is_planned(&name)
         || gateway.cluster(&name).is_some()
@@ -187,7 +188,7 @@ fn follow_manager(target: &Target<'_>, manager: &mut Value) {
     let outer_router = target.manager.filters.last().and_then(|it| it.config());
     let router = manager["http_filters"].as_array_mut().and_then(|it| it.last_mut());
     let (Some(outer_router), Some(router)) = (outer_router, router) else { return };
-    for (name, setting) in fields(&outer_router) {
+    for (name, setting) in outer_router.fields() {
         if !NOT_FOR_CALLS.contains(&name.as_str()) {
             router["typed_config"][name] = setting.value().clone();
         }

@@ -6,15 +6,14 @@ use serde_json::{Map, Value, json};
 use super::carried::Carried;
 use super::responses::Responses;
 use crate::edit::{Action, Change};
-use crate::execution::{
-    Edit, HeaderChange, Level, Role, Side, fields, header_changes, is_forwarded,
-};
+use crate::execution::{Edit, HeaderChange, Level, Role, Side, header_changes, is_forwarded};
 use crate::into::filters;
 use crate::into::obstacles::Obstacle;
 use crate::into::plan::Target;
 use crate::into::reach::has;
 use crate::node::Node;
-use crate::read::{Route, http_options};
+use crate::read::{GIVEN_ROUTE_NAME, Route, http_options};
+use crate::yaml::FILES;
 
 /// The conditions on the request's path and query. The filter's call has the same ones.
 const BY_PATH: [&str; 8] = [
@@ -53,11 +52,8 @@ impl<'r, 'a> Routes<'r, 'a> {
     ) -> Self {
         let router = target.manager.filters.last().and_then(|it| it.config());
         let mut filters = router.map(|it| it.items("upstream_http_filters")).unwrap_or_default();
-        let clusters =
-            target.gateway.bootstrap.iter().flat_map(|it| it.items("static_resources.clusters"));
-        filters.extend(
-            clusters.filter_map(|it| http_options(&it)).flat_map(|it| it.items("http_filters")),
-        );
+        let options = target.gateway.clusters().iter().filter_map(http_options);
+        filters.extend(options.flat_map(|it| it.items("http_filters")));
         let upstream_filters = filters.iter().filter_map(|it| it.text("name")).collect();
         Self {
             target,
@@ -98,6 +94,10 @@ impl<'r, 'a> Routes<'r, 'a> {
         let mut copy = self.message(Level::Config, &config);
         copy["name"] = name.into();
         copy["virtual_hosts"] = copies.into();
+        // Envoy loads the internal listener before the clusters that come by discovery.
+        if self.target.manager.listener.path().starts_with(FILES) {
+            copy["validate_clusters"] = false.into();
+        }
         copy
     }
 
@@ -140,14 +140,14 @@ impl<'r, 'a> Routes<'r, 'a> {
     fn route(&mut self, route: &Node<'_>) -> Value {
         let mut copy = self.message(Level::Route, route);
         // The first listener may give the route a name later on, which must not change its copy.
-        if route.text("name").is_some_and(|it| it.starts_with(GIVEN_NAME)) {
+        if route.text("name").is_some_and(|it| it.starts_with(GIVEN_ROUTE_NAME)) {
             copy.as_object_mut().map(|it| it.remove("name"));
         }
         let Some(action) = route.get("route") else { return copy };
         copy["route"] = self.message(Level::Action, &action);
         if let Some(weighted) = action.get("weighted_clusters") {
             let settings =
-                fields(&weighted).into_iter().map(|(name, it)| (name, it.value().clone()));
+                weighted.fields().into_iter().map(|(name, it)| (name, it.value().clone()));
             let mut settings: Map<String, Value> = settings.collect();
             let clusters = weighted.items("clusters");
             let clusters = clusters.iter().map(|it| self.message(Level::WeightedCluster, it));
@@ -160,7 +160,7 @@ impl<'r, 'a> Routes<'r, 'a> {
     /// The fields of one level that an execution needs, without the levels below.
     fn message(&mut self, level: Level, message: &Node<'_>) -> Value {
         let mut copy = Map::new();
-        for (name, field) in fields(message) {
+        for (name, field) in message.fields() {
             if !matches!(level.role(&name), Role::Describes | Role::Changes) {
                 continue;
             }
@@ -221,7 +221,7 @@ impl<'r, 'a> Routes<'r, 'a> {
                     && !filters::may_change(self.target.manager, &name)
         };
         let (by_path, others): (Vec<_>, Vec<_>) =
-            fields(&conditions).into_iter().partition(|(name, _)| BY_PATH.contains(&name.as_str()));
+            conditions.fields().into_iter().partition(|(name, _)| BY_PATH.contains(&name.as_str()));
         if others.iter().all(|(name, field)| name == "headers" && field.list().iter().all(is_same))
         {
             return conditions.value().clone();
@@ -260,11 +260,8 @@ impl<'r, 'a> Routes<'r, 'a> {
     }
 }
 
-/// How the names begin that we give to the user's routes.
-const GIVEN_NAME: &str = "latchkey_route_";
-
 fn given_name(number: usize) -> String {
-    format!("{GIVEN_NAME}{number}")
+    format!("{GIVEN_ROUTE_NAME}{number}")
 }
 
 /// Whether a request header would make the router repeat an execution, or end it.

@@ -6,12 +6,14 @@ use std::time::Duration;
 
 use clap::Args;
 use latchkey_envoy_files::{
-    Document, Fitted, IntoError, IntoRequest, Output, human, suggest_order, variables,
+    Document, Fitted, IntoError, IntoRequest, Output, human, read_resources, suggest_order,
+    variables,
 };
 use serde_json::{Value, json};
 use similar::TextDiff;
 
-use super::replace::replace;
+use super::pairing::{Pairing, ensure_fit};
+use super::replace::{overwrite, replace};
 use super::{EnvoyConfigArguments, as_lines, files};
 use crate::embedded::FILTER_FILE;
 
@@ -20,6 +22,20 @@ const EXIT_REFUSED: u8 = 1;
 
 /// After this time, a diff is still right but may be longer than needed.
 const DIFF_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The flags that give rules.
+const NEW_RULES: [&str; 4] = ["path", "config", "once_per", "label"];
+
+/// The other flags that need a filter to stay.
+const SETTINGS: [&str; 8] =
+    ["observe", "attached", "state", "state_tls", "filter", "files", "remove_path", "remove_rule"];
+
+/// One of the user's files.
+struct UsersFile {
+    path: PathBuf,
+    old: Document,
+    new: String,
+}
 
 /// The arguments for a configuration that exists.
 #[derive(Args, Debug)]
@@ -66,6 +82,26 @@ pub(super) struct IntoArguments {
     #[arg(long, value_name = "NAME")]
     listener: Option<String>,
 
+    /// A file from which Envoy loads listeners or clusters, such as lds.yaml. Repeat it for more
+    #[arg(long, value_name = "FILE")]
+    resources: Vec<PathBuf>,
+
+    /// Let new rules leave out requests that are guarded now. Their retries then run again
+    #[arg(long)]
+    stop_guarding: bool,
+
+    /// Take this path out of its rule. Its retries then run again
+    #[arg(long, value_name = "PATH", conflicts_with_all = NEW_RULES)]
+    remove_path: Vec<String>,
+
+    /// Take out the rule with this name. Its retries then run again
+    #[arg(long, value_name = "NAME", conflicts_with_all = NEW_RULES)]
+    remove_rule: Vec<String>,
+
+    /// Take Latchkey out of the file, or out of --listener. Every retry then runs again
+    #[arg(long, conflicts_with_all = NEW_RULES, conflicts_with_all = SETTINGS)]
+    remove: bool,
+
     /// Print what would change, and write nothing
     #[arg(long, conflicts_with_all = ["write", "files"])]
     diff: bool,
@@ -101,8 +137,50 @@ impl IntoArguments {
 pub(super) fn run(file: &Path, arguments: &EnvoyConfigArguments) -> Result<Output, String> {
     let flags = &arguments.existing;
     let old = read(file, flags.write)?;
+    let resources = read_resources(file, &old, &flags.resources).map_err(|it| it.to_string())?;
+    let (paths, resources): (Vec<_>, Vec<_>) = resources.into_iter().unzip();
+    let olds = [vec![old.clone()], resources.clone()].concat();
+    let users_files = |text: &str, resources: &[Document]| -> Vec<UsersFile> {
+        let paths = [file.to_owned()].into_iter().chain(paths.clone());
+        let news = [text].into_iter().chain(resources.iter().map(|it| it.text.as_str()));
+        let all = paths.zip(olds.clone()).zip(news);
+        all.map(|((path, old), new)| UsersFile { path, old, new: new.to_owned() }).collect()
+    };
+    if flags.remove {
+        return match latchkey_envoy_files::remove(&old, &resources, flags.listener.as_deref()) {
+            Ok(new) => {
+                let files = users_files(&new.text, &new.resources);
+                ensure_printable(&files, flags)?;
+                finish(&files, flags, new.reasons, "restart Envoy")
+            }
+            Err(error) => refuse(error, &format!("take Latchkey out of {}", old.name)),
+        };
+    }
+
+    let new = match latchkey_envoy_files::into(&old, &request(arguments, resources)?) {
+        Ok(new) => new,
+        Err(error) => return refuse(error, &format!("add Latchkey to {}", old.name)),
+    };
+    let files = users_files(&new.text, &new.resources);
+    ensure_printable(&files, flags)?;
+    let mut notes = new.reasons.clone();
+    notes.extend(suggest_order(&new.rules, arguments.config.is_none()));
+    // These come first, because Envoy cannot start from the new configuration without them.
+    notes.extend(write_files(&files, arguments, &new)?);
+    let mut output = finish(&files, flags, notes, "start `latchkey serve`, and restart Envoy")?;
+    if !new.findings.all().is_empty() {
+        output.stderr.insert_str(0, &human(&new.findings));
+    }
+    Ok(output)
+}
+
+fn request(
+    arguments: &EnvoyConfigArguments,
+    resources: Vec<Document>,
+) -> Result<IntoRequest, String> {
+    let flags = &arguments.existing;
     let config = arguments.config.as_deref().map(Document::read).transpose();
-    let request = IntoRequest {
+    Ok(IntoRequest {
         rules: config.map_err(|error| error.to_string())?.or_else(|| flags.rules()),
         is_from_flags: arguments.config.is_none(),
         order: arguments.order.flags(),
@@ -112,47 +190,94 @@ pub(super) fn run(file: &Path, arguments: &EnvoyConfigArguments) -> Result<Outpu
         state: arguments.state.clone(),
         state_tls: arguments.state_tls.clone(),
         filter: arguments.filter.clone(),
-    };
-    let new = match latchkey_envoy_files::into(&old, &request) {
-        Ok(new) => new,
-        Err(IntoError::Input(error)) => return Err(error.to_string()),
-        Err(IntoError::Refused(findings)) => {
-            let refusal =
-                format!("cannot add Latchkey to {} safely. Nothing was changed", old.name);
+        resources,
+        removed_paths: flags.remove_path.clone(),
+        removed_rules: flags.remove_rule.clone(),
+        may_stop_guarding: flags.stop_guarding,
+    })
+}
+
+fn refuse(error: IntoError, aim: &str) -> Result<Output, String> {
+    match error {
+        IntoError::Input(error) => Err(error.to_string()),
+        IntoError::Refused(findings) => {
+            let refusal = format!("cannot {aim} safely. Nothing was changed");
             let stderr = human(&findings) + &as_lines(&[refusal]);
-            return Ok(Output { stdout: String::new(), stderr, code: EXIT_REFUSED });
+            Ok(Output { stdout: String::new(), stderr, code: EXIT_REFUSED })
         }
-    };
-
-    let mut notes = new.reasons.clone();
-    notes.extend(suggest_order(&new.rules, arguments.config.is_none()));
-    if !flags.diff {
-        // These come first, because Envoy cannot start from the new configuration without them.
-        notes.extend(write_files(file, arguments, &old, &new)?);
     }
-    if new.text == old.text {
-        notes.push(format!("{} is up to date", old.name));
+}
+
+/// Standard output holds only the first file.
+fn ensure_printable(files: &[UsersFile], flags: &IntoArguments) -> Result<(), String> {
+    let other = files[1..].iter().find(|it| it.is_changed() && !flags.write && !flags.diff);
+    other.map_or(Ok(()), |it| {
+        Err(format!("{} has to change too, so add --diff or --write", it.old.name))
+    })
+}
+
+/// Writes, shows or prints the new files. `next` is what the user has to do after --write.
+fn finish(
+    files: &[UsersFile],
+    flags: &IntoArguments,
+    mut notes: Vec<String>,
+    next: &str,
+) -> Result<Output, String> {
+    let first = &files[0];
+    let name = &first.old.name;
+    if !files.iter().any(UsersFile::is_changed) {
+        notes.push(format!("{name} is up to date"));
     } else if flags.write {
-        let copy = replace(file, &old.text, &new.text).map_err(|error| {
-            format!("cannot replace {}: {error}. Leave out --write to print the new file", old.name)
-        })?;
-        notes.push(format!("changed {}. The old file is {}", old.name, copy.display()));
-        notes.push(format!("next, start `latchkey serve`, and restart Envoy with {}", old.name));
-    } else if file.is_file() {
-        notes.push(format!("{} is unchanged. To change it, run this with --write", old.name));
+        notes.extend(write(files)?);
+        notes.push(format!("next, {next} with {name}"));
+    } else if first.path.is_file() {
+        notes.push(format!("{name} is unchanged. To change it, run this with --write"));
     }
-
-    let mut stderr =
-        if new.findings.all().is_empty() { String::new() } else { human(&new.findings) };
-    stderr += &as_lines(&notes);
     let stdout = if flags.write {
         String::new()
     } else if flags.diff {
-        diff(&old, &new.text)
+        files.iter().map(|it| diff(&it.old, &it.new)).collect()
     } else {
-        new.text
+        first.new.clone()
     };
-    Ok(Output { stdout, stderr, code: 0 })
+    Ok(Output { stdout, stderr: as_lines(&notes), code: 0 })
+}
+
+/// Changes all files or none. The first one comes last, because only it can be replaced in one step.
+fn write(files: &[UsersFile]) -> Result<Vec<String>, String> {
+    let (mut notes, mut written) = (Vec::new(), Vec::<&UsersFile>::new());
+    for (at, file) in files.iter().enumerate().rev().filter(|(_, it)| it.is_changed()) {
+        let UsersFile { path, old, new } = file;
+        match if at == 0 { replace(path, &old.text, new) } else { overwrite(path, &old.text, new) }
+        {
+            Ok(copy) => {
+                notes.push(format!("changed {}. The old file is {}", old.name, copy.display()))
+            }
+            Err(error) => {
+                let lost = written.iter().find(|it| fs::write(&it.path, &it.old.text).is_err());
+                let advice = match lost {
+                    Some(it) => {
+                        format!("Restore {} from its copy, which ends with .bak", it.old.name)
+                    }
+                    None if files.len() > 1 => "Use --diff to see the changes".to_owned(),
+                    None => "Leave out --write to print the new file".to_owned(),
+                };
+                return Err(format!("cannot replace {}: {error}. {advice}", old.name));
+            }
+        }
+        written.push(file);
+    }
+    if files[1..].iter().any(UsersFile::is_changed) {
+        let note = "these files only work together. Let Envoy load them with a restart, and not by discovery";
+        notes.push(note.to_owned());
+    }
+    Ok(notes)
+}
+
+impl UsersFile {
+    fn is_changed(&self) -> bool {
+        self.new != self.old.text
+    }
 }
 
 fn read(file: &Path, will_write: bool) -> Result<Document, String> {
@@ -184,22 +309,30 @@ fn read(file: &Path, will_write: bool) -> Result<Document, String> {
 /// Writes the filter and the secret if the configuration needs them for the first time, or if
 /// --files asks for them. A gateway that runs has its secret, and a new one would lose its keys.
 fn write_files(
-    file: &Path,
+    files: &[UsersFile],
     arguments: &EnvoyConfigArguments,
-    old: &Document,
     new: &Fitted,
 ) -> Result<Vec<String>, String> {
-    let is_wanted = |name: &str| arguments.files.is_some() || !old.text.contains(name);
+    if arguments.files.is_none() && !files.iter().any(UsersFile::is_changed) {
+        return Ok(Vec::new());
+    }
+    let is_new = |name: &str| files.iter().all(|it| !it.old.text.contains(name));
+    let is_wanted = |name: &str| arguments.files.is_some() || is_new(name);
     let needs_filter = new.filter == FILTER_FILE && is_wanted(FILTER_FILE);
     let mut names = variables(Some(&new.rules)).map_err(|error| error.to_string())?;
     names.retain(|name| is_wanted(name));
-    let is_up_to_date = new.text == old.text && arguments.files.is_none();
-    if is_up_to_date || (!needs_filter && names.is_empty()) {
+
+    let (flags, own_folder) = (&arguments.existing, folder_of(&files[0].path));
+    let default_folder =
+        if flags.write { Some(own_folder.clone()) } else { files::folder_of_output() };
+    let envoys_folder =
+        arguments.files.as_ref().or(default_folder.as_ref().filter(|_| !flags.diff));
+    let pairing = if is_new(&new.filter) { Pairing::New } else { Pairing::Existing };
+    ensure_fit(envoys_folder.unwrap_or(&own_folder), &new.filter, &new.rules, pairing)?;
+    if flags.diff || (!needs_filter && names.is_empty()) {
         return Ok(Vec::new());
     }
 
-    let default_folder =
-        if arguments.existing.write { Some(folder_of(file)) } else { files::folder_of_output() };
     let Some(folder) = arguments.files.clone().or(default_folder) else {
         let note = "Envoy also needs the filter and a secret. To write them, add --files DIRECTORY";
         return Ok(vec![note.to_owned()]);

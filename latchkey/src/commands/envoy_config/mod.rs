@@ -2,6 +2,7 @@
 
 mod files;
 mod into;
+mod pairing;
 mod replace;
 
 use std::net::SocketAddr;
@@ -33,6 +34,7 @@ Examples:
   latchkey envoy-config --into envoy.yaml --path /v1/payments --client-jwt-claim sub --diff
   latchkey envoy-config --into envoy.yaml --config rules.json --write
   latchkey envoy-config --into envoy.yaml --once-per body:order.id --write
+  latchkey envoy-config --into envoy.yaml --remove --diff
   latchkey envoy-config > new-envoy.yaml
   latchkey envoy-config --upstream payments.internal:8080 --state latchkey.internal:7070
   latchkey envoy-config --config filter.json --filter /etc/envoy/latchkey_plugin.wasm
@@ -140,6 +142,11 @@ fn print(arguments: EnvoyConfigArguments, rules: &Document) -> Output {
     }
     let needs_filter = filter == FILTER_FILE;
     let folder = arguments.files.or_else(files::folder_of_output);
+    if let Some(folder) = &folder
+        && let Err(why) = pairing::ensure_fit(folder, &filter, rules, pairing::Pairing::New)
+    {
+        return unusable(&why);
+    }
     let api_keys = if arguments.no_authentication || !prints_api_keys(rules) {
         Ok(Vec::new())
     } else if has_only_senders(rules) {

@@ -23,11 +23,32 @@ pub(super) fn replace(file: &Path, old: &str, new: &str) -> io::Result<PathBuf> 
     Ok(copy)
 }
 
+/// Like [`replace`], for a file that Envoy watches. Envoy loads a file that is moved there at once, and
+/// would then have the filter without its cluster and its secret. It ignores a write until it restarts.
+pub(super) fn overwrite(file: &Path, old: &str, new: &str) -> io::Result<PathBuf> {
+    let copy = create_next_to(file, "bak", old, &fs::metadata(file)?)?;
+    let write = |text: &str| {
+        // Without truncating first, the old text still fits on a full disk.
+        let mut opened = OpenOptions::new().write(true).open(file)?;
+        opened.write_all(text.as_bytes())?;
+        opened.set_len(text.len() as u64)?;
+        opened.sync_all()
+    };
+    ensure_unchanged(file, old).inspect_err(|_| drop(fs::remove_file(&copy)))?;
+    write(new).inspect_err(|_| drop(write(old)))?;
+    Ok(copy)
+}
+
 fn rename_over(next: &Path, file: &Path, old: &str) -> io::Result<()> {
+    ensure_unchanged(file, old)?;
+    fs::rename(next, file)
+}
+
+fn ensure_unchanged(file: &Path, old: &str) -> io::Result<()> {
     if fs::read(file)? != old.as_bytes() {
         return Err(io::Error::other("another program has just changed it"));
     }
-    fs::rename(next, file)
+    Ok(())
 }
 
 /// Writes `FILE.ENDING`, or the first of `FILE.ENDING.2`, `FILE.ENDING.3`, … that does not exist.

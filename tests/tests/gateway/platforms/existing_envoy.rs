@@ -8,6 +8,9 @@ use latchkey_tests::tools::{Tools, output};
 const SCRIPT: &str =
     concat!(env!("CARGO_MANIFEST_DIR"), "/tests/gateway/platforms/existing_envoy/run.py");
 
+const ROUTES: &str =
+    concat!(env!("CARGO_MANIFEST_DIR"), "/tests/gateway/platforms/existing_envoy/routes.py");
+
 #[test]
 fn a_configuration_behaves_as_before_and_pays_once_or_is_refused() -> anyhow::Result<()> {
     let tools = Tools::find()?;
@@ -16,5 +19,15 @@ fn a_configuration_behaves_as_before_and_pays_once_or_is_refused() -> anyhow::Re
     python.arg("--envoy").arg(&tools.envoy);
     python.arg("--latchkey").arg(&tools.latchkey);
     python.arg("--filter").arg(&tools.filter);
+    output(&mut python).map(drop)
+}
+
+#[test]
+fn check_knows_every_generated_route_that_envoy_chooses() -> anyhow::Result<()> {
+    let tools = Tools::find()?;
+    let mut python = Command::new("python3");
+    python.args(["-B", ROUTES]);
+    python.arg("--envoy").arg(&tools.envoy);
+    python.arg("--latchkey").arg(&tools.latchkey);
     output(&mut python).map(drop)
 }

@@ -142,6 +142,10 @@ def judge(options, stage):
         if (again.returncode, again.stdout) != (0, result.stdout):
             (stage.folder / f"again with {how}").write_bytes(again.stdout)
             found.append(f"a second run with {how} changes the file, or fails:\n{again.stderr.decode()}")
+    removal = run([*options.into, new_file, "--remove"], stage.folder)
+    if removal.stdout != (stage.folder / old_file).read_bytes():
+        (stage.folder / "after the removal").write_bytes(removal.stdout)
+        found.append(f"a removal does not give back the file:\n{removal.stderr.decode()}")
     for error in errors_of_check(options, stage, ["--envoy", new_file]):
         found.append(f"check has the error {error['id']}: {error['what']}")
     after = play(stage, options.envoy, new_file, has_latchkey=True)

@@ -1,0 +1,109 @@
+//! Finds rules that reject every request, because Envoy has changed or sorted the requests before.
+
+use latchkey_core::config::Rule;
+
+use super::{Case, EARLY, Findings, Lint};
+use crate::node::Node;
+use crate::read::{Filter, Route};
+
+const CONTENT_TYPE: &str = "content-type";
+const GRPC: &str = "application/grpc";
+
+pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
+    for rule in &case.config.rules {
+        let mut routes = case.routes(rule);
+        routes.retain(Route::forwards);
+        let mut add = |node: &Node<'_>, what: &str, instead: &str| {
+            let what = format!("{what}, so the rule `{}` rejects every request", rule.name);
+            found.add(Lint::AllRejected, case.place(node.path()), what, instead);
+        };
+        let for_grpc: Option<Vec<_>> = routes.iter().map(grpc_condition).collect();
+        if let Some(condition) = for_grpc.iter().flatten().next() {
+            let instead =
+                "a route that takes gRPC-Web, Connect or JSON. Latchkey cannot guard native gRPC";
+            add(condition, "the rule's routes only take native gRPC", instead);
+        }
+
+        let runs = |filter: &&Filter<'_>| match routes.as_slice() {
+            [] => !filter.needs_route(),
+            routes => routes.iter().all(|it| it.runs(filter)),
+        };
+        let mutations = mutations(case, case.guard.before().iter().filter(runs), &routes);
+        if let Some(mutation) = last_for(&mutations, CONTENT_TYPE).filter(|it| sets_grpc(it)) {
+            let instead = "set the content type in the route, with `request_headers_to_add`";
+            add(mutation, "this turns requests into gRPC", instead);
+        }
+        if let Some(removal) = key_removal(case, rule, &mutations) {
+            let instead =
+                "let the header reach Latchkey. `key.upstream` decides what your service gets";
+            add(&removal, "this removes the header with the key", instead);
+        }
+    }
+}
+
+/// The condition with which a route takes nothing but gRPC. A prefix also takes `application/grpc-web`.
+fn grpc_condition<'a>(route: &Route<'a>) -> Option<Node<'a>> {
+    let asks_for_grpc = |header: &Node<'_>| {
+        let exact = header.text("string_match.exact").or_else(|| header.text("exact_match"));
+        header.text("name").is_some_and(|it| it.eq_ignore_ascii_case(CONTENT_TYPE))
+            && exact.is_some_and(is_grpc)
+            && !header.is_true("invert_match")
+    };
+    let by_header = || route.node.items("match.headers").into_iter().find(asks_for_grpc);
+    route.node.at("match.grpc").or_else(by_header)
+}
+
+fn is_grpc(content_type: &str) -> bool {
+    content_type.strip_prefix(GRPC).is_some_and(|it| it.is_empty() || it.starts_with(['+', ';']))
+}
+
+/// The changes that all of the rule's requests get before Latchkey, in their order.
+fn mutations<'a>(
+    case: &Case<'a>,
+    filters: impl Iterator<Item = &'a Filter<'a>>,
+    routes: &[Route<'a>],
+) -> Vec<Node<'a>> {
+    let early = case.guard.manager.node.items(EARLY).into_iter();
+    let mut all: Vec<_> = early.flat_map(|it| it.items("typed_config.mutations")).collect();
+    for filter in filters.filter(|it| it.mutates_headers()) {
+        let own = routes.iter().map(|it| it.per_filter(filter.name())).collect::<Option<Vec<_>>>();
+        let shared = own.filter(|all| all.windows(2).all(|it| it[0].value() == it[1].value()));
+        let configs = filter.config().into_iter().chain(shared.into_iter().flatten().take(1));
+        all.extend(configs.flat_map(|it| it.items("mutations.request_mutations")));
+    }
+    all
+}
+
+fn last_for<'m, 'a>(mutations: &'m [Node<'a>], header: &str) -> Option<&'m Node<'a>> {
+    mutations.iter().rfind(|it| {
+        let name = it.text("remove").or_else(|| it.text("append.header.key"));
+        name.is_some_and(|it| it.eq_ignore_ascii_case(header))
+    })
+}
+
+fn sets_grpc(mutation: &Node<'_>) -> bool {
+    mutation.text("append.header.value").is_some_and(is_grpc)
+        && mutation.text("append.append_action").is_some_and(|it| it.starts_with("OVERWRITE"))
+}
+
+/// What removes the key's header, if the rule needs a key and no other place can have it.
+fn key_removal<'a>(case: &Case<'a>, rule: &Rule, mutations: &[Node<'a>]) -> Option<Node<'a>> {
+    let key = &rule.key;
+    // A script or a service can set the header again.
+    let may_set = |it: &Filter<'_>| matches!(it.kind, "Lua" | "ExtAuthz" | "ExternalProcessor");
+    let has_other_place = key.body.is_some() || !key.forms.is_empty() || rule.keys().count() > 1;
+    if !key.required || has_other_place || case.guard.before().iter().any(may_set) {
+        return None;
+    }
+    let manager = &case.guard.manager.node;
+    let removal = |header: &String| {
+        if let Some(last) = last_for(mutations, header) {
+            return last.get("remove");
+        }
+        let underscores = "common_http_protocol_options.headers_with_underscores_action";
+        let drops =
+            header.contains('_') && manager.text(underscores).is_some_and(|it| it != "ALLOW");
+        manager.at(underscores).filter(|_| drops)
+    };
+    key.headers.iter().map(removal).collect::<Option<Vec<_>>>()?.into_iter().next()
+}

@@ -1,0 +1,173 @@
+//! Which listeners get Latchkey, and the plan for all of them.
+
+use super::plan::{Plan, Target};
+use super::reach::Reach;
+use super::request::IntoRequest;
+use super::{clusters, filters, limits, manager, obstacles, resources, rules};
+use crate::finding::Place;
+use crate::input::{Document, InputError};
+use crate::lint::Lint;
+use crate::read::{Gateway, Guard, Manager, is_generated};
+use crate::source::{Kind, Source};
+
+/// `listening_max` is for the filters whose configuration does not set this limit.
+pub(super) fn plan<'a>(
+    gateway: &'a Gateway<'a>,
+    source: &Source,
+    request: &IntoRequest,
+    listening_max: Option<u64>,
+) -> Result<Plan, InputError> {
+    let mut plan = Plan::default();
+    let guards = gateway.guards();
+    if !is_editable(gateway, source, &mut plan)? {
+        return Ok(plan);
+    }
+    let mut targets = targets(gateway, &guards, source.file(), request, &mut plan)?;
+    if let Some(listening_max) = listening_max {
+        for target in &mut targets {
+            limits::lower_listening(target, listening_max, &mut plan)?;
+        }
+    }
+    let listener = |it: &Target<'_>| it.manager.listener.path().to_owned();
+    if targets.iter().any(|it| listener(it) != listener(&targets[0])) {
+        plan.other_way_out = ". If this listener gets no payments, name another with `--listener`";
+    }
+    // These filters stay as they are, and keep the internal listeners that they call.
+    let is_target = |it: &Guard<'_>| targets.iter().any(|to| std::ptr::eq(to.manager, it.manager));
+    let others = guards.iter().filter(|it| !is_target(it));
+    plan.has_other_filters = others.clone().next().is_some();
+    let kept: Vec<String> = others.flat_map(rules::execute_clusters).collect();
+    for target in &targets {
+        manager::plan(target, request, &kept, &mut plan)?;
+    }
+    clusters::remove_unused_filters(gateway, &mut plan);
+    resources::plan(gateway, request, &kept, &mut plan)?;
+    Ok(plan)
+}
+
+/// # Errors
+/// If the input is not of the kind that Envoy starts with.
+pub(super) fn ensure_bootstrap(source: &Source) -> Result<(), InputError> {
+    let name = &source.file().name;
+    let reason = match source.kind() {
+        Kind::Bootstrap => return Ok(()),
+        Kind::Resources => format!(
+            "this is a file for discovery, but Latchkey's cluster belongs in the file that Envoy starts \
+             with. Pass both: `--into envoy.yaml --resources {name}`"
+        ),
+        Kind::Dump => {
+            "this is Envoy's `/config_dump`, which no Envoy loads. Pass the file that Envoy starts with"
+                .to_owned()
+        }
+    };
+    Err(InputError::whole(name, reason))
+}
+
+fn is_editable(
+    gateway: &Gateway<'_>,
+    source: &Source,
+    plan: &mut Plan,
+) -> Result<bool, InputError> {
+    ensure_bootstrap(source)?;
+    if !gateway.managers.is_empty() {
+        return Ok(true);
+    }
+    let is_dynamic =
+        gateway.bootstrap.iter().any(|it| it.at("dynamic_resources.lds_config").is_some());
+    let (path, what, instead) = if is_dynamic && !source.has_resource("Listener") {
+        let what = "the listeners are not in this file, but come from elsewhere (LDS)";
+        ("dynamic_resources", what, obstacles::DYNAMIC)
+    } else {
+        let what = "no listener has an HTTP connection manager";
+        (
+            "static_resources.listeners",
+            what,
+            "the file of the Envoy that handles your HTTP requests",
+        )
+    };
+    let place = gateway.place(path, None);
+    plan.refuse(
+        Lint::CannotBeAdded,
+        Place { line: place.line.or(Some(1)), ..place },
+        what,
+        instead,
+    );
+    Ok(false)
+}
+
+fn targets<'a>(
+    gateway: &'a Gateway<'a>,
+    guards: &'a [Guard<'a>],
+    envoy: &Document,
+    request: &IntoRequest,
+    plan: &mut Plan,
+) -> Result<Vec<Target<'a>>, InputError> {
+    let candidates = candidates(gateway, guards, envoy, request)?;
+    let is_candidate = |it: &&Guard<'_>| candidates.iter().any(|to| std::ptr::eq(*to, it.manager));
+    rules::ensure_removable(guards.iter().filter(is_candidate), envoy, request)?;
+    let mut targets = Vec::new();
+    let mut unreached = None;
+    for manager in candidates {
+        let guard = guards.iter().find(|it| std::ptr::eq(it.manager, manager));
+        let rules = rules::for_manager(guard, guards, envoy, request)?;
+        let target = Target { gateway, manager, guard, config: rules.config()?, rules };
+        if guard.is_some() || is_reached(&target) {
+            targets.push(target);
+        } else {
+            unreached.get_or_insert(target);
+        }
+    }
+    if let (None, Some(target)) = (targets.first(), unreached) {
+        refuse_unreached(&target, plan);
+    }
+    Ok(targets)
+}
+
+fn refuse_unreached(target: &Target<'_>, plan: &mut Plan) {
+    let place = target.place(&target.manager.node.path_of("route_config"));
+    let paths = rules::paths(&target.config);
+    let what = format!("no route in this file sends requests for {paths} to a cluster");
+    let instead = "the paths that your clients call, before any rewrite";
+    plan.refuse(Lint::CannotBeAdded, place, &what, instead);
+}
+
+/// The managers that the user may mean.
+fn candidates<'a>(
+    gateway: &'a Gateway<'a>,
+    guards: &[Guard<'a>],
+    envoy: &Document,
+    request: &IntoRequest,
+) -> Result<Vec<&'a Manager<'a>>, InputError> {
+    let own = gateway.managers.iter().filter(|it| !is_generated(&it.listener));
+    if let Some(name) = &request.listener {
+        let named: Vec<_> = own.clone().filter(|it| it.listener_name() == name).collect();
+        if named.is_empty() {
+            let mut names: Vec<_> = own.map(|it| format!("`{}`", it.listener_name())).collect();
+            names.dedup();
+            let reason =
+                format!("no HTTP listener is named `{name}`. Choose from {}", names.join(", "));
+            return Err(InputError::whole(&envoy.name, reason));
+        }
+        return Ok(named);
+    }
+    // A user who has added Latchkey to some listeners has left out the others on purpose.
+    let has_latchkey =
+        |it: &Manager<'_>| guards.iter().any(|of| of.manager.listener.path() == it.listener.path());
+    if !guards.is_empty() {
+        return Ok(own.filter(|it| has_latchkey(it)).collect());
+    }
+    // Requests reach an internal listener through another one, which gets Latchkey.
+    let (internal, outer): (Vec<_>, Vec<_>) =
+        own.partition(|it| it.listener.get("internal_listener").is_some());
+    Ok(if outer.is_empty() { internal } else { outer })
+}
+
+/// Whether the manager may send a rule's requests to a service. One that only redirects needs no filter.
+fn is_reached(target: &Target<'_>) -> bool {
+    let manager = target.manager;
+    if filters::has_unknown_routes(manager) || filters::changes_paths(manager) {
+        return true;
+    }
+    let mut reaches = target.config.rules.iter().map(|rule| Reach::of(target, rule));
+    reaches.any(|reach| reach.routes.iter().any(|route| route.forwards()))
+}

@@ -1,0 +1,117 @@
+//! `--remove`: what to take out, and what the user has to know afterwards.
+
+use super::fit::fit;
+use super::listeners::ensure_bootstrap;
+use super::request::{IntoError, IntoRequest, Removed};
+use crate::input::{Document, InputError};
+use crate::read::{Gateway, HEADER_REMOVAL};
+use crate::removal::{self, Removal};
+use crate::source::Source;
+
+/// How many of the lines that still name Latchkey a message lists.
+const LINES_MAX: usize = 10;
+
+/// Words that the removal takes out of the file or leaves in it, and what follows for the user.
+const CONSEQUENCES: [(&str, &str); 2] = [
+    (
+        "idempotency-key",
+        "Your CORS policy may no longer allow `idempotency-key`. If web pages still send that header, add it \
+         to `allow_headers`, or browsers block their requests.",
+    ),
+    (
+        HEADER_REMOVAL,
+        "Envoy no longer removes the client's header before your authentication sets it.",
+    ),
+];
+
+/// Takes Latchkey out of the listener with this name, or else out of all of Envoy's configuration.
+///
+/// # Errors
+/// If the input is invalid, or if the other listeners cannot keep Latchkey safely.
+pub fn remove(
+    envoy: &Document,
+    resources: &[Document],
+    listener: Option<&str>,
+) -> Result<Removed, IntoError> {
+    let old = Source::new(envoy, resources)?;
+    ensure_bootstrap(&old)?;
+    let gateway = Gateway::new(&envoy.name, &old.yaml);
+    let guards = gateway.guards();
+    gateway.ensure_readable()?;
+    let mut names: Vec<&str> = guards.iter().map(|it| it.manager.listener_name()).collect();
+    names.dedup();
+    if let Some(name) = listener.filter(|it| !names.contains(it)) {
+        let known = if names.is_empty() { "no listener".to_owned() } else { quoted(&names) };
+        let reason = format!("no listener `{name}` has Latchkey. It is in {known}");
+        return Err(InputError::whole(&envoy.name, reason).into());
+    }
+    let listener = listener.filter(|_| names.len() > 1);
+    let Removal { source: new, has_record, left } = removal::remove(&old, listener)?;
+    if guards.is_empty() && !has_record {
+        let reasons = vec!["This configuration has no Latchkey filter.".to_owned()];
+        return Ok(Removed { text: envoy.text.clone(), resources: resources.to_vec(), reasons });
+    }
+
+    let mut reasons = consequences(&old, &new);
+    if !left.is_empty() {
+        let names = quoted(&left);
+        reasons
+            .push(format!("Because of your later edits, these changes were not undone: {names}."));
+    }
+    if listener.is_some() {
+        // The other filters decide which of the shared parts are still needed.
+        let rest = fit(&old, &new, &IntoRequest::default())?;
+        return Ok(Removed { text: rest.text, resources: rest.resources, reasons });
+    }
+    if !has_record {
+        reasons.push(
+            "The file does not say what else was changed for Latchkey. Raised limits, idle timeouts and \
+             `payload_in_metadata` stay, and do no harm."
+                .to_owned(),
+        );
+    }
+    reasons.extend(new.files.iter().filter_map(leftovers));
+    Ok(Removed { text: new.file().text.clone(), resources: new.files[1..].to_vec(), reasons })
+}
+
+fn consequences(old: &Source, new: &Source) -> Vec<String> {
+    let mut reasons = vec![
+        "Once Envoy runs without Latchkey, every retry runs again, also that of a finished payment. Before you \
+         deploy, follow docs/removing.md."
+            .to_owned(),
+    ];
+    let [before, after] = [old, new].map(|it| it.yaml.value.to_string().to_ascii_lowercase());
+    let has = |words: [&str; 2]| words.iter().any(|it| after.contains(it));
+    if has(["retry_policy", "retrypolicy"]) || has(["hedge_policy", "hedgepolicy"]) {
+        reasons.push(
+            "Your retry policies apply to payments again. Take them off those routes, or Envoy itself can pay twice."
+                .to_owned(),
+        );
+    }
+    for (word, consequence) in CONSEQUENCES {
+        let is_relevant = word == HEADER_REMOVAL || after.contains("cors");
+        if is_relevant && before.contains(word) && !after.contains(word) {
+            reasons.push(consequence.to_owned());
+        }
+    }
+    reasons
+}
+
+/// Says where a file still names Latchkey, such as in an access log or a listener that the user wrote.
+fn leftovers(file: &Document) -> Option<String> {
+    let names_it = |line: &str| {
+        !line.trim_start().starts_with('#') && line.to_ascii_lowercase().contains("latchkey")
+    };
+    let lines = file.text.lines().enumerate().filter(|(_, line)| names_it(line));
+    let lines: Vec<String> = lines.take(LINES_MAX).map(|(at, _)| (at + 1).to_string()).collect();
+    (!lines.is_empty()).then(|| {
+        let (name, lines) = (&file.name, lines.join(", "));
+        format!(
+            "The new {name} still names Latchkey in lines that `--into` did not write: {lines}."
+        )
+    })
+}
+
+fn quoted(names: &[impl AsRef<str>]) -> String {
+    names.iter().map(|it| format!("`{}`", it.as_ref())).collect::<Vec<_>>().join(", ")
+}

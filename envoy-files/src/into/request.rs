@@ -1,0 +1,90 @@
+//! What the user asks for, and what the user gets.
+
+use crate::endpoint::Endpoint;
+use crate::finding::Findings;
+use crate::input::{Document, InputError};
+use crate::order_flags::OrderFlags;
+
+/// What the user asks for.
+#[derive(Clone, Debug, Default)]
+pub struct IntoRequest {
+    /// The filter's configuration. Without it, the rules that are already in the file stay.
+    pub rules: Option<Document>,
+    /// Whether `rules` only has the `paths` and the `client` of one rule, as flags give them. All
+    /// other settings of the rules in the file then stay.
+    pub is_from_flags: bool,
+    /// For the rule that the flags mean, or for the only rule of the file.
+    pub order: OrderFlags,
+    /// Whether all rules only observe.
+    pub observe: bool,
+    /// Whether all rules execute attached.
+    pub attached: bool,
+    /// The only listener to change. Without it, all listeners that the rules' requests can reach.
+    pub listener: Option<String>,
+    /// The state endpoint of `latchkey serve`. Without it, an existing cluster stays, and a new
+    /// one leads to `127.0.0.1:7070`.
+    pub state: Option<Endpoint>,
+    /// The directory with Envoy's certificates for the state endpoint, if it uses TLS.
+    pub state_tls: Option<String>,
+    /// The path of the filter's WebAssembly file. Without it, an existing filter keeps its path,
+    /// and a new one gets `latchkey_plugin.wasm`.
+    pub filter: Option<String>,
+    /// The files from which Envoy loads listeners and clusters.
+    pub resources: Vec<Document>,
+    /// The paths to take out of the rules in the file.
+    pub removed_paths: Vec<String>,
+    /// The names of the rules to take out of the file.
+    pub removed_rules: Vec<String>,
+    /// Whether new rules may leave out requests that the old ones guard.
+    pub may_stop_guarding: bool,
+}
+
+impl IntoRequest {
+    pub(super) const fn stops_guarding(&self) -> bool {
+        self.may_stop_guarding || !self.removed_paths.is_empty() || !self.removed_rules.is_empty()
+    }
+}
+
+/// The user's file with Latchkey.
+#[derive(Clone, Debug)]
+pub struct Fitted {
+    /// The whole new file. It equals the old one if nothing has to change.
+    pub text: String,
+    /// The request's files of resources, as they have to be now.
+    pub resources: Vec<Document>,
+    /// What was chosen or changed, and why. Each is one or more whole sentences.
+    pub reasons: Vec<String>,
+    /// The filter's configuration in the new file.
+    pub rules: Document,
+    /// The path of the filter's WebAssembly file in the new file.
+    pub filter: String,
+    /// What `latchkey check` finds in the new file: warnings and notes.
+    pub findings: Findings,
+}
+
+/// The user's file without Latchkey.
+#[derive(Clone, Debug)]
+pub struct Removed {
+    /// The whole new file.
+    pub text: String,
+    /// The files of resources, as they have to be now.
+    pub resources: Vec<Document>,
+    /// What the user has to know. Each is one or more whole sentences.
+    pub reasons: Vec<String>,
+}
+
+/// Why the file stays as it is.
+#[derive(Clone, Debug)]
+pub enum IntoError {
+    /// The file or the rules are invalid.
+    Input(InputError),
+    /// Latchkey cannot be added safely. Each finding is an error, with its line in the user's file
+    /// and the way out.
+    Refused(Findings),
+}
+
+impl From<InputError> for IntoError {
+    fn from(error: InputError) -> Self {
+        Self::Input(error)
+    }
+}

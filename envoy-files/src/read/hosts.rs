@@ -1,0 +1,112 @@
+//! Chooses virtual hosts as Envoy does (`RouteMatcher::findVirtualHost` in `config_impl.cc`).
+//!
+//! A rule's host has every port, but Envoy's domains tell ports apart. So one host can have several
+//! virtual hosts.
+
+use std::collections::BTreeSet;
+
+use latchkey_core::config::{Host, plain_host};
+
+use crate::node::{Node, has_placeholder};
+
+/// Stands for the ports that no domain names.
+const OTHER_PORT: &str = ":1";
+
+/// How a domain fits a host. Envoy prefers the later kinds, and then the longer domain.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Fit {
+    Any,
+    Start,
+    End,
+    Exact,
+}
+
+/// The virtual hosts of a connection manager.
+pub(crate) struct VirtualHosts<'a> {
+    all: Vec<Node<'a>>,
+    ignores_ports: bool,
+    /// Whether Envoy chooses by another header than the host.
+    is_by_other_header: bool,
+}
+
+impl<'a> VirtualHosts<'a> {
+    pub(crate) fn new(manager: &Node<'_>, config: &Node<'a>) -> Self {
+        Self {
+            all: config.items("virtual_hosts"),
+            ignores_ports: manager.is_true("strip_any_host_port")
+                || config.is_true("ignore_port_in_host_matching"),
+            is_by_other_header: config.get("vhost_header").is_some(),
+        }
+    }
+
+    /// Those that requests to `hosts` can take. No hosts stand for any.
+    pub(super) fn for_hosts(mut self, hosts: &[Host]) -> Vec<Node<'a>> {
+        let mut chosen = Vec::new();
+        for host in hosts {
+            if let Host::Exact(name) = host {
+                chosen.extend(self.domains_for(name));
+            }
+        }
+        let may_fit = |domain: &str| {
+            let is_below = |host: &Host| matches!(host, Host::Below(end) if is_below(domain, end));
+            chosen.contains(&domain) || hosts.iter().any(is_below)
+        };
+        self.all.retain(|host| hosts.is_empty() || host.texts("domains").into_iter().any(may_fit));
+        self.all
+    }
+
+    /// The domains that Envoy can choose for this name, with or without a port.
+    pub(crate) fn domains_for(&self, name: &str) -> Vec<&'a str> {
+        let domains = self.all.iter().flat_map(|it| it.texts("domains"));
+        let unknown = domains.filter(|it| self.is_by_other_header || has_placeholder(it));
+        self.choices(name).into_iter().map(|(_, domain)| domain).chain(unknown).collect()
+    }
+
+    /// The most specific of them.
+    pub(super) fn best_domain(&self, name: &str) -> Option<&'a str> {
+        // Of equals, the last one wins here, and that must be the one for no port.
+        let all = self.choices(name).into_iter().rev();
+        all.max_by(|one, other| one.0.cmp(&other.0)).map(|(_, domain)| domain)
+    }
+
+    /// Envoy's choice for the name without a port, and then for each port.
+    fn choices(&self, name: &str) -> Vec<(Fit, &'a str)> {
+        let domains: Vec<&str> = self.all.iter().flat_map(|it| it.texts("domains")).collect();
+        let named = domains.iter().filter_map(|it| it.get(it.rfind(':')?..));
+        let named = named.filter(|it| it[1..].parse::<u16>().is_ok());
+        let ports = named.chain([OTHER_PORT]).filter(|_| !self.ignores_ports);
+        let ports: BTreeSet<&str> = ports.chain([""]).collect();
+        let choose = |port: &str| {
+            let authority = format!("{name}{port}").to_ascii_lowercase();
+            let fits = domains.iter().filter_map(|it| Some((fit(it, &authority)?, it.len(), *it)));
+            fits.max().map(|(fit, _, domain)| (fit, domain))
+        };
+        ports.into_iter().filter_map(choose).collect()
+    }
+}
+
+fn fit(domain: &str, authority: &str) -> Option<Fit> {
+    let domain = domain.to_ascii_lowercase();
+    // A wildcard stands for at least one character.
+    let is_long_enough = authority.len() >= domain.len();
+    match (domain.strip_prefix('*'), domain.strip_suffix('*')) {
+        (Some(""), _) => Some(Fit::Any),
+        (Some(end), _) => (is_long_enough && authority.ends_with(end)).then_some(Fit::End),
+        (None, Some(start)) => {
+            (is_long_enough && authority.starts_with(start)).then_some(Fit::Start)
+        }
+        (None, None) => (domain == authority).then_some(Fit::Exact),
+    }
+}
+
+/// Whether one of Envoy's domains can match a host that ends in `end`.
+fn is_below(domain: &str, end: &str) -> bool {
+    if has_placeholder(domain) {
+        return true;
+    }
+    let name = String::from_utf8_lossy(&plain_host(domain.as_bytes())).into_owned();
+    match name.split_once('*') {
+        Some((_, tail)) => tail.ends_with(end) || end.ends_with(tail),
+        None => name.ends_with(end),
+    }
+}

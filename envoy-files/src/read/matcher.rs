@@ -1,0 +1,255 @@
+//! Reads a route's `match` as Envoy does (`RouteEntryImplBase::matchRoute` and its subclasses in
+//! `source/common/router/config_impl.cc`).
+//!
+//! We decide the path and the method. Every other field is a condition that a request may or may not
+//! meet, also a field that Envoy adds one day. So a route hides a later one only if it surely takes
+//! the request.
+
+use latchkey_core::config::{PathMatch, Rule};
+use regex_lite::Regex;
+
+use super::examples::literal;
+use crate::node::{Node, has_placeholder};
+
+/// The fields that only say which paths a route takes.
+const PATH_FIELDS: [&str; 6] = [
+    "case_sensitive",
+    "path",
+    "path_match_policy",
+    "path_separated_prefix",
+    "prefix",
+    "safe_regex",
+];
+
+/// A client can send these with `X-HTTP-Method-Override: POST`, which the filter guards too.
+pub(crate) const ANY_METHOD: [&str; 7] =
+    ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"];
+
+/// What a wildcard of a path template takes (`kLiteral` in `uri_template_internal.cc`).
+const TEMPLATE_SIGNS: &str = "-a-zA-Z0-9._~%!$&'()+,;:@=*";
+
+/// Which of some requests match a route.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Overlap {
+    /// None.
+    None,
+    /// Possibly some.
+    Some,
+    /// All that no earlier route matches.
+    All,
+}
+
+/// The `match` of a route, or of a rule of `jwt_authn`.
+pub(crate) struct Matcher<'a> {
+    paths: Paths<'a>,
+    ignores_case: bool,
+    methods: Vec<MethodTest<'a>>,
+    has_conditions: bool,
+}
+
+#[derive(Clone, Copy)]
+enum Paths<'a> {
+    Prefix(&'a str),
+    Exact(&'a str),
+    /// This path and everything below it.
+    Separated(&'a str),
+    Regex(&'a str),
+    Template(&'a str),
+    Unknown,
+}
+
+/// A condition on the header `:method`.
+struct MethodTest<'a> {
+    regex: Regex,
+    is_inverted: bool,
+    /// The only method that passes.
+    only: Option<&'a str>,
+}
+
+/// The overlap of a route's match with the rule's requests. `None` stands for any path.
+pub(crate) fn overlap(route: &Node<'_>, rule: &Rule, path: Option<&PathMatch>) -> Overlap {
+    let Some(matcher) = Matcher::of(route) else { return Overlap::Some };
+    let methods = &rule.matches.methods;
+    let taken = methods.iter().filter(|it| matcher.has_method(it)).count();
+    let by_method = Overlap::new(taken == methods.len() && !matcher.has_conditions, taken > 0);
+    by_method.min(matcher.by_path(path, rule.matches.ignore_case))
+}
+
+impl Overlap {
+    const fn new(all: bool, some: bool) -> Self {
+        match (all, some) {
+            (true, _) => Self::All,
+            (false, true) => Self::Some,
+            (false, false) => Self::None,
+        }
+    }
+}
+
+impl<'a> Matcher<'a> {
+    /// `None` if the route has no `match`.
+    pub(crate) fn of(route: &Node<'a>) -> Option<Self> {
+        let matches = route.get("match")?;
+        let mut methods = Vec::new();
+        let mut has_conditions = false;
+        for (name, field) in matches.fields() {
+            if name == "headers" {
+                let tests: Vec<_> = field.list().iter().map(MethodTest::of).collect();
+                has_conditions |= tests.is_empty() || tests.iter().any(Option::is_none);
+                methods.extend(tests.into_iter().flatten());
+            } else if name == "connect_matcher" {
+                methods.extend(MethodTest::exactly("CONNECT"));
+            } else {
+                has_conditions |= !PATH_FIELDS.contains(&name.as_str());
+            }
+        }
+        let is_sensitive = matches.get("case_sensitive").map(|_| matches.boolean("case_sensitive"));
+        let paths = if is_sensitive == Some(None) { Paths::Unknown } else { Paths::of(&matches) };
+        Some(Self {
+            paths,
+            ignores_case: is_sensitive == Some(Some(false)),
+            methods,
+            has_conditions,
+        })
+    }
+
+    /// Whether it asks for more than the path and the method.
+    pub(crate) const fn has_conditions(&self) -> bool {
+        self.has_conditions
+    }
+
+    pub(crate) const fn asks_for_method(&self) -> bool {
+        !self.methods.is_empty()
+    }
+
+    pub(crate) fn has_method(&self, method: &str) -> bool {
+        self.methods.iter().all(|it| it.regex.is_match(method) != it.is_inverted)
+    }
+
+    /// The method, if it names exactly one.
+    pub(crate) fn only_method(&self) -> Option<&'a str> {
+        self.methods.iter().find_map(|it| it.only)
+    }
+
+    /// How all its paths begin, apart from case.
+    pub(crate) const fn start(&self) -> &'a str {
+        match self.paths {
+            Paths::Prefix(it) | Paths::Exact(it) | Paths::Separated(it) => it,
+            Paths::Regex(_) | Paths::Template(_) | Paths::Unknown => "",
+        }
+    }
+
+    /// Its paths, without their query. `None` if we cannot tell.
+    pub(crate) fn path_regex(&self) -> Option<Regex> {
+        let flag = if self.ignores_case { "i" } else { "" };
+        let pattern = match self.paths {
+            Paths::Prefix(it) => format!("(?{flag}:{}).*", literal(it)),
+            Paths::Exact(it) => format!("(?{flag}:{})", literal(it)),
+            Paths::Separated(it) => format!("(?{flag}:{})(/.*)?", literal(it)),
+            // Envoy applies `case_sensitive` to neither of these.
+            Paths::Regex(it) => it.to_owned(),
+            Paths::Template(it) => of_template(it),
+            Paths::Unknown => return None,
+        };
+        Regex::new(&format!("^(?:{pattern})$")).ok()
+    }
+
+    /// The `path` of a rule that ignores case, with this route's capitals. Clients who call
+    /// `/API/pay` pass a route for `/api/`, so that route must not hide the one for `/API/`.
+    pub(crate) fn respell(&self, path: &PathMatch) -> Option<PathMatch> {
+        let own = self.start();
+        let has_capitals = own.contains(|it: char| it.is_ascii_uppercase());
+        if !has_capitals || self.by_path(Some(path), true) == Overlap::None {
+            return None;
+        }
+        let respelled = |text: &str| format!("{own}{}", text.get(own.len()..).unwrap_or_default());
+        match (path, self.paths) {
+            (PathMatch::Regex(_), _) => None,
+            (PathMatch::Exact(it), _) | (PathMatch::Prefix(it), Paths::Exact(_)) => {
+                Some(PathMatch::Exact(respelled(it)))
+            }
+            (PathMatch::Prefix(it), _) => Some(PathMatch::Prefix(respelled(it))),
+        }
+    }
+
+    /// A route takes all of a path only as it is spelled. If the rule ignores case, a route with
+    /// another spelling takes some of it.
+    fn by_path(&self, path: Option<&PathMatch>, rule_ignores_case: bool) -> Overlap {
+        let (rule, is_prefix) = match (path, self.paths) {
+            (_, Paths::Prefix("" | "/")) => return Overlap::All,
+            (Some(PathMatch::Prefix(it)), _) => (it.as_str(), true),
+            (Some(PathMatch::Exact(it)), _) => (it.as_str(), false),
+            (Some(PathMatch::Regex(_)) | None, _) => return Overlap::Some,
+        };
+        let compare = |ignores_case: bool| {
+            let fold =
+                |it: &str| if ignores_case { it.to_ascii_lowercase() } else { it.to_owned() };
+            let (rule, own) = (fold(rule), fold(self.start()));
+            let is_equal = !is_prefix && rule == own;
+            let takes_all = match self.paths {
+                Paths::Prefix(_) => rule.starts_with(&own),
+                Paths::Exact(_) => is_equal,
+                Paths::Separated(_) => is_equal || rule.starts_with(&format!("{own}/")),
+                Paths::Regex(_) | Paths::Template(_) | Paths::Unknown => return Overlap::Some,
+            };
+            Overlap::new(takes_all, is_prefix && own.starts_with(&rule))
+        };
+        compare(self.ignores_case).max(compare(rule_ignores_case).min(Overlap::Some))
+    }
+}
+
+impl<'a> Paths<'a> {
+    fn of(matches: &Node<'a>) -> Self {
+        let text = |field: &str| matches.text(field).filter(|it| !has_placeholder(it));
+        text("prefix")
+            .map(Self::Prefix)
+            .or_else(|| text("path").map(Self::Exact))
+            .or_else(|| text("path_separated_prefix").map(Self::Separated))
+            .or_else(|| text("safe_regex.regex").map(Self::Regex))
+            .or_else(|| text("path_match_policy.typed_config.path_template").map(Self::Template))
+            .unwrap_or(Self::Unknown)
+    }
+}
+
+impl<'a> MethodTest<'a> {
+    fn exactly(method: &'a str) -> Option<Self> {
+        let regex = Regex::new(&format!("^{}$", literal(method))).ok()?;
+        Some(Self { regex, is_inverted: false, only: Some(method) })
+    }
+
+    /// `None` for another header, and for a test that we cannot read.
+    fn of(header: &Node<'a>) -> Option<Self> {
+        header.text("name").filter(|it| it.eq_ignore_ascii_case(":method"))?;
+        let flag = |field: &str| header.at(field).map_or(Some(false), |_| header.boolean(field));
+        let (is_inverted, ignores_case) =
+            (flag("invert_match")?, flag("string_match.ignore_case")?);
+        let text = |new: &str, old: &str| {
+            let text = header.text(&format!("string_match.{new}")).or_else(|| header.text(old));
+            text.filter(|it| !it.is_empty() && !has_placeholder(it))
+        };
+        let case = if ignores_case { "i" } else { "" };
+        let literally = |name: &str, before: &str, after: &str| {
+            let text = literal(text(name, &format!("{name}_match"))?);
+            Some(format!("{before}(?{case}:{text}){after}"))
+        };
+        let pattern = literally("exact", "", "")
+            .or_else(|| literally("prefix", "", ".*"))
+            .or_else(|| literally("suffix", ".*", ""))
+            .or_else(|| literally("contains", ".*", ".*"))
+            .or_else(|| text("safe_regex.regex", "safe_regex_match.regex").map(str::to_owned))?;
+        let only = text("exact", "exact_match").filter(|_| !is_inverted && !ignores_case);
+        Some(Self { regex: Regex::new(&format!("^(?:{pattern})$")).ok()?, is_inverted, only })
+    }
+}
+
+/// The pattern of a template such as `/orders/{id}/files/{name=**}`.
+fn of_template(template: &str) -> String {
+    let (segment, rest) = (format!("[{TEMPLATE_SIGNS}]+"), format!("[{TEMPLATE_SIGNS}/]*"));
+    let mut pattern = String::new();
+    // Braces alternate, so every second part is a variable.
+    for (at, part) in template.split(['{', '}']).enumerate() {
+        let glob = if at % 2 == 0 { part } else { part.split_once('=').map_or("*", |(_, it)| it) };
+        let segments = |text: &str| text.split('*').map(literal).collect::<Vec<_>>().join(&segment);
+        pattern += &glob.split("**").map(segments).collect::<Vec<_>>().join(&rest);
+    }
+    pattern
+}

@@ -1,0 +1,89 @@
+//! Names a place in a configuration so that it is still found after the user has added a listener or a route.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::edit::Step;
+use crate::read::GIVEN_ROUTE_NAME;
+
+/// The fields that tell the items of a list apart, the best first.
+const IDENTITIES: [&str; 5] = ["name", "match", "address", "filter_chain_match", "filter"];
+
+/// The name of each field on the way. An item is `{ "name": "edge" }`, or else its index.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Address(Vec<Value>);
+
+impl Address {
+    pub(super) fn of(root: &Value, steps: &[Step]) -> Self {
+        let (mut value, mut address) = (root, Vec::new());
+        for step in steps {
+            address.push(match step {
+                Step::Field(name) => name.as_str().into(),
+                Step::Item(index) => identity(value, *index),
+            });
+            value = child(value, step).unwrap_or(&Value::Null);
+        }
+        Self(address)
+    }
+
+    /// The steps to this place, and its value. `None` if its parent is missing.
+    pub(super) fn find<'v>(&self, root: &'v Value) -> Option<(Vec<Step>, Option<&'v Value>)> {
+        let (mut value, mut steps) = (Some(root), Vec::new());
+        for part in &self.0 {
+            let parent = value?;
+            let step = if let Some(name) = part.as_str() {
+                parent.is_object().then(|| Step::Field(name.to_owned()))?
+            } else if let Some(index) = part.as_u64() {
+                Step::Item(index.try_into().ok()?)
+            } else {
+                let (field, wanted) = part.as_object()?.iter().next()?;
+                Step::Item(parent.as_array()?.iter().position(|it| it[field] == *wanted)?)
+            };
+            value = child(parent, &step);
+            steps.push(step);
+        }
+        Some((steps, value))
+    }
+
+    pub(super) fn ends_with_index(&self) -> bool {
+        self.0.last().is_some_and(Value::is_number)
+    }
+
+    pub(super) fn last_field(&self) -> &str {
+        self.0.iter().rev().find_map(Value::as_str).unwrap_or_default()
+    }
+
+    /// The listener or cluster on the way.
+    pub(super) fn resource(&self) -> Self {
+        let list =
+            self.0.iter().position(|it| it == "listeners" || it == "clusters" || it == "resources");
+        Self(self.0.iter().take(list.map_or(0, |at| at + 2)).cloned().collect())
+    }
+
+    pub(super) fn is_in_listener(&self, name: &str) -> bool {
+        let is_listener = |pair: &[Value]| {
+            (pair[0] == "listeners" || pair[0] == "resources") && pair[1]["name"] == name
+        };
+        self.0.windows(2).any(is_listener)
+    }
+}
+
+fn child<'v>(parent: &'v Value, step: &Step) -> Option<&'v Value> {
+    match step {
+        Step::Field(name) => parent.get(name),
+        Step::Item(index) => parent.get(index),
+    }
+}
+
+fn identity(list: &Value, index: usize) -> Value {
+    let is_telling = |field: &&str| {
+        let own = &list[index][field];
+        let mut all = list.as_array().into_iter().flatten();
+        // A name that `--into` has given to a route goes with Latchkey.
+        !own.is_null()
+            && !own.as_str().is_some_and(|it| it.starts_with(GIVEN_ROUTE_NAME))
+            && all.position(|it| it[field] == *own) == Some(index)
+    };
+    let field = IDENTITIES.into_iter().find(is_telling);
+    field.map_or(index.into(), |field| json!({ field: list[index][field] }))
+}

@@ -1,0 +1,215 @@
+//! Finds Envoy's configuration in a file: the whole file, some of its documents, or entries of a ConfigMap.
+
+use std::ops::Range;
+
+use serde_json::Value;
+
+use super::kind::{Kind, unparsable};
+use crate::edit::{Step, double_quoted, string_at};
+use crate::input::{Document, InputError};
+use crate::yaml::Yaml;
+
+/// One of these is in every entry of a ConfigMap that is meant for Envoy's listeners or clusters.
+const ENVOY_WORDS: [&str; 5] = [
+    "static_resources",
+    "staticResources",
+    "dynamic_resources",
+    "dynamicResources",
+    "type.googleapis.com/envoy.config.",
+];
+
+/// A configuration of Envoy within a file.
+#[derive(Clone)]
+pub(super) struct Part {
+    pub(super) kind: Kind,
+    /// Its own text. Empty lines come first, so that its lines have the numbers of the file.
+    pub(super) document: Document,
+    /// Its name in a ConfigMap.
+    pub(super) key: Option<String>,
+    pub(super) line: usize,
+    /// What it replaces in the file.
+    pub(super) range: Range<usize>,
+    wrapping: Wrapping,
+}
+
+#[derive(Clone, Copy)]
+enum Wrapping {
+    /// The file or one of its documents.
+    None,
+    /// A block after `|` with this indentation.
+    Block(usize),
+    /// Any other string. All of it counts as one line.
+    Quoted,
+}
+
+/// What a file has.
+#[derive(Default)]
+pub(super) struct Contents {
+    pub(super) parts: Vec<(Part, Yaml)>,
+    /// The documents that are not for Envoy.
+    pub(super) others: Vec<Value>,
+}
+
+impl Contents {
+    pub(super) fn of(file: &Document) -> Result<Self, InputError> {
+        let mut contents = Self::default();
+        if let Some(dump) = Yaml::read_dump(&file.text) {
+            contents.parts.push((Part::whole(file, Kind::Dump), dump));
+            return Ok(contents);
+        }
+        for range in documents(&file.text) {
+            let text = &file.text[range.clone()];
+            let place = || Part::new(file, range.clone(), Wrapping::None);
+            // Only a part needs the empty lines. A file can have thousands of other documents.
+            let yaml = Yaml::read(text).or_else(|_| place().read())?;
+            if let Some(kind) = Kind::of(&yaml.value) {
+                let part = Part { kind, ..place() };
+                let yaml = if range.start == 0 { yaml } else { part.read()? };
+                contents.parts.push((part, yaml));
+                continue;
+            }
+            for (steps, entry) in entries(&yaml.value) {
+                contents.add_entry(file, &range, &steps, entry)?;
+            }
+            contents.others.push(yaml.value);
+        }
+        Ok(contents)
+    }
+
+    /// Adds the entry of a ConfigMap in the document at `outer`, if it is Envoy's.
+    fn add_entry(
+        &mut self,
+        file: &Document,
+        outer: &Range<usize>,
+        steps: &[Step],
+        entry: &str,
+    ) -> Result<(), InputError> {
+        // An alias has no place of its own, and changes with its anchor.
+        let Some(place) = string_at(&file.text[outer.clone()], steps) else { return Ok(()) };
+        let range = outer.start + place.range.start..outer.start + place.range.end;
+        let header = file.text[range.clone()].find('\n').filter(|_| place.is_literal);
+        let (mut part, yaml) = if let Some(length) = header {
+            let range = range.start + length + 1..range.end;
+            let lines = file.text[range.clone()].lines().filter(|it| !it.trim().is_empty());
+            let indentation = lines.map(|it| it.len() - it.trim_start_matches(' ').len()).min();
+            let part = Part::new(file, range, Wrapping::Block(indentation.unwrap_or_default()));
+            let yaml = part.read()?;
+            (part, yaml)
+        } else {
+            let mut part = Part::new(file, range, Wrapping::Quoted);
+            entry.clone_into(&mut part.document.text);
+            let line = part.line as u64;
+            let yaml = part.read().map_err(|error| InputError { line: Some(line), ..error })?;
+            (part, yaml.on_line(line))
+        };
+        if let (Some(kind), Some(Step::Field(key))) = (Kind::of(&yaml.value), steps.last()) {
+            (part.kind, part.key) = (kind, Some(key.clone()));
+            self.parts.push((part, yaml));
+        }
+        Ok(())
+    }
+}
+
+impl Part {
+    pub(super) fn whole(file: &Document, kind: Kind) -> Self {
+        Self { kind, ..Self::new(file, 0..file.text.len(), Wrapping::None) }
+    }
+
+    fn new(file: &Document, range: Range<usize>, wrapping: Wrapping) -> Self {
+        let line = file.text[..range.start].matches('\n').count() + 1;
+        let own = &file.text[range.clone()];
+        let newline = if own.contains("\r\n") { "\r\n" } else { "\n" };
+        let mut text = newline.repeat(line - 1);
+        match wrapping {
+            Wrapping::Block(width) => {
+                text += &each_filled_line(own, |line| line[width..].to_owned());
+                text += newline;
+            }
+            Wrapping::None | Wrapping::Quoted => text += own,
+        }
+        let document = Document { name: file.name.clone(), text };
+        Self { kind: Kind::Bootstrap, document, key: None, line, range, wrapping }
+    }
+
+    fn read(&self) -> Result<Yaml, InputError> {
+        Yaml::read(&self.document.text).map_err(|reason| unparsable(&self.document, reason))
+    }
+
+    /// What stands in the file if the part gets this text.
+    pub(super) fn wrap(&self, text: &str) -> String {
+        let own = || text.splitn(self.line, '\n').last().unwrap_or_default();
+        match self.wrapping {
+            Wrapping::None => own().to_owned(),
+            Wrapping::Block(width) => {
+                let lines = own().trim_end_matches(['\r', '\n']);
+                each_filled_line(lines, |line| " ".repeat(width) + line)
+            }
+            Wrapping::Quoted => double_quoted(text),
+        }
+    }
+}
+
+fn each_filled_line(text: &str, change: impl Fn(&str) -> String) -> String {
+    let line = |it: &str| if it.trim().is_empty() { it.to_owned() } else { change(it) };
+    text.split_inclusive('\n').map(line).collect()
+}
+
+/// The documents that have a value. YAML allows `---` and `...` at the start of a line only as markers.
+fn documents(text: &str) -> Vec<Range<usize>> {
+    let is_marker = |line: &str, marker: &str| {
+        let rest = line.strip_prefix(marker);
+        rest.is_some_and(|it| it.is_empty() || it.starts_with(char::is_whitespace))
+    };
+    let (mut ranges, mut start, mut end, mut has_value) = (Vec::new(), 0, 0, false);
+    let mut has_marker = false;
+    for line in text.split_inclusive('\n') {
+        let signs = line.trim_start_matches('\u{feff}');
+        let (starts, ends) = (is_marker(signs, "---"), is_marker(signs, "..."));
+        if starts && (has_value || has_marker) {
+            ranges.extend(has_value.then_some(start..end));
+            (start, has_value) = (end, false);
+        }
+        has_marker |= starts;
+        let rest = if starts || ends { &signs[3..] } else { signs }.trim();
+        has_value |= !rest.is_empty() && !rest.starts_with(['#', '%']);
+        end += line.len();
+        if ends {
+            ranges.extend(has_value.then_some(start..end));
+            (start, has_value, has_marker) = (end, false, false);
+        }
+    }
+    ranges.extend(has_value.then_some(start..end));
+    ranges
+}
+
+/// The entries that may be Envoy's, of a ConfigMap or of those in a `List`.
+fn entries(document: &Value) -> Vec<(Vec<Step>, &str)> {
+    let field = |name: &str| Step::Field(name.to_owned());
+    let mut objects = vec![(Vec::new(), document)];
+    for (at, item) in document["items"].as_array().into_iter().flatten().enumerate() {
+        objects.push((vec![field("items"), Step::Item(at)], item));
+    }
+    let mut entries = Vec::new();
+    for (steps, object) in objects {
+        let data = match object["kind"].as_str() {
+            Some("ConfigMap") => "data",
+            Some("Secret") => "stringData",
+            _ => continue,
+        };
+        for (key, entry) in object[data].as_object().into_iter().flatten() {
+            // A script or a note can mention these words too, but does not start a line with them.
+            let starts_field = |line: &str| {
+                let line = line.trim_start_matches([' ', '\t', '{', '"', '\'']);
+                ENVOY_WORDS[..4].iter().chain(&["resources"]).any(|it| line.starts_with(it))
+            };
+            let is_envoys = |text: &&str| {
+                ENVOY_WORDS.iter().any(|it| text.contains(it))
+                    && (text.starts_with('{') || text.lines().any(starts_field))
+            };
+            if let Some(text) = entry.as_str().filter(is_envoys) {
+                entries.push(([&steps[..], &[field(data), field(key)]].concat(), text));
+            }
+        }
+    }
+    entries
+}

@@ -1,0 +1,202 @@
+//! The files of one Envoy, as one value.
+//!
+//! Users keep a bootstrap alone, among other documents, or in a ConfigMap, and its listeners can have a
+//! file of their own. Everything above this module sees the bootstrap, with the other parts in the
+//! field `files`. Changes to that value go back into the right place of the right file.
+
+mod documents;
+mod kind;
+mod neighbours;
+
+use self::documents::{Contents, Part};
+pub(crate) use self::kind::Kind;
+pub use self::neighbours::read_resources;
+use crate::edit::{self, Change, Spelling, Step};
+use crate::input::{Document, InputError};
+use crate::node::Node;
+use crate::yaml::{FILES, Yaml};
+
+/// Envoy's configuration, and the files that it came from.
+#[derive(Clone)]
+pub(crate) struct Source {
+    /// The file that the user has named, and then those with resources.
+    pub(crate) files: Vec<Document>,
+    /// Each with the index of its file. The bootstrap comes first.
+    parts: Vec<(usize, Part)>,
+    pub(crate) yaml: Yaml,
+}
+
+impl Source {
+    /// # Errors
+    /// If a file is not Envoy's configuration, or if the files have those of several Envoys.
+    pub(crate) fn new(envoy: &Document, resources: &[Document]) -> Result<Self, InputError> {
+        Self::of_files([std::slice::from_ref(envoy), resources].concat())
+    }
+
+    /// A document as it is, whatever it has.
+    pub(crate) fn whole(envoy: &Document) -> Result<Self, InputError> {
+        let parts = vec![(0, Part::whole(envoy, Kind::Bootstrap))];
+        Ok(Self { files: vec![envoy.clone()], parts, yaml: envoy.yaml()? })
+    }
+
+    fn of_files(files: Vec<Document>) -> Result<Self, InputError> {
+        let mut found = Vec::new();
+        for (at, file) in files.iter().enumerate() {
+            let Contents { parts, others } = Contents::of(file)?;
+            if parts.is_empty() {
+                return Err(kind::foreign(file, &others));
+            }
+            found.extend(parts.into_iter().map(|(part, yaml)| ((at, part), yaml)));
+        }
+        found.sort_by_key(|((_, part), _)| part.kind == Kind::Resources);
+        let (mut parts, yamls): (Vec<_>, Vec<_>) = without_unused(found).into_iter().unzip();
+        if let [(_, first), (_, second), ..] = &mut parts[..]
+            && second.kind != Kind::Resources
+        {
+            return Err(several(first, second));
+        }
+        let names = parts.iter().map(|(_, part)| part.document.name.clone());
+        let yaml = Yaml::join(names.zip(yamls));
+        Ok(Self { files, parts, yaml })
+    }
+
+    /// The file that the user has named.
+    pub(crate) fn file(&self) -> &Document {
+        &self.files[0]
+    }
+
+    pub(crate) fn kind(&self) -> Kind {
+        self.parts[0].1.kind
+    }
+
+    /// Whether the bootstrap is an entry of a ConfigMap.
+    pub(crate) fn is_in_config_map(&self) -> bool {
+        self.parts[0].1.key.is_some()
+    }
+
+    /// Whether a file for discovery has a resource of this type.
+    pub(crate) fn has_resource(&self, kind: &str) -> bool {
+        let files = Node::root(&self.yaml.value).items(FILES);
+        files.iter().flat_map(|it| it.items("resources")).any(|it| it.kind() == Some(kind))
+    }
+
+    pub(crate) fn has_same_text(&self, other: &Self) -> bool {
+        self.files.iter().map(|it| &it.text).eq(other.files.iter().map(|it| &it.text))
+    }
+
+    /// Gives an error about a field the file and the line of that field.
+    pub(crate) fn locate(&self, error: InputError) -> InputError {
+        if error.document != self.file().name || error.path.is_empty() {
+            return error;
+        }
+        let field = error.path.split(": ").next().unwrap_or_default();
+        let document = self.yaml.file_of(field).unwrap_or(&error.document).to_owned();
+        let line = self.yaml.line(field).or(error.line);
+        let others = error.others.into_iter().map(|it| self.locate(it)).collect();
+        InputError { document, line, others, ..error }
+    }
+
+    /// The configuration after these changes.
+    pub(crate) fn changed(&self, changes: &[Change]) -> Result<Self, InputError> {
+        let mut of_parts = vec![Vec::new(); self.parts.len()];
+        for change in changes {
+            let (at, path) = part_of(&change.path);
+            if let Some(own) = of_parts.get_mut(at) {
+                own.push(Change { path: path.to_owned(), ..change.clone() });
+            }
+        }
+        let mut texts = Vec::new();
+        for ((_, part), changes) in self.parts.iter().zip(of_parts) {
+            let document = &part.document;
+            let is_same = changes.is_empty();
+            texts.push(if is_same {
+                document.text.clone()
+            } else {
+                edit::apply(document, &changes)?
+            });
+        }
+        self.with_texts(&texts)
+    }
+
+    /// The pieces of `wanted` that this configuration spells in another way. Both have the same value.
+    pub(crate) fn spellings(&self, wanted: &Self) -> Vec<Spelling> {
+        let mut all = Vec::new();
+        for (at, ((_, own), (_, wanted))) in self.parts.iter().zip(&wanted.parts).enumerate() {
+            for mut spelling in edit::spellings(&own.document.text, &wanted.document.text) {
+                if let Some(file) = at.checked_sub(1) {
+                    spelling.steps.splice(..0, [Step::Field(FILES.to_owned()), Step::Item(file)]);
+                }
+                all.push(spelling);
+            }
+        }
+        all
+    }
+
+    /// The configuration with those of the spellings that change no value.
+    pub(crate) fn respelled(&self, spellings: Vec<Spelling>) -> Result<Self, InputError> {
+        let mut texts: Vec<String> =
+            self.parts.iter().map(|(_, part)| part.document.text.clone()).collect();
+        for Spelling { steps, text } in spellings {
+            let (at, steps) = match &steps[..] {
+                [Step::Field(name), Step::Item(file), rest @ ..] if name == FILES => {
+                    (file + 1, rest)
+                }
+                all => (0, all),
+            };
+            let spelling = Spelling { steps: steps.to_vec(), text };
+            if let Some(new) = texts.get(at).and_then(|it| edit::respell(it, &spelling)) {
+                texts[at] = new;
+            }
+        }
+        self.with_texts(&texts)
+    }
+
+    fn with_texts(&self, texts: &[String]) -> Result<Self, InputError> {
+        let mut changed: Vec<_> = self.parts.iter().zip(texts).collect();
+        changed.retain(|((_, part), text)| part.document.text != **text);
+        if changed.is_empty() {
+            return Ok(self.clone());
+        }
+        // From the end of each file, so that the earlier ranges stay right.
+        changed.sort_by_key(|((_, part), _)| std::cmp::Reverse(part.range.start));
+        let mut files = self.files.clone();
+        for ((at, part), text) in changed {
+            files[*at].text.replace_range(part.range.clone(), &part.wrap(text));
+        }
+        Self::of_files(files)
+    }
+}
+
+/// The index of the part that a path leads into, and the path within that part.
+fn part_of(path: &str) -> (usize, &str) {
+    let within = || {
+        let (index, rest) = path.strip_prefix(FILES)?.strip_prefix('[')?.split_once(']')?;
+        Some((index.parse::<usize>().ok()? + 1, rest.trim_start_matches('.')))
+    };
+    within().unwrap_or((0, path))
+}
+
+/// Leaves out the entries of ConfigMaps that Envoy does not load, such as `lds-old.yaml`.
+fn without_unused(mut found: Vec<((usize, Part), Yaml)>) -> Vec<((usize, Part), Yaml)> {
+    if found.len() == 1 || found.first().is_none_or(|((_, it), _)| it.kind != Kind::Bootstrap) {
+        return found;
+    }
+    let texts: Vec<String> = found.iter().map(|(_, yaml)| yaml.value.to_string()).collect();
+    let is_loaded = |key: &String| {
+        let paths = [format!("/{key}\""), format!("\"{key}\"")];
+        texts.iter().any(|text| paths.iter().any(|it| text.contains(it)))
+    };
+    found
+        .retain(|((_, it), _)| it.kind != Kind::Resources || it.key.as_ref().is_none_or(is_loaded));
+    found
+}
+
+fn several(first: &Part, second: &Part) -> InputError {
+    let reason = format!(
+        "this is a second configuration of Envoy, after the one at {}:{}. Put each into a file of its own, \
+         and pass one at a time",
+        first.document.name, first.line
+    );
+    let line = Some(second.line as u64);
+    InputError { line, ..InputError::whole(&second.document.name, reason) }
+}

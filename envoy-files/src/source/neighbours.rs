@@ -1,0 +1,80 @@
+//! Finds the files from which a bootstrap loads its listeners and clusters.
+
+use std::path::{Component, Path, PathBuf};
+
+use super::Source;
+use crate::input::{Document, InputError};
+use crate::node::Node;
+
+const LISTENERS: &str = "dynamic_resources.lds_config";
+const CLUSTERS: &str = "dynamic_resources.cds_config";
+
+/// Reads the files of resources for the configuration `envoy`, which came from `file`. These are the
+/// `named` ones, and those that it loads if they are in its folder.
+///
+/// We follow no path out of that folder. A user who tries a command on a copy of the bootstrap would
+/// otherwise change the files of the running Envoy.
+///
+/// # Errors
+/// If a file is unreadable, or if the one with all listeners is missing.
+pub fn read_resources(
+    file: &Path,
+    envoy: &Document,
+    named: &[PathBuf],
+) -> Result<Vec<(PathBuf, Document)>, InputError> {
+    let mut paths = named.to_vec();
+    let read = |paths: &[PathBuf]| -> Result<Vec<Document>, InputError> {
+        paths.iter().map(|it| Document::read(it)).collect()
+    };
+    let source = Source::new(envoy, &read(&paths)?)?;
+    let root = Node::root(&source.yaml.value);
+    for (config, kind) in [(LISTENERS, "Listener"), (CLUSTERS, "Cluster")] {
+        let Some(loaded) = loaded_path(&root, config).filter(|_| !source.has_resource(kind)) else {
+            continue;
+        };
+        match next_to(file, loaded) {
+            Some(path) if paths.contains(&path) => {}
+            Some(path) => paths.push(path),
+            None if config == LISTENERS && root.items("static_resources.listeners").is_empty() => {
+                let reason = format!(
+                    "its listeners are in {loaded}, which is not in the same folder or ConfigMap. \
+                     Name your copy of that file with `--resources FILE`"
+                );
+                let line = source.yaml.line(config);
+                return Err(InputError { line, ..InputError::whole(&envoy.name, reason) });
+            }
+            None => {}
+        }
+    }
+    let documents = read(&paths)?;
+    Ok(paths.into_iter().zip(documents).collect())
+}
+
+impl Source {
+    /// Reads Envoy's configuration as [`Document::read_envoy`] does, with its files of resources.
+    pub(crate) fn read(file: &Path, named: &[PathBuf]) -> Result<Self, InputError> {
+        let envoy = Document::read_envoy(file)?;
+        let source = Self::new(&envoy, &[])?;
+        // A dump can be large, so we do not read it again without need.
+        if named.is_empty() && Node::root(&source.yaml.value).get("dynamic_resources").is_none() {
+            return Ok(source);
+        }
+        let resources = read_resources(file, &envoy, named)?.into_iter().map(|(_, it)| it);
+        Self::new(&envoy, &resources.collect::<Vec<_>>())
+    }
+}
+
+fn loaded_path<'a>(root: &Node<'a>, config: &str) -> Option<&'a str> {
+    let config = root.at(config)?;
+    config.text("path_config_source.path").or_else(|| config.text("path"))
+}
+
+/// The longest end of Envoy's path that exists in the folder of `file`.
+fn next_to(file: &Path, loaded: &str) -> Option<PathBuf> {
+    let folder = file.parent().filter(|_| file.is_file())?;
+    let is_name = |it: &Component<'_>| matches!(it, Component::Normal(_));
+    let mut names: Vec<_> = Path::new(loaded).components().rev().take_while(is_name).collect();
+    names.reverse();
+    let mut ends = (0..names.len()).map(|at| folder.join(names[at..].iter().collect::<PathBuf>()));
+    ends.find(|it| it.is_file())
+}
