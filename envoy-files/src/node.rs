@@ -137,7 +137,8 @@ impl<'a> Node<'a> {
     /// A text with a placeholder is returned too, because equal placeholders get equal values.
     fn own_text(&self) -> Option<&'a str> {
         let text = self.value.as_str();
-        if text.is_none_or(has_placeholder) {
+        // A script has braces and dollars of its own.
+        if text.is_none_or(|it| has_placeholder(it) && !it.contains('\n')) {
             self.note(Expected::Text);
         }
         text
@@ -210,7 +211,9 @@ pub(crate) fn has_placeholder(text: &str) -> bool {
 }
 
 fn number(value: &Value) -> Option<u64> {
-    value.as_u64().or_else(|| value.as_str()?.parse().ok())
+    // Some programs write `8080.0`, which Envoy accepts.
+    let parse = |text: &str| text.strip_suffix(".0").unwrap_or(text).parse().ok();
+    value.as_u64().or_else(|| value.as_str().map_or_else(|| parse(&value.to_string()), parse))
 }
 
 fn milliseconds(value: &Value) -> Option<u64> {

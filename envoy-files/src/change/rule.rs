@@ -10,6 +10,9 @@ use crate::read::Handling;
 
 const ROLLOUT: &str = ". During the rollout, retries of new keys get 503 at old gateways, which lack the new fingerprint";
 
+/// What happens to requests without a rule under `"on_unmatched": "reject"`.
+pub(crate) const REJECTED_NOW: &str = "retries get 403. No rule matches now";
+
 const ONLY_NEW_KEYS: &str = "no change. Rely on the new value only for new keys";
 
 pub(super) fn check(moved: &Move, report: &mut Report<'_>) {
@@ -37,7 +40,7 @@ pub(super) fn check(moved: &Move, report: &mut Report<'_>) {
             );
         }
         Handling::Reject => {
-            change.add(Lint::KeysRefused, "rules", "retries get 403. No rule matches now", keep);
+            change.add(Lint::KeysRefused, "rules", REJECTED_NOW, keep);
         }
         Handling::UnknownRule => {
             let what = "retries get 500. Their route names a rule that does not exist";

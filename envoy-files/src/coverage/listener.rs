@@ -16,6 +16,9 @@ use crate::read::{
 /// Examples of the methods that neither rules nor routes name.
 const OTHER_METHODS: [&str; 3] = ["HEAD", "OPTIONS", "PURGE"];
 
+/// The list leaves out paths that differ only in case, so `/Pay` must not be the example for `/payments`.
+const LOWER_CASE: &str = "[^A-Z]*";
+
 /// A connection manager that clients reach.
 pub(super) struct Listener<'a> {
     pub(super) manager: &'a Manager<'a>,
@@ -262,7 +265,9 @@ impl VirtualHost<'_> {
         let search = |routes: &[Probed<'_>]| {
             let of_routes =
                 routes.iter().filter_map(|it| Some(it.choice.path.as_ref()?.to_string()));
-            let patterns: BTreeSet<String> = of_routes.chain(of_rules.iter().cloned()).collect();
+            let mut patterns: BTreeSet<String> =
+                of_routes.chain(of_rules.iter().cloned()).collect();
+            patterns.insert(LOWER_CASE.to_owned());
             let bytes: usize = patterns.iter().map(String::len).sum();
             if !budget.spend(bytes * PATTERN_BYTE_STEPS) {
                 return None;

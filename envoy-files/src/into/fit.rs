@@ -2,7 +2,7 @@
 
 use super::listeners;
 use super::request::{Fitted, IntoError, IntoRequest};
-use crate::finding::{Findings, Place};
+use crate::finding::{Finding, Findings, Place};
 use crate::input::Document;
 use crate::lint::{Lint, Severity};
 use crate::network::Network;
@@ -61,7 +61,7 @@ fn fit_with(
     for finding in findings.all().iter().filter(|it| it.lint.severity() == Severity::Error) {
         let (lint, what) = (finding.lint, &finding.what);
         let place = place_before(&gateway, request, &finding.place);
-        let way_out = if lint == Lint::UnguardedNow { STOP_GUARDING } else { plan.other_way_out };
+        let way_out = if has_lost_rule(finding) { STOP_GUARDING } else { plan.other_way_out };
         refusals.add(lint, place, what, format!("{}{way_out}", finding.instead));
     }
     if !refusals.all().is_empty() {
@@ -98,9 +98,9 @@ fn judge(
     gateway.report_unreadable(&mut findings);
 
     if request.stops_guarding() {
-        for unguarded in findings.take(|it| it.lint == Lint::UnguardedNow) {
-            let keys = unguarded.keys.unwrap_or_default();
-            reasons.push(format!("Be aware that retries now run again for the keys {keys}."));
+        for Finding { what, keys, .. } in findings.take(has_lost_rule) {
+            let keys = keys.unwrap_or_default();
+            reasons.push(format!("Be aware that {what}. This concerns the keys {keys}."));
         }
     } else if request.observe {
         findings.remove(Lint::UnguardedNow);
@@ -113,6 +113,10 @@ fn judge(
     }
     findings.sort();
     Ok(findings)
+}
+
+fn has_lost_rule(finding: &Finding) -> bool {
+    finding.lint == Lint::UnguardedNow || finding.what == change::REJECTED_NOW
 }
 
 /// The place in the user's files for one in the new file. New items follow the old ones in their

@@ -69,12 +69,17 @@ fn is_editable(
     plan: &mut Plan,
 ) -> Result<bool, InputError> {
     ensure_bootstrap(source)?;
+    let has_lds =
+        gateway.bootstrap.iter().any(|it| it.at("dynamic_resources.lds_config").is_some());
+    let lacks_listeners = has_lds && !source.has_resource("Listener");
     if !gateway.managers.is_empty() {
+        if lacks_listeners {
+            let reason = "Listeners that come by LDS do not get Latchkey. If they are in a file, name it with `--resources`.";
+            plan.explain(reason.to_owned());
+        }
         return Ok(true);
     }
-    let is_dynamic =
-        gateway.bootstrap.iter().any(|it| it.at("dynamic_resources.lds_config").is_some());
-    let (path, what, instead) = if is_dynamic && !source.has_resource("Listener") {
+    let (path, what, instead) = if lacks_listeners {
         let what = "the listeners are not in this file, but come from elsewhere (LDS)";
         ("dynamic_resources", what, obstacles::DYNAMIC)
     } else {

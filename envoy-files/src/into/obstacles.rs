@@ -99,7 +99,8 @@ pub(super) fn knows_requests(target: &Target<'_>, plan: &mut Plan) -> bool {
 /// Tells the user about routes that give a rule more than its paths. Who adds Latchkey for some paths
 /// wants no others guarded, so that is refused.
 pub(super) fn widenings(target: &Target<'_>, request: &IntoRequest, plan: &mut Plan) {
-    for rule in target.config.rules.iter().filter(|_| request.rules.is_some()) {
+    let changes_paths = request.rules.is_some() || !request.removed_paths.is_empty();
+    for rule in target.config.rules.iter().filter(|_| changes_paths) {
         for Widening { path, what } in Widening::all(target.gateway, target.manager, rule) {
             if target.guard.is_none() && request.is_from_flags {
                 plan.refuse(Lint::CannotBeAdded, target.place(&path), &what, Widening::INSTEAD);

@@ -38,6 +38,14 @@ pub fn remove(
     let gateway = Gateway::new(&envoy.name, &old.yaml);
     let guards = gateway.guards();
     gateway.ensure_readable()?;
+    if let Some((_, filter)) = gateway.discovered().first() {
+        let reason = format!(
+            "`{}` is configured elsewhere (config_discovery). Remove it by hand",
+            filter.name()
+        );
+        let line = gateway.place(filter.node.path(), None).line;
+        return Err(InputError { line, ..InputError::whole(&envoy.name, reason) }.into());
+    }
     let mut names: Vec<&str> = guards.iter().map(|it| it.manager.listener_name()).collect();
     names.dedup();
     if let Some(name) = listener.filter(|it| !names.contains(it)) {

@@ -13,7 +13,10 @@ impl Gateway<'_> {
     pub(crate) fn report_unreadable(&self, found: &mut Findings) {
         for (path, expected) in self.yaml.unreadable.borrow().iter() {
             let (lint, place) = (lint(path), self.place(path, None));
-            found.take(|it| it.place.path == *path && it.place.document == place.document);
+            // A text is compared as it is, and a list or a map has its effect just by being there.
+            if matches!(expected, Expected::Number | Expected::Duration | Expected::Boolean) {
+                found.take(|it| it.place.path == *path && it.place.document == place.document);
+            }
             found.add(lint, place, what(path, *expected), FILL_IN);
         }
     }

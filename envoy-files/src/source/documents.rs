@@ -89,7 +89,9 @@ impl Contents {
         let range = outer.start + place.range.start..outer.start + place.range.end;
         let header = file.text[range.clone()].find('\n').filter(|_| place.is_literal);
         let (mut part, yaml) = if let Some(length) = header {
-            let range = range.start + length + 1..range.end;
+            let start = range.start + length + 1;
+            let range =
+                start..start + file.text[start..range.end].trim_end_matches(['\r', '\n']).len();
             let lines = file.text[range.clone()].lines().filter(|it| !it.trim().is_empty());
             let indentation = lines.map(|it| it.len() - it.trim_start_matches(' ').len()).min();
             let part = Part::new(file, range, Wrapping::Block(indentation.unwrap_or_default()));
@@ -162,7 +164,7 @@ fn documents(text: &str) -> Vec<Range<usize>> {
     };
     let (mut ranges, mut start, mut end, mut has_value) = (Vec::new(), 0, 0, false);
     let mut has_marker = false;
-    for line in text.split_inclusive('\n') {
+    for line in text.split_inclusive(['\r', '\n']) {
         let signs = line.trim_start_matches('\u{feff}');
         let (starts, ends) = (is_marker(signs, "---"), is_marker(signs, "..."));
         if starts && (has_value || has_marker) {

@@ -139,7 +139,7 @@ impl Source {
         for Spelling { steps, text } in spellings {
             let (at, steps) = match &steps[..] {
                 [Step::Field(name), Step::Item(file), rest @ ..] if name == FILES => {
-                    (file + 1, rest)
+                    (file.saturating_add(1), rest)
                 }
                 all => (0, all),
             };
@@ -171,7 +171,7 @@ impl Source {
 fn part_of(path: &str) -> (usize, &str) {
     let within = || {
         let (index, rest) = path.strip_prefix(FILES)?.strip_prefix('[')?.split_once(']')?;
-        Some((index.parse::<usize>().ok()? + 1, rest.trim_start_matches('.')))
+        Some((index.parse::<usize>().ok()?.saturating_add(1), rest.trim_start_matches('.')))
     };
     within().unwrap_or((0, path))
 }

@@ -3,7 +3,7 @@
 use latchkey_envoy_files::{InputError, IntoError, IntoRequest, check, into, remove};
 use serde_json::{Value, json};
 
-use crate::bootstrap::{Bootstrap, document, ids};
+use crate::bootstrap::{document, ids};
 use crate::into::{RULES, envoy, fitted, rules, run, with_rules};
 use crate::removal::{OWN, added, removed};
 
@@ -49,7 +49,8 @@ fn unusable(text: &str) -> InputError {
 #[test]
 fn a_file_gets_the_same_changes_wherever_it_is_kept() {
     let plain = added(OWN, &with_rules(RULES));
-    let wrappers: [fn(&str) -> String; 5] = [
+    let wrappers: [fn(&str) -> String; 6] = [
+        |it| config_map(&[("envoy.yaml", it)]).replacen(": |", ": |+", 1) + "\n\n",
         |it| config_map(&[("notes", "See static_resources: {"), ("envoy.yaml", it), ("z", "z")]),
         |it| format!("{ACCOUNT}---\n{}---\n{ACCOUNT}", config_map(&[("envoy.yaml", it)])),
         |it| config_map(&[("envoy.yaml", it)]).replace('\n', "\r\n"),
@@ -192,8 +193,17 @@ fn a_placeholder_in_an_address_is_no_obstacle() {
 }
 
 #[test]
+fn a_mirror_stays_an_error_if_its_list_is_a_placeholder() {
+    let mut old = envoy();
+    *old.route(0, "route.prefix_rewrite") = json!("/a/");
+    let mut new = fitted(&old, &with_rules(RULES));
+    *new.route(0, "route.request_mirror_policies") = json!("${MIRRORS}");
+    assert!(new.ids().contains(&"route-mirrors"), "{:?}", new.ids());
+}
+
+#[test]
 fn a_route_with_a_placeholder_may_take_payments() {
-    let mut old: Bootstrap = envoy();
+    let mut old = envoy();
     let action = json!({ "cluster": "payments", "request_mirror_policies": [{ "cluster": "a" }] });
     let route = json!({ "match": { "prefix": "${API}" }, "route": action });
     old.manager(0, "route_config.virtual_hosts.0.routes").as_array_mut().unwrap().insert(0, route);

@@ -4,7 +4,7 @@ In Envoy, each route answers with its own name. In the file for `check`, each ro
 `route-mirrors` names the routes that `check` expects payments on. Each listener has its own routes and rule.
 
 * No route that Envoy chooses for a payment is missed, and no route that Envoy chooses is called shadowed.
-* With plain routes, which leave nothing open, `check` names no other routes than Envoy chooses.
+* With plain routes, which leave nothing open, `check` expects no payments on a route that only gets other requests.
 """
 
 import argparse
@@ -200,8 +200,9 @@ def compare(table, taken, expected, coverage):
         if coverage[name] == "shadowed":
             yield f"Envoy gives {request} to {name}, which check calls shadowed"
     if table.is_plain:
-        for name in sorted(hosts.keys() & expected - paid.keys()):
-            yield f"check expects payments on {name}, and Envoy gives it none"
+        reached = {name for _, name in taken}
+        for name in sorted(reached & expected - paid.keys()):
+            yield f"check expects payments on {name}, and Envoy gives it only other requests"
 
 
 def main():
