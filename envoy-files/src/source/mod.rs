@@ -176,7 +176,7 @@ fn part_of(path: &str) -> (usize, &str) {
     within().unwrap_or((0, path))
 }
 
-/// Leaves out the entries of ConfigMaps that Envoy does not load, such as `lds-old.yaml`.
+/// Leaves out the entries of a ConfigMap that Envoy does not load, such as `lds-old.yaml`.
 fn without_unused(mut found: Vec<((usize, Part), Yaml)>) -> Vec<((usize, Part), Yaml)> {
     if found.len() == 1 || found.first().is_none_or(|((_, it), _)| it.kind != Kind::Bootstrap) {
         return found;
