@@ -93,7 +93,7 @@ impl<'a> Gateway<'a> {
                     is_taken |= overlap != Overlap::None && guarded;
                     overlap != Overlap::All
                 });
-                if is_taken {
+                if is_taken && !answers_only_upgrades(&node) {
                     taken.push(Route { config: config.clone(), host: host.clone(), node });
                 }
             }
@@ -144,4 +144,14 @@ impl<'a> Route<'a> {
     pub(crate) fn forwards(&self) -> bool {
         self.node.get("route").is_some()
     }
+}
+
+/// Whether a route answers by itself, and only takes upgrades. Latchkey executes no upgrade.
+fn answers_only_upgrades(route: &Node<'_>) -> bool {
+    let is_upgrade = |header: &Node<'_>| {
+        header.text("name").is_some_and(|it| it.eq_ignore_ascii_case("upgrade"))
+            && header.is_true("present_match")
+            && !header.is_true("invert_match")
+    };
+    route.get("route").is_none() && route.items("match.headers").iter().any(is_upgrade)
 }

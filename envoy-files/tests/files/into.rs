@@ -76,6 +76,18 @@ fn a_route_that_changes_nothing_gets_a_direct_call() {
 }
 
 #[test]
+fn a_route_that_only_rejects_upgrades_needs_no_internal_listener() {
+    let mut old = envoy();
+    let not_get =
+        json!({ "name": ":method", "string_match": { "exact": "GET" }, "invert_match": true });
+    let conditions = json!({ "prefix": "/", "headers": [{ "name": "upgrade", "present_match": true }, not_get] });
+    let route = json!({ "match": conditions, "direct_response": { "status": 403 } });
+    old.manager(0, "route_config.virtual_hosts.0.routes").as_array_mut().unwrap().insert(0, route);
+    let mut new = fitted(&old, &with_rules(RULES));
+    assert_eq!(rules(&mut new)["rules"][0]["execute"], json!({ "direct": true }));
+}
+
+#[test]
 fn the_internal_listener_follows_the_routes_and_goes_when_they_no_longer_need_it() {
     let mut new = fitted(&envoy(), &with_rules(RULES));
     *new.route(0, "route.prefix_rewrite") = json!("/a/");
