@@ -299,6 +299,23 @@ groups:
       runbook_url: >-
         {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/stuck-keys.md
         {{- else }}{{ $externalURL }}{{ tableLink "ALERTS{alertname='LatchkeyManyKeysHeld'}" }}{{ end }}
+  # A deploy's few seconds without answers do not count: the server waits a minute before it sets the gauge.
+  - alert: LatchkeyQuestionsUnanswered
+    expr: max by (job, namespace, rule) (latchkey_ask_address_failing) > 0
+    for: 0m
+    labels: { severity: page }
+    annotations:
+      summary: A service does not answer questions
+      description: >-
+        The address for questions of the rule {{ $labels.rule }} has given no valid answer for a
+        minute. Payments with an unknown outcome stay held, and their clients wait. Why: the service
+        is down, or its endpoint has moved, rejects the signature or sends another format. What to
+        do: `latchkey status` shows the last failure. Repair the endpoint. The server goes on asking,
+        so you need not decide these keys.
+      runbook: docs/asking.md
+      runbook_url: >-
+        {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/asking.md
+        {{- else }}{{ $externalURL }}{{ tableLink "ALERTS{alertname='LatchkeyQuestionsUnanswered'}" }}{{ end }}
   # Any key: each needs a decision. The alert ends when all keys of the rule have one, or expired. It
   # stays while no server reports the number. Route or silence it by `rule`. All rules have the same
   # text, so Alertmanager's `group_by` from above makes one ticket of them.

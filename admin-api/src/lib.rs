@@ -35,6 +35,7 @@
 // They panic if the output is closed or the disk is full.
 #![deny(clippy::print_stderr, clippy::print_stdout)]
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::Router;
@@ -87,7 +88,11 @@ pub use monitoring::data_loss::{
 };
 pub use notifications::{Notifier, NotifyError};
 pub use openapi::document;
+pub use questions::answer::{
+    Content, DoneResult, InvalidResult, ServiceReply, Statement, may_be_success, printable,
+};
 pub use questions::counts::QuestionCount;
+pub use questions::question::{Question, Questioner};
 pub use secrets::{GatewaySecrets, SecretFile, Signer};
 pub use settings::{AdminSettings, Dashboard, ManualFiles, REDACTED, Rights, SsoSettings};
 pub use settlements::{
@@ -114,6 +119,16 @@ pub const VERSION: &str = match option_env!("LATCHKEY_BUILD_VERSION") {
     None => env!("CARGO_PKG_VERSION"),
 };
 
+/// Checks the response in a `done` as the server does before it stores one.
+///
+/// # Errors
+/// Why the server would leave the key to a person.
+pub fn check_done(result: &DoneResult) -> Result<(), String> {
+    let response = result.content.as_ref().map(Content::as_supplied);
+    let outcome = keys::operations::supplied::outcome(result.status, response);
+    outcome.map(drop).map_err(|error| error.detail)
+}
+
 /// What the handlers share. A room uses only its own fields, and those of the rooms below it.
 pub(crate) struct Admin {
     driver: Arc<Driver>,
@@ -126,6 +141,9 @@ pub(crate) struct Admin {
     bodies: BodyReader,
     open_keys: LastOpen,
     question_counts: questions::counts::QuestionCounts,
+    addresses: questions::addresses::Addresses,
+    /// False if only other servers take the gateways' calls.
+    serves_gateways: bool,
     statistics: StatisticsReader,
     outage_points: monitoring::outages::Points,
     live_updates: Events,
@@ -169,6 +187,8 @@ impl AdminPlane {
             bodies: http::json::body_reader(),
             open_keys: LastOpen::default(),
             question_counts: questions::counts::QuestionCounts::default(),
+            addresses: questions::addresses::Addresses::default(),
+            serves_gateways: true,
             outage_points: monitoring::outages::Points::default(),
             live_updates: Events::default(),
             audit_exports: Slots::default(),
@@ -176,6 +196,15 @@ impl AdminPlane {
             #[cfg(feature = "sso")]
             sso,
         }))
+    }
+
+    /// The plane of a server that no gateway can call, so that it misses none.
+    #[must_use]
+    pub fn without_gateways(mut self) -> Self {
+        if let Some(admin) = Arc::get_mut(&mut self.0) {
+            admin.serves_gateways = false;
+        }
+        self
     }
 
     /// A plane whose calls go to `network`. From now on, this process reads uploaded files itself.
@@ -209,6 +238,17 @@ impl AdminPlane {
     #[must_use]
     pub fn question_counts(&self) -> Vec<QuestionCount> {
         self.0.question_counts.all()
+    }
+
+    /// For each rule that has an address, whether this server has found that the address gives no valid answers.
+    #[must_use]
+    pub fn failing_addresses(&self) -> BTreeMap<String, bool> {
+        let mut rules = BTreeMap::new();
+        for (_, rule, asked) in self.0.settings.webhooks.asked.rules() {
+            let is_failing = self.0.addresses.is_failing(&asked.url, self.0.driver.moment().now);
+            *rules.entry(rule.to_owned()).or_default() |= is_failing;
+        }
+        rules
     }
 
     /// The worker that carries out settlements. A read-only server leaves that work to others.

@@ -57,6 +57,9 @@ pub struct Evidence {
     pub names_key_by: NamedBy,
     /// The line's own time.
     pub line_time: Option<TimeRange>,
+    /// The earliest time at which the line's payment can have begun. `None` if the file does not show that.
+    #[serde(default)]
+    pub payment_began: Option<StoreTime>,
     /// When the file was exported, as the operator states it.
     pub exported_at: Option<StoreTime>,
     /// Whether the operator states that the line is about this key's client.
@@ -429,8 +432,8 @@ pub const fn last_claim(record: &Record) -> StoreTime {
 
 /// "Not paid" must be news about the last attempt.
 ///
-/// A line that was written after that attempt began is about it, unless the order has other attempts.
-/// Otherwise the file must be from after the attempt's end: then it would have a paid line too.
+/// Either the line proves that, or the operator vouches for the file: it is from after the attempt's end, so
+/// it would have a paid line too.
 fn too_old_to_release(case: &Case<'_>, evidence: &Evidence, now: StoreTime) -> Option<Doubt> {
     let began = last_claim(case.record);
     let ended = case.record.may_run_until(now).unwrap_or_default().max(case.record.changed_at);
@@ -439,11 +442,8 @@ fn too_old_to_release(case: &Case<'_>, evidence: &Evidence, now: StoreTime) -> O
         if line.latest < began {
             return Some(Doubt::EvidenceTooOld { evidence_at: line.latest, needed_at: began });
         }
-        let has_other_attempts = has_run_before(case.record)
-            || case.others.keys.iter().any(|other| line_fits(case, other));
-        let needed_at = if has_other_attempts { ended } else { began };
         let is_contradicted = evidence.exported_at.is_some_and(|at| at < began);
-        if line.earliest >= needed_at && !is_contradicted {
+        if !is_contradicted && is_about_last_attempt(case, evidence, line, ended) {
             return None;
         }
     }
@@ -452,6 +452,31 @@ fn too_old_to_release(case: &Case<'_>, evidence: &Evidence, now: StoreTime) -> O
         Some(evidence_at) => Some(Doubt::EvidenceTooOld { evidence_at, needed_at: ended }),
         None => Some(Doubt::EvidenceUndated { needed_at: ended }),
     }
+}
+
+/// Whether nothing but the last attempt, which has `ended` then, can have caused the `line`.
+///
+/// A late line proves nothing by itself. Key `a` of order 7 gets a refusal after key `b` has paid, and the
+/// provider's next daily file begins between these two lines.
+fn is_about_last_attempt(
+    case: &Case<'_>,
+    evidence: &Evidence,
+    line: TimeRange,
+    ended: StoreTime,
+) -> bool {
+    let record = case.record;
+    let names_request = evidence.names_key_by == NamedBy::UpstreamKey;
+    if names_request && record.attempt == 1 {
+        return line.earliest >= last_claim(record);
+    }
+    let has_other_key = (record.tries().count() > 1 && !names_request)
+        || case.others.keys.iter().any(|other| line_fits(case, other));
+    let mut earlier_attempts = record.attempts.iter().filter(|it| it.fence != record.fence);
+    let earlier_may_have_paid = earlier_attempts.any(|it| it.counted_fate().may_be_success());
+    let needed_at = if record.attempt > 1 { ended } else { last_claim(record) };
+    !has_other_key
+        && !earlier_may_have_paid
+        && evidence.payment_began.is_some_and(|began| began >= needed_at)
 }
 
 /// A payment from before the key's first attempt belongs to another request.

@@ -5,13 +5,14 @@ use std::process::ExitCode;
 use clap::{CommandFactory as _, Parser, Subcommand};
 use latchkey_admin_api::VERSION;
 
+use crate::commands::access::{me, session};
 use crate::commands::shared::arguments::{SERVER_HELP, ServerArguments, Watched, WindowArguments};
 use crate::commands::shared::failure::Failure;
 use crate::commands::shared::open_store::block_on;
 use crate::commands::shared::watch::watch;
 use crate::commands::{
-    audit, budgets, check, client_reports, completion, conflicts, duplicates, envoy_config,
-    gateways, keys, me, outages, serve, session, statistics, store, token, up,
+    ask_test, audit, budgets, check, client_reports, completion, conflicts, duplicates,
+    envoy_config, gateways, keys, outages, serve, statistics, status, store, token, up,
 };
 use crate::output::{print_error, print_output};
 use crate::up::UpArguments;
@@ -61,6 +62,14 @@ pub enum Command {
     #[command(after_long_help = envoy_config::HELP)]
     EnvoyConfig(envoy_config::EnvoyConfigArguments),
 
+    /// Test your service's answers to questions, with real payments
+    ///
+    /// Run it before a rule has `on_ambiguous: ask`. The command plays the gateway and the server, so
+    /// it needs neither. It sends your sample request several times, and asks about it before, during
+    /// and after the payment. It says how many payments it will make, and waits for your consent.
+    #[command(after_long_help = ask_test::HELP)]
+    AskTest(Box<ask_test::AskTestArguments>),
+
     /// Print completions for your shell
     ///
     /// For bash, add this line to ~/.bashrc: source <(latchkey completion bash)
@@ -80,6 +89,13 @@ pub enum OperatorCommand {
     /// List, show, release, resolve, settle and delete keys
     #[command(subcommand, after_long_help = SERVER_HELP)]
     Keys(keys::KeysCommand),
+
+    /// Show whether you must act, and why
+    ///
+    /// The dashboard's overview and notifications give the same answer. The exit code is 0 if all is clear,
+    /// 1 if you must act, and 2 or 3 if the server could not tell.
+    #[command(after_long_help = SERVER_HELP)]
+    Status(ServerArguments),
 
     /// Show request outcomes and open keys
     ///
@@ -148,6 +164,7 @@ impl Command {
             Self::Serve(arguments) => serve::run(&arguments),
             Self::Check(arguments) => print_output(&check::run(arguments)),
             Self::EnvoyConfig(arguments) => print_output(&envoy_config::run(arguments)),
+            Self::AskTest(arguments) => ask_test::run(&arguments),
             Self::Completion { shell } => {
                 completion::run(shell, Cli::command());
                 ExitCode::SUCCESS
@@ -167,6 +184,7 @@ impl OperatorCommand {
     fn run(&self) -> Result<(), Failure> {
         match self {
             Self::Keys(command) => keys::run(command),
+            Self::Status(server) => status::run(server),
             Self::Stats(arguments) => watch(&arguments.watched, || statistics::run(arguments)),
             Self::Conflicts(arguments) => watch(&arguments.watched, || conflicts::run(arguments)),
             Self::Duplicates(arguments) => duplicates::run(arguments),

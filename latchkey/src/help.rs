@@ -6,11 +6,12 @@ use clap::Command;
 
 /// The commands by what you want to do. A test checks that each command is here once.
 pub const GROUPS: [(&str, &[&str]); 5] = [
-    ("Set up", &["up", "envoy-config", "check", "serve"]),
+    ("Set up", &["up", "envoy-config", "check", "serve", "ask-test"]),
     ("Decide stuck keys", &["keys"]),
     (
         "See what happens",
         &[
+            "status",
             "stats",
             "conflicts",
             "duplicates",

@@ -27,7 +27,9 @@ pub(crate) enum Promise {
     NoReleasedKeyAfterPayment,
     /// An order with two charges is in the list of duplicates.
     SecondChargeIsListed,
-    /// An answer that contradicts a key's result is in that list too.
+    /// A retry after a release by an operator, a file or the service is in the list of such retries.
+    RetryAfterReleaseIsListed,
+    /// An answer that contradicts a key's result is in the list of duplicates too.
     ContradictionIsShown,
     /// No client hears a plain decline for a key that is or will be charged, nor for one that an
     /// operator has failed because its order was paid.
@@ -54,7 +56,7 @@ pub(crate) enum Exception {
     AuthorisedInFile,
     /// A request without a key runs again after a decline, also if that copy was under way before the decline.
     RepeatWithoutKey,
-    /// A server lists a second success in the background, so its death can lose that entry.
+    /// A server lists a second success or a retry after the record has it, so its death can lose that entry.
     EntryOfDeadServer,
     /// A gateway that dies loses the answers that it has not reported.
     AnswerOfDeadGateway,
@@ -95,7 +97,7 @@ impl World {
         }
     }
 
-    /// The entries of all pages of a list in the admin API.
+    /// The entries of all pages of a list in the admin API. `path` has a query.
     async fn entries(&self, path: &str) -> Vec<Value> {
         let mut entries = Vec::new();
         let mut page = self.get(0, path).await;
@@ -105,16 +107,18 @@ impl World {
                 return entries;
             }
             let next = page["next"].to_string();
-            page = self.get(0, &format!("{path}?before={}", next.trim_matches('"'))).await;
+            page = self.get(0, &format!("{path}&before={}", next.trim_matches('"'))).await;
         }
     }
 
     pub(crate) async fn judge(&mut self) {
-        let (listed, audit) = (self.entries("/duplicates").await, self.entries("/audit").await);
+        let listed = self.entries("/duplicates?after_release=false").await;
+        let released = self.entries("/duplicates?after_release=true").await;
+        let audit = self.entries("/audit?limit=500").await;
         self.judgement.listed_duplicates = listed.len();
         for key in 0..self.ledger.keys.len() {
             self.judge_charges(key);
-            self.judge_starts(key, &audit);
+            self.judge_starts(key, &audit, listed.iter().chain(&released));
             self.judge_what_clients_heard(key);
             self.judge_contradictions(key, &listed);
         }
@@ -182,7 +186,12 @@ impl World {
             && troubles.iter().any(|at| (first.began_us..=second.began_us).contains(at))
     }
 
-    fn judge_starts(&mut self, key: usize, audit: &[Value]) {
+    fn judge_starts<'a>(
+        &mut self,
+        key: usize,
+        audit: &[Value],
+        mut entries: impl Iterator<Item = &'a Value>,
+    ) {
         let noted = &self.ledger.keys[key];
         // A fence is the time of its claim.
         let Some(last_claim_us) = self.ledger.attempts_of(key).map(|it| it.fence - EPOCH_US).max()
@@ -201,6 +210,19 @@ impl World {
             .charges_of_order(noted.order)
             .find(|charge| charge.key != key && charge.ended_us + CLAIM_US < last_claim_us)
             .map(|charge| charge.key);
+        let order = &self.ledger.orders[noted.order];
+        let is_listed =
+            entries.any(|entry| entry["label"] == order.number && entry["client"] == order.client);
+        if follows_release && !is_listed {
+            let has_servers_trouble = self.plan.faults.servers > 0;
+            let exception = has_servers_trouble.then_some(Exception::EntryOfDeadServer);
+            self.broken_unless(
+                exception,
+                Promise::RetryAfterReleaseIsListed,
+                key,
+                "it is in no list",
+            );
+        }
         if follows_success {
             self.broken(
                 Promise::NoAttemptAfterSuccess,

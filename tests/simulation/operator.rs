@@ -58,6 +58,12 @@ impl World {
         let mut summaries: Vec<&Value> = list["keys"].as_array().unwrap().iter().collect();
         summaries.sort_by_key(|summary| summary["request_id"].as_str());
 
+        if self.plan.policy == OnAmbiguous::Ask && !summaries.is_empty() {
+            // That makes questions race with the decisions below.
+            let identities: Vec<_> = summaries.iter().map(|summary| &summary["identity"]).collect();
+            self.post(server, "/keys/ask", json!({"identities": identities})).await;
+        }
+
         let mut lines = Vec::new();
         let prefers_file = self.chance(35);
         for summary in summaries {

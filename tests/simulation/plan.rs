@@ -3,6 +3,7 @@
 //! Each kind of fault is off in most runs, so that one kind does not hide what another one finds.
 
 use fastrand::Rng;
+use latchkey_core::questions::PATIENCE_US;
 use latchkey_core::record::OnAmbiguous;
 use latchkey_core::transition::Safeguard;
 use latchkey_fuzz::envoy::{Manner, Setup};
@@ -16,6 +17,9 @@ pub(crate) const EPOCH_US: u64 = 1_800_000_000 * SECOND;
 
 /// Orders and faults begin within this time.
 pub(crate) const BUSY_US: u64 = 60 * SECOND;
+
+/// Long enough that keys become overdue.
+const LONG_SILENCE_US: u64 = PATIENCE_US + 3 * BUSY_US;
 
 pub(crate) const STATE_TIMEOUT_US: u64 = 500 * MS;
 pub(crate) const EXECUTE_TIMEOUT_US: u64 = 14 * SECOND;
@@ -41,6 +45,8 @@ pub(crate) struct Faults {
     pub(crate) service: u8,
     /// Whether a proxy answers all payments with 503 for a while.
     pub(crate) maintenance: bool,
+    /// Until when no question gets an answer, while the operator is away.
+    pub(crate) silence_us: u64,
     /// How often a gateway is cut off from the servers, freezes, or dies.
     pub(crate) gateways: u8,
     /// The percentage of attempts right after which their gateway has such a fault.
@@ -101,6 +107,11 @@ impl Plan {
                 network: one_of(random, [0, 0, 10, 35]),
                 service: one_of(random, [30, 60, 90]),
                 maintenance: random.u8(..5) == 0,
+                silence_us: if policy == OnAmbiguous::Ask && seed % 7 == 3 {
+                    LONG_SILENCE_US
+                } else {
+                    0
+                },
                 gateways: one_of(random, [0, 0, 3]),
                 after_sending: one_of(random, [0, 5, 15]),
                 servers: one_of(random, [0, 0, 3]),
@@ -118,6 +129,7 @@ impl Plan {
             network: 0,
             service: 90,
             maintenance: false,
+            silence_us: 0,
             gateways: 0,
             after_sending: 15,
             servers: 0,

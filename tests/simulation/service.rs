@@ -261,7 +261,10 @@ impl World {
     pub(crate) fn question(&mut self, server: usize, body: &[u8], reply: oneshot::Sender<Vec<u8>>) {
         let has_trouble = self.has_faults() && self.chance(self.plan.faults.service / 2);
         let is_dead = self.servers[server].link.condition() == Condition::Dead;
-        if is_dead || (has_trouble && self.random.bool()) {
+        if is_dead
+            || self.now_us < self.plan.faults.silence_us
+            || (has_trouble && self.random.bool())
+        {
             return;
         }
         let question: Value = serde_json::from_slice(body).unwrap();

@@ -83,7 +83,10 @@ impl World {
         world.operator_token = world.servers[0].create_operator().await;
         world.plan_orders();
         world.plan_faults();
-        world.after(SECOND, Event::Operator(OperatorEvent::Visit));
+        // After a silence, each overdue key gets its next question within a minute.
+        let first_visit_us =
+            if plan.faults.silence_us > 0 { plan.faults.silence_us + 2 * BUSY_US } else { SECOND };
+        world.after(first_visit_us, Event::Operator(OperatorEvent::Visit));
 
         world.run_until_at_rest().await;
         if plan.once_per {
@@ -105,7 +108,7 @@ impl World {
     }
 
     async fn run_until_at_rest(&mut self) {
-        while !self.is_at_rest() && self.now_us < END_US {
+        while !self.is_at_rest() && self.now_us < END_US + self.plan.faults.silence_us {
             self.step().await;
         }
     }

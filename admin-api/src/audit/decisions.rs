@@ -36,10 +36,10 @@ pub(crate) async fn export(
     Viewer(actor): Viewer,
     QueryParams(query): QueryParams<AuditCsvQuery>,
 ) -> ApiResult<Response> {
-    let AuditCsvQuery { actor: user, action, subject, from, to } = query;
+    let AuditCsvQuery { actor: user, people, action, subject, from, to } = query;
     let times = days::range(from.as_deref(), to.as_deref())?;
     let decisions = Decisions {
-        query: AuditQuery { actor: user, action, subject, ..AuditQuery::default() },
+        query: AuditQuery { actor: user, people, action, subject, ..AuditQuery::default() },
         scope: actor.sees(),
         before: times.end.checked_add(OUTCOME_DELAY_MAX_US),
         times,

@@ -10,16 +10,16 @@ use axum::http::HeaderMap;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse;
 use futures_util::stream::try_unfold;
-use latchkey_api::audit::{AuditEntry, AuditPage, AuditQuery, Phase};
+use latchkey_api::audit::{Action, AuditEntry, AuditPage, AuditQuery, Phase};
 use latchkey_api::keys::IDENTITY_DIGITS_MIN;
 use latchkey_api::keys::operations::BULK_MAX;
 use latchkey_api::problem::Code;
 
 use super::{CHUNK, days, deprecated, page, read};
 use crate::Admin;
-use crate::auth::Proof;
 use crate::auth::extract::Viewer;
 use crate::auth::scope::Scope;
+use crate::auth::{Proof, names};
 use crate::http::problem::{ApiError, ApiResult};
 use crate::http::query::{QueryParams, within};
 use crate::http::slots::Slot;
@@ -65,8 +65,15 @@ pub(super) fn wanted(entry: &AuditEntry, query: &AuditQuery, scope: &Scope) -> b
             .actor
             .as_ref()
             .is_none_or(|it| entry.actor == *it || entry.proposed_by.as_ref() == Some(it))
+        && (query.people != Some(true) || is_decision_of_person(entry))
         && query.action.is_none_or(|action| entry.action == action)
         && query.subject.as_ref().is_none_or(is_about)
+}
+
+fn is_decision_of_person(entry: &AuditEntry) -> bool {
+    let decides_nothing =
+        matches!(entry.action, Action::Expire | Action::SeeBody | Action::SignIn | Action::SignOut);
+    !decides_nothing && !names::is_service(&entry.actor)
 }
 
 /// List the audit log, newest first

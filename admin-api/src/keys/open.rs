@@ -104,6 +104,7 @@ impl OpenKeys {
             held: all.held + it.held,
             asking: all.asking + it.asking,
             stuck: all.stuck + it.stuck,
+            needs_person: all.needs_person + it.needs_person,
             needs_approval: all.needs_approval + it.needs_approval,
             oldest_in_progress_s: all.oldest_in_progress_s.max(it.oldest_in_progress_s),
             more: all.more,
@@ -191,7 +192,9 @@ async fn read_open(admin: &Admin, waiting: WaitingKeys) -> ApiResult<OpenKeys> {
             let mut key = view.summary(identity, record);
             let by_pointer = proposed.keys.remove(identity).map(|proposed| proposed.author);
             key.proposed_by = authors.remove(identity).or(by_pointer);
-            count(counted.entry(key.namespace.clone()).or_default(), &key, view.moment.now.0);
+            let open = counted.entry(key.namespace.clone()).or_default();
+            open.needs_person += u64::from(view.needs_person(record));
+            count(open, &key, view.moment.now.0);
             keys.push(key);
         }
         if keys.len() > KEYS_MAX + SURPLUS {

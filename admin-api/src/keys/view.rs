@@ -62,10 +62,19 @@ impl<'a> View<'a> {
             && self.asked.decides(&record.subject.namespace, &record.subject.rule)
     }
 
+    /// Whether this server has an address for the key's rule. `None` if there is nothing to ask.
+    fn has_address(&self, record: &Record) -> Option<bool> {
+        let address = self.asked.find(&record.subject.namespace, &record.subject.rule);
+        record.needs_decision(self.moment.now, self.moment.resumed_at).then_some(address.is_some())
+    }
+
     fn is_address_missing(&self, record: &Record) -> bool {
-        record.terms.on_ambiguous == OnAmbiguous::Ask
-            && record.needs_decision(self.moment.now, self.moment.resumed_at)
-            && self.asked.find(&record.subject.namespace, &record.subject.rule).is_none()
+        record.terms.on_ambiguous == OnAmbiguous::Ask && self.has_address(record) == Some(false)
+    }
+
+    /// Whether the key is stuck, and no gateway listens for a late answer that would decide it.
+    pub(crate) fn needs_person(&self, record: &Record) -> bool {
+        self.is_stuck(record) && record.listening_at(self.moment.now).is_none()
     }
 
     /// Why a person has to decide a key that they may expect the service to decide.
@@ -92,9 +101,12 @@ impl<'a> View<'a> {
             ),
             _ if stopped_because.is_some() => stopped_because,
             (OnAmbiguous::Ask, Some(_)) => Some(format!(
-                "No answer has decided the key within {} minutes.",
+                "No answer has decided the key within {} minutes. Latchkey goes on asking once a minute.",
                 PATIENCE_US / 60_000_000
             )),
+            _ if questions.is_some_and(|questions| questions.next_at_us.is_some()) => Some(
+                "An operator has asked again, and Latchkey waits for the service's answer.".to_owned(),
+            ),
             // Only the order's other keys hold a key again whose attempts have had no effect.
             (_, Some(_)) if !record.may_have_succeeded() => Some(
                 "No attempt has had an effect, but the key did not run again, because its order has another key."
@@ -161,6 +173,7 @@ impl<'a> View<'a> {
             closed: record.is_closed(),
             observed: record.execution == ExecutionId::OBSERVED,
             ask_address_missing: self.is_address_missing(record),
+            has_ask_address: self.has_address(record) == Some(true),
             proposed_by: None,
             suspected_duplicate: record.history.iter().any(|past| past.suspected),
             attempt: record.attempt,

@@ -13,3 +13,4 @@ pub(crate) mod outages;
 pub(crate) mod overview;
 pub(crate) mod refused_events;
 pub(crate) mod statistics;
+pub(crate) mod status;

@@ -1,28 +1,22 @@
 //! The dashboard's first page in one request. It stays open all day, and headers cost more than most bodies.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::State;
-use latchkey_api::budgets::BudgetQuery;
-use latchkey_api::gateways::fleet;
 use latchkey_api::outages::OutageQuery;
 use latchkey_api::overview::Overview;
+use latchkey_api::overview::status::Status;
 use latchkey_api::statistics::StatisticsQuery;
 
-use super::{budgets, duplicates, gateways, observations, outages, refused_events, statistics};
+use super::status::{Facts, OUTAGE_MINUTES};
+use super::{outages, statistics};
 use crate::Admin;
 use crate::auth::extract::Viewer;
-use crate::auth::scope::Scope;
 use crate::http::problem::{ApiError, ApiResult};
 use crate::http::query::QueryParams;
-use crate::keys::open::recent_keys;
-use crate::keys::operations::stored_errors;
 
 const OBSERVED_MAX: usize = 50;
-
-const RULES_WITHOUT_ADDRESS_MAX: usize = 10;
 
 /// Get what the dashboard's overview shows
 #[utoipa::path(
@@ -34,30 +28,42 @@ pub(crate) async fn show(
     Viewer(actor): Viewer,
     query: QueryParams<StatisticsQuery>,
 ) -> ApiResult<Json<Overview>> {
-    let (admin, viewer) = (|| admin.clone(), || Viewer(actor.clone()));
-    let window = QueryParams(OutageQuery { minutes: query.0.minutes.max(Some(60)) });
-    let first = QueryParams(BudgetQuery { limit: Some(1), page: None });
+    let (state, viewer) = (|| admin.clone(), || Viewer(actor.clone()));
+    let longer_window = query.0.minutes.filter(|minutes| *minutes > OUTAGE_MINUTES);
+    let statistics = statistics::show(state(), viewer(), query).await?.0;
+    let facts = Facts::read(&admin, &actor).await?;
     let mut overview = Overview {
-        statistics: statistics::show(admin(), viewer(), query).await?.0,
-        gateways: fleet(&gateways::list(admin(), viewer()).await.0),
-        budgets: budgets::list(admin(), viewer(), first).await?.0,
-        observations: observations::list(admin(), viewer()).await?.0,
-        duplicates: duplicates::unchecked(&admin().0, &actor.sees()).await?,
-        refused: refused_events::list(admin(), viewer()).await?.0,
-        replayed_errors: stored_errors::recent(&admin().0, &actor.sees()).await?,
-        outages: outages::list(admin(), viewer(), window).await?.0,
-        savings: statistics::savings(admin(), viewer()).await?.0,
-        rules_without_address: rules_without_address(&admin().0, &actor.sees()).await?,
+        status: facts.status(),
+        statistics,
+        gateways: facts.gateways.unwrap_or_default(),
+        budgets: facts.budgets,
+        observations: facts.observations,
+        duplicates: facts.duplicates,
+        refused: facts.refused,
+        replayed_errors: facts.stored_errors,
+        outages: facts.outages,
+        savings: statistics::savings(state(), viewer()).await?.0,
+        rules_without_address: facts.rules_without_address,
     };
+    if longer_window.is_some() {
+        let window = QueryParams(OutageQuery { minutes: longer_window });
+        overview.outages = outages::list(state(), viewer(), window).await?.0;
+    }
     overview.observations.requests.truncate(OBSERVED_MAX);
     overview.observations.orders_paid_twice.truncate(OBSERVED_MAX);
     Ok(Json(overview))
 }
 
-/// A server does not know the gateways' rules, so it finds these rules by their stuck keys.
-async fn rules_without_address(admin: &Arc<Admin>, scope: &Scope) -> ApiResult<Vec<String>> {
-    let open = recent_keys(admin).await?;
-    let keys = open.within(scope).filter(|key| key.ask_address_missing);
-    let rules: BTreeSet<&str> = keys.map(|key| key.rule.as_str()).collect();
-    Ok(rules.into_iter().take(RULES_WITHOUT_ADDRESS_MAX).map(str::to_owned).collect())
+/// Find out whether you must act
+///
+/// The dashboard's overview, notifications and `latchkey status` all show this answer.
+#[utoipa::path(
+    get, path = "/status", operation_id = "show_status", tag = "statistics",
+    responses((status = 200, body = Status), ApiError),
+)]
+pub(crate) async fn status(
+    State(admin): State<Arc<Admin>>,
+    Viewer(actor): Viewer,
+) -> ApiResult<Json<Status>> {
+    Ok(Json(Facts::read(&admin, &actor).await?.status()))
 }

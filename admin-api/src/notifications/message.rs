@@ -1,5 +1,6 @@
 //! The body of a notification: `text` for Slack, and `type`, `timestamp` and `data` for programs.
 
+use latchkey_api::overview::status::Status;
 use latchkey_api::text::shown;
 use serde_json::json;
 
@@ -14,7 +15,13 @@ const KEYS_MAX: usize = 5;
 /// The most characters of a label or a name in `text`.
 const NAME_MAX: usize = 80;
 
-pub(super) fn body(settings: &AdminSettings, situation: &Situation, news: &News) -> Vec<u8> {
+/// `status` is `None` if the server could not read it.
+pub(super) fn body(
+    settings: &AdminSettings,
+    situation: &Situation,
+    news: &News,
+    status: Option<&Status>,
+) -> Vec<u8> {
     let dashboard = settings.webhooks.dashboard_url.as_deref();
     let mut headline = headline(situation, news.count);
     if !settings.environment.is_empty() {
@@ -23,12 +30,18 @@ pub(super) fn body(settings: &AdminSettings, situation: &Situation, news: &News)
     let mut lines = vec![headline];
     let mut keys = Vec::new();
     let mut lost = None;
+    let mut page = page(situation.kind);
     for place in news.places.iter().take(KEYS_MAX) {
         match &situation.items[*place].details {
             Details::Key(key) => {
                 lines.push(key_line(situation.kind, key, dashboard));
                 keys.push(key);
             }
+            Details::Finding(finding) => {
+                lines.push(escape(&shown(&finding.remedy)));
+                page = &finding.page;
+            }
+            Details::Duplicate => {}
             Details::Loss(loss) => {
                 let (from, until) = (date_and_time(loss.from_us), date_and_time(loss.until_us));
                 lines.push(format!("{}. Keys from {from} to {until} UTC are missing.", loss.cause));
@@ -37,7 +50,7 @@ pub(super) fn body(settings: &AdminSettings, situation: &Situation, news: &News)
             }
         }
     }
-    let url = dashboard.map(|dashboard| format!("{dashboard}{}", page(situation.kind)));
+    let url = dashboard.map(|dashboard| format!("{dashboard}{page}"));
     lines.extend(url.as_deref().map(|url| link(url, "Open the dashboard")));
     let body = json!({
         "type": situation.kind.name(),
@@ -50,6 +63,7 @@ pub(super) fn body(settings: &AdminSettings, situation: &Situation, news: &News)
             "keys": keys,
             "loss": lost,
             "url": url,
+            "status": status,
         },
     });
     body.to_string().into_bytes()
@@ -64,6 +78,16 @@ fn headline(situation: &Situation, new: u64) -> String {
             "stuck keys expire soon, and retries then run again",
         ),
         Kind::SuspectedDuplicates => ("request may have run twice", "requests may have run twice"),
+        Kind::Finding(_) => {
+            let text = situation.items.iter().find_map(|item| {
+                if let Details::Finding(finding) = &item.details {
+                    Some(&*finding.text)
+                } else {
+                    None
+                }
+            });
+            return format!("Latchkey: {}.", escape(&shown(text.unwrap_or_default())));
+        }
         Kind::DataLoss => {
             return "Latchkey: the store has lost data, so retries can run again.".to_owned();
         }
@@ -97,7 +121,7 @@ const fn page(kind: Kind) -> &'static str {
     match kind {
         Kind::StuckKeys | Kind::Proposals | Kind::ExpiringKeys => "/in-flight",
         Kind::SuspectedDuplicates => "/duplicates",
-        Kind::DataLoss => "/",
+        Kind::DataLoss | Kind::Finding(_) => "/",
     }
 }
 

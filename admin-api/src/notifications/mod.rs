@@ -1,6 +1,6 @@
 //! Tells people what needs them, at the address in `notify_url`.
 //!
-//! A run reads what is open now (`situation`), compares that with what the last message of each kind
+//! Each finding of the status becomes a message. A run reads what is open now (`situation`), compares that with what the last message of each kind
 //! covered (`sent`), and posts a `message` if something is new. Nothing is queued: after a failed call,
 //! the same things are still new a minute later, unless somebody has dealt with them.
 
@@ -8,21 +8,30 @@ mod message;
 mod sent;
 mod situation;
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
+use latchkey_api::overview::status::{FindingKind, Status};
+use latchkey_core::time::StoreTime;
 use latchkey_state::StoreError;
 
 use crate::Admin;
+use crate::auth::Actor;
 use crate::http::problem::ApiError;
+use crate::monitoring::status::Facts;
 use crate::webhooks::{Caller, WebhookSettings, WebhookUrl, host_of};
 use sent::{Turn, TurnResult};
-use situation::Situation;
+use situation::{Kind, Situation};
+
+/// After a start no gateway has called yet, and during a rollout they differ. People hear of that after this time.
+const GATEWAYS_SETTLE_US: u64 = 60_000_000;
 
 /// Sends the notifications of a whole fleet. Any number of servers can have one.
 pub struct Notifier {
     admin: Arc<Admin>,
     url: WebhookUrl,
     caller: Caller,
+    /// Since when the status has had a finding about gateways.
+    gateways_since: Mutex<Option<StoreTime>>,
 }
 
 /// Why people may not have heard of something.
@@ -31,7 +40,7 @@ pub enum NotifyError {
     /// The store cannot be reached.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// The last call has failed, or proposals cannot be read.
+    /// The last call has failed, or the status cannot be read.
     #[error("{0}")]
     Other(String),
 }
@@ -48,7 +57,7 @@ impl Notifier {
         let url = admin.settings.webhooks.notify_url.clone()?;
         let WebhookSettings { secrets, notify_authorities, .. } = admin.settings.webhooks.clone();
         let caller = Caller::new(secrets).trusting(notify_authorities);
-        Some(Self { admin: Arc::clone(admin), url, caller })
+        Some(Self { admin: Arc::clone(admin), url, caller, gateways_since: Mutex::default() })
     }
 
     /// Sends the messages that are due.
@@ -56,17 +65,41 @@ impl Notifier {
     /// # Errors
     /// The first failure. The other kinds of messages are still sent.
     pub async fn run(&self) -> Result<(), NotifyError> {
-        let data_loss = self.notify(situation::data_loss(&self.admin).await).await;
-        let duplicates = self.notify(situation::suspected_duplicates(&self.admin).await).await;
+        let admin = &self.admin;
+        let read_at = admin.driver.moment().now;
+        // Lost data and duplicates are also told if another part of the status cannot be read.
+        let read = Facts::read(admin, &Actor::without_token("server", "")).await;
+        let status = read.as_ref().ok().map(Facts::status);
+        let status = status.as_ref();
+        let data_loss = self.notify(situation::data_loss(admin).await, status).await;
+        let duplicates = self.notify(situation::suspected_duplicates(admin).await, status).await;
         let mut result = data_loss.and(duplicates);
-        for situation in situation::of_keys(&self.admin).await? {
-            let notified = self.notify(Ok(situation)).await;
-            result = result.and(notified);
+        let of_keys = situation::of_keys(admin).await?;
+        let findings = status.map(|status| situation::of_findings(status, read_at));
+        for situation in of_keys.into_iter().chain(findings.unwrap_or_default()) {
+            if !self.may_settle(&situation) {
+                let notified = self.notify(Ok(situation), status).await;
+                result = result.and(notified);
+            }
         }
-        result
+        result.and(read.map(drop).map_err(NotifyError::from))
     }
 
-    async fn notify(&self, situation: Result<Situation, StoreError>) -> Result<(), NotifyError> {
+    /// Whether `situation` is about gateways, and has only just begun.
+    fn may_settle(&self, situation: &Situation) -> bool {
+        if situation.kind != Kind::Finding(FindingKind::Gateways) {
+            return false;
+        }
+        let mut since = self.gateways_since.lock().unwrap_or_else(PoisonError::into_inner);
+        *since = since.or(Some(situation.read_at)).filter(|_| !situation.items.is_empty());
+        since.is_some_and(|since| situation.read_at.since(since) < GATEWAYS_SETTLE_US)
+    }
+
+    async fn notify(
+        &self,
+        situation: Result<Situation, StoreError>,
+        status: Option<&Status>,
+    ) -> Result<(), NotifyError> {
         let situation = situation?;
         if self.caller.is_paused(self.url.expose()) {
             return Ok(());
@@ -76,13 +109,18 @@ impl Notifier {
             TurnResult::NothingToSend => return Ok(()),
             TurnResult::WaitsAfterFailure(why) => return Err(NotifyError::Other(why)),
         };
-        let posted = self.post(&situation, &turn).await;
+        let posted = self.post(&situation, &turn, status).await;
         sent::end_turn(&self.admin.driver, &situation, &turn, &posted).await?;
         posted.map_err(NotifyError::Other)
     }
 
-    async fn post(&self, situation: &Situation, turn: &Turn) -> Result<(), String> {
-        let body = message::body(&self.admin.settings, situation, &turn.news);
+    async fn post(
+        &self,
+        situation: &Situation,
+        turn: &Turn,
+        status: Option<&Status>,
+    ) -> Result<(), String> {
+        let body = message::body(&self.admin.settings, situation, &turn.news, status);
         let url = self.url.expose();
         let why = match self.caller.post(url, &turn.message_id, body).await {
             Ok(response) if (200..300).contains(&response.status) => return Ok(()),

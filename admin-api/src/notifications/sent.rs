@@ -17,6 +17,9 @@ use super::situation::{Kind, Situation};
 /// The shortest time between two calls of one kind.
 const PAUSE_US: u64 = 60_000_000;
 
+/// A finding is news again once no server has had it for this long. Servers can differ, and trouble can flicker.
+const FINDING_KEPT_US: u64 = 5 * PAUSE_US;
+
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 struct Sent {
@@ -28,6 +31,8 @@ struct Sent {
     failure: Option<String>,
     /// What was open when the last message was sent.
     covered: Covered,
+    /// When a server last had the finding, to the minute.
+    found_at_us: u64,
 }
 
 #[derive(Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -90,14 +95,22 @@ fn decide_turn(
     if news.count > 0 {
         let message_id = message_id(&sent, situation, &news);
         let turn = Turn { began_at_us: now.0, message_id, news };
-        return (put(Sent { called_at_us: now.0, ..sent }), TurnResult::Taken(turn));
+        return (
+            put(Sent { called_at_us: now.0, found_at_us: now.0, ..sent }),
+            TurnResult::Taken(turn),
+        );
     }
     // A number that has fallen would hide the next rise. And a declined proposal can be made again.
     let open = Covered::of(situation);
-    let must_forget = open.unnamed < sent.covered.unnamed
-        || (situation.kind == Kind::Proposals && open != sent.covered);
+    let is_finding = matches!(situation.kind, Kind::Finding(_));
+    let unconfirmed_us = now.since(StoreTime(sent.found_at_us));
+    let can_recur =
+        situation.kind == Kind::Proposals || (is_finding && unconfirmed_us >= FINDING_KEPT_US);
+    let must_forget = open.unnamed < sent.covered.unnamed || (can_recur && open != sent.covered);
     let change = if must_forget {
         put(Sent { failure: None, covered: open, ..sent })
+    } else if is_finding && !situation.items.is_empty() && unconfirmed_us >= PAUSE_US {
+        put(Sent { failure: None, found_at_us: now.0, ..sent })
     } else if sent.failure.is_some() {
         put(Sent { failure: None, ..sent })
     } else {

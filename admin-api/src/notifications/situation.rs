@@ -1,20 +1,26 @@
 //! Reads what people should know now, for each kind of message.
 
+use latchkey_api::Named as _;
 use latchkey_api::data_loss::StoreLoss;
 use latchkey_api::keys::retention::{DAY_US, EXPIRY_WARNING_US};
+use latchkey_api::overview::status::{Finding, FindingKind, Status};
 use latchkey_core::hex;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::record::Record;
 use latchkey_core::time::StoreTime;
+use latchkey_state::StoreError;
 use latchkey_state::driver::ReadLimits;
-use latchkey_state::{Moment, StoreError};
+use latchkey_state::duplicates::id_of;
 use serde::Serialize;
 use sha2::{Digest as _, Sha256};
 
 use super::NotifyError;
 use crate::Admin;
+use crate::auth::scope::Scope;
 use crate::keys::operations::{proposal, proposed_keys};
+use crate::keys::view::View;
 use crate::monitoring::data_loss::status;
+use crate::monitoring::duplicates::unchecked_names;
 
 /// How many keys of one kind are told apart. The store then has an entry of 150 kB. More keys are only counted.
 const ITEMS_MAX: usize = 10_000;
@@ -27,18 +33,22 @@ pub(super) enum Kind {
     ExpiringKeys,
     SuspectedDuplicates,
     DataLoss,
+    /// Any other finding of the status.
+    Finding(FindingKind),
 }
 
 impl Kind {
     /// The `type` of its messages, from which its name in the store follows.
-    pub(super) const fn name(self) -> &'static str {
-        match self {
-            Self::StuckKeys => "latchkey.stuck_keys",
-            Self::Proposals => "latchkey.proposals",
-            Self::ExpiringKeys => "latchkey.expiring_keys",
-            Self::SuspectedDuplicates => "latchkey.suspected_duplicates",
-            Self::DataLoss => "latchkey.data_loss",
-        }
+    pub(super) fn name(self) -> String {
+        let name = match self {
+            Self::StuckKeys => FindingKind::StuckKeys.name(),
+            Self::Proposals => FindingKind::Proposals.name(),
+            Self::ExpiringKeys => "expiring_keys",
+            Self::SuspectedDuplicates => FindingKind::SuspectedDuplicates.name(),
+            Self::DataLoss => FindingKind::DataLoss.name(),
+            Self::Finding(kind) => kind.name(),
+        };
+        format!("latchkey.{name}")
     }
 }
 
@@ -62,6 +72,9 @@ pub(super) struct Item {
 pub(super) enum Details {
     Key(NotifiedKey),
     Loss(StoreLoss),
+    Finding(Finding),
+    /// The message has only the number. Its link leads to the list.
+    Duplicate,
 }
 
 /// What leaves the server about a key. The client's own key does not, because it opens the stored response.
@@ -122,11 +135,30 @@ pub(super) async fn data_loss(admin: &Admin) -> Result<Situation, StoreError> {
     Ok(situation)
 }
 
-/// The message has only the number. Its link leads to the list.
+/// The entries that nobody has checked.
 pub(super) async fn suspected_duplicates(admin: &Admin) -> Result<Situation, StoreError> {
     let mut situation = Situation::empty(Kind::SuspectedDuplicates, admin.driver.moment().now);
-    situation.unnamed = admin.driver.counts().await?.suspected_duplicates;
+    for name in unchecked_names(admin, &Scope::ALL).await?.0 {
+        situation.items.push(Item { digest: digest(&id_of(name)), details: Details::Duplicate });
+    }
     Ok(situation)
+}
+
+/// One situation for each kind of finding that has none of its own above or below, also if `status` lacks it.
+pub(super) fn of_findings(status: &Status, read_at: StoreTime) -> Vec<Situation> {
+    use FindingKind::{DataLoss, Other, Proposals, StuckKeys, SuspectedDuplicates};
+    let has_own = |kind: &FindingKind| {
+        matches!(kind, DataLoss | SuspectedDuplicates | StuckKeys | Proposals | Other)
+    };
+    let situation = |kind: FindingKind| {
+        let mut situation = Situation::empty(Kind::Finding(kind), read_at);
+        if let Some(finding) = status.findings.iter().find(|finding| finding.kind == kind) {
+            let details = Details::Finding(finding.clone());
+            situation.items.push(Item { digest: digest(kind.name()), details });
+        }
+        situation
+    };
+    FindingKind::all().filter(|kind| !has_own(kind)).map(situation).collect()
 }
 
 /// The keys that need a person, that have a proposal, and that will soon expire.
@@ -142,7 +174,7 @@ pub(super) async fn of_keys(admin: &Admin) -> Result<[Situation; 3], NotifyError
     }
     let mut records = admin.driver.open_records(ReadLimits::STUCK);
     while let Some(page) = records.next().await? {
-        let moment = admin.driver.moment();
+        let view = View::now(admin);
         let keys: Vec<_> = page.iter().collect();
         let authors = proposal::authors(admin, &keys).await?;
         for (identity, record) in keys {
@@ -152,11 +184,11 @@ pub(super) async fn of_keys(admin: &Admin) -> Result<[Situation; 3], NotifyError
                 let version = format!("{} {author}", record.revision);
                 proposed.add_key(identity, record, &version, Some(author));
             }
-            if !needs_person(admin, record, moment) {
+            if !view.needs_person(record) {
                 continue;
             }
             stuck.add_key(identity, record, "", None);
-            let left_us = record.expires_at().since(moment.now);
+            let left_us = record.expires_at().since(view.moment.now);
             if left_us <= EXPIRY_WARNING_US {
                 // People hear of it a week before, and again on the last day.
                 let version = format!("{} {}", record.expires_at().0, left_us <= DAY_US);
@@ -165,18 +197,6 @@ pub(super) async fn of_keys(admin: &Admin) -> Result<[Situation; 3], NotifyError
         }
     }
     Ok([stuck, proposed, expiring])
-}
-
-/// Whether neither a retry, nor a late answer, nor a question will decide the key.
-fn needs_person(admin: &Admin, record: &Record, moment: Moment) -> bool {
-    let (now, resumed_at) = (moment.now, moment.resumed_at);
-    let subject = &record.subject;
-    let is_stuck =
-        record.needs_decision(now, resumed_at) || record.is_out_of_attempts(now, resumed_at);
-    let is_listening = record.listening_at(now).is_some();
-    let is_asking = record.is_being_asked_about(now, resumed_at)
-        && admin.settings.webhooks.asked.decides(&subject.namespace, &subject.rule);
-    is_stuck && !is_listening && !is_asking
 }
 
 /// With 48 bits, a new key is taken for one of [`ITEMS_MAX`] others once in 28 billion times.

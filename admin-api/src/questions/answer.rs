@@ -8,11 +8,12 @@ use std::fmt;
 
 use data_encoding::BASE64;
 use latchkey_api::keys::HeaderLine;
+use latchkey_api::keys::operations::SuppliedResponse;
 use latchkey_api::questions::Answer;
 use latchkey_api::text::is_unseen;
 use latchkey_core::http::classify::{OUTCOME_HEADER, UpstreamResponse, is_usually_final};
 use latchkey_core::label::is_success;
-use latchkey_core::record::Record;
+use latchkey_core::record::{Fence, Record};
 use serde::de::{IgnoredAny, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer as _};
 use serde_json::Value;
@@ -34,30 +35,36 @@ const ANSWER_MEMBERS: [&str; 5] = ["key", "fence", "answer", "response", "detail
 const RESPONSE_MEMBERS: [&str; 4] = ["status", "headers", "body", "body_base64"];
 
 /// What a question has brought.
-pub(crate) struct ServiceReply {
-    pub(crate) statement: Statement,
+pub struct ServiceReply {
+    /// What the service has said.
+    pub statement: Statement,
     /// The service's own text, or why there is no answer.
-    pub(crate) detail: String,
+    pub detail: String,
 }
 
 /// An [`Answer`] with its content.
-pub(crate) enum Statement {
+pub enum Statement {
     /// With the result for retries, or with the reason why that is invalid. The request is done either way.
     Done(Result<DoneResult, InvalidResult>),
+    /// No attempt up to the fence has taken effect, or ever will.
     NotDone,
+    /// The service promises nothing.
     StillWorking,
+    /// The response is no valid answer, or there is none.
     NoAnswer,
 }
 
 /// A "done" whose result retries cannot get.
-pub(crate) struct InvalidResult {
-    pub(crate) why: String,
+pub struct InvalidResult {
+    /// What is wrong with it.
+    pub why: String,
     /// The status that the service seems to mean, if it has named exactly one.
     status: Option<u16>,
 }
 
 /// Whether a "done" with this `result` may mean that money has moved. Only a final rejection, such as 402, does not.
-pub(crate) fn may_be_success(result: &Result<DoneResult, InvalidResult>) -> bool {
+#[must_use]
+pub fn may_be_success(result: &Result<DoneResult, InvalidResult>) -> bool {
     status_of(result).is_none_or(|status| is_success(status) || !is_usually_final(status))
 }
 
@@ -69,16 +76,29 @@ const fn status_of(result: &Result<DoneResult, InvalidResult>) -> Option<u16> {
 }
 
 /// What retries get after "done".
-pub(crate) struct DoneResult {
-    pub(crate) status: u16,
+pub struct DoneResult {
+    /// The response's status.
+    pub status: u16,
     /// `None` if the service has given at most a status.
-    pub(crate) content: Option<Content>,
+    pub content: Option<Content>,
 }
 
 /// The headers and the body of a response.
-pub(crate) struct Content {
+pub struct Content {
     pub(crate) headers: Vec<HeaderLine>,
-    pub(crate) body: Vec<u8>,
+    /// Decoded, if the service has sent Base64.
+    pub body: Vec<u8>,
+}
+
+impl Content {
+    /// For the checks of an operator's response, which take a text. A body that is none becomes a text with the
+    /// same length, and the same markup at its start.
+    pub(crate) fn as_supplied(&self) -> SuppliedResponse {
+        let as_text = |byte: &u8| if byte.is_ascii() { char::from(*byte) } else { ' ' };
+        let body = String::from_utf8(self.body.clone());
+        let body = body.unwrap_or_else(|_| self.body.iter().map(as_text).collect());
+        SuppliedResponse { headers: self.headers.clone(), body }
+    }
 }
 
 /// A member that appears twice is an error, so an answer cannot say two things.
@@ -146,6 +166,10 @@ enum RawHeader {
 impl ServiceReply {
     /// Reads the response to a question about the latest attempt of `record`.
     pub(crate) fn read(status: u16, body: &[u8], record: &Record) -> Self {
+        Self::read_about(status, body, &record.candidate.derived_key, record.fence)
+    }
+
+    pub(super) fn read_about(status: u16, body: &[u8], key: &str, fence: Fence) -> Self {
         if status != 200 {
             return Self::none(&format!("The status is {status}. Only 200 counts as an answer."));
         }
@@ -157,10 +181,10 @@ impl ServiceReply {
                 "The body is not a JSON object with the texts `key` and `answer` and the whole number `fence`.",
             );
         };
-        if raw.key != record.candidate.derived_key {
+        if raw.key != key {
             return Self::none("The answer is about another key. Repeat the question's `key`.");
         }
-        if raw.fence != record.fence.0 {
+        if raw.fence != fence.0 {
             return Self::none(
                 "The answer is about another attempt. Repeat the question's `fence`.",
             );
@@ -201,7 +225,8 @@ impl ServiceReply {
 }
 
 /// The start of a text that a service controls, safe for a terminal.
-pub(crate) fn printable(text: &str) -> String {
+#[must_use]
+pub fn printable(text: &str) -> String {
     let visible = |it: char| if it.is_control() || is_unseen(it) { ' ' } else { it };
     text.chars().take(DETAIL_MAX).map(visible).collect()
 }
@@ -210,11 +235,13 @@ fn read_done(
     response: Option<&RawValue>,
     others: OtherMembers,
 ) -> Result<DoneResult, InvalidResult> {
-    let response = response.map(|response| {
-        let is_small = count_values(response.get().as_bytes()) <= RESPONSE_VALUES_MAX;
-        let tree = is_small.then(|| serde_json::from_str::<Value>(response.get()).ok());
-        tree.flatten().unwrap_or_default()
-    });
+    if response.is_some_and(|it| count_values(it.get().as_bytes()) > RESPONSE_VALUES_MAX) {
+        let why = format!(
+            "response: has over {RESPONSE_VALUES_MAX} JSON values. Send its body as a text."
+        );
+        return Err(InvalidResult { why, status: None });
+    }
+    let response = response.map(|it| serde_json::from_str::<Value>(it.get()).unwrap_or_default());
     let inside = response.as_ref().and_then(|it| u16::try_from(it.get("status")?.as_u64()?).ok());
     let status = if inside == others.status { inside } else { inside.xor(others.status) };
 

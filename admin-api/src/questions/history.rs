@@ -5,8 +5,8 @@
 
 use latchkey_api::questions::{Answer, AnsweredQuestion, KeyQuestions};
 use latchkey_core::key::identity::{Identity, framed_digest};
-use latchkey_core::questions::pause_us;
-use latchkey_core::record::{Fence, Record};
+use latchkey_core::questions::UnknownOutcome;
+use latchkey_core::record::{Fence, OnAmbiguous, Record};
 use latchkey_core::time::StoreTime;
 use latchkey_state::tables::{RowChange, Table};
 use latchkey_state::{Collection, Kept, Moment, Name, StoreError};
@@ -32,12 +32,15 @@ pub(crate) struct StoredQuestions {
     asked_by: Option<String>,
     next_at_us: u64,
     stopped_because: Option<String>,
+    /// Whether an operator has asked again. That also counts if the record says that asking has ended.
+    is_asked_again: bool,
     answers: Vec<AnsweredQuestion>,
 }
 
 /// A key that waits for its next question.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Due {
+    /// 0 if an operator waits for it.
     pub(crate) since: StoreTime,
     /// How many questions its latest attempt has had.
     pub(crate) count: u32,
@@ -49,8 +52,23 @@ pub(crate) struct Attempt<'a> {
     pub(crate) identity: Identity,
     pub(crate) record: &'a Record,
     pub(crate) is_trial: bool,
-    /// When the first question may be sent.
-    pub(crate) ask_from: StoreTime,
+    pub(crate) unknown: UnknownOutcome,
+}
+
+/// What an operator's wish for a question has done.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum AskedAgain {
+    /// A question is due now, or is under way.
+    Due,
+    /// The key's rule did not say `ask` when the request ran, so its service may not know the key.
+    NeverAsked,
+}
+
+impl Attempt<'_> {
+    /// Whether the server asks about it without an operator's wish.
+    fn is_asked_anyway(&self) -> bool {
+        self.is_trial || self.record.terms.on_ambiguous == OnAmbiguous::Ask
+    }
 }
 
 /// A question that this server has the right to send.
@@ -68,17 +86,21 @@ impl StoredQuestions {
         if self.fence > attempt.record.fence.0 {
             return None;
         }
+        let is_wished = self.is_about(attempt) && self.is_asked_again;
+        if !attempt.is_asked_anyway() && !is_wished {
+            return None;
+        }
         if !self.is_about(attempt) {
             // While the settings of a fleet change, a trial must not disturb a server that decides.
             let is_taken = attempt.is_trial && self.fence == attempt.record.fence.0;
-            return (!is_taken).then_some(Due { since: attempt.ask_from, count: 0 });
+            return (!is_taken).then_some(Due { since: attempt.unknown.ask_from, count: 0 });
         }
         // Outside of a trial, the record says when asking has ended.
         if self.is_trial && self.stopped_because.is_some() {
             return None;
         }
         let next_at = StoreTime(self.next_at_us);
-        let has_clock_gone_back = next_at.since(now) > 2 * QUESTION_US;
+        let has_clock_gone_back = next_at.since(now) > 4 * QUESTION_US;
         (next_at <= now || has_clock_gone_back).then_some(Due { since: next_at, count: self.count })
     }
 
@@ -141,7 +163,7 @@ pub(crate) async fn of_key(
         && record.needs_decision(now, resumed_at);
     Ok(Some(KeyQuestions {
         answers: stored.answers,
-        next_at_us: is_planned.then_some(stored.next_at_us),
+        next_at_us: is_planned.then_some(stored.next_at_us.max(record.changed_at.0)),
         stopped_because: stored.stopped_because.filter(|_| is_current),
     }))
 }
@@ -165,11 +187,39 @@ pub(crate) async fn begin<'a>(
             asked_by: Some(server.to_owned()),
             next_at_us: moment.now.plus(QUESTION_US).0,
             stopped_because: None,
+            is_asked_again: stored.is_asked_again && stored.is_about(&attempt),
             answers: stored.answers,
         };
         (Some(begun.put(attempt.record)), Some(BegunQuestion { attempt, server, count, was_done }))
     };
     table(admin).update(Name(attempt.identity.0), take).await
+}
+
+/// Makes a question about `attempt` due at once, also if the server had stopped asking.
+pub(crate) async fn ask_again(
+    admin: &Admin,
+    attempt: Attempt<'_>,
+) -> Result<AskedAgain, StoreError> {
+    let wish = |stored: Option<StoredQuestions>, moment: Moment| {
+        let mut stored = stored.unwrap_or_default();
+        stored.keep_only_answers_about(attempt.record);
+        if !attempt.is_asked_anyway() && stored.answers.iter().all(|answer| answer.is_trial) {
+            return (None, AskedAgain::NeverAsked);
+        }
+        let is_under_way = stored.asked_by.is_some() && stored.next_at_us > moment.now.0;
+        if stored.fence > attempt.record.fence.0 || (is_under_way && stored.is_about(&attempt)) {
+            return (None, AskedAgain::Due);
+        }
+        let wished = StoredQuestions {
+            fence: attempt.record.fence.0,
+            is_trial: attempt.is_trial,
+            is_asked_again: true,
+            answers: stored.answers,
+            ..StoredQuestions::default()
+        };
+        (Some(wished.put(attempt.record)), AskedAgain::Due)
+    };
+    table(admin).update(Name(attempt.identity.0), wish).await
 }
 
 impl BegunQuestion<'_> {
@@ -180,7 +230,9 @@ impl BegunQuestion<'_> {
         answer: &AnsweredQuestion,
         stopped_because: Option<&str>,
     ) -> Result<(), StoreError> {
-        let pause = with_jitter(pause_us(self.count), self.attempt.identity, self.count);
+        let pause =
+            self.attempt.unknown.pause_after_question_us(self.count, StoreTime(answer.at_us));
+        let pause = with_jitter(pause, self.attempt.identity, self.count);
         let end = |stored: Option<StoredQuestions>, moment: Moment| {
             let mut stored = stored.unwrap_or_default();
             stored.add(answer.clone());
@@ -191,6 +243,7 @@ impl BegunQuestion<'_> {
                 stored.asked_by = None;
                 stored.next_at_us = moment.now.plus(pause).0;
                 stored.stopped_because = stopped_because.map(str::to_owned);
+                stored.is_asked_again &= stopped_because.is_none();
             }
             (Some(stored.put(self.attempt.record)), ())
         };

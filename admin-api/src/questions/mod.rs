@@ -2,6 +2,7 @@
 //!
 //! This room knows what is said and what is stored. `keys::questions` asks, and changes the keys.
 
+pub(crate) mod addresses;
 pub(crate) mod answer;
 pub(crate) mod counts;
 pub(crate) mod history;

@@ -2,37 +2,108 @@
 
 use latchkey_core::doubt::last_claim;
 use latchkey_core::questions::UnknownOutcome;
-use latchkey_core::record::Record;
+use latchkey_core::record::{Fence, Record, Subject};
 use latchkey_core::time::StoreTime;
 use serde_json::json;
 
+use super::answer::ServiceReply;
+use crate::http::tls::PrivateAuthorities;
+use crate::secrets::random::random_hex;
 use crate::time_text::rfc3339;
+use crate::webhooks::{Caller, WebhookSecrets, WebhookUrl};
 
-/// The question about the latest attempt of `record`. It never has the client's own key, which opens the response.
+/// A question about one attempt.
+pub struct Question<'a> {
+    /// The derived key.
+    pub key: &'a str,
+    /// The attempt's fence.
+    pub fence: Fence,
+    /// The attempt's number, from 1.
+    pub attempt: u32,
+    /// The request.
+    pub subject: &'a Subject,
+    /// Why the server asks.
+    pub unknown: &'a UnknownOutcome,
+    /// When the key's first attempt began.
+    pub first_attempt_at: StoreTime,
+    /// When this attempt began.
+    pub last_attempt_at: StoreTime,
+}
+
+/// The question about the latest attempt of `record`.
 pub(crate) fn body(record: &Record, unknown: &UnknownOutcome, now: StoreTime) -> Vec<u8> {
-    let subject = &record.subject;
-    let label = Some(&subject.label).filter(|label| !label.is_empty());
-    // A restored record was created later than its attempt began.
-    let first_attempt_at = record.created_at.min(last_claim(record));
-    let question = json!({
-        "type": "latchkey.question",
-        "timestamp": rfc3339(now.0),
-        "data": {
-            "key": record.candidate.derived_key,
-            "fence": record.fence.0,
-            "attempt": record.attempt,
-            "label": label,
-            "client": subject.client,
-            "rule": subject.rule,
-            "namespace": subject.namespace,
-            "request": subject.request,
-            "request_id": subject.request_id,
-            "reason": unknown.reason,
-            "last_status": unknown.last_status,
-            "first_attempt_at": rfc3339(first_attempt_at.0),
-            "last_attempt_at": rfc3339(last_claim(record).0),
-            "unknown_since": rfc3339(unknown.since.0),
-        },
-    });
-    question.to_string().into_bytes()
+    let question = Question {
+        key: &record.candidate.derived_key,
+        fence: record.fence,
+        attempt: record.attempt,
+        subject: &record.subject,
+        unknown,
+        // A restored record was created later than its attempt began.
+        first_attempt_at: record.created_at.min(last_claim(record)),
+        last_attempt_at: last_claim(record),
+    };
+    question.body(now)
+}
+
+impl Question<'_> {
+    /// It never has the client's own key, which opens the response.
+    fn body(&self, now: StoreTime) -> Vec<u8> {
+        let Self { subject, unknown, .. } = self;
+        let label = Some(&subject.label).filter(|label| !label.is_empty());
+        let question = json!({
+            "type": "latchkey.question",
+            "timestamp": rfc3339(now.0),
+            "data": {
+                "key": self.key,
+                "fence": self.fence.0,
+                "attempt": self.attempt,
+                "label": label,
+                "client": subject.client,
+                "rule": subject.rule,
+                "namespace": subject.namespace,
+                "request": subject.request,
+                "request_id": subject.request_id,
+                "reason": unknown.reason,
+                "last_status": unknown.last_status,
+                "first_attempt_at": rfc3339(self.first_attempt_at.0),
+                "last_attempt_at": rfc3339(self.last_attempt_at.0),
+                "unknown_since": rfc3339(unknown.since.0),
+            },
+        });
+        question.to_string().into_bytes()
+    }
+}
+
+/// Asks as a server does, but about keys that are in no store.
+pub struct Questioner(Caller);
+
+impl Questioner {
+    /// Without a secret, its questions are unsigned.
+    #[must_use]
+    pub fn new(secrets: WebhookSecrets, authorities: PrivateAuthorities) -> Self {
+        Self(Caller::new(secrets).trusting(authorities))
+    }
+
+    /// Settings for other calls to the same service, which trust what questions trust.
+    #[must_use]
+    pub fn tls(authorities: &PrivateAuthorities) -> ureq::tls::TlsConfig {
+        authorities.and_the_systems()
+    }
+
+    /// Returns the response's status, and what the server would read in the response.
+    ///
+    /// # Errors
+    /// Why there is no complete response.
+    pub async fn ask(
+        &self,
+        url: &WebhookUrl,
+        question: &Question<'_>,
+        now: StoreTime,
+    ) -> Result<(u16, ServiceReply), String> {
+        let id = format!("msg_{}", random_hex::<16>());
+        let response = self.0.post(url.expose(), &id, question.body(now)).await;
+        let response = response.map_err(|error| error.to_string())?;
+        let Question { key, fence, .. } = *question;
+        Ok((response.status, ServiceReply::read_about(response.status, &response.body, key, fence)))
+    }
 }

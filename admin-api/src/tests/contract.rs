@@ -46,6 +46,7 @@ fn body(path: &str) -> Option<Value> {
             let keys = json!([{ "identity": identity, "seen": seen }]);
             json!({ "keys": keys, "reason": "a test", "days": 30 })
         }
+        "/keys/ask" => json!({ "identities": [identity] }),
         "/keys/{identity}/response" => json!({ "key": KEY }),
         "/orders/reopen" => json!({ "upstream_key": "an-upstream-key", "reason": "a test" }),
         "/stored-errors/preview" => json!({ "rule": "payments", "status": 404 }),
@@ -338,7 +339,9 @@ async fn every_change_is_in_the_audit_log_before_and_after() {
             .iter()
             .any(|part| it.path.contains(part))
     };
-    for operation in operations().iter().filter(|it| it.changes() && !has_own_test(it)) {
+    // A wish for a question changes no key. The answer does, and gets its own entries.
+    let changes = |it: &Operation| it.changes() && it.path != "/keys/ask";
+    for operation in operations().iter().filter(|it| changes(it) && !has_own_test(it)) {
         let world = world().await;
         operation.send(&world, |_| {}).await;
         let entries = world.audit().await;

@@ -1,4 +1,4 @@
-//! Request bodies that do not arrive.
+//! Request bodies that do not arrive, or that are too large.
 
 use axum::body::Body;
 use axum::http::Request;
@@ -43,4 +43,12 @@ async fn requests_that_are_not_allowed_are_rejected_without_their_body() {
     let guess = unfinished(&world, "/session", "lk_wrong");
     world.send(guess).await.check(429, "too-many-requests");
     assert!(started.elapsed().is_zero(), "it waited for a body");
+}
+
+#[tokio::test]
+async fn a_body_with_too_many_values_is_refused_before_it_is_parsed() {
+    let values = vec![0; 6 * latchkey_api::selections::SELECTION_MAX];
+    let body = json!({ "keys": values });
+    let response = World::start().await.post("/settlements/selection", &body).await;
+    assert!(response.status == 413 && response.text.contains("JSON values"), "{}", response.text);
 }

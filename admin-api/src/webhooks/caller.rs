@@ -3,10 +3,11 @@
 use std::collections::HashMap;
 use std::io::{ErrorKind, Read as _};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::thread;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use tokio::runtime::Handle;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio::time::{Instant, timeout_at};
 use ureq::Agent;
 
@@ -23,6 +24,9 @@ const RESPONSE_BYTES_MAX: u64 = 4 << 20;
 /// Each address can have many calls at once. So all of them share a few places for longer responses.
 const SHORT_BYTES_MAX: u64 = 64 << 10;
 const LONG_RESPONSES_MAX: usize = 4;
+
+/// Each call has a thread. With the usual 2 MiB, the calls to eight addresses would fill a limit of 512 MiB on data.
+const STACK_BYTES: usize = 256 << 10;
 
 /// The longest `Retry-After` that is heeded. Payments wait for these calls.
 const PAUSE_MAX: Duration = Duration::from_secs(300);
@@ -117,7 +121,14 @@ impl Caller {
             };
         }
         let (caller, url, id) = (self.clone(), url.to_owned(), id.to_owned());
-        match tokio::task::spawn_blocking(move || caller.post_blocking(&url, &id, &body)).await {
+        let (runtime, (sender, receiver)) = (Handle::current(), oneshot::channel());
+        let call = move || {
+            let _entered = runtime.enter();
+            let _nobody_waits = sender.send(caller.post_blocking(&url, &id, &body));
+        };
+        // If the thread cannot start, the sender is dropped.
+        let _detached = thread::Builder::new().stack_size(STACK_BYTES).spawn(call);
+        match receiver.await {
             Ok(result) => result.map_err(|error| CallError::new(host, &error)),
             Err(_) => Err(CallError::Failed { host, why: "it was interrupted".to_owned() }),
         }
@@ -153,6 +164,8 @@ impl Caller {
             let waiting = timeout_at(deadline, Arc::clone(&self.long_responses).acquire_owned());
             let waited = Handle::current().block_on(waiting);
             place = waited.map_err(|_| std::io::Error::from(ErrorKind::TimedOut))?.ok();
+            // A buffer that doubles leaves twice its size to the allocator.
+            body.reserve_exact(usize::try_from(RESPONSE_BYTES_MAX - SHORT_BYTES_MAX).unwrap_or(0));
             reader.read_to_end(&mut body)?;
         }
         Ok(CallResponse { status: head.status.as_u16(), body, place })

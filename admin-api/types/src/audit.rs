@@ -141,6 +141,9 @@ pub struct AuditQuery {
     /// Only entries of this actor.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub actor: Option<String>,
+    /// If true, only people's decisions: no answers of services, no expiries, no sign-ins and no reads.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub people: Option<bool>,
     /// Only entries with this action.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "openapi", param(inline))]
@@ -177,6 +180,9 @@ pub struct AuditCsvQuery {
     /// Only decisions of this actor.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub actor: Option<String>,
+    /// If true, only people's decisions: no answers of services, no expiries, no sign-ins and no reads.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub people: Option<bool>,
     /// Only decisions with this action.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "openapi", param(inline))]
@@ -193,7 +199,7 @@ pub struct AuditCsvQuery {
 }
 
 impl From<AuditQuery> for AuditCsvQuery {
-    fn from(AuditQuery { actor, action, subject, from, to, .. }: AuditQuery) -> Self {
-        Self { actor, action, subject, from, to }
+    fn from(AuditQuery { actor, people, action, subject, from, to, .. }: AuditQuery) -> Self {
+        Self { actor, people, action, subject, from, to }
     }
 }

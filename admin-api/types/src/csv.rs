@@ -38,14 +38,9 @@ fn without_inner_formulas(text: &str, separator: char) -> String {
         rest = rest.strip_prefix(char).unwrap_or_default();
         let begins_cell =
             char == '\n' || char == '\r' || char != separator && SEPARATORS.contains(&char);
-        // Looking no further than the next break keeps this linear.
-        let is_break = |it: char| it == '\n' || it == '\r' || it == char;
-        let next_cell = || rest.split(is_break).next().unwrap_or_default();
-        if begins_cell
-            && is_formula(
-                next_cell().trim_start_matches(|it: char| it.is_whitespace() || it == '"'),
-            )
-        {
+        // Where such a cell ends depends on the spreadsheet, so even `-5` can be the start of `-5+A1`.
+        let is_skipped = |it: char| it == '"' || (it.is_whitespace() && it != char);
+        if begins_cell && rest.trim_start_matches(is_skipped).starts_with(FORMULA_STARTS) {
             let _infallible = write!(safe, "{}", char.escape_unicode());
         } else {
             safe.push(char);
@@ -68,7 +63,7 @@ mod tests {
             ("x\n=A1", ',', r"x\u{a}=A1"),
             ("x;=1", ';', r#""x;=1""#),
             ("-12,50", ';', r#""-12,50""#),
-            ("a;-5;b", ',', r#""a;-5;b""#),
+            ("a;-5;b", ',', r#""a\u{3b}-5;b""#),
         ] {
             assert_eq!(csv_line(&[cell], separator), written);
         }

@@ -19,12 +19,15 @@ pub enum DuplicateCause {
     LateDone,
     /// Another key has paid the same order. After the service's "done", that key may also be running.
     OrderPaidTwice,
-    /// An answer of the service contradicts what was the key's result, so a client may have heard the wrong one.
+    /// An answer of the service contradicts what was the key's result, or its own "not done". A client may
+    /// have heard the wrong result.
     Contradiction,
     /// The request ran again because the store had lost its key.
     DataLoss,
     /// A retry ran after an operator's release.
     Release,
+    /// A retry ran after the service had answered "not done".
+    NotDone,
     /// A retry ran, and its rule is open to strangers and has reached its daily limit of entries. For up to a
     /// day, the rule's further retries are only in the server's log.
     DailyLimit,
@@ -43,6 +46,7 @@ impl DuplicateCause {
             Self::Contradiction => "The service contradicted the result",
             Self::DataLoss => "The store lost the key",
             Self::Release => "Retried after a release",
+            Self::NotDone => "Retried after the service said not done",
             Self::DailyLimit => "Daily limit reached: more retries are in the server's log",
         }
     }

@@ -3,6 +3,67 @@
 use serde::{Deserialize, Serialize};
 use strum::{EnumIter, IntoStaticStr};
 
+use crate::text::many;
+
+/// The most keys in one [`AskAgain`].
+pub const ASK_AGAIN_MAX: usize = 1_000;
+
+/// Asks the service about keys at once.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+pub struct AskAgain {
+    /// The identities of the keys.
+    #[cfg_attr(feature = "openapi", schema(min_items = 1, max_items = 1000))]
+    pub identities: Vec<String>,
+}
+
+/// The result of [`AskAgain`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct AskedKeys {
+    /// How many keys get a question now.
+    pub asked: u64,
+    /// The other keys.
+    pub not_asked: Vec<NotAskedKey>,
+}
+
+/// A key that gets no question.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct NotAskedKey {
+    /// Its identity.
+    pub identity: String,
+    /// Why, in sentences.
+    pub why: String,
+}
+
+impl AskedKeys {
+    /// Adds the result for further keys.
+    pub fn add(&mut self, more: Self) {
+        self.asked += more.asked;
+        self.not_asked.extend(more.not_asked);
+    }
+
+    /// The result for people, with each reason once.
+    #[must_use]
+    pub fn sentences(&self) -> Vec<String> {
+        let mut sentences = Vec::new();
+        if self.asked > 0 {
+            sentences.push(format!("Asking the service about {} now.", many(self.asked, "key")));
+        }
+        let mut reasons: Vec<&str> = Vec::new();
+        for key in &self.not_asked {
+            if !reasons.contains(&key.why.as_str()) {
+                reasons.push(&key.why);
+                let keys = self.not_asked.iter().filter(|other| other.why == key.why).count();
+                sentences.push(format!("{} left out. {}", many(keys as u64, "key"), key.why));
+            }
+        }
+        sentences
+    }
+}
+
 /// The questions about one key.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]

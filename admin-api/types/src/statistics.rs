@@ -188,6 +188,9 @@ pub struct Open {
     pub asking: u64,
     /// How many of these keys need you: they are held, lost, exhausted, or running for too long.
     pub stuck: u64,
+    /// How many stuck keys need you now. For the others, a gateway still listens for a late answer.
+    #[serde(default)]
+    pub needs_person: u64,
     /// How many stuck keys have a change that waits for a second operator.
     #[serde(default)]
     pub needs_approval: u64,

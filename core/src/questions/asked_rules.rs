@@ -124,6 +124,11 @@ impl AskedRules {
         self.entries.iter().map(|entry| &entry.asked)
     }
 
+    /// Each rule's namespace if it has one, its name, and its address.
+    pub fn rules(&self) -> impl Iterator<Item = (Option<&str>, &str, &AskedRule)> {
+        self.entries.iter().map(|it| (it.namespace.as_deref(), it.rule.as_str(), &it.asked))
+    }
+
     /// The names of the rules whose keys the service decides, in at least one namespace. A name can repeat.
     pub fn deciding_rules(&self) -> impl Iterator<Item = &str> {
         self.entries.iter().filter(|entry| !entry.asked.is_trial).map(|entry| entry.rule.as_str())

@@ -1,8 +1,9 @@
 //! When a server asks the service what became of a request, under `on_ambiguous: ask`.
 //!
 //! The key `order-7` gets a 503 at 12:00, and is held. The server asks at once, and then with growing
-//! pauses. Meanwhile retries are told to come back. If no answer has decided the key by 12:30, the server
-//! leaves the key to a person, and retries hear that the outcome is unknown.
+//! pauses. Meanwhile retries are told to come back. If no answer has decided the key by 12:30, the key is
+//! overdue: the server tells a person, and retries hear that the outcome is unknown. But it goes on asking, once a
+//! minute, for as long as the key is held.
 
 mod asked_rules;
 
@@ -14,13 +15,16 @@ use crate::record::attempts::Attempt;
 use crate::record::{OnAmbiguous, Record, State};
 use crate::time::StoreTime;
 
-/// How long a server goes on asking about one attempt, in µs.
+/// How long a server asks about one attempt before it tells a person, in µs.
 pub const PATIENCE_US: u64 = 30 * 60 * 1_000_000;
 
 const FIRST_PAUSE_US: u64 = 1_000_000;
 
 /// Short enough that clients have their result within a minute after the service is back.
 const LONGEST_PAUSE_US: u64 = 20_000_000;
+
+/// The pause between two questions about an overdue key.
+const OVERDUE_PAUSE_US: u64 = 60_000_000;
 
 /// Why the outcome of a key is unknown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,10 +60,16 @@ impl UnknownOutcome {
         now >= self.ask_from
     }
 
-    /// After this time, the next question that decides nothing leaves the key to a person.
+    /// Whether the key has waited so long at `now` that a person should look at it.
     #[must_use]
-    pub fn give_up_at(&self) -> StoreTime {
-        self.ask_from.plus(PATIENCE_US)
+    pub fn is_overdue(&self, now: StoreTime) -> bool {
+        now >= self.ask_from.plus(PATIENCE_US)
+    }
+
+    /// The pause after the question with the number `count` has decided nothing at `now`, in µs.
+    #[must_use]
+    pub fn pause_after_question_us(&self, count: u32, now: StoreTime) -> u64 {
+        if self.is_overdue(now) { OVERDUE_PAUSE_US } else { pause_us(count) }
     }
 }
 
@@ -109,6 +119,6 @@ impl Record {
     #[must_use]
     pub fn is_being_asked_about(&self, now: StoreTime, resumed_at: StoreTime) -> bool {
         self.terms.on_ambiguous == OnAmbiguous::Ask
-            && self.unknown_outcome(now, resumed_at).is_some_and(|it| now < it.give_up_at())
+            && self.unknown_outcome(now, resumed_at).is_some_and(|it| !it.is_overdue(now))
     }
 }

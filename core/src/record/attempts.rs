@@ -65,7 +65,7 @@ pub struct Attempt {
     pub cleared_by: Option<ClearedBy>,
     /// The status with which the service has answered a question "done", unless that was a refusal.
     pub said_done: Option<u16>,
-    /// Whether its response contradicts what was the key's result when it came.
+    /// Whether its response contradicts what was the key's result when it came, or the service's "not done".
     pub contradicts_result: bool,
 }
 

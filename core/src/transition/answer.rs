@@ -91,7 +91,7 @@ impl Record {
         true
     }
 
-    /// Whether the key's result cannot be true if `attempt` has this `fate`.
+    /// Whether the key's result, or the service's "not done", cannot be true if `attempt` has this `fate`.
     ///
     /// A decline of attempt 2 does not contradict the success of attempt 1. But it contradicts an operator's
     /// "paid" if no other attempt can have paid.
@@ -101,7 +101,7 @@ impl Record {
             State::InProgress { .. } | State::Retryable { .. } | State::Held { .. } => None,
         };
         match fate {
-            Fate::Succeeded => matches!(result, Some((false, _))),
+            Fate::Succeeded => matches!(result, Some((false, _))) || attempt.is_closed(),
             Fate::Declined | Fate::NoEffect => {
                 let mut others = self.attempts.iter().filter(|other| other.fence != attempt.fence);
                 let other_may_have_paid = others.any(|other| other.counted_fate().may_be_success());

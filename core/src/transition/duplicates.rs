@@ -25,14 +25,25 @@ pub enum Cause {
     LateDone,
     /// Another key has paid the same order. After the service's "done", that key may also be running.
     OrderPaidTwice,
-    /// An answer of the service contradicts what was the key's result. It is not counted, because nothing ran twice.
+    /// An answer of the service contradicts what was the key's result, or its own "not done". It is not counted,
+    /// because nothing ran twice.
     Contradiction,
     /// The request ran again because the store had lost its key.
     DataLoss,
     /// A retry ran after an operator's release. It is not counted, because the operator has said that it is safe.
     Release,
+    /// A retry ran after the service's "not done". It is not counted either, but it shows whom a wrong answer has hit.
+    NotDone,
     /// A retry ran, and its rule has used up [`Finding::daily_limit`]. Further retries get no entry that day.
     DailyLimit,
+}
+
+impl Cause {
+    /// Whether somebody had said that the retry was safe. Such a retry is listed, and raises no alarm.
+    #[must_use]
+    pub const fn is_release(self) -> bool {
+        matches!(self, Self::Release | Self::NotDone)
+    }
 }
 
 /// An attempt that may be a duplicate, or may have one.
@@ -61,15 +72,20 @@ impl Finding {
         Self { cause, fence: record.fence, at }
     }
 
-    /// What `event` has brought to light in `step`. `was_released` is [`is_released`] before the step.
+    /// What `event` has brought to light in `step`. `release` is [`release_of`] the key before the step.
     #[must_use]
-    pub fn in_step(event: &Event, was_released: bool, step: &Step, now: StoreTime) -> Option<Self> {
+    pub fn in_step(
+        event: &Event,
+        release: Option<Cause>,
+        step: &Step,
+        now: StoreTime,
+    ) -> Option<Self> {
         let record = step.record.as_ref()?;
         if let Some(second_payment) = Self::of_order(record, now) {
             return Some(second_payment);
         }
         if let Reply::Claimed(claimed) = &step.reply {
-            return match cause_of_retry(claimed, was_released, step) {
+            return match cause_of_retry(claimed, release, step) {
                 Some(cause) => Some(Self::of_latest_attempt(record, cause, now)),
                 None => Self::of_earlier_retry(record, now),
             };
@@ -104,11 +120,13 @@ impl Finding {
 
     /// Each copy of a report makes the same finding, so a server that crashes before the entry does not lose it.
     fn of_contradiction(event: &Event, record: &Record) -> Option<Self> {
-        let Event::Filter { event, .. } = event else { return None };
         let fence = match event {
-            FilterEvent::Complete { ticket, .. } => ticket.fence,
-            FilterEvent::Fail(fail) => fail.fence.unwrap_or(record.fence),
-            FilterEvent::Claim(_) | FilterEvent::Renew(_) => return None,
+            Event::Filter { event: FilterEvent::Complete { ticket, .. }, .. } => ticket.fence,
+            Event::Filter { event: FilterEvent::Fail(fail), .. } => {
+                fail.fence.unwrap_or(record.fence)
+            }
+            Event::Operator { seen, event: OperatorEvent::NoteDone { .. } } => seen.fence,
+            Event::Filter { .. } | Event::Operator { .. } => return None,
         };
         let attempt = record.try_with_fence(fence).attempts.get(fence);
         let attempt = attempt.filter(|attempt| attempt.contradicts_result)?;
@@ -177,19 +195,29 @@ impl Finding {
 
 /// Whether an operator has released the key, and its retry has not come yet.
 #[must_use]
-pub const fn is_released(record: &Record) -> bool {
+pub(super) const fn is_released(record: &Record) -> bool {
     matches!(record.state, State::Retryable { released: true, .. })
 }
 
+/// Who has let the key's next retry run, as the cause of that retry's entry.
+#[must_use]
+pub fn release_of(record: &Record) -> Option<Cause> {
+    if is_released(record) {
+        Some(Cause::Release)
+    } else {
+        record.is_closed().then_some(Cause::NotDone)
+    }
+}
+
 /// Why this claim is a second run, if it is a new attempt.
-fn cause_of_retry(claimed: &Claimed, was_released: bool, step: &Step) -> Option<Cause> {
+fn cause_of_retry(claimed: &Claimed, release: Option<Cause>, step: &Step) -> Option<Cause> {
     // After a release, an order's next attempt can be the first one of another key.
     let is_order = step.record.as_ref().is_some_and(Record::is_order);
     if (claimed.attempt == 1 && !is_order) || claimed.repeated {
         return None;
     }
     if step.counts.suspected_duplicates == 0 {
-        return was_released.then_some(Cause::Release);
+        return release;
     }
     Some(if step.counts.take_overs > 0 { Cause::GatewayLost } else { Cause::UnknownOutcome })
 }

@@ -135,6 +135,7 @@ fn note_done(
 
     if is_news {
         let mut attempt = record.attempt_with(fence, env);
+        attempt.contradicts_result |= attempt.is_closed();
         (attempt.fate, attempt.cleared_by) = (Fate::Succeeded, None);
         (attempt.said_done, attempt.at) = (Some(status), env.now);
         record.attempts.put(attempt);

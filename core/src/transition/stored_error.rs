@@ -5,7 +5,7 @@
 //! them, so only a key that shows no sign of an effect qualifies.
 
 use crate::http::classify::status::{may_follow_work, may_hide_success};
-use crate::record::{CompletedBy, LocationDigest, Record, State};
+use crate::record::{CompletedBy, LocationDigest, Record, Sealed, State};
 use crate::time::StoreTime;
 
 /// The stored responses that an operator asks for.
@@ -54,6 +54,13 @@ impl Selection {
 #[must_use]
 pub const fn is_error_or_redirect(status: u16) -> bool {
     status >= 300
+}
+
+/// Whether `outcome` is an error that is no decline of a payment. A run of these points to a fault in front of the
+/// service, such as a proxy that answers 405 during maintenance.
+#[must_use]
+pub const fn is_other_error(outcome: &Sealed) -> bool {
+    outcome.status >= 400 && outcome.status != 402 && !outcome.is_said_declined
 }
 
 /// Whether keys with `status` qualify only if the operator names their `Location`. Services answer

@@ -70,6 +70,10 @@ fn filter(app: App, query: Memo<AuditQuery>) -> AnyView {
     );
     let action =
         move || query.with(|it| it.action.map(|it| it.name().to_owned()).unwrap_or_default());
+    let shown = [("", "Everything"), ("people", "People's decisions")];
+    let shown = shown.map(|(name, text)| (name.to_owned(), text.to_owned())).to_vec();
+    let people =
+        move || if query.with(|it| it.people == Some(true)) { "people" } else { "" }.to_owned();
     let clear = move || {
         (query.get() != AuditQuery::default()).then(|| {
             view! { <button type="button" class="quiet" on:click=move |_| app.ask_else("")>"Clear filters"</button> }
@@ -80,6 +84,9 @@ fn filter(app: App, query: Memo<AuditQuery>) -> AnyView {
             {fields::choice("Action", actions, action, move |text| {
                 let action = Action::all().find(|action| action.name() == text);
                 ask(AuditQuery { action, ..latest() });
+            })}
+            {fields::choice("Show", shown, people, move |text| {
+                ask(AuditQuery { people: given(text).map(|_| true), ..latest() });
             })}
             {fields::filter("User", move || query.with(|it| it.actor.clone()).unwrap_or_default(),
                 move |text| ask(AuditQuery { actor: given(text), ..latest() }))}

@@ -1,6 +1,7 @@
 //! What needs a person, then three numbers, then one chart. Everything else has its own page.
 
 use latchkey_api::overview::Overview;
+use latchkey_api::overview::status::Finding;
 use leptos::prelude::*;
 
 use super::browser::dom;
@@ -10,9 +11,10 @@ use super::widgets::parts::live;
 use super::widgets::{chart, icons, page, parts, status};
 use super::{App, traffic};
 use crate::logic::figures::watched;
-use crate::logic::overview::{Clock, Finding, findings, notes, only_observes};
+use crate::logic::overview::{listed_findings, only_observes};
 use crate::logic::route::Route;
 use crate::logic::time;
+use crate::logic::words::Tone;
 
 /// The page.
 pub(crate) fn page(app: App) -> AnyView {
@@ -25,30 +27,23 @@ pub(crate) fn page(app: App) -> AnyView {
 }
 
 fn known(app: App, data: page::Data<Overview>) -> AnyView {
-    let lines_of = |find: fn(&Overview, Clock) -> Vec<Finding>| {
-        Memo::new(move |_| {
-            data.with(|data| data.as_ref().map(|it| find(it, local_clock))).unwrap_or_default()
-        })
+    let lines_of = |find: fn(&Overview) -> Vec<Finding>| {
+        Memo::new(move |_| data.with(|data| data.as_ref().map(find)).unwrap_or_default())
     };
-    let (found, past) = (lines_of(findings), lines_of(notes));
+    let (found, past) = (lines_of(listed_findings), lines_of(|it| it.status.notes.clone()));
     let numbers = Memo::new(move |_| {
         data.with(|data| data.as_ref().map(|it| watched(&it.statistics, &it.budgets)))
             .unwrap_or_default()
     });
     let is_observing = Memo::new(move |_| data.with(|it| it.as_ref().is_some_and(only_observes)));
-    // Lost data has a banner on every page, and observe mode has its card.
-    let has_other_trouble = Memo::new(move |_| {
-        let ran_twice = |it: &Overview| {
-            it.observations.day.ran_twice() > 0 || it.observations.day.orders_paid_twice > 0
-        };
-        app.loss.with(Option::is_some) || data.with(|data| data.as_ref().is_some_and(ran_twice))
-    });
+    let must_act =
+        Memo::new(move |_| data.with(|it| it.as_ref().is_some_and(|it| it.status.must_act)));
     let verdict = move || {
-        let found = found.get();
-        if found.is_empty() && !has_other_trouble.get() {
-            return all_clear();
+        if must_act.get() {
+            lines("verdict", "Needs attention", &found.get(), Tone::Warn)
+        } else {
+            all_clear()
         }
-        lines(app, "verdict", "Needs attention", &found)
     };
     let summary = move || {
         if is_observing.get() {
@@ -68,7 +63,7 @@ fn known(app: App, data: page::Data<Overview>) -> AnyView {
         <div class="stack">
             {live(verdict)}
             {live(summary)}
-            {live(move || lines(app, "past-outages", "Notes", &past.get()))}
+            {live(move || lines("past-outages", "Notes", &past.get(), Tone::Calm))}
             <div class="choices">{chart::choices(app, &Route::Overview)}</div>
             {live(one_chart)}
         </div>
@@ -87,15 +82,19 @@ fn all_clear() -> AnyView {
     .into_any()
 }
 
-fn lines(app: App, class: &'static str, label: &'static str, found: &[Finding]) -> AnyView {
+fn lines(class: &'static str, label: &'static str, found: &[Finding], usual: Tone) -> AnyView {
     if found.is_empty() {
         return ().into_any();
     }
     let rows = found.iter().map(|finding| {
-        let tone = finding.tone;
+        let tone = if finding.is_urgent { Tone::Bad } else { usual };
         view! {
             <li class=format!("notice {}", tone.class())>
-                {icon(icons::of_tone(tone))}<a href=chart::address(app, &finding.to)>{finding.text.clone()}</a>
+                {icon(icons::of_tone(tone))}
+                <div>
+                    <a href=format!("{}{}", dom::base(), finding.page)>{finding.text_with(local_clock)}</a>
+                    <p class="remedy">{finding.remedy.clone()}</p>
+                </div>
             </li>
         }
     });

@@ -30,6 +30,7 @@ pub(crate) mod tests {
             closed: false,
             observed: false,
             ask_address_missing: false,
+            has_ask_address: false,
             proposed_by: None,
             attempt: 1,
             sent: 1,

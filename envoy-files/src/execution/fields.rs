@@ -136,7 +136,7 @@ pub(crate) fn messages<'a>(route: &Route<'a>) -> Vec<(Level, Node<'a>)> {
 pub(crate) fn first_effect<'a>(route: &Route<'a>) -> Option<Node<'a>> {
     // The most specific setting explains the most.
     for (level, message) in messages(route).into_iter().rev() {
-        for (name, field) in fields(&message) {
+        for (name, field) in message.fields() {
             let matters = match level.role(&name) {
                 Role::Describes | Role::ForFilters | Role::Retries => false,
                 Role::Nested => name == "weighted_clusters",
@@ -151,29 +151,6 @@ pub(crate) fn first_effect<'a>(route: &Route<'a>) -> Option<Node<'a>> {
         }
     }
     None
-}
-
-/// The fields of a message, with their names in snake case. Empty lists count as missing.
-pub(crate) fn fields<'a>(message: &Node<'a>) -> Vec<(String, Node<'a>)> {
-    let mut fields = Vec::new();
-    for name in message.value().as_object().into_iter().flat_map(|it| it.keys()) {
-        let Some(field) = message.get(name) else { continue };
-        if name != "@type" && !field.value().as_array().is_some_and(Vec::is_empty) {
-            fields.push((snake_case(name), field));
-        }
-    }
-    fields
-}
-
-fn snake_case(name: &str) -> String {
-    let mut snake = String::new();
-    for letter in name.chars() {
-        if letter.is_ascii_uppercase() {
-            snake.push('_');
-        }
-        snake.push(letter.to_ascii_lowercase());
-    }
-    snake
 }
 
 /// The conditions of a route that look at the client's connection or at what filters have found.

@@ -3,7 +3,7 @@
 use super::filters;
 use super::plan::Target;
 use super::reach::Reach;
-use crate::execution::{Side, fields, first_effect, header_changes, levels};
+use crate::execution::{Side, first_effect, header_changes, levels};
 use crate::node::Node;
 use crate::read::{Filter, Route, http_options};
 
@@ -126,6 +126,6 @@ fn of_cluster<'a>(cluster: &Node<'a>) -> Option<Node<'a>> {
 }
 
 fn other_field<'a>(message: &Node<'a>, harmless: &[&str]) -> Option<Node<'a>> {
-    let mut all = fields(message).into_iter();
+    let mut all = message.fields().into_iter();
     all.find(|(name, _)| !harmless.contains(&name.as_str())).map(|(_, field)| field)
 }

@@ -6,6 +6,8 @@
 //! the API's own JSON. Control characters in what clients wrote are escaped. The exit codes are in
 //! [`shared::failure`] and in `docs/cli.md`.
 
+pub(crate) mod access;
+pub(crate) mod ask_test;
 pub(crate) mod audit;
 pub(crate) mod budgets;
 pub(crate) mod check;
@@ -16,13 +18,12 @@ pub(crate) mod duplicates;
 pub(crate) mod envoy_config;
 pub(crate) mod gateways;
 pub(crate) mod keys;
-pub(crate) mod me;
 pub(crate) mod outages;
 pub(crate) mod serve;
-pub(crate) mod session;
 pub(crate) mod settlements;
 pub(crate) mod shared;
 pub(crate) mod statistics;
+pub(crate) mod status;
 pub(crate) mod store;
 pub(crate) mod token;
 pub(crate) mod up;

@@ -182,6 +182,15 @@ pub fn resolve_secrets(
     secrets(&Settings::read(config, flags, variables)?, variables)
 }
 
+/// How a server with these settings signs its questions, and whom it trusts.
+pub(crate) fn resolve_webhooks(
+    config: Option<&Path>,
+    flags: &Flags,
+    variables: &Variables,
+) -> Result<WebhookSettings, ConfigError> {
+    webhooks::resolve(&Settings::read(config, flags, variables)?, variables)
+}
+
 /// How long a server with these settings keeps the audit log.
 ///
 /// # Errors

@@ -213,7 +213,8 @@ impl Server {
             .with_asked_rules(config.webhooks.asked.clone());
         let health = Arc::new(StoreHealth::up());
         let plane = |admin: &AdminConfig| {
-            AdminPlane::new(driver.clone(), endpoint.clone(), admin.settings.clone())
+            let plane = AdminPlane::new(driver.clone(), endpoint.clone(), admin.settings.clone());
+            if config.listen.is_some() { plane } else { plane.without_gateways() }
         };
         let admin = config.admin.as_ref().map(plane);
         let context = background::Context {

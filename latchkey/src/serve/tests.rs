@@ -95,6 +95,7 @@ async fn the_names_and_kinds_of_metrics_do_not_change_by_accident() {
     # TYPE latchkey_claims_total counter
     # TYPE latchkey_unknown_results_total counter
     # TYPE latchkey_questions_total counter
+    # TYPE latchkey_ask_address_failing gauge
     # TYPE latchkey_duplicates_total counter
     # TYPE latchkey_stranger_keys_dropped_total counter
     # TYPE latchkey_buffer_dropped_total counter

@@ -3,6 +3,7 @@
 mod deprecated;
 mod night;
 mod orders;
+mod questions;
 mod refusals;
 mod rights;
 mod settle;

@@ -1,5 +1,7 @@
 //! A server with a token of each role, and keys in it.
 
+use std::process::Command;
+
 use latchkey_core::budget::Budget;
 use latchkey_core::fingerprint::{Candidate, Fingerprint, Secret};
 use latchkey_core::key::identity::Identity;
@@ -19,6 +21,8 @@ use serde_json::Value;
 /// The gateways' secret.
 const SECRET: &str = "of-sixteen-bytes";
 
+const WEBHOOK_SECRET: &str = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
+
 const HOUR_US: u64 = 3_600_000_000;
 
 /// A client that would clear the terminal.
@@ -37,9 +41,15 @@ impl World {
     }
 
     pub(crate) fn start_with(flags: &[&str]) -> Self {
+        Self::start_changed(flags, |_| {})
+    }
+
+    /// `change` gets the server's command.
+    pub(crate) fn start_changed(flags: &[&str], change: impl FnOnce(&mut Command)) -> Self {
         let home = home();
         let operator = home.token("anna", "operator");
-        let server = home.serve(&[&["--metrics-listen", "off"], flags].concat(), &[]);
+        let flags = [&["--metrics-listen", "off"], flags].concat();
+        let server = home.start_redirected(&flags, &[], change).serving();
         Self { home, server, operator }
     }
 
@@ -72,18 +82,31 @@ impl World {
 
     /// The same after this status. After any other than 500, the service may still be working, which is a doubt.
     pub(crate) fn hold_after(&self, key: &str, status: u16) {
-        let ticket = self.claim(key);
+        self.end_unknown(&self.claim(key), status);
+    }
+
+    /// A key of `rule` whose outcome is unknown, and that the server asks about.
+    pub(crate) fn hold_to_ask(&self, rule: &str, key: &str) {
+        let mut claim = claim(key);
+        claim.terms.on_ambiguous = OnAmbiguous::Ask;
+        rule.clone_into(&mut claim.subject.rule);
+        let reply = self.filter(key, FilterEvent::Claim(claim.clone()));
+        let Reply::Claimed(claimed) = reply else { panic!("not claimed: {reply:?}") };
+        self.end_unknown(&claim.ticket(claimed), 500);
+    }
+
+    fn end_unknown(&self, ticket: &Ticket, status: u16) {
         let fail = Fail {
             execution: ticket.execution,
             fence: Some(ticket.fence),
-            fingerprint: Some(ticket.candidate.fingerprint),
+            fingerprint: Some(ticket.candidate.fingerprint.clone()),
             kind: FailKind::Ambiguous,
             status: Some(status),
             retry_after_us: 0,
             subject: ticket.subject.clone(),
             timing: Timing::InTime,
         };
-        self.filter(key, FilterEvent::Fail(fail));
+        self.filter(&ticket.subject.key, FilterEvent::Fail(fail));
     }
 
     /// A key that has an outcome.
@@ -139,7 +162,7 @@ impl World {
 
 /// A home where all commands know the secret.
 pub(crate) fn home() -> Home {
-    Home::with(&[("LATCHKEY_SECRET", SECRET)])
+    Home::with(&[("LATCHKEY_SECRET", SECRET), ("LATCHKEY_WEBHOOK_SECRET", WEBHOOK_SECRET)])
 }
 
 /// The identity of the client's `key`.

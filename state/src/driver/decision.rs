@@ -7,7 +7,7 @@ use latchkey_core::record::key_standing::KeyStanding;
 use latchkey_core::record::mark::Mark;
 use latchkey_core::record::{Fence, Record};
 use latchkey_core::time::StoreTime;
-use latchkey_core::transition::duplicates::{Finding, is_released};
+use latchkey_core::transition::duplicates::{Finding, release_of};
 use latchkey_core::transition::{self, Env};
 
 use crate::Name;
@@ -91,7 +91,7 @@ impl Question<'_> {
                 continue;
             }
             let operation = &batch_operation.operation;
-            let was_released = record.as_ref().is_some_and(is_released);
+            let release = record.as_ref().and_then(release_of);
             let step = match mark {
                 // The first change puts a record in the mark's place.
                 Some(mark) if !has_changed => {
@@ -100,8 +100,7 @@ impl Question<'_> {
                 Some(_) | None => transition::apply(record, &operation.event, self.env),
             };
             incidents.extend(Incident::all_in_step(operation, &step));
-            if let Some(finding) =
-                Finding::in_step(&operation.event, was_released, &step, self.env.now)
+            if let Some(finding) = Finding::in_step(&operation.event, release, &step, self.env.now)
                 && let Some(record) = &step.record
             {
                 news.duplicates.push(Duplicate::new(operation.identity, record, finding));

@@ -124,7 +124,7 @@ impl Duplicate {
     /// The list that has the entry.
     #[must_use]
     pub fn list(&self) -> List {
-        if self.cause == Cause::Release { List::AfterRelease } else { List::Suspected }
+        if self.cause.is_release() { List::AfterRelease } else { List::Suspected }
     }
 
     fn name(&self) -> Name {
@@ -195,7 +195,7 @@ impl Duplicates {
             error!(
                 rule,
                 request_id,
-                "the service has contradicted a key's result. See `latchkey duplicates`"
+                "the service has contradicted a key's result, or its own answer. See `latchkey duplicates`"
             );
         }
         // The caller can be cancelled during the write, so the entries are remembered first.

@@ -5,6 +5,7 @@
 
 pub mod client_reports;
 pub mod conflicts;
+mod error_runs;
 pub mod observations;
 pub mod refused_events;
 pub mod replayed_errors;

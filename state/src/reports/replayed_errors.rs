@@ -1,11 +1,15 @@
-//! How often clients got a stored error or redirect again, by rule and status.
+//! How often clients got a stored error or redirect again, by rule and status, and which errors were stored in
+//! a run.
 //!
 //! These numbers only show operators where to look. Which keys may run again is decided from their records.
+
+use std::sync::{Mutex, PoisonError};
 
 use latchkey_core::time::StoreTime;
 use latchkey_core::transition::stored_error::is_error_or_redirect;
 use serde::{Deserialize, Serialize};
 
+use super::error_runs::{ErrorRuns, GAP_MAX_US};
 use crate::statistics::{Note, Width};
 use crate::tables::buffered::{Buffered, Mergeable};
 use crate::tables::dropped::Dropped;
@@ -35,6 +39,10 @@ pub struct Replays {
     pub last_at_us: u64,
     /// When an operator last let such keys run again, or 0.
     pub rerun_at_us: u64,
+    /// How many requests got this status in its latest run.
+    pub run: u64,
+    /// When the last of them was stored, or 0.
+    pub run_at_us: u64,
 }
 
 impl Replays {
@@ -43,7 +51,7 @@ impl Replays {
     }
 
     fn changed_at(&self) -> StoreTime {
-        StoreTime(self.last_at_us.max(self.rerun_at_us))
+        StoreTime(self.last_at_us.max(self.rerun_at_us).max(self.run_at_us))
     }
 
     fn add(&mut self, later: &Self) {
@@ -52,6 +60,10 @@ impl Replays {
         }
         self.count = self.count.saturating_add(later.count);
         self.last_at_us = self.last_at_us.max(later.last_at_us);
+        let is_new_run = later.run_at_us > self.run_at_us.saturating_add(GAP_MAX_US)
+            || (later.run > 0 && self.rerun_at_us > self.run_at_us);
+        self.run = later.run.saturating_add(if is_new_run { 0 } else { self.run });
+        self.run_at_us = self.run_at_us.max(later.run_at_us);
         self.rerun_at_us = self.rerun_at_us.max(later.rerun_at_us);
     }
 }
@@ -96,10 +108,14 @@ impl Mergeable for Groups {
 
 /// What all servers have replayed, with what this server has not written yet.
 #[derive(Debug, Default)]
-pub struct ReplayedErrors(Buffered<Groups>);
+pub struct ReplayedErrors {
+    groups: Buffered<Groups>,
+    runs: Mutex<ErrorRuns>,
+}
 
 impl ReplayedErrors {
     pub(crate) fn note(&self, now: StoreTime, notes: &[Note]) {
+        self.note_runs(now, notes);
         for (who, status) in notes.iter().filter_map(Note::replay) {
             if !is_error_or_redirect(status) {
                 continue;
@@ -111,9 +127,28 @@ impl ReplayedErrors {
                 count: 1,
                 first_at_us: now.0,
                 last_at_us: now.0,
-                rerun_at_us: 0,
+                ..Replays::default()
             };
-            self.0.add(&[], now, |groups| groups.add(&replay));
+            self.groups.add(&[], now, |groups| groups.add(&replay));
+        }
+    }
+
+    fn note_runs(&self, now: StoreTime, notes: &[Note]) {
+        for who in notes.iter().filter_map(Note::completion) {
+            let mut runs = self.runs.lock().unwrap_or_else(PoisonError::into_inner);
+            let run = runs.note(&who.namespace, &who.rule, who.error_status, now);
+            if let Some(status) = who.error_status.filter(|_| run > 0) {
+                let (namespace, rule) = (who.namespace.clone(), who.rule.clone());
+                let errors = Replays {
+                    namespace,
+                    rule,
+                    status,
+                    run,
+                    run_at_us: now.0,
+                    ..Replays::default()
+                };
+                self.groups.add(&[], now, |groups| groups.add(&errors));
+            }
         }
     }
 
@@ -121,15 +156,15 @@ impl ReplayedErrors {
     pub fn note_rerun(&self, now: StoreTime, namespace: &str, rule: &str, status: u16) {
         let (namespace, rule) = (namespace.to_owned(), rule.to_owned());
         let rerun = Replays { namespace, rule, status, rerun_at_us: now.0, ..Replays::default() };
-        self.0.add(&[], now, |groups| groups.add(&rerun));
+        self.groups.add(&[], now, |groups| groups.add(&rerun));
     }
 
     pub(crate) fn dropped(&self) -> Dropped {
-        self.0.dropped("replayed_errors")
+        self.groups.dropped("replayed_errors")
     }
 
     pub(crate) async fn flush(&self, driver: &Driver, is_last: bool) -> Result<(), StoreError> {
-        self.0.flush(driver.side_data(), is_last).await
+        self.groups.flush(driver.side_data(), is_last).await
     }
 
     /// The groups that have changed in the last day, in any order.
@@ -137,6 +172,6 @@ impl ReplayedErrors {
     /// # Errors
     /// If the store cannot be reached.
     pub async fn read(&self, driver: &Driver) -> Result<Vec<Replays>, StoreError> {
-        Ok(self.0.read(driver.side_data(), &[]).await?.0)
+        Ok(self.groups.read(driver.side_data(), &[]).await?.0)
     }
 }

@@ -5,6 +5,7 @@ use latchkey_core::operation::{
     Claimed, Event, Fail, FailKind, FilterEvent, Operation, Reply, Timing, Verdict,
 };
 use latchkey_core::record::{Strangers, Subject};
+use latchkey_core::transition::stored_error::is_other_error;
 
 use super::{Names, Statistic};
 
@@ -38,6 +39,8 @@ pub(crate) struct Who {
     pub(crate) ttl_us: u64,
     pub(crate) held_ttl_us: u64,
     pub(crate) strangers: Option<Strangers>,
+    /// The status of a final outcome, if that is an error and no decline.
+    pub(crate) error_status: Option<u16>,
 }
 
 /// An operation and its result.
@@ -72,7 +75,10 @@ impl CountedOperation {
                     })
                 }
                 FilterEvent::Complete { ticket, outcome } => {
-                    let who = Who::of(operation.identity, &ticket.subject);
+                    // A service rightly refuses any number of forged events.
+                    let is_error = is_other_error(outcome) && !ticket.terms.allows_forged_events();
+                    let error_status = is_error.then_some(outcome.status);
+                    let who = Who { error_status, ..Who::of(operation.identity, &ticket.subject) };
                     Self::Complete(who, upstream_error(Some(outcome.status)))
                 }
                 // Its timeout has already counted as this execution's failure.
@@ -128,6 +134,7 @@ impl Who {
             ttl_us: 0,
             held_ttl_us: 0,
             strangers: None,
+            error_status: None,
         }
     }
 
@@ -154,6 +161,12 @@ impl Note {
     pub(crate) fn replay(&self) -> Option<(&Who, u16)> {
         let (who, _) = self.seen_by_client()?;
         Some((who, self.stored_status?))
+    }
+
+    /// Whose final outcome the operation has stored.
+    pub(crate) fn completion(&self) -> Option<&Who> {
+        let CountedOperation::Complete(who, _) = &self.counted else { return None };
+        (self.what == Some(Statistic::Completions)).then_some(who)
     }
 
     /// Who has asked and what they got, if the operation was a claim or ended with a failure of the upstream.

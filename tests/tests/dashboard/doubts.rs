@@ -91,6 +91,47 @@ async fn an_order_that_was_paid_with_another_key_is_only_released_with_a_tick() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_key_of_a_paid_order_can_be_kept_from_running_with_one_button() {
+    const NEVER: &str = "No, and never run it\u{2026}";
+
+    prove_with(Options::on(StoreKind::Redis), with_labels, async |act, visit| {
+        for order in ["order-1001", "order-1002"] {
+            visit.hold(act, Client::Acme, "payments", order).await?;
+            pay_again(act, visit, order, &format!("second-{order}")).await?;
+        }
+        let anna = visit.sign_in(act, "operator", "/in-flight").await?;
+        anna.click_named("#keys a.key-link", "order-1001").await?;
+        anna.click_named("#doubts button", NEVER).await?;
+        anna.submit("paid with another key", "Resolve").await?;
+        anna.sees("[data-outcome=resolved]").await?;
+        anna.close().await?;
+
+        // Whoever has answered "No" gets the same button next to the doubt.
+        anna.opens(act, visit, "order-1002", "release").await?;
+        anna.click_named("#overrides button", NEVER).await?;
+        anna.sees("dialog[open] input[name=status]").await?;
+        anna.submit("paid with another key", "Resolve").await?;
+        anna.sees("[data-outcome=resolved]").await?;
+        anna.close().await?;
+        for order in ["order-1001", "order-1002"] {
+            let retry = act.send(&held_once("payments", order)).await?;
+            check_status(&retry, 409)?;
+            ensure!(retry.header("x-should-retry") == Some("false"), "{retry}");
+        }
+
+        anna.follow("Audit log").await?;
+        anna.choose("select[aria-label=Show]", "people").await?;
+        anna.until(
+            "only the two decisions are left",
+            "document.querySelectorAll('#audit tbody tr').length == 2",
+        )
+        .await?;
+        Ok(())
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn each_doubt_that_arises_while_the_dialog_is_open_needs_its_own_tick() {
     prove_with(Options::on(StoreKind::Redis), with_labels, async |act, visit| {
         visit.hold(act, Client::Acme, "payments", "order-1001").await?;

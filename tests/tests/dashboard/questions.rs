@@ -86,6 +86,8 @@ async fn a_key_that_is_asked_about_needs_nobody_unless_its_rule_has_no_address()
         anna.sees_named("#questions p", MARKUP).await?;
         ensure!(anna.count("#injected").await? == 0, "the service's text became HTML");
         anna.sees("button[data-act=release]:enabled").await?;
+        anna.click("button[data-act=ask]").await?;
+        anna.sees_named("[data-asked]", "Asking the service about 1 key now.").await?;
         is_readable(&anna, "key-asking").await?;
 
         let identity = visit.identity(act, &anna.token, "asked-about").await?;

@@ -7,7 +7,7 @@ use latchkey_tests::stage::SECRET;
 use latchkey_tests::tools::{Tools, output, program};
 
 /// Runs its arguments in a terminal, and types its input there.
-const TERMINAL: &str =
+pub(crate) const TERMINAL: &str =
     "import os, pty, sys; sys.exit(os.waitstatus_to_exitcode(pty.spawn(sys.argv[1:])))";
 
 const DECISIONS: &str = r#"

@@ -269,3 +269,16 @@ fn chain(error: &dyn std::error::Error) -> String {
     }
     text
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_values_inside_an_id_token_count_towards_the_limit() {
+        let claims = format!("[{}0]", "0,".repeat(VALUES_MAX));
+        let token = format!("e30.{}.c2ln", BASE64URL_NOPAD.encode(claims.as_bytes()));
+        assert!(values_with_tokens(format!(r#"{{"id_token":"{token}"}}"#).as_bytes()) > VALUES_MAX);
+        assert!(values_with_tokens(br#"{"id_token":"e30.e30.c2ln"}"#) < 10);
+    }
+}

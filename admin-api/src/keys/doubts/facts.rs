@@ -77,8 +77,9 @@ pub(crate) fn shown(doubt: &doubt::Doubt, record: &Record) -> Doubt {
                 " The key has run again, perhaps after a release by this file, so `now` does not count."
             };
             let fact = format!(
-                "The line may be about an earlier attempt. State when the file was exported \
-                 (--exported-at). That must be {} or later.{about_now}",
+                "The line may be about an earlier attempt. If the file has every payment since before \
+                 this request, state when it was exported (--exported-at). That must be {} or \
+                 later.{about_now}",
                 next_second(*needed_at)
             );
             (DoubtKind::OldEvidence, fact, None)

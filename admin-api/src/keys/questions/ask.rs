@@ -3,9 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use latchkey_api::questions::AnsweredQuestion;
+use latchkey_api::questions::{Answer, AnsweredQuestion};
 use latchkey_core::key::identity::Identity;
-use latchkey_core::questions::PATIENCE_US;
 use latchkey_state::StoreError;
 use tokio::time::timeout;
 
@@ -32,7 +31,7 @@ async fn ask(admin: &Arc<Admin>, server: &str, identity: Identity) -> Asked {
     let Some(begun) = history::begin(admin, key.attempt, server).await? else { return Ok(None) };
 
     let id = format!("msg_{}", random_hex::<16>());
-    let body = question::body(&record, &key.unknown, admin.driver.moment().now);
+    let body = question::body(&record, &key.attempt.unknown, admin.driver.moment().now);
     let (reply, _place) = match admin.webhooks.post(key.url, &id, body).await {
         Ok(response) => {
             (ServiceReply::read(response.status, &response.body, &record), response.place)
@@ -43,6 +42,7 @@ async fn ask(admin: &Arc<Admin>, server: &str, identity: Identity) -> Asked {
     };
     let (answer, now, is_trial) = (reply.answer(), admin.driver.moment().now, key.attempt.is_trial);
     admin.question_counts.add(&record.subject.rule, answer);
+    admin.addresses.note(key.url, (answer == Answer::NoAnswer).then_some(&reply.detail), now);
     let mut entry = AnsweredQuestion {
         at_us: now.0,
         count: 1,
@@ -62,18 +62,10 @@ async fn ask(admin: &Arc<Admin>, server: &str, identity: Identity) -> Asked {
     };
     let mut stopped_because = None;
     match next {
-        Next::Nothing(result) => entry.result = result,
+        Next::Nothing(result) | Next::AskAgain(result) => entry.result = result,
         Next::LeaveToPerson(why) => {
             entry.result.clone_from(&why);
             stopped_because = Some(why);
-        }
-        Next::AskAgain(result) => {
-            entry.result = result;
-            if now >= key.unknown.give_up_at() {
-                let minutes = PATIENCE_US / 60_000_000;
-                stopped_because =
-                    Some(format!("No answer has decided the key within {minutes} minutes."));
-            }
         }
     }
     // The reason comes first, so that no key is left to a person without one.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use latchkey_api::keys::operations::{Operated, OperationOutcome, SeenKey, SuppliedResponse};
+use latchkey_api::keys::operations::{Operated, OperationOutcome, SeenKey};
 use latchkey_api::problem::Code;
 use latchkey_core::label::{Standing, is_success};
 use latchkey_core::operation::{Event, Operation, OperatorEvent, Seen};
@@ -21,7 +21,7 @@ use crate::auth::{Actor, names};
 use crate::http::problem::ApiResult;
 use crate::keys::doubts::OTHER_KEYS_UNREADABLE;
 use crate::keys::operations::{Grounds, Requester, Target, What, commit, prepare, supplied};
-use crate::questions::answer::{Content, DoneResult, InvalidResult, may_be_success, printable};
+use crate::questions::answer::{DoneResult, InvalidResult, may_be_success, printable};
 use crate::webhooks::host_of;
 
 const CHANGED: &str = "The key has changed meanwhile, so the answer has not decided it.";
@@ -239,22 +239,18 @@ fn actor(key: &AskedKey<'_>, question_id: &str) -> Actor {
 
 /// Checks the service's response like one that an operator supplies.
 fn outcome(DoneResult { status, content }: DoneResult, record: &Record) -> Result<Outcome, String> {
-    let Some(Content { headers, body }) = content else {
+    let Some(content) = content else {
         return supplied::outcome(status, None).map_err(|error| error.detail);
     };
-    if record.terms.second_person && std::str::from_utf8(&body).is_err() {
+    if record.terms.second_person && std::str::from_utf8(&content.body).is_err() {
         return Err(
             "response.body_base64: is not text, so a second person cannot approve it.".to_owned()
         );
     }
-    // The checks take a text. This one has the body's length, and the same markup at its start.
-    let as_text = |byte: &u8| if byte.is_ascii() { char::from(*byte) } else { ' ' };
-    let text =
-        String::from_utf8(body.clone()).unwrap_or_else(|_| body.iter().map(as_text).collect());
-    let checked = supplied::outcome(status, Some(SuppliedResponse { headers, body: text }));
+    let checked = supplied::outcome(status, Some(content.as_supplied()));
     let mut outcome = checked.map_err(|error| error.detail)?;
     if let Outcome::Response(response) = &mut outcome {
-        response.body = body;
+        response.body = content.body;
     }
     Ok(outcome)
 }

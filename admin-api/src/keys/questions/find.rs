@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 
 use latchkey_core::key::identity::Identity;
-use latchkey_core::questions::UnknownOutcome;
-use latchkey_core::record::{OnAmbiguous, Record};
+use latchkey_core::record::{ExecutionId, Record};
 use latchkey_state::driver::ReadLimits;
 use latchkey_state::{Moment, Name, StoreError};
 
@@ -12,10 +11,9 @@ use super::queue::WaitingKey;
 use crate::Admin;
 use crate::questions::history::{self, Attempt};
 
-/// A key that this server may ask about now.
+/// A key that this server can ask about now. Its history says whether a question is due.
 pub(super) struct AskedKey<'a> {
     pub(super) attempt: Attempt<'a>,
-    pub(super) unknown: UnknownOutcome,
     pub(super) url: &'a str,
 }
 
@@ -24,14 +22,13 @@ impl<'a> AskedKey<'a> {
     pub(super) fn of(admin: &'a Admin, identity: Identity, record: &'a Record) -> Option<Self> {
         let subject = &record.subject;
         let rule = admin.settings.webhooks.asked.find(&subject.namespace, &subject.rule)?;
-        if !rule.is_trial && record.terms.on_ambiguous != OnAmbiguous::Ask {
+        if record.execution == ExecutionId::OBSERVED {
             return None;
         }
         let Moment { now, resumed_at, .. } = admin.driver.moment();
         let unknown = record.unknown_outcome(now, resumed_at).filter(|it| it.may_ask(now))?;
-        let attempt =
-            Attempt { identity, record, is_trial: rule.is_trial, ask_from: unknown.ask_from };
-        Some(Self { attempt, unknown, url: &rule.url })
+        let attempt = Attempt { identity, record, is_trial: rule.is_trial, unknown };
+        Some(Self { attempt, url: &rule.url })
     }
 }
 
@@ -56,7 +53,9 @@ pub(super) async fn due_keys(
             // One unreadable row must not stop the questions about all other keys.
             let Ok(stored) = row else { continue };
             if let Some(due) = stored.unwrap_or_default().due(&key.attempt, now) {
-                let waiting = WaitingKey { identity: key.attempt.identity, due };
+                let Attempt { identity, unknown, .. } = key.attempt;
+                let overdue_since = unknown.is_overdue(now).then_some(unknown.ask_from);
+                let waiting = WaitingKey { identity, due, overdue_since };
                 by_address.entry(key.url.to_owned()).or_default().push(waiting);
             }
         }

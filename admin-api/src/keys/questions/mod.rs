@@ -2,7 +2,9 @@
 //!
 //! `find` looks for keys that are due, and `queue` paces them for each address. `ask` sends one question,
 //! and `decide` changes its key as an operator would. `success` stores a "done" before anything else can go wrong.
+//! `again` takes an operator's wish for a question.
 
+pub(crate) mod again;
 mod ask;
 mod decide;
 mod find;
@@ -19,6 +21,7 @@ use tokio::task::{Id, JoinError, JoinSet};
 use tracing::error;
 
 use crate::Admin;
+use crate::questions::addresses;
 use crate::secrets::random::random_hex;
 use queue::Queue;
 
@@ -70,6 +73,7 @@ impl Asker {
         for (url, keys) in find::due_keys(&self.admin).await? {
             self.queues.entry(url).or_insert_with(|| Queue::new(rate)).replace(keys);
         }
+        addresses::share(&self.admin).await?;
         self.failure.take().map_or(Ok(()), Err)
     }
 

@@ -2,6 +2,7 @@
 //!
 //! Each address has its own limits, so a slow service holds up no other.
 
+use std::cmp::Reverse;
 use std::collections::VecDeque;
 
 use latchkey_api::questions::Answer;
@@ -26,12 +27,32 @@ const PROBES_MAX: usize = 2;
 pub(super) struct WaitingKey {
     pub(super) identity: Identity,
     pub(super) due: Due,
+    /// When its questions began, if it is overdue.
+    pub(super) overdue_since: Option<StoreTime>,
+}
+
+/// Which key is asked about first: the lowest.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Rank {
+    /// An operator or a client waits. The key that has been due longest comes first.
+    Awaited(StoreTime),
+    /// The youngest comes first, because its client is the most likely to come back.
+    Overdue(Reverse<StoreTime>),
+}
+
+impl WaitingKey {
+    fn rank(&self) -> Rank {
+        match self.overdue_since {
+            Some(since) if self.due.since.0 > 0 => Rank::Overdue(Reverse(since)),
+            Some(_) | None => Rank::Awaited(self.due.since),
+        }
+    }
 }
 
 pub(super) struct Queue {
     /// The most questions in any second.
     rate: usize,
-    /// The key that has waited longest comes first.
+    /// By their ranks.
     waiting: VecDeque<WaitingKey>,
     /// When the questions of the last second ended. A question reaches the service at some time between its
     /// start and its end, so it counts against the rate from its start until a second after its end.
@@ -52,7 +73,7 @@ impl Queue {
     }
 
     pub(super) fn replace(&mut self, mut keys: Vec<WaitingKey>) {
-        keys.sort_by_key(|key| key.due.since);
+        keys.sort_by_key(WaitingKey::rank);
         self.waiting = keys.into();
     }
 

@@ -74,6 +74,7 @@ pub(super) fn view(name: Name, duplicate: Duplicate) -> DuplicateEntry {
             Cause::Contradiction => DuplicateCause::Contradiction,
             Cause::DataLoss => DuplicateCause::DataLoss,
             Cause::Release => DuplicateCause::Release,
+            Cause::NotDone => DuplicateCause::NotDone,
             Cause::DailyLimit => DuplicateCause::DailyLimit,
         },
         check: duplicate.check.map(check),

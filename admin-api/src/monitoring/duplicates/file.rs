@@ -88,7 +88,7 @@ impl Parts for File {
 }
 
 fn line(entry: &DuplicateEntry) -> String {
-    let is_after_release = entry.cause == DuplicateCause::Release;
+    let is_after_release = matches!(entry.cause, DuplicateCause::Release | DuplicateCause::NotDone);
     let (checked_by, checked_at, note) = match &entry.check {
         Some(check) => (check.actor.as_str(), date_and_time(check.at_us), check.note.as_str()),
         None => ("", String::new(), ""),

@@ -1,6 +1,7 @@
 //! The requests that may have run twice: their list, their CSV file, and operators' checks.
 
 pub(crate) mod check;
+mod deprecated;
 mod entries;
 pub(crate) mod file;
 
@@ -8,10 +9,11 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::State;
+use axum::http::HeaderMap;
 use latchkey_api::duplicates::{DuplicatePage, DuplicateQuery, Unchecked};
 use latchkey_api::problem::Code;
-use latchkey_state::StoreError;
 use latchkey_state::duplicates::{List, id_of, name_of};
+use latchkey_state::{Name, StoreError};
 
 use crate::Admin;
 use crate::audit::days;
@@ -38,6 +40,7 @@ pub(crate) async fn list(
     State(admin): State<Arc<Admin>>,
     Viewer(actor): Viewer,
     QueryParams(query): QueryParams<DuplicateQuery>,
+    headers: HeaderMap,
 ) -> ApiResult<Json<DuplicatePage>> {
     let list = if query.after_release == Some(true) { List::AfterRelease } else { List::Suspected };
     let mut reader = Reader::new(list, &days::range(query.from.as_deref(), query.to.as_deref())?);
@@ -59,7 +62,7 @@ pub(crate) async fn list(
             last_name = Some(listed.name);
             match listed.duplicate {
                 Some(duplicate) if is_wanted(&duplicate, &query, &scope) => {
-                    page.entries.push(view(listed.name, duplicate));
+                    page.entries.push(deprecated::readable(view(listed.name, duplicate), &headers));
                 }
                 Some(_) => {}
                 None => page.unreadable += 1,
@@ -71,19 +74,28 @@ pub(crate) async fn list(
 
 /// How many requests in `scope` may have run twice, and were not checked yet.
 pub(crate) async fn unchecked(admin: &Admin, scope: &Scope) -> Result<Unchecked, StoreError> {
+    let (names, is_cut) = unchecked_names(admin, scope).await?;
+    Ok(Unchecked { count: names.len() as u64, is_cut })
+}
+
+/// The names of their entries, and whether older entries were not read.
+pub(crate) async fn unchecked_names(
+    admin: &Admin,
+    scope: &Scope,
+) -> Result<(Vec<Name>, bool), StoreError> {
     let query = DuplicateQuery { checked: Some(false), ..DuplicateQuery::default() };
     let mut reader = Reader::new(List::Suspected, &(0..u64::MAX));
-    let (mut scanned, mut count) = (0, 0);
+    let (mut scanned, mut names) = (0, Vec::new());
     while let Some(chunk) = reader.next_chunk(admin).await? {
         if scanned >= SCAN_MAX {
-            return Ok(Unchecked { count, is_cut: true });
+            return Ok((names, true));
         }
         scanned += chunk.len();
         for listed in chunk {
             if listed.duplicate.is_some_and(|duplicate| is_wanted(&duplicate, &query, scope)) {
-                count += 1;
+                names.push(listed.name);
             }
         }
     }
-    Ok(Unchecked { count, is_cut: false })
+    Ok((names, false))
 }

@@ -16,8 +16,16 @@ pub(crate) struct Entry<'a> {
     pub(crate) value: &'a str,
     pub(crate) time: Option<TimeRange>,
     pub(crate) has_unreadable_time: bool,
-    /// The provider's id for the payment. Empty if the file has none.
+    /// Set if the line's zone is disputed: its time in the zone that makes it earliest.
+    pub(crate) earliest_reading: Option<TimeRange>,
+    /// The provider's id in this line. Empty if the file has none.
+    pub(crate) own_id: &'a str,
+    /// The id of an earlier step that the line refers to. Can be empty.
+    pub(crate) referred_id: &'a str,
+    /// The id of the first step that the file has of the line's payment. Empty if the file has no ids.
     pub(crate) payment_id: &'a str,
+    /// Its cells in the columns that name a line's type, such as `General Authorization`.
+    pub(crate) line_type: Vec<&'a str>,
 }
 
 impl Entry<'_> {

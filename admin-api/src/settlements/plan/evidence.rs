@@ -33,6 +33,7 @@ impl Statements {
         Evidence {
             names_key_by: named_by(self.by),
             line_time,
+            payment_began: None,
             exported_at: self.exported_at,
             is_limited_to_client: self.is_limited_to_client,
             is_limited_to_rule: self.is_limited_to_rule,

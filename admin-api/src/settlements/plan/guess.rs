@@ -39,6 +39,22 @@ const PAYMENT_ID_COLUMNS: [&str; 8] = [
     "id",
 ];
 
+/// A column with the id of an earlier step has one of these words in its name, and then one of [`ID_WORDS`].
+const EARLIER_STEP_WORDS: [&str; 8] = [
+    "reference",
+    "referenced",
+    "ref",
+    "parent",
+    "original",
+    "related",
+    "authorization",
+    "zugehöriger",
+];
+
+/// What the name of such a column ends with, without spaces.
+const ID_WORDS: [&str; 6] =
+    ["txnid", "transactionid", "paymentid", "chargeid", "transaktionscode", "pspreference"];
+
 /// A text that many keys share says nothing, so only its first keys count.
 const KEYS_PER_TEXT_MAX: usize = 8;
 
@@ -138,6 +154,17 @@ pub(super) fn payment_id_column(table: &Table, name_columns: &[usize]) -> Option
     let names: Vec<String> = table.columns.iter().map(|it| words(&plain(it)).collect()).collect();
     let find = |wanted: &&str| names.iter().position(|name| name == wanted);
     PAYMENT_ID_COLUMNS.iter().filter_map(find).find(|column| !name_columns.contains(column))
+}
+
+/// The column in which a step names the id of the step before, such as `Reference Txn ID` or `parent_id`.
+pub(super) fn reference_column(table: &Table, name_columns: &[usize]) -> Option<usize> {
+    let is_reference = |name: &str| {
+        let name: String = words(&plain(name)).collect();
+        let mut endings = EARLIER_STEP_WORDS.iter().filter_map(|word| name.strip_prefix(word));
+        name == "parentid" || endings.any(|ending| ID_WORDS.contains(&ending))
+    };
+    let mut columns = 0..table.columns.len();
+    columns.find(|column| is_reference(&table.columns[*column]) && !name_columns.contains(column))
 }
 
 /// Whether a column's name has one of the words, also if it is written as `transactionType`.

@@ -3,32 +3,37 @@
 //! Providers write a line for each attempt, and some for each step of an attempt. So `Failed` and then
 //! `Paid` is a paid order. At most one line of a history changes the key, and the others explain why not.
 
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::cmp::Reverse;
+use std::collections::{BTreeSet, HashSet};
 
 use latchkey_api::settlements::{MatchBy, MissingChoice};
 use latchkey_core::doubt::Evidence;
+use latchkey_core::record::Record;
 
+use super::beginning::{self, Beginning, is_first_step};
 use super::entry::Entry;
-use super::evidence::Statements;
+use super::evidence::{Statements, is_before_request};
 use super::instalments::Earlier;
 use super::keys::OpenKey;
 use super::meaning::{Kind, Meaning, Meanings, Role};
+use super::payments::{self, PaidLines};
 use super::response::{Paid, ResponseTemplate};
 use super::ruling::Ruling;
 use super::verdict::Verdict;
-use crate::settlements::file::plain;
 use crate::settlements::file::words::clipped;
 
 /// All responses of a file together, in bytes.
 const RESPONSES_BYTES_MAX: usize = 32 << 20;
 
-/// Values with which payments begin. Only these are taken for an earlier step if no time says so.
-const FIRST_STEPS: [&str; 5] = ["received", "created", "initiated", "open", "pending"];
+/// For how many of an order's failed lines the beginning is looked up. Each takes a pass over its lines.
+const FAILURES_MAX: usize = 16;
 
 /// Decides the histories of one file.
 pub(super) struct LineHistories<'a> {
     pub(super) meanings: &'a Meanings,
     pub(super) statements: Statements,
+    /// Whether each line has the time at which its payment began.
+    pub(super) has_creation_times: bool,
     pub(super) response: ResponseTemplate,
     pub(super) response_bytes: usize,
     pub(super) missing: BTreeSet<MissingChoice>,
@@ -114,18 +119,11 @@ impl LineHistories<'_> {
 
     /// None of `entries` is paid.
     fn conclude_unpaid<'a>(&mut self, key: &OpenKey, entries: &[&'a Entry<'a>]) -> Conclusion<'a> {
-        let unpaid = with_role(entries, &Role::Unpaid);
-        // Of equally late lines, the first one.
-        if let Some(latest) = unpaid.iter().copied().rev().max_by_key(|entry| entry.at()) {
-            let objection = self.objection_to_release(entries, latest);
-            if let Some(why) = objection.or_else(|| unreadable_time(&unpaid)) {
-                return Conclusion::Objection { entry: latest, verdict: Verdict::Unsafe, why };
-            }
-            let evidence = Evidence {
-                is_other_operation: self.meanings.kind(latest.line).is_other_operation(),
-                ..self.statements.evidence_for_release(latest.time, &key.record)
-            };
-            return Conclusion::Change { entry: latest, paid: None, evidence };
+        let mut unpaid = with_role(entries, &Role::Unpaid);
+        if !unpaid.is_empty() {
+            // Of equally late lines, the first one stays first.
+            unpaid.sort_by_key(|entry| Reverse(entry.at()));
+            return self.conclude_failed(key, entries, &unpaid);
         }
         for &entry in entries {
             if let Role::OtherKind(sign) = &entry.role
@@ -146,6 +144,92 @@ impl LineHistories<'_> {
         Conclusion::Nothing
     }
 
+    /// `failures` are the unpaid lines of `entries`, the latest first. There is at least one.
+    fn conclude_failed<'a>(
+        &self,
+        key: &OpenKey,
+        entries: &[&'a Entry<'a>],
+        failures: &[&'a Entry<'a>],
+    ) -> Conclusion<'a> {
+        let objection = |entry, why| Conclusion::Objection { entry, verdict: Verdict::Unsafe, why };
+        let with_beginning = |failure: &&'a Entry<'a>| {
+            (*failure, beginning::of(failure, entries, self.has_creation_times))
+        };
+        let mut latest = failures.iter().take(FAILURES_MAX).map(with_beginning);
+        let Some((failure, beginning)) = latest.find(|(_, it)| *it != Beginning::Missing) else {
+            let why = format!(
+                "{:?} is a later step of a payment whose beginning is not in the file. That payment may \
+                 be older than the request. Export a file that begins earlier, or decide the key on its own.",
+                clipped(failures[0].value)
+            );
+            return objection(failures[0], why);
+        };
+        let why = self.objection_to_release(entries, failure);
+        if let Some(why) = why.or_else(|| unreadable_time(failures)) {
+            return objection(failure, why);
+        }
+        let evidence = Evidence {
+            is_other_operation: self.meanings.kind(failure.line).is_other_operation(),
+            payment_began: match beginning {
+                Beginning::NotBefore(time) => Some(time),
+                Beginning::Unknown | Beginning::Missing => None,
+            },
+            ..self.statements.evidence_for_release(failure.time, &key.record)
+        };
+        Conclusion::Change { entry: failure, paid: None, evidence }
+    }
+
+    /// What it comes to if the `paid` lines are not clearly one payment.
+    fn conclude_several<'a>(
+        &mut self,
+        key: &OpenKey,
+        paid: &[&'a Entry<'a>],
+    ) -> Option<Conclusion<'a>> {
+        let both = |one: &Entry<'_>, other: &Entry<'_>| {
+            format!("Lines {} and {}", one.line.number, other.line.number)
+        };
+        let why = match payments::compare(paid) {
+            PaidLines::OnePayment => return None,
+            PaidLines::TwoPayments(one, other) if self.has_instalments(key) => format!(
+                "{} are two payments, and either could be this request. Match by the upstream key.",
+                both(one, other)
+            ),
+            PaidLines::TwoPayments(one, other) => {
+                return Some(Conclusion::PaidTwice(format!(
+                    "{} are two payments for one order. Check with your provider whether to refund \
+                     one, and then resolve the key on its own.",
+                    both(one, other)
+                )));
+            }
+            PaidLines::Unclear(one, other) => {
+                let remedy = if one.line_type == other.line_type {
+                    "Check them with your provider, and decide the key on its own."
+                } else {
+                    self.missing.insert(MissingChoice::Only);
+                    "Select the type of line that moves the money with --only."
+                };
+                format!("{} may be two payments, or two steps of one. {remedy}", both(one, other))
+            }
+        };
+        Some(Conclusion::Objection { entry: paid[0], verdict: Verdict::Unsafe, why })
+    }
+
+    /// An unpaid line that may undo the payment. It counts even if you have not selected it.
+    fn failure_of_payment<'a>(
+        &self,
+        entries: &[&'a Entry<'a>],
+        paid: &[&Entry<'_>],
+    ) -> Option<&'a Entry<'a>> {
+        let latest_paid = paid.iter().max_by_key(|entry| entry.at())?;
+        let is_failure = |entry: &Entry<'_>| {
+            let is_left_out = entry.role == Role::NotSelected
+                && self.meanings.is_relevant(entry.line)
+                && self.meanings.of(entry.line) == Meaning::Unpaid;
+            entry.role == Role::Unpaid || is_left_out
+        };
+        entries.iter().copied().find(|it| is_failure(it) && payments::may_undo(it, latest_paid))
+    }
+
     /// At least one of `entries` is paid.
     fn conclude_paid<'a>(&mut self, key: &OpenKey, entries: &[&'a Entry<'a>]) -> Conclusion<'a> {
         let mut paid = with_role(entries, &Role::Paid);
@@ -154,21 +238,10 @@ impl LineHistories<'_> {
         let earliest = paid[0];
         let objection = |verdict, why| Conclusion::Objection { entry: earliest, verdict, why };
 
-        if let Some((one, other)) = two_payments(&paid) {
-            let both = format!("Lines {} and {}", one.line.number, other.line.number);
-            if self.has_instalments(key) {
-                let why = format!(
-                    "{both} are two payments, and either could be this request. Match by the \
-                     upstream key."
-                );
-                return objection(Verdict::Unsafe, why);
-            }
-            return Conclusion::PaidTwice(format!(
-                "{both} are two payments for one order. Check with your provider whether to refund \
-                 one, and then resolve the key on its own."
-            ));
+        if let Some(conclusion) = self.conclude_several(key, &paid) {
+            return conclusion;
         }
-        if let Some(failure) = failure_of_payment(entries, &paid) {
+        if let Some(failure) = self.failure_of_payment(entries, &paid) {
             let why = format!(
                 "Line {} says {:?}, and may be a later step of this payment. Check it with your provider.",
                 failure.line.number,
@@ -181,7 +254,7 @@ impl LineHistories<'_> {
         }
         // The upstream key names one request, however old the line is.
         if self.statements.by != MatchBy::UpstreamKey
-            && let Some(why) = unreadable_time(&paid)
+            && let Some(why) = unreadable_time(&paid).or_else(|| disputed_time(&paid, &key.record))
         {
             return objection(Verdict::Unsafe, why);
         }
@@ -218,13 +291,10 @@ impl LineHistories<'_> {
                     "Line {number} may have voided this payment. Check it with your provider."
                 ));
             }
-            let may_be_same_payment = entry.payment_id.is_empty()
-                || latest.payment_id.is_empty()
-                || entry.payment_id == latest.payment_id;
-            let is_first_step = FIRST_STEPS.contains(&&*plain(entry.value));
-            let is_earlier =
-                latest.is_later_than(entry) || (is_first_step && !entry.is_later_than(latest));
-            if may_be_same_payment && !is_earlier && self.lacks_meaning(entry) {
+            let is_earlier = latest.is_later_than(entry)
+                || (is_first_step(entry) && !entry.is_later_than(latest));
+            let may_be_step = payments::may_be_one_payment(entry, latest);
+            if may_be_step && !is_earlier && self.lacks_meaning(entry) {
                 return Some(format!(
                     "Line {number} says {value:?}, and may be a later step of this payment. Say what \
                      it means with --paid, --unpaid or --ignore."
@@ -260,7 +330,8 @@ impl LineHistories<'_> {
         // The payment of an order says nothing about its refund.
         let is_about_refund = self.meanings.kind(failure.line).is_other_operation();
         let unpaid = entries.iter().filter(|entry| self.meanings.of(entry.line) == Meaning::Unpaid);
-        let failed_ids: HashSet<&str> = unpaid.map(|entry| entry.payment_id).collect();
+        let failed_ids: HashSet<&str> =
+            unpaid.flat_map(|entry| [entry.own_id, entry.payment_id]).collect();
         for entry in entries {
             let (number, value) = (entry.line.number, clipped(entry.value));
             let kind = self.meanings.kind(entry.line);
@@ -287,7 +358,7 @@ impl LineHistories<'_> {
             let has_no_result = if entry.payment_id.is_empty() {
                 entry.is_later_than(failure)
             } else {
-                !failed_ids.contains(entry.payment_id)
+                !failed_ids.contains(entry.own_id)
             };
             let is_attempt = is_about_refund || !kind.is_other_operation();
             if is_attempt && has_no_result && self.meanings.of(entry.line) == Meaning::Ignored {
@@ -358,35 +429,12 @@ fn unreadable_time(entries: &[&Entry<'_>]) -> Option<String> {
     ))
 }
 
-/// Two of the `paid` lines that are neither copies nor steps of one payment.
-pub(super) fn two_payments<'a>(paid: &[&'a Entry<'a>]) -> Option<(&'a Entry<'a>, &'a Entry<'a>)> {
-    let mut first_with_id = None;
-    let mut first_by_value = HashMap::new();
-    for entry in paid.iter().copied() {
-        if !entry.payment_id.is_empty() {
-            let first = *first_with_id.get_or_insert(entry);
-            if first.payment_id != entry.payment_id {
-                return Some((first, entry));
-            }
-        }
-        // One payment can be `Authorised` and `Settled`, but not `Authorised` twice.
-        let first = *first_by_value.entry(plain(entry.value)).or_insert(entry);
-        let lacks_id = first.payment_id.is_empty() || entry.payment_id.is_empty();
-        if lacks_id && !entry.is_copy_of(first) {
-            return Some((first, entry));
-        }
-    }
-    None
-}
-
-/// An unpaid line that may undo the payment, as `Cancelled` does after `Authorised`.
-fn failure_of_payment<'a>(entries: &[&'a Entry<'a>], paid: &[&Entry<'_>]) -> Option<&'a Entry<'a>> {
-    let latest_paid = paid.iter().max_by_key(|entry| entry.at())?;
-    entries.iter().copied().filter(|entry| entry.role == Role::Unpaid).find(|failure| {
-        if failure.payment_id.is_empty() || latest_paid.payment_id.is_empty() {
-            failure.is_later_than(latest_paid)
-        } else {
-            failure.payment_id == latest_paid.payment_id && !latest_paid.is_later_than(failure)
-        }
-    })
+/// A paid line that is older than the request in one of the zones that it may be in.
+fn disputed_time(paid: &[&Entry<'_>], record: &Record) -> Option<String> {
+    let entry = paid.iter().find(|entry| is_before_request(entry.earliest_reading, record))?;
+    Some(format!(
+        "Line {} may be older than the request, because its zone is unknown or is not that of \
+         --time-zone. Write the zone in the file like +09:00 or Asia/Seoul, or match by the upstream key.",
+        entry.line.number
+    ))
 }

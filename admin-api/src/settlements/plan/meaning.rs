@@ -35,8 +35,8 @@ const VERIFICATION_WORDS: [&str; 3] = ["verification", "verify", "validation"];
 const FEE_WORDS: [&str; 7] = ["fee", "fees", "commission", "gebühr", "gebühren", "frais", "kosten"];
 
 /// In a column whose name has one of these words, `credit` is a kind of card and not a refund.
-const CARD_WORDS: [&str; 7] =
-    ["card", "funding", "instrument", "source", "method", "account", "tender"];
+const CARD_WORDS: [&str; 8] =
+    ["card", "funding", "instrument", "source", "method", "betaalmethode", "account", "tender"];
 
 /// What you said that a line's value means.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -225,6 +225,12 @@ impl Meanings {
         let named = kinds.find(|kind| *kind != Kind::Payment);
         let is_reversal = self.is_negative(line) || is_reversal(self.value(line));
         named.unwrap_or(if is_reversal { Kind::Reversal } else { Kind::Payment })
+    }
+
+    /// What the provider calls `line`, apart from its result and the way in which the customer pays.
+    pub(super) fn line_type<'a>(&self, line: &'a Line) -> Vec<&'a str> {
+        let columns = self.type_columns.iter().filter(|it| !it.has_results && !it.is_about_cards);
+        columns.map(|it| line.cell(it.column)).collect()
     }
 
     /// Why `line` does not look like a payment, unless your choices show that you mean such lines.

@@ -5,6 +5,7 @@
 //!
 //! A plan only reads the store. It knows nothing of how a settlement is stored or carried out.
 
+mod beginning;
 pub(super) mod doubts;
 mod entry;
 mod evidence;
@@ -14,6 +15,7 @@ mod instalments;
 pub(crate) mod keys;
 mod matching;
 mod meaning;
+mod payments;
 pub(crate) mod preview;
 pub(crate) mod response;
 mod rows;
@@ -37,6 +39,7 @@ use history::LineHistories;
 use keys::OpenKey;
 use matching::{Match, Matches};
 use meaning::{Meanings, Role};
+use payments::PaidLines;
 use response::ResponseTemplate;
 use ruling::Ruling;
 use verdict::{Tally, Verdict};
@@ -115,18 +118,23 @@ impl Plan {
 
     fn rule_lines(&mut self, statements: Statements) -> Result<(), String> {
         let status = self.choices.status.unwrap_or(DEFAULT_STATUS);
+        let id_column = guess::payment_id_column(&self.table, &self.matches.name_columns);
+        let reference_column = guess::reference_column(&self.table, &self.matches.name_columns);
         let mut histories = LineHistories {
             meanings: &self.meanings,
             statements,
+            has_creation_times: (self.times.as_ref())
+                .is_some_and(|times| times.are_creation_times(&self.table, id_column)),
             response: ResponseTemplate::parse(status, self.choices.response.as_ref(), &self.table)?,
             response_bytes: 0,
             missing: BTreeSet::new(),
         };
-        let id_column = guess::payment_id_column(&self.table, &self.matches.name_columns);
         let mut by_stuck_key = BTreeMap::<usize, Vec<Entry<'_>>>::new();
         let mut paid_without_key = BTreeMap::<&str, Vec<Entry<'_>>>::new();
         let mut rulings = Vec::with_capacity(self.table.lines.len());
         for (place, (line, found)) in self.table.lines.iter().zip(&self.matches.lines).enumerate() {
+            let own_id = id_column.map_or("", |column| line.cell(column));
+            let referred_id = reference_column.map_or("", |column| line.cell(column));
             let mut entry = Entry {
                 place,
                 line,
@@ -134,7 +142,15 @@ impl Plan {
                 value: self.meanings.value(line),
                 time: None,
                 has_unreadable_time: false,
-                payment_id: id_column.map_or("", |column| line.cell(column)),
+                earliest_reading: None,
+                own_id,
+                referred_id: if own_id.is_empty() || referred_id == own_id {
+                    ""
+                } else {
+                    referred_id
+                },
+                payment_id: own_id,
+                line_type: self.meanings.line_type(line),
             };
             rulings.push(self.ruling_on_its_own(found, &entry.role));
             match found {
@@ -143,6 +159,7 @@ impl Plan {
                         && (entry.role == Role::Paid || !times.dates_only_payments)
                     {
                         entry.time = times.range(line);
+                        entry.earliest_reading = times.earliest_disputed_reading(line);
                         entry.has_unreadable_time = times.is_unreadable(line);
                     }
                     by_stuck_key.entry(*key).or_default().push(entry);
@@ -162,15 +179,17 @@ impl Plan {
             }
         }
 
-        for (key, entries) in by_stuck_key {
+        for (key, mut entries) in by_stuck_key {
+            payments::join_steps(&mut entries);
             let decided =
                 histories.decide(&self.keys[key], &entries, self.matches.blocked.get(&key));
             for (entry, ruling) in entries.iter().zip(decided?) {
                 rulings[entry.place] = Ruling { key: Some(key), ..ruling };
             }
         }
-        for (name, entries) in paid_without_key {
-            if history::two_payments(&Vec::from_iter(&entries)).is_some() {
+        for (name, mut entries) in paid_without_key {
+            payments::join_steps(&mut entries);
+            if let PaidLines::TwoPayments(..) = payments::compare(&Vec::from_iter(&entries)) {
                 self.paid_twice_without_key.push(name.to_owned());
             }
         }

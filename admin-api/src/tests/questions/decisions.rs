@@ -3,7 +3,6 @@
 use latchkey_api::access::Role;
 use latchkey_api::questions::Answer;
 use latchkey_core::operation::{Fail, FailKind, FilterEvent, Timing};
-use latchkey_core::questions::PATIENCE_US;
 use latchkey_core::record::{OnAmbiguous, State};
 use serde_json::json;
 
@@ -183,19 +182,4 @@ async fn a_trial_changes_nothing_and_its_history_outlasts_the_decision() {
     ask(&mut another_server(&world, service.settings(false)).await.asker().unwrap()).await;
     assert_eq!(service.count(), 3);
     assert!(!is_held(&world, "b").await);
-}
-
-#[tokio::test]
-async fn after_its_patience_the_server_leaves_the_key_to_a_person() {
-    let (world, mut asker, service) = start(says("still_working")).await;
-    hold(&world, "a").await;
-    pass(&world, PATIENCE_US / SECOND_US - 1).await;
-    ask(&mut asker).await;
-    assert_eq!(questions(&world, "a").await.stopped_because, None);
-    for _ in 0..2 {
-        pass(&world, 20).await;
-        ask(&mut asker).await;
-    }
-    assert_eq!(service.count(), 2);
-    assert!(why_left_to_person(&world, "a").await.contains("30 minutes"));
 }

@@ -2,7 +2,9 @@
 
 mod answers;
 mod decisions;
+mod overdue;
 mod pace;
+mod releases;
 mod successes;
 
 use std::sync::{Arc, Mutex};

@@ -4,7 +4,7 @@ use latchkey_core::record::ExecutionId;
 use serde_json::{Value, json};
 
 use super::super::world::{SECOND_US, World, derived_key, identity};
-use super::formats::{Format, Sheet};
+use super::formats::{Format, Sheet, zip};
 use super::requests::{End, request, send, state_of};
 use super::{finish, try_preview};
 use crate::encode_file;
@@ -238,7 +238,7 @@ async fn the_lines_of_one_order_are_its_history() {
         case("steps", "p1;A1;Received\np1;A1;Paid\np1;A1;Settled", Resolved),
         case("a copy", "p1;A1;Paid\np1;A1;Paid", Resolved),
         case("two ids", "p1;A1;Paid\np2;A1;Paid", twice),
-        case("two ids and values", "p1;A1;Paid\np2;A1;Settled", twice),
+        case("two ids and values", "p1;A1;Paid\np2;A1;Settled", Held("or two steps of one")),
         case("two unknown ids", "p1;A1;Paid\np2;A1;Paid", twice).header("receipt;order;status"),
         case("cancelled", "p1;A1;Paid;@08:00:01\np1;A1;Failed;@08:00:05", Held("a later step"))
             .header(TIMED),
@@ -281,6 +281,87 @@ async fn a_later_step_of_an_earlier_instalment_is_not_the_stuck_one() {
         ),
     ];
     check_all(cases.map(|case| case.header(TIMED).after(Before::EarlierInstalment))).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failure_releases_only_if_the_file_shows_that_its_payment_began_with_the_request() {
+    let (alone, asks_for_time) = (Held("a later step of a payment"), Held("--exported-at"));
+    let step = |name, lines, wanted| {
+        let unpaid = ["Failed", "Expired", "Cancelled", "CaptureFailed", "KO"];
+        let case = case(name, lines, wanted).header("id;order;status;Booking Date (UTC)");
+        case.with("unpaid", unpaid).with("ignore", ["Received"])
+    };
+    let log_of_events = "p0;A1;Expired;@08:05:00\np1;B2;Received;@08:05:00\np1;B2;Paid;@08:06:00";
+    check_all([
+        step("an expiry", "p0;A1;Expired;@08:05:00", alone).undated(),
+        step("an expiry in a fresh file", "p0;A1;Expired;@08:05:00", alone),
+        step("a cancellation", "p0;A1;Cancelled;@08:05:00", alone).undated(),
+        step("a failed capture", "p0;A1;CaptureFailed;@08:05:00", alone).undated(),
+        step("an unknown word", "p0;A1;KO;@08:05:00", asks_for_time).undated(),
+        step("an unknown word in a fresh file", "p0;A1;KO;@08:05:00", Released),
+        step("a refusal", "p1;A1;Failed;@08:00:01", Released).undated(),
+        step("all steps", "p1;A1;Received;@08:00:01\np1;A1;Expired;@08:05:00", Released).undated(),
+        step("begun before", "p0;A1;Received;@07:59:00\np0;A1;Failed;@08:05:00", asks_for_time)
+            .undated(),
+        step("both", "p1;A1;Failed;@08:00:01\np0;A1;Expired;@08:05:00", Released).undated(),
+        step("another key", "p1;A1;Failed;@08:09:00", asks_for_time)
+            .after(Before::OrderDeclinedWithAnotherKey)
+            .undated(),
+        step("its time of creation", "p1;A1;Expired;@08:00:01", Released).header(TIMED).undated(),
+        step("each event's time of creation", log_of_events, alone).header(TIMED).undated(),
+    ])
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_zone_that_is_unknown_or_disputed_must_hold_in_every_reading() {
+    let (asks_for_time, disputed) = (Held("--exported-at"), Held("its zone is unknown"));
+    let cases = [
+        case("unknown", "p0;A1;Failed;@08:05:00;WIB", asks_for_time),
+        case("another zone", "p0;A1;Failed;@08:05:00;KST", asks_for_time),
+        case("later in both zones", "p1;A1;Failed;@17:05:00;KST", Released),
+        case("the same zone", "p1;A1;Failed;@08:05:00;GMT", Released),
+        case("paid in an unknown zone", "p0;A1;Paid;@08:05:00;WIB", disputed),
+        case("paid in another zone", "p0;A1;Paid;@08:05:00;KST", disputed),
+        case("paid later in both zones", "p1;A1;Paid;@17:05:00;KST", Resolved),
+    ];
+    let in_header = case("in the header", "p0;A1;Failed;@08:05:00", asks_for_time)
+        .header("id;order;status;Created (WIB)")
+        .with("time_column", "Created (WIB)");
+    let cases = cases.map(|case| case.header("id;order;status;Created;TimeZone"));
+    let all = cases.into_iter().chain([in_header]);
+    check_all(all.map(|case| case.undated().with("time_zone", "UTC"))).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn steps_with_ids_of_their_own_are_one_payment() {
+    let (undone, unclear) = (Held("a later step of this payment"), Held("or two steps of one"));
+    let joined = [
+        case("captured", "t1;A1;Paid;Authorization;\nt2;A1;Paid;Checkout;t1", Resolved),
+        case("denied", "t1;A1;Paid;Authorization;\nt2;A1;Failed;Checkout;t1", undone),
+        case("denied, not selected", "t1;A1;Paid;Authorization;\nt2;A1;Failed;Checkout;t1", undone)
+            .only("Authorization"),
+        case("only the capture", "t2;A1;Failed;Checkout;t1", Held("beginning is not in the file")),
+        case("two captures", "t1;A1;Paid;Order;\nt2;A1;Paid;Sale;t1\nt3;A1;Paid;Sale;t1", unclear),
+        case("one agreement", "t1;A1;Paid;Sale;b7\nt2;A1;Paid;Sale;b7", Held("paid_twice")),
+        case("a circle", "t1;A1;Paid;Order;t2\nt2;A1;Failed;Sale;t1", undone),
+        case(
+            "a second capture is open",
+            "t1;A1;Pending;Order;\nt2;A1;Failed;Sale;t1\nt3;A1;Pending;Sale;t1",
+            Held("no result yet"),
+        )
+        .with("ignore", ["Pending"]),
+    ];
+    check_all(joined.map(|case| case.header("id;order;status;type;Reference Txn ID"))).await;
+    let both_paid = "t1;A1;Paid;Authorization;1\nt2;A1;Paid;Checkout;1";
+    let without_references = [
+        case("two types", both_paid, Held("--only")),
+        case("one of two types", both_paid, Resolved).only("Checkout"),
+        case("another type fails", "t1;A1;Paid;Authorization;1\nt2;A1;Failed;Checkout;1", undone),
+        case("a capture fails", "t1;A1;Paid;card;1\nt2;A1;capture_failed;card;1", undone)
+            .with("unpaid", ["capture_failed"]),
+    ];
+    check_all(without_references.map(|case| case.header(TYPED))).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -424,4 +505,11 @@ async fn contains_finds_a_name_only_as_a_whole_word_without_a_rival() {
     ];
     check_all(cases.map(|case| case.with("contains", true))).await;
     check_all([case("not chosen", "p1;Order A1;Paid", Held("--contains"))]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_zipped_report_gets_the_advice_to_unpack_it() {
+    let file = zip(&[("Download.CSV".to_owned(), "id,order,status\n".to_owned())]);
+    let response = try_preview(&World::start().await, &file, &json!({})).await;
+    assert!(response.text.contains("Unpack it"), "{}", response.text);
 }

@@ -95,7 +95,7 @@ fn ods(sheets: &[Sheet<'_>]) -> Vec<u8> {
 }
 
 /// An archive of paths and their contents, without compression.
-fn zip(files: &[(String, String)]) -> Vec<u8> {
+pub(super) fn zip(files: &[(String, String)]) -> Vec<u8> {
     let short = |number: usize| u16::try_from(number).unwrap().to_le_bytes();
     let long = |number: usize| u32::try_from(number).unwrap().to_le_bytes();
     let (mut entries, mut directory) = (Vec::new(), Vec::new());

@@ -1,5 +1,6 @@
 //! Signed calls and notifications, against a real listener.
 
+mod agreement;
 mod calls;
 mod notifications;
 mod receiver;

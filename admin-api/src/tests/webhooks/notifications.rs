@@ -215,3 +215,13 @@ async fn a_label_cannot_alert_a_channel_and_the_clients_key_stays_private() {
     );
     assert!(!message.to_string().contains("private-key"), "{message}");
 }
+
+#[tokio::test]
+async fn a_label_is_neither_a_link_nor_shown_backwards() {
+    let fleet = Fleet::start().await;
+    let mut claim = claim("a", OnAmbiguous::Hold, 1);
+    claim.subject.label = "http://127.0.0.2/\u{202e}fdp".to_owned();
+    fleet.end_unknown(claim).await;
+    let text = fleet.messages_after(0, "stuck_keys").await[0]["text"].to_string();
+    assert!(text.contains("http[:]//127.0.0.2/") && !text.contains('\u{202e}'), "{text}");
+}

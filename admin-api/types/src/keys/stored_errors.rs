@@ -28,9 +28,13 @@ pub struct ReplayedError {
     pub status: u16,
     /// How many retries got this status since `first_at_us`.
     pub replays: u64,
-    /// When the first of them came.
+    /// How many requests got this status in a sudden run within the last hour. 0 if there was no run, or if an
+    /// operator has let its keys run again.
+    #[serde(default)]
+    pub run: u64,
+    /// When the first replay came. Without replays, the same as `last_at_us`.
     pub first_at_us: u64,
-    /// When the last of them came.
+    /// When a client last got this status, as a replay or in a run.
     pub last_at_us: u64,
     /// When an operator let such keys run again, if no retry has got the status since.
     pub rerun_at_us: Option<u64>,
@@ -44,7 +48,7 @@ pub struct ReplayedError {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ReplayedErrorList {
-    /// The most frequent first.
+    /// Sudden runs first, then the most frequent.
     pub errors: Vec<ReplayedError>,
     /// Whether the list is full, so that those with the oldest replays may be missing.
     pub is_cut: bool,

@@ -97,6 +97,9 @@ pub struct KeySummary {
     /// Whether the key needs a decision because its rule says `ask`, and this server has no address for the rule.
     #[serde(default)]
     pub ask_address_missing: bool,
+    /// Whether the key's outcome is unknown, and this server has an address at which it can ask about it.
+    #[serde(default)]
+    pub has_ask_address: bool,
     /// Who has proposed a change that waits for a second operator. Lists have it for stuck keys.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proposed_by: Option<String>,

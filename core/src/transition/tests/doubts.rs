@@ -66,6 +66,7 @@ fn only(key: OtherKey) -> OtherKeys {
 const UNDATED: Evidence = Evidence {
     names_key_by: NamedBy::Label,
     line_time: None,
+    payment_began: None,
     exported_at: None,
     is_limited_to_client: false,
     is_limited_to_rule: false,
@@ -75,7 +76,7 @@ const UNDATED: Evidence = Evidence {
 
 const fn line_between(earliest: u64, latest: u64) -> Evidence {
     let range = TimeRange { earliest: StoreTime(earliest), latest: StoreTime(latest) };
-    Evidence { line_time: Some(range), ..UNDATED }
+    Evidence { line_time: Some(range), payment_began: Some(range.earliest), ..UNDATED }
 }
 
 const fn exported_at(at: u64) -> Evidence {
@@ -207,6 +208,27 @@ fn a_release_needs_evidence_that_is_surely_not_older_than_the_attempt() {
     ];
     for (evidence, expected) in table {
         let found = against(&store, Decision::Release, Some(evidence), &OtherKeys::default());
+        assert_eq!(found, expected, "{evidence:?}");
+    }
+}
+
+#[test]
+fn a_late_failure_releases_only_if_nothing_else_can_have_caused_it() {
+    let mut store = held();
+    let began = store.the_record().fence.0;
+    store.pass(HOUR);
+    let late = line_between(store.env.now.0, store.env.now.0);
+    let (alone, declined) = (OtherKeys::default(), only(sibling(&store, Standing::Declined)));
+    let table: [(Evidence, &OtherKeys, &[&str]); 6] = [
+        (late, &alone, &[]),
+        (Evidence { payment_began: Some(StoreTime(began - 1)), ..late }, &alone, &["undated"]),
+        (Evidence { payment_began: None, ..late }, &alone, &["undated"]),
+        (late, &declined, &["undated"]),
+        (Evidence { exported_at: Some(store.env.now), ..late }, &declined, &[]),
+        (Evidence { names_key_by: NamedBy::UpstreamKey, ..late }, &declined, &[]),
+    ];
+    for (evidence, others, expected) in table {
+        let found = against(&store, Decision::Release, Some(evidence), others);
         assert_eq!(found, expected, "{evidence:?}");
     }
 }

@@ -298,7 +298,10 @@ fn no_question_is_sent_while_a_gateway_listens() {
     let (outcome, hangs_up_at) = (unknown(&store).unwrap(), store.env.now.plus(LISTENS));
     assert!(!outcome.may_ask(StoreTime(hangs_up_at.0 - 1)));
     assert!(outcome.may_ask(hangs_up_at));
-    assert_eq!(outcome.give_up_at(), hangs_up_at.plus(PATIENCE_US));
+    let (in_time, overdue) = (hangs_up_at.plus(PATIENCE_US - 1), hangs_up_at.plus(PATIENCE_US));
+    assert!(!outcome.is_overdue(in_time) && outcome.is_overdue(overdue));
+    assert_eq!(outcome.pause_after_question_us(90, in_time), 20 * SECOND);
+    assert_eq!(outcome.pause_after_question_us(90, overdue), 60 * SECOND);
 }
 
 #[test]

@@ -20,8 +20,8 @@ pub(crate) fn page(app: App) -> AnyView {
     view! {
         {status::top(app, poll, "Stored errors")}
         <p class="lead">
-            "Errors and redirects that retries got again in the last day. That is right for a declined \
-             payment. If a bad deploy or a login page caused them, fix the cause and let them run again."
+            "Errors and redirects that retries got again in the last day, and sudden runs of one error. \
+             A replay is right for a declined payment. If a bad deploy or a login page caused them, fix the cause and let them run again."
         </p>
         {page::content(poll, parts::failed, move || known(app, dialog, list))}
         {dialog.view(poll)}
@@ -55,16 +55,23 @@ fn table(
         let rows = names.get().into_iter().map(|name| row(app, dialog, errors, &name));
         rows.collect_view()
     });
-    let heads = ["Rule", "Status", "Replays", "Last replay", "Action"];
+    let heads = ["Rule", "Status", "Replays", "In a run", "Last seen", "Action"];
     let cut = part(list, |list| {
         let text = "The list is full. Errors with older replays may be missing.";
         list.is_cut.then(|| view! { <p class="faint">{text}</p> })
     });
-    view! { {parts::table("stored-errors", "Stored errors", &heads, 2..3, rows)}{cut} }.into_any()
+    view! { {parts::table("stored-errors", "Stored errors", &heads, 2..4, rows)}{cut} }.into_any()
 }
 
 fn without_numbers(error: &ReplayedError) -> ReplayedError {
-    ReplayedError { replays: 0, first_at_us: 0, last_at_us: 0, rerun_at_us: None, ..error.clone() }
+    ReplayedError {
+        replays: 0,
+        run: 0,
+        first_at_us: 0,
+        last_at_us: 0,
+        rerun_at_us: None,
+        ..error.clone()
+    }
 }
 
 fn sorted_without_numbers(errors: &[ReplayedError]) -> Vec<ReplayedError> {
@@ -93,7 +100,8 @@ fn row(
             .map(|at_us| view! { ". Allowed to run again "{parts::ago(app, at_us)} }.into_any());
         Some(view! {
             {parts::cell("Replays", count(error.replays))}
-            <td data-label="Last replay">{parts::ago(app, error.last_at_us)}{rerun}</td>
+            {parts::cell("In a run", count(error.run))}
+            <td data-label="Last seen">{parts::ago(app, error.last_at_us)}{rerun}</td>
         })
     });
     view! {

@@ -51,6 +51,11 @@ impl Overrides {
         }
     }
 
+    /// Drops the doubts that the server has named later, because all are about to be loaded again.
+    pub fn forget_late(&mut self) {
+        self.late.clear();
+    }
+
     /// Whether you have ticked `doubt`.
     #[must_use]
     pub fn is_ticked(&self, doubt: &Doubt) -> bool {

@@ -3,5 +3,6 @@
 pub mod commands;
 pub mod doubts;
 pub mod questions;
+pub mod remedies;
 pub mod selection;
 pub mod tool_links;

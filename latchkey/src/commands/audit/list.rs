@@ -23,6 +23,7 @@ pub(super) fn run(arguments: &AuditArguments) -> Result<(), Failure> {
     let client = Client::new(&arguments.server)?;
     let query = AuditQuery {
         actor: arguments.actor.clone(),
+        people: arguments.people.then_some(true),
         action: arguments.action,
         subject: arguments.subject.clone(),
         from: arguments.days.from.clone(),

@@ -24,6 +24,10 @@ pub struct AuditArguments {
     #[arg(long, value_name = "NAME")]
     pub actor: Option<String>,
 
+    /// Only people's decisions, without the answers of services, expiries, sign-ins and reads
+    #[arg(long)]
+    pub people: bool,
+
     /// Only this action
     #[arg(long, value_name = "ACTION", value_parser = named::<Action>())]
     pub action: Option<Action>,

@@ -189,3 +189,17 @@ fn not_found(name: &str) -> Failure {
         text::shown(name)
     ))
 }
+
+/// The same as [`selected`], but filters also find the keys that the server asks the service about.
+pub(super) fn selected_or_asked_about(
+    client: &Client,
+    which: &Which,
+) -> Result<(Vec<KeySummary>, u64), Failure> {
+    let (mut keys, now_us) = selected(client, which)?;
+    if which.keys.is_empty() && which.deprecated.client_key.is_none() {
+        keys.extend(
+            all(client, KeyQuery { asking: Some(true), ..query(&which.filters) })?.body.keys,
+        );
+    }
+    Ok((keys, now_us))
+}

@@ -4,6 +4,7 @@
 //! only if it is still as it was shown.
 
 mod approve;
+mod ask;
 mod change;
 mod delete;
 mod deprecated;
@@ -58,6 +59,13 @@ pub enum KeysCommand {
     #[command(after_long_help = settlements::HELP)]
     Settle(Box<settlements::SettleArguments>),
 
+    /// Ask the service about keys again, at once
+    ///
+    /// For rules with `on_ambiguous: ask`, for example after you have repaired the service's endpoint. Name
+    /// keys, or select them with --rule, --cause and other filters. `keys show` has the answers.
+    #[command(after_long_help = SERVER_HELP)]
+    Ask(Box<ask::AskArguments>),
+
     /// Keep stuck keys from expiring while you find out what happened
     ///
     /// Name keys, or select stuck ones with --rule, --cause and other filters. Once a key has expired, its
@@ -109,6 +117,7 @@ pub(crate) fn run(command: &KeysCommand) -> Result<(), Failure> {
         KeysCommand::Release(arguments) => release::run(arguments),
         KeysCommand::Resolve(arguments) => resolve::run(arguments),
         KeysCommand::Settle(arguments) => settlements::run(arguments),
+        KeysCommand::Ask(arguments) => ask::run(arguments),
         KeysCommand::Keep(arguments) => keep::run(arguments),
         KeysCommand::Delete(arguments) => delete::run(arguments),
         KeysCommand::Reopen(arguments) => reopen::run(arguments),

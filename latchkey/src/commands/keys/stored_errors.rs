@@ -69,7 +69,7 @@ pub(super) fn list(watched: &Watched) -> Result<(), Failure> {
 }
 
 fn print_list(ReplayedErrorList { errors, is_cut }: ReplayedErrorList) {
-    let heads = ["NAMESPACE", "RULE", "STATUS", "REPLAYS", "FIRST", "LAST", "RERUN"];
+    let heads = ["NAMESPACE", "RULE", "STATUS", "REPLAYS", "FIRST", "LAST", "RERUN", "IN A RUN"];
     let mut table = Table::new(&heads);
     for error in errors {
         table.add([
@@ -80,6 +80,7 @@ fn print_list(ReplayedErrorList { errors, is_cut }: ReplayedErrorList) {
             text::time(error.first_at_us),
             text::time(error.last_at_us),
             error.rerun_at_us.map(text::time).unwrap_or_default(),
+            error.run.to_string(),
         ]);
     }
     table.print("No stored error was replayed in the last day.\n");

@@ -12,7 +12,12 @@ use super::failure::Failure;
 const BODY_BYTES_MAX: u64 = 2 << 20;
 
 pub(crate) fn read_body_file(path: &Path) -> Result<String, Failure> {
-    let wrong = |why: String| Failure::Usage(format!("--body-file {}: {why}.", path.display()));
+    read_text_file("--body-file", path)
+}
+
+/// Reads the file that `flag` names.
+pub(crate) fn read_text_file(flag: &str, path: &Path) -> Result<String, Failure> {
+    let wrong = |why: String| Failure::Usage(format!("{flag} {}: {why}.", path.display()));
     let mut body = String::new();
     let read = File::open(path)
         .and_then(|file| file.take(BODY_BYTES_MAX + 1).read_to_string(&mut body))

@@ -57,15 +57,16 @@ pub(crate) fn reason(arguments: &ChangeArguments) -> Result<String, Failure> {
 
 /// Asks whether to continue.
 pub(crate) fn confirm(arguments: &ChangeArguments) -> Result<(), Failure> {
-    if arguments.yes {
-        return Ok(());
-    }
-    print_aside("Continue? [y/N] ");
-    let answer = line()?;
-    if ["y", "yes"].contains(&answer.trim().to_ascii_lowercase().as_str()) {
+    if arguments.yes || agrees()? {
         return Ok(());
     }
     Err(Failure::NotDone("Nothing was changed.".to_owned()))
+}
+
+/// Whether the person at the terminal wants to continue.
+pub(crate) fn agrees() -> Result<bool, Failure> {
+    print_aside("Continue? [y/N] ");
+    Ok(["y", "yes"].contains(&line()?.trim().to_ascii_lowercase().as_str()))
 }
 
 /// Checks a reason as the server does, so that you don't confirm what it then rejects.

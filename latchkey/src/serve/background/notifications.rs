@@ -8,8 +8,8 @@ use tokio::time::timeout;
 use super::context::Context;
 use super::runner::{ErrorKind, Task, TaskError};
 
-/// The time limit for one run, if the store hangs. Five calls can take 10 s each.
-const RUN_TIMEOUT: Duration = Duration::from_secs(90);
+/// The time limit for one run, if the store hangs. A call for each kind of message can take 10 s.
+const RUN_TIMEOUT: Duration = Duration::from_secs(180);
 
 pub(super) struct SendNotifications {
     notifier: Notifier,

@@ -87,6 +87,10 @@ pub(super) const QUESTIONS: Family = counter(
     "latchkey_questions_total",
     "Questions that this server has sent to services, by rule and answer: `done`, `not_done`, `still_working` or `no_answer`.",
 );
+pub(super) const ASK_ADDRESS_FAILING: Family = gauge(
+    "latchkey_ask_address_failing",
+    "1 if the rule's address for questions has given no valid answer for a minute.",
+);
 pub(super) const DUPLICATES: Family =
     counter("latchkey_duplicates_total", "Requests that may have run twice, by rule.");
 pub(super) const HELD_KEYS: Family =

@@ -153,6 +153,10 @@ impl Metrics {
             let labels = [("rule", asked.rule.as_str()), ("answer", asked.answer.name())];
             text.sample(&families::QUESTIONS, &labels, asked.count);
         }
+        text.family(&families::ASK_ADDRESS_FAILING);
+        for (rule, is_failing) in self.admin.iter().flat_map(AdminPlane::failing_addresses) {
+            text.sample(&families::ASK_ADDRESS_FAILING, &[("rule", &rule)], u64::from(is_failing));
+        }
         text.family(&families::DUPLICATES);
         for (rule, counts) in &rules {
             text.sample(&families::DUPLICATES, &[("rule", rule)], counts.duplicates);

@@ -121,6 +121,9 @@ CASES = {
     "the service fails": Case(
         [("service_fails", 30)], {"ManyKeysHeld": (3, 16), "KeysHeld": (6, 1)},
         says={"KeysHeld": "are payments (15), refunds (5). Their"}, rules=("payments", "refunds")),
+    "questions get no valid answer": Case(
+        [("questions_unanswered", 20)], {"QuestionsUnanswered": (1, 1)}, healthy="asking",
+        says={"QuestionsUnanswered": "of the rule asking has"}),
     "a key is out of attempts": Case(
         [("out_of_attempts", 20)], {"KeysOutOfAttempts": (6, 1)}, weekend="KeysOutOfAttempts"),
     "a held key expires": Case(

@@ -23,6 +23,7 @@ METRICS = re.compile(r"latchkey_(?!store_duration)|envoy_server_(live|days)|envo
 RULES = {
     "payments": {},
     "refunds": {},
+    "asking": {"on_ambiguous": "ask", "held_ttl_s": 86400},
     "passing": {"on_state_failure": "pass"},
     "repeating": {"on_ambiguous": "reexecute"},
     "single": {"on_ambiguous": "reexecute", "retry": {"attempts_max": 1}},

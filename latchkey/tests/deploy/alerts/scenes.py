@@ -117,6 +117,18 @@ def attempts(lab):
 
 
 @group
+def questions(lab):
+    # The service answers each question with an empty 200.
+    address = f"http://127.0.0.1:{lab.service.server_port}/questions"
+    lab.start_server(LATCHKEY_ASK=f"asking={address}", LATCHKEY_WEBHOOK_SECRET="whsec_" + "A" * 32)
+    lab.start_gateway()
+    lab.record("asking", lab.traffic)
+    lab.pay(1, "/asking", "fail")
+    lab.server.wait_for('latchkey_ask_address_failing{rule="asking"}')
+    lab.record("questions_unanswered", lab.traffic)
+
+
+@group
 def gateways(lab):
     lab.start_server(), lab.start_gateway(lab.envoy_config(has_filter=False))
     lab.record("no_filter", lambda: lab.pay(20))

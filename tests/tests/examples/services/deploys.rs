@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use hyper::Method;
+use latchkey_harness::sizes::size;
 use latchkey_tests::client::Request;
 use latchkey_tests::payments::WEBHOOK_SECRET;
 use latchkey_tests::ports;
@@ -29,7 +30,9 @@ use super::{EXAMPLES, SCRIPTS};
 /// A new payment begins this often, also while others wait.
 const PACE: Duration = Duration::from_millis(200);
 
-const MAINTENANCE: Duration = Duration::from_secs(5);
+/// While one of these files exists, the service or nginx answers everything with 503.
+const SERVICE_MAINTENANCE: &str = "maintenance";
+const PROXY_MAINTENANCE: &str = "proxy-maintenance";
 
 /// `deploys.py` lets these orders hang, so that `kill -9` meets a payment on each side of its commit.
 const KILLED_ORDERS: [&str; 2] = ["killed-before-commit", "killed-after-commit"];
@@ -121,6 +124,7 @@ async fn wait_for_service(address: SocketAddr) -> anyhow::Result<()> {
 fn start_nginx(program: &Path, address: SocketAddr, service: &Gunicorn) -> anyhow::Result<Process> {
     let configuration = include_str!("nginx.conf")
         .replace("NGINX_ADDRESS", &address.to_string())
+        .replace("MAINTENANCE_FILE", &service.folder.join(PROXY_MAINTENANCE).to_string_lossy())
         .replace("SERVICE_ADDRESS", &service.address.to_string());
     std::fs::write(service.folder.join("nginx.conf"), configuration)?;
     let mut command = Command::new(program);
@@ -150,7 +154,11 @@ async fn pay_until_stopped(
 }
 
 /// Returns the receipts of all clients.
-async fn deploy(gunicorn: &mut Gunicorn, gateway: SocketAddr) -> anyhow::Result<Vec<Receipt>> {
+async fn deploy(
+    gunicorn: &mut Gunicorn,
+    gateway: SocketAddr,
+    maintenance: &str,
+) -> anyhow::Result<Vec<Receipt>> {
     let (stop, stopped) = oneshot::channel();
     let clients = tokio::spawn(pay_until_stopped(gateway, stopped));
     for _ in 0..2 {
@@ -169,17 +177,19 @@ async fn deploy(gunicorn: &mut Gunicorn, gateway: SocketAddr) -> anyhow::Result<
     gunicorn.start_again().await?;
 
     gunicorn.wait_for_payments().await?;
-    let maintenance = gunicorn.folder.join("maintenance");
+    let maintenance = gunicorn.folder.join(maintenance);
     std::fs::write(&maintenance, "")?;
-    sleep(MAINTENANCE).await;
+    sleep(Duration::from_secs(size(5, 120))).await;
     std::fs::remove_file(&maintenance)?;
 
     drop(stop);
     clients.await?.into_iter().chain(killed.join_all().await).collect()
 }
 
-/// Gateway and server both reach the service at `upstream`.
-async fn check_deploys(mut gunicorn: Gunicorn, upstream: SocketAddr) {
+/// The gateway reaches the service at `upstream`, and the server at `asked`.
+async fn check_deploys(mut gunicorn: Gunicorn, upstream: SocketAddr, asked: SocketAddr) {
+    let has_proxy = upstream != gunicorn.address;
+    let maintenance = if has_proxy { PROXY_MAINTENANCE } else { SERVICE_MAINTENANCE };
     let change = |setup: &mut Setup| {
         let rule = setup.rule("orders");
         rule["on_ambiguous"] = json!("ask");
@@ -188,10 +198,10 @@ async fn check_deploys(mut gunicorn: Gunicorn, upstream: SocketAddr) {
         rule["retry"] = json!({});
         add_route(setup, "shop", upstream)
     };
-    let options = options_with(StoreKind::Sqlite, vec![ask_flag("orders", upstream)]);
+    let options = options_with(StoreKind::Sqlite, vec![ask_flag("orders", asked)]);
     Stage::prove_with(options, change, async |stage| {
         wait_for_service(upstream).await.with_context(|| gunicorn.process.log_end())?;
-        let receipts = deploy(&mut gunicorn, stage.gateway()).await;
+        let receipts = deploy(&mut gunicorn, stage.gateway(), maintenance).await;
         let receipts = receipts.with_context(|| gunicorn.process.log_end())?;
         let longest = receipts.iter().map(|receipt| receipt.waited).max().unwrap_or_default();
         println!("{} orders. The longest wait for a result was {longest:.1?}", receipts.len());
@@ -212,7 +222,7 @@ async fn check_deploys(mut gunicorn: Gunicorn, upstream: SocketAddr) {
 async fn deploys_of_gunicorn_leave_no_key_for_a_person() -> anyhow::Result<()> {
     let gunicorn = Gunicorn::start()?;
     let address = gunicorn.address;
-    check_deploys(gunicorn, address).await;
+    check_deploys(gunicorn, address, address).await;
     Ok(())
 }
 
@@ -221,6 +231,18 @@ async fn deploys_behind_nginx_leave_no_key_for_a_person() -> anyhow::Result<()> 
     let Some(program) = fetched_or_skip("nginx", "deploys behind nginx") else { return Ok(()) };
     let (gunicorn, address) = (Gunicorn::start()?, ports::free()?);
     let _nginx = start_nginx(&program, address, &gunicorn)?;
-    check_deploys(gunicorn, address).await;
+    check_deploys(gunicorn, address, address).await;
+    Ok(())
+}
+
+/// During the maintenance, each retry gets 503 and then `not_done`.
+#[tokio::test(flavor = "multi_thread")]
+async fn deploys_behind_nginx_leave_no_key_for_a_person_if_questions_pass_it_by()
+-> anyhow::Result<()> {
+    let Some(program) = fetched_or_skip("nginx", "deploys behind nginx") else { return Ok(()) };
+    let (gunicorn, address) = (Gunicorn::start()?, ports::free()?);
+    let _nginx = start_nginx(&program, address, &gunicorn)?;
+    let asked = gunicorn.address;
+    check_deploys(gunicorn, address, asked).await;
     Ok(())
 }

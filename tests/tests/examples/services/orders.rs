@@ -49,9 +49,9 @@ const SERVICES: [(&str, Program, Database); 11] = [
     ("rust_postgres", Program::Rust, READ_COMMITTED),
 ];
 
-struct Service {
+pub(super) struct Service {
     name: &'static str,
-    address: SocketAddr,
+    pub(super) address: SocketAddr,
     database: String,
     command: Command,
     folder: PathBuf,
@@ -59,7 +59,7 @@ struct Service {
 }
 
 impl Service {
-    async fn new(
+    pub(super) async fn new(
         name: &'static str,
         database: Database,
         command: impl FnOnce(u16, &str) -> anyhow::Result<Command>,
@@ -76,7 +76,7 @@ impl Service {
         Process::start(self.name, &mut self.command, &self.folder, &self.watchdog)
     }
 
-    async fn start(&mut self) -> anyhow::Result<Process> {
+    pub(super) async fn start(&mut self) -> anyhow::Result<Process> {
         let mut process = self.spawn()?;
         until("the service listens", async || {
             process.check_alive()?;
@@ -102,7 +102,7 @@ impl Service {
     }
 
     /// The order and the id of each payment.
-    async fn payments(&self) -> anyhow::Result<Vec<(String, String)>> {
+    pub(super) async fn payments(&self) -> anyhow::Result<Vec<(String, String)>> {
         let sql = "SELECT order_id, id FROM payments";
         if self.database.starts_with("postgres://") {
             let mut database = sqlx::PgConnection::connect(&self.database).await?;

@@ -2,10 +2,12 @@
 
 use std::fs::File;
 use std::process::Command;
+use std::time::Duration;
 
 use axum::http::StatusCode;
 use axum::{Json, Router};
-use latchkey_inbox::{Attempt, Error, Inbox, POSTGRES_TABLES, SQLITE_TABLES};
+use latchkey_inbox::{Attempt, Error, Inbox, POSTGRES_TABLES, QuestionSettings, SQLITE_TABLES};
+use latchkey_tests::payments::WEBHOOK_SECRET;
 use serde_json::{Value, json};
 use sqlx::{PgPool, SqlitePool};
 
@@ -24,6 +26,15 @@ fn is_due(fault: &str, order: &str) -> bool {
     order.ends_with(fault) && File::create_new(order).is_ok()
 }
 
+fn created(id: &str) -> (StatusCode, Json<Value>) {
+    (StatusCode::CREATED, Json(json!({ "id": id })))
+}
+
+fn question_settings() -> anyhow::Result<QuestionSettings> {
+    let retention = Duration::from_secs(24 * 60 * 60);
+    Ok(QuestionSettings { secret: WEBHOOK_SECRET.parse()?, retention, older_steps: &[] })
+}
+
 /// A macro, because a function would repeat all bounds of [`Inbox`].
 macro_rules! shop {
     ($pool:expr, $tables:expr) => {{
@@ -33,7 +44,9 @@ macro_rules! shop {
             sqlx::raw_sql(PAYMENTS).execute(&pool).await?;
         }
         let inbox = Inbox::new(pool);
-        Router::new().fallback(move |attempt: Attempt, Json(body): Json<Value>| async move {
+        let questions = inbox.questions_route(question_settings()?, |id: String, _| created(&id));
+        let routes = Router::new().route("/latchkey/questions", questions);
+        routes.fallback(move |attempt: Attempt, Json(body): Json<Value>| async move {
             let order = body["order"].as_str().unwrap_or_default();
             let id = inbox.once(&attempt, async |tx| {
                 let id = attempt.fence.to_string();
@@ -45,7 +58,7 @@ macro_rules! shop {
             if is_due("crash", order) {
                 std::process::exit(9);
             }
-            Ok::<_, Error>((StatusCode::CREATED, Json(json!({ "id": id }))))
+            Ok::<_, Error>(created(&id))
         })
     }};
 }

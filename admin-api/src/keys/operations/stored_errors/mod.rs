@@ -47,7 +47,7 @@ const RERUN_BYTES_MAX: u32 = 512 << 10;
 
 /// List replayed errors
 ///
-/// The stored errors and redirects that retries got in the last day, by rule and status.
+/// The stored errors and redirects that retries got in the last day, and sudden runs of errors, by rule and status.
 #[utoipa::path(
     get, path = "/stored-errors", operation_id = "list_stored_errors", tag = "keys",
     responses((status = 200, body = ReplayedErrorList), ApiError),
@@ -71,24 +71,28 @@ pub(crate) async fn recent(admin: &Admin, scope: &Scope) -> ApiResult<Vec<Replay
 async fn replayed(admin: &Admin, scope: &Scope) -> ApiResult<ReplayedErrorList> {
     let groups = admin.endpoint.replayed_errors().read(&admin.driver).await?;
     let is_cut = groups.len() >= GROUPS_MAX;
+    let since_us = admin.driver.moment().now.0.saturating_sub(RECENT_US);
     let mut errors = Vec::new();
     for group in groups {
-        if group.count == 0 || !scope.has(&group.namespace) {
+        if (group.count == 0 && group.run == 0) || !scope.has(&group.namespace) {
             continue;
         }
+        let last_at_us = group.last_at_us.max(group.run_at_us);
+        let is_run_open = group.run_at_us > group.rerun_at_us.max(since_us);
         errors.push(ReplayedError {
             namespace: group.namespace,
             rule: group.rule,
             status: group.status,
             replays: group.count,
-            first_at_us: group.first_at_us,
-            last_at_us: group.last_at_us,
-            rerun_at_us: (group.rerun_at_us > group.last_at_us).then_some(group.rerun_at_us),
+            run: if is_run_open { group.run } else { 0 },
+            first_at_us: if group.count == 0 { last_at_us } else { group.first_at_us },
+            last_at_us,
+            rerun_at_us: (group.rerun_at_us > last_at_us).then_some(group.rerun_at_us),
             can_rerun: can_qualify(group.status),
             needs_location: needs_location(group.status),
         });
     }
-    errors.sort_by_key(|error| Reverse((error.replays, error.last_at_us)));
+    errors.sort_by_key(|error| Reverse((error.run, error.replays, error.last_at_us)));
     Ok(ReplayedErrorList { errors, is_cut })
 }
 

@@ -117,7 +117,7 @@ impl WrittenTime {
             ],
             clock: time.time(),
             precision,
-            zone: "UTC".to_owned(),
+            zone: "Z".to_owned(),
         })
     }
 

@@ -3,6 +3,8 @@
 //! Nothing here is guessed in the line's favour. Whatever a cell leaves open, such as the zone or the
 //! order of day and month, widens the range in which its time can lie.
 
+use std::collections::HashMap;
+
 use jiff::Timestamp;
 use latchkey_api::settlements::{EXPORTED_NOW, SettleChoices, TimeColumn};
 use latchkey_core::doubt::TimeRange;
@@ -99,10 +101,19 @@ pub(crate) struct LineTimes {
     zone_column: Option<usize>,
     /// As in `Created date (UTC)`.
     header_zone: Option<Zone>,
+    /// Whether the column's name seems to have a zone that is not known.
+    has_unknown_header_zone: bool,
     chosen_zone: Option<Zone>,
     /// The orders in which all dates of the column are valid.
     orders: Vec<DateOrder>,
     now: StoreTime,
+}
+
+/// The zones in which a line's time may be written.
+struct LineZone {
+    zone: Zone,
+    /// Whether the file names a zone that is not known, or that is not the chosen one.
+    is_disputed: bool,
 }
 
 impl LineTimes {
@@ -146,6 +157,8 @@ impl LineTimes {
             dates_only_payments: is_guess && has_word(&table.columns[date_column], &PAYMENT_WORDS),
             clock_column,
             zone_column,
+            has_unknown_header_zone: header_zone.is_none()
+                && Zone::may_be_in_header(&table.columns[date_column], is_known_word),
             header_zone,
             chosen_zone,
             orders,
@@ -156,14 +169,33 @@ impl LineTimes {
     /// When `line` can have been written. `None` if it has no time, or one in the future.
     pub(crate) fn range(&self, line: &Line) -> Option<TimeRange> {
         let written = self.written(line)?;
-        let zone = self.zone(line, &written);
-        let mut range: Option<TimeRange> = None;
-        for reading in readings(&written, &self.orders, &zone) {
-            if reading.earliest <= self.now {
-                range = Some(range.map_or(reading, |so_far| union(so_far, reading)));
-            }
-        }
-        range
+        self.range_in(&self.zone(line, &written).zone, &written)
+    }
+
+    /// If the zone of `line` is disputed, its time in the zone that makes it earliest.
+    pub(crate) fn earliest_disputed_reading(&self, line: &Line) -> Option<TimeRange> {
+        let written = self.written(line)?;
+        let LineZone { zone, is_disputed } = self.zone(line, &written);
+        let ranges = zone.each().filter_map(|zone| self.range_in(&zone, &written));
+        ranges.min_by_key(|range| range.latest).filter(|_| is_disputed)
+    }
+
+    fn range_in(&self, zone: &Zone, written: &WrittenTime) -> Option<TimeRange> {
+        let readings = readings(written, &self.orders, zone).into_iter();
+        readings.filter(|reading| reading.earliest <= self.now).reduce(union)
+    }
+
+    /// Whether each line has the time at which its payment was created. In a log of events, a column with such a
+    /// name has several times for one id.
+    pub(crate) fn are_creation_times(&self, table: &Table, id_column: Option<usize>) -> bool {
+        let mut time_by_id = HashMap::new();
+        let mut has_one_time = |line: &Line| {
+            let id = id_column.map_or("", |column| line.cell(column)).to_owned();
+            let time = self.text(line);
+            id.is_empty() || *time_by_id.entry(id).or_insert_with(|| time.clone()) == time
+        };
+        has_word(&table.columns[self.date_column], &CREATION_WORDS)
+            && table.lines.iter().all(&mut has_one_time)
     }
 
     /// Whether `line` has something in the place of its time that is not understood.
@@ -179,7 +211,7 @@ impl LineTimes {
 
     /// Whether `line` has a time whose zone is not known.
     pub(crate) fn lacks_zone(&self, line: &Line) -> bool {
-        self.written(line).is_some_and(|written| self.zone(line, &written).is_ambiguous())
+        self.written(line).is_some_and(|written| self.zone(line, &written).zone.is_ambiguous())
     }
 
     /// The time of `line`, as the file has it.
@@ -218,19 +250,33 @@ impl LineTimes {
         WrittenTime::parse(&format!("{day} {clock}")).or_else(|| WrittenTime::parse(date))
     }
 
-    /// What the file says comes first. Your choice only settles what the file leaves open.
-    fn zone(&self, line: &Line, written: &WrittenTime) -> Zone {
+    /// Your choice settles what the file leaves open. Against a zone that the file names, it is only a second opinion.
+    fn zone(&self, line: &Line, written: &WrittenTime) -> LineZone {
+        let clear = |zone| LineZone { zone, is_disputed: false };
         let in_column = self.zone_column.map_or("", |column| line.cell(column));
-        let named = if written.zone.is_empty() {
-            self.header_zone.clone().or_else(|| Zone::parse(in_column))
-        } else {
+        let named = if !written.zone.is_empty() {
             Zone::parse(&written.zone)
+        } else if self.header_zone.is_some() {
+            self.header_zone.clone()
+        } else if in_column.contains(char::is_alphanumeric) || self.has_unknown_header_zone {
+            Zone::parse(in_column)
+        } else {
+            return clear(self.chosen_zone.clone().unwrap_or_else(Zone::anywhere));
         };
-        match (named, &self.chosen_zone) {
-            (Some(named), Some(chosen)) => named.narrowed_to(chosen),
-            (Some(named), None) => named,
-            (None, Some(chosen)) => chosen.clone(),
-            (None, None) => Zone::anywhere(),
+        let Some(named) = named else {
+            return LineZone { zone: Zone::anywhere(), is_disputed: true };
+        };
+        // `Z` and `+01:00` are a part of the time, and nobody mistakes them.
+        let is_offset = written.zone.starts_with(['Z', '+', '-']);
+        let Some(chosen) = self.chosen_zone.as_ref().filter(|_| !is_offset) else {
+            return clear(named);
+        };
+        let named = named.narrowed_to(chosen);
+        let mut days = self.orders.iter().filter_map(|it| written.first_and_last_moment(*it));
+        if days.any(|(wall, _)| named.agrees_with(chosen, wall)) {
+            clear(named)
+        } else {
+            LineZone { zone: named.or(chosen), is_disputed: true }
         }
     }
 }
@@ -339,9 +385,7 @@ fn possible_orders(table: &Table, column: usize) -> Vec<DateOrder> {
 fn guess_column(table: &Table) -> Option<usize> {
     let (mut first_neutral, mut first_of_payment, mut first_unreadable) = (None, None, None);
     for (column, name) in table.columns.iter().enumerate() {
-        let known = [&CREATION_WORDS[..], &NEUTRAL_WORDS[..], &PAYMENT_WORDS[..]];
-        let is_known = |word: &str| known.iter().any(|list| list.contains(&word));
-        if !words(&plain(without_brackets(name))).all(is_known) {
+        if !words(&plain(without_brackets(name))).all(is_known_word) {
             continue;
         }
         if !has_times(table, column) {
@@ -358,6 +402,11 @@ fn guess_column(table: &Table) -> Option<usize> {
         }
     }
     first_neutral.or(first_of_payment).or(first_unreadable)
+}
+
+fn is_known_word(word: &str) -> bool {
+    let known = [&CREATION_WORDS[..], &NEUTRAL_WORDS[..], &PAYMENT_WORDS[..]];
+    known.iter().any(|list| list.contains(&word))
 }
 
 fn has_word(column_name: &str, wanted: &[&str]) -> bool {

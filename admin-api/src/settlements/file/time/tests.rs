@@ -84,12 +84,16 @@ fn other_lines_and_the_calendar_can_prove_the_order_of_day_and_month() {
 }
 
 #[test]
-fn a_chosen_zone_settles_only_what_the_file_leaves_open() {
+fn a_chosen_zone_settles_what_the_file_leaves_open_and_is_a_second_opinion_otherwise() {
     for (line, wanted) in [
         ("2026-12-24 05:30:15", "2026-12-24T13:30:15Z"),
         ("2026-12-24 05:30:15 PST", "2026-12-24T13:30:15Z"),
-        ("2026-12-24 13:30:15 UTC", "2026-12-24T13:30:15Z"),
-        ("2026-12-24 13:30:15 IST", "2026-12-24T08:00:15Z..2026-12-24T13:30:15Z"),
+        ("2026-07-01 06:30:15 PDT", "2026-07-01T13:30:15Z"),
+        ("2026-12-24T13:30:15Z", "2026-12-24T13:30:15Z"),
+        ("1798119015", "2026-12-24T13:30:15Z"),
+        ("2026-12-24 13:30:15 UTC", "2026-12-24T13:30:15Z..2026-12-24T21:30:15Z"),
+        ("2026-12-24 13:30:15 IST", "2026-12-24T08:00:15Z..2026-12-24T21:30:15Z"),
+        ("2026-12-24 13:30:15 WIB", "2026-12-23T23:30:15Z..2026-12-25T01:30:15Z"),
     ] {
         assert_eq!(first_range("created", &[line], "America/Los_Angeles"), wanted, "{line}");
     }

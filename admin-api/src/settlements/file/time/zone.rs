@@ -9,7 +9,7 @@ use latchkey_core::time::StoreTime;
 ///
 /// People write `CET` in summer too, so such a name has its region next to its offset. Square uses
 /// the long names.
-const NAMES: [(&str, &[&str]); 29] = [
+const NAMES: [(&str, &[&str]); 33] = [
     ("z", &["UTC"]),
     ("gmt", &["UTC"]),
     ("wet", &["UTC", "Europe/Lisbon"]),
@@ -26,6 +26,10 @@ const NAMES: [(&str, &[&str]); 29] = [
     ("mdt", &["-06:00"]),
     ("pdt", &["-07:00"]),
     ("jst", &["+09:00"]),
+    ("kst", &["+09:00"]),
+    ("brt", &["-03:00"]),
+    ("nzst", &["+12:00", "Pacific/Auckland"]),
+    ("nzdt", &["+13:00"]),
     ("hkt", &["+08:00"]),
     ("sgt", &["+08:00"]),
     ("aest", &["+10:00", "Australia/Sydney"]),
@@ -69,6 +73,30 @@ impl Zone {
             Some((_, in_brackets)) => Self::parse(in_brackets.strip_suffix(')')?),
             None => Self::parse(name.rsplit_once([' ', '_'])?.1),
         }
+    }
+
+    /// Whether a column's name ends with what may be a zone, as `Created (WIB)` and `created_wib` do.
+    pub(super) fn may_be_in_header(name: &str, is_known_word: impl Fn(&str) -> bool) -> bool {
+        let last_word = name.rsplit_once([' ', '_']).map_or("", |(_, word)| word);
+        let is_short = (3..=4).contains(&last_word.len())
+            && last_word.bytes().all(|it| it.is_ascii_alphabetic());
+        name.ends_with(')') || (is_short && !is_known_word(&last_word.to_lowercase()))
+    }
+
+    /// Whether a clock in one of these zones can show `wall` at the same moment as one in `other`.
+    pub(super) fn agrees_with(&self, other: &Self, wall: DateTime) -> bool {
+        self.each().any(|own| other.each().any(|other| own.earliest(wall) == other.earliest(wall)))
+    }
+
+    /// All that this or `other` can mean.
+    pub(super) fn or(mut self, other: &Self) -> Self {
+        self.0.extend(other.0.iter().cloned());
+        self
+    }
+
+    /// Each zone that it can mean.
+    pub(super) fn each(&self) -> impl Iterator<Item = Self> {
+        self.0.iter().map(|zone| Self(vec![zone.clone()]))
     }
 
     /// Whether it can mean different parts of the world, as `PST` does.

@@ -26,7 +26,9 @@ use crate::app::widgets::{dialog, fields, parts};
 use crate::logic::actions::{Task, may_run_twice};
 use crate::logic::failure::Failure;
 use crate::logic::keys::doubts::Overrides;
+use crate::logic::keys::remedies::Remedy;
 use crate::logic::words;
+pub(crate) use overrides::remedy_buttons;
 pub(crate) use supplied::{Supplied, fields as supplied_fields};
 
 /// What the dialog is about.
@@ -99,6 +101,28 @@ impl Acting {
         if self.open_for(Task::Decide(action), vec![detail.summary.clone()]) {
             self.overrides.set(Overrides::new(detail.doubts.clone()));
         }
+    }
+
+    /// Does what a doubt on the page of a key suggests.
+    pub(crate) fn take_remedy(self, remedy: Remedy, detail: &KeyDetail) {
+        match remedy.status() {
+            Some(status) => {
+                self.ask_about(KeyAction::Resolve, detail);
+                self.supplied.reset(&status.to_string());
+            }
+            None => self.done.update(|done| *done += 1),
+        }
+    }
+
+    /// The same in the open dialog.
+    fn switch_to_remedy(self, remedy: Remedy) {
+        if let Some(status) = remedy.status() {
+            self.supplied.reset(&status.to_string());
+            self.proposal.set(None);
+            self.task.set(Task::Decide(KeyAction::Resolve));
+        }
+        self.overrides.update(Overrides::forget_late);
+        self.load_doubts();
     }
 
     /// Asks for how long to keep `keys`.
@@ -219,7 +243,7 @@ pub(crate) fn proposed_response(proposal: &Proposal) -> Option<AnyView> {
 impl Form {
     fn draw(self) -> AnyView {
         let it = self.app.acting;
-        let (task, keys) = (it.task.get_untracked(), it.keys.get_untracked());
+        let (task, keys) = (it.task.get(), it.keys.get_untracked());
         let submit = move |event: web_sys::SubmitEvent| {
             event.prevent_default();
             if !it.busy.get_untracked() && untrack(|| it.is_complete()) {
@@ -275,7 +299,7 @@ impl Form {
             ),
             None => (action == KeyAction::Resolve).then(|| supplied::fields(it.supplied, "Result")),
         };
-        view! { {preview::preview(action, keys)}{result}{overrides::fields(it)} }.into_any()
+        view! { {preview::preview(action, keys)}{result}{overrides::fields(self.app)} }.into_any()
     }
 
     /// What its button says.

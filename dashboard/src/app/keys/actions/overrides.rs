@@ -5,10 +5,14 @@ use leptos::prelude::*;
 
 use super::super::doubts::other_key_link;
 use super::Acting;
+use crate::app::App;
 use crate::app::widgets::parts::live;
+use crate::logic::actions::barred;
+use crate::logic::keys::remedies::{Remedy, remedies};
 
 /// The doubts against what is in the fields, if there are any.
-pub(super) fn fields(acting: Acting) -> AnyView {
+pub(super) fn fields(app: App) -> AnyView {
+    let acting = app.acting;
     // A tick must not redraw the box that has the focus.
     let doubts = Memo::new(move |_| acting.overrides.with(|it| it.against(acting.status())));
     let refusal = move || {
@@ -21,6 +25,9 @@ pub(super) fn fields(acting: Acting) -> AnyView {
         if doubts.is_empty() {
             return None;
         }
+        let state = acting.keys.with_untracked(|keys| keys.first().map(|key| key.state))?;
+        let remedies = remedies(&Vec::from_iter(&doubts), state);
+        let remedies = remedy_buttons(app, remedies, move |remedy| acting.switch_to_remedy(remedy));
         let boxes = doubts.into_iter().map(|doubt| tick_box(acting, doubt)).collect_view();
         Some(view! {
             <div id="overrides" class="overrides warn" role="group" aria-labelledby="overrides-title" tabindex="-1">
@@ -30,9 +37,23 @@ pub(super) fn fields(acting: Acting) -> AnyView {
                     "To go on anyway, tick each fact that you have checked. The audit log records that."
                 </p>
                 {boxes}
+                {remedies}
             </div>
         })
     })
+}
+
+/// A button for each of `remedies`.
+pub(crate) fn remedy_buttons(
+    app: App,
+    remedies: Vec<Remedy>,
+    take: impl Fn(Remedy) + Copy + 'static,
+) -> AnyView {
+    let is_barred = move || app.me().is_some_and(|me| barred(&me).is_some());
+    let button = |remedy: Remedy| {
+        view! { <button type="button" disabled=is_barred on:click=move |_| take(remedy)>{remedy.label()}</button> }
+    };
+    view! { <p class="remedies">{remedies.into_iter().map(button).collect_view()}</p> }.into_any()
 }
 
 fn tick_box(acting: Acting, doubt: Doubt) -> AnyView {

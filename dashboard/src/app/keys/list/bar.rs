@@ -3,6 +3,7 @@
 use latchkey_api::keys::actions::KeyAction;
 use leptos::prelude::*;
 
+use super::super::ask_again;
 use super::Page;
 use crate::app::widgets::parts::live;
 use crate::logic::actions::{barred, label};
@@ -34,6 +35,11 @@ fn filled(it: Page, number: Memo<usize>) -> AnyView {
         }
     });
     let keep = move |_| it.app.acting.ask_to_keep(it.selection.with_untracked(Selection::keys));
+    let selected = move || it.selection.with(Selection::keys);
+    let can_ask = Memo::new(move |_| selected().iter().any(|key| key.has_ask_address));
+    let asked = RwSignal::default();
+    let identities = move || untrack(selected).into_iter().map(|key| key.identity).collect();
+    let ask = move || can_ask.get().then(|| ask_again::button(it.app, asked, identities));
     view! {
         <div class="selection-bar" role="region" aria-label="Selection">
             <p role="status">{live(text)}</p>
@@ -41,6 +47,7 @@ fn filled(it: Page, number: Memo<usize>) -> AnyView {
             {buttons.collect_view()}
             <button type="button" aria-describedby="bar-why" disabled=move || why().is_some()
                 on:click=keep>"Keep longer\u{2026}"</button>
+            {live(ask)}
             <button type="button" class="quiet" on:click=move |_| it.selection.set(Selection::default())>"Clear selection"</button>
             <p id="bar-why" class="faint">{live(why)}</p>
         </div>

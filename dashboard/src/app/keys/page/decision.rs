@@ -6,12 +6,13 @@ use latchkey_api::keys::doubts::DoubtKind;
 use latchkey_api::keys::{KeyDetail, KeyState, KeySummary};
 use leptos::prelude::*;
 
-use super::super::doubts;
+use super::super::{actions, ask_again, doubts};
 use super::{Page, proposal};
 use crate::app::browser::location::href;
 use crate::app::widgets::parts;
 use crate::app::widgets::parts::live;
 use crate::logic::actions::{button, hindrance, needs_decision};
+use crate::logic::keys::remedies::remedies;
 use crate::logic::keys::{questions, tool_links};
 use crate::logic::route::Route;
 use crate::logic::words::{self, Tone};
@@ -59,10 +60,12 @@ pub(super) fn decision(it: Page, detail: &KeyDetail) -> AnyView {
         view! { <h2 id="decision-title">"Did it go through?"</h2><p>"Search the provider for the key that the gateway sent:"</p> }
     });
     let possible = |action: &KeyAction| !matches!(action.effect(key.state), Effect::Impossible(_));
-    let actions = [KeyAction::Resolve, KeyAction::Release, KeyAction::Delete];
-    let buttons = actions.into_iter().filter(possible).map(|action| action_button(it, action, key));
+    let all_actions = [KeyAction::Resolve, KeyAction::Release, KeyAction::Delete];
+    let buttons =
+        all_actions.into_iter().filter(possible).map(|action| action_button(it, action, key));
+    let is_question_planned = detail.questions.as_ref().is_some_and(|it| it.next_at_us.is_some());
     let retries = match (key.state, detail.on_ambiguous.as_str()) {
-        _ if key.asking => "Latchkey goes on asking the service.",
+        _ if key.asking || is_question_planned => "Latchkey goes on asking the service.",
         (KeyState::Lost, "reexecute") => "The client's next retry is sent to the service.",
         _ => "Retries stay blocked. Nothing is sent to the service.",
     };
@@ -74,23 +77,28 @@ pub(super) fn decision(it: Page, detail: &KeyDetail) -> AnyView {
             </div>
         }
     });
+    let identity = key.identity.clone();
+    let ask = key.has_ask_address.then(|| {
+        let button = ask_again::button(it.app, it.asked, move || vec![identity.clone()]);
+        view! { <div class="action">{button}</div> }
+    });
     let left_to_you = detail.not_asking_because.clone().map(|reason| {
         let notice = parts::notice(Tone::Warn, "Left to a person".to_owned(), reason, None);
         view! { <div id="not-asking">{notice}</div> }.into_any()
     });
     view! {
         {left_to_you}
-        {doubts_notice(detail)}
+        {doubts_notice(it, detail)}
         {detail.proposal.as_ref().map(|waiting| proposal::notice(it, detail, waiting))}
         {question}
         {upstream(it, key)}
-        <div class="actions" role="group" aria-label="Actions">{buttons.collect_view()}{later}</div>
+        <div class="actions" role="group" aria-label="Actions">{buttons.collect_view()}{ask}{later}</div>
     }
     .into_any()
 }
 
 /// What speaks against any decision.
-fn doubts_notice(detail: &KeyDetail) -> Option<AnyView> {
+fn doubts_notice(it: Page, detail: &KeyDetail) -> Option<AnyView> {
     let mut all = detail.doubts.all();
     // Every paid order has this doubt, so only the dialog that deletes the order shows it.
     all.retain(|doubt| doubt.kind != DoubtKind::OrderPaid);
@@ -98,7 +106,14 @@ fn doubts_notice(detail: &KeyDetail) -> Option<AnyView> {
         return None;
     }
     let title = "Check this before you decide".to_owned();
-    let notice = parts::notice(Tone::Warn, title, String::new(), Some(doubts::list(all)));
+    let take = move |remedy| {
+        if let Some(detail) = it.detail.get_untracked() {
+            it.app.acting.take_remedy(remedy, &detail);
+        }
+    };
+    let remedies = actions::remedy_buttons(it.app, remedies(&all, detail.summary.state), take);
+    let facts = view! { {doubts::list(all)}{remedies} }.into_any();
+    let notice = parts::notice(Tone::Warn, title, String::new(), Some(facts));
     Some(view! { <div id="doubts">{notice}</div> }.into_any())
 }
 

@@ -38,12 +38,20 @@ struct Page {
     confirming: Confirming,
     /// Whether the timeline shows codes, executions and fences.
     shows_codes: RwSignal<bool>,
+    /// What "Ask again" has done.
+    asked: RwSignal<String>,
 }
 
 /// The page.
 pub(crate) fn page(app: App, identity: String) -> AnyView {
     let (detail, shows_codes) = (RwSignal::new(None), RwSignal::new(false));
-    let it = Page { app, detail, confirming: Confirming::new(app), shows_codes };
+    let it = Page {
+        app,
+        detail,
+        confirming: Confirming::new(app),
+        shows_codes,
+        asked: RwSignal::default(),
+    };
     let path = format!("/keys/{identity}");
     let ask = move || {
         let path = path.clone();

@@ -1,5 +1,7 @@
 //! What the dashboard's first page shows.
 
+pub mod status;
+
 use serde::{Deserialize, Serialize};
 
 use crate::budgets::BudgetList;
@@ -15,6 +17,9 @@ use crate::statistics::{Savings, Statistics};
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Overview {
+    /// Whether you must act. It does not depend on the query.
+    #[serde(default)]
+    pub status: status::Status,
     /// What the query asks for.
     pub statistics: Statistics,
     /// The sums of all gateways.

@@ -3,10 +3,10 @@
 use latchkey_api::Named as _;
 use latchkey_api::access::Me;
 
-use super::shared::arguments::ServerArguments;
-use super::shared::failure::Failure;
-use super::shared::http::Client;
-use super::shared::table::fields;
+use crate::commands::shared::arguments::ServerArguments;
+use crate::commands::shared::failure::Failure;
+use crate::commands::shared::http::Client;
+use crate::commands::shared::table::fields;
 use crate::output::print;
 use crate::text;
 

@@ -1,0 +1,96 @@
+//! An operator wants the service to be asked at once, for example after its endpoint was repaired.
+//!
+//! That only makes a question due. Its answer meets the same checks as any other, and goes into the audit log if
+//! it changes the key.
+
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::State;
+use futures_util::future::join_all;
+use latchkey_api::questions::{ASK_AGAIN_MAX, AskAgain, AskedKeys, NotAskedKey};
+use latchkey_core::key::identity::Identity;
+use latchkey_state::{Moment, StoreError};
+
+use super::find::AskedKey;
+use crate::Admin;
+use crate::auth::Actor;
+use crate::auth::extract::Operator;
+use crate::http::json::Body;
+use crate::http::problem::{ApiError, ApiResult};
+use crate::keys::names::identity;
+use crate::questions::history::{self, AskedAgain};
+
+/// The longest request, in bytes.
+const REQUEST_BYTES_MAX: u32 = 128 << 10;
+
+/// How many keys are looked up at once.
+const KEYS_AT_ONCE: usize = 50;
+
+/// Ask the service again
+///
+/// The next question about each key is sent at once, as far as the server's `ask_rate` allows. This also works
+/// for a key that the server has left to a person. The key's `questions` show the answer.
+#[utoipa::path(
+    post, path = "/keys/ask", operation_id = "ask_again", tag = "operations", request_body = AskAgain,
+    responses((status = 200, body = AskedKeys), ApiError),
+)]
+pub(crate) async fn ask_again(
+    State(admin): State<Arc<Admin>>,
+    Operator(actor): Operator,
+    Body(AskAgain { identities }, _room): Body<AskAgain, REQUEST_BYTES_MAX>,
+) -> ApiResult<Json<AskedKeys>> {
+    if !(1..=ASK_AGAIN_MAX).contains(&identities.len()) {
+        return Err(ApiError::unprocessable(format!(
+            "identities: name 1 to {ASK_AGAIN_MAX} keys."
+        )));
+    }
+    let mut keys = identities.iter().map(|text| identity(text)).collect::<ApiResult<Vec<_>>>()?;
+    keys.sort_unstable();
+    keys.dedup();
+    let mut result = AskedKeys::default();
+    for chunk in keys.chunks(KEYS_AT_ONCE) {
+        let obstacles = join_all(chunk.iter().map(|key| make_due(&admin, &actor, *key))).await;
+        for (key, obstacle) in chunk.iter().zip(obstacles) {
+            match obstacle? {
+                None => result.asked += 1,
+                Some(why) => result
+                    .not_asked
+                    .push(NotAskedKey { identity: key.to_hex(), why: why.to_owned() }),
+            }
+        }
+    }
+    Ok(Json(result))
+}
+
+/// Returns why no question can be sent, if so.
+async fn make_due(
+    admin: &Admin,
+    actor: &Actor,
+    identity: Identity,
+) -> Result<Option<&'static str>, StoreError> {
+    let record = admin.driver.get(identity).await?;
+    let Some(record) = record.filter(|it| actor.sees().has(&it.subject.namespace)) else {
+        return Ok(Some("The key was not found."));
+    };
+    if !actor.changes().has(&record.subject.namespace) {
+        return Ok(Some("You can read the key's namespace, but not change its keys."));
+    }
+    let never_asked = "The rule did not say `on_ambiguous: ask` when the request ran.";
+    if let Some(key) = AskedKey::of(admin, identity, &record) {
+        let asked = history::ask_again(admin, key.attempt).await?;
+        return Ok((asked == AskedAgain::NeverAsked).then_some(never_asked));
+    }
+    let Moment { now, resumed_at, .. } = admin.driver.moment();
+    let address =
+        admin.settings.webhooks.asked.find(&record.subject.namespace, &record.subject.rule);
+    Ok(Some(if !record.needs_decision(now, resumed_at) {
+        "The key's outcome is not unknown."
+    } else if address.is_none() {
+        "This server has no address for the key's rule. Start every server with --ask RULE=URL."
+    } else if record.listening_at(now).is_some() {
+        "A gateway still listens for a late answer. The first question follows when it stops."
+    } else {
+        never_asked
+    }))
+}

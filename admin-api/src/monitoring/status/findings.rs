@@ -1,0 +1,305 @@
+//! Which facts need a person, and what that person should do.
+//!
+//! Each kind of trouble is one line, however many keys, rules or outages it has. So no kind can push
+//! another off the first screen.
+
+use latchkey_api::keys::stored_errors::ReplayedError;
+use latchkey_api::outages::Outage;
+use latchkey_api::overview::status::{Finding, FindingKind, Status, clock};
+use latchkey_api::text::many;
+
+use super::Facts;
+
+/// The share of conflicts that is reported, in per cent.
+const CONFLICTS_HIGH: u64 = 10;
+
+/// The fewest requests that make a meaningful rate.
+const REQUESTS_MIN: u64 = 20;
+
+/// The most outages that are over and get a line of their own.
+const PAST_OUTAGES_MAX: usize = 3;
+
+/// The fewest replays of one stored error that are reported.
+const REPLAYS_MIN: u64 = 10;
+
+/// A form that has succeeded gets 303, and a declined payment 402. Their replays are no trouble.
+const USUAL_STATUSES: [u16; 2] = [303, 402];
+
+/// Gateways report rejected requests once they reach a server again. So one report means that the trouble is over,
+/// and it only goes on if reports come in this many of the spans of the last minute.
+const FAILING_SPANS_MIN: usize = 3;
+
+const UNCHECKED: &str = "/duplicates?checked=false";
+const STUCK: &str = "/in-flight?stuck=true";
+const OUTAGES: &str = "/outages";
+
+impl Facts {
+    pub(crate) fn status(&self) -> Status {
+        let worst_first = [
+            self.data_loss(),
+            self.duplicates(),
+            self.ongoing_outages(),
+            self.unavailable().filter(|finding| finding.is_urgent),
+            self.unanswered_questions(),
+            self.stuck_keys(),
+            self.approvals(),
+            self.refused_events(),
+            self.stored_errors(),
+            self.missing_addresses(),
+            self.spent_budgets(),
+            self.many_conflicts(),
+            self.gateways(),
+            self.observed_duplicates(),
+        ];
+        let findings: Vec<Finding> = worst_first.into_iter().flatten().collect();
+        Status { must_act: !findings.is_empty(), findings, notes: self.notes() }
+    }
+
+    fn notes(&self) -> Vec<Finding> {
+        let mut notes = Vec::from_iter(self.unavailable().filter(|finding| !finding.is_urgent));
+        notes.extend(self.past_outages());
+        let listening = self.open.stuck.saturating_sub(self.open.needs_person);
+        if listening > 0 {
+            let text =
+                format!("Gateways listen for the late answers to {}", many(listening, "key"));
+            notes.push(line(FindingKind::StuckKeys, text, STUCK, ""));
+        }
+        if self.duplicates.is_cut && self.duplicates.count == 0 {
+            let text = "May have run twice: only the newest entries were counted".to_owned();
+            notes.push(line(FindingKind::SuspectedDuplicates, text, UNCHECKED, ""));
+        }
+        notes
+    }
+
+    /// A line for each of the latest outages that are over, and one for the rest.
+    fn past_outages(&self) -> Vec<Finding> {
+        let is_unavailable_shown = self.unavailable().is_some();
+        let mut lines = Vec::new();
+        let mut without_line = self.outages.total;
+        for outage in &self.outages.outages {
+            if outage.ongoing || (outage.rule.is_empty() && is_unavailable_shown) {
+                without_line = without_line.saturating_sub(1);
+            } else if lines.len() < PAST_OUTAGES_MAX {
+                without_line = without_line.saturating_sub(1);
+                lines.push(past_outage(outage));
+            }
+        }
+        if without_line > 0 {
+            let text = many(without_line as u64, "more outage");
+            lines.push(line(FindingKind::Outage, text, OUTAGES, ""));
+        }
+        lines
+    }
+
+    fn data_loss(&self) -> Option<Finding> {
+        self.loss.as_ref()?;
+        let text = "The store has lost data, so retries can run again".to_owned();
+        let remedy = "Restore the store if you can, and then acknowledge the loss.";
+        Some(urgent(line(FindingKind::DataLoss, text, "/", remedy)))
+    }
+
+    /// They stay until an operator has checked them, however old they are.
+    fn duplicates(&self) -> Option<Finding> {
+        let count = self.duplicates.count;
+        let at_least = if self.duplicates.is_cut { "At least " } else { "" };
+        let text = format!("{at_least}{} may have run twice", many(count, "request"));
+        let remedy = "Look up each one at your provider, and mark it as checked.";
+        (count > 0).then(|| urgent(line(FindingKind::SuspectedDuplicates, text, UNCHECKED, remedy)))
+    }
+
+    fn ongoing_outages(&self) -> Option<Finding> {
+        let list = &self.outages;
+        let ongoing: Vec<&Outage> = list.outages.iter().filter(|outage| outage.ongoing).collect();
+        let is_cut = ongoing.len() == list.outages.len() && list.total > ongoing.len();
+        let at_least = if is_cut { "at least " } else { "" };
+        let (text, times_s) = match ongoing.as_slice() {
+            [] => return None,
+            [outage] => (outage.title(clock), vec![outage.from_s]),
+            several => {
+                (format!("The services of {at_least}{} rules are down", several.len()), Vec::new())
+            }
+        };
+        let remedy = "Repair the service first, because each new request can add a stuck key.";
+        Some(Finding { times_s, ..urgent(line(FindingKind::Outage, text, OUTAGES, remedy)) })
+    }
+
+    /// It is urgent while it goes on.
+    fn unavailable(&self) -> Option<Finding> {
+        let failing = self.spans.iter().filter(|span| span.sums.state_failures > 0);
+        let requests = many(failing.clone().map(|span| span.sums.state_failures).sum(), "request");
+        let mut times_s: Vec<u64> = failing.map(|span| span.start_s).collect();
+        times_s.sort_unstable();
+        times_s.dedup();
+        let last_s = *times_s.last()?;
+        times_s.retain(|at_s| at_s + 60 >= self.now_s);
+        if times_s.len() >= FAILING_SPANS_MIN {
+            let text = format!("Gateways keep losing Latchkey: {requests} rejected");
+            let remedy =
+                "Check the servers, the store and the network. The gateways' logs say why.";
+            return Some(urgent(line(FindingKind::Unavailable, text, "/gateways", remedy)));
+        }
+        let text = format!("Latchkey was unavailable until {}: {requests} rejected", clock(last_s));
+        Some(Finding { times_s: vec![last_s], ..line(FindingKind::Unavailable, text, OUTAGES, "") })
+    }
+
+    /// Names the address that has failed longest.
+    fn unanswered_questions(&self) -> Option<Finding> {
+        let address = self.failing_addresses.iter().min_by_key(|address| address.since_s)?;
+        let others = match self.failing_addresses.len() - 1 {
+            0 => String::new(),
+            others => format!(" Other failing addresses: {others}."),
+        };
+        let text = format!(
+            "Questions about {} have got no valid answer from {} since {}",
+            address.rules.join(", "),
+            address.host,
+            clock(address.since_s)
+        );
+        let remedy = format!(
+            "{} Repair the endpoint. Latchkey goes on asking, so you need not decide its keys.{others}",
+            address.failure
+        );
+        let finding = line(FindingKind::UnansweredQuestions, text, "/in-flight", &remedy);
+        Some(Finding { times_s: vec![address.since_s], ..urgent(finding) })
+    }
+
+    fn stuck_keys(&self) -> Option<Finding> {
+        let keys = self.open.needs_person;
+        let more = if self.open.more { "More than " } else { "" };
+        let text = format!("{more}{} {} a decision", many(keys, "stuck key"), need(keys));
+        let remedy = "Find out which requests went through, and resolve or release their keys.";
+        (keys > 0).then(|| line(FindingKind::StuckKeys, text, STUCK, remedy))
+    }
+
+    fn approvals(&self) -> Option<Finding> {
+        let proposals = self.open.needs_approval;
+        let text = format!("{} {} approval", many(proposals, "proposal"), need(proposals));
+        let (page, remedy) = ("/in-flight?needs_approval=true", "Approve or decline each change.");
+        (proposals > 0).then(|| line(FindingKind::Proposals, text, page, remedy))
+    }
+
+    fn refused_events(&self) -> Option<Finding> {
+        let deliveries: u64 = self.refused.events.iter().map(|event| event.deliveries).sum();
+        let text =
+            format!("Events did not reach your service: {} refused", many(deliveries, "request"));
+        let remedy = "Fix the cause, and have the sender deliver them again.";
+        (deliveries > 0).then(|| line(FindingKind::RefusedEvents, text, "/conflicts", remedy))
+    }
+
+    /// Names the largest run, or else the most frequent replay. Its page has the others.
+    fn stored_errors(&self) -> Option<Finding> {
+        let is_trouble = |error: &&ReplayedError| {
+            error.run > 0
+                || (error.replays >= REPLAYS_MIN && !USUAL_STATUSES.contains(&error.status))
+        };
+        let error = self.stored_errors.iter().find(is_trouble)?;
+        let (status, rule) = (error.status, &error.rule);
+        let text = if error.run > 0 {
+            let requests = many(error.run, "request");
+            format!("{requests} suddenly got a {status} from {rule}, and their retries get it too")
+        } else {
+            let replays = many(error.replays, "replay");
+            format!("Clients keep getting a stored {status} from {rule} ({replays})")
+        };
+        let remedy = if error.can_rerun {
+            let location = if error.needs_location { " --location URL" } else { "" };
+            format!(
+                "If a deploy or a proxy has caused this, fix it, and then let the retries run: \
+                 latchkey keys rerun --rule {rule} --status {status}{location}"
+            )
+        } else {
+            "Fix the cause. These requests may have had an effect, so check each key.".to_owned()
+        };
+        Some(line(FindingKind::StoredErrors, text, "/stored-errors", &remedy))
+    }
+
+    fn missing_addresses(&self) -> Option<Finding> {
+        let (text, flag) = match self.rules_without_address.as_slice() {
+            [] => return None,
+            [rule] => (
+                format!("The rule {rule} says ask, but this server has no address for it"),
+                format!("--ask {rule}=URL"),
+            ),
+            several => (
+                format!(
+                    "The rules {} say ask, but this server has no address for them",
+                    several.join(", ")
+                ),
+                "--ask RULE=URL for each".to_owned(),
+            ),
+        };
+        let remedy = format!("Start every server with {flag}");
+        Some(line(FindingKind::MissingAddress, text, STUCK, &remedy))
+    }
+
+    /// While a service is down, budgets are meant to reject retries. Afterwards you may want to raise them.
+    fn spent_budgets(&self) -> Option<Finding> {
+        let rejecting = self.budgets.rejecting as u64;
+        let is_down = self.outages.outages.iter().any(|outage| outage.ongoing);
+        let is = if rejecting == 1 { "is" } else { "are" };
+        let text = format!("{} {is} rejecting retries", many(rejecting, "retry budget"));
+        let remedy = "If the service can take more retries, raise the budgets for a while.";
+        (rejecting > 0 && !is_down)
+            .then(|| line(FindingKind::SpentBudgets, text, "/budgets", remedy))
+    }
+
+    fn many_conflicts(&self) -> Option<Finding> {
+        let conflicts: u64 = self.spans.iter().map(|span| span.sums.conflicts).sum();
+        let requests: u64 = self.spans.iter().map(|span| span.sums.requests()).sum();
+        let share = (100 * conflicts).checked_div(requests)?;
+        let text = format!("{share} % of requests hit a conflict (409)");
+        let remedy = "Clients may retry too early. Send them their reports.";
+        let is_high = requests >= REQUESTS_MIN && share >= CONFLICTS_HIGH;
+        is_high.then(|| line(FindingKind::Conflicts, text, "/conflicts", remedy))
+    }
+
+    fn gateways(&self) -> Option<Finding> {
+        let fleet = self.gateways.as_ref()?;
+        let (text, remedy) = if fleet.workers == 0 {
+            ("No gateways connected in the last minute", "Check Envoy with `latchkey check`.")
+        } else if fleet.configurations > 1 || fleet.versions > 1 {
+            let text = "Live gateways have different configurations or filter versions";
+            (text, "Finish the rollout, or roll it back.")
+        } else {
+            return None;
+        };
+        Some(line(FindingKind::Gateways, text.to_owned(), "/gateways", remedy))
+    }
+
+    fn observed_duplicates(&self) -> Option<Finding> {
+        let day = &self.observations.day;
+        let found = match (day.orders_paid_twice, day.ran_twice()) {
+            (0, 0) => return None,
+            (0, requests) => format!("{} ran twice", many(requests, "request")),
+            (orders, _) => format!("{} paid twice", many(orders, "order")),
+        };
+        let text = format!("Observe mode: {found} in 24 hours");
+        let remedy = "Check them at your provider, and let the rule enforce.";
+        Some(line(FindingKind::ObservedDuplicates, text, "/traffic", remedy))
+    }
+}
+
+fn line(kind: FindingKind, text: String, page: &str, remedy: &str) -> Finding {
+    let (page, remedy) = (page.to_owned(), remedy.to_owned());
+    Finding { kind, is_urgent: false, text, remedy, page, times_s: Vec::new() }
+}
+
+fn urgent(finding: Finding) -> Finding {
+    Finding { is_urgent: true, ..finding }
+}
+
+const fn need(number: u64) -> &'static str {
+    if number == 1 { "needs" } else { "need" }
+}
+
+/// Its stuck keys are left out, because the line for all stuck keys has them.
+fn past_outage(outage: &Outage) -> Finding {
+    let title = outage.title(clock);
+    let text = match outage.waiting {
+        0 => title,
+        1 => format!("{title}. 1 key still waits"),
+        waiting => format!("{title}. {} still wait", many(waiting, "key")),
+    };
+    let times_s = vec![outage.from_s, outage.to_s];
+    Finding { times_s, ..line(FindingKind::Outage, text, OUTAGES, "") }
+}

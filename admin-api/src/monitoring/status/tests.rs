@@ -1,0 +1,163 @@
+//! Which facts become which lines.
+
+use latchkey_api::outages::Outage;
+use latchkey_api::overview::status::Finding;
+use latchkey_api::statistics::Sums;
+
+use super::*;
+
+const NOW_S: u64 = 900;
+
+/// One gateway, and nothing else.
+fn calm() -> Facts {
+    let fleet =
+        Fleet { gateways: 1, workers: 1, configurations: 1, versions: 1, ..Fleet::default() };
+    Facts { now_s: NOW_S, gateways: Some(fleet), ..Facts::default() }
+}
+
+fn span(start_s: u64, sums: Sums) -> Span {
+    Span { start_s, rule: String::new(), client: String::new(), sums }
+}
+
+fn outages(number: usize, ongoing: bool) -> OutageList {
+    let outage = |nth| Outage {
+        rule: format!("rule-{nth}"),
+        to_s: 60,
+        ongoing,
+        waiting: 252,
+        stuck: 8,
+        ..Outage::default()
+    };
+    OutageList { outages: (0..number.min(20)).map(outage).collect(), total: number }
+}
+
+fn texts(lines: Vec<Finding>) -> Vec<String> {
+    lines.into_iter().map(|line| line.text).collect()
+}
+
+#[test]
+fn ordinary_traffic_and_keys_that_are_asked_about_need_nobody() {
+    let sums = Sums { first_executions: 90, replays: 5, conflicts: 5, ..Sums::default() };
+    let open = Open { in_progress: 4, retryable: 2, asking: 3_000, ..Open::default() };
+    assert!(!Facts { spans: vec![span(0, sums)], open, ..calm() }.status().must_act);
+}
+
+#[test]
+fn a_server_that_gateways_cannot_call_does_not_miss_them() {
+    assert!(Facts { gateways: Some(Fleet::default()), ..calm() }.status().must_act);
+    assert!(!Facts { gateways: None, ..calm() }.status().must_act);
+}
+
+#[test]
+fn the_worst_problem_comes_first() {
+    let open = Open { stuck: 1, needs_person: 1, needs_approval: 1, ..Open::default() };
+    let mut facts = Facts { open, gateways: Some(Fleet::default()), ..calm() };
+    facts.duplicates.count = 5;
+    facts.budgets.rejecting = 1;
+    facts.rules_without_address = vec!["payments".to_owned(), "orders".to_owned()];
+    assert_eq!(
+        texts(facts.status().findings),
+        [
+            "5 requests may have run twice",
+            "1 stuck key needs a decision",
+            "1 proposal needs approval",
+            "The rules payments, orders say ask, but this server has no address for them",
+            "1 retry budget is rejecting retries",
+            "No gateways connected in the last minute",
+        ]
+    );
+}
+
+#[test]
+fn an_outage_that_is_over_is_one_line_and_needs_nobody() {
+    let status = Facts { outages: outages(25, false), ..calm() }.status();
+    assert!(!status.must_act);
+    let first = status.notes[0].text_with(|at_s| format!("{at_s} s"));
+    assert_eq!(first, "rule-0 was down from 0 s to 60 s. 252 keys still wait");
+    assert_eq!(texts(status.notes)[3..], ["22 more outages"]);
+}
+
+#[test]
+fn ongoing_outages_are_one_line_together_with_their_budgets() {
+    for (number, line) in
+        [(1, "rule-0 has been down since 00:00:00 UTC"), (7, "The services of 7 rules are down")]
+    {
+        let mut facts = Facts { outages: outages(number, true), ..calm() };
+        facts.budgets.rejecting = 1;
+        assert_eq!(texts(facts.status().findings), [line]);
+        assert_eq!(facts.status().notes, []);
+    }
+}
+
+#[test]
+fn a_cut_count_of_duplicates_says_so_also_if_it_is_zero() {
+    let mut facts = calm();
+    facts.duplicates.is_cut = true;
+    assert!(texts(facts.status().notes)[0].contains("only the newest"));
+    facts.duplicates.count = 7;
+    assert_eq!(texts(facts.status().findings), ["At least 7 requests may have run twice"]);
+    assert!(facts.status().notes.is_empty());
+}
+
+#[test]
+fn an_outage_of_latchkey_is_one_calm_line_with_its_time_unless_it_goes_on() {
+    let status = |times_s: &[u64]| {
+        let failures = || Sums { state_failures: 10, ..Sums::default() };
+        let spans = times_s.iter().map(|at_s| span(*at_s, failures())).collect();
+        let outages = OutageList { outages: vec![Outage::default()], total: 1 };
+        Facts { spans, outages, ..calm() }.status()
+    };
+    let over = status(&[600, 610, 620]);
+    assert!(!over.must_act);
+    assert_eq!(
+        texts(over.notes),
+        ["Latchkey was unavailable until 00:10:20 UTC: 30 requests rejected"]
+    );
+    assert!(!status(&[NOW_S]).must_act);
+    let going_on = status(&[NOW_S - 40, NOW_S - 20, NOW_S]);
+    assert!(going_on.findings[0].is_urgent && going_on.notes.is_empty());
+}
+
+#[test]
+fn duplicates_in_observe_mode_get_a_line() {
+    let mut facts = calm();
+    facts.observations.day.prevented = 2;
+    assert_eq!(texts(facts.status().findings), ["Observe mode: 2 requests ran twice in 24 hours"]);
+    facts.observations.day.orders_paid_twice = 1;
+    assert_eq!(texts(facts.status().findings), ["Observe mode: 1 order paid twice in 24 hours"]);
+}
+
+#[test]
+fn a_stored_error_gets_a_line_unless_it_is_rare_or_a_usual_answer() {
+    for (status, replays, run, must_act) in [
+        (404, 10, 0, true),
+        (302, 10, 0, true),
+        (405, 0, 25, true),
+        (404, 9, 0, false),
+        (402, 500, 0, false),
+    ] {
+        let error = ReplayedError {
+            namespace: "shop".to_owned(),
+            rule: "payments".to_owned(),
+            status,
+            replays,
+            run,
+            first_at_us: 0,
+            last_at_us: 0,
+            rerun_at_us: None,
+            can_rerun: true,
+            needs_location: false,
+        };
+        let facts = Facts { stored_errors: vec![error], ..calm() };
+        assert_eq!(facts.status().must_act, must_act, "{replays} times {status}");
+    }
+}
+
+#[test]
+fn a_rate_of_few_requests_says_nothing() {
+    let must_act = |conflicts, first_executions| {
+        let sums = Sums { conflicts, first_executions, ..Sums::default() };
+        Facts { spans: vec![span(0, sums)], ..calm() }.status().must_act
+    };
+    assert!(!must_act(5, 5) && must_act(50, 50));
+}

@@ -1,0 +1,139 @@
+//! Which addresses give no valid answers.
+//!
+//! One wrong secret makes every question fail while payments work. Each key would only show that after 30 minutes.
+//! So a server notes how its calls end, and shares that once a second in a row that all servers read.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use latchkey_core::key::identity::framed_digest;
+use latchkey_core::time::StoreTime;
+use latchkey_state::tables::{RowChange, Table};
+use latchkey_state::{Collection, Kept, Moment, Name, StoreError};
+use serde::{Deserialize, Serialize};
+use tracing::{error, info};
+
+use crate::Admin;
+use crate::webhooks::host_of;
+
+/// An address is failing once it has given no valid answer for this long, in µs.
+const FAILING_US: u64 = 60_000_000;
+
+/// Without further questions, what is known of an address ends after this. Overdue keys get one a minute.
+const KEPT_US: u64 = 3 * 60_000_000;
+
+/// How the calls to one address have ended. Times are in µs, and 0 means never.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Calls {
+    last_answer_us: u64,
+    /// The first failure after the last answer.
+    pub(crate) first_failure_us: u64,
+    last_failure_us: u64,
+    /// What went wrong in the last failure.
+    pub(crate) failure: String,
+}
+
+impl Calls {
+    fn is_failing(&self, now: StoreTime) -> bool {
+        self.first_failure_us > 0
+            && self.last_failure_us >= self.first_failure_us.saturating_add(FAILING_US)
+            && now.since(StoreTime(self.last_failure_us)) < KEPT_US
+    }
+
+    /// Adds what another server, or a later time, has seen.
+    fn add(&mut self, other: &Self) {
+        self.last_answer_us = self.last_answer_us.max(other.last_answer_us);
+        if other.last_failure_us >= self.last_failure_us {
+            self.last_failure_us = other.last_failure_us;
+            self.failure.clone_from(&other.failure);
+        }
+        let failures = [self.first_failure_us, other.first_failure_us, self.last_failure_us];
+        let after_answer = failures.into_iter().filter(|at| *at > self.last_answer_us);
+        self.first_failure_us = after_answer.min().unwrap_or(0);
+    }
+}
+
+#[derive(Default)]
+struct Address {
+    /// The calls that are not in the row yet.
+    unshared: Calls,
+    /// The row, as this server has last written it.
+    shared: Calls,
+}
+
+/// This server's calls, by address. The settings name the addresses, so the map stays small.
+#[derive(Default)]
+pub(crate) struct Addresses(Mutex<BTreeMap<String, Address>>);
+
+impl Addresses {
+    /// A call to `url` has ended, with a valid answer unless there is a `failure`.
+    pub(crate) fn note(&self, url: &str, failure: Option<&String>, now: StoreTime) {
+        let call = match failure {
+            Some(why) => Calls { last_failure_us: now.0, failure: why.clone(), ..Calls::default() },
+            None => Calls { last_answer_us: now.0, ..Calls::default() },
+        };
+        self.all().entry(url.to_owned()).or_default().unshared.add(&call);
+    }
+
+    /// Whether `url` was failing when this server last called it.
+    pub(crate) fn is_failing(&self, url: &str, now: StoreTime) -> bool {
+        self.all().get(url).is_some_and(|address| address.shared.is_failing(now))
+    }
+
+    fn all(&self) -> MutexGuard<'_, BTreeMap<String, Address>> {
+        // No change can leave the map half done.
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Writes this server's latest calls into the rows, and logs when an address begins or ceases to fail.
+pub(crate) async fn share(admin: &Admin) -> Result<(), StoreError> {
+    let now = admin.driver.moment().now;
+    let mut news = Vec::new();
+    for (url, address) in admin.addresses.all().iter_mut() {
+        let mut calls = std::mem::take(&mut address.unshared);
+        // An address that asks for a pause gives no answers during that pause.
+        if address.shared.first_failure_us > 0 && admin.webhooks.is_paused(url) {
+            calls.add(&Calls { last_failure_us: now.0, ..address.shared.clone() });
+        }
+        if calls != Calls::default() {
+            news.push((url.clone(), calls, address.shared.is_failing(now)));
+        }
+    }
+    for (url, calls, was_failing) in news {
+        let add = |row: Option<Calls>, moment: Moment| {
+            let mut row = row.unwrap_or_default();
+            row.add(&calls);
+            (Some(RowChange::Put(row.clone(), Kept::Until(moment.now.plus(KEPT_US)))), row)
+        };
+        let shared = table(admin).update(name(&url), add).await?;
+        let host = host_of(&url);
+        match (was_failing, shared.is_failing(now)) {
+            (false, true) => error!(
+                host,
+                failure = shared.failure,
+                "the address for questions has given no valid answer for a minute. Test it with \
+                 `latchkey ask-test`"
+            ),
+            (true, false) => info!(host, "the address for questions answers again"),
+            (true, true) | (false, false) => {}
+        }
+        admin.addresses.all().entry(url).or_default().shared = shared;
+    }
+    Ok(())
+}
+
+/// What all servers have seen of `url`, if it is failing.
+pub(crate) async fn failing(admin: &Admin, url: &str) -> Result<Option<Calls>, StoreError> {
+    let row = table(admin).get(name(url)).await?;
+    Ok(row.filter(|calls| calls.is_failing(admin.driver.moment().now)))
+}
+
+fn name(url: &str) -> Name {
+    Name(framed_digest([&b"address"[..], url.as_bytes()]))
+}
+
+fn table(admin: &Admin) -> Table<Calls> {
+    Table::new(admin.driver.side_data(), Collection::Questions)
+}

@@ -1,0 +1,81 @@
+//! Which lines of an order are steps of one payment, and which are different payments.
+//!
+//! Some providers keep a payment's id for all its steps. Others give each step its own id, and refer to the step
+//! before. So another id alone does not prove another payment.
+
+use std::collections::HashMap;
+
+use super::entry::Entry;
+use crate::settlements::file::plain;
+
+/// How many references are followed. Those of a file can form a circle.
+const STEPS_MAX: usize = 16;
+
+/// Parts of values that are about a later step of a payment that was authorised before.
+const CAPTURE_PARTS: [&str; 2] = ["captur", "settle"];
+
+/// What several paid lines of one order are.
+pub(super) enum PaidLines<'a> {
+    OnePayment,
+    TwoPayments(&'a Entry<'a>, &'a Entry<'a>),
+    /// These two can be two payments, or two steps of one.
+    Unclear(&'a Entry<'a>, &'a Entry<'a>),
+}
+
+/// Gives the lines that refer to each other one `payment_id`.
+pub(super) fn join_steps(entries: &mut [Entry<'_>]) {
+    let with_id = entries.iter().filter(|entry| !entry.own_id.is_empty());
+    let referred: HashMap<&str, &str> = with_id.map(|it| (it.own_id, it.referred_id)).collect();
+    for entry in entries {
+        let mut earlier = entry.referred_id;
+        for _ in 0..STEPS_MAX {
+            let Some(before_that) = referred.get(earlier) else { break };
+            entry.payment_id = earlier;
+            earlier = before_that;
+        }
+    }
+}
+
+/// Whether nothing in the file tells the payments of two lines apart.
+pub(super) fn may_be_one_payment(one: &Entry<'_>, other: &Entry<'_>) -> bool {
+    one.payment_id.is_empty()
+        || other.payment_id.is_empty()
+        || one.payment_id == other.payment_id
+        || one.line_type != other.line_type
+}
+
+/// Two lines are two payments if they say the same about different payments: one payment can be `Authorised`
+/// and `Settled`, but not `Authorised` twice.
+pub(super) fn compare<'a>(paid: &[&'a Entry<'a>]) -> PaidLines<'a> {
+    let mut conclusion = PaidLines::OnePayment;
+    let mut first_with_id = None;
+    let mut first_of_step = HashMap::new();
+    for entry in paid.iter().copied() {
+        let same_step =
+            *first_of_step.entry((plain(entry.value), &entry.line_type)).or_insert(entry);
+        let lacks_id = same_step.payment_id.is_empty() || entry.payment_id.is_empty();
+        if (lacks_id && !entry.is_copy_of(same_step)) || same_step.payment_id != entry.payment_id {
+            return PaidLines::TwoPayments(same_step, entry);
+        }
+        if same_step.own_id != entry.own_id {
+            // One authorisation can be captured in parts, or twice.
+            conclusion = PaidLines::Unclear(same_step, entry);
+        } else if !entry.payment_id.is_empty() {
+            let first = *first_with_id.get_or_insert(entry);
+            if first.payment_id != entry.payment_id {
+                conclusion = PaidLines::Unclear(first, entry);
+            }
+        }
+    }
+    conclusion
+}
+
+/// Whether `failure` may undo the payment whose latest paid line is `paid`, as `Cancelled` does after `Authorised`.
+pub(super) fn may_undo(failure: &Entry<'_>, paid: &Entry<'_>) -> bool {
+    let is_capture = CAPTURE_PARTS.iter().any(|part| plain(failure.value).contains(part));
+    let lacks_id = failure.payment_id.is_empty() || paid.payment_id.is_empty();
+    if lacks_id && !is_capture && failure.line_type == paid.line_type {
+        return failure.is_later_than(paid);
+    }
+    (is_capture || may_be_one_payment(failure, paid)) && !paid.is_later_than(failure)
+}

@@ -1,0 +1,88 @@
+//! The answer to "must I act?". The overview, notifications and `latchkey status` all show this one.
+
+use serde::{Deserialize, Serialize};
+use strum::{EnumIter, IntoStaticStr};
+
+/// What needs a person, and what else is worth knowing.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct Status {
+    /// Whether there are any `findings`.
+    pub must_act: bool,
+    /// What needs a person, the worst first. Each kind is there at most once.
+    pub findings: Vec<Finding>,
+    /// What needs nobody, such as an outage that has ended.
+    pub notes: Vec<Finding>,
+}
+
+/// One line of a [`Status`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct Finding {
+    /// What it is about.
+    pub kind: FindingKind,
+    /// Whether money may have moved twice, or payments are failing now.
+    pub is_urgent: bool,
+    /// What has happened, with times in UTC.
+    pub text: String,
+    /// What to do, in sentences. Empty in a note.
+    pub remedy: String,
+    /// The dashboard's page with the details, below the base path.
+    pub page: String,
+    /// The times in `text`, in s since the Unix epoch.
+    pub times_s: Vec<u64>,
+}
+
+/// What a [`Finding`] is about. Later versions can add kinds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr, EnumIter)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(rename_all = "snake_case")]
+#[strum(serialize_all = "snake_case")]
+pub enum FindingKind {
+    /// The store has lost data, and nobody has acknowledged that.
+    DataLoss,
+    /// Requests may have run twice, and nobody has checked them.
+    SuspectedDuplicates,
+    /// A rule's service is down, or was.
+    Outage,
+    /// Gateways could not reach Latchkey.
+    Unavailable,
+    /// An address for questions has given no valid answer for a minute.
+    UnansweredQuestions,
+    /// Keys need a decision.
+    StuckKeys,
+    /// Changes wait for a second operator.
+    Proposals,
+    /// Events did not reach the service.
+    RefusedEvents,
+    /// Many clients have got one stored error that is no decline.
+    StoredErrors,
+    /// A rule says `ask`, and the server has no address for it.
+    MissingAddress,
+    /// Retry budgets reject retries.
+    SpentBudgets,
+    /// Many requests get 409.
+    Conflicts,
+    /// No gateway calls the server, or the gateways differ.
+    Gateways,
+    /// Rules that only observe have seen requests run twice.
+    ObservedDuplicates,
+    /// A kind that only a later version knows.
+    #[serde(other)]
+    Other,
+}
+
+/// A time as the `text` of a [`Finding`] has it: `14:02:10 UTC`.
+#[must_use]
+pub fn clock(at_s: u64) -> String {
+    format!("{:02}:{:02}:{:02} UTC", at_s / 3_600 % 24, at_s / 60 % 60, at_s % 60)
+}
+
+impl Finding {
+    /// Its text, with each time as `local_clock` writes it.
+    #[must_use]
+    pub fn text_with(&self, local_clock: fn(u64) -> String) -> String {
+        let replace = |text: String, at_s: &u64| text.replace(&clock(*at_s), &local_clock(*at_s));
+        self.times_s.iter().fold(self.text.clone(), replace)
+    }
+}

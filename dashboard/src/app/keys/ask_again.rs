@@ -1,0 +1,46 @@
+//! The button that has the server ask the service about keys at once.
+
+use latchkey_api::questions::{ASK_AGAIN_MAX, AskAgain, AskedKeys};
+use leptos::prelude::*;
+
+use crate::app::App;
+use crate::app::browser::fetch;
+use crate::app::widgets::parts::live;
+use crate::logic::actions::barred;
+
+/// The button, and the line in which it puts its `result`. `identities` names the keys when you click.
+pub(crate) fn button(
+    app: App,
+    result: RwSignal<String>,
+    identities: impl Fn() -> Vec<String> + 'static,
+) -> AnyView {
+    let ask = move |_| {
+        let identities = identities();
+        leptos::task::spawn_local(async move {
+            let text = match send(&identities).await {
+                Ok(asked) => asked.sentences().join(" "),
+                Err(failure) => {
+                    app.note(&failure);
+                    failure.title() + ". The service was not asked about every key."
+                }
+            };
+            // The page may be gone by now.
+            let _is_gone = result.try_set(text);
+            app.acting.done.update(|done| *done += 1);
+        });
+    };
+    let is_barred = move || app.me().is_some_and(|me| barred(&me).is_some());
+    view! {
+        <button type="button" data-act="ask" disabled=is_barred on:click=ask>"Ask again"</button>
+        <p class="faint" role="status" data-asked="">{live(move || result.get())}</p>
+    }
+    .into_any()
+}
+
+async fn send(identities: &[String]) -> fetch::ApiResult<AskedKeys> {
+    let mut asked = AskedKeys::default();
+    for chunk in identities.chunks(ASK_AGAIN_MAX) {
+        asked.add(fetch::post("/keys/ask", &AskAgain { identities: chunk.to_vec() }).await?);
+    }
+    Ok(asked)
+}

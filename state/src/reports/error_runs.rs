@@ -1,0 +1,86 @@
+//! Finds runs of one stored error among a rule's results, before any retry has got that error again.
+//!
+//! Each error adds two points, and each other result takes one away. So ten errors in a row make a run, and so do
+//! twenty among forty results. A status that fewer than a third of the results have does not.
+
+use latchkey_core::time::StoreTime;
+
+const POINTS_OF_ERROR: u32 = 2;
+const POINTS_OF_RUN: u32 = 20;
+
+/// So that a long run ends within this many good results.
+const POINTS_MAX: u32 = 40;
+
+/// Errors that are further apart are no run, in µs.
+pub(super) const GAP_MAX_US: u64 = 3_600_000_000;
+
+/// The most pairs of a rule and a status that are watched at once.
+const WATCHED_MAX: usize = 256;
+
+struct Watched {
+    namespace: String,
+    rule: String,
+    status: u16,
+    points: u32,
+    /// The errors that no run has counted yet.
+    uncounted: u64,
+    last_at: StoreTime,
+}
+
+/// The errors that this server has lately stored.
+#[derive(Default)]
+pub(super) struct ErrorRuns(Vec<Watched>);
+
+impl std::fmt::Debug for ErrorRuns {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("ErrorRuns").finish_non_exhaustive()
+    }
+}
+
+impl ErrorRuns {
+    /// Notes a result of `rule`, which is an `error` or not. Returns how many errors it adds to a run.
+    pub(super) fn note(
+        &mut self,
+        namespace: &str,
+        rule: &str,
+        error: Option<u16>,
+        now: StoreTime,
+    ) -> u64 {
+        let is_of_rule = |it: &Watched| it.rule == rule && it.namespace == namespace;
+        for other in self.0.iter_mut().filter(|it| is_of_rule(it) && Some(it.status) != error) {
+            other.points = other.points.saturating_sub(1);
+        }
+        self.0.retain(|it| it.points > 0 && now.since(it.last_at) <= GAP_MAX_US);
+        let Some(status) = error else { return 0 };
+        let is_own = |it: &Watched| is_of_rule(it) && it.status == status;
+        if !self.0.iter().any(is_own) && self.0.len() < WATCHED_MAX {
+            let (namespace, rule) = (namespace.to_owned(), rule.to_owned());
+            self.0.push(Watched { namespace, rule, status, points: 0, uncounted: 0, last_at: now });
+        }
+        let Some(own) = self.0.iter_mut().find(|it| is_own(it)) else { return 0 };
+        own.points = (own.points + POINTS_OF_ERROR).min(POINTS_MAX);
+        own.uncounted += 1;
+        own.last_at = now;
+        if own.points >= POINTS_OF_RUN { std::mem::take(&mut own.uncounted) } else { 0 }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// How many errors are in runs, if `x` is a 405 and `.` a success.
+    fn in_runs(results: &str) -> u64 {
+        let mut runs = ErrorRuns::default();
+        let error = |result: char| (result == 'x').then_some(405);
+        results.chars().map(|it| runs.note("shop", "payments", error(it), StoreTime(1))).sum()
+    }
+
+    #[test]
+    fn errors_are_a_run_only_if_they_are_many_and_over_a_third_of_the_results() {
+        assert_eq!(in_runs(&"x".repeat(9)), 0);
+        assert_eq!(in_runs(&format!("x...{}....", "x".repeat(25))), 25);
+        assert_eq!(in_runs(&"x.".repeat(30)), 30);
+        assert_eq!(in_runs(&"xx.....".repeat(1_000)), 0);
+    }
+}
