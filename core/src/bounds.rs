@@ -70,7 +70,7 @@ pub const CANDIDATES_MAX: usize = 8;
 
 /// The most candidates that a claim may carry: each with and without the headers of an account, and in
 /// both ways to compare multipart bodies.
-pub(crate) const CLAIM_CANDIDATES_MAX: usize = 4 * CANDIDATES_MAX;
+pub const CLAIM_CANDIDATES_MAX: usize = 4 * CANDIDATES_MAX;
 
 /// The most other names that a claim may carry.
 pub const PREVIOUS_MAX: usize = 7;

@@ -80,6 +80,7 @@ pub struct Claim {
     /// Whether it must not run while the store has a loss that is not acknowledged.
     pub heeds_loss: bool,
     /// The request's [delivery](crate::request::redirect::Delivery) under each secret, without and with its scheme and port.
+    /// For a stranger's event, its [body](crate::request::recipient::Recipient::signed_body) follows.
     pub deliveries: Vec<[u8; 32]>,
 }
 
@@ -300,6 +301,8 @@ pub enum Reply {
     Unpaid(Budget),
     /// To a claim: it would run, but the store has lost data, so it may have run before.
     Suspended,
+    /// To the claim of a new event: its rule has as many held events as it may keep.
+    Full,
     /// To a claim: nothing was decided. Claim again like this.
     ClaimAgain(Detour),
     /// To a renewal: go on for this many µs, counted from when it was sent.

@@ -127,8 +127,16 @@ lints! {
          in `fingerprint.previous`.";
     RpcIdCompared = ("rpc-id-compared", Note):
         "A JSON-RPC client that retries with a new `id` gets an error instead of its response."
-        => "If clients accept a replay with the first `id`, set `fingerprint.body` to `json`, and add \
-         `id` to `fingerprint.body_exclude`. Keep the old fingerprint in `fingerprint.previous`.";
+        => "Set `fingerprint.body` to `json`, and add `id` to `fingerprint.body_exclude`. A replay then has \
+         the `id` of its retry. Upgrade all gateways first, and keep the old fingerprint in `fingerprint.previous`.";
+    KeyNamesOneItem = ("key-names-one-item", Warning):
+        "A later batch that begins with the same event gets a replay, so its other events never reach your service."
+        => "Put `body` first in `key.parts`, so that each batch has its own key. Keep the old `key` in `previous`.";
+    FormLosesCookie = ("form-loses-cookie", Warning):
+        "After a double click, the browser keeps only the second response, which is a replay without cookies. If \
+         your service has renewed the session, the customer has paid and is signed out."
+        => "Set `store.set_cookie` to `true`. Anyone who repeats the very request then gets the cookie, so the key \
+         must be random. If the response sets no cookie, set it to `false`.";
     SettingWithoutEffect = ("setting-without-effect", Note):
         "The filter ignores this setting, so the rule does not do what it says."
         => "Remove the setting, or change what the finding names as the reason.";
@@ -512,6 +520,10 @@ lints! {
          earlier value."
         => "Keep the entry until `ttl_s` has passed, or `held_ttl_s` if you still have held keys from \
          that time.";
+    PathsRespelled = ("paths-respelled", Note):
+        "The change turns `normalize_path` or `merge_slashes` on or off. A client that sends `/v1//payments` then \
+         reaches other routes, or has another fingerprint."
+        => "Search your access log for such paths. If clients send them, keep the old settings.";
     ChangeNotJudged = ("change-not-judged", Warning):
         "The check cannot tell whether this change keeps the stored keys."
         => "Pass Envoy's whole configuration on both sides, or check the change yourself with [Change a \

@@ -55,7 +55,7 @@ pub enum Metric {
     Rejected,
     /// A request passed under a rule that only observes.
     Observed,
-    /// The server did not get a report of such a request.
+    /// The server did not get a report of such a request, of an event, or of a wait.
     Unreported,
 }
 

@@ -64,6 +64,8 @@ pub(crate) struct Plan {
     pub(crate) keyless: bool,
     /// Whether, under `once_per`, some payments get 202 and fail later.
     pub(crate) pending: bool,
+    /// Whether the service sends its receipts as event streams, which can break off.
+    pub(crate) event_streams: bool,
     pub(crate) duplicates: Duplicates,
     pub(crate) manner: Manner,
     /// `None` leaves the rule's default.
@@ -97,6 +99,7 @@ impl Plan {
             keyless: seed % 5 == 4,
             // A service that forgets duplicates could not tell which of a key's payments has failed.
             pending: seed % 10 >= 8 && duplicates != Duplicates::RolledBack,
+            event_streams: seed % 3 == 2,
             duplicates,
             manner: one_of(random, [Manner::Direct, Manner::Cluster, Manner::Attached]),
             listen_ms: one_of(random, [None, None, Some(0), Some(20_000)]),

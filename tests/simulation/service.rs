@@ -166,7 +166,11 @@ impl World {
     /// The service pays or declines, and says so.
     fn result(&mut self, attempt: usize) -> Work {
         if !self.chance(self.plan.declines) {
-            return Work(Booking::Charged, says(201, &receipt(&self.ledger.attempts[attempt])));
+            let paid = says(201, &receipt(&self.ledger.attempts[attempt]));
+            return Work(
+                Booking::Charged,
+                if self.plan.event_streams { paid.streamed() } else { paid },
+            );
         }
         if self.plan.once_per && self.plan.pending && self.chance(40) {
             return Work(Booking::Pending, says(202, PENDING));
@@ -186,6 +190,7 @@ impl World {
             0 => Work(Booking::Nothing, says(429, "busy")),
             1 => Work(Booking::Nothing, Upstream::unreachable()),
             2 => Work(either, Upstream::terminated()),
+            3 if self.plan.event_streams => Work(either, Upstream::broken_stream()),
             3 => Work(either, Upstream::reset()),
             4 => {
                 let status = one_of(&mut self.random, [202, 402]);
@@ -246,6 +251,7 @@ impl World {
         }
         let body = String::from_utf8_lossy(&response.body);
         let text = match response.status {
+            Some(_) if response.breaks => "a stream that breaks off".to_owned(),
             Some(status) if response.details == "via_upstream" => format!("{status} ({body})"),
             Some(_) => response.details.to_owned(),
             None => "a reset".to_owned(),

@@ -22,7 +22,10 @@ pub const BOOK: &str = "/transfers";
 pub const ASK_PAYMENTS: &str = "--ask=transfers={payments}/latchkey/questions";
 
 /// Only a test that fails waits this long for a result.
-const CLIENT_DEADLINE: Duration = Duration::from_secs(180);
+/// In a run of full size, 600 keys wait for the end of an outage, and the default budget lets 10 a second run.
+fn client_deadline() -> Duration {
+    Duration::from_secs(latchkey_harness::sizes::size(180, 600))
+}
 
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
 const LONGEST_PAUSE: Duration = Duration::from_secs(10);
@@ -78,7 +81,7 @@ pub async fn stage_with_broken_link(
 /// Retries as `docs/clients.md` says, and returns the response that ends the retries.
 ///
 /// # Errors
-/// When no such response comes in three minutes.
+/// When no such response comes before the client's deadline.
 pub async fn follow_the_guide(request: &Request, gateway: SocketAddr) -> anyhow::Result<Response> {
     let mut last = String::new();
     let retries = async {
@@ -97,7 +100,7 @@ pub async fn follow_the_guide(request: &Request, gateway: SocketAddr) -> anyhow:
             pause = (pause * 2).min(LONGEST_PAUSE);
         }
     };
-    let response = tokio::time::timeout(CLIENT_DEADLINE, retries).await;
+    let response = tokio::time::timeout(client_deadline(), retries).await;
     response.with_context(|| format!("{request} has no result. Its last attempt got {last}"))
 }
 

@@ -11,6 +11,7 @@ use latchkey_api::problem::Code;
 use latchkey_core::record::{Outcome, Response};
 use latchkey_core::request::age::MADE_AT_HEADER;
 use latchkey_core::request::headers::stored;
+use latchkey_core::request::recipient::MADE_FOR_HEADER;
 
 use super::names::{identity, read_key};
 use super::record::visible_record;
@@ -93,7 +94,7 @@ fn shown_outcome(outcome: Outcome, redact: &[String]) -> OpenedResponse {
             headers: response
                 .headers
                 .iter()
-                .filter(|(name, _)| name != MADE_AT_HEADER)
+                .filter(|(name, _)| name != MADE_AT_HEADER && name != MADE_FOR_HEADER)
                 .map(|(name, value)| line(name, value))
                 .collect(),
             body: Some(shown(&response, redact)),

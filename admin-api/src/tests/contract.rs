@@ -235,8 +235,9 @@ async fn a_read_only_server_changes_nothing_and_answers_everything_else() {
 
 #[tokio::test]
 async fn unknown_fields_and_invalid_json_are_rejected() {
-    let world = world().await;
     for operation in operations().iter().filter(|it| it.body.is_some()) {
+        // One server for all operations would reach its limit of changes.
+        let world = world().await;
         let mut unknown = operation.body.clone().unwrap();
         unknown["unheard_of"] = json!(1);
         let post = |body: String, kind: &'static str| {
@@ -252,6 +253,7 @@ async fn unknown_fields_and_invalid_json_are_rejected() {
         let large = format!("{{\"a\": \"{}\"}}", "a".repeat(13 << 20));
         post(large, "application/json").await.check(413, "too-large");
     }
+    let world = world().await;
     for path in ["/keys?unheard_of=1", "/keys?limit=0", "/keys?limit=10001", "/keys?state=odd"] {
         world.send(world.request("GET", path, None)).await.check(400, "bad-request");
     }

@@ -237,3 +237,25 @@ pub struct Statistics {
     /// The store's time, in µs since the Unix epoch.
     pub now_us: u64,
 }
+
+impl Statistics {
+    /// What to tell people about [`Sums::differing_events`]. `None` if there are none.
+    #[must_use]
+    pub fn differing_events(&self) -> Option<String> {
+        let (mut all, mut rules) = (0, Vec::new());
+        for whole in self.wholes.iter().filter(|it| it.sums.differing_events > 0) {
+            all += whole.sums.differing_events;
+            if !whole.rule.is_empty() && !rules.contains(&whole.rule.as_str()) {
+                rules.push(&whole.rule);
+            }
+        }
+        let of = if rules.is_empty() { String::new() } else { format!(" ({})", rules.join(", ")) };
+        (all > 0).then(|| {
+            format!(
+                "Replays to events with another body: {}{of}. That is fine if a sender only counts its \
+                 deliveries. If different events share an id, they are lost, and the rule's key needs more parts.",
+                count(all)
+            )
+        })
+    }
+}

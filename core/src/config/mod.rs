@@ -19,7 +19,9 @@ mod validate;
 use serde::{Deserialize, Serialize};
 
 pub use errors::{ConfigError, ConfigErrors};
-pub use matching::{Host, Match, PathMatch, PathRegex, Target, overrides_method, plain_host};
+pub use matching::{
+    Host, Match, PathMatch, PathRegex, Target, normalized_path, overrides_method, plain_host,
+};
 pub use profile::Profile;
 pub use rule::{
     AnswerWhen, ClientName, ClientRule, Execute, ExecuteTo, KeyRule, KeyScope, MissingClient,

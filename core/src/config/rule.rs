@@ -414,7 +414,7 @@ impl Rule {
             Kind::RequestInProgress | Kind::OutcomeUnknown | Kind::ReplayUnavailable
         );
         let is_retried = self.source.is_none_or(|it| it.sender().retries);
-        !(has_reached_service || kind.retryable() && is_retried)
+        kind == Kind::TooManyHeld || !(has_reached_service || kind.retryable() && is_retried)
     }
 
     /// Whether a request without a known outcome may be passed on unguarded.

@@ -17,6 +17,8 @@ pub(crate) mod multipart;
 mod query;
 
 pub use format::Format;
+pub(crate) use json::steps_in;
+pub use query::without as query_without;
 pub(crate) use query::{decoded, in_brackets};
 
 use std::borrow::Cow;
@@ -136,6 +138,9 @@ pub struct Recipe {
     pub body_exclude: Vec<String>,
     /// Formats whose encoding can differ, sorted.
     pub normalize: Vec<Format>,
+    /// Whether `body_exclude` also finds members whose names have dots. Only [`Self::variants`] sets it, and it is
+    /// no part of the checksum.
+    pub excludes_dotted_names: bool,
 }
 
 /// The parts of a request that a recipe can use.
@@ -241,9 +246,23 @@ impl Recipe {
     ///
     /// Under `normalize: ["multipart"]`, 0.3.0 compared a batch by its bytes, and its keys must still match.
     /// So comparing by parts is a second recipe. It comes first only for requests that need it, because a
-    /// filter of 0.3.0 answers 503 to the retries of such keys.
+    /// filter of 0.3.0 answers 503 to the retries of such keys. Likewise, 0.4.0 excluded no member with a dot.
     #[must_use]
     pub fn variants(&self, request: &Parts<'_>) -> Vec<Cow<'_, Self>> {
+        let is_dotted = |path: &String| json::may_have_dotted_name(request.body, path);
+        if matches!(self.body, BodyMode::Json | BodyMode::JsonValues)
+            && json::is_json(request.content_type)
+            && self.body_exclude.iter().any(is_dotted)
+        {
+            let with_dots = Self { excludes_dotted_names: true, ..self.clone() };
+            let mut variants = self.multipart_variants(request);
+            variants.insert(0, Cow::Owned(with_dots));
+            return variants;
+        }
+        self.multipart_variants(request)
+    }
+
+    fn multipart_variants(&self, request: &Parts<'_>) -> Vec<Cow<'_, Self>> {
         if !self.normalize.contains(&Format::Multipart) || self.body == BodyMode::Ignore {
             return vec![Cow::Borrowed(self)];
         }
@@ -314,7 +333,7 @@ impl Recipe {
     /// `None` if nothing of the request counts.
     fn counted_body<'a>(&self, request: &Parts<'a>) -> Option<CountedBody<'a>> {
         let json = |version, numbers, content_type| {
-            let bytes = json::canonical(request, numbers, &self.body_exclude)?.into();
+            let bytes = json::canonical(request, numbers, self)?.into();
             Some(CountedBody { version, content_type, bytes })
         };
         let as_json = match self.body {

@@ -1,7 +1,8 @@
 //! Queries without the parameters that differ between retries: signatures, nonces, timestamps.
 
 /// The query without `excluded` parameters. The others keep their order and spelling.
-pub(super) fn without(query: &[u8], excluded: &[String]) -> Vec<u8> {
+#[must_use]
+pub fn without(query: &[u8], excluded: &[String]) -> Vec<u8> {
     if excluded.is_empty() {
         return query.to_vec();
     }

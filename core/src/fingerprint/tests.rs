@@ -62,6 +62,19 @@ fn a_recipe_has_the_same_digest_next_to_others_as_alone() {
 }
 
 #[test]
+fn an_excluded_member_can_have_dots_and_keys_that_counted_it_are_still_recognised() {
+    let recipe = Recipe { body_exclude: vec!["meta.com.example/at".to_owned()], ..json() };
+    let digests = |body| -> Vec<_> {
+        let request = Parts { body, ..BASE };
+        recipe.variants(&request).iter().map(|it| it.digest(&request)).collect()
+    };
+    let first = br#"{"meta": {"com.example/at": 1}}"#;
+    assert_eq!(digests(first)[0], digests(br#"{"meta": {"com.example\/at": 2}}"#)[0]);
+    assert_eq!(digests(first)[1], json().digest(&Parts { body: first, ..BASE }));
+    assert_eq!(digests(BASE.body).len(), 1);
+}
+
+#[test]
 fn chosen_headers_count_and_others_do_not() {
     let recipe = Recipe { headers: vec!["x-version".to_owned()], ..Recipe::default() };
     let of = |lines: &[(&str, &str)]| {
@@ -108,7 +121,8 @@ fn invalid_json_is_compared_by_its_bytes_and_never_equals_a_json_value() {
     assert_eq!(json().digest(&twice), digest(&twice));
     assert_ne!(json().digest(&BASE), digest(&BASE));
     // A body that is the canonical form of another.
-    let value = super::json::canonical(&BASE, super::json::Numbers::AsWritten, &[]).unwrap();
+    let value =
+        super::json::canonical(&BASE, super::json::Numbers::AsWritten, &Recipe::default()).unwrap();
     assert_ne!(json().digest(&Parts { body: &value, ..BASE }), json().digest(&BASE));
 }
 

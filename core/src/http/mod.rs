@@ -3,6 +3,7 @@
 pub mod classify;
 pub mod hint;
 pub(crate) mod inflate;
+pub mod page;
 pub mod problem;
 pub mod retry_after;
 pub mod rpc;

@@ -143,6 +143,9 @@ kinds! {
     /// The gateway has reached one of its limits.
     GatewayOverloaded: "idempotency-gateway-overloaded", "gateway_overloaded",
         "The gateway is overloaded", retryable: true;
+    /// The rule has as many held events as it may keep.
+    TooManyHeld: "idempotency-too-many-held", "too_many_held",
+        "Too many events wait for a decision", retryable: true;
     /// The body is larger than the rule allows.
     PayloadTooLarge: "idempotency-payload-too-large", "payload_too_large",
         "The body is too large", retryable: false;

@@ -89,7 +89,7 @@ pub fn note_outcome(observation: &mut Observation, response: &UpstreamResponse<'
         ) => return,
         Meaning::Failed(FailKind::Ambiguous) => {
             // Only an attached execution ends if its client hangs up.
-            let hung_up = response.details.is_some_and(|it| it.starts_with(b"downstream_"));
+            let hung_up = response.details.is_some_and(crate::http::classify::is_ended_by_client);
             let goes_on = hung_up && rule.execute != Execute::Attached;
             observation.may_rerun = on_ambiguous == OnAmbiguous::Reexecute && !goes_on;
             OrderResult::Unknown

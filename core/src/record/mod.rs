@@ -248,6 +248,9 @@ pub struct Sealed {
     /// Whether an operator has recorded this failure while another key of the order had paid, or may have.
     /// Older servers drop it.
     pub yields_to_other_key: bool,
+    /// For the refusal of an event that may be forged: the keyed digest of the only body that gets it as a
+    /// replay. Older servers drop it.
+    pub only_for: Option<Box<[u8; 32]>>,
 }
 
 /// Lets a server with the gateways' secret compare a `Location` without opening the response.

@@ -9,7 +9,8 @@ use std::num::IntErrorKind;
 /// When the response was made, in s since the Unix epoch. It is stored, and a replay has `Age` instead.
 pub const MADE_AT_HEADER: &str = "x-latchkey-made-at";
 
-const AGE: &str = "age";
+/// The header with a replay's age.
+pub const AGE: &str = "age";
 
 /// Stands for every greater age (RFC 9111 §1.2.2).
 const AGE_MAX_S: i128 = 1 << 31;

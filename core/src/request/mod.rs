@@ -6,5 +6,6 @@ pub mod cors;
 pub mod find_key;
 pub mod headers;
 pub mod key_echo;
+pub mod recipient;
 pub mod redirect;
 pub mod replay;

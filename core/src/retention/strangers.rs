@@ -1,14 +1,17 @@
 //! What requests without authentication may leave in the store.
 //!
 //! Anyone can post to a webhook's path, and only the service can tell a forged event from a real one.
-//! So Latchkey refuses none of them, and limits what stays if the service does not confirm them.
+//! So Latchkey passes them on, and limits what stays if the service does not confirm them.
 //! Each such key is a [`Leftover`] of one kind. A rule keeps the latest [`Strangers::keys_max`] of
 //! each kind, so a flood of refused requests cannot push out a key that may have had an effect.
 //!
+//! A held event is never dropped, because its next delivery would run again. While a rule has `keys_max` of them,
+//! it refuses new events instead.
+//!
 //! A success, and whatever an operator has decided or kept, is never a leftover.
 
-use crate::http::classify::Meaning;
 use crate::http::classify::status::may_hide_success;
+use crate::http::classify::{Meaning, Statuses};
 use crate::operation::FailKind;
 use crate::record::{CompletedBy, REST_US, Record, State, Strangers, Terms};
 use crate::time::StoreTime;
@@ -42,6 +45,12 @@ impl Strangers {
             Leftover::Held => self.is_certain,
         }
     }
+
+    /// Whether the limit for this kind refuses new keys, instead of dropping old ones.
+    #[must_use]
+    pub const fn refuses_when_full(self, leftover: Leftover) -> bool {
+        self.are_events && self.is_certain && matches!(leftover, Leftover::Held)
+    }
 }
 
 impl Leftover {
@@ -63,13 +72,18 @@ impl Terms {
         self.strangers.is_some_and(|strangers| strangers.are_events)
     }
 
-    /// What a response with `status` means under these terms. A refusal is never an event's final
-    /// outcome, whatever the rule or the service says: the real event would get it as a replay.
+    /// Whether a response with `status` refuses an event that may be forged.
     #[must_use]
-    pub fn meaning(&self, meaning: Meaning, status: Option<u16>) -> Meaning {
-        let is_refusal =
-            status.is_some_and(|status| (300..500).contains(&status) && !may_hide_success(status));
-        if meaning == Meaning::Final && is_refusal && self.allows_forged_events() {
+    pub fn refuses_event(&self, status: u16) -> bool {
+        self.allows_forged_events() && (300..500).contains(&status) && !may_hide_success(status)
+    }
+
+    /// What a response with `status` means under these terms. A refusal may answer a forgery, so it is an event's
+    /// outcome only if the rule lists its status among the `stated` ones. Even then, only the same body gets it.
+    #[must_use]
+    pub fn meaning(&self, meaning: Meaning, status: Option<u16>, stated: &Statuses) -> Meaning {
+        let is_free = |status| self.refuses_event(status) && !stated.finals.contains(&status);
+        if meaning == Meaning::Final && status.is_some_and(is_free) {
             return Meaning::Failed(FailKind::Retryable);
         }
         meaning
@@ -86,6 +100,9 @@ impl Record {
             | State::Completed { by: CompletedBy::Operator, .. }
             | State::Retryable { released: true, .. } => return None,
             State::Held { .. } => Leftover::Held,
+            State::Completed { outcome, .. } if outcome.only_for.is_some() => {
+                if self.may_have_acted() { Leftover::Failed } else { Leftover::Refused }
+            }
             State::Completed { outcome, .. } if outcome.status < 400 => return None,
             State::Completed { .. } if self.known_success().is_some() => return None,
             State::Completed { .. } if self.may_have_acted() => Leftover::Held,
@@ -104,6 +121,15 @@ impl Record {
         strangers.limits(leftover).then_some(leftover)
     }
 
+    /// Whether the key counts towards a limit, but is never dropped for it.
+    #[must_use]
+    pub fn is_held_event(&self) -> bool {
+        self.terms
+            .strangers
+            .zip(self.leftover())
+            .is_some_and(|(it, kind)| it.refuses_when_full(kind))
+    }
+
     /// Whether the key is a leftover, or is running and becomes one if it fails.
     #[must_use]
     pub fn may_be_dropped(&self) -> bool {
@@ -119,6 +145,7 @@ impl Record {
         }
         let from = match &self.state {
             State::Retryable { not_before, .. } => self.changed_at.max(*not_before),
+            State::Completed { outcome, .. } if outcome.only_for.is_some() => return None,
             // A stored error is a promise to its client, who may be a customer.
             State::Completed { .. } if self.terms.strangers?.is_certain => self.changed_at,
             State::Completed { .. } | State::InProgress { .. } | State::Held { .. } => return None,

@@ -6,6 +6,7 @@
 
 use super::{Env, lease_left_us};
 use crate::operation::{Claim, Ticket};
+use crate::record::attempts::{Attempt, Call, Fate};
 use crate::record::{Record, State};
 
 /// Whether the earlier attempts in `record` may be forgeries of the event in `claim`.
@@ -21,6 +22,31 @@ pub(super) fn gives_way(record: &Record, env: &Env) -> bool {
         State::InProgress { .. } => may_run_twice && lease_left_us(record, env) == 0,
         State::Completed { .. } | State::Held { .. } => false,
     }
+}
+
+/// The record as if it waited for a retry, if its result is the refusal of another body than that of `claim`.
+pub(super) fn without_refusal(record: &Record, claim: &Claim, env: &Env) -> Option<Record> {
+    let State::Completed { outcome, .. } = &record.state else { return None };
+    if claim.deliveries.contains(outcome.only_for.as_deref()?) {
+        return None;
+    }
+    let status = Some(outcome.status);
+    let mut freed = record.clone();
+    let refused = record.attempt_with(record.fence, env);
+    freed.attempts.put(Attempt { fate: Fate::NoEffect, status, call: Call::Ended, ..refused });
+    if freed.holds_on_ambiguous() && freed.may_have_succeeded() {
+        return None;
+    }
+    // A completed record has no key.
+    freed.subject.key.clone_from(&claim.subject.key);
+    freed.sent = freed.sent.saturating_sub(1);
+    freed.state = State::Retryable {
+        last_status: status,
+        not_before: env.now,
+        unknown: false,
+        released: false,
+    };
+    Some(freed)
 }
 
 /// A success proves which delivery was real. That delivery gets the key back from a forgery

@@ -69,6 +69,8 @@ pub struct Env {
     pub is_clock_in_doubt: bool,
     /// Whether the store has a loss that is not acknowledged.
     pub has_loss: bool,
+    /// Whether the claim's rule has as many held events as it may keep.
+    pub is_full: bool,
     /// A claim ignores a mark that points to this name.
     ///
     /// Say that the name `old` has the mark "moved to `new`", and `new` has the mark "moved to `old`".

@@ -153,7 +153,7 @@ pub(super) fn hold_for_known_success(
     !is_held
 }
 
-/// The execution of a streamed response reports its status first, and later the whole response.
+/// A filter of 0.4.0 reports the status of a streamed response first, and later the whole response.
 /// Both outcomes are encrypted, so their lengths tell them apart. A repeated report changes nothing.
 fn adds_body(outcome: &Sealed, stored: &Sealed) -> bool {
     outcome.status == stored.status

@@ -51,6 +51,7 @@ pub fn grant_lease(reply: &mut Reply, written: &Record, env: &Env) {
         Reply::NotClaimed(_)
         | Reply::Unpaid(_)
         | Reply::Suspended
+        | Reply::Full
         | Reply::ClaimAgain(_)
         | Reply::Reported
         | Reply::Fenced(_)

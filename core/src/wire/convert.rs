@@ -58,6 +58,15 @@ pub fn is_refusal_of_orders(why: &str) -> bool {
     why.ends_with(&WireError::Missing("kind").to_string())
 }
 
+/// [`Reply::Full`] is a failure with this reason, so that older filters refuse the event too.
+const FULL: &str = "the rule has `stranger_keys_max` held events. Decide some of them";
+
+/// Whether a claim has failed for the reason `why` because its reply is [`Reply::Full`].
+#[must_use]
+pub fn is_refusal_as_full(why: &str) -> bool {
+    why == FULL
+}
+
 /// A message as a filter's operation.
 ///
 /// # Errors
@@ -108,7 +117,7 @@ fn decode_claim(claim: wire::Claim) -> Decoded<Claim> {
     }
     let candidates = claim.candidates.into_iter().map(|it| decode_candidate(Some(it)));
     let deliveries =
-        claim.deliveries.iter().take(2 * CANDIDATES_MAX).map(|it| fixed(it, "deliveries"));
+        claim.deliveries.iter().take(3 * CANDIDATES_MAX).map(|it| fixed(it, "deliveries"));
     Ok(Claim {
         execution: execution(&claim.execution)?,
         candidates: candidates.collect::<Decoded<_>>()?,
@@ -384,6 +393,7 @@ pub(super) fn encode_sealed(sealed: Sealed) -> wire::Sealed {
         shows_no_work,
         is_said_declined,
         yields_to_other_key,
+        only_for,
     } = sealed;
     let redirect = redirect.map(|it| [it.from, it.to].concat()).unwrap_or_default();
     let location = location.map(|digest| digest.0.to_vec()).unwrap_or_default();
@@ -398,6 +408,7 @@ pub(super) fn encode_sealed(sealed: Sealed) -> wire::Sealed {
         shows_no_work,
         is_said_declined,
         yields_to_other_key,
+        only_for: only_for.map(|digest| digest.to_vec()).unwrap_or_default(),
     }
 }
 
@@ -422,6 +433,11 @@ pub(super) fn decode_sealed(sealed: wire::Sealed) -> Decoded<Sealed> {
         shows_no_work: sealed.shows_no_work,
         is_said_declined: sealed.is_said_declined,
         yields_to_other_key: sealed.yields_to_other_key,
+        only_for: if sealed.only_for.is_empty() {
+            None
+        } else {
+            Some(Box::new(fixed(&sealed.only_for, "only_for")?))
+        },
     })
 }
 
@@ -521,6 +537,7 @@ pub fn encode_reply(reply: Reply) -> wire::Result {
                   `latchkey store check`"
                 .to_owned(),
         }),
+        Reply::Full => wire::result::Kind::Failed(wire::Failed { why: FULL.to_owned() }),
         Reply::Unpaid(_) => wire::result::Kind::Alone(wire::Alone { unpaid: true }),
         Reply::Operator(_) => wire::result::Kind::Failed(wire::Failed {
             why: "the state endpoint only accepts operations of filters".to_owned(),

@@ -30,14 +30,15 @@ pub mod record_v1;
 pub mod state_v1;
 
 pub use convert::{
-    decode_operation, decode_result, encode_operation, encode_reply, is_refusal_of_orders,
+    decode_operation, decode_result, encode_operation, encode_reply, is_refusal_as_full,
+    is_refusal_of_orders,
 };
 pub use first_format::FirstRecord;
 pub use key_standing::with_key_standing;
 pub use prost::Message;
 pub use stored::{decode_record, decode_stored, encode_mark, encode_record};
 
-pub use crate::bounds::{CANDIDATES_MAX, PREVIOUS_MAX};
+pub use crate::bounds::{CANDIDATES_MAX, CLAIM_CANDIDATES_MAX, PREVIOUS_MAX};
 use crate::operation::Reply;
 use crate::record::key_standing::KeyStanding;
 

@@ -67,6 +67,23 @@ pub struct Observations {
     /// Events that it has refused for good.
     #[prost(message, repeated, tag = "3")]
     pub refusals: ::prost::alloc::vec::Vec<Observation>,
+    /// What clients have got after they waited.
+    #[prost(message, repeated, tag = "4")]
+    pub waited: ::prost::alloc::vec::Vec<Waited>,
+    /// Events that have got the replay of a delivery with another body.
+    #[prost(message, repeated, tag = "5")]
+    pub differing_events: ::prost::alloc::vec::Vec<Observation>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Waited {
+    /// The claim, as an encoded `Operation`.
+    #[prost(bytes = "vec", tag = "1")]
+    pub claim: ::prost::alloc::vec::Vec<u8>,
+    /// The name of the filter's metric for the answer.
+    #[prost(string, tag = "2")]
+    pub metric: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "3")]
+    pub status: u32,
 }
 /// A request that passed under a rule that only observes. Sent after its response.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -166,6 +183,12 @@ pub struct Operation {
     /// refuses it, instead of taking it for an operation on the key.
     #[prost(bytes = "vec", tag = "7")]
     pub on_order: ::prost::alloc::vec::Vec<u8>,
+    /// For a claim: its client waits instead of hearing that the key has no result yet.
+    #[prost(bool, tag = "8")]
+    pub may_wait: bool,
+    /// For a claim: its client waits already. Unless the claim is granted, `Observations` tells what it gets.
+    #[prost(bool, tag = "9")]
+    pub waits: bool,
     #[prost(oneof = "operation::Kind", tags = "3, 4, 5, 6")]
     pub kind: ::core::option::Option<operation::Kind>,
 }
@@ -423,6 +446,9 @@ pub struct Sealed {
     /// An operator has recorded this failure while another key of the order had paid, or may have.
     #[prost(bool, tag = "10")]
     pub yields_to_other_key: bool,
+    /// For the refusal of an event that may be forged: the only delivery that gets it as a replay.
+    #[prost(bytes = "vec", tag = "11")]
+    pub only_for: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Outcome {

@@ -154,6 +154,10 @@ statistics! {
         /// do not count as rejected, because their clients did what they were told.
         #[serde(default)]
         asking: Asking = 47,
+        /// Replays to events whose body differs from the first delivery's. They are a part of `replays`. If
+        /// such a body is another event, that event is lost.
+        #[serde(default)]
+        differing_events: DifferingEvents = 50,
     }
     Observed {
         /// All of them.

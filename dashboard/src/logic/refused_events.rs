@@ -39,6 +39,7 @@ fn advice(reason: &str) -> &'static str {
             "The sender has no name. Check its authentication, or set client.fixed."
         }
         "attempts_exhausted" => "Repair your service, and release the key.",
+        "too_many_held" => "Decide the rule's stuck keys, or raise its stranger_keys_max.",
         "key_reused" => "Its deliveries differ. Check the rule's fingerprint.",
         "upstream_unavailable" => "Your service was down, and this sender does not retry.",
         "state_unavailable" | "gateway_overloaded" | "retry_later" | "over_budget"

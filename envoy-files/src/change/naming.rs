@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use latchkey_core::config::{Config, KeyRule, MissingClient, Part, Previous, Rule};
+use latchkey_core::config::{Config, KeyRule, KeyScope, MissingClient, Part, Previous, Rule};
 use latchkey_core::fingerprint::Recipe;
 use latchkey_core::key::{self, Key, KeySyntax};
 
@@ -112,6 +112,16 @@ impl Retry<'_> {
         }
         if key.is_none() {
             return Some(self.unread(&stored, present));
+        }
+        let excluded = BTreeSet::from_iter(&recipe.query_exclude);
+        let mut recipes = same.iter().flat_map(|it| &it.fingerprints);
+        let keeps_scope = self.old.key.scope != KeyScope::Url
+            || excluded.is_empty()
+            || recipes.any(|it| BTreeSet::from_iter(&it.query_exclude) == excluded);
+        if !keeps_scope {
+            let what =
+                "retries run again. You change `fingerprint.query_exclude`, which names these keys";
+            return Some((Lint::KeysForgotten, "fingerprint", what.to_owned()));
         }
         let is_known = same.iter().any(|it| knows(it, recipe));
         let what = "retries get 503. You change `fingerprint`";

@@ -46,7 +46,9 @@ pub(super) fn check(report: &mut Report<'_>) {
         let instead = "add the secret last on all gateways. Then move it to the front";
         report.add(Lint::KeysRefused, "secrets[0]", what, instead);
     }
-    if old.state.cluster != new.state.cluster {
+    let has_other_store = old.state.cluster != new.state.cluster;
+    spelling_of_paths(&lifetime, report);
+    if has_other_store {
         let what = "all retries run again if the new `state.cluster` has another store".to_owned();
         report.add_for(
             &lifetime,
@@ -56,4 +58,24 @@ pub(super) fn check(report: &mut Report<'_>) {
             "check that both clusters use the same store",
         );
     }
+}
+
+/// A fingerprint has the path as Envoy has left it.
+fn spelling_of_paths(lifetime: &str, report: &mut Report<'_>) {
+    let changes_paths = |version: &Version<'_>| {
+        let manager = &version.guard.as_ref()?.manager.node;
+        Some(manager.is_true("normalize_path") || manager.is_true("merge_slashes"))
+    };
+    let (what, instead) = match (changes_paths(report.old), changes_paths(report.new)) {
+        (Some(true), Some(false)) => (
+            "Envoy no longer normalises paths, so routes and services get `//` as the client has sent it",
+            "no change, unless your clients send such paths. Their retries are still replayed",
+        ),
+        (Some(false), Some(true)) => (
+            "Envoy now normalises paths, so the retry of a path such as `/v1//payments` gets 422",
+            "no change, unless your clients send such paths. Then wait until their keys have expired",
+        ),
+        (Some(_) | None, Some(_) | None) => return,
+    };
+    report.add_for(lifetime, Lint::PathsRespelled, "rules", what.to_owned(), instead);
 }

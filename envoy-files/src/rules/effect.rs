@@ -26,11 +26,6 @@ pub(super) fn check(
         let remove = "remove it";
         for (field, is_empty, instead) in [
             ("headers", recipe.headers.is_empty(), "name the headers in `key.parts`"),
-            (
-                "query_exclude",
-                recipe.query_exclude.is_empty(),
-                "remove it. Each query has its own keys",
-            ),
             ("body_exclude", recipe.body_exclude.is_empty(), remove),
             ("normalize", recipe.normalize.is_empty(), remove),
         ] {

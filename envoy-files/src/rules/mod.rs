@@ -1,6 +1,7 @@
 //! Mistakes in the filter's rules.
 
 mod effect;
+mod losses;
 mod orders;
 mod proxies;
 mod questions;
@@ -50,6 +51,7 @@ pub(crate) fn check(
         shared_names(&config.rules[..at], rule, &place, found);
         fingerprint(rule, &place, found);
         effect::check(config, rule, &written["rules"][at], &place, found);
+        losses::check(rule, &written["rules"][at], &place, found);
         orders::check(rule, &written["rules"][at], &place, found);
         if passes_without_key(rule) && written["rules"][at]["key"]["required"].is_null() {
             let what = format!("the rule `{}` does not say whether it requires a key", rule.name);
@@ -138,7 +140,7 @@ fn fingerprint(rule: &Rule, place: &dyn Fn(&str) -> Place, found: &mut Findings)
     {
         let what = format!("the rule `{}` seems to guard JSON-RPC, and compares `id`", rule.name);
         let instead = format!(
-            r#"`"body": "json", "body_exclude": ["id"]`, if clients accept a replay with the first `id`. {KEEP}"#
+            r#"`"body": "json", "body_exclude": ["id"]`, once all gateways have this version. {KEEP}"#
         );
         found.add(Lint::RpcIdCompared, place(".fingerprint"), what, instead);
     }

@@ -6,6 +6,10 @@ use serde::Serialize;
 /// Envoy writes the client's certificate to this header.
 pub(super) const CERTIFICATE_HEADER: &str = "x-forwarded-client-cert";
 
+/// The service needs these as its client has sent them.
+pub(super) const SERVICES_CREDENTIALS: [&str; 3] =
+    ["authorization", "cookie", "proxy-authorization"];
+
 /// What the template knows as `authentication`. The default asks nobody for anything.
 #[derive(Default, Serialize)]
 pub(super) struct Authentication<'a> {
@@ -36,6 +40,8 @@ impl<'a> Authentication<'a> {
         }
         all.has_api_keys = !all.client_headers.is_empty()
             || (all.jwt_payloads.is_empty() && !all.has_certificates);
+        // The template writes the client's name into these headers.
+        all.client_headers.retain(|name| !SERVICES_CREDENTIALS.contains(name));
         all
     }
 

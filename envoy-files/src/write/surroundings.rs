@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use latchkey_core::config::{ClientName, Config};
 use serde::Serialize;
 
+use super::authentication::SERVICES_CREDENTIALS;
 use crate::input::{Document, InputError};
 use crate::rules::{client_wait_ms, execute_cluster};
 
@@ -98,7 +99,9 @@ fn check_cluster_names(
 
 fn client_header(config: &Config) -> &str {
     for rule in &config.rules {
-        if let ClientName::Header(header) = &rule.client.name {
+        if let ClientName::Header(header) = &rule.client.name
+            && !SERVICES_CREDENTIALS.contains(&header.as_str())
+        {
             return header;
         }
     }

@@ -353,3 +353,11 @@ fn rejects_invalid_configurations() {
     let same = CONFIG.replace(r#""cluster": "state""#, r#""cluster": "payments""#);
     insta::assert_snapshot!(rendered(&same).unwrap_err(), @"filter.json: state.cluster: the clusters of the state (`payments`), of executions (`inner`) and of the upstream (`payments`) need different names");
 }
+
+#[test]
+fn a_credential_that_names_clients_is_never_overwritten() {
+    let text =
+        rendered(&CONFIG.replace("X-Tenant", "Authorization").replace("x-tenant", "Authorization"))
+            .unwrap();
+    assert!(text.contains("Authorization") && !text.contains(": authorization"), "{text}");
+}

@@ -65,6 +65,18 @@ const CASES: &[Case] = &[
         config["on_unmatched"] = json!("reject");
         config["rules"][0]["match"]["hosts"] = json!(["127.0.0.1", "127.0.0.2"]);
     })),
+    ("key-names-one-item", |it| {
+        it.rule(|rule| {
+            rule["key"] = json!({ "parts": ["body:events.0.id"], "scope": "url" });
+            rule["fingerprint"] = json!({ "body": "ignore" });
+        });
+    }),
+    ("form-loses-cookie", |it| {
+        it.rule(|rule| {
+            rule["key"] = json!({ "body": "key" });
+            rule["fingerprint"] = json!({ "normalize": ["form"] });
+        });
+    }),
     ("rpc-id-compared", |it| it.rule(|rule| rule["key"] = json!({ "body": "params.key" }))),
     ("rpc-id-compared", |it| it.rule(|rule| rule["match"]["path_prefix"] = json!("/payments/rpc"))),
     ("setting-without-effect", |it| it.rule(|rule| {
@@ -74,7 +86,7 @@ const CASES: &[Case] = &[
     })),
     ("setting-without-effect", |it| it.rule(|rule| {
         rule["key"]["scope"] = json!("url");
-        rule["fingerprint"] = json!({ "body": "ignore", "query_exclude": ["signature"] });
+        rule["fingerprint"] = json!({ "body": "ignore", "body_exclude": ["signature"] });
     })),
     ("setting-without-effect", |it| it.rule(|rule| {
         rule["responses"] = json!({ "errors": "events" });

@@ -12,8 +12,9 @@ const REMOVED: &str = "previous-removed";
 const UNDECIDED: &str = "change-not-judged";
 const TERMS: &str = "keys-keep-old-terms";
 const ENFORCED: &str = "enforced-now";
-pub(crate) const LINTS: [&str; 7] =
-    [FORGOTTEN, REFUSED, UNGUARDED, REMOVED, UNDECIDED, TERMS, ENFORCED];
+const RESPELLED: &str = "paths-respelled";
+pub(crate) const LINTS: [&str; 8] =
+    [RESPELLED, FORGOTTEN, REFUSED, UNGUARDED, REMOVED, UNDECIDED, TERMS, ENFORCED];
 
 /// A configuration from the fields of its rules, which `|` separates. Top-level fields move up.
 pub(crate) fn config(rules: &str) -> Value {
@@ -282,4 +283,27 @@ fn a_removed_filter_points_to_the_steps_of_a_removal() {
     new.filters(0).remove(1);
     let text = human(&compare(&Bootstrap::plain().0, &new.0));
     assert!(text.contains("decide the stuck keys") && text.contains("docs/removing.md"), "{text}");
+}
+
+#[test]
+fn a_change_of_how_envoy_spells_paths_is_reported() {
+    let [normalising, plain] = [true, false].map(|is_on| {
+        let mut envoy = Bootstrap::new();
+        for field in ["normalize_path", "merge_slashes"] {
+            *envoy.manager(0, field) = json!(is_on);
+        }
+        envoy.0
+    });
+    assert_eq!(changes(&normalising, &plain), [RESPELLED]);
+    assert_eq!(changes(&plain, &normalising), [RESPELLED]);
+}
+
+#[test]
+fn excluded_parameters_name_the_keys_of_events() {
+    let rule =
+        |fingerprint: &str| config(&format!("profile: events, fingerprint: {{ {fingerprint} }}"));
+    let old = rule("query_exclude: [a]");
+    assert_eq!(changes(&old, &rule("query_exclude: [a, b]")), [FORGOTTEN]);
+    let kept = rule("query_exclude: [a, b], previous: [{ body: ignore, query_exclude: [a] }]");
+    assert!(!changes(&old, &kept).contains(&FORGOTTEN));
 }

@@ -50,6 +50,9 @@ pub(crate) fn run(arguments: &StatsArguments) -> Result<(), Failure> {
         let unnamed = if arguments.by == By::Total { ALL } else { NO_RULE };
         let none = format!("No requests in the last {} minutes.\n", arguments.minutes);
         sums(&statistics.wholes, unnamed).print(&none);
+        if let Some(sentence) = statistics.differing_events() {
+            print(&format!("\n{sentence}\n"));
+        }
         observed(&statistics.wholes);
         print(&format!("\n{}", now(&statistics)));
     })?;

@@ -4,7 +4,7 @@ use latchkey_core::operation::{Event, Operation};
 use latchkey_core::time::StoreTime;
 use latchkey_core::wire::{Message, RawReply, encode_operation, read_result, state_v1 as wire};
 
-use super::execution::OperationState;
+use super::execution::{OperationState, Stage};
 use super::failed_calls::read_answer;
 use super::lanes::{Batch, Lane};
 use super::pacing::Gathering;
@@ -107,7 +107,11 @@ impl Engine {
         let store_now_us = self.clock.at(now_us).unwrap_or(0);
         let void_after = StoreTime(store_now_us.saturating_add(timeout_us));
         let event = Event::Filter { void_after, event };
-        let message = encode_operation(Operation { identity: execution.identity, event })?;
+        let mut message = encode_operation(Operation { identity: execution.identity, event })?;
+        let has_patience =
+            self.config.rules.get(execution.rule).is_some_and(|it| it.on_conflict.wait_ms > 0);
+        message.may_wait = has_patience && matches!(execution.stage, Stage::Claiming { .. });
+        message.waits = matches!(execution.stage, Stage::Waiting { .. });
         execution.operation = OperationState::Sent { need, at_us: now_us };
         execution.void_us = now_us.saturating_add(timeout_us);
         Some(message)

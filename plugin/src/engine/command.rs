@@ -2,6 +2,7 @@
 
 use latchkey_core::http::hint::Hint;
 use latchkey_core::request::key_echo::KeyEcho;
+use latchkey_core::wire::state_v1::Waited;
 
 use crate::metric::Metric;
 use crate::responses::HttpResponse;
@@ -68,6 +69,8 @@ pub enum Command {
         /// Whether Envoy may not retry it.
         sent_once: bool,
     },
+    /// Tell the server what a client has got after it waited.
+    ReportWaited(Waited),
     /// Count something.
     Count(Metric),
     /// Log a warning.

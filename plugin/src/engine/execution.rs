@@ -9,6 +9,7 @@ use latchkey_core::operation::{Claim, Claimed, FailKind, Ticket};
 use latchkey_core::record::key_standing::KeyStanding;
 use latchkey_core::record::{Outcome, Redirect};
 use latchkey_core::request::key_echo::KeyEcho;
+use latchkey_core::request::recipient::Recipient;
 use latchkey_core::request::redirect::Delivery;
 
 use super::memory::Ledger;
@@ -68,8 +69,8 @@ pub(super) struct Execution {
     pub(super) is_unpaid: bool,
     pub(super) failures: Failures,
     pub(super) listening: Listening,
-    /// Whether its response has streamed, so that a tombstone was reported before it.
-    pub(super) has_streamed: bool,
+    /// Its stored response says that it was made for this request.
+    pub(super) recipient: Option<Recipient>,
 }
 
 /// The failures of a large outcome.
@@ -108,7 +109,7 @@ pub(super) enum Stage {
         /// When the client stops waiting for the state.
         answer_by_us: u64,
     },
-    /// It has reported its timeout or the status of a streamed response, and only waits for the rest.
+    /// It has reported its timeout, and only waits for a late answer.
     Listening,
     /// It ended without sending anything, and has to report that to the state.
     Abandoning,
@@ -180,8 +181,6 @@ pub(super) enum Listening {
     BeforeTimeout { timeout_at_us: u64, until_us: u64 },
     /// The rule's timeout has passed, and the call is still open.
     AfterTimeout { until_us: u64 },
-    /// The status is reported, and the body still [streams](super::streaming).
-    Streaming,
     /// The late answer has come, and waits until the state has acknowledged the timeout.
     Answered(Box<Report>),
     /// The execution reports the late answer.
@@ -226,6 +225,7 @@ impl Execution {
             client_key,
             send,
             cross_origin,
+            recipient,
         } = guarded;
         let request = Request { cluster, send, digests, client_key };
         Self {
@@ -257,7 +257,7 @@ impl Execution {
             is_unpaid: false,
             failures: Failures::default(),
             listening: Listening::No,
-            has_streamed: false,
+            recipient,
         }
     }
 

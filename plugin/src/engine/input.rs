@@ -47,12 +47,6 @@ pub enum Input {
         /// Whether the response is paused until the engine releases or replaces it.
         is_paused: bool,
     },
-    /// The response that was just reported without its body streams, and may still end in time to
-    /// be stored. [`Input::StreamingEnded`] or [`Input::StreamingFailed`] follows.
-    Streaming {
-        /// The execution.
-        execution: u64,
-    },
     /// A streamed response is whole. Its end is paused until it is released.
     StreamingEnded {
         /// The execution.
@@ -61,11 +55,6 @@ pub enum Input {
         stream: u32,
         /// The response, with the headers that say who answered.
         answer: CallResult,
-    },
-    /// A streamed response has broken off, or is too large to store.
-    StreamingFailed {
-        /// The execution.
-        execution: u64,
     },
     /// A request was not forwarded, because its stream was gone.
     NotForwarded {

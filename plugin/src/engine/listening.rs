@@ -58,7 +58,6 @@ impl Listening {
             Self::No
             | Self::BeforeTimeout { .. }
             | Self::AfterTimeout { .. }
-            | Self::Streaming
             | Self::Answered(_) => Timing::InTime,
         }
     }
@@ -75,7 +74,7 @@ impl Listening {
 }
 
 impl Engine {
-    /// Executions that only wait for a late answer, or for the end of a streamed one.
+    /// Executions that only wait for a late answer.
     #[must_use]
     pub const fn executions_listening(&self) -> usize {
         self.allowance.only_listening
@@ -115,7 +114,7 @@ impl Engine {
                 self.upstream_answered(id, answer, true, now_us, out);
             }
             Listening::AfterTimeout { .. } => self.answered_late(id, answer, now_us, out),
-            Listening::Streaming | Listening::Answered(_) | Listening::ReportingLate => {}
+            Listening::Answered(_) | Listening::ReportingLate => {}
         }
     }
 
@@ -134,7 +133,7 @@ impl Engine {
     }
 
     /// Reports `report` as soon as the state has acknowledged the execution's first report.
-    pub(super) fn report_again(&mut self, id: u64, report: Report, now_us: u64) {
+    fn report_again(&mut self, id: u64, report: Report, now_us: u64) {
         let Some(execution) = self.executions.get_mut(&id) else { return };
         if let Stage::Listening = execution.stage {
             self.allowance.only_listening = self.allowance.only_listening.saturating_sub(1);
@@ -148,21 +147,11 @@ impl Engine {
         }
     }
 
-    /// Execution `id` will have nothing more to report.
-    pub(super) fn stop_listening(&mut self, id: u64) {
-        let Some(execution) = self.executions.get_mut(&id) else { return };
-        execution.listening = Listening::No;
-        if let Stage::Listening = execution.stage {
-            self.allowance.only_listening = self.allowance.only_listening.saturating_sub(1);
-            self.executions.remove(&id);
-        }
-    }
-
     /// Execution `id` has made its report. Returns whether it goes on, because of a late answer.
     pub(super) fn goes_on_listening(&mut self, id: u64) -> bool {
         let Some(execution) = self.executions.get_mut(&id) else { return false };
         match std::mem::replace(&mut execution.listening, Listening::No) {
-            open @ (Listening::AfterTimeout { .. } | Listening::Streaming) => {
+            open @ Listening::AfterTimeout { .. } => {
                 execution.listening = open;
                 execution.stage = Stage::Listening;
                 execution.operation = OperationState::Idle;

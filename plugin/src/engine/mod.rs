@@ -214,11 +214,9 @@ impl Engine {
                     }
                     self.upstream_answered(execution, answer, whole, now_us, &mut out);
                 }
-                Input::Streaming { execution } => self.streaming(execution),
                 Input::StreamingEnded { execution, stream, answer } => {
-                    self.streaming_ended(execution, stream, answer, now_us);
+                    self.streaming_ended(execution, stream, answer, now_us, &mut out);
                 }
-                Input::StreamingFailed { execution } => self.streaming_failed(execution),
                 Input::NotForwarded { execution } => {
                     self.forget_stream(execution);
                     let answer = CallResult::NotDispatched;

@@ -9,9 +9,6 @@ use latchkey_core::transition::stored_error::is_error_or_redirect;
 use super::STATE_TRIES;
 use super::execution::{Execution, Need, Report, Stage};
 
-/// Changes the salt for the whole response that follows the tombstone of a streamed response.
-const STREAMED_SALT_MASK: u8 = 0x55;
-
 /// Changes the salt for the tombstone that follows a large response which did not get through.
 const DROPPED_BODY_SALT_MASK: u8 = 0xff;
 
@@ -72,8 +69,12 @@ impl Execution {
             key: ticket.subject.lock_key(),
             fingerprint: &ticket.candidate.fingerprint,
         };
-        let sealed = lock.seal(secrets, self.salt_for(outcome), outcome.clone())?;
+        let sealed = lock.seal(secrets, self.salt(), outcome.clone())?;
+        let secret = secrets.iter().find(|secret| secret.id() == sealed.secret)?;
+        let refused =
+            self.recipient.as_ref().filter(|_| self.claim.terms.refuses_event(sealed.status));
         let outcome = Sealed {
+            only_for: refused.and_then(|it| it.signed_body(secret)).map(Box::new),
             redirect: self.redirect.clone(),
             shows_no_work: is_error_or_redirect(sealed.status) && !self.has_sign_of_work,
             is_said_declined: self.is_said_declined,
@@ -83,16 +84,10 @@ impl Execution {
     }
 
     /// A salt must never encrypt two different outcomes. The execution's random id is the salt of its
-    /// first outcome. In two cases the execution reports a second outcome, and changes the salt with a mask.
-    fn salt_for(&self, outcome: &Outcome) -> [u8; 16] {
+    /// first outcome. If a tombstone has to follow that, a mask changes the salt.
+    fn salt(&self) -> [u8; 16] {
         let has_dropped_body = self.failures.are_too_many() && !self.is_large();
-        let mask = if self.has_streamed && matches!(outcome, Outcome::Response(_)) {
-            STREAMED_SALT_MASK
-        } else if has_dropped_body {
-            DROPPED_BODY_SALT_MASK
-        } else {
-            0
-        };
+        let mask = if has_dropped_body { DROPPED_BODY_SALT_MASK } else { 0 };
         self.claim.execution.0.map(|byte| byte ^ mask)
     }
 

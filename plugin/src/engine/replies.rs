@@ -5,13 +5,14 @@ use latchkey_core::fingerprint::{Candidate, Secret};
 use latchkey_core::operation::{Claim, Claimed, Detour, Reply, Verdict};
 use latchkey_core::record::Outcome;
 use latchkey_core::record::key_standing::{KeyStanding, Standing};
-use latchkey_core::wire::{OperationResult, is_refusal_of_orders};
+use latchkey_core::wire::{OperationResult, is_refusal_as_full, is_refusal_of_orders};
 
 use super::client::Stored;
 use super::execution::{Execution, Need, OperationState, Stage};
 use super::waiting::Awaited;
 use super::{Command, Engine};
 use crate::metric::Metric;
+use crate::responses::{self, HttpResponse};
 
 impl Engine {
     /// The state has answered the operation of execution `id`.
@@ -32,6 +33,7 @@ impl Engine {
                 let group = self.fresh_id();
                 return self.enqueue(id, Some(group), now_us);
             }
+            OperationResult::Failed(why) if is_refusal_as_full(&why) => Reply::Full,
             OperationResult::Failed(mut why) => {
                 if execution.claim.subject.order.is_some() && is_refusal_of_orders(&why) {
                     "the server is too old for a rule with once_per. Upgrade all servers"
@@ -114,6 +116,11 @@ impl Engine {
             // The same claim goes out again, in the lane for retries.
             Reply::Unpaid(_) if !execution.is_unpaid => execution.is_unpaid = true,
             Reply::ClaimAgain(detour) => self.claim_again(id, detour, now_us, out),
+            Reply::Full => {
+                let problem = responses::too_many_held(rule.retry.backoff);
+                execution.answer_client(HttpResponse::problem(&problem, &rule.responses), out);
+                self.waiter_gone(id, now_us);
+            }
             Reply::Void | Reply::Unpaid(_) => self.retry_void(id, now_us),
             // This is not a reply to the claim, so its result is still unknown.
             Reply::Claimed(_)
@@ -244,6 +251,7 @@ impl Engine {
             | Reply::Gone
             | Reply::Unpaid(_)
             | Reply::Suspended
+            | Reply::Full
             | Reply::ClaimAgain(_)
             | Reply::Operator(_) => {
                 self.retry_unanswered(id, now_us);
@@ -278,6 +286,7 @@ impl Engine {
             | Reply::Renewed { .. }
             | Reply::Unpaid(_)
             | Reply::Suspended
+            | Reply::Full
             | Reply::ClaimAgain(_)
             | Reply::Operator(_) => {
                 self.retry_void(id, now_us);

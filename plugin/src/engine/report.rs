@@ -9,6 +9,7 @@ use latchkey_core::operation::{FailKind, Ticket};
 use latchkey_core::record::attempts::Fate;
 use latchkey_core::record::key_standing::{KeyStanding, Standing};
 use latchkey_core::record::{OnAmbiguous, Outcome, Redirect};
+use latchkey_core::request::recipient::MADE_FOR_HEADER;
 use latchkey_core::time::StoreTime;
 
 use super::client::Stored;
@@ -170,6 +171,11 @@ impl Execution {
             },
         };
 
+        if let (Report::Complete(Outcome::Response(stored)), Some(recipient)) =
+            (&mut ending.report, &self.recipient)
+        {
+            stored.headers.push((MADE_FOR_HEADER.to_owned(), recipient.note().to_vec()));
+        }
         if let Origin::Upstream(meant) | Origin::Filter(meant) = origin {
             ending.record_status(meant);
         }
@@ -201,7 +207,7 @@ impl Execution {
         let origin =
             if was_never_sent { Origin::NeverSent } else { origin(route(rule), &response) };
         let meaning_by_rule = meaning(origin, &response, on_ambiguous, &rule.statuses);
-        let meaning = self.claim.terms.meaning(meaning_by_rule, response.status);
+        let meaning = self.claim.terms.meaning(meaning_by_rule, response.status, &rule.statuses);
 
         let status = match origin {
             Origin::Upstream(status) | Origin::Filter(status) => Some(status),

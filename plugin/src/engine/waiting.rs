@@ -26,9 +26,12 @@ use std::collections::{BTreeMap, VecDeque};
 use latchkey_core::config::Rule;
 use latchkey_core::fingerprint::Fingerprint;
 use latchkey_core::key::identity::{Identity, framed_digest};
-use latchkey_core::operation::{Claim, Verdict};
+use latchkey_core::operation::{Claim, Event, FilterEvent, Operation, Verdict};
 use latchkey_core::record::key_standing::{KeyStanding, Standing};
 use latchkey_core::record::{OnAmbiguous, Outcome};
+use latchkey_core::time::StoreTime;
+use latchkey_core::wire::state_v1::Waited;
+use latchkey_core::wire::{Message as _, encode_operation};
 
 use super::execution::{Execution, FreshResponse, OperationState, Report, Stage};
 use super::{Command, Engine};
@@ -123,7 +126,11 @@ impl Engine {
         let fits_others = others.is_none_or(|wait| wait.accepts(execution));
         let fingerprint = match execution.fingerprint() {
             Some(fingerprint) if has_room && fits_others => fingerprint.clone(),
-            Some(_) | None => return execution.answer_with_verdict(verdict, rule, out),
+            Some(_) | None => {
+                let (answer, metric) = HttpResponse::verdict(verdict.clone(), rule);
+                execution.report_waited(metric, answer.status, out);
+                return execution.answer_with_verdict(verdict, rule, out);
+            }
         };
         execution.begin_waiting(now_us.saturating_add(u64::from(rule.on_conflict.wait_ms) * 1_000));
         out.push(Command::Count(Metric::Waits));
@@ -241,6 +248,7 @@ impl Engine {
                 let key = is_own.then_some(KeyStanding { standing, status: None });
                 let (answer, metric) = HttpResponse::verdict(verdict, rule);
                 out.push(Command::Count(metric));
+                execution.report_waited(metric, answer.status, out);
                 execution.answer_client(answer.about(key, &rule.responses), out);
             }
             self.waiter_gone(id, now_us);
@@ -313,6 +321,7 @@ impl Engine {
                 if let Some(stream) = execution.stream.take() {
                     streams.push(stream);
                     out.push(Command::Count(metric));
+                    execution.report_waited(metric, answer.status, out);
                 }
                 execution.stop_waiting();
             }
@@ -342,6 +351,16 @@ impl Execution {
         line_of(self.identity, &self.claim)
     }
 
+    /// The server counts a request by what its client gets. After a wait, only the gateway knows that.
+    fn report_waited(&self, metric: Metric, status: u16, out: &mut Vec<Command>) {
+        let claim = Claim { previous: Vec::new(), ..self.claim.clone() };
+        let event = Event::Filter { void_after: StoreTime(0), event: FilterEvent::Claim(claim) };
+        if let Some(claim) = encode_operation(Operation { identity: self.identity, event }) {
+            let (claim, metric) = (claim.encode_to_vec(), metric.name().to_owned());
+            out.push(Command::ReportWaited(Waited { claim, metric, status: status.into() }));
+        }
+    }
+
     fn begin_waiting(&mut self, until_us: u64) {
         let stage = std::mem::replace(&mut self.stage, Stage::Gone);
         self.stage = match stage {
@@ -368,12 +387,15 @@ impl Execution {
     }
 
     /// The response for duplicates that waited for this execution. `None` if the response is gone or paused
-    /// in Envoy, or if the server asks the service. Then the record decides.
+    /// in Envoy, if it may answer a forgery, or if the server asks the service. Then the record decides.
     fn answer_for_waiters(&self, rule: &Rule) -> Option<(HttpResponse, Metric)> {
         let Stage::Reporting { report, answer, .. } = &self.stage else { return None };
         let asks =
             self.ticket().is_some_and(|ticket| ticket.terms.on_ambiguous == OnAmbiguous::Ask);
         match (report, answer) {
+            (Report::Complete(outcome), _) if self.claim.terms.refuses_event(outcome.status()) => {
+                None
+            }
             (Report::Complete(outcome), _) => {
                 let (answer, metric) =
                     HttpResponse::verdict(Verdict::Completed(outcome.clone()), rule);
@@ -382,7 +404,8 @@ impl Execution {
             (Report::Fail { .. }, _) if self.claim.terms.allows_forged_events() => None,
             (Report::Fail { .. }, _) if asks && report.is_unknown() => None,
             (Report::Fail { .. }, Some(FreshResponse::FromFilter { answer, .. })) => {
-                Some((answer.clone().shared(rule), Metric::RetryLater))
+                let made_for = self.recipient.as_ref().map(|it| it.note().to_vec());
+                Some((HttpResponse { made_for, ..answer.clone().shared(rule) }, Metric::RetryLater))
             }
             (Report::Fail { .. }, Some(FreshResponse::PausedInEnvoy { .. }) | None) => None,
         }

@@ -1,10 +1,10 @@
-//! A worker's reports of observed requests and refused events, until the root context sends them.
+//! A worker's reports that no request waits for, until the root context sends them.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 use latchkey_core::wire::Message as _;
-use latchkey_core::wire::state_v1::{self as wire, Observation};
+use latchkey_core::wire::state_v1::{self as wire, Observation, Waited};
 
 use super::metrics::Metrics;
 use crate::metric::Metric;
@@ -12,6 +12,9 @@ use crate::metric::Metric;
 /// The most reports that wait, and the most in one call.
 const WAITING_MAX: usize = 4096;
 const CALL_MAX: usize = 1000;
+
+/// The most reports of waits in one call. Each has a whole claim.
+const WAITED_CALL_MAX: usize = 250;
 
 /// How long reports gather, unless a call is full.
 const GATHER_US: u64 = 1_000_000;
@@ -31,6 +34,8 @@ const COPIED_BYTES_MAX: usize = 32 * 1024 * 1024;
 pub(super) struct Observations {
     waiting: RefCell<Vec<Observation>>,
     refused_events: RefCell<Vec<Observation>>,
+    differing_events: RefCell<Vec<Observation>>,
+    waited: RefCell<Vec<Waited>>,
     last_call_us: Cell<u64>,
     next_warning_us: Cell<u64>,
     copied_bytes: Rc<Cell<usize>>,
@@ -39,6 +44,7 @@ pub(super) struct Observations {
 /// How many reports a call has.
 #[derive(Clone, Copy)]
 pub(super) struct Taken {
+    /// Those that are sent only once.
     observations: usize,
     refused_events: usize,
     has_orders: bool,
@@ -55,32 +61,43 @@ pub(super) struct Copied {
 impl Observations {
     pub(super) fn put(&self, metrics: &Metrics, observation: Observation) {
         metrics.count(Metric::Observed);
-        match self.waiting.try_borrow_mut() {
-            Ok(mut waiting) if waiting.len() < WAITING_MAX => waiting.push(observation),
-            Ok(_) | Err(_) => metrics.count(Metric::Unreported),
-        }
+        queue(&self.waiting, metrics, observation);
     }
 
     pub(super) fn refuse(&self, metrics: &Metrics, event: Observation) {
-        match self.refused_events.try_borrow_mut() {
-            Ok(mut refused_events) if refused_events.len() < WAITING_MAX => {
-                refused_events.push(event)
-            }
-            Ok(_) | Err(_) => metrics.count(Metric::Unreported),
-        }
+        queue(&self.refused_events, metrics, event);
+    }
+
+    /// An event has got the replay of a delivery with another body.
+    pub(super) fn differs(&self, metrics: &Metrics, event: Observation) {
+        queue(&self.differing_events, metrics, event);
+    }
+
+    pub(super) fn waited(&self, metrics: &Metrics, waited: Waited) {
+        queue(&self.waited, metrics, waited);
     }
 
     /// The next call. `None` if it is not time.
     pub(super) fn take(&self, now_us: u64, namespace: &str) -> Option<(Taken, Vec<u8>)> {
+        if self.is_empty() {
+            return None;
+        }
         let (mut waiting, refused_events) =
             (self.waiting.try_borrow_mut().ok()?, self.refused_events.try_borrow().ok()?);
+        let (mut differing_events, mut waited) =
+            (self.differing_events.try_borrow_mut().ok()?, self.waited.try_borrow_mut().ok()?);
         let gathers = now_us.saturating_sub(self.last_call_us.get()) < GATHER_US;
-        if waiting.is_empty() && refused_events.is_empty() || gathers && waiting.len() < CALL_MAX {
+        let is_full = waiting.len().max(differing_events.len()) >= CALL_MAX
+            || waited.len() >= WAITED_CALL_MAX;
+        if gathers && !is_full {
             return None;
         }
         self.last_call_us.set(now_us);
-        let count = waiting.len().min(CALL_MAX);
-        let mut observations: Vec<_> = waiting.drain(..count).collect();
+        let mut observations = first(&mut waiting, CALL_MAX);
+        let differing_events = first(&mut differing_events, CALL_MAX);
+        let waited = first(&mut waited, WAITED_CALL_MAX);
+        let count =
+            observations.len().saturating_add(differing_events.len()).saturating_add(waited.len());
         let mut refused_events: Vec<_> = refused_events.iter().take(CALL_MAX).cloned().collect();
         for observation in observations.iter_mut().chain(&mut refused_events) {
             observation.ago_us = now_us.saturating_sub(observation.ago_us);
@@ -91,6 +108,8 @@ impl Observations {
             namespace: namespace.to_owned(),
             observations,
             refusals: refused_events,
+            waited,
+            differing_events,
         };
         Some((taken, message.encode_to_vec()))
     }
@@ -118,14 +137,26 @@ impl Observations {
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        [&self.waiting, &self.refused_events]
+        [&self.waiting, &self.refused_events, &self.differing_events]
             .iter()
             .all(|it| it.try_borrow().is_ok_and(|it| it.is_empty()))
+            && self.waited.try_borrow().is_ok_and(|it| it.is_empty())
     }
 
     pub(super) fn copy(&self) -> Copied {
         Copied { bytes: Vec::new(), all: Rc::clone(&self.copied_bytes) }
     }
+}
+
+fn queue<T>(reports: &RefCell<Vec<T>>, metrics: &Metrics, report: T) {
+    match reports.try_borrow_mut() {
+        Ok(mut reports) if reports.len() < WAITING_MAX => reports.push(report),
+        Ok(_) | Err(_) => metrics.count(Metric::Unreported),
+    }
+}
+
+fn first<T>(reports: &mut Vec<T>, max: usize) -> Vec<T> {
+    reports.drain(..reports.len().min(max)).collect()
 }
 
 // === impl Copied ===

@@ -6,10 +6,10 @@ use std::rc::Rc;
 
 use latchkey_core::config::{Config, Execute, RuleMode};
 use latchkey_core::fingerprint::Secret;
-use latchkey_core::http::rpc::Protocol;
 use latchkey_core::record::ExecutionId;
 use latchkey_core::request::headers::{EXPOSE, RETRY_CONTROLS, SENT_ONCE, ours};
 use latchkey_core::request::key_echo::KeyEcho;
+use latchkey_core::request::recipient::Recipient;
 
 use super::arriving::Arriving;
 use super::bodies::Bodies;
@@ -19,7 +19,7 @@ use super::metrics::Metrics;
 use super::observations::Observations;
 use super::timings::Timings;
 use crate::engine::{Ledger, Usage};
-use crate::responses::HttpResponse;
+use crate::responses::{HttpResponse, REPLAYED, Reader};
 
 /// The filter state that tells a redirected request from a new one.
 pub(super) const PASS_STATE: &str = "latchkey_pass";
@@ -74,9 +74,11 @@ pub(super) struct Shared {
     types: RefCell<BTreeMap<u32, Option<Vec<u8>>>>,
     /// The headers of replays that are on their way through later filters, by stream.
     replayed: RefCell<BTreeMap<u32, HeaderLines>>,
-    /// The guarded streams whose clients need errors in another protocol. Later filters change the
+    /// The guarded streams whose clients need errors in another form. Later filters change the
     /// request's headers, so those cannot tell.
-    protocols: RefCell<BTreeMap<u32, Protocol>>,
+    readers: RefCell<BTreeMap<u32, Reader>>,
+    /// The guarded streams that must not get just any response of their key, each with its rule.
+    recipients: RefCell<BTreeMap<u32, (Recipient, usize)>>,
     /// What the engine used when it last looked, and what was submitted since.
     memory: RefCell<Ledger>,
     /// The jitter for the next Retry-After.
@@ -124,7 +126,8 @@ impl Shared {
             requests,
             types,
             replayed: RefCell::default(),
-            protocols: RefCell::default(),
+            readers: RefCell::default(),
+            recipients: RefCell::default(),
             memory,
             lot,
             execution: Cell::new(u128::from_be_bytes(first_execution)),
@@ -145,22 +148,49 @@ impl Shared {
     pub(super) fn forget(&self, stream: u32) -> Option<RequestState> {
         let _ = self.take_type(stream);
         let _ = self.take_replayed(stream);
-        if let Ok(mut protocols) = self.protocols.try_borrow_mut() {
-            protocols.remove(&stream);
+        if let Ok(mut readers) = self.readers.try_borrow_mut() {
+            readers.remove(&stream);
         }
+        let _ = self.take_recipient(stream);
         self.timings.forget(stream);
         self.requests.try_borrow_mut().ok()?.remove(&stream)
     }
 
-    pub(super) fn keep_protocol(&self, stream: u32, protocol: Protocol) {
-        if let Ok(mut protocols) = self.protocols.try_borrow_mut() {
-            protocols.insert(stream, protocol);
+    pub(super) fn keep_reader(&self, stream: u32, reader: Reader) {
+        if let Ok(mut readers) = self.readers.try_borrow_mut() {
+            readers.insert(stream, reader);
         }
     }
 
-    /// `answer` in the protocol of the stream's client. `None` if it needs no change.
+    /// `answer` as the stream's client can read it. `None` if it needs no change.
     pub(super) fn translated(&self, stream: u32, answer: &HttpResponse) -> Option<HttpResponse> {
-        answer.in_protocol(*self.protocols.try_borrow().ok()?.get(&stream)?)
+        answer.for_reader(*self.readers.try_borrow().ok()?.get(&stream)?)
+    }
+
+    pub(super) fn keep_recipient(&self, stream: u32, recipient: Recipient, rule: usize) {
+        if let Ok(mut recipients) = self.recipients.try_borrow_mut() {
+            recipients.insert(stream, (recipient, rule));
+        }
+    }
+
+    fn take_recipient(&self, stream: u32) -> Option<(Recipient, usize)> {
+        self.recipients.try_borrow_mut().ok()?.remove(&stream)
+    }
+
+    /// What the effective `stream` gets instead of `answer`. `None` if it gets that.
+    pub(super) fn fitted(
+        &self,
+        host: &dyn Host,
+        stream: u32,
+        answer: &HttpResponse,
+    ) -> Option<HttpResponse> {
+        let (recipient, rule) = self.take_recipient(stream)?;
+        if answer.outcome == REPLAYED && recipient.has_other_body(answer.made_for.as_deref()) {
+            host.set_property(log::BODY_DIFFERS, b"true");
+        }
+        let mut fitted = answer.for_recipient(&recipient, self.config.rules.get(rule)?)?;
+        fitted.draw(self.lot());
+        Some(fitted)
     }
 
     /// Remembers the content type of an answer that Envoy gets wrong: it takes the type of an
@@ -274,6 +304,8 @@ pub(super) mod log {
     pub(in crate::filter) const RULE: &str = "latchkey_rule";
     /// The key's identity, which a request shares with its retries.
     pub(in crate::filter) const IDENTITY: &str = "latchkey_identity";
+    /// Set if an event has got the replay of a delivery with another body.
+    pub(in crate::filter) const BODY_DIFFERS: &str = "latchkey_body_differs";
     /// The request's outcome.
     const OUTCOME: &str = "latchkey_outcome";
     /// `true` or `false`.

@@ -2,11 +2,12 @@
 
 use std::borrow::Cow;
 
-use latchkey_core::config::{Execute, Rule, plain_host};
+use latchkey_core::config::{Execute, Rule, normalized_path, plain_host};
 use latchkey_core::fingerprint::{Candidate, Framed, Parts, Recipe, RequestDigest, Secret};
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Claim, Detour};
 use latchkey_core::record::Subject;
+use latchkey_core::wire::CLAIM_CANDIDATES_MAX;
 
 use super::Send;
 
@@ -66,8 +67,17 @@ impl Digests {
             }
             Digest { recipe: recipe.checksum(), value, framed, has_body }
         };
-        let frames = Recipe::frame_all(&recipes, request);
-        let digests: Vec<_> = recipes.iter().zip(frames).map(digest).collect();
+        let mut frames = Recipe::frame_all(&recipes, request);
+        // Envoy may have normalised the path of the first attempt, as all files that 0.3.0 printed did.
+        if let Some(path) = normalized_path(request.path) {
+            frames.extend(Recipe::frame_all(&recipes, &Parts { path: &path, ..*request }));
+            for indexes in &mut by_name {
+                let normalized: Vec<_> =
+                    indexes.iter().map(|at| at.saturating_add(recipes.len())).collect();
+                indexes.extend(normalized);
+            }
+        }
+        let digests: Vec<_> = recipes.iter().cycle().zip(frames).map(digest).collect();
         let is_attached = rule.execute == Execute::Attached;
         let needs_body = is_attached && digests.iter().any(|it| it.framed.has_changed());
         let body =
@@ -90,7 +100,7 @@ impl Digests {
                 .iter()
                 .map(|secret| Candidate { recipe: *recipe, ..secret.candidate(identity, value) })
         });
-        candidates.collect()
+        candidates.take(CLAIM_CANDIDATES_MAX).collect()
     }
 
     /// Changes `claim` as the state asks, and returns its name. `None` if it cannot.

@@ -25,6 +25,7 @@ use latchkey_core::operation::Claim;
 use latchkey_core::record::ExecutionId;
 use latchkey_core::request::find_key::{self, OrderError};
 use latchkey_core::request::headers::{forwarded, is_lookalike, kept_attached, ours};
+use latchkey_core::request::recipient::Recipient;
 use latchkey_core::request::redirect::Delivery;
 
 /// A request's headers, names in lower case as Envoy gives them.
@@ -105,6 +106,8 @@ pub struct Guarded {
     pub send: Send,
     /// Whether a script of another origin sent it, and needs to read Latchkey's headers.
     pub cross_origin: bool,
+    /// Set if it must not get just any response of its key.
+    pub recipient: Option<Recipient>,
 }
 
 /// How a guarded request is sent, without Latchkey's headers.
@@ -467,15 +470,18 @@ impl Plan {
         let mut subjects = subjects.into_iter();
         let Some(subject) = subjects.next() else { return Ok(None) };
         let identity = Identity::of(&subject);
-        let digests = self.with_parts(&body, |parts| Digests::new(parts, &recipes, rule));
+        let terms = rule.terms_for(&subject.client);
+        let (digests, recipient) = self.with_parts(&body, |parts| {
+            (Digests::new(parts, &recipes, rule), Recipient::of(rule, &terms, parts))
+        });
         let delivery = self.delivery(&body);
         let has_payment = self.has_payment();
         let deliveries = secrets.iter().map(|secret| delivery.signed(secret));
         let by_transport = secrets.iter().map(|secret| delivery.signed_with_transport(secret));
-        let terms = rule.terms_for(&subject.client);
+        let by_body = secrets.iter().filter_map(|secret| recipient.as_ref()?.signed_body(secret));
         let claim = Claim {
             execution,
-            deliveries: deliveries.chain(by_transport).collect(),
+            deliveries: deliveries.chain(by_transport).chain(by_body).collect(),
             candidates: digests.candidates(&subject, identity, secrets),
             previous: subjects.collect(),
             terms,
@@ -501,6 +507,7 @@ impl Plan {
             client_key,
             send,
             cross_origin,
+            recipient,
         }))
     }
 

@@ -1,7 +1,7 @@
 //! The names of a request's key or order: the present one, and those from before the rule changed.
 
 use latchkey_core::config::{Config, KeyScope, OncePer, Rule, Target, plain_host};
-use latchkey_core::fingerprint::Recipe;
+use latchkey_core::fingerprint::{Recipe, query_without};
 use latchkey_core::http::problem::Problem;
 use latchkey_core::record::Subject;
 use latchkey_core::record::order::OrderDigest;
@@ -20,6 +20,8 @@ struct Naming<'a, 'r> {
     namespace: &'a str,
     client: Option<&'a str>,
     scope: KeyScope,
+    /// The parameters of the query that are no part of the scope.
+    query_exclude: &'r [String],
     orders: OrderDigests,
     recipes: &'r [Recipe],
 }
@@ -35,6 +37,10 @@ fn digests(order: Option<&Order>, once_per: Option<&OncePer>) -> OrderDigests {
     let (Some(order), Some(once_per)) = (order, once_per) else { return OrderDigests::default() };
     let name = once_per.orders.as_deref();
     OrderDigests { own: Some(order.digest(name)), unnamed: name.map(|_| order.digest(None)) }
+}
+
+fn first_exclusions(recipes: &[Recipe]) -> &[String] {
+    recipes.first().map_or(&[], |recipe| &recipe.query_exclude)
 }
 
 /// The request's order, and what has found it. Clients do not move its number at the same moment as the rule.
@@ -77,6 +83,7 @@ impl Plan {
             namespace: &config.namespace,
             client: client.as_deref(),
             scope: rule.key.scope,
+            query_exclude: first_exclusions(&rule.fingerprints),
             orders: digests(order.as_ref(), once_per),
             recipes: &rule.fingerprints,
         };
@@ -89,6 +96,7 @@ impl Plan {
                 namespace: &it.namespace,
                 client: client.as_deref(),
                 scope: it.key.scope,
+                query_exclude: first_exclusions(&it.fingerprints),
                 orders: old_order.map_or(present.orders, |old| digests(Some(&old), old_rule)),
                 recipes: &it.fingerprints,
             });
@@ -102,6 +110,15 @@ impl Plan {
         for naming in &namings {
             let former_names = naming.key.iter().flat_map(Found::former_names);
             others.extend(former_names.map(|key| Naming { key: Some(key), ..*naming }));
+            if naming.scope == KeyScope::Url {
+                // Earlier recipes have excluded other parameters, and 0.4.0 excluded none from a scope.
+                let earlier = naming.recipes.iter().map(|it| it.query_exclude.as_slice());
+                for query_exclude in
+                    earlier.chain([&[][..]]).filter(|it| *it != naming.query_exclude)
+                {
+                    others.push(Naming { key: naming.key.clone(), query_exclude, ..*naming });
+                }
+            }
         }
 
         let label = match &order {
@@ -109,7 +126,7 @@ impl Plan {
             Some(_) | None => request.label(&rule.label),
         };
         let mut names = Vec::<(Subject, Vec<&Recipe>)>::new();
-        for Naming { key, namespace, client, scope, orders, recipes } in
+        for Naming { key, namespace, client, scope, query_exclude, orders, recipes } in
             namings.into_iter().chain(others)
         {
             let Some(client) = client else { continue };
@@ -118,7 +135,9 @@ impl Plan {
                 namespace: namespace.to_owned(),
                 rule: rule.name.clone(),
                 key: key.as_ref().map_or("", |key| key.key.as_str()).to_owned(),
-                scope: key.as_ref().and_then(|key| key.scope(self.scope(scope).as_deref())),
+                scope: key
+                    .as_ref()
+                    .and_then(|key| key.scope(self.scope(scope, query_exclude).as_deref())),
                 host: self.unusual_host(),
                 request: description::request(rule, &self.headers, other_parts),
                 request_id: description::request_id(rule, &self.headers),
@@ -142,7 +161,7 @@ impl Plan {
     }
 
     /// What a key belongs to besides its client.
-    fn scope(&self, scope: KeyScope) -> Option<String> {
+    fn scope(&self, scope: KeyScope, query_exclude: &[String]) -> Option<String> {
         if scope == KeyScope::Client {
             return None;
         }
@@ -154,6 +173,7 @@ impl Plan {
             return Some(endpoint);
         }
         let query = path.splitn(2, |byte| *byte == b'?').nth(1).unwrap_or_default();
-        Some(format!("{endpoint} {} {}", target.host(), String::from_utf8_lossy(query)))
+        let query = query_without(query, query_exclude);
+        Some(format!("{endpoint} {} {}", target.host(), String::from_utf8_lossy(&query)))
     }
 }

@@ -1,5 +1,9 @@
 //! The responses that clients get.
 
+mod fitting;
+
+pub use fitting::Reader;
+
 use latchkey_core::budget::{Denied, Scope};
 use latchkey_core::config::{NoStore, ResponseRule, Rule, StoreRule};
 use latchkey_core::http::hint::{Hint, libraries_retry};
@@ -7,7 +11,6 @@ use latchkey_core::http::problem::{
     ErrorFormat, Kind, Problem, SHOULD_RETRY, STANDING_HEADER, key_headers, should_retry,
 };
 use latchkey_core::http::retry_after::{Backoff, RetryAfter, upstream_us};
-use latchkey_core::http::rpc::{ErrorResponse, Protocol};
 use latchkey_core::http::syntax::{connection_names, is_media_type, is_valid};
 use latchkey_core::operation::Verdict;
 use latchkey_core::record::key_standing::KeyStanding;
@@ -15,6 +18,7 @@ use latchkey_core::record::{Outcome, Response};
 use latchkey_core::request::age::MADE_AT_HEADER;
 use latchkey_core::request::cors;
 use latchkey_core::request::headers::{EXPOSE, answered, is_hop_by_hop, ours, stored};
+use latchkey_core::request::recipient::MADE_FOR_HEADER;
 use latchkey_core::time::StoreTime;
 
 use crate::metric::Metric;
@@ -36,8 +40,10 @@ pub struct HttpResponse {
     pub outcome: &'static str,
     /// Whether it is the gateway's own error.
     pub is_problem: bool,
-    /// That error, for [`HttpResponse::in_protocol`].
+    /// That error, for [`HttpResponse::for_reader`].
     pub problem: Option<Box<Problem>>,
+    /// The note of the request that the service has answered, for [`HttpResponse::for_recipient`].
+    pub made_for: Option<Vec<u8>>,
 }
 
 const RETRY_AFTER: &str = "retry-after";
@@ -88,18 +94,8 @@ impl HttpResponse {
             is_problem: true,
             // A sender of events needs its 503, whatever it speaks.
             problem: (!is_event).then(|| Box::new(problem)),
+            made_for: None,
         }
-    }
-
-    /// The gateway's own error for a client that speaks `protocol`. `None` for any other response.
-    #[must_use]
-    pub fn in_protocol(&self, protocol: Protocol) -> Option<Self> {
-        let problem = self.problem.as_ref()?;
-        let drawn = self.headers.iter().find(|(name, _)| name == RETRY_AFTER);
-        let seconds = drawn.and_then(|(_, value)| std::str::from_utf8(value).ok()?.parse().ok());
-        let ErrorResponse { status, mut headers, body } = protocol.error(problem, seconds);
-        headers.extend(self.headers.iter().filter(|(name, _)| name != "content-type").cloned());
-        Some(Self { status, headers, body, ..self.clone() })
     }
 
     /// What the upstream answered to the execution that this client caused.
@@ -121,6 +117,7 @@ impl HttpResponse {
             outcome: EXECUTED,
             is_problem: false,
             problem: None,
+            made_for: None,
         }
     }
 
@@ -128,6 +125,8 @@ impl HttpResponse {
     #[must_use]
     pub fn replay(response: Response, rule: &ResponseRule) -> Self {
         let Response { status, mut headers, body } = response;
+        let made_for = headers.extract_if(.., |(name, _)| name == MADE_FOR_HEADER).next();
+        let made_for = made_for.map(|(_, note)| note);
         headers.push((ours::REPLAYED.to_owned(), b"true".to_vec()));
         let echo = rule.echo.clone();
         let answer = Self {
@@ -139,6 +138,7 @@ impl HttpResponse {
             outcome: REPLAYED,
             is_problem: false,
             problem: None,
+            made_for,
         };
         if libraries_retry(status) { answer.without_retry() } else { answer }
     }
@@ -332,7 +332,7 @@ pub fn outcome(
     rule: &StoreRule,
 ) -> Outcome {
     let body = body.filter(|body| body.len() <= rule.response_body_max_bytes as usize);
-    let Some(body) = body.filter(|_| !is_event_stream(headers) && may_store(headers, rule)) else {
+    let Some(body) = body.filter(|_| may_store(headers, rule)) else {
         let location = headers.iter().find(|(name, _)| name == "location");
         return Outcome::Tombstone { status, location: location.map(|(_, value)| value.clone()) };
     };
@@ -353,15 +353,9 @@ pub fn outcome(
 /// already complete, so it can be stored.
 #[must_use]
 pub fn is_stream(headers: &[(String, Vec<u8>)]) -> bool {
-    is_event_stream(headers)
+    has_type(headers, "text/event-stream")
         || headers.iter().all(|(name, _)| name != "content-length")
             && SEQUENCES.iter().any(|it| has_type(headers, it))
-}
-
-/// Whether a response is an event stream, which cannot be replayed.
-#[must_use]
-pub fn is_event_stream(headers: &[(String, Vec<u8>)]) -> bool {
-    has_type(headers, "text/event-stream")
 }
 
 fn has_type(headers: &[(String, Vec<u8>)], media_type: &str) -> bool {
@@ -464,6 +458,18 @@ pub fn overloaded(backoff: Backoff) -> Problem {
         Kind::GatewayOverloaded,
         503,
         "This attempt was not sent: the gateway is at its limit. Retry with the same key.",
+    )
+    .retry_after(backoff.after(UNCOUNTED))
+}
+
+/// The rule may keep no more held events.
+#[must_use]
+pub fn too_many_held(backoff: Backoff) -> Problem {
+    Problem::new(
+        Kind::TooManyHeld,
+        503,
+        "This event was not sent: too many earlier events wait for a decision by the operator of the gateway. \
+         Deliver it again later.",
     )
     .retry_after(backoff.after(UNCOUNTED))
 }

@@ -373,12 +373,12 @@ fn an_unstored_answer_is_marked_and_otherwise_the_same() {
 }
 
 #[test]
-fn a_stream_of_events_and_a_body_that_is_not_here_leave_a_tombstone() {
+fn an_event_stream_is_stored_and_a_body_that_is_not_here_leaves_a_tombstone() {
     let events = lines(&[("content-type", "Text/Event-Stream; charset=utf-8")]);
-    for (headers, body) in [(&events, Some(&b"data: 1"[..])), (&lines(&UPSTREAM), None)] {
-        let made = outcome(200, headers, body, &store(100));
-        assert!(matches!(made, Outcome::Tombstone { status: 200, .. }), "{made:?}");
-    }
+    let made = outcome(200, &events, Some(b"data: 1"), &store(100));
+    assert!(matches!(made, Outcome::Response(_)), "{made:?}");
+    let made = outcome(200, &lines(&UPSTREAM), None, &store(100));
+    assert!(matches!(made, Outcome::Tombstone { status: 200, .. }), "{made:?}");
 }
 
 #[test]

@@ -77,9 +77,10 @@ impl Written {
         record: &Record,
         replies: &[Reply],
     ) -> Option<Self> {
-        // A record is open again when the client follows its redirect, and that is no loss.
-        let stays_completed =
-            matches!(&record.state, State::Completed { outcome, .. } if outcome.redirect.is_none());
+        // A record is open again when the client follows its redirect, or when the real event follows the refusal
+        // of a forgery. That is no loss.
+        let stays_completed = matches!(&record.state, State::Completed { outcome, .. }
+            if outcome.redirect.is_none() && outcome.only_for.is_none());
         let is_final = stays_completed && replies.contains(&Reply::Reported);
         if !is_final && !grants_claim(replies) {
             return None;

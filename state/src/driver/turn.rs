@@ -208,7 +208,13 @@ impl<'o> Turn<'o> {
             (OtherKeys::NotNeeded | OtherKeys::Needed(_), _) | (_, None) => OtherKeysVerdict::Run,
         };
         let (has_loss, without) = (self.has_loss, driver.without);
-        let env = Env { has_loss, void_mark, other_keys, without, ..moment.into() };
+        let is_full = self.operations.iter().any(|it| match &it.operation.event {
+            Event::Filter { event: FilterEvent::Claim(claim), .. } => {
+                driver.bookkeeping.strangers.is_full(claim)
+            }
+            Event::Filter { .. } | Event::Operator { .. } => false,
+        });
+        let env = Env { has_loss, is_full, void_mark, other_keys, without, ..moment.into() };
         let question = Question {
             name: self.name,
             operations: self.operations,

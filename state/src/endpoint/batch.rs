@@ -13,7 +13,7 @@ use latchkey_core::wire::{Message, WireError, decode_operation, encode_reply, wi
 
 use super::tokens::Access;
 use super::{CallError, Meters, OPERATIONS_MAX, OperationKind, REPLY_BYTES_MAX, ResultKind};
-use crate::statistics::{CountedOperation, Note};
+use crate::statistics::{CountedOperation, Note, Waiting};
 use crate::{Applied, StoreError};
 
 /// `BatchRequest` with its operations still in bytes, so that an invalid one fails alone. They are
@@ -29,6 +29,8 @@ struct Envelope {
 /// A batch as it was received.
 pub(super) struct Batch {
     operations: Vec<Result<Operation, WireError>>,
+    /// One for each operation.
+    waiting: Vec<Waiting>,
 }
 
 /// What is kept of a batch while the store applies it: each operation's kind and owner, or why it
@@ -38,6 +40,7 @@ pub(super) struct Pending(Vec<Result<PendingOperation, WireError>>);
 struct PendingOperation {
     kind: OperationKind,
     counted: CountedOperation,
+    waiting: Waiting,
     /// Whether this server lets the service decide the keys of the operation's rule.
     is_rule_asked: bool,
 }
@@ -56,8 +59,8 @@ impl Batch {
         if envelope.operations.len() > OPERATIONS_MAX {
             return Err(CallError::TooMany);
         }
-        let operations = envelope.operations.into_iter().map(decode_one).collect();
-        Ok((Self { operations }, envelope.gateway))
+        let (operations, waiting) = envelope.operations.into_iter().map(decode_one).unzip();
+        Ok((Self { operations, waiting }, envelope.gateway))
     }
 
     /// Checks that all keys are in the caller's namespaces.
@@ -77,18 +80,19 @@ impl Batch {
     /// The operations for the store, and what is kept meanwhile.
     pub(super) fn split(self, asked_rules: &AskedRules) -> (Pending, Vec<Operation>) {
         let mut good = Vec::with_capacity(self.operations.len());
-        let remember = |operation: Result<Operation, WireError>| {
+        let remember = |(operation, waiting): (Result<Operation, WireError>, Waiting)| {
             operation.map(|operation| {
                 let what = PendingOperation {
                     kind: OperationKind::of(&operation),
                     counted: CountedOperation::of(&operation),
+                    waiting,
                     is_rule_asked: is_rule_asked(&operation, asked_rules),
                 };
                 good.push(operation);
                 what
             })
         };
-        let pending = self.operations.into_iter().map(remember).collect();
+        let pending = self.operations.into_iter().zip(self.waiting).map(remember).collect();
         (Pending(pending), good)
     }
 }
@@ -105,10 +109,17 @@ fn is_rule_asked(operation: &Operation, asked_rules: &AskedRules) -> bool {
     asked_rules.decides(&subject.namespace, &subject.rule)
 }
 
-fn decode_one(bytes: Bytes) -> Result<Operation, WireError> {
-    let message = OperationMessage::decode(bytes)
-        .map_err(|error| WireError::Undecodable(error.to_string()))?;
-    decode_operation(message)
+pub(super) fn decode_one(bytes: Bytes) -> (Result<Operation, WireError>, Waiting) {
+    let message = match OperationMessage::decode(bytes) {
+        Ok(message) => message,
+        Err(error) => return (Err(WireError::Undecodable(error.to_string())), Waiting::No),
+    };
+    let waiting = match (message.waits, message.may_wait) {
+        (true, _) => Waiting::Already,
+        (false, true) => Waiting::IfUndecided,
+        (false, false) => Waiting::No,
+    };
+    (decode_operation(message), waiting)
 }
 
 // === impl Pending ===
@@ -131,7 +142,7 @@ impl Pending {
         let mut notes = Vec::with_capacity(count);
         for (at, pending) in self.0.into_iter().enumerate() {
             let (kind, note, (result_kind, message)) = match pending {
-                Ok(PendingOperation { kind, counted, is_rule_asked }) => {
+                Ok(PendingOperation { kind, counted, waiting, is_rule_asked }) => {
                     let mut result = applied_results.next();
                     if !is_rule_asked && let Some(Ok(reply)) = &mut result {
                         reply.hold_instead_of_asking();
@@ -143,7 +154,7 @@ impl Pending {
                         it.text = Vec::new();
                     }
                     let reply = result.as_ref().and_then(|result| result.as_ref().ok());
-                    let note = reply.map(|reply| Note::new(counted, reply));
+                    let note = reply.map(|reply| Note::new(counted, reply).of_client_that(waiting));
                     let (result_kind, message) = encode_result(result);
                     (
                         kind,

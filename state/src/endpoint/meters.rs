@@ -213,7 +213,7 @@ impl ResultKind {
             Reply::Fenced(_) => Self::Fenced,
             Reply::Gone => Self::Gone,
             Reply::Void => Self::Void,
-            Reply::Suspended | Reply::Operator(_) => Self::Failed,
+            Reply::Suspended | Reply::Full | Reply::Operator(_) => Self::Failed,
         }
     }
 }

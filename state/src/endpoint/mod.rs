@@ -38,7 +38,7 @@ use crate::reports::conflicts::Conflicts;
 use crate::reports::observations::Observations;
 use crate::reports::refused_events::Refusals;
 use crate::reports::replayed_errors::ReplayedErrors;
-use crate::statistics::Statistics;
+use crate::statistics::{Note, Statistics};
 use crate::tables::dropped::Dropped;
 use crate::{Driver, Incident, StoreError};
 
@@ -320,13 +320,14 @@ impl Endpoint {
     }
 
     async fn note(&self, body: Bytes, access: Option<&Access>) -> Result<Vec<u8>, CallError> {
-        let mut reported = reports::decode(body)?;
+        let (mut reported, counted) = reports::decode(body)?;
         if access.is_some_and(|access| !access.allows(&reported.namespace)) {
             return Err(CallError::Namespace(reported.namespace));
         }
         let Inner { driver, statistics, observations, .. } = &*self.0;
         let (namespace, refusals) =
             (reported.namespace.clone(), std::mem::take(&mut reported.refusals));
+        self.count_reports(&namespace, &counted);
         let noted = async {
             observations.note(driver, statistics, reported).await?;
             // Last, because the gateway sends them again after any error.
@@ -337,6 +338,24 @@ impl Endpoint {
             Ok(Err(error)) => Err(CallError::Unavailable(error.to_string())),
             Err(_) => Err(CallError::Unavailable("the store did not respond in time".to_owned())),
         }
+    }
+
+    fn count_reports(&self, namespace: &str, counted: &reports::Counted) {
+        if !self.0.notes {
+            return;
+        }
+        let now = self.0.driver.side_data().moment().now;
+        self.0.statistics.note_waits(now, &counted.waited);
+        self.note_for_reports(now, &counted.waited);
+        for event in &counted.differing_events {
+            self.0.statistics.note_differing_event(now, [namespace, &event.rule, &event.client]);
+        }
+    }
+
+    fn note_for_reports(&self, now: StoreTime, notes: &[Note]) {
+        self.0.conflicts.note(now, notes);
+        self.0.client_reports.note(now, notes);
+        self.0.replayed_errors.note(now, notes);
     }
 
     /// What `gateway` should remember about the store.
@@ -397,9 +416,7 @@ impl Endpoint {
                 let (reply, notes) = pending.encode(applied, sighting, &self.0.meters);
                 if self.0.notes {
                     self.0.statistics.note(now, took, &notes);
-                    self.0.conflicts.note(now, &notes);
-                    self.0.client_reports.note(now, &notes);
-                    self.0.replayed_errors.note(now, &notes);
+                    self.note_for_reports(now, &notes);
                     self.0.statistics.note_unguarded(
                         now,
                         &namespace.unwrap_or_default(),

@@ -1,11 +1,13 @@
-//! Decodes a gateway's reports of observed requests and refused events.
+//! Decodes a gateway's reports of observed requests, events and waits.
 
 use axum::body::Bytes;
-use latchkey_core::wire::state_v1::{Observation, ObservationsReply, ObservedOrder};
+use latchkey_core::wire::state_v1::{Observation, ObservationsReply, ObservedOrder, Waited};
 use latchkey_core::wire::{Message, TEXT_BYTES_MAX};
 
+use super::batch::decode_one;
 use super::error::CallError;
 use crate::reports::observations::Reported;
+use crate::statistics::Note;
 
 /// The most reports in a call: more than a filter sends.
 const REPORTS_MAX: usize = 4096;
@@ -19,11 +21,46 @@ struct Envelope {
     observations: Vec<Bytes>,
     #[prost(bytes = "bytes", repeated, tag = "3")]
     refusals: Vec<Bytes>,
+    #[prost(bytes = "bytes", repeated, tag = "4")]
+    waited: Vec<Bytes>,
+    #[prost(bytes = "bytes", repeated, tag = "5")]
+    differing_events: Vec<Bytes>,
 }
 
-pub(super) fn decode(body: Bytes) -> Result<Reported, CallError> {
-    let Envelope { namespace, observations, refusals } = Envelope::decode(body).map_err(invalid)?;
-    Ok(Reported { namespace, observations: reports(observations)?, refusals: reports(refusals)? })
+/// The reports that only count in statistics.
+pub(super) struct Counted {
+    pub(super) waited: Vec<Note>,
+    pub(super) differing_events: Vec<Observation>,
+}
+
+pub(super) fn decode(body: Bytes) -> Result<(Reported, Counted), CallError> {
+    let Envelope { namespace, observations, refusals, waited, differing_events } =
+        Envelope::decode(body).map_err(invalid)?;
+    let counted = Counted {
+        waited: waits(waited, &namespace)?,
+        differing_events: reports(differing_events)?,
+    };
+    let (observations, refusals) = (reports(observations)?, reports(refusals)?);
+    Ok((Reported { namespace, observations, refusals }, counted))
+}
+
+/// The waits in `namespace`, which is the one that the caller has access to.
+fn waits(encoded: Vec<Bytes>, namespace: &str) -> Result<Vec<Note>, CallError> {
+    if encoded.len() > REPORTS_MAX {
+        return Err(CallError::TooMany);
+    }
+    let mut notes = Vec::new();
+    for bytes in encoded {
+        let Waited { claim, metric, status } = Waited::decode(bytes).map_err(invalid)?;
+        let claim = decode_one(claim.into()).0.map_err(invalid)?;
+        let note = Note::after_waiting(&claim, &metric, status.try_into().map_err(invalid)?);
+        notes.extend(
+            note.filter(|it| {
+                it.seen_by_client().is_some_and(|(who, _)| who.namespace == namespace)
+            }),
+        );
+    }
+    Ok(notes)
 }
 
 /// The reply, by which a filter knows that this server has not ignored its orders.

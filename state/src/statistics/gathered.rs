@@ -137,6 +137,17 @@ impl Statistics {
         }
     }
 
+    /// Notes what clients have got after they waited.
+    pub(crate) fn note_waits(&self, now: StoreTime, notes: &[Note]) {
+        for (who, what) in notes.iter().filter_map(Note::seen_by_client) {
+            self.add(seconds(now), who.names(), what, 1);
+        }
+    }
+
+    pub(crate) fn note_differing_event(&self, now: StoreTime, names: Names<'_>) {
+        self.add(seconds(now), names, Statistic::DifferingEvents, 1);
+    }
+
     /// Notes what went wrong with requests in a batch that was answered at `now`.
     pub(crate) fn note_incidents(&self, now: StoreTime, incidents: &[Incident]) {
         for incident in incidents {

@@ -28,7 +28,7 @@ pub use gathered::{PAIRS_MAX, SPANS_MAX, Statistics};
 pub use incidents::IncidentCounts;
 pub(crate) use kept::minute;
 pub use kept::{Counted, each, read};
-pub(crate) use note::{CountedOperation, Note, Who};
+pub(crate) use note::{CountedOperation, Note, Waiting, Who};
 
 /// How often a server writes its counts to the store.
 pub const FLUSH_INTERVAL: Duration = Duration::from_secs(1);

@@ -43,6 +43,16 @@ pub(crate) struct Who {
     pub(crate) error_status: Option<u16>,
 }
 
+/// Whether the client of a claim waits at its gateway. A request counts once, by what its client gets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Waiting {
+    No,
+    /// It waits instead of hearing that its key has no result yet.
+    IfUndecided,
+    /// It waits already. Unless it runs, its gateway reports what it gets.
+    Already,
+}
+
 /// An operation and its result.
 #[derive(Debug)]
 pub(crate) struct Note {
@@ -106,6 +116,7 @@ impl CountedOperation {
                 | Reply::NotClaimed(_)
                 | Reply::Unpaid(_)
                 | Reply::Suspended
+                | Reply::Full
                 | Reply::ClaimAgain(_)
                 | Reply::Renewed { .. }
                 | Reply::Reported
@@ -155,6 +166,28 @@ impl Note {
             None
         };
         Self { counted, what, stored_status }
+    }
+
+    /// The same note, which counts nothing if a client that is `waiting` does not get the reply.
+    pub(crate) fn of_client_that(self, waiting: Waiting) -> Self {
+        let is_heard = |what: &Statistic| match waiting {
+            Waiting::No => true,
+            Waiting::IfUndecided => !matches!(what, Statistic::Conflicts | Statistic::Asking),
+            Waiting::Already => GRANTED.contains(what),
+        };
+        Self { what: self.what.filter(is_heard), ..self }
+    }
+
+    /// The client of `claim` has waited, and got an answer with this `status`, which the filter counts as `metric`.
+    pub(crate) fn after_waiting(claim: &Operation, metric: &str, status: u16) -> Option<Self> {
+        let CountedOperation::Claim(who) = CountedOperation::of(claim) else { return None };
+        let what = match metric.strip_prefix("latchkey_")? {
+            "order_completed" => Statistic::Replays,
+            "rule_changed" => Statistic::RetryLater,
+            name => Statistic::from_name(name)?,
+        };
+        let stored_status = (metric == "latchkey_replays").then_some(status);
+        Some(Self { counted: CountedOperation::Claim(who), what: Some(what), stored_status })
     }
 
     /// Who has got a replay, and its status.

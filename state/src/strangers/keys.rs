@@ -9,6 +9,7 @@ use latchkey_core::time::StoreTime;
 use tracing::warn;
 
 use super::Strangers;
+use super::queue::Item;
 use super::trim::{Taken, name_from};
 use crate::formats::records::{VersionedRecord, unlisted_version};
 use crate::labels::DroppedKey;
@@ -23,7 +24,10 @@ impl Strangers {
             // The sweep drops expired records, and tells operators of those that matter.
             let live = found.get(&key.name).filter(|stored| now <= stored.record.expires_at());
             match live {
-                Some(VersionedRecord { version, record }) if key.is_unchanged(*version) => {
+                // An older server has queued this event.
+                Some(stored) if key.item.is_of(stored.version) && stored.record.is_held_event() => {
+                }
+                Some(VersionedRecord { version, record }) if key.item.is_of(*version) => {
                     let expired_unresolved = record.is_missed_if_dropped().into();
                     let counts = Counts { expired_unresolved, ..Counts::default() };
                     let deletion = Write::decided_at(now, key.name, Some(*version), Change::Delete);
@@ -74,13 +78,15 @@ impl Strangers {
     }
 }
 
-impl Taken {
+impl Item {
     /// Whether the record with this `version` is still the one that was queued.
-    fn is_unchanged(&self, version: Version) -> bool {
-        let queued = Version(self.item.version);
+    pub(super) fn is_of(&self, version: Version) -> bool {
+        let queued = Version(self.version);
         version == queued || version == unlisted_version(queued)
     }
+}
 
+impl Taken {
     /// What to take out of a label's history, if the key is gone at `now`.
     fn in_label(&self, now: StoreTime) -> Option<DroppedKey> {
         let label = self.item.label.as_ref()?;

@@ -5,11 +5,14 @@
 //! drops the keys of its oldest items. An item has the version of its record, so a key that has changed
 //! since, for example because the real event was confirmed, is never dropped for that item.
 //!
+//! Held events are never dropped. While their queue is [`full`], the server refuses the rule's new events.
+//!
 //! A dropped key also leaves the history of its label.
 //!
 //! A claim can also write marks under the key's other names. They have a queue of their own, and are
 //! deleted once their key is gone.
 
+mod full;
 mod keys;
 mod marks;
 mod queue;
@@ -75,6 +78,8 @@ struct Notes {
     growth: BTreeMap<QueueId, usize>,
     /// The queues that may be too long.
     due: BTreeSet<QueueId>,
+    /// The queues of held events that were full at the last look.
+    full: BTreeMap<QueueId, full::Look>,
     dropped: BTreeMap<String, BTreeMap<Leftover, u64>>,
     /// Items that found no room in `unwritten`.
     overflow: DropCounter,
@@ -107,6 +112,7 @@ impl Strangers {
         let id = QueueId::of(&record.subject, Queue::Keys(leftover));
         let mut notes = self.lock();
         notes.add(id, strangers.keys_max, item);
+        notes.set_refusing(id, strangers.refuses_when_full(leftover));
         // Prometheus misses the events with which a series begins.
         notes.count_dropped(&record.subject.rule, leftover, 0);
     }
@@ -167,6 +173,7 @@ impl Strangers {
             for item in batch.items {
                 notes.add(id, batch.items_max, item);
             }
+            notes.set_refusing(id, batch.refuses_when_full);
             result = result.and(written);
         }
         result
@@ -230,6 +237,12 @@ impl Notes {
             batch.items.push(item);
         } else {
             self.overflow.count_one();
+        }
+    }
+
+    fn set_refusing(&mut self, id: QueueId, refuses_when_full: bool) {
+        if let Some(batch) = self.unwritten.get_mut(&id) {
+            batch.refuses_when_full = refuses_when_full;
         }
     }
 

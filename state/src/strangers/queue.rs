@@ -43,6 +43,9 @@ pub(super) struct Batch {
     /// Oldest first.
     #[prost(message, repeated, tag = "2")]
     pub(super) items: Vec<Item>,
+    /// Whether the limit refuses new keys, instead of dropping old ones. That of the latest batch counts.
+    #[prost(bool, tag = "3")]
+    pub(super) refuses_when_full: bool,
 }
 
 /// One version of a record or a mark.
@@ -136,7 +139,7 @@ impl Strangers {
             (self.side_data.moment().now, fastrand::u64(1..u64::MAX / 2));
         while !batch.items.is_empty() {
             let count = batch.items.len().min(BATCH_ITEMS_MAX);
-            let part = Batch { items_max: batch.items_max, items: batch.items[..count].to_vec() };
+            let part = Batch { items: batch.items[..count].to_vec(), ..*batch };
             let write = self.queue_write(id.entry(written_at, number), None, &part);
             if self.side_data.ask(Collection::Strangers, write).await?.1 == Swapped::Void {
                 return Err(StoreError::void_write());

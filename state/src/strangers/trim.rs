@@ -9,20 +9,21 @@ use futures_util::future::try_join_all;
 use latchkey_core::time::StoreTime;
 
 use super::Strangers;
+use super::full::Outdated;
 use super::queue::{Item, QueueId, StoredBatch};
 use crate::formats::records::VersionedRecord;
 use crate::{Collection, Name, StoreError, SwapResult, Swapped, Write};
 
 /// The most items in one request to the store, and how many such requests run at once. Keys must go as
 /// fast as many gateways can bring them.
-const STEP_ITEMS: usize = 250;
+pub(super) const STEP_ITEMS: usize = 250;
 const STEPS_AT_ONCE: usize = 4;
 
 /// A queue after a trim.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Length {
     WithinLimit,
-    /// Some of its oldest items cannot be dropped yet.
+    /// Some of its oldest items cannot be dropped yet, or it is full of held events.
     TooLong,
 }
 
@@ -44,8 +45,8 @@ struct Plan {
 }
 
 impl Plan {
-    /// Takes the items that are due, and the oldest ones beyond `items_max`.
-    fn new(entries: Vec<StoredBatch>, items_max: u32, now: StoreTime) -> Self {
+    /// Takes the items that are due or `outdated`, and the oldest ones beyond `items_max`.
+    fn new(entries: Vec<StoredBatch>, items_max: u32, outdated: &Outdated, now: StoreTime) -> Self {
         let items: usize = entries.iter().map(|entry| entry.batch.items.len()).sum();
         let mut excess = items.saturating_sub(items_max as usize);
         let mut plan =
@@ -55,7 +56,10 @@ impl Plan {
             for item in std::mem::take(&mut entry.batch.items) {
                 let is_excess = excess > 0;
                 excess = excess.saturating_sub(1);
-                let should_go = is_excess || now.0 > item.due_at_us;
+                let should_go = is_excess
+                    || now.0 > item.due_at_us
+                    || (!outdated.is_empty()
+                        && outdated.contains(&(item.name.clone(), item.version)));
                 let may_go = now.0 >= item.droppable_from_us;
                 if should_go && may_go {
                     if let Some(name) = name_from(&item.name) {
@@ -78,9 +82,19 @@ impl Plan {
 
 impl Strangers {
     pub(super) async fn trim_queue(&self, id: QueueId) -> Result<Length, StoreError> {
+        let now = self.side_data.moment().now;
+        if self.was_just_full(id, now) {
+            return Ok(Length::TooLong);
+        }
         let entries = self.read_queue(id).await?;
         let items_max = entries.last().map_or(0, |entry| entry.batch.items_max);
-        let plan = Plan::new(entries, items_max, self.side_data.moment().now);
+        let plan = if entries.last().is_some_and(|entry| entry.batch.refuses_when_full) {
+            let outdated = self.count_held(id, &entries, items_max, now).await?;
+            Plan::new(entries, u32::MAX, &outdated, now)
+        } else {
+            self.note_room(id);
+            Plan::new(entries, items_max, &Outdated::new(), now)
+        };
         let mut needed_marks = Vec::new();
         for group in plan.taken.chunks(STEP_ITEMS * STEPS_AT_ONCE) {
             let steps: Vec<_> =
@@ -95,7 +109,7 @@ impl Strangers {
                 notes.add(id, items_max, mark.item);
             }
         }
-        Ok(plan.length)
+        Ok(if notes.full.contains_key(&id) { Length::TooLong } else { plan.length })
     }
 
     /// Returns the marks that are still needed.

@@ -123,6 +123,7 @@ fn over_budget(reply: &Reply) -> Option<(Scope, Denied, u32)> {
         | Reply::NotClaimed(_)
         | Reply::Unpaid(_)
         | Reply::Suspended
+        | Reply::Full
         | Reply::ClaimAgain(_)
         | Reply::Renewed { .. }
         | Reply::Reported

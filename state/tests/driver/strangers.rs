@@ -94,8 +94,9 @@ async fn history(world: &World, label: &str) -> OrderHistory {
 #[tokio::test]
 async fn the_oldest_keys_of_each_kind_go_with_their_labels() {
     let world = World::start().await;
+    let open_payments = Strangers { are_events: false, ..EVENTS };
     for key in 0..5 {
-        run(&world, key, under_hold(event(key, 1)), 500).await;
+        run(&world, key, under_hold(request(key, 1, Some(open_payments))), 500).await;
     }
     forge(&world, 10..16, 500).await;
     forge(&world, 20..40, 400).await;
@@ -106,6 +107,52 @@ async fn the_oldest_keys_of_each_kind_go_with_their_labels() {
     let dropped: Vec<_> = dropped.iter().map(|it| (it.leftover, it.count)).collect();
     assert_eq!(dropped, [(Leftover::Refused, 17), (Leftover::Failed, 3), (Leftover::Held, 2)]);
     assert_eq!(world.counts().await.expired_unresolved, 2, "only held keys are missed");
+}
+
+#[tokio::test]
+async fn held_events_stay_and_keep_new_ones_out_until_enough_are_decided() {
+    let world = World::start().await;
+    run(&world, 20, under_hold(event(20, 1)), 400).await;
+    for key in 0..4 {
+        run(&world, key, under_hold(event(key, 1)), 500).await;
+    }
+    let mut of_other_rule = event(11, 1);
+    "other".clone_into(&mut of_other_rule.subject.rule);
+    for decided in 0..2 {
+        trim(&world).await;
+        assert_eq!(stored(&world, 0..4).await, [0, 1, 2, 3]);
+        assert_eq!(world.claim_as(10, event(10, 1)).await, Reply::Full);
+        world.operate(decided, OperatorEvent::Resolve { outcome: response(2), force: false }).await;
+    }
+    world.win_as(11, of_other_rule).await;
+    world.win_as(20, event(20, 2)).await;
+    trim(&world).await;
+    world.win_as(10, event(10, 1)).await;
+}
+
+#[tokio::test]
+async fn a_higher_limit_lets_new_events_in_at_once() {
+    let world = World::start().await;
+    for key in 0..LIMIT {
+        run(&world, key, under_hold(event(key, 1)), 500).await;
+    }
+    trim(&world).await;
+    assert_eq!(world.claim_as(10, event(10, 1)).await, Reply::Full);
+    world.win_as(10, request(10, 1, Some(Strangers { keys_max: 1_000, ..EVENTS }))).await;
+}
+
+#[tokio::test]
+async fn an_event_that_replaces_the_refusal_of_a_forgery_is_no_loss() {
+    let world = World::start().await;
+    world.driver().watch().await.unwrap();
+    world.outage(10);
+    let forged = world.win_as(1, event(1, 1)).await;
+    let refusal = Sealed { status: 410, only_for: Some(Box::new([9; 32])), ..response(1) };
+    world.complete(1, &forged, refusal).await;
+    world.win_as(1, event(1, 2)).await;
+    world.outage(SECOND_US / 10);
+    world.driver().watch().await.unwrap();
+    assert_eq!(world.driver().last_loss(), None);
 }
 
 #[tokio::test]
@@ -311,8 +358,9 @@ async fn unlisted_keys_are_dropped_too() {
 #[tokio::test]
 async fn a_key_that_an_operator_keeps_is_not_dropped() {
     let world = World::start().await;
+    let open_rule = Strangers { are_events: false, ..EVENTS };
     for key in 0..6 {
-        run(&world, key, under_hold(event(key, 1)), 500).await;
+        run(&world, key, under_hold(request(key, 1, Some(open_rule))), 500).await;
         if key == 0 {
             let keep = OperatorEvent::Keep { for_us: 60 * DAY_US };
             let event = latchkey_core::operation::Event::Operator {

@@ -122,8 +122,9 @@ async fn a_key_of_a_paid_order_can_be_kept_from_running_with_one_button() {
         anna.follow("Audit log").await?;
         anna.choose("select[aria-label=Show]", "people").await?;
         anna.until(
-            "only the two decisions are left",
-            "document.querySelectorAll('#audit tbody tr').length == 2",
+            "only the two decisions and the three new tokens are left",
+            "document.querySelectorAll('#audit tbody tr').length == 5 \
+             && !document.querySelector('#audit tbody').textContent.includes('Sign in')",
         )
         .await?;
         Ok(())

@@ -9,11 +9,11 @@ use latchkey_state::Collection;
 const MAP: &str = include_str!("../../../docs/architecture.md");
 
 /// The source folders for which the map has a table.
-const SOURCES: [&str; 5] = ["core/src", "plugin/src", "state/src", "admin-api/src", "latchkey/src"];
+const SOURCES: [&str; 6] =
+    ["core/src", "plugin/src", "state/src", "admin-api/src", "latchkey/src", "envoy-files/src"];
 
 /// The other source folders.
-const OTHER_SOURCES: [&str; 4] =
-    ["admin-api/types/src", "dashboard/src", "envoy-files/src", "tests/src"];
+const OTHER_SOURCES: [&str; 3] = ["admin-api/types/src", "dashboard/src", "tests/src"];
 
 /// A reader can still take in a folder of this size at a glance.
 const ENTRIES_MAX: usize = 22;

@@ -96,6 +96,7 @@ const fn of_reply(reply: &Reply) -> OperationOutcome {
         | Reply::NotClaimed(_)
         | Reply::Unpaid(_)
         | Reply::Suspended
+        | Reply::Full
         | Reply::ClaimAgain(_)
         | Reply::Renewed { .. }
         | Reply::Reported

@@ -50,8 +50,13 @@ pub(crate) async fn fill(world: &World, key: &str) {
         rejected: "key-missing".to_owned(),
         ..Observation::default()
     }];
-    let reports = Observations { namespace, observations: rejected.clone(), refusals: rejected }
-        .encode_to_vec();
+    let reports = Observations {
+        namespace,
+        observations: rejected.clone(),
+        refusals: rejected,
+        ..Observations::default()
+    }
+    .encode_to_vec();
     for (path, body) in [(BATCH_PATH, greeting), (OBSERVATIONS_PATH, reports)] {
         let call = Request::post(path).header("content-type", PROTOBUF).body(Body::from(body));
         assert_eq!(world.endpoint.router().oneshot(call.unwrap()).await.unwrap().status(), 200);

@@ -9,6 +9,7 @@ mod target;
 
 use regex_lite::Regex;
 
+pub use spelling::normalized_path;
 pub use target::{Target, overrides_method, plain_host};
 
 /// Which requests a rule guards. All parts must match.

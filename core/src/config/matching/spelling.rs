@@ -54,6 +54,20 @@ pub(super) fn resolved(path: &[u8]) -> Vec<u8> {
     resolve(path, Removes::EmptySegmentsAndParameters)
 }
 
+/// What Envoy's `normalize_path` and `merge_slashes` make of `path`. `None` if they leave it alone.
+#[must_use]
+pub fn normalized_path(path: &[u8]) -> Option<Vec<u8>> {
+    let is_special = |pair: &[u8]| matches!(pair, b"/." | b"//" | [b'%' | b'\\', _] | [_, b'\\']);
+    if !path.windows(2).any(is_special) {
+        return None;
+    }
+    // The unreserved characters of RFC 3986.
+    let is_decoded = |byte: &u8| byte.is_ascii_alphanumeric() || b"-._~".contains(byte);
+    let decoded = decode_if(path, is_decoded, true);
+    let normal = resolve(&resolve(&decoded, Removes::Nothing), Removes::EmptySegments);
+    (normal != path).then_some(normal)
+}
+
 /// Whether a segment is `..`, perhaps with parameters.
 pub(super) fn is_parent(segment: &[u8]) -> bool {
     without_parameters(segment) == b".."
@@ -72,12 +86,16 @@ fn decode(path: &[u8], slashes: Slashes) -> Vec<u8> {
         b'%' => false,
         _ => byte.is_ascii_graphic(),
     };
+    decode_if(path, is_decoded, slashes.backslash)
+}
+
+fn decode_if(path: &[u8], is_decoded: impl Fn(&u8) -> bool, is_backslash_slash: bool) -> Vec<u8> {
     let mut decoded = Vec::with_capacity(path.len());
     let mut rest = path;
     while let Some((first, after_first)) = rest.split_first() {
         let escape = leading_escape(rest).filter(|(byte, _)| is_decoded(byte));
         let (byte, after) = escape.unwrap_or((*first, after_first));
-        decoded.push(if byte == b'\\' && slashes.backslash { b'/' } else { byte });
+        decoded.push(if byte == b'\\' && is_backslash_slash { b'/' } else { byte });
         rest = after;
     }
     decoded

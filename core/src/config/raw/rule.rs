@@ -309,7 +309,7 @@ pub(in crate::config) struct Key {
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
     pub(in crate::config) query: Option<String>,
     /// Builds the key from up to 8 values, instead of one header. A part is the name of a header, a query
-    /// parameter such as `query:requestid`, a field such as `body:items.0.id`, or `body` for the whole body.
+    /// parameter such as `query:requestid`, a field such as `body:event.id`, or `body` for the whole body.
     /// Put the id that operators search for last. A request that lacks a part has no key.
     ///
     /// ```json

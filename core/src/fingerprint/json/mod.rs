@@ -9,7 +9,7 @@ mod reader;
 
 use sha2::{Digest as _, Sha256};
 
-use super::Parts;
+use super::{Parts, Recipe};
 use reader::Reader;
 
 /// The largest body that is read as JSON, in bytes: the worker's other requests wait meanwhile.
@@ -39,11 +39,7 @@ pub(super) enum Numbers {
 type Text<'a> = std::borrow::Cow<'a, [u8]>;
 
 /// The canonical form of a request's body. `None` if the body counts by its bytes.
-pub(super) fn canonical(
-    request: &Parts<'_>,
-    numbers: Numbers,
-    excluded: &[String],
-) -> Option<Vec<u8>> {
+pub(super) fn canonical(request: &Parts<'_>, numbers: Numbers, recipe: &Recipe) -> Option<Vec<u8>> {
     let coded = !(request.content_encoding.is_empty()
         || request.content_encoding.eq_ignore_ascii_case(b"identity"));
     if coded || !is_json(request.content_type) || request.body.len() > BODY_MAX_BYTES {
@@ -51,15 +47,40 @@ pub(super) fn canonical(
     }
     let mut out = Vec::with_capacity(request.body.len() + 1);
     let mut value = Reader::read(request.body)?;
-    for path in excluded {
-        value.remove(&path.split('.').collect::<Vec<_>>());
+    let steps_max = if recipe.excludes_dotted_names { usize::MAX } else { 1 };
+    for path in &recipe.body_exclude {
+        value.remove(&path.split('.').collect::<Vec<_>>(), steps_max);
     }
     value.write(numbers, &mut out);
     Some(out)
 }
 
+/// How many of the first steps of `path` a member with this `name` takes: two for `com.example`.
+pub(crate) fn steps_in(name: &[u8], path: &[impl AsRef<str>]) -> Option<usize> {
+    let mut rest = name;
+    for (taken, step) in (1..).zip(path) {
+        match rest.strip_prefix(step.as_ref().as_bytes())? {
+            [] => return Some(taken),
+            [b'.', more @ ..] => rest = more,
+            _ => return None,
+        }
+    }
+    None
+}
+
+/// Whether `body` may have a member whose name takes several steps of `path`.
+pub(super) fn may_have_dotted_name(body: &[u8], path: &str) -> bool {
+    // Only the letters next to a dot count, because JSON can escape the others, such as `/`.
+    let is_other = |letter: char| !letter.is_ascii_alphanumeric();
+    path.split('.').zip(path.split('.').skip(1)).any(|(before, after)| {
+        let end = before.rsplit(is_other).next().unwrap_or_default();
+        let start = after.split(is_other).next().unwrap_or_default();
+        memchr::memmem::find(body, format!("{end}.{start}").as_bytes()).is_some()
+    })
+}
+
 /// `application/json`, or a type that ends in `+json` (RFC 6839 §3.1).
-fn is_json(content_type: &[u8]) -> bool {
+pub(super) fn is_json(content_type: &[u8]) -> bool {
     let media_type = media_type(content_type);
     media_type == b"application/json" || media_type.ends_with(b"+json")
 }
@@ -76,20 +97,19 @@ pub(super) fn tree_digest(body: &[u8]) -> Option<[u8; 32]> {
 }
 
 impl Value<'_> {
-    /// Removes the member at `path`, from each item of the arrays on the way.
-    fn remove(&mut self, path: &[&str]) {
-        let Some((name, rest)) = path.split_first() else { return };
+    /// Removes the member at `path`, from each item of the arrays on the way. A name takes up to `steps_max` steps.
+    fn remove(&mut self, path: &[&str], steps_max: usize) {
         match self {
-            Self::Array(items) => items.iter_mut().for_each(|item| item.remove(path)),
-            Self::Object(members) => {
-                let found = members.binary_search_by(|(it, _)| (**it).cmp(name.as_bytes()));
-                let Ok(at) = found else { return };
-                if rest.is_empty() {
-                    members.remove(at);
-                } else if let Some((_, value)) = members.get_mut(at) {
-                    value.remove(rest);
+            Self::Array(items) => items.iter_mut().for_each(|item| item.remove(path, steps_max)),
+            Self::Object(members) => members.retain_mut(|(name, value)| {
+                let steps = steps_in(name, path).filter(|steps| *steps <= steps_max);
+                match steps.and_then(|steps| path.get(steps..)) {
+                    Some([]) => return false,
+                    Some(rest) => value.remove(rest, steps_max),
+                    None => {}
                 }
-            }
+                true
+            }),
             Self::Plain(_) | Self::Text(_) => {}
         }
     }

@@ -15,7 +15,7 @@ fn form_of(content_type: &str, encoding: &str, body: &[u8]) -> Option<Vec<u8>> {
         headers: &[],
         body,
     };
-    canonical(&request, Numbers::AsWritten, &[])
+    canonical(&request, Numbers::AsWritten, &Recipe::default())
 }
 
 fn of(body: &str) -> Option<Vec<u8>> {

@@ -7,7 +7,7 @@
 //! The names are those of Envoy 1.40: see "Response Code Details" in its manual, and the calls of
 //! `sendLocalReply` in `source/extensions/filters/http`.
 
-use super::Origin;
+use super::{Origin, local_text};
 
 /// How the details of Envoy's own rejections begin.
 const REJECTIONS: &[&str] = &[
@@ -83,16 +83,33 @@ const INTERRUPTIONS: &[&str] = &[
     "wasm_fail_stream",
 ];
 
+/// Whether these `details` say that the client has ended the request: it has closed its connection, or reset its
+/// stream. Only the codec on the client's side names its protocol there (`ActiveStream::onResetStream`).
+#[must_use]
+pub fn is_ended_by_client(details: &[u8]) -> bool {
+    ["downstream_", "http2.", "http3."].iter().any(|start| details.starts_with(start.as_bytes()))
+}
+
 /// Who has sent a response with this `status` and these `details`.
 pub(super) fn origin(status: u16, details: &[u8]) -> Origin {
     let is_in = |list: &[&str]| list.iter().any(|name| details.starts_with(name.as_bytes()));
     // An authorization service runs your code too, and Envoy passes its 201 on as a denial.
     let is_authorizers_success = details == b"ext_authz_denied" && status < 300;
-    if is_in(REJECTIONS) && !is_authorizers_success {
+    if (is_in(REJECTIONS) && !is_authorizers_success) || is_processor_unreached(details) {
         Origin::NeverSent
     } else if is_in(INTERRUPTIONS) {
         Origin::Unknown
     } else {
         Origin::Filter(status)
     }
+}
+
+/// Whether `ext_proc` could not connect to its processor. Its details then have Envoy's own text for that, as the
+/// message of gRPC's `UNAVAILABLE` (`Filter::onGrpcError` in `ext_proc.cc`).
+fn is_processor_unreached(details: &[u8]) -> bool {
+    let message = details.strip_prefix(b"ext_proc_error_gRPC_error_14{");
+    message.and_then(|it| it.strip_suffix(b"}")).is_some_and(|message| {
+        let text: Vec<u8> = message.iter().map(|it| if *it == b'_' { b' ' } else { *it }).collect();
+        local_text(503, &text) == Origin::NeverSent
+    })
 }

@@ -10,6 +10,7 @@ pub(crate) mod status;
 
 pub use advice::Advice;
 pub use challenge::Challenge;
+pub use local::is_ended_by_client;
 pub use status::is_usually_final;
 
 use super::rpc::{Code, Ending};
@@ -376,6 +377,20 @@ mod tests {
             UpstreamResponse { status: Some(201), attempts: Some(b"0"), ..saying(None) };
         assert_eq!(origin(Route::Internal, &without_details), Origin::Filter(201));
         assert_eq!(internal(408, "stream_idle_timeout", "0"), Origin::Unknown);
+    }
+
+    #[test]
+    fn a_processor_has_done_nothing_only_if_envoy_could_not_connect_to_it() {
+        let failed = |message: &str, attempts| {
+            internal(500, &format!("ext_proc_error_gRPC_error_14{{{message}}}"), attempts)
+        };
+        let reset = "upstream_connect_error_or_disconnect/reset_before_headers._reset_reason:_";
+        let refused = format!("{reset}remote_connection_failure,_transport_failure_reason:_x");
+        assert_eq!(failed(&refused, "0"), Origin::NeverSent);
+        assert_eq!(failed("no_healthy_upstream", "0"), Origin::NeverSent);
+        assert_eq!(failed(&refused, "1"), Origin::Unknown, "the service has answered before");
+        assert_eq!(failed(&format!("{reset}connection_termination"), "0"), Origin::Filter(500));
+        assert_eq!(failed("", "0"), Origin::Filter(500));
     }
 
     #[test]

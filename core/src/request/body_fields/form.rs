@@ -77,9 +77,11 @@ fn content<'b>(part: &BodyPart<'b>) -> Result<&'b [u8], FieldError> {
 }
 
 fn json_field(text: &str, path: &[String]) -> Result<Field, FieldError> {
-    let fields = match json::read(text.as_bytes(), &[path]) {
-        (fields, true) => Some(fields),
-        (_, false) => json::read_leniently(text.as_bytes(), &[path]),
+    let found = json::read(text.as_bytes(), &[path]);
+    let fields = if found.is_valid {
+        Some(found.fields().0)
+    } else {
+        json::read_leniently(text.as_bytes(), &[path])
     };
     fields.into_iter().flatten().next().ok_or(FieldError::Malformed)
 }

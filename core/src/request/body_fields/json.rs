@@ -9,26 +9,48 @@ use serde_json::value::RawValue;
 
 use super::field::{Field, INVALID, TWICE};
 use super::lenient;
+use crate::fingerprint::steps_in;
 
-/// The fields at `paths`, and whether `json` is valid. Invalid JSON has the fields that came before its
-/// mistake.
-pub(super) fn read(json: &[u8], paths: &[&[String]]) -> (Vec<Field>, bool) {
-    let mut fields = vec![Field::Missing; paths.len()];
-    let wanted = paths.iter().copied().enumerate().collect();
-    let is_valid = Value { wanted, fields: &mut fields }.read(json);
-    (fields, is_valid)
+/// What a document has at some paths. Invalid JSON has the fields that came before its mistake.
+pub(super) struct Found {
+    /// With one member or item for each step of a path.
+    pub(super) nested: Vec<Field>,
+    /// Through a member whose name has dots, and so takes several steps: `_meta.com.example/key`.
+    dotted: Vec<Field>,
+    pub(super) is_valid: bool,
+}
+
+impl Found {
+    /// The fields, and whether all of them are [`Self::nested`]. Those come first, because they name stored keys.
+    pub(super) fn fields(self) -> (Vec<Field>, bool) {
+        let (mut fields, mut is_nested) = (self.nested, true);
+        for (field, dotted) in fields.iter_mut().zip(self.dotted) {
+            if dotted != Field::Missing && matches!(*field, Field::Missing | INVALID) {
+                (*field, is_nested) = (dotted, false);
+            }
+        }
+        (fields, is_nested)
+    }
+}
+
+pub(super) fn read(json: &[u8], paths: &[&[String]]) -> Found {
+    let missing = vec![Field::Missing; paths.len()];
+    let mut found = Found { nested: missing.clone(), dotted: missing, is_valid: false };
+    let wanted = paths.iter().enumerate().map(|(at, rest)| Wanted { at, rest, is_dotted: false });
+    found.is_valid = Value { wanted: wanted.collect(), found: &mut found }.read(json);
+    found
 }
 
 /// The fields at `paths`, if a lenient parser accepts `json`.
 pub(super) fn read_leniently(json: &[u8], paths: &[&[String]]) -> Option<Vec<Field>> {
-    let (fields, is_valid) = read(&lenient::to_strict(json)?, paths);
-    is_valid.then_some(fields)
+    let found = read(&lenient::to_strict(json)?, paths);
+    found.is_valid.then(|| found.fields().0)
 }
 
 /// Whether each line of `text` is a document.
 pub(super) fn is_lines(text: &[u8]) -> bool {
     let mut lines = text.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii);
-    lines.all(|line| line.is_empty() || read(line, &[]).1)
+    lines.all(|line| line.is_empty() || read(line, &[]).is_valid)
 }
 
 /// Whether `text` begins like an object, or like a list of objects.
@@ -37,11 +59,19 @@ pub(super) fn is_likely(text: &[u8]) -> bool {
     text.strip_prefix(b"[").unwrap_or(text).trim_ascii_start().starts_with(b"{")
 }
 
+/// A path that has led to a value.
+#[derive(Clone, Copy)]
+struct Wanted<'a> {
+    /// Its place among the paths.
+    at: usize,
+    rest: &'a [String],
+    is_dotted: bool,
+}
+
 /// Looks for paths in one JSON value, and reads past everything else without keeping it.
 struct Value<'a> {
-    /// The places in `fields`, each with the rest of its path.
-    wanted: Vec<(usize, &'a [String])>,
-    fields: &'a mut [Field],
+    wanted: Vec<Wanted<'a>>,
+    found: &'a mut Found,
 }
 
 impl Value<'_> {
@@ -50,18 +80,31 @@ impl Value<'_> {
         self.deserialize(&mut reader).and_then(|()| reader.end()).is_ok()
     }
 
-    /// The member or item whose name `is_it`.
-    fn inner(&mut self, is_it: impl Fn(&str) -> bool) -> Value<'_> {
-        let wanted = self.wanted.iter().filter_map(|(at, path)| {
-            path.split_first().filter(|(name, _)| is_it(name)).map(|(_, rest)| (*at, rest))
+    /// The member or item that takes as many of a path's next `steps` as that function says.
+    fn inner(&mut self, steps: impl Fn(&[String]) -> Option<usize>) -> Value<'_> {
+        let wanted = self.wanted.iter().filter_map(|it| {
+            let taken = steps(it.rest)?;
+            Some(Wanted {
+                rest: it.rest.get(taken..)?,
+                is_dotted: it.is_dotted || taken > 1,
+                ..*it
+            })
         });
-        Value { wanted: wanted.collect(), fields: self.fields }
+        Value { wanted: wanted.collect(), found: self.found }
+    }
+
+    fn item(&mut self, is_it: impl Fn(&str) -> bool) -> Value<'_> {
+        self.inner(|path| is_it(path.first()?).then_some(1))
     }
 
     fn set(&mut self, value: &Field) {
-        for (at, _) in &self.wanted {
-            if let Some(field) = self.fields.get_mut(*at) {
+        for Wanted { at, is_dotted, .. } in &self.wanted {
+            if !is_dotted && let Some(field) = self.found.nested.get_mut(*at) {
                 field.clone_from(value);
+            } else if *value != INVALID
+                && let Some(field) = self.found.dotted.get_mut(*at)
+            {
+                field.add(value.clone());
             }
         }
     }
@@ -74,12 +117,12 @@ impl<'de> DeserializeSeed<'de> for Value<'_> {
         if self.wanted.is_empty() {
             return IgnoredAny::deserialize(reader).map(drop);
         }
-        if self.wanted.iter().all(|(_, path)| !path.is_empty()) {
+        if self.wanted.iter().all(|it| !it.rest.is_empty()) {
             return reader.deserialize_any(self);
         }
         // Raw, because parsing would round long numbers.
         let json = <&RawValue>::deserialize(reader)?.get();
-        let deeper: Vec<_> = self.wanted.extract_if(.., |(_, path)| !path.is_empty()).collect();
+        let deeper: Vec<_> = self.wanted.extract_if(.., |it| !it.rest.is_empty()).collect();
         self.set(&match json.as_bytes().first() {
             Some(b'"') => serde_json::from_slice(json.as_bytes()).map_or(INVALID, Field::Text),
             Some(b'-' | b'0'..=b'9') => Field::Text(json.to_owned()),
@@ -116,7 +159,7 @@ impl<'de> Visitor<'de> for Value<'_> {
     fn visit_map<A: MapAccess<'de>>(mut self, mut members: A) -> Result<(), A::Error> {
         let mut seen = Vec::new();
         while let Some(name) = members.next_key::<Cow<'_, str>>()? {
-            let mut member = self.inner(|it| it == name);
+            let mut member = self.inner(|path| steps_in(name.as_bytes(), path));
             if seen.contains(&name) {
                 member.set(&TWICE);
                 member.wanted.clear();
@@ -130,10 +173,10 @@ impl<'de> Visitor<'de> for Value<'_> {
 
     fn visit_seq<A: SeqAccess<'de>>(mut self, mut items: A) -> Result<(), A::Error> {
         let index = |name: &str| name.parse::<usize>().ok();
-        self.inner(|it| index(it).is_none()).set(&INVALID);
-        let last = self.wanted.iter().filter_map(|(_, path)| index(path.first()?)).max();
+        self.item(|it| index(it).is_none()).set(&INVALID);
+        let last = self.wanted.iter().filter_map(|it| index(it.rest.first()?)).max();
         for at in last.into_iter().flat_map(|last| 0..=last) {
-            if items.next_element_seed(self.inner(|it| index(it) == Some(at)))?.is_none() {
+            if items.next_element_seed(self.item(|it| index(it) == Some(at)))?.is_none() {
                 return Ok(());
             }
         }

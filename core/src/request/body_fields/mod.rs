@@ -91,7 +91,7 @@ impl<'a> Body<'a> {
                 return fields;
             }
         }
-        let (values, is_valid) = json::read(self.bytes, paths);
+        let json::Found { nested: values, is_valid, .. } = json::read(self.bytes, paths);
         let reading = if is_valid { Reading::Complete } else { Reading::OtherFormat };
         Fields { values, reading, ..fields }
     }
@@ -119,9 +119,11 @@ impl<'a> Body<'a> {
                 Err(error) => return none(Reading::Unreadable(error)),
             }
         }
-        let (values, is_valid) = json::read(text, paths);
+        let found = json::read(text, paths);
+        let is_valid = found.is_valid;
+        let (values, is_nested) = found.fields();
         if is_valid || text.trim_ascii().is_empty() {
-            let is_plain = !is_declared_form && text == self.bytes;
+            let is_plain = is_nested && !is_declared_form && text == self.bytes;
             return Fields { values, is_plain, ..none(Reading::Complete) };
         }
         self.read_other(&content_type, text, paths, values)
@@ -153,7 +155,10 @@ impl<'a> Body<'a> {
                 paths,
             ) {
                 Some(found) => fields(found, Reading::Complete),
-                None => fields(values, Reading::Unreadable(FieldError::Malformed)),
+                None if may_hold_fields(text) => {
+                    fields(values, Reading::Unreadable(FieldError::Malformed))
+                }
+                None => fields(values, Reading::OtherFormat),
             };
         }
         // Some servers take a body without a content type for a form.
@@ -176,6 +181,12 @@ impl<'a> Body<'a> {
 /// `curl -d` sends JSON with the content type of a form.
 fn is_form(body: &[u8], fields_as_form: &[Field]) -> bool {
     !body.trim_ascii_start().starts_with(b"{") || has_any(fields_as_form)
+}
+
+/// Some senders call plain text JSON, as the input transformers of `EventBridge` do. No parser finds a field in
+/// text without a bracket. But a service may read `key=1` as a form.
+fn may_hold_fields(text: &[u8]) -> bool {
+    text.iter().any(|byte| matches!(byte, b'{' | b'[' | b'='))
 }
 
 fn has_any(fields: &[Field]) -> bool {

@@ -25,6 +25,26 @@ fn finds_members_at_any_depth() {
 }
 
 #[test]
+fn a_name_can_have_dots_and_nested_members_come_first() {
+    let found = |text: &str| Ok(Some(text.to_owned()));
+    let path = "_meta.com.example/key";
+    assert_eq!(json(r#"{"_meta": {"com": 1, "com.example\/key": "k"}}"#, path), found("k"));
+    assert_eq!(json(r#"{"a.b": "dotted", "a": {"b": "nested"}}"#, "a.b"), found("nested"));
+    assert_eq!(json(r#"{"a.b": {"c": 1}, "a": {"b.c": 2}}"#, "a.b.c"), Err(FieldError::Twice));
+    assert_eq!(json(r#"{"a.b": 1, "a.bc": 2, "a.": 3}"#, "a.b.c"), Ok(None));
+}
+
+#[test]
+fn plain_text_that_is_called_json_has_no_fields() {
+    let path = ["id".to_owned()];
+    let reading = |bytes| {
+        Body { content_type: b"application/json", codings: b"", bytes }.read(&[&path]).reading
+    };
+    assert_eq!(reading(b"Instance i-07 is running"), Reading::OtherFormat);
+    assert_eq!(reading(b"x {\"id\": 1}"), Reading::Unreadable(FieldError::Malformed));
+}
+
+#[test]
 fn numbers_are_taken_as_written() {
     for number in ["600000000001", "123456789012345678901234567890", "-1.50", "1e3"] {
         assert_eq!(json(&format!(r#"{{"id": {number} }}"#), "id"), Ok(Some(number.to_owned())));
@@ -47,7 +67,8 @@ fn paths_that_fail_do_not_affect_the_others() {
     let body = br#"{"a": {"id": 1}, "b": 2, "c": false, "d": 1, "d": 2, "d": 3}"#;
     let one = Field::Text("1".to_owned());
     let expected = vec![INVALID, one, INVALID, Field::Flag(false), INVALID, TWICE];
-    assert_eq!(super::json::read(body, &paths), (expected, true));
+    let found = super::json::read(body, &paths);
+    assert_eq!((found.nested, found.is_valid), (expected, true));
 }
 
 #[test]

@@ -30,6 +30,9 @@ pub(super) fn first(claim: &Claim, env: &Env) -> Step {
     if claim.heeds_loss && env.has_loss {
         return Step::unchanged(None, Reply::Suspended);
     }
+    if env.is_full {
+        return Step::unchanged(None, Reply::Full);
+    }
     let record = Record {
         subject: claim.subject.clone(),
         candidate,

@@ -11,13 +11,18 @@ pub(super) use marked::claim_marked_name;
 
 use attempt::LastAttempt;
 
-use super::{Env, Safeguard, Step, lease_left_us, verdict};
+use super::{Env, Safeguard, Step, forgery, lease_left_us, verdict};
 use crate::operation::{Claim, Reply, Verdict};
 use crate::record::counter::Counter;
 use crate::record::{Record, State, Strangers, Terms};
 
 pub(super) fn claim(record: Option<Record>, claim: &Claim, env: &Env) -> Step {
     let Some(mut record) = record else { return attempt::first(claim, env) };
+    if let Some(freed) = forgery::without_refusal(&record, claim, env) {
+        let step = self::claim(Some(freed), claim, env);
+        let is_granted = matches!(step.reply, Reply::Claimed(_));
+        return if is_granted { step } else { Step::unchanged(Some(record), step.reply) };
+    }
     let has_other_fingerprint =
         !claim.is_request_of(&record.candidate) && env.holds(Safeguard::MismatchFirst);
     if has_other_fingerprint || record.is_at_other_hop(claim) {

@@ -264,6 +264,7 @@ impl Store {
             | Reply::Gone
             | Reply::Unpaid(_)
             | Reply::Suspended
+            | Reply::Full
             | Reply::ClaimAgain(_)
             | Reply::Void) => panic!("an operator was answered {other:?}"),
         }
@@ -339,6 +340,7 @@ pub(super) fn granted(reply: Reply) -> Claimed {
         | Reply::Gone
         | Reply::Unpaid(_)
         | Reply::Suspended
+        | Reply::Full
         | Reply::ClaimAgain(_)
         | Reply::Void
         | Reply::Operator(_)) => panic!("the claim was answered {other:?}"),

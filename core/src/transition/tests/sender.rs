@@ -33,6 +33,7 @@ pub(super) fn client_gets(own: Sealed, reply: &Reply) -> ClientGets {
         | Reply::Gone
         | Reply::Unpaid(_)
         | Reply::Suspended
+        | Reply::Full
         | Reply::ClaimAgain(_)
         | Reply::Void
         | Reply::Operator(_) => ClientGets::Nothing,

@@ -82,6 +82,7 @@ fn known(app: App, data: page::Data<Data>) -> AnyView {
                 {chart(app, "refused", "Rejected requests", "By reason", refused)}
                 {chart(app, "conflict-rate", "Conflict rate", "Share of requests that arrived while the same key was still running", rate)}
             </div>
+            {part(data, |data| data.whole.differing_events().map(|it| view! { <p id="differing-events">{it}</p> }))}
             {part(data, move |data| tables::tables(app, data))}
         </div>
     }

@@ -7,13 +7,14 @@ use std::collections::BTreeSet;
 
 use latchkey_core::config::{Execute, ExecuteTo};
 
-use super::mode::{NOT_INTERNAL, direct_clusters};
+use super::mode::direct_clusters;
 use super::question::Question;
 use super::scope::{
     Scope, check_reached, guarded_routes, is_ours, minor_version, of_control_plane,
 };
 use crate::input::{Document, InputError};
 use crate::node::Node;
+use crate::read::NOT_INTERNAL;
 use crate::read::{Filter, Gateway, Inner, Route, http_options};
 use crate::write::platform::{Platform, RouteName, Target};
 use crate::write::site::{Backends, Policies, Routes, Site, earlier_filters};

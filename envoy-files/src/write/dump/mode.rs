@@ -10,13 +10,12 @@ use super::scope::Scope;
 use crate::execution::first_effect;
 use crate::input::InputError;
 use crate::node::Node;
-use crate::read::{Manager, Overlap, Route, Traffic, http_options, jwt, overlap};
+use crate::read::{
+    ANY_METHOD, Manager, NOT_INTERNAL, Overlap, Route, Traffic, http_options, jwt, overlap,
+};
 use crate::write::choices::{Choice, EXECUTE_CLUSTER};
 use crate::write::platform::Platform;
 use crate::write::site::{DirectCluster, Site};
-
-/// Our filter in a service's cluster, which removes `x-envoy-internal` from direct calls.
-pub(super) const NOT_INTERNAL: &str = "latchkey_not_internal";
 
 /// Settings of a connection manager that a direct call would miss, or make ineffective.
 const MANAGER: [&str; 3] = ["tracing", "scheme_header_transformation", "internal_address_config"];
@@ -77,8 +76,7 @@ fn hindrance(scope: &Scope<'_>, rule: &Rule) -> Option<String> {
 /// that overrides their method.
 fn possible_routes<'a>(scope: &Scope<'a>, rule: &Rule) -> Vec<Route<'a>> {
     let mut any_method = rule.clone();
-    let methods = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"];
-    any_method.matches.methods = methods.map(str::to_owned).to_vec();
+    any_method.matches.methods = ANY_METHOD.map(str::to_owned).to_vec();
     let paths = &rule.matches.paths;
     let may_take = |route: &&Route<'_>| {
         paths.is_empty()

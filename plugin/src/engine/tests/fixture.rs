@@ -45,6 +45,8 @@ pub(super) struct Fixture {
     pub(super) passes: Vec<u32>,
     pub(super) counts: Vec<Metric>,
     pub(super) warnings: Vec<String>,
+    /// The metric of each reported wait.
+    pub(super) waited: Vec<String>,
     streams: u32,
 }
 
@@ -97,6 +99,7 @@ impl Fixture {
             passes: Vec::new(),
             counts: Vec::new(),
             warnings: Vec::new(),
+            waited: Vec::new(),
             streams: 0,
         }
     }
@@ -142,6 +145,7 @@ impl Fixture {
                 }
                 Command::Pass { stream, .. } => self.passes.push(stream),
                 Command::Count(metric) => self.counts.push(metric),
+                Command::ReportWaited(waited) => self.waited.push(waited.metric),
                 Command::Warn(warning) => self.warnings.push(warning),
             }
         }

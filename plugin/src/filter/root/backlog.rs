@@ -65,7 +65,10 @@ fn is_act(command: &Command) -> bool {
         | Command::Forward { .. }
         | Command::Release { .. }
         | Command::Pass { .. } => true,
-        Command::CallState { .. } | Command::Count(_) | Command::Warn(_) => false,
+        Command::CallState { .. }
+        | Command::ReportWaited(_)
+        | Command::Count(_)
+        | Command::Warn(_) => false,
     }
 }
 

@@ -306,6 +306,10 @@ impl Running {
                 self.pass(stream, sent_once);
                 None
             }
+            Command::ReportWaited(waited) => {
+                self.shared.observations.waited(&self.shared.metrics, waited);
+                None
+            }
             Command::Count(metric) => {
                 self.shared.metrics.count(metric);
                 None
@@ -344,6 +348,8 @@ impl Running {
         answer.draw(self.shared.lot());
         self.on_stream(stream, &[RequestState::Waiting, RequestState::ResponsePaused], |host| {
             self.shared.timings.log(host, stream);
+            let mut fitted = self.shared.fitted(host, stream, answer);
+            let answer = fitted.as_mut().unwrap_or(answer);
             let mut translated = self.shared.translated(stream, answer);
             let answer = translated.as_mut().unwrap_or(answer);
             let is_paused = self.shared.forget(stream) == Some(RequestState::ResponsePaused);

@@ -1,46 +1,100 @@
-//! Copies a response while it streams to its client, so that it can be stored when it has ended.
+//! A response that goes to its client as it comes. It has an outcome only when it has ended.
+//!
+//! The filter keeps a copy, and stores that if it fits the rule's limit. Of a larger response, it stores the status.
+
+use latchkey_core::http::classify::is_ended_by_client;
+use latchkey_core::http::hint::Hint;
 
 use super::{Response, Stream, StreamState};
 use crate::engine::{CallResult, Input};
-use crate::filter::host::{Buffer, Turn};
-use crate::filter::shared::{RequestState, Sent};
+use crate::filter::host::{Buffer, Map, Turn};
+use crate::filter::observations::Copied;
+use crate::filter::shared::{RequestState, Sent, log, mark_fresh};
+
+impl Response {
+    pub(super) fn with_body(self, body: Vec<u8>) -> CallResult {
+        CallResult::Ended { status: self.status, headers: self.headers, body }
+    }
+
+    /// Its `Content-Length`.
+    pub(super) fn length(&self) -> Option<usize> {
+        let (_, value) = self.headers.iter().find(|(name, _)| name == "content-length")?;
+        std::str::from_utf8(value).ok()?.parse().ok()
+    }
+}
 
 impl Stream {
-    /// The headers of such a response are here.
-    pub(super) fn stream_and_copy(&mut self, sent: Sent, answer: Response) -> Turn {
-        self.state = StreamState::Responding { sent, answer: answer.clone() };
-        let turn = self.stream_through();
-        if let Some(shared) = &self.shared {
-            shared.mailbox.put(self.host.as_ref(), Input::Streaming { execution: sent.execution });
-            self.state = StreamState::Copying { sent, answer, body: shared.observations.copy() };
+    /// Lets the headers of the response go. Without `copies`, it is already too large to store.
+    pub(super) fn stream_through(&mut self, copies: bool) -> Turn {
+        let state = std::mem::replace(&mut self.state, StreamState::Passed);
+        let (StreamState::Responding { sent, answer }, Some(shared)) = (state, &self.shared) else {
+            return Turn::Continue;
+        };
+        let host = self.host.as_ref();
+        shared.timings.log(host, self.id);
+        shared.forget(self.id);
+        log::executed(host);
+        mark_fresh(host, &shared.config, true, true);
+        let head = answer.clone().with_body(Vec::new());
+        for (name, value) in
+            Hint::for_stream(&head.classified()).into_iter().flat_map(Hint::headers)
+        {
+            host.set_header(Map::ResponseHeaders, &name, &value);
         }
-        turn
+        let body = copies.then(|| shared.observations.copy());
+        self.state = StreamState::Streaming { sent, answer, body };
+        Turn::Continue
     }
 
     /// The next `size` bytes of its body pass.
     pub(super) fn copy(&mut self, size: usize, end_of_stream: bool) -> Turn {
         let state = std::mem::replace(&mut self.state, StreamState::Passed);
-        let (StreamState::Copying { sent, answer, mut body }, Some(shared)) = (state, &self.shared)
+        let (StreamState::Streaming { sent, answer, body }, Some(shared)) = (state, &self.shared)
         else {
             return Turn::Continue;
         };
         let (host, execution) = (self.host.as_ref(), sent.execution);
-        let fits = body.bytes.len().saturating_add(size) <= sent.response_body_max_bytes;
-        let part =
-            if fits && size > 0 { host.buffer(Buffer::ResponseBody, size) } else { Vec::new() };
-        if !fits || part.len() != size || !body.add(&part) {
-            shared.mailbox.put(host, Input::StreamingFailed { execution });
-            return Turn::Continue;
-        }
+        let body = body.and_then(|body| self.extended(body, size, sent));
         if !end_of_stream {
-            self.state = StreamState::Copying { sent, answer, body };
+            self.state = StreamState::Streaming { sent, answer, body };
             return Turn::Continue;
         }
+        let Some(body) = body else {
+            // This piece may be larger than Envoy's buffer, so it must not pause.
+            let answer = answer.with_body(Vec::new());
+            let input = Input::Responded { execution, answer, whole: false, is_paused: false };
+            shared.mailbox.put(host, input);
+            return Turn::Continue;
+        };
         self.state = StreamState::ResponsePaused;
         shared.set_request_state(self.id, RequestState::Ending);
-        let Response { status, headers, .. } = answer;
-        let answer = CallResult::Ended { status, headers, body: body.bytes.clone() };
+        let answer = answer.with_body(body.bytes.clone());
         shared.mailbox.put(host, Input::StreamingEnded { execution, stream: self.id, answer });
         Turn::Pause
+    }
+
+    /// `body` with the `size` bytes that pass. `None` if that is too much.
+    fn extended(&self, mut body: Copied, size: usize, sent: Sent) -> Option<Copied> {
+        if body.bytes.len().saturating_add(size) > sent.response_body_max_bytes {
+            return None;
+        }
+        let part =
+            if size == 0 { Vec::new() } else { self.host.buffer(Buffer::ResponseBody, size) };
+        (part.len() == size && body.add(&part)).then_some(body)
+    }
+
+    /// The stream is over before the filter has seen the end of its response, so the outcome is unknown. In two
+    /// cases, the status is the result all the same.
+    pub(super) fn cut_short(&self, sent: Sent, mut answer: Response) -> Input {
+        let details = self.details();
+        // A service that has named the length had its whole response.
+        let has_only_client_left = answer.length().is_some() && is_ended_by_client(&details);
+        // When a paused body continues, trailers that Envoy already has skip this filter (`commonContinue`).
+        let has_ended_unseen =
+            answer.size > sent.response_body_max_bytes && details == b"via_upstream";
+        let has_result = has_only_client_left || has_ended_unseen;
+        answer.status = answer.status.filter(|_| has_result);
+        let answer = answer.with_body(Vec::new());
+        Input::Responded { execution: sent.execution, answer, whole: false, is_paused: false }
     }
 }

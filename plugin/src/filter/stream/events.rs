@@ -1,4 +1,5 @@
-//! Reports events that the gateway refuses for good. Their senders would lose them in silence.
+//! Reports events that may be lost in silence: those that the gateway refuses for good, and those that get the
+//! replay of another body.
 
 use latchkey_core::config::Rule;
 use latchkey_core::http::problem::Kind;
@@ -7,7 +8,7 @@ use latchkey_core::wire::state_v1::Observation;
 
 use super::{HostAttributes, Stream};
 use crate::filter::host::{Buffer, Map};
-use crate::filter::shared::Shared;
+use crate::filter::shared::{Shared, log};
 use crate::request::{Headers, seen};
 
 /// The most that operators see of an id, in bytes.
@@ -49,6 +50,9 @@ impl Stream {
     /// The stream is over.
     pub(super) fn report_event(&mut self, shared: &Shared) {
         let Some(Event { rule, mut report }) = self.event.take().map(|it| *it) else { return };
+        if self.host.property(&[log::BODY_DIFFERS]).is_some_and(|it| !it.is_empty()) {
+            return shared.observations.differs(&shared.metrics, report);
+        }
         let details = self.details();
         let outcome = match details.as_slice() {
             // The body has overflowed Envoy's buffer before it reached the rule's limit.

@@ -13,10 +13,9 @@ use std::rc::Rc;
 
 use latchkey_core::config::{Execute, ExecuteTo, ResponseRule, Rule, RuleMode};
 use latchkey_core::http::classify::{ATTEMPTS_HEADER, DETAILS_HEADER};
-use latchkey_core::http::hint::Hint;
 use latchkey_core::http::problem::Problem;
 use latchkey_core::http::retry_after::Backoff;
-use latchkey_core::http::rpc::{self, LAST_FRAME_MAX_BYTES, Protocol};
+use latchkey_core::http::rpc::{self, LAST_FRAME_MAX_BYTES};
 use latchkey_core::request::age;
 use latchkey_core::request::headers::{
     EXPOSE, is_clients_lookalike, is_forged, is_ours_in_responses, ours,
@@ -27,11 +26,11 @@ use super::bodies::Bodies;
 use super::host::{Buffer, Host, Map, Turn, response};
 use super::observations::Copied;
 use super::reply;
-use super::shared::{PASS_STATE, RequestState, Sent, Shared, log, mark_fresh, send_once};
+use super::shared::{PASS_STATE, RequestState, Sent, Shared, log, send_once};
 use crate::engine::{CallResult, Input};
 use crate::metric::Metric;
 use crate::request::{self, Admission, Attributes, Decision, Headers, Plan};
-use crate::responses::{self, HttpResponse};
+use crate::responses::{self, HttpResponse, Reader};
 
 /// The state of a stream.
 enum StreamState {
@@ -51,8 +50,8 @@ enum StreamState {
     Submitted,
     /// The filter buffers the response.
     Responding { sent: Sent, answer: Response },
-    /// The response goes to the client as it comes, and the filter keeps a copy.
-    Copying { sent: Sent, answer: Response, body: Copied },
+    /// The response goes to the client as it comes. The filter keeps a copy while that is small enough.
+    Streaming { sent: Sent, answer: Response, body: Option<Copied> },
     /// The filter pauses the response until the root releases or replaces it.
     ResponsePaused,
     /// The client has a response. The status is set if the stream sent it, and not the root.
@@ -79,8 +78,8 @@ pub struct Stream {
     /// Whether its rule lets Envoy's router execute.
     is_attached: bool,
     event: Option<Box<events::Event>>,
-    /// Set if its client speaks gRPC-Web or Connect.
-    protocol: Option<Protocol>,
+    /// Set if its client cannot read problem details.
+    reader: Option<Reader>,
 }
 
 struct HostAttributes<'a>(&'a dyn Host);
@@ -104,7 +103,7 @@ impl Stream {
             has_origin: false,
             is_attached: false,
             event: None,
-            protocol: None,
+            reader: None,
         }
     }
 
@@ -124,7 +123,7 @@ impl Stream {
         }
         let headers = Headers(self.host.map(Map::RequestHeaders));
         self.has_origin = headers.first("origin").is_some();
-        self.protocol = Protocol::of_request(|name| headers.first(name));
+        self.reader = Reader::of_request(|name| headers.first(name));
         if shared.guards {
             self.remove_all(Map::RequestHeaders, &headers.0, |name| {
                 is_forged(name) || is_clients_lookalike(name, &shared.config.rules)
@@ -184,8 +183,8 @@ impl Stream {
         if !end_of_stream && bodies.is_some_and(expect) {
             return self.reject(&request::body_unavailable(), Some(rule));
         }
-        if let (Some(protocol), Some(shared)) = (self.protocol, &self.shared) {
-            shared.keep_protocol(self.id, protocol);
+        if let (Some(reader), Some(shared)) = (self.reader, &self.shared) {
+            shared.keep_reader(self.id, reader);
         }
         self.is_attached = rule.execute == Execute::Attached;
         if self.has_origin && self.is_attached {
@@ -271,7 +270,7 @@ impl Stream {
                 | StreamState::Buffering { .. }
                 | StreamState::Submitted
                 | StreamState::Responding { .. }
-                | StreamState::Copying { .. }
+                | StreamState::Streaming { .. }
                 | StreamState::ResponsePaused
                 | StreamState::Answered(_),
                 Some(_) | None,
@@ -306,7 +305,7 @@ impl Stream {
                 StreamState::New
                 | StreamState::Submitted
                 | StreamState::Responding { .. }
-                | StreamState::Copying { .. }
+                | StreamState::Streaming { .. }
                 | StreamState::ResponsePaused
                 | StreamState::Answered(_),
                 Some(_) | None,
@@ -322,7 +321,7 @@ impl Stream {
         let like = rule.map_or(&usual, |rule| &rule.responses);
         let mut answer = HttpResponse::problem(problem, like).exposed();
         answer.draw(self.shared.as_ref().map_or(0, |shared| shared.lot()));
-        if let Some(translated) = self.protocol.and_then(|protocol| answer.in_protocol(protocol)) {
+        if let Some(translated) = self.reader.and_then(|reader| answer.for_reader(reader)) {
             answer = translated;
             if let Some(shared) = &self.shared {
                 shared.keep_type(self.id, &answer);
@@ -368,6 +367,9 @@ impl Stream {
             Ok(Some(request)) => {
                 self.name_event(Some(&request.claim.subject.key));
                 shared.set_request_state(self.id, RequestState::Waiting);
+                if let Some(recipient) = &request.recipient {
+                    shared.keep_recipient(self.id, recipient.clone(), request.rule);
+                }
                 self.host.set_property(log::IDENTITY, request.identity.to_hex().as_bytes());
                 shared.timings.start(self.host.as_ref(), self.id);
                 let request = Box::new(request);
@@ -401,7 +403,7 @@ impl Stream {
         if let StreamState::Observed(observed) = &mut self.state {
             observed.note_headers(self.host.as_ref());
         }
-        if let (Some(_), Some(shared)) = (self.protocol, self.shared.clone()) {
+        if let (Some(_), Some(shared)) = (self.reader, self.shared.clone()) {
             self.mend_type(&shared);
         }
         if self.has_origin
@@ -438,27 +440,19 @@ impl Stream {
         }
     }
 
-    /// Handles the response to a forwarded request. If it is too large to buffer or has no end, it
-    /// goes to the client while its outcome is stored.
+    /// Handles the response to a forwarded request. If it is too large to buffer or is a stream, it
+    /// goes to the client as it comes.
     fn respond(&mut self, mut sent: Sent, end_of_stream: bool) -> Turn {
         let response = self.response();
         if response.status.is_some_and(|status| rpc::depends_on_body(status, &response.headers)) {
             // The status of a failure is in the body, also if the rule stores no bodies.
             sent.response_body_max_bytes = sent.response_body_max_bytes.max(LAST_FRAME_MAX_BYTES);
         }
-        let is_stream = responses::is_stream(&response.headers);
-        if is_stream && !end_of_stream && !responses::is_event_stream(&response.headers) {
-            return self.stream_and_copy(sent, response);
-        }
-        let streams = is_stream || {
-            let length = response.headers.iter().find(|(name, _)| name == "content-length");
-            let length =
-                length.and_then(|(_, value)| std::str::from_utf8(value).ok()?.parse().ok());
-            length.is_some_and(|length: usize| length > sent.response_body_max_bytes)
-        };
+        let is_too_large = response.length().is_some_and(|it| it > sent.response_body_max_bytes);
+        let streams = is_too_large || responses::is_stream(&response.headers);
         self.state = StreamState::Responding { sent, answer: response };
         if streams && !end_of_stream {
-            self.stream_through()
+            self.stream_through(!is_too_large)
         } else if end_of_stream {
             self.pause_response()
         } else {
@@ -500,14 +494,15 @@ impl Stream {
             (StreamState::Responding { sent, answer }, Some(_)) => {
                 answer.size = size;
                 if size > sent.response_body_max_bytes {
-                    self.stream_through()
+                    self.stream_through(false);
+                    self.copy(0, end_of_stream)
                 } else if end_of_stream {
                     self.pause_response()
                 } else {
                     Turn::Pause
                 }
             }
-            (StreamState::Copying { .. }, _) => self.copy(size, end_of_stream),
+            (StreamState::Streaming { .. }, _) => self.copy(size, end_of_stream),
             (StreamState::Observed(observed), _) => {
                 observed.note_body(self.host.as_ref(), size);
                 Turn::Continue
@@ -531,7 +526,7 @@ impl Stream {
     pub fn response_trailers(&mut self) -> Turn {
         match self.state {
             StreamState::Responding { .. } => self.pause_response(),
-            StreamState::Copying { .. } => self.copy(0, true),
+            StreamState::Streaming { .. } => self.copy(0, true),
             StreamState::ResponsePaused => self.stay_paused(),
             StreamState::New
             | StreamState::Passed
@@ -576,29 +571,6 @@ impl Stream {
         Turn::Pause
     }
 
-    /// The answer goes to the client as it comes. What is stored says only that there was one.
-    fn stream_through(&mut self) -> Turn {
-        let state = std::mem::replace(&mut self.state, StreamState::Passed);
-        let (StreamState::Responding { sent, answer }, Some(shared)) = (state, &self.shared) else {
-            return Turn::Continue;
-        };
-        let execution = sent.execution;
-        shared.timings.log(self.host.as_ref(), self.id);
-        shared.forget(self.id);
-        log::executed(self.host.as_ref());
-        mark_fresh(self.host.as_ref(), &shared.config, true, true);
-        let Response { status, headers, .. } = answer;
-        let answer = CallResult::Ended { status, headers, body: Vec::new() };
-        for (name, value) in
-            Hint::for_stream(&answer.classified()).into_iter().flat_map(Hint::headers)
-        {
-            self.host.set_header(Map::ResponseHeaders, &name, &value);
-        }
-        let input = Input::Responded { execution, answer, whole: false, is_paused: false };
-        shared.mailbox.put(self.host.as_ref(), input);
-        Turn::Continue
-    }
-
     /// The stream is over. If the filter has not answered it, its client has hung up, or Envoy has
     /// answered.
     pub fn over(&mut self) {
@@ -622,9 +594,7 @@ impl Stream {
                 let answer = CallResult::Ended { status, headers, body: Vec::new() };
                 Input::Responded { execution, answer, whole: false, is_paused: false }
             }
-            (StreamState::Copying { sent, .. }, _) => {
-                Input::StreamingFailed { execution: sent.execution }
-            }
+            (StreamState::Streaming { sent, answer, .. }, _) => self.cut_short(sent, answer),
             (StreamState::Submitted, Some(RequestState::Sent(Sent { execution, .. }))) => {
                 if self.details() == b"internal_redirect" {
                     Input::Redirected { execution }

@@ -313,3 +313,29 @@ fn what_a_scope_adds_to_the_name_of_a_key_never_changes() {
         assert_eq!(guarded.claim.subject.scope, Some(Sha256::digest(text).into()));
     }
 }
+
+#[test]
+fn a_retry_matches_a_first_attempt_whose_path_envoy_had_normalised() {
+    let config = config(&json!({}));
+    let claim = |path: &[u8]| complete(&config, &request(&[(":path", path)]), b"pay 1").claim;
+    let first = claim(b"/payments/a/").candidates.remove(0);
+    for path in ["/payments//a/", "/payments/b/../a/.", "/payments/%61//"] {
+        let retry = claim(path.as_bytes());
+        assert!(retry.is_request_of(&first) && retry.candidates[0] != first, "{path}");
+    }
+    assert!(!claim(b"/payments//a").is_request_of(&first));
+}
+
+#[test]
+fn a_key_keeps_the_name_that_it_had_with_its_whole_query() {
+    let claim = |excluded: &[&str], path: &[u8]| {
+        let mut config = config(&json!({}));
+        config.rules[0].key.scope = latchkey_core::config::KeyScope::Url;
+        config.rules[0].fingerprints[0].query_exclude =
+            excluded.iter().map(|it| (*it).to_owned()).collect();
+        complete(&config, &request(&[(":path", path)]), b"pay 1").claim
+    };
+    let new = claim(&["nonce"], b"/payments?nonce=1");
+    assert_eq!(new.subject, claim(&["nonce"], b"/payments?nonce=2").subject);
+    assert_eq!(new.previous, [claim(&[], b"/payments?nonce=1").subject]);
+}

@@ -185,6 +185,8 @@ impl Gateway {
         }
         if self.streams.contains_key(&id) {
             self.router_answers(id, upstream, framing);
+        } else if upstream.breaks {
+            self.end_call(id, &Upstream::reset());
         } else {
             self.end_call(id, upstream);
         }
@@ -211,6 +213,9 @@ impl Gateway {
         let middle = body.len() / 2;
         let trailers = framing & 2 == 2;
         for (piece, last) in [(&body[..middle], false), (&body[middle..], !trailers)] {
+            if upstream.breaks && last {
+                return self.gone(id, b"upstream_reset_after_response_started");
+            }
             if framing & 12 == 12 && last {
                 return self.gone(id, if framing & 16 == 16 { TOO_LARGE } else { b"reset" });
             }

@@ -53,6 +53,8 @@ pub struct Model {
     pub response: Pairs,
     pub response_body: Vec<u8>,
     pub response_is_whole: bool,
+    /// What has gone to the client while the response was still coming.
+    pub streamed: Vec<u8>,
     /// What the filter answered.
     pub answer: Option<HttpResponse>,
     /// `response.code_details`.
@@ -118,7 +120,8 @@ impl Model {
             });
         }
         let status = std::str::from_utf8(header(&headers, ":status")?).ok()?.parse().ok()?;
-        self.is_over().then(|| ClientResponse { status, headers, body: self.response_body.clone() })
+        let body = [self.streamed.as_slice(), &self.response_body].concat();
+        self.is_over().then_some(ClientResponse { status, headers, body })
     }
 
     pub fn success(self) -> Option<Success> {
@@ -146,7 +149,9 @@ impl Model {
         match self.fate {
             Fate::Open => false,
             Fate::Answered => true,
-            Fate::Forwarded => self.reply == Reply::Delivered && self.response_is_whole,
+            Fate::Forwarded => {
+                self.reply == Reply::Delivered && self.response_is_whole && !self.paused
+            }
         }
     }
 
@@ -188,11 +193,14 @@ impl Model {
                 assert!(streams, "delivered before it was stored");
                 self.reply = Reply::Delivered;
                 self.paused = false;
-                self.response_body.clear();
+                self.streamed.append(&mut self.response_body);
             }
-            (Turn::Continue, Reply::Delivered) => self.response_body.clear(),
+            (Turn::Continue, Reply::Delivered) => self.streamed.append(&mut self.response_body),
             (Turn::Pause, Reply::Open) => self.paused = true,
-            (Turn::Pause, Reply::Delivered) => panic!("the rest of an answer is held back"),
+            (Turn::Pause, Reply::Delivered) => {
+                assert!(self.response_is_whole, "the rest of an answer is held back");
+                self.paused = true;
+            }
             (_, Reply::None) => panic!("there is no answer"),
         }
     }
@@ -252,7 +260,7 @@ impl Model {
     }
 
     pub fn released(&mut self) {
-        assert_eq!(self.reply, Reply::Open, "Envoy would crash");
+        assert_ne!(self.reply, Reply::None, "Envoy would crash");
         assert!(self.paused && self.response_is_whole, "only what is held whole can be resumed");
         (self.reply, self.paused) = (Reply::Delivered, false);
     }

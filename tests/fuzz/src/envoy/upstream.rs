@@ -16,6 +16,8 @@ pub struct Upstream {
     pub attempts: u64,
     /// Whether the request may have been executed.
     pub executed: bool,
+    /// Whether the connection ends in the middle of the body.
+    pub breaks: bool,
 }
 
 const RESET: &str = "upstream connect error or disconnect/reset before headers. reset reason: ";
@@ -31,7 +33,7 @@ impl Upstream {
         let headers = vec![pair("x-envoy-upstream-service-time", b"1")];
         let (body, details) = (body.to_vec(), "via_upstream");
         let status = Some(status);
-        Self { status, headers, body, details, attempts: 1, executed: true }
+        Self { status, headers, body, details, attempts: 1, executed: true, breaks: false }
     }
 
     pub fn unreachable() -> Self {
@@ -46,6 +48,16 @@ impl Upstream {
 
     pub fn reset() -> Self {
         Self { executed: true, attempts: 1, ..Self::default() }
+    }
+
+    /// An event stream whose service dies after its 200.
+    pub fn broken_stream() -> Self {
+        Self { breaks: true, ..Self::answer(200, b": working").streamed() }
+    }
+
+    #[must_use]
+    pub fn streamed(self) -> Self {
+        self.with("content-type", b"text/event-stream")
     }
 
     pub fn timeout() -> Self {
@@ -81,7 +93,7 @@ impl Upstream {
                 .with("idempotency-outcome", b"retryable"),
             13 => Self::answer(299, b"\xff").with("x-\u{e9}", b"\xff\xfe"),
             14 => Self { status: Some(999), ..Self::answer(200, b"?") },
-            15 => Self::answer(200, b"data: 1").with("content-type", b"text/event-stream"),
+            15 => Self::answer(200, b"data: 1").streamed(),
             16 => Self::answer(200, b"four").with("content-length", b"99999999"),
             _ => Self { attempts: 0, ..Self::local(403, "", "rbac_access_denied", false) },
         }

@@ -40,7 +40,9 @@ impl Server {
     pub(super) fn answer(&self, call: &Call) -> Upstream {
         if header(&call.headers, ":path") == Some(b"/state/v1/observations") {
             let taken = wire::Observations::decode(&call.body[..]).expect("valid observations");
-            assert!(taken.observations.len() + taken.refusals.len() > 0, "a call without reports");
+            let events = taken.refusals.len() + taken.differing_events.len();
+            let reports = taken.observations.len() + taken.waited.len() + events;
+            assert!(reports > 0, "a call without reports");
             let reply = wire::ObservationsReply { knows_orders: true };
             return Upstream::answer(200, &reply.encode_to_vec());
         }

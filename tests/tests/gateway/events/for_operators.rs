@@ -218,7 +218,9 @@ async fn the_manuals_lines_for_another_sender_run_each_event_once() -> anyhow::R
             request.key("signed").json(&json!({ "event": { "id": 17 }, "attempt": attempt }))
         };
         check_number(act, &event("a", 1), 1, false).await?;
-        check_number(act, &event("a", 2), 1, true).await?;
+        check_number(act, &event("a", 1), 1, true).await?;
+        let other_body = act.send(&event("a", 2)).await?;
+        ensure!(other_body.status == 201 && other_body.is_replayed(), "{other_body}");
         check_number(act, &event("b", 1), 2, false).await?;
         let received = upstream.received("events", 2)?;
         ensure!(received[0].lines("idempotency-key").eq(["signed"]), "{received:?}");

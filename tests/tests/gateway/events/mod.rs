@@ -1,5 +1,6 @@
 //! Webhooks: their senders, forgeries, and what operators see.
 
+mod deliveries;
 mod for_operators;
 mod senders;
 mod strangers;

@@ -135,6 +135,21 @@ fn check_response(response: &Response, number: usize, replayed: bool) -> anyhow:
 // === impl Delivery ===
 
 impl Delivery {
+    /// This delivery repeats `first`, whose run had this `number`. Only the very same one surely gets that.
+    fn check_replay(&self, first: &Self, number: usize, got: &Response) -> anyhow::Result<()> {
+        let has_same_body = std::fs::read(&self.body)? == std::fs::read(&first.body)?;
+        let is_same =
+            has_same_body && (&self.target, &self.headers) == (&first.target, &first.headers);
+        if is_same || (has_same_body && !got.body.is_empty()) {
+            return check_response(got, number, true);
+        }
+        ensure!(
+            got.status == 200 && got.is_replayed() && got.body.is_empty(),
+            "no confirmation: {got}"
+        );
+        Ok(())
+    }
+
     fn request(&self) -> anyhow::Result<Request> {
         let request = Request::new(self.method.parse()?, &self.target);
         let request = self.headers.iter().fold(request, |it, (name, value)| it.header(name, value));
@@ -181,11 +196,11 @@ impl Deliveries<'_> {
     }
 
     async fn end(&mut self, case: &Case, number: usize) -> anyhow::Result<()> {
-        let [.., last] = &case.attempts;
+        let [first, _, last] = &case.attempts;
         if case.unguarded {
             return self.check_runs(last).await;
         }
-        check_response(&self.act.send(&last.request()?).await?, number, true)
+        last.check_replay(first, number, &self.act.send(&last.request()?).await?)
     }
 
     async fn check_runs(&mut self, delivery: &Delivery) -> anyhow::Result<()> {
@@ -213,7 +228,7 @@ impl Deliveries<'_> {
         .await?;
         drop(gate);
         check_response(&act.get(running).await?, number, false)?;
-        check_response(&act.get(waiting).await?, number, true)?;
+        second.check_replay(first, number, &act.get(waiting).await?)?;
         self.record(first).await
     }
 

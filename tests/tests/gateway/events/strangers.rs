@@ -4,7 +4,7 @@ use anyhow::ensure;
 use latchkey_tests::bench::{StrangersPlan, strangers};
 use latchkey_tests::client::Request;
 use latchkey_tests::scenario::{
-    Act, EVERY_MODE, Narrator, check_replay, check_status, pay, play_scripted,
+    Act, EVERY_MODE, Narrator, check_replay, check_status, pay, play, play_scripted,
 };
 use latchkey_tests::scripted::{path, response};
 use latchkey_tests::stage::{Options, Setup, Stage, StoreKind};
@@ -71,6 +71,30 @@ async fn a_real_event_runs_once_after_the_forgery_that_it_waited_for() {
         })
         .await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_waiting_event_runs_after_the_stored_refusal_of_another_body() {
+    let change = |setup: &mut Setup| {
+        open_webhook(setup)?;
+        orders(json!({ "outcomes": { "final": [410] } }))(setup)
+    };
+    play(change, async |act| {
+        let real = with_id(pay("/orders/on-approval?status=410", "gone"), "gone");
+        let forgery = act.send_for_later(
+            &real.clone().json(&json!({ "amount": 1, "currency": "EUR", "reference": "gone" })),
+        );
+        act.begun("gone", 1).await?;
+        let (waits_before, waiting) = (waits(act).await?, act.send_for_later(&real));
+        until("the event waits", async || Ok((waits(act).await? > waits_before).then_some(())))
+            .await?;
+        act.stage.approve("gone").await?;
+        check_status(&act.get(forgery).await?, 410)?;
+        let got = act.get(waiting).await?;
+        ensure!(got.status != 503 && !got.is_replayed(), "the real event got {got}");
+        Ok(())
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

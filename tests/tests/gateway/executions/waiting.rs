@@ -8,6 +8,8 @@ use latchkey_tests::stage::{Options, Setup, Stage, StoreKind};
 use latchkey_tests::wait::until;
 use serde_json::json;
 
+use crate::operators::decisions::check_counted;
+
 /// How many duplicates come at once.
 const CROWD: usize = 200;
 
@@ -143,4 +145,20 @@ async fn a_key_that_was_rejected_without_effect_can_always_be_retried() {
 async fn a_duplicate_that_waited_too_long_gets_409() {
     on_each_store(false, patience_has_an_end).await;
     on_each_store(true, patience_has_an_end).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_duplicate_counts_once_by_what_it_got() {
+    let options = Options { gateways: 2, ..Options::on(StoreKind::Sqlite) };
+    Stage::prove_with(options, waits, async |stage| {
+        let act = &mut Act::new(stage, &Narrator);
+        a_crowd_waits(act).await?;
+        let impatient = pay("/orders/on-approval", "impatient");
+        let _first = act.send_for_later(&impatient);
+        act.begun("impatient", 1).await?;
+        check_problem(&act.send(&impatient).await?, 409, IN_PROGRESS)?;
+        let crowd = CROWD as u64;
+        check_counted(act, &[("requests", crowd + 3), ("replays", crowd), ("conflicts", 1)]).await
+    })
+    .await;
 }

@@ -92,7 +92,8 @@ async fn orphan_lock() {
         upstream.respond_with("events", &[events]);
         let request = Request::post(&scripted::path("payments", "events")).key("events");
         act.send(&request).await?;
-        check_problem(&act.known(&request).await?, 409, "idempotency-replay-unavailable")?;
+        let again = act.known(&request).await?;
+        ensure!(again.is_replayed() && again.body == "data: paid\n\n", "{again}");
         upstream.received("events", 1)?;
         check_nothing_in_flight(act).await
     })

@@ -252,3 +252,14 @@ async fn statistics_and_gateways_show_the_requests_of_clients() {
     })
     .await;
 }
+
+/// Waits until the statistics have these sums.
+pub(crate) async fn check_counted(act: &Act<'_>, expected: &[(&str, u64)]) -> anyhow::Result<()> {
+    let operator = Operator::new(act)?;
+    let mut sums = Value::Null;
+    let are_counted = until("the requests are counted", async || {
+        sums = operator.get(act, "/statistics?by=total").await?["wholes"][0].clone();
+        Ok(expected.iter().all(|(name, sum)| sums[name] == *sum).then_some(()))
+    });
+    are_counted.await.with_context(|| sums.to_string())
+}

@@ -94,15 +94,15 @@ const MOLLIE: Shape = Shape {
 };
 
 /// The Dashboard's export of transactions, with the header that public importers read. Amounts have a
-/// currency sign. `Voided` is made up: Square lists declined and canceled payments in a separate report,
+/// currency sign. `Failed` is made up: Square lists declined and canceled payments in a separate report,
 /// <https://squareup.com/help/us/en/article/5391-transaction-status-report>.
 const SQUARE: Shape = Shape {
     header: "Date,Time,Time Zone,Gross Sales,Partial Refunds,Total Collected,Fees,Net Total,\
              Transaction ID,Payment ID,Event Type,Transaction Status,Order Reference ID",
     paid: "$DATE,$TIME,UTC,$12.50,$0.00,$12.50,-$0.66,$11.84,t$ORDER,p$ORDER,Payment,Complete,$ORDER",
-    failed: "$DATE,$TIME,UTC,$12.50,$0.00,$0.00,$0.00,$0.00,f$ORDER,,Payment,Voided,$ORDER",
+    failed: "$DATE,$TIME,UTC,$12.50,$0.00,$0.00,$0.00,$0.00,f$ORDER,,Payment,Failed,$ORDER",
     refund: "$DATE,$TIME,UTC,-$12.50,$0.00,-$12.50,$0.00,-$12.50,r$ORDER,p$ORDER,Refund,Complete,$ORDER",
-    flags: "--label|{Order Reference ID}|--paid|Complete|--unpaid|Voided|\
+    flags: "--label|{Order Reference ID}|--paid|Complete|--unpaid|Failed|\
             --body|{\"amount\": {Total Collected}}",
 };
 

@@ -1,6 +1,8 @@
 //! Real clients and services on both sides of the gateway.
 
 pub(crate) mod client_libraries;
+mod forms;
 mod grpc;
+mod json_rpc;
 mod ordinary;
 mod services;

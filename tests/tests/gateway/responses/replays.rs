@@ -365,7 +365,7 @@ async fn an_encoded_body_is_replayed_with_its_encoding() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_event_stream_reaches_one_client_and_leaves_a_tombstone() {
+async fn an_event_stream_that_has_ended_is_replayed() {
     play_scripted(&EVERY_MODE, unchanged, async |act, upstream, _| {
         for (number, kind) in
             ["text/event-stream", "Text/Event-Stream ;charset=utf-8"].into_iter().enumerate()
@@ -387,10 +387,11 @@ async fn an_event_stream_reaches_one_client_and_leaves_a_tombstone() {
             ensure!(response.header("idempotent-replayed").is_none(), "{:?}", response.headers);
             for _ in 0..2 {
                 let again = act.known(&request).await?;
-                check_problem(&again, 409, "idempotency-replay-unavailable")?;
+                ensure!(
+                    again.status == 202 && again.is_replayed() && again.body == events,
+                    "{again}"
+                );
                 ensure!(again.header("location") == Some("/payments/7"), "{:?}", again.headers);
-                let detail = again.json()["detail"].as_str().unwrap_or_default().to_owned();
-                ensure!(detail.contains("202"), "the status is missing: {detail}");
             }
             upstream.received(name, 1)?;
         }

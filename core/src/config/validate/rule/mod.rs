@@ -284,7 +284,7 @@ fn recipe(field: &Field<'_>, raw: raw::Recipe) -> Recipe {
     body_exclude.sort_unstable();
     normalize.sort_unstable();
     normalize.dedup();
-    Recipe { body, headers, query_exclude, host, body_exclude, normalize }
+    Recipe { body, headers, query_exclude, host, body_exclude, normalize, ..Recipe::default() }
 }
 
 fn execute(field: &Field<'_>, raw: raw::Execute) -> Execute {

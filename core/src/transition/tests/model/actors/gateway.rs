@@ -105,6 +105,7 @@ impl Config {
                 | Reply::Gone
                 | Reply::Unpaid(_)
                 | Reply::Suspended
+                | Reply::Full
                 | Reply::ClaimAgain(_)
                 | Reply::Void
                 | Reply::Operator(_) => {}
@@ -124,6 +125,7 @@ impl Config {
                 | Reply::Gone
                 | Reply::Unpaid(_)
                 | Reply::Suspended
+                | Reply::Full
                 | Reply::ClaimAgain(_)
                 | Reply::Void
                 | Reply::Operator(_) => {}
@@ -161,6 +163,7 @@ impl Config {
             | Reply::Renewed { .. }
             | Reply::Unpaid(_)
             | Reply::Suspended
+            | Reply::Full
             | Reply::ClaimAgain(_)
             | Reply::Void
             | Reply::Operator(_) => return Ok(()),

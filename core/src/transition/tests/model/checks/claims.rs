@@ -69,6 +69,7 @@ impl Config {
             | Reply::Gone
             | Reply::Unpaid(_)
             | Reply::Suspended
+            | Reply::Full
             | Reply::ClaimAgain(_)
             | Reply::Void
             | Reply::Operator(_) => panic!("a claim was answered with {reply:?}"),

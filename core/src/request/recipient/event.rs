@@ -1,0 +1,90 @@
+//! An id alone earns a confirmation, never content.
+//!
+//! Anyone can post `{"update_id": 1001}` to a webhook, and the service, which checks secrets and signatures,
+//! does not see a replayed request. So the service's body and headers go only to the very request that it has
+//! answered: one with the same body, query and credentials. Other headers do not count, because every proxy adds
+//! some that differ each time.
+
+use super::Fit;
+use crate::fingerprint::Parts;
+use crate::hex;
+use crate::record::Response;
+
+/// A header proves who the sender is if its name has one of these.
+const CREDENTIAL_WORDS: [&str; 9] =
+    ["auth", "cookie", "hash", "hmac", "key", "password", "secret", "sig", "token"];
+
+/// Some senders repeat an event until the body thanks them, such as Adyen with `[accepted]` and Alipay with
+/// `success`. A body that has only these words tells no more than its status.
+const CONFIRMING_WORDS: [&str; 7] =
+    ["accepted", "notificationresponse", "ok", "received", "status", "success", "true"];
+
+const CONFIRMATION_BYTES_MAX: usize = 64;
+
+/// How much of each digest the note keeps.
+const DIGEST_BYTES: usize = 16;
+
+/// One delivery of an event.
+#[derive(Clone, Debug)]
+pub struct Delivery {
+    /// The digest of its body, and then that of its query and credentials.
+    note: String,
+    /// Whether its rule has compared nothing but the id.
+    is_named_by_id: bool,
+}
+
+impl Delivery {
+    pub(super) fn of(request: &Parts<'_>, is_named_by_id: bool) -> Self {
+        let is_credential = |name: &str| CREDENTIAL_WORDS.iter().any(|word| name.contains(word));
+        let mut credentials: Vec<_> =
+            request.headers.iter().filter(|(name, _)| is_credential(name)).collect();
+        credentials.sort();
+        let lines = credentials.into_iter().flat_map(|(name, value)| [name, value]);
+        let mut proof = blake3::Hasher::new();
+        for part in lines.map(String::as_bytes).chain([request.query]) {
+            proof.update(&(part.len() as u64).to_be_bytes()).update(part);
+        }
+        let short = |digest: blake3::Hash| {
+            hex::encode(digest.as_bytes().get(..DIGEST_BYTES).unwrap_or_default())
+        };
+        let note = format!("{} {}", short(blake3::hash(request.body)), short(proof.finalize()));
+        Self { note, is_named_by_id }
+    }
+
+    pub(super) fn note(&self) -> &[u8] {
+        self.note.as_bytes()
+    }
+
+    /// For a response that was not made for this very delivery, or has no note.
+    pub(super) fn fit(
+        &self,
+        made_for: Option<&[u8]>,
+        status: u16,
+        headers: &[(String, Vec<u8>)],
+        body: &[u8],
+    ) -> Fit {
+        if made_for.is_none() && !self.is_named_by_id {
+            return Fit::Whole;
+        }
+        let mut confirmation = Response { status, headers: Vec::new(), body: Vec::new() };
+        if only_confirms(body) {
+            let content_type = headers.iter().filter(|(name, _)| name == "content-type");
+            confirmation.headers.extend(content_type.cloned());
+            confirmation.body = body.to_vec();
+        }
+        Fit::Changed(confirmation)
+    }
+}
+
+/// The part of a delivery's `note` that stands for its body.
+pub(super) fn body_digest(note: &[u8]) -> &[u8] {
+    note.get(..2 * DIGEST_BYTES).unwrap_or(note)
+}
+
+fn only_confirms(body: &[u8]) -> bool {
+    let is_between_words = |byte: &u8| b"{}[]\":, \r\n".contains(byte);
+    let confirms =
+        |word: &[u8]| CONFIRMING_WORDS.iter().any(|it| word.eq_ignore_ascii_case(it.as_bytes()));
+    (1..=CONFIRMATION_BYTES_MAX).contains(&body.len())
+        && body.split(is_between_words).all(|word| word.is_empty() || confirms(word))
+}

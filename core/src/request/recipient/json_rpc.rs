@@ -1,0 +1,213 @@
+//! A replay answers the call that gets it.
+//!
+//! A JSON-RPC client finds the call of a response by its `id` (JSON-RPC 2.0, §5), and gives a retry a new one.
+//! With the old `id`, the replay would answer no call, or another one. So each `id` in a replay becomes that of
+//! the call at the same place in the retry. A batch's responses can come in any order (§6), so the note has the
+//! first request's ids. All other bytes stay as they are.
+
+use std::collections::BTreeMap;
+
+use serde::de::IgnoredAny;
+use serde::{Deserialize, Deserializer};
+use serde_json::Value;
+use serde_json::value::RawValue;
+
+use super::Fit;
+use crate::hex;
+use crate::http::syntax::is_media_type;
+use crate::record::Response;
+
+/// The longest list of ids in a note. Of a longer one, the note has only the digest.
+const NOTE_BYTES_MAX: usize = 8 * 1024;
+
+/// With one of these headers, a changed body would be invalid.
+const SEALS: [&str; 6] =
+    ["content-digest", "content-encoding", "content-md5", "digest", "repr-digest", "signature"];
+
+const NULL: &str = "null";
+
+/// The calls of one request.
+#[derive(Clone, Debug)]
+pub struct Calls {
+    /// Their ids as a JSON array, with `null` for a notification. Or a digest, which only the same calls have.
+    note: String,
+}
+
+/// A request, a notification or a response.
+#[derive(Deserialize)]
+struct Message<'a> {
+    #[serde(borrow)]
+    id: Option<&'a RawValue>,
+    jsonrpc: Option<IgnoredAny>,
+    method: Option<IgnoredAny>,
+    params: Option<IgnoredAny>,
+    #[serde(default, deserialize_with = "is_there")]
+    result: bool,
+    error: Option<IgnoredAny>,
+}
+
+/// A result can be `null`.
+fn is_there<'de, D: Deserializer<'de>>(member: D) -> Result<bool, D::Error> {
+    IgnoredAny::deserialize(member).map(|_| true)
+}
+
+/// Gives a response the id of its call in the retry.
+enum NewIds<'a> {
+    /// The retry has one call, so every response is for that call.
+    Only(&'a str),
+    /// By the id in the first request.
+    ByOld(BTreeMap<String, &'a str>),
+}
+
+impl<'a> Message<'a> {
+    fn read(json: &'a str) -> Option<Self> {
+        // Serde would also read a message from an array.
+        is_object(json).then(|| serde_json::from_str(json).ok()).flatten()
+    }
+
+    /// Version 1.0 has no member `jsonrpc`.
+    const fn is_call(&self) -> bool {
+        self.method.is_some() && (self.jsonrpc.is_some() || self.params.is_some())
+    }
+
+    /// Otherwise it is the service's own request, and its id is the service's too.
+    const fn is_response(&self) -> bool {
+        self.method.is_none() || self.result || self.error.is_some()
+    }
+}
+
+impl Calls {
+    /// `None` unless `body` is JSON-RPC.
+    pub(super) fn of(body: &[u8]) -> Option<Self> {
+        let (mut ids, mut has_call, mut is_understood) = (Vec::new(), false, true);
+        for json in messages(std::str::from_utf8(body).ok()?)? {
+            let message = Message::read(json);
+            has_call |=
+                message.as_ref().map_or_else(|| json.contains("\"jsonrpc\""), Message::is_call);
+            // A service answers what is no object with the id `null` (§7). An object may have its id twice.
+            is_understood &= message.is_some() || !is_object(json);
+            ids.push(message.and_then(|it| it.id).map_or(NULL, RawValue::get));
+        }
+        let mut note = format!("[{}]", ids.join(","));
+        if !is_understood || note.len() > NOTE_BYTES_MAX || note.contains(char::is_control) {
+            let known = if is_understood { note.as_bytes() } else { body };
+            note = hex::encode(blake3::hash(known).as_bytes());
+        }
+        has_call.then_some(Self { note })
+    }
+
+    pub(super) fn note(&self) -> &[u8] {
+        self.note.as_bytes()
+    }
+
+    /// For a response that was made for other ids, or has no note.
+    pub(super) fn fit(
+        &self,
+        made_for: Option<&[u8]>,
+        status: u16,
+        headers: &[(String, Vec<u8>)],
+        body: &[u8],
+    ) -> Fit {
+        let Some(new_ids) = self.new_ids(made_for) else { return Fit::Refused };
+        let is_stream = headers.iter().any(|(name, value)| {
+            name == "content-type" && is_media_type(value, "text/event-stream")
+        });
+        let has = |wanted: &str| headers.iter().any(|(name, _)| name == wanted);
+        let text = std::str::from_utf8(body).ok();
+        let changed =
+            text.and_then(
+                |text| if is_stream { new_ids.in_events(text) } else { new_ids.in_json(text) },
+            );
+        match changed {
+            Some(changed) if changed.as_bytes() == body => Fit::Whole,
+            Some(changed) if !SEALS.into_iter().any(has) => {
+                let headers = headers.iter().filter(|(name, _)| name != "etag").cloned().collect();
+                Fit::Changed(Response { status, headers, body: changed.into_bytes() })
+            }
+            // No client finds an id in a text without an object, such as an error page.
+            None if body.is_empty() => Fit::Whole,
+            None if !has("content-encoding") && text.is_some_and(|it| !it.contains('{')) => {
+                Fit::Whole
+            }
+            Some(_) | None => Fit::Refused,
+        }
+    }
+
+    /// `None` if the calls cannot be paired with those of the first request.
+    fn new_ids(&self, made_for: Option<&[u8]>) -> Option<NewIds<'_>> {
+        let own: Vec<&RawValue> = serde_json::from_str(&self.note).ok()?;
+        let Some(made_for) = made_for else {
+            let [only] = own[..] else { return None };
+            return Some(NewIds::Only(only.get()));
+        };
+        let first: Vec<&RawValue> = serde_json::from_slice(made_for).ok()?;
+        if first.len() != own.len() {
+            return None;
+        }
+        let mut by_old = BTreeMap::new();
+        for (old, new) in first.into_iter().zip(own) {
+            if (old.get() == NULL) != (new.get() == NULL) {
+                return None;
+            }
+            if old.get() != NULL && by_old.insert(plain(old)?, new.get()).is_some() {
+                return None;
+            }
+        }
+        Some(NewIds::ByOld(by_old))
+    }
+}
+
+impl NewIds<'_> {
+    /// `json` with the new ids. `None` if it is no JSON, or has a response to an unknown call.
+    fn in_json(&self, json: &str) -> Option<String> {
+        let (mut changed, mut copied) = (String::with_capacity(json.len()), 0);
+        for message in messages(json)? {
+            let message = Message::read(message)?;
+            let Some(old) = message.id.filter(|_| message.is_response()) else { continue };
+            let new = match self {
+                Self::Only(new) => new,
+                Self::ByOld(by_old) => by_old.get(&plain(old)?)?,
+            };
+            let start = old.get().as_ptr().addr().checked_sub(json.as_ptr().addr())?;
+            changed.extend([json.get(copied..start)?, new]);
+            copied = start + old.get().len();
+        }
+        changed.push_str(json.get(copied..)?);
+        Some(changed)
+    }
+
+    /// Server-sent events with the new ids. Each message must be on one line.
+    fn in_events(&self, events: &str) -> Option<String> {
+        let mut changed = String::with_capacity(events.len());
+        for line in events.split_inclusive(['\n', '\r']) {
+            match line.trim_start_matches('\u{feff}').strip_prefix("data:") {
+                Some(data) if !data.trim().is_empty() => {
+                    changed.extend([line.strip_suffix(data)?, &self.in_json(data)?]);
+                }
+                Some(_) | None => changed.push_str(line),
+            }
+        }
+        Some(changed)
+    }
+}
+
+/// The one message of `json`, or those of its batch. `None` for a batch that is no JSON.
+fn messages(json: &str) -> Option<Vec<&str>> {
+    if !json.trim_start().starts_with('[') {
+        return Some(vec![json]);
+    }
+    let batch: Vec<&RawValue> = serde_json::from_str(json).ok()?;
+    Some(batch.into_iter().map(RawValue::get).collect())
+}
+
+fn is_object(json: &str) -> bool {
+    json.trim_start().starts_with('{')
+}
+
+/// One spelling for an id, because a service can escape a string in another way than its client.
+fn plain(id: &RawValue) -> Option<String> {
+    if !id.get().starts_with('"') {
+        return Some(id.get().to_owned());
+    }
+    serde_json::from_str::<Value>(id.get()).ok().map(|id| id.to_string())
+}

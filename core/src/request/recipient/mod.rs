@@ -1,0 +1,99 @@
+//! Fits a replay to the request that gets it, where a rule lets that request differ from the first one.
+//!
+//! The first request leaves a note in its stored response, under [`MADE_FOR_HEADER`]. A later request compares
+//! itself with that note: see [`event`] and [`json_rpc`]. Responses of older versions, of operators and of
+//! questions have no note.
+
+mod event;
+mod json_rpc;
+
+use self::event::body_digest;
+use crate::config::Rule;
+use crate::fingerprint::{BodyMode, Parts, Secret};
+use crate::record::{Response, Terms};
+
+/// Which request a response was made for. It is stored with the response, and never sent.
+pub const MADE_FOR_HEADER: &str = "x-latchkey-made-for";
+
+/// A request that must not get just any response of its key.
+#[derive(Clone, Debug)]
+pub enum Recipient {
+    /// A delivery by a sender who is not authenticated.
+    Stranger(event::Delivery),
+    /// JSON-RPC under a rule that ignores `id`.
+    JsonRpc(json_rpc::Calls),
+}
+
+/// What a recipient gets of a response.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Fit {
+    /// The response as it is.
+    Whole,
+    /// This response instead.
+    Changed(Response),
+    /// Nothing of it, because it may answer another call.
+    Refused,
+}
+
+impl Recipient {
+    /// `None` for an ordinary request, whose fingerprint says all.
+    #[must_use]
+    pub fn of(rule: &Rule, terms: &Terms, request: &Parts<'_>) -> Option<Self> {
+        let earlier = rule.previous.iter().flat_map(|it| &it.fingerprints);
+        let mut recipes = rule.fingerprints.iter().chain(earlier);
+        if let Some(strangers) = terms.strangers {
+            let is_named_by_id = recipes.clone().any(|it| it.body == BodyMode::Ignore);
+            if strangers.are_events || (strangers.is_certain && is_named_by_id) {
+                return Some(Self::Stranger(event::Delivery::of(request, is_named_by_id)));
+            }
+        }
+        let ignores_id = recipes
+            .any(|it| it.body == BodyMode::Ignore || it.body_exclude.iter().any(|it| it == "id"));
+        ignores_id.then(|| json_rpc::Calls::of(request.body)).flatten().map(Self::JsonRpc)
+    }
+
+    /// The value of [`MADE_FOR_HEADER`] in the response to this request.
+    #[must_use]
+    pub fn note(&self) -> &[u8] {
+        match self {
+            Self::Stranger(delivery) => delivery.note(),
+            Self::JsonRpc(calls) => calls.note(),
+        }
+    }
+
+    /// What it gets of a response with this `status`, these `headers` and this `body`, which has the note `made_for`.
+    #[must_use]
+    pub fn fit(
+        &self,
+        made_for: Option<&[u8]>,
+        status: u16,
+        headers: &[(String, Vec<u8>)],
+        body: &[u8],
+    ) -> Fit {
+        if made_for == Some(self.note()) {
+            return Fit::Whole;
+        }
+        match self {
+            Self::Stranger(delivery) => delivery.fit(made_for, status, headers, body),
+            Self::JsonRpc(calls) => calls.fit(made_for, status, headers, body),
+        }
+    }
+
+    /// The keyed digest of an event's whole body. A stored refusal is replayed only to that body.
+    #[must_use]
+    pub fn signed_body(&self, secret: &Secret) -> Option<[u8; 32]> {
+        let Self::Stranger(delivery) = self else { return None };
+        Some(secret.keyed(b"event body", body_digest(delivery.note())))
+    }
+
+    /// Whether it is an event whose body is known to differ from the one in `made_for`. It may then be another
+    /// event with the same id, which never reaches the service.
+    #[must_use]
+    pub fn has_other_body(&self, made_for: Option<&[u8]>) -> bool {
+        matches!(self, Self::Stranger(_))
+            && made_for.is_some_and(|note| body_digest(note) != body_digest(self.note()))
+    }
+}
+
+#[cfg(test)]
+mod tests;

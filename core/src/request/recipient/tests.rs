@@ -1,0 +1,170 @@
+use serde_json::{Value, json};
+
+use super::*;
+use crate::config::Config;
+
+type Lines<'a> = &'a [(&'a str, &'a str)];
+
+fn recipient(rule: Value, headers: Lines<'_>, body: &str) -> Option<Recipient> {
+    let config = Config::from_json(json!({ "rules": [rule] }).to_string().as_bytes()).unwrap();
+    let headers: Vec<_> = headers.iter().map(|(a, b)| ((*a).to_owned(), (*b).to_owned())).collect();
+    let request = Parts {
+        method: b"POST",
+        authority: b"127.0.0.1",
+        path: b"/",
+        query: b"",
+        content_type: b"application/json",
+        content_encoding: b"",
+        headers: &headers,
+        body: body.as_bytes(),
+    };
+    Recipient::of(&config.rules[0], &config.rules[0].terms_for("acme"), &request)
+}
+
+fn caller(body: &str) -> Option<Recipient> {
+    let fingerprint = json!({ "body": "json", "body_exclude": ["id"] });
+    let rule = json!({ "paths": ["/"], "client": { "header": "x" }, "fingerprint": fingerprint });
+    recipient(rule, &[], body)
+}
+
+fn sender(headers: Lines<'_>, body: &str) -> Recipient {
+    recipient(json!({ "paths": ["/"], "source": "stripe-events" }), headers, body).unwrap()
+}
+
+/// A batch with these ids.
+fn calls(ids: &[&str]) -> Recipient {
+    let call = |id: &&str| format!(r#"{{"jsonrpc":"2.0","method":"pay","id":{id}}}"#);
+    caller(&format!("[{}]", ids.iter().map(call).collect::<Vec<_>>().join(","))).unwrap()
+}
+
+/// The body that `retry` gets. `None` if it is refused.
+fn replay(
+    first: Option<&Recipient>,
+    retry: &Recipient,
+    headers: Lines<'_>,
+    body: &str,
+) -> Option<String> {
+    let headers: Vec<_> = headers.iter().map(|(a, b)| ((*a).to_owned(), (*b).into())).collect();
+    match retry.fit(first.map(Recipient::note), 200, &headers, body.as_bytes()) {
+        Fit::Whole => Some(body.to_owned()),
+        Fit::Changed(response) => String::from_utf8(response.body).ok(),
+        Fit::Refused => None,
+    }
+}
+
+#[test]
+fn only_the_id_of_a_response_changes() {
+    let body = |id: &str| format!(r#" {{"result": {{"id": 1, "sum": 1.10}}, "id" : {id}}}"#);
+    for first in [Some(&calls(&["1"])), None] {
+        for id in ["7", r#""a\"b""#, "18446744073709551617"] {
+            assert_eq!(replay(first, &calls(&[id]), &[], &body("1")), Some(body(id)));
+        }
+    }
+}
+
+#[test]
+fn each_response_of_a_batch_gets_the_id_of_its_own_call() {
+    let (first, retry) = (calls(&["1", "null", r#""\u0062""#]), calls(&[r#""b""#, "null", "1"]));
+    let body = r#"[{"id":"b","error":{}},{"id":null,"error":{}},{"id":1,"result":"paid"}]"#;
+    let wanted = r#"[{"id":1,"error":{}},{"id":null,"error":{}},{"id":"b","result":"paid"}]"#;
+    assert_eq!(replay(Some(&first), &retry, &[], body).as_deref(), Some(wanted));
+}
+
+#[test]
+fn odd_members_do_not_let_a_call_get_another_calls_result() {
+    let batch = |first: u8, odd: &str| {
+        let call = |id: u8| format!(r#"{{"jsonrpc":"2.0","method":"pay","id":{id}}}"#);
+        caller(&format!("[{},{odd},{}]", call(first), call(first + 1))).unwrap()
+    };
+    let body = |first: u8| {
+        let second = first + 1;
+        format!(
+            r#"[{{"id":{first},"method":"pay","result":null}},{{"id":{second},"method":"pay","error":{{}}}}]"#
+        )
+    };
+    for odd in ["1", "null", "[7]"] {
+        assert_eq!(replay(Some(&batch(1, odd)), &batch(2, odd), &[], &body(1)), Some(body(2)));
+    }
+    let twice = r#"{"id":8,"id":9}"#;
+    assert_eq!(replay(Some(&batch(1, twice)), &batch(2, twice), &[], &body(1)), None);
+}
+
+#[test]
+fn a_response_in_an_event_stream_gets_the_id_and_the_services_own_request_does_not() {
+    let events = |id: u8| {
+        format!(
+            ": ping\r\n\r\ndata: {{\"id\":1,\"method\":\"ask\"}}\n\nid: 1\ndata:{{\"id\":{id},\"result\":0}}\n\n"
+        )
+    };
+    let stream = [("content-type", "text/event-stream")];
+    assert_eq!(replay(Some(&calls(&["1"])), &calls(&["7"]), &stream, &events(1)), Some(events(7)));
+}
+
+#[test]
+fn a_replay_that_may_answer_another_call_is_refused() {
+    let paid = r#"[{"id":1,"result":"paid"}]"#;
+    let long = format!("\"{}\"", "a".repeat(9_000));
+    let cases: [(Option<&[&str]>, &[&str], Lines<'_>, &str); 8] = [
+        (None, &["2", "1"], &[], paid),
+        (Some(&["1", "1"]), &["2", "3"], &[], paid),
+        (Some(&["5"]), &["2"], &[], paid),
+        (Some(&["null"]), &["2"], &[], ""),
+        (Some(&["1"]), &[&long], &[], paid),
+        (Some(&["1"]), &["2"], &[("content-digest", "sha-256=:a:")], paid),
+        (Some(&["1"]), &["2"], &[("content-encoding", "gzip")], "\u{1f}"),
+        (
+            Some(&["1"]),
+            &["2"],
+            &[("content-type", "text/event-stream")],
+            "data: {\"id\":\ndata: 1}",
+        ),
+    ];
+    for (first, retry, headers, body) in cases {
+        let first = first.map(calls);
+        assert_eq!(replay(first.as_ref(), &calls(retry), headers, body), None, "{retry:?} {body}");
+        if let Some(first) = &first {
+            assert_eq!(replay(Some(first), first, headers, body).as_deref(), Some(body));
+        }
+    }
+}
+
+#[test]
+fn other_requests_get_their_replays_unchanged() {
+    assert!(caller(r#"{"id": 1, "method": "card"}"#).is_none());
+    assert_eq!(replay(Some(&calls(&["1"])), &calls(&["2"]), &[], "paid").as_deref(), Some("paid"));
+    let rule = json!({ "paths": ["/"], "client": { "header": "x" } });
+    assert!(recipient(rule, &[], r#"{"jsonrpc":"2.0","method":"pay","id":1}"#).is_none());
+    let rule = json!({ "paths": ["/"], "source": "stripe-events", "open_to_strangers": false });
+    assert!(recipient(rule, &[], r#"{"id":"evt_1"}"#).is_none());
+}
+
+#[test]
+fn only_the_very_delivery_gets_the_content() {
+    let (event, secret) = (r#"{"id":"evt_1","text":"a"}"#, ("x-bot-secret-token", "s3"));
+    let first = sender(&[secret, ("x-request-id", "1")], event);
+    let content = |first, retry: &Recipient| replay(first, retry, &[], "code 551203").unwrap();
+    assert_eq!(
+        content(Some(&first), &sender(&[("x-request-id", "2"), secret], event)),
+        "code 551203"
+    );
+    assert_eq!(content(None, &first), "");
+    for (stranger, has_other_body) in [
+        (sender(&[], event), false),
+        (sender(&[("x-bot-secret-token", "guess")], event), false),
+        (sender(&[secret], r#"{"id":"evt_1"}"#), true),
+    ] {
+        let headers = [("location".to_owned(), b"/private".to_vec())];
+        let bare = Response { status: 201, headers: Vec::new(), body: Vec::new() };
+        assert_eq!(stranger.fit(Some(first.note()), 201, &headers, b"code"), Fit::Changed(bare));
+        assert_eq!(stranger.has_other_body(Some(first.note())), has_other_body);
+    }
+}
+
+#[test]
+fn a_body_that_only_confirms_goes_to_every_delivery() {
+    let retry = sender(&[], "{}");
+    for body in ["[accepted]", "success", "OK\n", r#"{"notificationResponse": "[accepted]"}"#] {
+        assert_eq!(replay(None, &retry, &[], body).as_deref(), Some(body));
+    }
+    assert_eq!(replay(None, &retry, &[], r#"{"ok": 551203}"#).as_deref(), Some(""));
+}

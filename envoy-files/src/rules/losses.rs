@@ -1,0 +1,55 @@
+//! Rules under which a replay loses something in silence: an event, or a session.
+
+use latchkey_core::config::{Part, Rule};
+use latchkey_core::fingerprint::{BodyMode, Format};
+use serde_json::Value;
+
+use crate::finding::{Findings, Place};
+use crate::lint::Lint;
+
+/// `written` is the rule without its defaults.
+pub(super) fn check(
+    rule: &Rule,
+    written: &Value,
+    place: &dyn Fn(&str) -> Place,
+    found: &mut Findings,
+) {
+    let Some(recipe) = rule.fingerprints.first() else { return };
+    let name = &rule.name;
+    if let Some(item) = one_item(rule).filter(|_| recipe.body == BodyMode::Ignore) {
+        let what = format!("the rule `{name}` names a whole batch by `{item}`");
+        let instead =
+            format!(r#"`"parts": ["body", "body:{item}"]`. Keep the old `key` in `previous`"#);
+        found.add(Lint::KeyNamesOneItem, place(".key"), what, instead);
+    }
+    let reads_forms =
+        [Format::Form, Format::Multipart].iter().any(|it| recipe.normalize.contains(it));
+    // A plain form cannot send a header.
+    let is_for_browsers = reads_forms && !rule.is_for_events() && rule.key.headers.is_empty();
+    if is_for_browsers && written["store"]["set_cookie"].is_null() {
+        let what =
+            format!("the rule `{name}` seems to guard forms, and its replays have no cookies");
+        let instead =
+            r#"`"store": { "set_cookie": true }`, or `false` if the response sets no cookie"#;
+        found.add(Lint::FormLosesCookie, place(".store"), what, instead);
+    }
+}
+
+/// The path of a field in one item of an array, if the rest of that array is no part of the key.
+fn one_item(rule: &Rule) -> Option<String> {
+    let index = |path: &[String]| path.iter().position(|step| step.parse::<usize>().is_ok());
+    // An earlier list of parts can take all longer batches, as that of Adyen does.
+    let mut longer_batches: Vec<&[String]> = Vec::new();
+    let mut paths = Vec::from_iter(rule.key.body.as_deref());
+    for form in &rule.key.forms {
+        for path in form.iter().filter_map(Part::path) {
+            let Some(at) = index(path) else { continue };
+            if !form.contains(&Part::Body) && !longer_batches.contains(&&path[..at]) {
+                paths.push(path);
+            } else if path[at] == "1" {
+                longer_batches.push(&path[..at]);
+            }
+        }
+    }
+    paths.into_iter().find(|path| index(path).is_some()).map(|path| path.join("."))
+}

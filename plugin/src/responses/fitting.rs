@@ -1,0 +1,111 @@
+//! One answer can go to many clients. This file makes it fit each of them.
+
+use latchkey_core::config::Rule;
+use latchkey_core::http::page;
+use latchkey_core::http::problem::{Kind, Problem, SHOULD_RETRY, STANDING_HEADER};
+use latchkey_core::http::rpc::{ErrorResponse, Protocol};
+use latchkey_core::record::Response;
+use latchkey_core::request::age::AGE;
+use latchkey_core::request::headers::{EXPOSE, ours};
+use latchkey_core::request::recipient::{Fit, Recipient};
+
+use super::{EXECUTED, HttpResponse, REPLAYED, RETRY_AFTER, retry_later};
+
+/// A client that cannot read problem details.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reader {
+    /// A library for gRPC-Web or Connect.
+    Rpc(Protocol),
+    /// A person, whose browser has sent a form.
+    Person,
+}
+
+impl Reader {
+    /// `header` returns the request's value for a name in lower case.
+    #[must_use]
+    pub fn of_request<'a>(header: impl Fn(&'static str) -> Option<&'a [u8]>) -> Option<Self> {
+        let protocol = Protocol::of_request(&header).map(Self::Rpc);
+        protocol.or_else(|| page::is_navigation(header).then_some(Self::Person))
+    }
+}
+
+impl HttpResponse {
+    /// The gateway's own error as `reader` can read it. `None` for any other response.
+    #[must_use]
+    pub fn for_reader(&self, reader: Reader) -> Option<Self> {
+        let problem = self.problem.as_ref()?;
+        let ErrorResponse { status, mut headers, body } = match reader {
+            Reader::Rpc(protocol) => {
+                let drawn = self.headers.iter().find(|(name, _)| name == RETRY_AFTER);
+                let seconds =
+                    drawn.and_then(|(_, value)| std::str::from_utf8(value).ok()?.parse().ok());
+                protocol.error(problem, seconds)
+            }
+            Reader::Person => ErrorResponse {
+                status: self.status,
+                headers: page::HEADERS.map(|(name, value)| (name.to_owned(), value.into())).into(),
+                body: page::page(problem).into_bytes(),
+            },
+        };
+        headers.extend(self.headers.iter().filter(|(name, _)| name != "content-type").cloned());
+        Some(Self { status, headers, body, ..self.clone() })
+    }
+
+    /// What `recipient` gets instead, if the service has given this response to another request.
+    #[must_use]
+    pub fn for_recipient(&self, recipient: &Recipient, rule: &Rule) -> Option<Self> {
+        if self.outcome == EXECUTED {
+            return None;
+        }
+        let (is_stranger, made_for) =
+            (matches!(recipient, Recipient::Stranger(_)), self.made_for.as_deref());
+        if self.is_problem {
+            // Of a response that was not stored, an error still has the `Location`.
+            let headers = self.headers.iter().filter(|(name, _)| name != "location").cloned();
+            return is_stranger.then(|| Self { headers: headers.collect(), ..self.clone() });
+        }
+        let is_refusal = rule.is_for_events() && (300..500).contains(&self.status);
+        if is_refusal && recipient.has_other_body(made_for) && self.outcome == REPLAYED {
+            // Only an older server replays what may be the refusal of a forgery.
+            return Some(Self::problem(&retry_later(0, rule), &rule.responses));
+        }
+        let response = match recipient.fit(made_for, self.status, &self.headers, &self.body) {
+            Fit::Whole => return None,
+            Fit::Changed(response) => response,
+            Fit::Refused if self.outcome == REPLAYED => return Some(self.for_other_ids(rule)),
+            Fit::Refused => Response { status: self.status, headers: Vec::new(), body: Vec::new() },
+        };
+        let Response { status, mut headers, body } = response;
+        headers.retain(|line| !is_gateways(line));
+        headers.extend(self.headers.iter().filter(|line| is_gateways(line)).cloned());
+        let (echo, outcome) = (self.echo.clone(), self.outcome);
+        Some(Self {
+            status,
+            headers,
+            body,
+            retry_after: None,
+            echo,
+            outcome,
+            is_problem: false,
+            problem: None,
+            made_for: None,
+        })
+    }
+
+    fn for_other_ids(&self, rule: &Rule) -> Self {
+        let detail = format!(
+            "The request was processed with status {}, but its response cannot be given the `id` of this retry. \
+             Send the first request unchanged, or look up the operation. Do not use a new key.",
+            self.status
+        );
+        let problem = Problem::new(Kind::ReplayUnavailable, 409, detail);
+        Self { outcome: REPLAYED, ..Self::problem(&problem, &rule.responses).exposed() }
+    }
+}
+
+/// Whether the gateway has added this header to the service's response.
+fn is_gateways((name, value): &(String, Vec<u8>)) -> bool {
+    [ours::REPLAYED, ours::STATUS, STANDING_HEADER, AGE].contains(&name.as_str())
+        || SHOULD_RETRY.contains(&name.as_str())
+        || (name.as_str(), value.as_slice()) == (EXPOSE.0, EXPOSE.1.as_bytes())
+}

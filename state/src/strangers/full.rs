@@ -1,0 +1,91 @@
+//! Finds out whether a rule has as many held events as it may keep.
+//!
+//! An event stays in its queue after an operator has decided it. So a long queue is compared with the records.
+
+use std::collections::BTreeSet;
+
+use latchkey_core::operation::Claim;
+use latchkey_core::retention::strangers::Leftover;
+use latchkey_core::time::StoreTime;
+use tracing::{info, warn};
+
+use super::Strangers;
+use super::queue::{Item, Queue, QueueId, StoredBatch};
+use super::trim::{STEP_ITEMS, name_from};
+use crate::StoreError;
+
+/// How often a full queue is compared again, in µs. That reads all of its records.
+const LOOK_EVERY_US: u64 = 5_000_000;
+
+/// The name and the version of each item whose event is no longer held as it was queued.
+pub(super) type Outdated = BTreeSet<(Vec<u8>, u64)>;
+
+/// When a queue was found full, and with how many events.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Look {
+    at: StoreTime,
+    held: u32,
+}
+
+impl Strangers {
+    /// Whether `claim` must not make a new key. Its own limit counts, which may have been raised since.
+    pub(crate) fn is_full(&self, claim: &Claim) -> bool {
+        let limit = claim.terms.strangers.filter(|it| it.refuses_when_full(Leftover::Held));
+        limit.is_some_and(|limit| {
+            let id = QueueId::of(&claim.subject, Queue::Keys(Leftover::Held));
+            self.lock().full.get(&id).is_some_and(|look| look.held >= limit.keys_max)
+        })
+    }
+
+    /// Whether the queue was full a moment ago.
+    pub(super) fn was_just_full(&self, id: QueueId, now: StoreTime) -> bool {
+        self.lock().full.get(&id).is_some_and(|look| now.since(look.at) < LOOK_EVERY_US)
+    }
+
+    /// Notes whether a queue of held events is full, and returns the items that no longer count.
+    pub(super) async fn count_held(
+        &self,
+        id: QueueId,
+        entries: &[StoredBatch],
+        items_max: u32,
+        now: StoreTime,
+    ) -> Result<Outdated, StoreError> {
+        let items: Vec<&Item> = entries.iter().flat_map(|entry| &entry.batch.items).collect();
+        let (mut outdated, mut held, mut subject) = (Outdated::new(), 0, None);
+        let may_be_full = items.len() >= items_max as usize;
+        for step in items.chunks(STEP_ITEMS).filter(|_| may_be_full) {
+            let names = step.iter().filter_map(|item| name_from(&item.name));
+            let records = self.read_records(names.collect()).await?;
+            for item in step {
+                let stored = name_from(&item.name).and_then(|name| records.get(&name));
+                match stored.filter(|it| item.is_of(it.version) && now <= it.record.expires_at()) {
+                    Some(stored) => {
+                        held += 1;
+                        subject.get_or_insert_with(|| stored.record.subject.clone());
+                    }
+                    None => drop(outdated.insert((item.name.clone(), item.version))),
+                }
+            }
+        }
+        match subject.filter(|_| held >= items_max) {
+            Some(subject) => {
+                if self.lock().full.insert(id, Look { at: now, held }).is_none() {
+                    warn!(
+                        namespace = subject.namespace,
+                        rule = subject.rule,
+                        held,
+                        "new events get 503, because their rule has `stranger_keys_max` held events. Decide them"
+                    );
+                }
+            }
+            None => self.note_room(id),
+        }
+        Ok(outdated)
+    }
+
+    pub(super) fn note_room(&self, id: QueueId) {
+        if self.lock().full.remove(&id).is_some() {
+            info!("a rule that had too many held events takes new events again");
+        }
+    }
+}

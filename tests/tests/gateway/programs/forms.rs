@@ -1,0 +1,129 @@
+//! The manual's recipe for plain forms, in Chromium.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+
+use anyhow::{Context as _, ensure};
+use bytes::Bytes;
+use http_body_util::{BodyExt as _, Full};
+use hyper::body::Incoming;
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper::{Method, Request, Response};
+use hyper_util::rt::TokioIo;
+use latchkey_tests::browser::Browser;
+use latchkey_tests::scenario::play;
+use latchkey_tests::scripted::{lead_to, path};
+use latchkey_tests::stage::Setup;
+use latchkey_tests::wait::until;
+use serde_json::Value;
+use tokio::net::TcpListener;
+use tokio::sync::watch;
+
+use crate::rules::profiles::orders;
+
+const RECIPE: &str = include_str!("../../../../docs/forms.md");
+
+/// The gateway's API key, which a form cannot send in a header.
+const QUERY: &str = "?key=acme-demo-key";
+
+fn block(language: &str) -> &'static str {
+    let (_, rest) = RECIPE.split_once(&format!("```{language}\n")).unwrap();
+    rest.split_once("```").unwrap().0
+}
+
+/// A shop that does what the recipe says. It always renders the same key, like a page from the browser's history.
+struct Shop {
+    payments: watch::Sender<u32>,
+    may_finish: watch::Sender<bool>,
+}
+
+impl Shop {
+    async fn respond(&self, request: Request<Incoming>) -> Response<Full<Bytes>> {
+        let form = block("html").replace("{{ key }}", "0b6e3f1c").replace("{{ csrf_token }}", "t");
+        let page = Response::builder().header("content-type", "text/html");
+        let (head, body) = request.into_parts();
+        let response = if head.uri.path().ends_with("/thanks") {
+            let cookie = head.headers.get("cookie").map_or("", |it| it.to_str().unwrap());
+            page.body(format!("<h1>Thanks, {cookie}</h1>"))
+        } else if head.uri.path().ends_with("/paying") {
+            self.payments.subscribe().wait_for(|it| *it > 0).await.unwrap();
+            page.body(String::new())
+        } else if head.method != Method::POST {
+            page.header("set-cookie", "session=old").body(form)
+        } else if body.collect().await.unwrap().to_bytes().ends_with(b"email=") {
+            page.header("idempotency-outcome", "retryable").body(format!("<h1>No email</h1>{form}"))
+        } else {
+            self.payments.send_modify(|it| *it += 1);
+            self.may_finish.subscribe().wait_for(|it| *it).await.unwrap();
+            let page = page.status(303).header("location", format!("thanks{QUERY}"));
+            page.header("set-cookie", "session=new").body(String::new())
+        };
+        response.unwrap().map(Full::from)
+    }
+
+    async fn serve(self: Arc<Self>, listener: TcpListener) {
+        while let Ok((stream, _)) = listener.accept().await {
+            let shop = Arc::clone(&self);
+            tokio::spawn(async move {
+                let shop = &shop;
+                let service = service_fn(|request| async move {
+                    Ok::<_, Infallible>(shop.respond(request).await)
+                });
+                // An error closes the connection.
+                let _ = http1::Builder::new().serve_connection(TokioIo::new(stream), service).await;
+            });
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_corrected_form_pays_once_after_a_double_click_and_keeps_the_session() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    let shop =
+        Arc::new(Shop { payments: watch::Sender::new(0), may_finish: watch::Sender::new(false) });
+    tokio::spawn(Arc::clone(&shop).serve(listener));
+    let change = |setup: &mut Setup| {
+        let mut rule: Value = serde_json::from_str(block("json"))?;
+        rule.as_object_mut().context("no rule")?.remove("paths");
+        orders(rule)(setup)?;
+        setup.rule("orders")["execute"]["timeout_ms"] = 30_000.into();
+        setup.ingress.replace("{ header: x-api-key }", "{ query: key }")?;
+        lead_to(address, setup)
+    };
+    play(change, async |act| {
+        let browser = Browser::start().await?;
+        let page = browser.page().await?;
+        let shows = async |text: &str| {
+            let heading = format!("document.querySelector('h1')?.textContent == '{text}'");
+            page.until(text, &heading).await
+        };
+        let url = format!("http://{}{}{QUERY}", act.gateway(), path("orders", "checkout"));
+        page.goto(&url).await?;
+        page.click("button").await?;
+        shows("No email").await?;
+
+        page.fill("input[name=email]", "anna").await?;
+        let two_clicks = format!(
+            "const click = () => document.querySelector('button').click();
+             fetch('paying{QUERY}').then(click); void setTimeout(click)"
+        );
+        page.evaluate(&two_clicks).await?;
+        until("the second click waits", async || {
+            let waits = act.stage.gateways()[0].statistic("wasmcustom.latchkey_waits").await?;
+            Ok((waits > 0).then_some(()))
+        })
+        .await?;
+        shop.may_finish.send_replace(true);
+        shows("Thanks, session=new").await?;
+
+        page.goto(&url).await?;
+        page.fill("input[name=email]", "ben").await?;
+        page.click("button").await?;
+        shows("This form was already sent").await?;
+        ensure!(*shop.payments.borrow() == 1, "it has paid again");
+        Ok(())
+    })
+    .await;
+}
