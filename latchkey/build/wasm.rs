@@ -11,6 +11,8 @@ pub(crate) struct Module {
     triple: &'static str,
     profile: &'static str,
     file: &'static str,
+    /// Cargo's command, with the arguments that only this module needs.
+    command: &'static [&'static str],
 }
 
 pub(crate) const FILTER: Module = Module {
@@ -19,6 +21,8 @@ pub(crate) const FILTER: Module = Module {
     triple: "wasm32-wasip1",
     profile: "wasm",
     file: "latchkey_plugin.wasm",
+    // Next to an `rlib`, Cargo would drop the profile's LTO in silence (its issue 4611).
+    command: &["rustc", "--lib", "--crate-type", "cdylib"],
 };
 
 pub(crate) const DASHBOARD: Module = Module {
@@ -27,6 +31,7 @@ pub(crate) const DASHBOARD: Module = Module {
     triple: "wasm32-unknown-unknown",
     profile: "dashboard",
     file: "latchkey-dashboard.wasm",
+    command: &["build"],
 };
 
 /// What Cargo tells its programs about their own package. Another build would take it for a change.
@@ -45,10 +50,10 @@ pub(crate) fn cargo(workspace: &Path) -> Command {
     command
 }
 
-/// `cargo build` with more flags for the compiler.
-pub(crate) fn build(workspace: &Path, flags: &[String]) -> Command {
+/// A command of Cargo that builds, with more flags for the compiler.
+pub(crate) fn build(workspace: &Path, arguments: &[&str], flags: &[String]) -> Command {
     let mut command = cargo(workspace);
-    command.arg("build");
+    command.args(arguments);
     // The compiler's allocator is jemalloc. With huge pages it spends a tenth less CPU time.
     if Path::new("/sys/kernel/mm/transparent_hugepage").exists() {
         command.env("MALLOC_CONF", "thp:always,metadata_thp:always");
@@ -69,7 +74,7 @@ impl Module {
         flags: &[String],
     ) -> Result<Command, String> {
         self.add_target()?;
-        let mut command = build(workspace, flags);
+        let mut command = build(workspace, self.command, flags);
         command.args([
             "--package",
             self.package,

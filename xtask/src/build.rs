@@ -71,7 +71,7 @@ fn build(profile: Profile, version: Option<&str>) -> Outcome<Built> {
         ),
         Profile::Shipped => ("shipped", "--bins -p latchkey -p latchkey-dist --profile shipped"),
     };
-    let mut native = wasm::build(&workspace, &flags);
+    let mut native = wasm::build(&workspace, &["build"], &flags);
     native.args(arguments.split(' '));
     if let Profile::Demo = profile {
         // These only change our own crates.

@@ -14,11 +14,24 @@ const WORDS: [&str; 10] = [
     "00000000000000000000000000000000",
 ];
 
+/// A text with anything in place of its `...`.
+struct Shape {
+    shown: &'static str,
+    start: &'static str,
+    end: &'static str,
+}
+
+macro_rules! shapes {
+    ($($start:literal ... $end:literal),*) => {
+        [$(Shape { shown: concat!($start, "...", $end), start: $start, end: $end }),*]
+    };
+}
+
 /// Objects, and functions that were not called.
-const OBJECTS: [&str; 2] = ["[object ...]", "<function ...>"];
+const OBJECTS: [Shape; 2] = shapes!["[object "..."]", "<function "...">"];
 
 /// Templates, which can have a variable's name or a unique value inside.
-const TEMPLATES: [&str; 4] = ["{{...}}", "${...}", "$(...)", "#{...}"];
+const TEMPLATES: [Shape; 4] = shapes!["{{"..."}}", "${"..."}", "$("...")", "#{"..."}"];
 
 /// Signs of a call or a command, as in `$randomInt 1 9`, `ids[0]`, `openssl rand -hex 16` and `date +%s%3N`.
 const CODE: [&str; 5] = ["$", "(", "[", " -", " +"];
@@ -35,8 +48,9 @@ const JOINED_MIN_BYTES: usize = 8;
 /// The placeholder that `key` is. All operations of its client would share it.
 pub(crate) fn placeholder(key: &str) -> Option<&'static str> {
     let word = WORDS.into_iter().find(|word| key == *word);
-    word.or_else(|| OBJECTS.into_iter().find(|shape| inside(key, shape).is_some()))
-        .or_else(|| TEMPLATES.into_iter().find(|shape| inside(key, shape).is_some_and(is_unfilled)))
+    let object = || OBJECTS.iter().find(|shape| inside(key, shape).is_some());
+    let unfilled = || TEMPLATES.iter().find(|shape| inside(key, shape).is_some_and(is_unfilled));
+    word.or_else(|| object().or_else(unfilled).map(|shape| shape.shown))
 }
 
 /// The template that `key` looks like, such as `{{...}}` for `{{order-17}}`.
@@ -45,13 +59,12 @@ pub(crate) fn placeholder(key: &str) -> Option<&'static str> {
 /// that lets other keys pass: 0.3.0 refused it, and a refused request never starts to run unguarded.
 #[must_use]
 pub fn template(key: &str) -> Option<&'static str> {
-    TEMPLATES.into_iter().find(|shape| inside(key, shape).is_some())
+    TEMPLATES.iter().find(|shape| inside(key, shape).is_some()).map(|shape| shape.shown)
 }
 
 /// What `key` has in place of the `...` in `shape`.
-fn inside<'k>(key: &'k str, shape: &str) -> Option<&'k str> {
-    let (start, end) = shape.split_once("...")?;
-    let inner = key.strip_prefix(start)?.strip_suffix(end)?;
+fn inside<'k>(key: &'k str, shape: &Shape) -> Option<&'k str> {
+    let inner = key.strip_prefix(shape.start)?.strip_suffix(shape.end)?;
     // Around a number or a UUID, the brackets are only decoration.
     inner.bytes().any(|byte| !byte.is_ascii_hexdigit() && byte != b'-').then_some(inner)
 }
