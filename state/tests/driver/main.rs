@@ -8,6 +8,7 @@ mod budgets;
 mod claims;
 mod clock_jumps;
 mod concurrency;
+mod cost;
 mod entries;
 mod expiries;
 mod formats;

@@ -72,6 +72,7 @@ const TOOLS: &[(&str, Fetch)] = &[
     ("skopeo", || any_version("skopeo")),
     ("sqlite3", || any_version("sqlite3")),
     ("valkey", valkey),
+    ("wasmtime", || python::modules("wasmtime")),
 ];
 
 /// `cargo xtask tool NAME`

@@ -3,6 +3,7 @@
 mod bodies;
 mod browsers;
 mod cors;
+mod cost;
 mod hostile_headers;
 mod http;
 mod same_headers;

@@ -1,0 +1,87 @@
+"""Counts the filter's instructions, allocations and calls to Envoy for one request, and compares them with `filter.json`.
+
+Timings vary by more than the changes that matter, and counts do not. The filter talks to a real server with an empty store.
+With LATCHKEY_UPDATE=1, it writes the file instead.
+"""
+
+import argparse
+import json
+import os
+import sys
+from pathlib import Path
+from typing import Any
+
+import wasmtime
+from host import Host, Pairs
+from module import with_counter
+
+KEPT = Path(__file__).with_name("filter.json")
+GROWTH_MAX = 0.02
+REQUESTS = 64
+
+RULES: dict[str, dict[str, str]] = {"plain": {}, "label": {"label": "x-order"}, "once_per": {"once_per": "x-order"}}
+BODY = b'{"amount":1200,"note":"' + b"x" * 75 + b'"}'
+
+Counts = dict[str, dict[str, float]]
+
+
+def configuration(name: str) -> bytes:
+    rule: dict[str, Any] = {"paths": ["/direct"], "client": {"header": "x-client-id"}, "lease_ms": 60_000, **RULES[name]}
+    return json.dumps({"namespace": name, "state": {"timeout_ms": 3_000}, "rules": [rule]}).encode()
+
+
+def request(number: int) -> tuple[Pairs, bytes]:
+    key = b"key-0b1c2d3e-%08d" % number
+    return [
+        (b":authority", b"127.0.0.1:10000"), (b":path", b"/direct"), (b":method", b"POST"), (b":scheme", b"http"),
+        (b"content-type", b"application/json"), (b"content-length", b"100"), (b"idempotency-key", key),
+        (b"x-forwarded-proto", b"http"), (b"x-request-id", b"0b1c2d3e-0000-4000-8000-%012d" % number),
+        (b"x-client-id", b"acme"), (b"x-order", key),
+    ], BODY
+
+
+def measure(host: Host, name: str) -> Counts:
+    # The first requests open the streams to the server.
+    for number in range(4):
+        host.send([request(number)], b"executed")
+        host.tick()
+        host.turn()
+    counts = {}
+    for at_once in (1, REQUESTS):
+        requests = [request(1_000 * at_once + number) for number in range(REQUESTS)]
+        for kind, outcome in (("first", b"executed"), ("replay", b"replayed")):
+            before = host.counts()
+            for start in range(0, REQUESTS, at_once):
+                host.send(requests[start:start + at_once], outcome)
+            each = {what: (count - before[what]) / REQUESTS for what, count in host.counts().items()}
+            counts[f"{name}, {kind}, {at_once} at once"] = {what: round(count, 1) for what, count in each.items()}
+    return counts
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("filter", type=Path)
+    parser.add_argument("server", help="its address for gateways, as HOST:PORT")
+    options = parser.parse_args()
+    settings = wasmtime.Config()
+    settings.consume_fuel, settings.cranelift_opt_level = True, "none"
+    engine = wasmtime.Engine(settings)
+    module = wasmtime.Module(engine, with_counter(options.filter.read_bytes()))
+    counts: Counts = {}
+    for name in RULES:
+        counts |= measure(Host(engine, module, configuration(name), options.server), name)
+    lines = "{\n" + ",\n".join(f"  {json.dumps(case)}: {json.dumps(it)}" for case, it in counts.items()) + "\n}\n"
+    print(lines)
+    if os.environ.get("LATCHKEY_UPDATE"):
+        KEPT.write_text(lines)
+    kept: Counts = json.loads(KEPT.read_text())
+    grown = [
+        f"{case}: {count} {what}, and not {kept[case][what]}"
+        for case, it in counts.items() for what, count in it.items() if count > kept[case][what] * (1 + GROWTH_MAX)
+    ]
+    if grown:
+        sys.exit("\n".join([*grown, "If a change is worth this cost, run the test with LATCHKEY_UPDATE=1."]))
+
+
+if __name__ == "__main__":
+    main()
