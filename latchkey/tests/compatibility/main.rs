@@ -43,7 +43,10 @@ fn facts(files: &[String; 4]) -> Facts {
 }
 
 fn assert_nothing_is_lost(releases: &[Release]) {
-    let lost = releases::lost(releases, &facts(&today()), &read("docs/upgrading.md"));
+    let contents = read("docs/SUMMARY.md");
+    let pages = contents.split(['(', ')']).filter(|link| link.starts_with("from-"));
+    let upgrade_steps: String = pages.map(|page| read(format!("docs/{page}"))).collect();
+    let lost = releases::lost(releases, &facts(&today()), &upgrade_steps);
     let report: String = lost.into_iter().map(|fact| fact + "\n").collect();
     assert!(report.is_empty(), "no longer true. See tests/released/README.md:\n{report}");
 }

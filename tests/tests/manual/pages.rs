@@ -9,9 +9,6 @@ use latchkey_tests::tools::{self, Tools, can_run, fetched, output, program};
 
 const SUMMARY: &str = include_str!("../../../docs/SUMMARY.md");
 
-/// A page in these parts must run its commands, or say why it cannot.
-const TESTED_PARTS: [&str; 2] = ["Start", "Guides"];
-
 const NAMESPACES: [&str; 8] =
     ["unshare", "--user", "--map-root-user", "--net", "--mount", "--pid", "--fork", "true"];
 
@@ -40,6 +37,7 @@ tested_pages! {
     backups: "docs/backups.md",
     changes: "docs/changes.md",
     check: "docs/check.md",
+    checklist: "docs/checklist.md",
     cli: "docs/cli.md",
     clients: "docs/clients.md",
     data: "docs/data.md",
@@ -126,17 +124,12 @@ fn every_page_is_in_the_contents_once() -> anyhow::Result<()> {
 
 #[test]
 fn every_page_with_commands_has_a_test() -> anyhow::Result<()> {
-    let mut guides = Vec::new();
-    for title in TESTED_PARTS {
-        let (_, rest) = SUMMARY.split_once(&format!("\n# {title}\n")).context(title)?;
-        guides
-            .extend(listed(rest.split("\n# ").next().unwrap_or_default()).into_iter().map(in_docs));
-    }
     let mut untested = Vec::new();
     for (file, text) in pages()? {
         let is_marked = text.contains("```console") || text.contains("\n<!-- test:");
         let has_test = TESTED.iter().any(|page| Path::new(ROOT).join(page) == file);
-        if (is_marked || guides.contains(&file)) && !has_test {
+        let has_script = file.starts_with(in_docs("")) && text.contains("```sh");
+        if (is_marked || has_script) && !has_test {
             untested.push(file);
         }
     }

@@ -55,6 +55,13 @@ async fn search_finds_the_right_page() -> Result<()> {
         ("JWT", "identify.html"),
         ("timeout", "timeouts.html"),
         ("prefix_rewrite", "envoy.html"),
+        ("reconcile", "settling.html"),
+        ("deduplicate", "events.html"),
+        ("four-eyes", "stuck-keys.html"),
+        ("high availability", "stores.html"),
+        ("mTLS", "server.html"),
+        ("GDPR", "data.html"),
+        ("erase", "data.html"),
     ] {
         page.goto(&site.docs).await?;
         page.click("#mdbook-search-toggle").await?;
