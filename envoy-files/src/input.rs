@@ -100,11 +100,14 @@ impl Document {
 
     /// The filter's configuration, read by the filter's own code.
     pub(crate) fn config(&self) -> Result<Config, InputError> {
-        if [".yaml", ".yml"].iter().any(|it| self.name.ends_with(it))
-            && !self.text.trim_start().starts_with('{')
-        {
-            let reason = "the filter's configuration is JSON. To check Envoy's, use `latchkey check --envoy`";
-            return Err(InputError::whole(&self.name, reason.to_owned()));
+        let advice = match self.name.rsplit('.').next() {
+            Some("yaml" | "yml") => Some("To check Envoy's, use `latchkey check --envoy`"),
+            Some("toml") => Some("The server's settings belong to `latchkey serve --config`"),
+            Some(_) | None => None,
+        };
+        if let Some(advice) = advice.filter(|_| !self.text.trim_start().starts_with('{')) {
+            let reason = format!("the filter's configuration is JSON. {advice}");
+            return Err(InputError::whole(&self.name, reason));
         }
         Config::from_json(self.text.as_bytes())
             .map_err(|error| InputError::config(self, "", &error))

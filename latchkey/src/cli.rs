@@ -36,7 +36,7 @@ pub enum Command {
     #[command(after_long_help = up::HELP)]
     Up(UpArguments),
 
-    /// Serve the state that filters share
+    /// Run the server, which keeps the keys and serves the dashboard
     ///
     /// By default, the server keeps the state in a SQLite file in your data directory, and listens
     /// on 127.0.0.1:7070. The first line of standard output ends with the endpoint's URL, unless you
@@ -52,10 +52,11 @@ pub enum Command {
     #[command(after_long_help = check::HELP)]
     Check(check::CheckArguments),
 
-    /// Print an Envoy configuration with the filter
+    /// Add Latchkey to your Envoy's file, or print a new configuration
     ///
-    /// It contains authentication, the filter and the clusters, and an internal listener if a rule
-    /// needs one. With --for, these are manifests for Envoy Gateway or Istio. Findings of `latchkey
+    /// --into changes your file. A new configuration contains authentication, the filter and the clusters,
+    /// and an internal listener if a rule needs one.
+    /// With --for, these are manifests for Envoy Gateway or Istio. Findings of `latchkey
     /// check` go to standard error.
     ///
     /// If you redirect the output to a file, the command writes the filter and the secret next to it.

@@ -21,8 +21,10 @@ const KEYS_MAX: usize = 20;
 const CUT: &str = "The list of keys is cut, because the server keeps only the latest keys. \
     `latchkey duplicates` has all requests that may have run twice.\n";
 
-pub(crate) fn run(WindowArguments { minutes, watched }: &WindowArguments) -> Result<(), Failure> {
-    let (client, minutes) = (Client::new(&watched.server)?, Some(*minutes));
+pub(crate) fn run(
+    WindowArguments { minutes, since, watched }: &WindowArguments,
+) -> Result<(), Failure> {
+    let (client, minutes) = (Client::new(&watched.server)?, Some(since.unwrap_or(*minutes)));
     let query = StatisticsQuery {
         minutes,
         by: Some(By::Client),

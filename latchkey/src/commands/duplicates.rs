@@ -81,7 +81,7 @@ pub(crate) fn run(arguments: &DuplicatesArguments) -> Result<(), Failure> {
         after_release: arguments.after_release.then_some(true),
         checked: arguments.unchecked.then_some(false),
         search: arguments.search.clone(),
-        from: arguments.days.from.clone(),
+        from: arguments.days.first(),
         to: arguments.days.to.clone(),
         before: arguments.before.clone(),
     };

@@ -9,8 +9,11 @@ use super::shared::table::Table;
 use crate::output::{print, print_aside};
 use crate::text;
 
-pub(crate) fn run(WindowArguments { minutes, watched }: &WindowArguments) -> Result<(), Failure> {
-    let query = OutageQuery { minutes: Some(*minutes) };
+pub(crate) fn run(
+    WindowArguments { minutes, since, watched }: &WindowArguments,
+) -> Result<(), Failure> {
+    let minutes = since.unwrap_or(*minutes);
+    let query = OutageQuery { minutes: Some(minutes) };
     Client::new(&watched.server)?.show("/outages", &query, |OutageList { outages, total }| {
         print(&outages.iter().map(card).collect::<Vec<_>>().join("\n"));
         if total == 0 {

@@ -7,6 +7,7 @@ use latchkey_api::statistics::{By, Savings, Statistics, StatisticsQuery, Sums, W
 use super::shared::arguments::{Watched, named};
 use super::shared::failure::Failure;
 use super::shared::http::Client;
+use super::shared::since;
 use super::shared::table::{ALL, NO_RULE, Table, fields};
 use crate::output::print;
 
@@ -17,6 +18,10 @@ pub struct StatsArguments {
     #[arg(long, value_name = "N", default_value_t = 15,
         value_parser = clap::value_parser!(u64).range(1..=1440))]
     pub minutes: u64,
+
+    /// Or since this time or age within the last day, such as 2026-05-04T14:00:00Z or 2h
+    #[arg(long, value_name = "TIME", conflicts_with = "minutes", value_parser = since::minutes)]
+    pub since: Option<u64>,
 
     /// Group by
     #[arg(long, value_name = "WHAT", default_value = "rule", value_parser = named::<By>())]
@@ -36,8 +41,9 @@ pub struct StatsArguments {
 }
 
 pub(crate) fn run(arguments: &StatsArguments) -> Result<(), Failure> {
+    let minutes = arguments.since.unwrap_or(arguments.minutes);
     let query = StatisticsQuery {
-        minutes: Some(arguments.minutes),
+        minutes: Some(minutes),
         by: Some(arguments.by),
         // JSON output has everything.
         spans: Some(arguments.watched.server.json),
@@ -48,7 +54,7 @@ pub(crate) fn run(arguments: &StatsArguments) -> Result<(), Failure> {
     let client = Client::new(&arguments.watched.server)?;
     client.show("/statistics", &query, |statistics: Statistics| {
         let unnamed = if arguments.by == By::Total { ALL } else { NO_RULE };
-        let none = format!("No requests in the last {} minutes.\n", arguments.minutes);
+        let none = format!("No requests in the last {minutes} minutes.\n");
         sums(&statistics.wholes, unnamed).print(&none);
         if let Some(sentence) = statistics.differing_events() {
             print(&format!("\n{sentence}\n"));

@@ -1,4 +1,4 @@
-//! Settings of earlier versions that still work. `--help` leaves them out, and `docs/upgrading.md` lists them.
+//! Settings of earlier versions that still work. `--help` leaves them out, and `docs/from-0.1.0.md` lists them.
 
 use latchkey_state::StoreUrl;
 

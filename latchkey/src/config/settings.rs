@@ -65,7 +65,9 @@ impl FromArgMatches for Flags {
 
 impl Args for Flags {
     fn augment_args(command: Command) -> Command {
-        command.args(all_rows().map(argument))
+        let mut rows: Vec<_> = all_rows().collect();
+        rows.sort_by_key(|row| group(row.name).0);
+        command.args(rows.into_iter().map(|row| argument(row).help_heading(group(row.name).1)))
     }
 
     fn augment_args_for_update(command: Command) -> Command {
@@ -75,6 +77,27 @@ impl Args for Flags {
 
 fn all_rows() -> impl Iterator<Item = Row> {
     SETTINGS.iter().chain(DEPRECATED).copied()
+}
+
+/// The headings of the help, each with how the names of its settings begin.
+const GROUPS: [(&str, &[&str]); 6] = [
+    ("Store", &["store", "data_dir", "audit_", "statistics"]),
+    ("Gateways", &["only", "listen", "token_", "secret_", "tls_", "gateway_"]),
+    ("Questions and notifications", &["ask", "notify_", "dashboard_", "webhook_"]),
+    ("Single sign-on", &["admin_oidc_"]),
+    ("Dashboard and admin API", &["admin_"]),
+    ("Metrics and logs", &["metrics_", "log", "output_"]),
+];
+
+/// The place and the heading of the first group that has this setting.
+fn group(name: &str) -> (Option<usize>, Option<&'static str>) {
+    let has_it = |starts: &[&str]| starts.iter().any(|start| name.starts_with(start));
+    GROUPS
+        .iter()
+        .enumerate()
+        .find(|(_, (_, starts))| has_it(starts))
+        .map(|(place, it)| (place, it.0))
+        .unzip()
 }
 
 fn argument(Row { name, kind, default, help, .. }: Row) -> Arg {
@@ -184,6 +207,11 @@ fn read_file(path: &Path) -> Result<BTreeMap<&'static str, Setting>, ConfigError
     let path = path.display();
     let text = std::fs::read_to_string(path.to_string())
         .map_err(|error| ConfigError(format!("cannot read {path}: {error}. Check the path.")))?;
+    if text.trim_start().starts_with('{') {
+        return Err(ConfigError(format!(
+            "{path} is JSON, and the server's settings are TOML. If it has rules, pass it to `latchkey envoy-config` or `latchkey up`."
+        )));
+    }
     let place = |start: usize| format!("{path}:{}", text[..start].matches('\n').count() + 1);
     // The error's own text quotes the line, which may contain a password.
     let fields: BTreeMap<String, Spanned<toml::Value>> =

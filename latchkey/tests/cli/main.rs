@@ -288,6 +288,21 @@ fn stats_shows_request_outcomes() {
 }
 
 #[test]
+fn each_range_of_time_can_begin_with_since() {
+    let world = World::start();
+    for command in [&["stats", "--rule", "another"][..], &["outages"]] {
+        let none = world.run(&[command, &["--since", "2h"]].concat()).ok();
+        assert!(none.err.contains("in the last 120 minutes"), "{none:?}");
+    }
+    for command in ["stats", "conflicts", "outages"] {
+        let told = world.run(&[command, "--since", "2020-01-01T00:00:00Z"]).code(2);
+        assert!(told.err.contains("within the last 24 hours"), "{told:?}");
+    }
+    assert!(world.run(&["audit", "--since", "1h"]).ok().out.contains("token"));
+    assert!(!world.run(&["audit", "--since", "2100-01-01T00:00:00Z"]).ok().out.contains("token"));
+}
+
+#[test]
 fn budgets_prints_text_and_json() {
     let world = World::start();
     let none = world.run(&["budgets"]).ok();

@@ -203,3 +203,28 @@ fn wrong_arguments_are_usage_errors() {
     let help = home.run(&["keys", "release", "--help"], &[]).ok().out;
     assert!(help.contains("Exit codes:"), "{help}");
 }
+
+#[test]
+fn the_wrong_kind_of_configuration_is_sent_to_its_command() {
+    let home = home();
+    for (command, file, text, advice) in [
+        ("serve", "rules.json", r#"{"rules": []}"#, "`latchkey envoy-config`"),
+        ("envoy-config", "server.toml", "log = 'info'", "`latchkey serve --config`"),
+    ] {
+        let path = home.path(file);
+        std::fs::write(&path, text).unwrap();
+        let told = home.run(&[command, "--config", path.to_str().unwrap()], &[]).code(2);
+        assert!(told.err.contains(advice), "{told:?}");
+    }
+}
+
+#[test]
+fn the_help_has_the_servers_settings_in_groups_and_offers_no_empty_list() {
+    let home = home();
+    let help = home.run(&["serve", "-h"], &[]).ok().out;
+    let (ungrouped, _) = help.split_once("\nStore:\n      --").unwrap();
+    let is_flag = |line: &&str| line.starts_with("      --");
+    assert_eq!(ungrouped.lines().filter(is_flag).count(), 1, "only --config: {ungrouped}");
+    let help = home.run(&["keys", "list", "--help"], &[]).ok().out;
+    assert!(help.contains("exhausted, held]"), "{help}");
+}

@@ -26,7 +26,7 @@ pub(super) fn run(arguments: &AuditArguments) -> Result<(), Failure> {
         people: arguments.people.then_some(true),
         action: arguments.action,
         subject: arguments.subject.clone(),
-        from: arguments.days.from.clone(),
+        from: arguments.days.first(),
         to: arguments.days.to.clone(),
         grouped: None,
         before: arguments.before,

@@ -9,7 +9,7 @@ use latchkey_api::problem::Code;
 
 use super::deprecated::KeyFlags;
 use super::{deprecated, key_table};
-use crate::commands::shared::arguments::named;
+use crate::commands::shared::arguments::{named, named_hiding};
 use crate::commands::shared::failure::Failure;
 use crate::commands::shared::http::{ApiResponse, Client};
 use crate::commands::shared::terminal;
@@ -20,7 +20,7 @@ use crate::text;
 #[derive(Args, Clone, Debug, Default, PartialEq, Eq)]
 pub struct Filters {
     /// Only keys in this state
-    #[arg(long, value_name = "STATE", value_parser = named::<KeyState>())]
+    #[arg(long, value_name = "STATE", value_parser = named_hiding(|state: KeyState| state == KeyState::Completed))]
     pub state: Option<KeyState>,
 
     /// Only keys whose last attempt ended for this reason

@@ -1,7 +1,5 @@
 //! `latchkey keys errors` and `latchkey keys rerun`.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
-
 use clap::Args;
 use latchkey_api::keys::stored_errors::{
     ReplayedErrorList, Rerun, RerunPreview, RerunResult, StoredErrors, WARNING,
@@ -10,6 +8,7 @@ use latchkey_api::keys::stored_errors::{
 use crate::commands::shared::arguments::{ChangeArguments, Watched};
 use crate::commands::shared::failure::Failure;
 use crate::commands::shared::http::Client;
+use crate::commands::shared::since::time_us;
 use crate::commands::shared::table::Table;
 use crate::commands::shared::terminal;
 use crate::output::{print, print_aside, print_json};
@@ -51,17 +50,6 @@ pub struct RerunArguments {
     /// Why, and where.
     #[command(flatten)]
     pub change: ChangeArguments,
-}
-
-/// A time or an age, in µs since the Unix epoch.
-fn time_us(given: &str) -> Result<u64, &'static str> {
-    let invalid = "write a time in UTC such as 2026-05-04T14:00:00Z, or an age such as 2h";
-    let time = match humantime::parse_duration(given) {
-        Ok(age) => SystemTime::now().checked_sub(age).ok_or(invalid)?,
-        Err(_) => humantime::parse_rfc3339(given).map_err(|_| invalid)?,
-    };
-    let since_epoch = time.duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO);
-    u64::try_from(since_epoch.as_micros()).map_err(|_| invalid)
 }
 
 pub(super) fn list(watched: &Watched) -> Result<(), Failure> {

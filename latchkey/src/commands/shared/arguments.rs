@@ -6,6 +6,8 @@ use clap::Args;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use latchkey_api::Named;
 
+use super::since;
+
 /// The server, the token and the output format.
 #[derive(Args, Clone, Debug)]
 #[expect(clippy::doc_markdown, reason = "these comments are the flags' help: plain text")]
@@ -56,9 +58,16 @@ More, with examples: docs/cli.md.";
 
 /// A value of the API by its name, written with `-` or `_`.
 pub(crate) fn named<T: Named + Copy + Send + Sync + 'static>() -> impl TypedValueParser<Value = T> {
+    named_hiding(|_| false)
+}
+
+/// The same, but the help leaves out some values.
+pub(crate) fn named_hiding<T: Named + Copy + Send + Sync + 'static>(
+    is_hidden: fn(T) -> bool,
+) -> impl TypedValueParser<Value = T> {
     let name = |value: T| {
         let name = value.name();
-        PossibleValue::new(name.replace('_', "-")).alias(name)
+        PossibleValue::new(name.replace('_', "-")).alias(name).hide(is_hidden(value))
     };
     PossibleValuesParser::new(T::all().map(name)).try_map(|given| {
         let given = given.replace('-', "_");
@@ -73,6 +82,10 @@ pub struct WindowArguments {
     #[arg(long, value_name = "N", default_value_t = 1440,
         value_parser = clap::value_parser!(u64).range(1..=1440))]
     pub minutes: u64,
+
+    /// Or since this time or age within the last day, such as 2026-05-04T14:00:00Z or 2h
+    #[arg(long, value_name = "TIME", conflicts_with = "minutes", value_parser = since::minutes)]
+    pub since: Option<u64>,
 
     /// The server.
     #[command(flatten)]

@@ -7,6 +7,7 @@ use serde::Serialize;
 
 use super::failure::Failure;
 use super::http::Client;
+use super::since;
 use crate::output::{OUTPUT_IS_CLOSED, print, print_aside};
 use crate::text;
 
@@ -17,9 +18,19 @@ pub struct DayArguments {
     #[arg(long, value_name = "DAY")]
     pub from: Option<String>,
 
+    /// Or the day of this time or age, such as 2026-05-04T14:00:00Z or 7d. All of that day is included
+    #[arg(long, value_name = "TIME", conflicts_with = "from", value_parser = since::day)]
+    pub since: Option<String>,
+
     /// The last day, in UTC. All of this day is included
     #[arg(long, value_name = "DAY")]
     pub to: Option<String>,
+}
+
+impl DayArguments {
+    pub(crate) fn first(&self) -> Option<String> {
+        self.from.clone().or_else(|| self.since.clone())
+    }
 }
 
 /// Prints the CSV file at `path`. Half a file must not look like success.

@@ -9,6 +9,7 @@ mod find_up;
 pub(crate) mod http;
 pub(crate) mod open_store;
 pub(crate) mod response;
+pub(crate) mod since;
 pub(crate) mod table;
 pub(crate) mod terminal;
 pub(crate) mod watch;

@@ -1,0 +1,40 @@
+//! `--since` takes a time or an age in each command. The admin API wants microseconds, minutes or a day.
+
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+/// The server keeps statistics for a day.
+const MINUTES_MAX: u64 = 1440;
+
+/// A time or an age, in µs since the Unix epoch.
+pub(crate) fn time_us(given: &str) -> Result<u64, &'static str> {
+    let invalid = "write a time in UTC such as 2026-05-04T14:00:00Z, or an age such as 2h";
+    let time = match humantime::parse_duration(given) {
+        Ok(age) => SystemTime::now().checked_sub(age).ok_or(invalid)?,
+        Err(_) => humantime::parse_rfc3339(given).map_err(|_| invalid)?,
+    };
+    let since_epoch = time.duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO);
+    u64::try_from(since_epoch.as_micros()).map_err(|_| invalid)
+}
+
+/// How many minutes reach back to a time or an age.
+pub(crate) fn minutes(given: &str) -> Result<u64, &'static str> {
+    let age = match humantime::parse_duration(given) {
+        Ok(age) => age,
+        Err(_) => {
+            (UNIX_EPOCH + Duration::from_micros(time_us(given)?)).elapsed().unwrap_or_default()
+        }
+    };
+    let minutes = age.as_secs().div_ceil(60);
+    (1..=MINUTES_MAX)
+        .contains(&minutes)
+        .then_some(minutes)
+        .ok_or("choose a time within the last 24 hours")
+}
+
+/// The day of a time or an age, in UTC.
+pub(crate) fn day(given: &str) -> Result<String, &'static str> {
+    let time = UNIX_EPOCH + Duration::from_micros(time_us(given)?);
+    let mut text = humantime::format_rfc3339_seconds(time).to_string();
+    text.truncate("2026-11-01".len());
+    Ok(text)
+}
