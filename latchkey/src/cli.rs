@@ -61,7 +61,7 @@ pub enum Command {
     ///
     /// If you redirect the output to a file, the command writes the filter and the secret next to it.
     #[command(after_long_help = envoy_config::HELP)]
-    EnvoyConfig(envoy_config::EnvoyConfigArguments),
+    EnvoyConfig(Box<envoy_config::EnvoyConfigArguments>),
 
     /// Test your service's answers to questions, with real payments
     ///
@@ -164,7 +164,7 @@ impl Command {
             Self::Up(arguments) => up::run(&arguments),
             Self::Serve(arguments) => serve::run(&arguments),
             Self::Check(arguments) => print_output(&check::run(arguments)),
-            Self::EnvoyConfig(arguments) => print_output(&envoy_config::run(arguments)),
+            Self::EnvoyConfig(arguments) => print_output(&envoy_config::run(*arguments)),
             Self::AskTest(arguments) => ask_test::run(&arguments),
             Self::Completion { shell } => {
                 completion::run(shell, Cli::command());

@@ -5,7 +5,7 @@ use crate::config::Config;
 
 type Lines<'a> = &'a [(&'a str, &'a str)];
 
-fn recipient(rule: Value, headers: Lines<'_>, body: &str) -> Option<Recipient> {
+fn recipient(rule: &Value, headers: Lines<'_>, body: &str) -> Option<Recipient> {
     let config = Config::from_json(json!({ "rules": [rule] }).to_string().as_bytes()).unwrap();
     let headers: Vec<_> = headers.iter().map(|(a, b)| ((*a).to_owned(), (*b).to_owned())).collect();
     let request = Parts {
@@ -24,11 +24,11 @@ fn recipient(rule: Value, headers: Lines<'_>, body: &str) -> Option<Recipient> {
 fn caller(body: &str) -> Option<Recipient> {
     let fingerprint = json!({ "body": "json", "body_exclude": ["id"] });
     let rule = json!({ "paths": ["/"], "client": { "header": "x" }, "fingerprint": fingerprint });
-    recipient(rule, &[], body)
+    recipient(&rule, &[], body)
 }
 
 fn sender(headers: Lines<'_>, body: &str) -> Recipient {
-    recipient(json!({ "paths": ["/"], "source": "stripe-events" }), headers, body).unwrap()
+    recipient(&json!({ "paths": ["/"], "source": "stripe-events" }), headers, body).unwrap()
 }
 
 /// A batch with these ids.
@@ -102,9 +102,11 @@ fn a_response_in_an_event_stream_gets_the_id_and_the_services_own_request_does_n
 
 #[test]
 fn a_replay_that_may_answer_another_call_is_refused() {
+    type Ids<'a> = &'a [&'a str];
+
     let paid = r#"[{"id":1,"result":"paid"}]"#;
     let long = format!("\"{}\"", "a".repeat(9_000));
-    let cases: [(Option<&[&str]>, &[&str], Lines<'_>, &str); 8] = [
+    let cases: [(Option<Ids<'_>>, Ids<'_>, Lines<'_>, &str); 8] = [
         (None, &["2", "1"], &[], paid),
         (Some(&["1", "1"]), &["2", "3"], &[], paid),
         (Some(&["5"]), &["2"], &[], paid),
@@ -133,9 +135,9 @@ fn other_requests_get_their_replays_unchanged() {
     assert!(caller(r#"{"id": 1, "method": "card"}"#).is_none());
     assert_eq!(replay(Some(&calls(&["1"])), &calls(&["2"]), &[], "paid").as_deref(), Some("paid"));
     let rule = json!({ "paths": ["/"], "client": { "header": "x" } });
-    assert!(recipient(rule, &[], r#"{"jsonrpc":"2.0","method":"pay","id":1}"#).is_none());
+    assert!(recipient(&rule, &[], r#"{"jsonrpc":"2.0","method":"pay","id":1}"#).is_none());
     let rule = json!({ "paths": ["/"], "source": "stripe-events", "open_to_strangers": false });
-    assert!(recipient(rule, &[], r#"{"id":"evt_1"}"#).is_none());
+    assert!(recipient(&rule, &[], r#"{"id":"evt_1"}"#).is_none());
 }
 
 #[test]
