@@ -22,11 +22,15 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const RESPONSE_BYTES_MAX: u64 = 4 << 20;
 
 /// Each address can have many calls at once. So all of them share a few places for longer responses.
-const SHORT_BYTES_MAX: u64 = 64 << 10;
+const SHORT_BYTES_MAX: u64 = BUFFER_BYTES as u64;
 const LONG_RESPONSES_MAX: usize = 4;
 
 /// Each call has a thread. With the usual 2 MiB, the calls to eight addresses would fill a limit of 512 MiB on data.
 const STACK_BYTES: usize = 256 << 10;
+
+/// The size of each buffer of a call. For a buffer above 84 KiB, as the client has by default, the allocator
+/// reserves 4 MiB in each thread (`MI_MEDIUM_MAX_OBJ_SIZE` in mimalloc). That counts towards such a limit too.
+const BUFFER_BYTES: usize = 64 << 10;
 
 /// The longest `Retry-After` that is heeded. Payments wait for these calls.
 const PAUSE_MAX: Duration = Duration::from_secs(300);
@@ -159,7 +163,7 @@ impl Caller {
         }
 
         let mut reader = body.with_config().limit(RESPONSE_BYTES_MAX).reader();
-        let (mut body, mut place) = (Vec::new(), None);
+        let (mut body, mut place) = (Vec::with_capacity(BUFFER_BYTES), None);
         if reader.by_ref().take(SHORT_BYTES_MAX).read_to_end(&mut body)? as u64 == SHORT_BYTES_MAX {
             let waiting = timeout_at(deadline, Arc::clone(&self.long_responses).acquire_owned());
             let waited = Handle::current().block_on(waiting);
@@ -182,6 +186,8 @@ fn new_agent(timeout: Duration, authorities: &PrivateAuthorities) -> Agent {
         .tls_config(authorities.and_the_systems())
         .timeout_global(Some(timeout))
         .max_idle_age(IDLE_MAX)
+        .input_buffer_size(BUFFER_BYTES)
+        .output_buffer_size(BUFFER_BYTES)
         .build()
         .new_agent()
 }
