@@ -10,7 +10,7 @@ use std::thread;
 use latchkey_harness::wait::eventually;
 use serde_json::Value;
 
-use crate::world::World;
+use crate::world::{World, identity};
 
 /// Just below the limit of an answer.
 const ANSWER_BYTES: usize = 4_190_000;
@@ -71,8 +71,8 @@ fn status_says_by_its_exit_code_whether_you_must_act_and_a_key_can_be_asked_abou
         Some(world.run(&["status"])).filter(|it| it.out.starts_with("All clear"))
     })
     .ok();
-    let asked = world.run(&["keys", "ask", "order-1"]).code(1);
-    assert!(asked.out.contains("outcome is not unknown"), "{}", asked.out);
+    let asked = world.run(&["keys", "ask", &identity("order-1")]).code(1);
+    assert!(asked.out.contains("outcome is not unknown"), "{asked:?}");
 }
 
 /// Members that fill an answer in ways that cost a careless reader much more than their bytes.

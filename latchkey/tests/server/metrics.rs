@@ -62,7 +62,9 @@ fn metrics_are_on_a_listener_of_their_own() {
 fn every_metric_and_its_labels_are_documented_and_no_other_is() {
     let home = Home::default();
     home.token("script", "viewer");
-    let server = home.serve(&[], &[]);
+    // No key of this rule exists, so nothing is asked.
+    let secret = [("LATCHKEY_WEBHOOK_SECRET", "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw")];
+    let server = home.serve(&["--ask=refunds=http://127.0.0.1:9/"], &secret);
     let claimed = result(&server.batch(&[], &claim(1)));
     let wire::OperationResult::Reply(Reply::Claimed(claimed)) = claimed else {
         panic!("not claimed: {claimed:?}")

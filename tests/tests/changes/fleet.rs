@@ -88,7 +88,11 @@ impl Fleet {
     /// Sends a payment as the clients of this gateway's version do, and says what it got.
     pub(crate) async fn send(&self, at: usize, name: &str) -> anyhow::Result<String> {
         let response = self.exchange(at, name).await?;
-        Ok(match (response.body == name, response.is_replayed()) {
+        // A rule for events only confirms what another kind of rule has stored.
+        let is_for_events = self.versions[at].borrow().file["rules"][0]["source"].is_string();
+        let is_confirmation = is_for_events && response.is_replayed() && response.body.is_empty();
+        let has_result = response.body == name || (is_confirmation && response.status == 201);
+        Ok(match (has_result, response.is_replayed()) {
             (true, true) => "replay".to_owned(),
             (true, false) if self.ledger.is_next_attempt(name) => "next attempt".to_owned(),
             (true, false) => "runs".to_owned(),
