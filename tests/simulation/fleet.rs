@@ -3,6 +3,7 @@
 use std::rc::Rc;
 
 use latchkey_core::operation::Event as OperationEvent;
+use latchkey_core::wire::OBSERVATIONS_PATH;
 use latchkey_fuzz::envoy::gateway::Gateway;
 use latchkey_fuzz::envoy::host::Call;
 use latchkey_fuzz::envoy::stream::Model;
@@ -113,6 +114,10 @@ impl World {
         let arrival =
             |token| Event::Fleet(FleetEvent::Arrival { gateway, call: Rc::clone(call), token });
         let reply = |reply| Event::Fleet(FleetEvent::Reply { gateway, token, reply });
+        if call.headers.iter().any(|(_, value)| value == OBSERVATIONS_PATH.as_bytes()) {
+            // Counts for the statistics decide nothing.
+            return self.after(MS, reply(Upstream::answer(200, &[])));
+        }
         // This has no effect if the call ends earlier.
         self.after(STATE_TIMEOUT_US, reply(Upstream::timeout()));
         if self.now_us < self.gateways[gateway].cut_off_until_us {
