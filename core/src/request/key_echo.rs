@@ -22,7 +22,10 @@ impl KeyEcho {
     pub fn restore(&self, headers: &mut Vec<(String, Vec<u8>)>) -> Vec<String> {
         let mut changed = Vec::new();
         headers.retain_mut(|(name, value)| {
-            if !self.is_for_keys(name) || !self.is_derived(value) {
+            if value.len() < self.derived.len()
+                || !self.is_for_keys(name)
+                || !self.is_derived(value)
+            {
                 return true;
             }
             changed.push(name.clone());

@@ -74,7 +74,7 @@ impl Engine {
         let operations_max = if self.is_narrow(lane, now_us) { 1 } else { OPERATIONS_MAX };
         let group = self.lanes.first_group(lane);
         let mut batch = Batch { group, ..Batch::new(lane, now_us) };
-        let mut operations = Vec::new();
+        let mut operations = Vec::with_capacity(self.lanes.of(lane).len().min(operations_max));
         let mut bytes = 0_usize;
         while operations.len() < operations_max && bytes <= BATCH_BYTES_MAX {
             let Some(id) = self.lanes.pop_if_in_group(lane, group) else { break };
@@ -120,14 +120,17 @@ impl Engine {
     fn call(&mut self, batch: Batch, operations: Vec<wire::Operation>, out: &mut Vec<Command>) {
         let in_flight = u32::try_from(self.executions_in_flight()).unwrap_or(u32::MAX);
         let reported = std::mem::take(&mut self.unreported);
+        // The request borrows the gateway's description, which saves a copy of its texts.
         let gateway = wire::Gateway {
             executions_in_flight: in_flight,
             timeout_ms: self.config.state.timeout_ms,
             unkeyed: reported.unkeyed,
             state_failures: reported.state_failures,
-            ..self.gateway.clone()
+            ..std::mem::take(&mut self.gateway)
         };
-        let body = wire::BatchRequest { gateway: Some(gateway), operations }.encode_to_vec();
+        let request = wire::BatchRequest { gateway: Some(gateway), operations };
+        let body = request.encode_to_vec();
+        self.gateway = request.gateway.unwrap_or_default();
         let id = self.fresh_id();
         out.push(Command::CallState {
             batch: id,

@@ -92,7 +92,8 @@ pub struct Engine {
     secrets: Vec<Secret>,
     gateway: wire::Gateway,
     clock: ClockEstimate,
-    executions: BTreeMap<u64, Execution>,
+    /// An execution has 1 kB, and the map moves its values whenever one comes or goes.
+    executions: BTreeMap<u64, Box<Execution>>,
     batches: BTreeMap<u64, Batch>,
     lanes: lanes::Lanes,
     round_trip: RoundTrip,
@@ -265,7 +266,7 @@ impl Engine {
         let id = self.fresh_id();
         let give_up_us = now_us.saturating_add(self.patience_us());
         let execution = Execution::new(stream, request, bytes, cluster, give_up_us);
-        self.executions.insert(id, execution);
+        self.executions.insert(id, Box::new(execution));
         if joins_waiters {
             // The execution sends no claim, because an equal request has just been told to wait.
             if let Some(execution) = self.executions.get_mut(&id) {

@@ -18,11 +18,12 @@ pub(super) fn request(rule: &Rule, headers: &[(String, String)], other_parts: &s
     }
     let method = value(headers, ":method");
     let path = value(headers, ":path").split(['?', '#']).next().unwrap_or_default();
-    let mut text = format!("{method} {path}");
+    let mut text = [method, " ", path].concat();
     if rule.is_for_events() && !other_parts.is_empty() {
         text = format!("{text} ({other_parts})");
     }
-    cut(&text, REQUEST_BYTES_MAX).to_owned()
+    text.truncate(text.floor_char_boundary(REQUEST_BYTES_MAX));
+    text
 }
 
 /// Envoy's request id, or else the id of the trace.

@@ -13,6 +13,7 @@ use proxy_wasm::hostcalls;
 use proxy_wasm::types::LogLevel;
 
 use crate::filter::host::{Buffer, Host, Map, MetricType};
+use crate::request::size_of;
 use crate::responses::HttpResponse;
 
 /// Envoy.
@@ -149,20 +150,23 @@ fn pairs(bytes: &[u8]) -> Option<Vec<(Vec<u8>, Vec<u8>)>> {
         data = end.checked_add(1)?;
         Some(text)
     };
-    (0..count)
-        .map(|pair| {
-            let sizes = pair.checked_mul(8)?.checked_add(4)?;
-            let name = text(number(sizes)?)?;
-            let value = text(number(sizes.checked_add(4)?)?)?;
-            Some((name, value))
-        })
-        .collect()
+    let mut pairs = Vec::with_capacity(count.min(bytes.len()));
+    for pair in 0..count {
+        let sizes = pair.checked_mul(8)?.checked_add(4)?;
+        let name = text(number(sizes)?)?;
+        let value = text(number(sizes.checked_add(4)?)?)?;
+        pairs.push((name, value));
+    }
+    Some(pairs)
 }
 
 /// A map in the ABI's form.
 fn serialized(pairs: &[(String, Vec<u8>)]) -> Vec<u8> {
     let number = |count: usize| u32::try_from(count).unwrap_or(u32::MAX).to_le_bytes();
-    let mut bytes = number(pairs.len()).to_vec();
+    // Each pair adds two lengths and two zeros.
+    let framing = pairs.len().saturating_mul(10).saturating_add(4);
+    let mut bytes = Vec::with_capacity(size_of(pairs).saturating_add(framing));
+    bytes.extend(number(pairs.len()));
     for (name, value) in pairs {
         bytes.extend(number(name.len()));
         bytes.extend(number(value.len()));
@@ -302,7 +306,7 @@ impl Host for Envoy {
 
     fn answer(&self, answer: &HttpResponse) -> bool {
         let headers = serialized(&answer.headers);
-        let details = format!("latchkey_{}", answer.outcome);
+        let details = ["latchkey_", answer.outcome].concat();
         // SAFETY: as above.
         let done = unsafe {
             proxy_send_local_response(

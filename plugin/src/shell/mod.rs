@@ -2,8 +2,6 @@
 //!
 //! Only the root context sends calls. Envoy gives a response to the context that sent the call, and
 //! drops it if that context is gone, as a stream is when its client hangs up.
-//!
-//! The filter's time goes to many small steps with cold caches. Another allocator (`talc`) and `wasm-opt` save none.
 
 mod host;
 

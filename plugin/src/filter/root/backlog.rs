@@ -27,10 +27,9 @@ impl Backlog {
     }
 
     /// Takes what has to wait for its turn, and gives back the others, which the engine bounds.
-    pub(super) fn take_from(&mut self, commands: Vec<Command>) -> Vec<Command> {
-        let (acts, others): (Vec<_>, Vec<_>) = commands.into_iter().partition(is_act);
-        self.0.extend(acts);
-        others
+    pub(super) fn take_from(&mut self, mut commands: Vec<Command>) -> Vec<Command> {
+        self.0.extend(commands.extract_if(.., |command| is_act(command)));
+        commands
     }
 }
 

@@ -507,7 +507,7 @@ impl Running {
             age::note_arrival(&mut headers, self.host.unix_s());
             self.next_step(execution);
         } else {
-            self.state_streams.http_call_ended(self.host.as_ref(), token, status);
+            self.state_streams.http_call_ended(self.host.as_ref(), token, &headers);
             // Heartbeats are too rare to be worth a stream and its pings.
             let has_requests = self.engine.executions_in_flight() > 0;
             if status == Some(200) && self.shared.config.state.stream && has_requests {

@@ -4,7 +4,8 @@
 //! every second, and end after any failure. They open and end in ticks, because Envoy goes on using a stream
 //! after its message's callback has returned (`Grpc::AsyncStreamImpl::onData`).
 //!
-//! A stream gets calls only after its first ping has returned, so no request finds out that streams cannot work.
+//! A worker opens a stream when it has payments. The stream gets calls only after its first ping has returned, so no
+//! request finds out that streams cannot work. Streams take room from HTTP calls: see [`Shortage`].
 //!
 //! A VM may fail while its streams are open. Envoy clears its pointer to a stream that ends, also without the
 //! VM (`GrpcStreamClientHandler::onRemoteClose`, since Envoy's pull request 38865).
@@ -17,6 +18,9 @@ use super::Pending;
 use super::stream_obstacles::{Obstacle, Shortage};
 use crate::engine::CallResult;
 use crate::filter::host::Host;
+
+/// Envoy's router sets it if a circuit breaker has dropped the request (`Filter::onUpstreamAbort` in its `router.cc`).
+const OVERLOADED_HEADER: &str = "x-envoy-overloaded";
 
 /// A worker rarely has more calls at once.
 const STREAMS_MAX: usize = 2;
@@ -120,10 +124,15 @@ impl StateStreams {
         }
     }
 
-    /// A call over HTTP has ended.
-    pub(super) fn http_call_ended(&mut self, host: &dyn Host, token: u32, status: Option<u16>) {
+    /// A call over HTTP has ended, with these response `headers`.
+    pub(super) fn http_call_ended(
+        &mut self,
+        host: &dyn Host,
+        token: u32,
+        headers: &[(String, Vec<u8>)],
+    ) {
         self.shortage.unwatch(token);
-        if status != Some(200) {
+        if headers.iter().any(|(name, _)| name == OVERLOADED_HEADER) {
             self.shortage.announce(host);
         }
     }

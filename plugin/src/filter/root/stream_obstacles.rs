@@ -29,7 +29,7 @@ impl Obstacle {
             Self::Buffered => "a new stream got no answer, as behind a proxy that buffers",
             Self::Cut => "a stream was cut off, as by a proxy's time limit or a server's crash",
             Self::Mute => "a stream got no answer in time",
-            Self::Shortage => "another call has failed or was slow, as with low circuit breakers",
+            Self::Shortage => "another call was rejected or slow, as with low circuit breakers",
         };
         host.info(&format!(
             "latchkey: calls to the server use HTTP until a stream works, because {reason}"
@@ -40,8 +40,11 @@ impl Obstacle {
 /// Notices when streams may be in the way of HTTP calls.
 ///
 /// A stream counts towards `max_connections` and `max_requests` of its cluster, also while it is idle. With
-/// `max_requests: 2`, the streams of one worker would make every call of the other workers fail. So if an HTTP
-/// call fails or is slow, all workers end their streams. They learn of it by the version of a shared value.
+/// `max_requests: 2`, the streams of one worker would make every call of the other workers fail. So if a circuit
+/// breaker rejects a call, all workers end their streams. They learn of it by the version of a shared value.
+///
+/// A slow call may be waiting for a connection, which its own worker can free. Other failures, such as a server's
+/// error, say nothing about streams.
 pub(super) struct Shortage {
     name: String,
     seen_version: u32,
@@ -71,15 +74,16 @@ impl Shortage {
         host.set_shared_data(&self.name, b"1", version);
     }
 
-    /// Whether a call has failed or become slow since the last look.
+    /// Whether any worker's call was rejected since the last look, or a call of this worker has become slow.
     pub(super) fn has_news(&mut self, host: &dyn Host) -> bool {
         let now_us = host.now_us();
-        if self.slow_at_us.values().any(|slow_at_us| now_us >= *slow_at_us) {
+        let is_slow = self.slow_at_us.values().any(|slow_at_us| now_us >= *slow_at_us);
+        if is_slow {
             self.slow_at_us.clear();
-            self.announce(host);
         }
         let (_, version) = host.shared_data(&self.name);
-        std::mem::replace(&mut self.seen_version, version) != version
+        let was_rejected = std::mem::replace(&mut self.seen_version, version) != version;
+        is_slow || was_rejected
     }
 
     /// What has happened so far is not the fault of the next stream.
