@@ -4,7 +4,7 @@ use std::process::{Command, ExitCode};
 
 use crate::build::{Profile, with_commit};
 use crate::command::{output, run as run_to_end, target, workspace};
-use crate::{Outcome, docs, fail};
+use crate::{Outcome, fail, tools};
 
 /// The time of all files in packages, in seconds.
 const TIME: &str = "SOURCE_DATE_EPOCH";
@@ -18,7 +18,7 @@ pub(crate) fn run(arguments: &[String]) -> Outcome<ExitCode> {
         Ok(time) => time,
         Err(_) => commit_time()?,
     };
-    let site = docs::build()?;
+    let site = tools::site()?;
     eprintln!("xtask: building the release, up to 20 minutes for the first time");
     let built = with_commit(Profile::Shipped)?;
     let mut pack = Command::new(built.binaries.join("latchkey-dist"));

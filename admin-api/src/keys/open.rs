@@ -11,7 +11,7 @@ use latchkey_state::StoreError;
 use latchkey_state::driver::ReadLimits;
 use tokio::time::timeout;
 
-use super::operations::{proposal, proposed_keys};
+use super::operations::{proposal, proposal_pointers, proposed_keys};
 use super::view::View;
 use crate::Admin;
 use crate::auth::scope::Scope;
@@ -185,8 +185,10 @@ async fn read_open(admin: &Admin, waiting: WaitingKeys) -> ApiResult<OpenKeys> {
     let mut proposed = proposed_keys::read(admin).await?;
     while let Some(page) = records.next().await? {
         let view = View::now(admin);
-        let without_pointer: Vec<_> =
-            page.iter().filter(|(_, record)| !proposed_keys::needs_pointer(view, record)).collect();
+        let without_pointer: Vec<_> = page
+            .iter()
+            .filter(|(_, record)| !proposal_pointers::needs_pointer(view, record))
+            .collect();
         let mut authors = proposal::authors(admin, &without_pointer).await?;
         for (identity, record) in &page {
             let mut key = view.summary(identity, record);

@@ -336,7 +336,7 @@ async fn delete(
         return Err(running());
     }
     let change = async {
-        let is_gone = run::progress::delete(&admin, &progress).await?;
+        let is_gone = run::room::delete(&admin, &progress).await?;
         if is_gone { Ok(()) } else { Err(running()) }
     };
     audited(&admin, &actor, &progress, "Deleted", change).await?;

@@ -3,8 +3,8 @@
 use prost::Message;
 
 use super::convert::{decode_outcome, encode_sealed};
+use super::record_message::check_record;
 use super::seal::Lock;
-use super::stored::check_record;
 use super::{record_v1, state_v1};
 use crate::fingerprint::Secret;
 use crate::http::syntax::is_valid;

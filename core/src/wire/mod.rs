@@ -9,7 +9,7 @@ mod checks;
 mod convert;
 mod first_format;
 mod key_standing;
-mod orders;
+mod record_message;
 pub mod seal;
 mod stored;
 pub mod stream;

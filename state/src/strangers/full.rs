@@ -11,7 +11,7 @@ use tracing::{info, warn};
 
 use super::Strangers;
 use super::queue::{Item, Queue, QueueId, StoredBatch};
-use super::trim::{STEP_ITEMS, name_from};
+use super::records::{STEP_ITEMS, name_from};
 use crate::StoreError;
 
 /// How often a full queue is compared again, in µs. That reads all of its records.

@@ -10,7 +10,8 @@ use tracing::warn;
 
 use super::Strangers;
 use super::queue::Item;
-use super::trim::{Taken, name_from};
+use super::records::name_from;
+use super::trim::Taken;
 use crate::formats::records::{VersionedRecord, unlisted_version};
 use crate::labels::DroppedKey;
 use crate::{Change, Name, StoreError, SwapResult, Swapped, Version, Write};

@@ -7,7 +7,8 @@ use latchkey_core::retention::strangers::REFUSED_KEPT_US;
 use latchkey_core::time::StoreTime;
 
 use super::queue::Item;
-use super::trim::{Taken, name_from};
+use super::records::name_from;
+use super::trim::Taken;
 use super::{GONE_US, Strangers};
 use crate::{Change, Name, StoreError, Swapped, Version, Write};
 

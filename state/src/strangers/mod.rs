@@ -16,6 +16,7 @@ mod full;
 mod keys;
 mod marks;
 mod queue;
+mod records;
 mod trim;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -3,20 +3,16 @@
 //! Every delete compares the item's version, so several servers can trim one queue at once. Items leave
 //! the queue last, so the next try finishes a trim that has failed.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use futures_util::future::try_join_all;
 use latchkey_core::time::StoreTime;
 
 use super::Strangers;
 use super::full::Outdated;
 use super::queue::{Item, QueueId, StoredBatch};
-use crate::formats::records::VersionedRecord;
-use crate::{Collection, Name, StoreError, SwapResult, Swapped, Write};
+use super::records::{STEP_ITEMS, name_from};
+use crate::{Name, StoreError};
 
-/// The most items in one request to the store, and how many such requests run at once. Keys must go as
-/// fast as many gateways can bring them.
-pub(super) const STEP_ITEMS: usize = 250;
+/// How many requests to the store run at once. Keys must go as fast as many gateways can bring them.
 const STEPS_AT_ONCE: usize = 4;
 
 /// A queue after a trim.
@@ -119,35 +115,4 @@ impl Strangers {
         self.drop_keys(&keys).await?;
         self.drop_marks(&marks).await
     }
-
-    /// The records that the store has under `names`, also expired ones.
-    pub(super) async fn read_records(
-        &self,
-        names: BTreeSet<Name>,
-    ) -> Result<BTreeMap<Name, VersionedRecord>, StoreError> {
-        let checks = names.iter().map(|name| Write::check(*name, None)).collect();
-        let mut records = BTreeMap::new();
-        for (name, answer) in names.into_iter().zip(self.swap_records(checks).await) {
-            if let Swapped::Changed(Some(value)) = answer?.result
-                && let Some(record) = VersionedRecord::read(&name, &value)
-            {
-                records.insert(name, record);
-            }
-        }
-        Ok(records)
-    }
-
-    pub(super) async fn swap_records(
-        &self,
-        writes: Vec<Write>,
-    ) -> Vec<Result<SwapResult, StoreError>> {
-        if writes.is_empty() {
-            return Vec::new();
-        }
-        self.side_data.store.swap(Collection::Records, writes).await
-    }
-}
-
-pub(super) fn name_from(bytes: &[u8]) -> Option<Name> {
-    bytes.try_into().ok().map(Name)
 }

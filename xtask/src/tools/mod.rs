@@ -12,6 +12,7 @@ mod envoy;
 mod folder;
 mod npm;
 mod python;
+mod site;
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
@@ -20,6 +21,7 @@ use crate::command::{cargo, is_ci, output};
 use crate::{Outcome, fail};
 pub(crate) use browser::{axe, chromium};
 pub(crate) use envoy::envoy;
+pub(crate) use site::site;
 
 /// The variable with the program of a Redis or Valkey server.
 pub(crate) const REDIS_PROGRAM: &str = "LATCHKEY_REDIS_SERVER";
@@ -68,7 +70,7 @@ const TOOLS: &[(&str, Fetch)] = &[
     ("ruff", ruff),
     ("services", || packages("services")),
     ("shellcheck", shellcheck),
-    ("site", crate::docs::build),
+    ("site", site),
     ("skopeo", || any_version("skopeo")),
     ("sqlite3", || any_version("sqlite3")),
     ("valkey", valkey),
@@ -189,7 +191,7 @@ fn nginx() -> Outcome<PathBuf> {
 }
 
 /// Only the pinned version, since `xtask/site` adapts its theme, and a release must have the same bytes.
-pub(crate) fn mdbook() -> Outcome<PathBuf> {
+fn mdbook() -> Outcome<PathBuf> {
     let found = suitable("mdbook", "--version", |version| version.trim() == "mdbook v0.5.2");
     found.map_or_else(|| conda::program("mdbook", "bin/mdbook"), Ok)
 }

@@ -30,6 +30,7 @@ pub(crate) mod keep;
 mod outcome;
 mod prepare;
 pub(crate) mod proposal;
+pub(crate) mod proposal_pointers;
 pub(crate) mod proposed_keys;
 pub(crate) mod reopen;
 mod run;

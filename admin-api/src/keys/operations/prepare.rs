@@ -21,7 +21,7 @@ use super::super::doubts::{Search, after_answer, against_rerun, of_case, other_k
 use super::command::{Requester, Target, What, late};
 use super::grounds::{Grounds, Weighed};
 use super::proposal::{Draft, Found};
-use super::{outcome, proposal, proposed_keys, supplied};
+use super::{outcome, proposal, proposal_pointers, supplied};
 use crate::Admin;
 use crate::auth::{Actor, Proof, names};
 use crate::http::problem::{ApiError, ApiResult};
@@ -275,7 +275,7 @@ pub(crate) async fn prepare_with(
         is_rerun,
         upstream_key: None,
     };
-    change.needs_pointer = proposed_keys::needs_pointer(View::now(admin), &record);
+    change.needs_pointer = proposal_pointers::needs_pointer(View::now(admin), &record);
     let propose =
         |proposal, detail| Step::Propose(Box::new(Draft { proposal, replaces: stored_id, detail }));
     change.step = match (first, unchanged) {
@@ -334,7 +334,7 @@ async fn prepare_reopening(
     };
     let Found { stored_id, waiting: first } =
         proposal::find(admin, change.identity, record).await?;
-    change.needs_pointer = proposed_keys::needs_pointer(View::now(admin), record);
+    change.needs_pointer = proposal_pointers::needs_pointer(View::now(admin), record);
     let propose =
         |proposal, detail| Step::Propose(Box::new(Draft { proposal, replaces: stored_id, detail }));
     change.step = match first {

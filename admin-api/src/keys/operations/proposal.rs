@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
 use super::outcome::ChangeError;
-use super::proposed_keys;
+use super::proposal_pointers;
 use crate::Admin;
 use crate::auth::author::Author;
 use crate::auth::{Proof, names};
@@ -229,7 +229,7 @@ pub(super) async fn write(
     if needs_pointer {
         // The pointer is written first, and must not expire first.
         let until = admin.driver.moment().now.plus(WAITS_US + APPROVAL_US);
-        proposed_keys::add(admin, identity, proposal.seen, until).await?;
+        proposal_pointers::add(admin, identity, proposal.seen, until).await?;
     }
     let put = |earlier: Option<StoredProposal>, moment: Moment| {
         let mut approving_until_us = 0;

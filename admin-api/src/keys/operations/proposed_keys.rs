@@ -1,38 +1,22 @@
-//! Finds the proposals for keys that no list is sure to read: completed ones, and those that wait for a retry.
-//!
-//! The store cannot list proposals. So the proposal for such a key gets a listed pointer in the same
-//! collection. A pointer gives no right: only the proposal says whether a change waits.
+//! Finds the keys whose proposal waits, by following the pointers of `proposal_pointers`.
 
 use std::collections::HashMap;
 
 use futures_util::StreamExt as _;
-use latchkey_api::keys::KeyState;
 use latchkey_api::keys::operations::SeenKey;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::record::Record;
-use latchkey_core::time::StoreTime;
-use latchkey_state::tables::{RowChange, Table};
-use latchkey_state::{Collection, Kept, Name, StoreError};
-use serde::{Deserialize, Serialize};
-use sha2::{Digest as _, Sha256};
+use latchkey_state::Name;
+use latchkey_state::tables::RowChange;
 
 use super::proposal;
+use super::proposal_pointers::{Pointer, table};
 use crate::Admin;
 use crate::http::problem::ApiResult;
 use crate::keys::READ_AT_ONCE;
-use crate::keys::view::View;
 
 /// The most pointers that are followed. Each costs a read of its key.
 const POINTERS_MAX: usize = 2_000;
-
-#[derive(Serialize, Deserialize)]
-struct Pointer {
-    identity: String,
-    /// The version of the key that the proposal is for.
-    seen: SeenKey,
-    /// When it expires, in µs since the Unix epoch.
-    until_us: u64,
-}
 
 /// A key whose proposal waits.
 pub(crate) struct ProposedKey {
@@ -45,32 +29,6 @@ pub(crate) struct ProposedKeys {
     pub(crate) keys: HashMap<Identity, ProposedKey>,
     /// Whether the store may have more pointers.
     pub(crate) is_cut: bool,
-}
-
-/// Whether a proposal for this key needs a pointer. Lists always read stuck and running keys.
-pub(crate) fn needs_pointer(view: View<'_>, record: &Record) -> bool {
-    matches!(view.state(record), KeyState::Completed | KeyState::Retryable)
-}
-
-fn table(admin: &Admin) -> Table<Pointer> {
-    Table::new(admin.driver.side_data(), Collection::Proposals)
-}
-
-/// Each version of a key has its own pointer, so a slow proposal for an old version cannot hide a newer proposal.
-/// The proposal itself has the key's identity as its name.
-fn name(identity: Identity, SeenKey { fence, revision }: SeenKey) -> Name {
-    Name(Sha256::digest(format!("pointer/{}/{fence}/{revision}", identity.to_hex())).into())
-}
-
-/// Lists the key `until` that time. Call it before you store the proposal, so that none is hidden.
-pub(super) async fn add(
-    admin: &Admin,
-    identity: Identity,
-    seen: SeenKey,
-    until: StoreTime,
-) -> Result<(), StoreError> {
-    let pointer = Pointer { identity: identity.to_hex(), seen, until_us: until.0 };
-    table(admin).put(name(identity, seen), &pointer, Kept::Listed).await
 }
 
 /// Follows the pointers.

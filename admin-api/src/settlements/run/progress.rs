@@ -9,13 +9,15 @@ use latchkey_state::{Collection, Kept, Moment, Name};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
-use super::{parts, room};
 use crate::Admin;
 use crate::auth::scope::Scope;
 use crate::auth::{Actor, Proof};
 use crate::http::problem::{ApiError, ApiResult};
 use crate::secrets::random::random_hex;
 use crate::settlements::plan::verdict::{Tally, Verdict};
+
+/// The most settlements that the store keeps, in all namespaces together.
+pub(super) const SETTLEMENTS_MAX: usize = 200;
 
 /// The operator in whose name a settlement changes keys. It is stored as an array.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -168,7 +170,7 @@ fn not_found() -> ApiError {
 /// The settlements that have not expired, oldest first.
 pub(crate) async fn all(admin: &Admin) -> ApiResult<Vec<Progress>> {
     // Servers that add one at the same moment can exceed the limit.
-    let limit = 2 * room::TOTAL_MAX.settlements;
+    let limit = 2 * SETTLEMENTS_MAX;
     let rows = table(admin).rows(limit).await?;
     let mut all: Vec<Progress> = rows.into_iter().map(|(_, progress)| progress).collect();
     all.sort_by_key(|it| it.started_at_us);
@@ -206,8 +208,8 @@ pub(crate) async fn update(
     table(admin).update(name(id, None), decide).await?.ok_or_else(not_found)
 }
 
-/// Deletes a settlement, unless it is running now. Returns whether it is gone.
-pub(crate) async fn delete(admin: &Admin, progress: &Progress) -> ApiResult<bool> {
+/// Notes that a settlement is being deleted. Returns false, and changes nothing, if it is running now.
+pub(super) async fn begin_deletion(admin: &Admin, progress: &Progress) -> ApiResult<bool> {
     let mark = |stored: Option<Progress>, _| match stored {
         Some(stored) if stored.state == SettlementState::Running => (None, false),
         Some(stored) => (
@@ -216,15 +218,13 @@ pub(crate) async fn delete(admin: &Admin, progress: &Progress) -> ApiResult<bool
         ),
         None => (None, true),
     };
-    let name = name(&progress.id, None);
-    if !table(admin).update(name, mark).await? {
-        return Ok(false);
-    }
-    // The parts go first. If the store fails in between, the settlement is still listed, and you can
-    // delete it again.
-    parts::delete(admin, progress).await?;
-    table(admin).delete(name).await?;
-    Ok(true)
+    Ok(table(admin).update(name(&progress.id, None), mark).await?)
+}
+
+/// Deletes the entry that lists a settlement. Delete its parts first.
+pub(super) async fn delete(admin: &Admin, progress: &Progress) -> ApiResult<()> {
+    table(admin).delete(name(&progress.id, None)).await?;
+    Ok(())
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! How many settlements the store keeps.
+//! How many settlements the store keeps, and how one is deleted.
 //!
 //! Each namespace has its own share, and a new settlement deletes only older ones of that share. If
 //! other shares have filled the room for all, the new one is rejected. Selections have a share of their
@@ -7,14 +7,15 @@
 use latchkey_api::problem::Code;
 use latchkey_api::settlements::SettlementState;
 
-use super::progress::{self, Progress};
+use super::parts;
+use super::progress::{self, Progress, SETTLEMENTS_MAX};
 use crate::Admin;
 use crate::http::problem::{ApiError, ApiResult};
 
 /// An amount of settlements, and of their parts. 1,024 parts are about 200 MB.
 #[derive(Clone, Copy)]
-pub(crate) struct Amount {
-    pub(crate) settlements: usize,
+struct Amount {
+    settlements: usize,
     parts: usize,
 }
 
@@ -22,7 +23,7 @@ const SHARE_MAX: Amount = Amount { settlements: 20, parts: 1_024 };
 
 const SELECTIONS_SHARE_MAX: Amount = Amount { settlements: 10, parts: 512 };
 
-pub(crate) const TOTAL_MAX: Amount = Amount { settlements: 200, parts: 2_048 };
+const TOTAL_MAX: Amount = Amount { settlements: SETTLEMENTS_MAX, parts: 2_048 };
 
 impl Amount {
     fn of<'a>(settlements: impl Iterator<Item = &'a Progress>) -> Self {
@@ -82,7 +83,19 @@ pub(crate) async fn make(admin: &Admin, new: &Progress) -> ApiResult<()> {
     }
     for old in to_delete {
         // A settlement that somebody has just continued stays. The next new one makes up for that.
-        progress::delete(admin, old).await?;
+        delete(admin, old).await?;
     }
     Ok(())
+}
+
+/// Deletes a settlement, unless it is running now. Returns whether it is gone.
+pub(crate) async fn delete(admin: &Admin, settlement: &Progress) -> ApiResult<bool> {
+    if !progress::begin_deletion(admin, settlement).await? {
+        return Ok(false);
+    }
+    // The parts go first. If the store fails in between, the settlement is still listed, and you can
+    // delete it again.
+    parts::delete(admin, settlement).await?;
+    progress::delete(admin, settlement).await?;
+    Ok(true)
 }

@@ -3,13 +3,13 @@
 use latchkey_api::settlements::{LineSelection, MatchBy, MissingChoice, SettleChoices, TypeColumn};
 use leptos::prelude::*;
 
+use super::choice_parts::{column_options, missing};
 use super::{Draft, table, times};
 use crate::app::keys::actions;
-use crate::app::widgets::icons::icon;
+use crate::app::widgets::fields;
 use crate::app::widgets::parts::live;
-use crate::app::widgets::{fields, icons};
 use crate::logic::settlements::{
-    MEANINGS, NAMES, Step, advice, decide, meaning, set_result_column, set_selected, template_of,
+    MEANINGS, NAMES, Step, decide, meaning, set_result_column, set_selected, template_of,
 };
 use crate::logic::words;
 
@@ -35,22 +35,6 @@ pub(super) fn step(draft: Draft, columns: &[String]) -> AnyView {
         </div>
     }
     .into_any()
-}
-
-/// The options of a list of columns. The first one, without a value, has the text `none`.
-pub(super) fn column_options(none: &str, columns: &[String]) -> Vec<(String, String)> {
-    let mut options = vec![(String::new(), none.to_owned())];
-    options.extend(columns.iter().map(|column| (column.clone(), column.clone())));
-    options
-}
-
-/// What to do, while the preview lacks `choice`.
-pub(super) fn missing(draft: Draft, choice: MissingChoice) -> AnyView {
-    let all = draft.of_preview(|preview| preview.missing.clone());
-    live(move || {
-        let text = all.get().contains(&choice).then_some(advice(choice))?;
-        Some(view! { <p class="missing">{icon(icons::WARN)}<span>{text}</span></p> })
-    })
 }
 
 fn text_field(

@@ -1,5 +1,6 @@
 //! Settling stuck keys from a file, in three steps. The server reads the file and writes the preview.
 
+mod choice_parts;
 mod choices;
 mod confirm;
 mod draft;

@@ -4,7 +4,7 @@ use latchkey_api::settlements::MissingChoice;
 use leptos::prelude::*;
 
 use super::Draft;
-use super::choices::{column_options, missing};
+use super::choice_parts::{column_options, missing};
 use crate::app::browser::dom;
 use crate::app::widgets::fields;
 use crate::app::widgets::parts::live;

@@ -7,6 +7,7 @@
 
 use serde_json::{Value, json};
 
+use super::mutations::{header_mutation, overwrite};
 use super::responses::Responses;
 use crate::execution::{Source, replace_commands};
 use crate::into::obstacles::SUBSETS;
@@ -161,25 +162,4 @@ fn address_detection(header: &str) -> Value {
             "header_name": header,
         },
     }])
-}
-
-/// A mutation that replaces a header, unless the value is empty.
-pub(super) fn overwrite(name: &str, value: &str) -> Value {
-    json!({ "append": { "header": { "key": name, "value": value }, "append_action": "OVERWRITE_IF_EXISTS_OR_ADD" } })
-}
-
-/// A filter with these mutations, if there are any.
-pub(super) fn header_mutation(
-    name: &str,
-    requests: Vec<Value>,
-    responses: Vec<Value>,
-) -> Option<Value> {
-    let lists = [("request_mutations", requests), ("response_mutations", responses)];
-    let lists = lists.into_iter().filter(|(_, list)| !list.is_empty());
-    let mutations: serde_json::Map<String, Value> =
-        lists.map(|(field, list)| (field.to_owned(), list.into())).collect();
-    (!mutations.is_empty()).then(|| {
-        let kind = format!("{FILTERS}.header_mutation.v3.HeaderMutation");
-        json!({ "name": name, "typed_config": { "@type": kind, "mutations": mutations } })
-    })
 }

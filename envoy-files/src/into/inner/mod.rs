@@ -1,6 +1,7 @@
 //! The internal listener that does the work of the user's router for guarded requests.
 
 mod carried;
+mod mutations;
 mod responses;
 mod routes;
 

@@ -16,7 +16,7 @@ use std::collections::BTreeSet;
 use latchkey_core::request::headers::stored;
 use serde_json::{Value, json};
 
-use super::carried::{header_mutation, overwrite};
+use super::mutations::{header_mutation, overwrite};
 use crate::execution::{Edit, HeaderChange, Side, Source, commands, header_changes, levels};
 use crate::into::obstacles::Obstacle;
 use crate::into::reach::has;

@@ -1,0 +1,43 @@
+//! Reads and writes the records and marks that the items of a queue name.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::Strangers;
+use crate::formats::records::VersionedRecord;
+use crate::{Collection, Name, StoreError, SwapResult, Swapped, Write};
+
+/// The most items in one request to the store.
+pub(super) const STEP_ITEMS: usize = 250;
+
+impl Strangers {
+    /// The records that the store has under `names`, also expired ones.
+    pub(super) async fn read_records(
+        &self,
+        names: BTreeSet<Name>,
+    ) -> Result<BTreeMap<Name, VersionedRecord>, StoreError> {
+        let checks = names.iter().map(|name| Write::check(*name, None)).collect();
+        let mut records = BTreeMap::new();
+        for (name, answer) in names.into_iter().zip(self.swap_records(checks).await) {
+            if let Swapped::Changed(Some(value)) = answer?.result
+                && let Some(record) = VersionedRecord::read(&name, &value)
+            {
+                records.insert(name, record);
+            }
+        }
+        Ok(records)
+    }
+
+    pub(super) async fn swap_records(
+        &self,
+        writes: Vec<Write>,
+    ) -> Vec<Result<SwapResult, StoreError>> {
+        if writes.is_empty() {
+            return Vec::new();
+        }
+        self.side_data.store.swap(Collection::Records, writes).await
+    }
+}
+
+pub(super) fn name_from(bytes: &[u8]) -> Option<Name> {
+    bytes.try_into().ok().map(Name)
+}
