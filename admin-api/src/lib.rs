@@ -10,25 +10,27 @@
 //! * **Some requests work without the store**: tokens and gateways are in memory. All others get
 //!   503 with the reason until the store is back.
 //!
-//! Deliberately absent: accounts and passwords (tokens are made on the command line), and any way
-//! to change or drop an entry of the audit log.
+//! Deliberately absent: accounts and passwords, and any way to change or drop an entry of the audit
+//! log. Only the command line creates tokens, so a hijacked browser cannot.
 //!
 //! # The rooms
 //!
-//! A room imports only from the rows below its own.
+//! The modules, which comments also call rooms, form layers. No module imports from a later row, and a test checks that.
 //!
-//! | rooms | job |
-//! |---|---|
-//! | `openapi`, this file | Join the handlers into one router, and into one document. |
-//! | `notifications` | Tells people what needs them. |
-//! | `monitoring`, `settlements` | What operators watch, and decisions from a provider's file. |
-//! | `keys`, `access`, `dashboard`, `manual` | Keys and their changes; signing in; the files of the dashboard and the manual. |
-//! | `questions` | What a server asks a service about a key, and the stored answers. |
-//! | `audit`, `statistics`, `middleware` | The audit log; sums of requests; the guard around all handlers. |
-//! | `auth` | Who sends a request, and what they may do. |
-//! | `settings` | How the server is set up. |
-//! | `secrets`, `webhooks` | The gateways' secrets: signatures and encryption; signed calls to users' addresses. |
-//! | `http`, `namespaces`, `time_text` | Helpers that know no feature. |
+//! | modules | job | must not know |
+//! |---|---|---|
+//! | `http`, `namespaces`, `time_text` | Helpers: errors, JSON and its limits, cookies, rate limits, TLS. | settings, any feature |
+//! | `secrets`, `webhooks` | Signatures and encryption with the gateways' secrets. Signed calls to users' addresses. | who sends a request |
+//! | `settings` | How the server is set up. | who sends a request |
+//! | `auth` | Who sends a request, and what they may do. | handlers, the audit log |
+//! | `middleware`, `audit`, `statistics` | The guard around all handlers, the audit log, and sums of requests. | keys |
+//! | `questions` | What a server asks a service about a key, and the stored answers. | how keys change |
+//! | `access`, `dashboard`, `manual` | Signing in, and the files of the dashboard and the manual. | keys |
+//! | `keys` | Lists, search, and every change of a key. | settlements, monitoring |
+//! | `settlements` | Decisions from a provider's file, or for selected keys. | monitoring |
+//! | `monitoring` | What operators watch. | settlements |
+//! | `notifications` | Tells people what needs them. | settlements |
+//! | `openapi` | Joins the handlers into one router and one document, together with this file. | |
 
 #![forbid(unsafe_code)]
 #![cfg_attr(not(feature = "sso"), allow(dead_code))]

@@ -3,24 +3,22 @@
 //! Times and ids are arguments, and decisions are return values. So tests can search millions of
 //! states.
 //!
-//! The modules form layers. A module uses only those above it in this list, so you can read from the top.
+//! The modules form layers, so you can read from the top. No module imports from a later row, and a test checks that.
 //!
-//! 1. **Basics.** [`time`] is the store's clock, and [`hex`] writes digests. `bounds` has the ranges of
-//!    settings, and [`network`] the timeouts that fit a round trip.
-//! 2. **What identifies a request.** [`key`] says what a key may be, and gives it a name in the store.
-//!    [`fingerprint`] compares requests.
-//! 3. **What is stored.** [`budget`] limits retries. [`record`] is what the store has for a key, and
-//!    [`operation`] what gateways and operators can ask of a record.
-//! 4. **Facts of HTTP.** [`http`] says what a response means, and writes the errors that clients get.
-//!    [`standing`] is the rule for what a key's attempts mean.
-//! 5. **How long a record stays.** [`retention`] says when a record expires, and limits what requests without
-//!    authentication leave in the store. [`questions`] says when a server asks the service about a held key.
-//! 6. **What happens to a record.** [`transition`] decides every operation. [`label`] remembers the keys of
-//!    an order, and [`doubt`] says what speaks against an operator's decision.
-//! 7. **Bytes.** [`wire`] has the messages between filter and server, and the stored formats. Its
-//!    [`seal`] encrypts outcomes. [`data_loss`] shows whether a store has lost data.
-//! 8. **Rules.** [`config`] is the filter's configuration. [`request`] applies a rule to a request, and
-//!    [`observe`] says what a rule that only observes would have done.
+//! | modules | job |
+//! |---|---|
+//! | [`time`], [`hex`], `bounds`, [`network`] | Basics: the store's clock, digests as text, the ranges of settings, and the timeouts that fit a round trip. |
+//! | [`key`], [`fingerprint`] | What a key may be, and its name in the store. Whether two requests are the same. |
+//! | [`budget`], [`record`], [`operation`] | How many retries a budget allows. What the store has for a key or an order, and what can be asked of a record. |
+//! | [`http`] | What a response means, and the errors and hints that clients get. |
+//! | [`standing`] | The rule for what a key's attempts mean. |
+//! | [`retention`] | When a record expires, and what requests without authentication may leave in the store. |
+//! | [`questions`] | When a server asks the service about a held key. |
+//! | [`transition`] | What each operation does to a record. |
+//! | [`label`], [`doubt`] | Which keys an order has had, and what speaks against an operator's decision. |
+//! | [`wire`], [`data_loss`] | The messages between filter and server, the stored formats, and the encryption of outcomes ([`seal`]). Whether a store has lost data. |
+//! | [`config`] | The filter's configuration, and which rule matches a request. |
+//! | [`request`], [`observe`] | What a rule does to a request and its response, and what a rule that only observes would have done. |
 
 #![cfg_attr(
     not(test),

@@ -3,6 +3,19 @@
 //!
 //! The filter's own code reads the filter's configuration. In Envoy's configuration, this crate
 //! only looks for what can break a guarantee. `docs/check.md` explains each finding.
+//!
+//! The modules form layers. No module imports from a later row, and a test checks that.
+//!
+//! | modules | job |
+//! |---|---|
+//! | `lint`, `node`, `yaml`, `endpoint`, `route_list` | The kinds of findings, reading values, YAML with its lines, addresses, and the list of routes. |
+//! | `finding`, `input`, `output` | Findings, reading files, and printing. |
+//! | `edit`, `read`, `rules` | Change a text and keep its layout, understand Envoy's configuration, and check the filter's rules. |
+//! | `source`, `execution`, `network`, `order_flags` | The files of one Envoy, what a detached execution lacks, slow links, and `--once-per` and `--label`. |
+//! | `checks` | What `latchkey check` finds around each filter. |
+//! | `change`, `removal` | Compare two configurations, and take Latchkey out of one. |
+//! | `coverage`, `write` | List which routes are guarded, and print our files from templates. |
+//! | `into` | Plans `--into` and `--remove`. |
 
 #![forbid(unsafe_code)]
 

@@ -1,8 +1,16 @@
 //! The program `latchkey`, with the filter and the dashboard in it.
 //!
-//! [`cli`] lists the commands, and `commands` has one module for each of them. [`serve`] is the server: the
-//! state endpoint for filters, health, metrics, the admin API and the background tasks. [`config`] is the
-//! server's configuration. `up` runs the server and Envoy on one machine.
+//! The modules form layers. No module imports from a later row, and a test checks that.
+//!
+//! | modules | job |
+//! |---|---|
+//! | `embedded`, [`manual`], `environment`, `output`, `text` | The embedded filter and dashboard, the packaged manual, the file `latchkey.env`, printing, and texts for people. |
+//! | [`config`] | The server's settings. |
+//! | [`store`], [`logs`], `api_keys`, `data_loss`, `running_up`, `order_arguments` | What the server and several commands share. |
+//! | [`serve`] | The server: the state endpoint for filters, health, metrics, the admin API and the background tasks. |
+//! | `up` | Runs the server and Envoy on one machine. |
+//! | `commands` | One module for each command, with its arguments and output. |
+//! | [`cli`], [`help`] | List the commands, and group them for `--help`. |
 
 #![forbid(unsafe_code)]
 // They panic if the output is closed or the disk is full. Use the module `output`.

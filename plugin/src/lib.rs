@@ -1,8 +1,16 @@
 //! The proxy-wasm filter.
 //!
-//! [`request`] reads requests, [`engine`] runs executions, and [`responses`] makes responses.
-//! They know no host: times, ids and events are inputs, and commands are outputs. [`filter`]
-//! connects them to streams and workers. Only `shell` needs Envoy.
+//! The modules form layers. No module imports from a later row, and a test checks that. Below [`filter`], times, ids and
+//! events are inputs, and commands are outputs.
+//!
+//! | modules | job | must not know |
+//! |---|---|---|
+//! | [`metric`] | Names the filter's metrics. | the host |
+//! | [`responses`] | Makes the response that a client gets for each verdict, with the details of errors. | the host |
+//! | [`request`] | Decides whether a request passes, is rejected or is guarded, and who its client is. | the host |
+//! | [`engine`] | Runs executions, as a state machine. | the host, clocks |
+//! | [`filter`] | Connects the engine to a `Host`: Envoy, or a model of Envoy in tests and fuzzing. | the proxy-wasm SDK |
+//! | `shell` | Is the `Host` in Envoy. | keys |
 //!
 //! A panic would end a worker's VM with every request in it, so this crate's lints forbid panics.
 

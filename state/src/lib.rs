@@ -1,31 +1,27 @@
 //! Latchkey's memory: the stores, and everything that a server keeps in them.
 //!
-//! These are its rooms, from the lowest to the highest. A room imports only from the rooms before it.
+//! The modules, which comments also call rooms, form layers. No module imports from a later row, and a test checks that.
 //!
-//! * [`collections`]: the list of all collections, with their expiry.
-//! * [`stores`]: the contract of a [`Store`], and SQLite, Postgres, Redis and memory. A store keeps versioned
-//!   values, and decides nothing.
-//! * [`clocks`]: what a server knows of the store's clocks.
-//! * [`tables`]: the ways to keep side data, which is everything but the records of keys.
-//! * `formats`: how records and stamps are stored.
-//! * `allowances`: limits the side data that senders without authentication cause.
-//! * `incidents`: what can go wrong with a request, and the record of [`duplicates`].
-//! * [`labels`]: the keys that have had each label.
-//! * [`orders`]: compares the keys of one client and label.
-//! * [`expiries`]: the notes of keys that have expired undecided.
-//! * [`strangers`]: drops what senders without authentication have left, oldest first.
-//! * [`search`]: the index from the names of completed keys to their identities.
-//! * [`bookkeeping`]: the one type through which the driver tells these rooms about records.
-//! * [`driver`]: keeps records, clocks and stamps. It lets [`latchkey_core`] decide, and swaps. Every payment
-//!   goes through [`Driver::apply`].
-//! * [`statistics`]: the outcomes of requests, by minute.
-//! * [`reports`]: what servers gather about requests for operators and clients.
-//! * [`budgets`]: pays for retries, in front of the driver.
-//! * [`endpoint`]: what gateways call.
-//! * [`transfer`]: copies, backups and restores.
-//! * `migration`: reads the format of the first release.
-//! * [`mod@open`]: opens a store by its URL.
-//! * `faulty`: a store that fails on demand, for tests.
+//! | modules | job | must not know |
+//! |---|---|---|
+//! | [`collections`] | Lists all collections, each with its kind and expiry. | any other module |
+//! | [`stores`] | The contract of a [`Store`], and SQLite, Postgres, Redis and memory. A store keeps versioned values, and decides nothing. | what the bytes mean |
+//! | [`clocks`] | What a server knows of the store's clocks, and when they are in doubt. | records |
+//! | [`tables`] | The ways to keep side data, which is everything but the records of keys. | records, the driver |
+//! | `formats` | How records and stamps are stored. | the driver |
+//! | `allowances` | Limits the side data that senders without authentication cause. | the driver |
+//! | `incidents` | What can go wrong with a request, and the record of [`duplicates`]. | the driver |
+//! | [`labels`] | Keeps the keys that have had each label, and compares the keys of one order. | the driver |
+//! | [`expiries`] | The notes of keys that have expired undecided. | the driver |
+//! | [`strangers`] | Drops what senders without authentication have left, oldest first. | the driver |
+//! | [`search`] | The index from the names of completed keys to their identities. | the driver |
+//! | [`bookkeeping`] | The one type through which the driver tells the earlier rooms about records. | the driver |
+//! | [`driver`] | Keeps records, clocks and stamps. It lets [`latchkey_core`] decide, and swaps. Every payment goes through [`Driver::apply`]. | operators' rights, statistics |
+//! | [`statistics`] | The outcomes of requests, by minute. | HTTP |
+//! | [`reports`] | Conflicts, clients' reports, observations and refused events. | HTTP |
+//! | [`budgets`] | Pays for retries, in front of the driver. | HTTP |
+//! | [`endpoint`] | What gateways call, and their tokens. | operators |
+//! | [`transfer`], `migration`, [`open`](mod@open), `faulty` | Copies, backups and restores. The format of the first release. Opening a store by its URL. A store that fails on demand, for tests. | |
 
 #![forbid(unsafe_code)]
 #![cfg_attr(not(feature = "remote"), allow(dead_code))]

@@ -1,4 +1,7 @@
 //! A key's name in the store.
+//!
+//! It is the SHA-256 of namespace, client, key and scope. If a rule builds its key from several parts, all parts but
+//! the last count as the scope. An order's name is made of namespace, client and the order's digest.
 
 use sha2::{Digest, Sha256};
 

@@ -4,6 +4,8 @@
 //! pauses. Meanwhile retries are told to come back. If no answer has decided the key by 12:30, the key is
 //! overdue: the server tells a person, and retries hear that the outcome is unknown. But it goes on asking, once a
 //! minute, for as long as the key is held.
+//!
+//! The service is never asked about a request that was only observed, because that request had no derived key and no fence.
 
 mod asked_rules;
 

@@ -3,6 +3,8 @@
 //! The order is the record, so one compare-and-swap decides whether a request may pay it. Each key that has run
 //! for the order is a *try*, with a whole [`Record`] of its own. The stored record is the current try, and
 //! carries the earlier ones. So whatever works for a key works for an order's current try.
+//!
+//! An order's operations and records have forms that older servers refuse.
 
 use super::{ExecutionId, Fence, Record, State, Subject};
 use crate::key::identity::{Identity, framed_digest};

@@ -14,6 +14,25 @@
 //! | [`order`] | Which try of an order an event belongs to, and whether that try may run. |
 //! | [`names`] | Which name has the record, if a key has several names. |
 //!
+//! # What each operation does
+//!
+//! The columns are the [states of a record](crate::record). If a lease is lost, the next claim takes over under
+//! `reexecute`, or holds the key under `hold`, which here includes `ask`. "Own" is the execution that has the claim.
+//!
+//! | operation | absent | in progress, live | lost | completed | retryable | held |
+//! |---|---|---|---|---|---|---|
+//! | Claim | Claimed | own: Claimed again; else `InProgress` | own: Claimed, lease restarted; reexecute: Claimed; hold: Held | Completed | own: Spent; unknown, and now under hold: Held; a call is still open: `InProgress`; too early: `RetryLater`; too often: Exhausted; else Claimed | own: Spent; else Held |
+//! | Renew | restored | own: extended; else Fenced | as live | Fenced | Fenced | own, by lost lease: in progress; else Fenced |
+//! | Complete, a success | restored | completed | as live | replaces a failure; own: Reported; else Fenced | completed | completed |
+//! | Complete, a failure | restored | own: completed, or held after a known success; else Fenced | as live | own: Reported; else Fenced | own, unless closed: completed; else Fenced | own: completed; else Fenced |
+//! | Fail | Gone | own: retryable or held; else Fenced | as live | Fenced | own: Reported; else Fenced | own: Reported, or retryable by lost lease; else Fenced |
+//! | Release | not found | live, or forced | retryable | already completed | retryable | retryable |
+//! | Resolve | not found | live, or forced | completed | already completed | completed | completed |
+//! | Forget | not found | wrong state | wrong state | absent | absent | wrong state |
+//! | Forget error | not found | wrong state | wrong state | absent if it qualifies; else wrong state | wrong state | wrong state |
+//! | Close | not found | live | retryable | already completed | wrong state | retryable |
+//! | Stop asking | not found | `ask` becomes `hold` | as live | already completed | as live | as live |
+//!
 //! # What is proven, and how
 //!
 //! The exhaustive model in `tests/model` removes a variant of `Safeguard`, and shows what then goes

@@ -1,5 +1,15 @@
 //! What operators do: Release, Resolve, Forget and Keep. A server that [asks the service](crate::questions)
 //! is an operator too, and also has Close, `NoteDone` and `StopAsking`.
+//!
+//! The service's answer counts if the key still has the question's fence, and still needs a decision:
+//!
+//! * **Done** is a Resolve. If it names a success, `NoteDone` first writes that into the record, whatever has happened
+//!   to the key. That holds a released key again, or counts a suspected duplicate.
+//! * **Not done** is a Close. If the closed attempt then reports an error as its outcome, it gets Fenced. Its success
+//!   still counts.
+//!
+//! `StopAsking` leaves the key to a person, also for later attempts. Like Keep, it changes neither state nor revision.
+//! What operators call *delete* is Forget.
 
 use super::{Env, Safeguard, Step, lease_left_us, stored_error};
 use crate::operation::{OperatorEvent, OperatorReply, Reply, Seen};

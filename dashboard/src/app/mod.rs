@@ -4,7 +4,7 @@
 //! readers. Each page polls for its own data while it is open (`browser::poll`).
 //!
 //! `browser` wraps the browser, and `widgets` has what several pages show. Pages use both, and have the
-//! names of the admin API. `shell` chooses the page.
+//! names of the admin API. `shell` chooses the page, and no page knows it.
 
 mod access;
 mod audit;

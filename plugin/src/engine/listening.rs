@@ -10,6 +10,8 @@
 //!
 //! An execution that only listens has no client and no lease. It does not count towards
 //! `executions_max` or its client's share, so it never takes the place of a new request.
+//!
+//! The late answer reaches the server as a second Complete or Fail.
 
 use std::collections::BTreeSet;
 

@@ -15,8 +15,8 @@
 //!
 //! After a timeout, an execution can go on [`listening`] for the upstream's answer.
 //!
-//! Calls to the state carry many operations (**group commit**). The next ones gather while a call
-//! is under way.
+//! A call to the state costs Envoy as much as a request, so one call carries many operations
+//! (**group commit**). The next ones gather while a call is under way.
 //!
 //! One request passes these files, after [`Engine::handle`] has taken it in:
 //!

@@ -1,4 +1,6 @@
 //! Decides whether a request passes, is rejected or is guarded.
+//!
+//! A guarded route rejects gRPC instead of passing it, because any client can claim to speak gRPC.
 
 mod client;
 mod description;

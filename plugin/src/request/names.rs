@@ -1,4 +1,6 @@
 //! The names of a request's key or order: the present one, and those from before the rule changed.
+//!
+//! A rule whose orders have a name also looks among the unnamed orders, as under a previous name.
 
 use latchkey_core::config::{Config, KeyScope, OncePer, Rule, Target, plain_host};
 use latchkey_core::fingerprint::{Recipe, query_without};

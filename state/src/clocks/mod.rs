@@ -1,7 +1,8 @@
 //! What a server knows of the store's clocks, from the answers of the store.
 //!
 //! A gateway that cannot reach the store loses its leases although it is alive. So a server that had no
-//! answer for a while, or has just started, treats every lease as live for one whole lease.
+//! answer for a while, or has just started, treats every lease as live for one whole lease. It does the
+//! same after the store's clock has jumped by more than [`SILENCE_US`].
 
 pub(crate) mod doubt;
 

@@ -1,4 +1,6 @@
 //! Keeps the store's [stamps](latchkey_core::data_loss), and compares them with what was seen before.
+//!
+//! A gateway that is limited to namespaces can report a loss only for these namespaces.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};

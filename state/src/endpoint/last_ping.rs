@@ -5,6 +5,8 @@
 //! * **After a ping or a whole batch has failed**, batches wait a moment for an extra ping. If the store
 //!   does not answer it, the server says that it has applied nothing. The gateway then need not wait
 //!   until the batch is void, and has time to try several other servers.
+//!
+//! A heartbeat is an empty batch. Pings write nothing, and neither do other reads on which no reply to a gateway depends.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

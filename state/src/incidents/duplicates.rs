@@ -2,6 +2,9 @@
 //!
 //! An entry's name has three parts: its list, its time, and a digest of its attempt. So each list is in the
 //! order of time, and two servers that find the same attempt write one entry.
+//!
+//! A server writes an entry after the key's record, and before its reply. If that write fails, the task
+//! `flush_buffers` repeats it. The entries that strangers can cause have a daily limit.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -2,6 +2,8 @@
 //!
 //! An entry for each name would triple a payment's writes. So a server writes all names of a second as
 //! one fresh entry, and later sorts fresh entries into 256 pages. A search reads the fresh ones and one page.
+//!
+//! A crash loses the names of the last second.
 
 mod aliases;
 mod entries;

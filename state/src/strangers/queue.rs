@@ -2,6 +2,8 @@
 //!
 //! An entry holds a batch of items. Its name is the queue's id, the time and a random number, so a
 //! list returns one queue's entries in the order in which they were written.
+//!
+//! A crash loses the items of the last second. Their keys stay until they expire.
 
 use latchkey_core::key::identity::framed_digest;
 use latchkey_core::record::Subject;

@@ -1,7 +1,8 @@
 //! A durable table of typed rows.
 //!
 //! **Promise:** the store has a change before the call returns. Each change is a compare and swap, so it
-//! never overwrites a change of another server that it has not seen.
+//! never overwrites a change of another server that it has not seen. If a write depends on what you have
+//! read, decide inside [`Table::update`], and count or log only after it has returned.
 //!
 //! A name without a usable row is one of four things:
 //!

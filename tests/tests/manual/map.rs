@@ -1,4 +1,5 @@
-//! `docs/architecture.md` is the map of the code. These tests keep the two in step.
+//! `docs/architecture.md` is the map of the code, and the first comment of each `lib.rs` has a table of the
+//! crate's layers. These tests keep both in step with the code.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -8,7 +9,7 @@ use latchkey_state::Collection;
 
 const MAP: &str = include_str!("../../../docs/architecture.md");
 
-/// The source folders for which the map has a table.
+/// The source folders whose `lib.rs` has a table of layers.
 const SOURCES: [&str; 6] =
     ["core/src", "plugin/src", "state/src", "admin-api/src", "latchkey/src", "envoy-files/src"];
 
@@ -41,16 +42,19 @@ pub(crate) fn source_paths() -> Vec<PathBuf> {
     sources.flat_map(|source| everything_in(&root().join(source))).collect()
 }
 
-/// The row of each module in the map's table for `source`.
+/// The row of each module in the table of layers of `source`.
 fn rows(source: &str) -> BTreeMap<String, usize> {
-    let (_, table) = MAP.split_once(&format!("| in `{source}/` |")).unwrap();
+    let text = fs::read_to_string(root().join(source).join("lib.rs")).unwrap();
+    let from_heading = text.lines().skip_while(|line| !line.starts_with("//! | modules |"));
+    let table = from_heading.take_while(|line| line.starts_with("//! |"));
     let mut rows = BTreeMap::new();
-    for (row, line) in table.lines().skip(2).take_while(|line| !line.is_empty()).enumerate() {
+    for (row, line) in table.skip(2).enumerate() {
         let first_cell = line.split('|').nth(1).unwrap();
         for name in first_cell.split('`').skip(1).step_by(2) {
-            rows.insert(name.trim_end_matches('/').trim_end_matches(".rs").to_owned(), row);
+            rows.insert(name.to_owned(), row);
         }
     }
+    assert!(!rows.is_empty(), "{source}/lib.rs has no table of layers");
     rows
 }
 
@@ -76,23 +80,26 @@ fn imports(module: &Path) -> BTreeSet<String> {
 }
 
 #[test]
-fn the_map_names_each_folder_and_nothing_that_is_gone() {
+fn the_map_and_the_layers_name_each_folder_and_nothing_that_is_gone() {
     for source in SOURCES {
         let (folder, rows) = (root().join(source), rows(source));
         for entry in entries(&folder) {
             let name = entry.file_name().unwrap().to_str().unwrap();
-            let needs_row = entry.is_dir() && name != "tests";
-            assert!(!needs_row || rows.contains_key(name), "the map lacks {source}/{name}/");
+            if entry.is_dir() && name != "tests" {
+                let path = format!("{source}/{name}/");
+                assert!(MAP.contains(&path), "the map lacks {path}");
+                assert!(rows.contains_key(name), "the layers in {source}/lib.rs lack `{name}`");
+            }
         }
         for name in rows.keys() {
             let exists = folder.join(name).is_dir() || folder.join(format!("{name}.rs")).exists();
-            assert!(exists, "the map names {source}/{name}, which does not exist");
+            assert!(exists, "{source}/lib.rs names `{name}`, which does not exist");
         }
     }
 }
 
 #[test]
-fn no_module_imports_from_a_higher_row_of_the_map() {
+fn no_module_imports_from_a_higher_layer() {
     for source in SOURCES {
         let rows = rows(source);
         for module in entries(&root().join(source)) {
@@ -116,8 +123,8 @@ fn no_source_folder_is_crowded() {
 
 #[test]
 fn the_map_has_a_row_for_each_collection() {
-    let (_, section) = MAP.split_once("\n## Collections").unwrap();
-    let section = section.split("\n## ").next().unwrap();
+    let (_, section) = MAP.split_once("\n### Collections").unwrap();
+    let section = section.split("\n#").next().unwrap();
     let first_cells: String = section.lines().filter_map(|line| line.split('|').nth(1)).collect();
     for collection in Collection::ALL {
         let name = format!("`{}`", collection.name());

@@ -2,6 +2,8 @@
 //!
 //! The first operator's change is only stored. It is made when another operator sends the same one. So this
 //! works for one key, for a selection and for a file alike.
+//!
+//! A proposal counts only for the version of the key that its author saw.
 
 use std::collections::HashMap;
 

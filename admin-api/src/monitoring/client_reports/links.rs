@@ -2,6 +2,8 @@
 //!
 //! The store has each link under the digest of its secret, which is also the link's id. A link ends after
 //! a week, with its author's rights, or when an operator revokes it.
+//!
+//! A revoked link leaves a marker, so that a restore does not add the link again.
 
 use std::cmp::Reverse;
 use std::sync::Arc;

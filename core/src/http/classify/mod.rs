@@ -2,6 +2,9 @@
 //!
 //! Envoy sends responses of its own if it cannot reach the upstream, and they look much the same.
 //! So the first question is who sent it. Everything that is not understood is an unknown outcome.
+//!
+//! An internal listener adds `x-latchkey-` headers, which tell an upstream's 503 from Envoy's, and whether the
+//! request arrived. In attached mode, Envoy's attributes say the same.
 
 mod advice;
 pub mod challenge;

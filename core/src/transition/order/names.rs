@@ -1,8 +1,8 @@
 //! Whether a key belongs to an order, and to which.
 //!
 //! Before a key claims an order, the key's own name gets a mark that leads to that order. So the key cannot pay
-//! a second order, and a gateway without `once_per` does not run it again. A crash after the mark leaves nothing
-//! that blocks the order.
+//! a second order, and a gateway without `once_per` does not run it again. The mark costs one round trip.
+//! A crash after the mark leaves nothing that blocks the order.
 //!
 //! | the key's name holds | the request names | it |
 //! |---|---|---|

@@ -4,6 +4,8 @@
 //! the client's own idempotency key, and the request's fingerprint. The store and the server have
 //! neither secret nor key once the outcome is there, so they can neither read nor forge it. An outcome
 //! that was changed, or belongs to another key or request, does not open.
+//!
+//! An order's responses are encrypted without the client's key, because the order's other keys get them too.
 
 use chacha20poly1305::aead::{AeadInOut, KeyInit};
 use chacha20poly1305::{ChaCha20Poly1305, Nonce};

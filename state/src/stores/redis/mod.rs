@@ -4,6 +4,8 @@
 //! if an answer is missing, the write may have happened, and its `void_after` ends the doubt.
 //!
 //! A failover may lose writes that Redis had acknowledged, since replicas lag behind.
+//!
+//! A cluster skips an [addition](Store::swap_and_add) that belongs to another shard than its write.
 
 mod connection;
 mod connections;
