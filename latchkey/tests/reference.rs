@@ -189,16 +189,10 @@ fn the_manual_has_every_setting() {
 }
 
 #[test]
-fn the_manual_has_every_environment_variable() {
+fn the_manual_has_every_variable_that_is_no_setting() {
     let mut rows = Vec::new();
     for (name, meaning) in OTHER_VARIABLES {
         rows.push(format!("| `LATCHKEY_{name}` | {meaning} |\n"));
-    }
-    for Row { name, .. } in SETTINGS {
-        let variable = name.to_uppercase();
-        rows.push(format!(
-            "| `LATCHKEY_{variable}` | The setting [`{name}`](settings.md#{name}). |\n"
-        ));
     }
     let table = format!("| variable | meaning |\n|---|---|\n{}", rows.concat());
     assert_generated("environment.md", "OTHER_VARIABLES", &table);
