@@ -834,9 +834,9 @@ groups:
         the service, and repair it. Do not disable the budget while the service is down: the
         retries would keep it down. If the service is healthy, wait until the budget has let all
         waiting retries through. Raise `ratio` if the service can handle more.
-      runbook: docs/filter.md#retry-budgets
+      runbook: docs/rules.md#retry-budgets
       runbook_url: >-
-        {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/filter.md#retry-budgets
+        {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/rules.md#retry-budgets
         {{- else }}{{ $externalURL }}{{ tableLink "ALERTS{alertname='LatchkeyRetriesOverBudget'}" }}{{ end }}
   # 1 in 5, and 0.1 a second, so that a few at night do not count. Conflicts come from clients that
   # retry before they get the response. They are rare if the timeouts fit.
@@ -862,9 +862,9 @@ groups:
         timeout. If the service is slow, repair it. Otherwise find the client on the dashboard's
         Rejections page, or with `latchkey stats --by client`. If requests are always slow, set
         `on_conflict: wait`: clients then get the response instead of 409.
-      runbook: docs/filter.md#duplicates-that-wait
+      runbook: docs/rules.md#duplicates-that-wait
       runbook_url: >-
-        {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/filter.md#duplicates-that-wait
+        {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/rules.md#duplicates-that-wait
         {{- else }}{{ $externalURL }}{{ tableLink "ALERTS{alertname='LatchkeyConflictRateHigh'}" }}{{ end }}
   # Workers call every 10 s even without requests. Servers count them for a minute.
   - alert: LatchkeyGatewaysSilent
