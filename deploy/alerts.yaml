@@ -564,9 +564,9 @@ groups:
         store's error. If the disk is full, add space. Otherwise check the store's latency, its disk
         (SQLite flushes with every transaction) or the duration of its commands (Redis). More
         servers help only if the store is healthy and the servers are busy.
-      runbook: docs/server.md#limits-that-cannot-be-set
+      runbook: docs/limits.md#the-server
       runbook_url: >-
-        {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/server.md#limits-that-cannot-be-set
+        {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/limits.md#the-server
         {{- else }}{{ $externalURL }}{{ tableLink "ALERTS{alertname='LatchkeyBatchesUnavailable'}" }}{{ end }}
   # Any for 10 minutes: correctly configured gateways never cause this. Rotating tokens and upgrades
   # take less time.
@@ -637,9 +637,9 @@ groups:
         gateways for one server, or a client opens connections and does not close them. What to do:
         add a server to the gateways' cluster. At the limit, further gateways wait, and their
         clients get 503.
-      runbook: docs/server.md#limits-that-cannot-be-set
+      runbook: docs/limits.md#the-server
       runbook_url: >-
-        {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/server.md#limits-that-cannot-be-set
+        {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/limits.md#the-server
         {{- else }}{{ $externalURL }}{{ tableLink "ALERTS{alertname='LatchkeyConnectionsNearLimit'}" }}{{ end }}
 
 # The gateways, from Envoy's statistics.
