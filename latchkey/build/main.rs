@@ -4,6 +4,7 @@
 //! <https://doc.rust-lang.org/cargo/reference/unstable.html#artifact-dependencies>
 
 mod dashboard;
+mod filter;
 mod wasm;
 
 use std::path::{Path, PathBuf};
@@ -50,6 +51,7 @@ fn embed() -> Result<()> {
         }
         Ok(module.file(target))
     };
-    fs::copy(build(&wasm::FILTER)?, out.join("filter.wasm"))?;
+    let linked = fs::read(build(&wasm::FILTER)?)?;
+    fs::write(out.join("filter.wasm"), filter::with_indirect_calls(&linked)?)?;
     dashboard::write(&build(&wasm::DASHBOARD)?, &workspace.join("dashboard/static"), &out)
 }

@@ -1,7 +1,7 @@
 //! Building what the demo and the end-to-end tests run.
 
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
 use crate::command::{target, workspace};
@@ -9,6 +9,8 @@ use crate::{Failure, Outcome, fail, progress, version, wasm};
 
 /// The folder in `target` with the programs that the tests run.
 const TESTED: &str = "tested";
+
+const FILTER_FILE: &str = "latchkey_plugin.wasm";
 
 /// How the native binaries are built. The filter is always optimised.
 #[derive(Clone, Copy)]
@@ -96,7 +98,26 @@ fn build(profile: Profile, version: Option<&str>) -> Outcome<Built> {
         command.envs(version.map(|it| (version::VARIABLE, it)));
     }
     progress::build_together(builds)?;
-    Ok(Built { binaries: target.join(folder), filter: wasm::FILTER.file(&target) })
+    let binaries = target.join(folder);
+    Ok(Built { filter: unpack_filter(&binaries)?, binaries })
+}
+
+/// The program's build finishes the filter. This writes it next to the program, so tests run what users get.
+fn unpack_filter(binaries: &Path) -> Outcome<PathBuf> {
+    let (folder, filter) =
+        (binaries.join(format!("filter-{}", std::process::id())), binaries.join(FILTER_FILE));
+    let unwritable = |error| fail!("cannot write to {}: {error}", binaries.display());
+    fs::create_dir_all(&folder).map_err(unwritable)?;
+    let mut print = Command::new(binaries.join("latchkey"));
+    let printed = print.env_clear().args(["envoy-config", "--files"]).arg(&folder).output();
+    let printed = printed.map_err(|error| fail!("cannot run the server's program: {error}"))?;
+    if !printed.status.success() {
+        return Err(fail!("cannot get the filter: {}", String::from_utf8_lossy(&printed.stderr)));
+    }
+    // In one step, because an Envoy may be reading the old file.
+    fs::rename(folder.join(FILTER_FILE), &filter).map_err(unwritable)?;
+    fs::remove_dir_all(&folder).map_err(unwritable)?;
+    Ok(filter)
 }
 
 // === impl Profile ===
@@ -115,18 +136,18 @@ impl Profile {
 // === impl Built ===
 
 impl Built {
-    /// Links the programs into a folder of their own, where another build does not replace them.
+    /// Links the programs and the filter into a folder of their own, where another build does not replace them.
     pub(crate) fn set_aside(self) -> Outcome<Self> {
         let binaries = target()?.join(TESTED);
-        let link = |program| {
-            let _missing = fs::remove_file(binaries.join(program));
-            fs::hard_link(self.binaries.join(program), binaries.join(program))
+        let link = |file| {
+            let _missing = fs::remove_file(binaries.join(file));
+            fs::hard_link(self.binaries.join(file), binaries.join(file))
         };
         let programs = ["latchkey", "latchkey-bench", "latchkey-demo", "latchkey-dist", "payments"];
-        let linked =
-            fs::create_dir_all(&binaries).and_then(|()| programs.into_iter().try_for_each(link));
+        let mut files = programs.into_iter().chain([FILTER_FILE]);
+        let linked = fs::create_dir_all(&binaries).and_then(|()| files.try_for_each(link));
         linked.map_err(|error| fail!("cannot write to {}: {error}", binaries.display()))?;
-        Ok(Self { binaries, ..self })
+        Ok(Self { filter: binaries.join(FILTER_FILE), binaries })
     }
 
     /// Tells `command` where everything is.

@@ -20,6 +20,7 @@ mod test;
 mod tools;
 mod version;
 #[path = "../../latchkey/build/wasm.rs"]
+#[expect(dead_code, reason = "only the server's build reads the built files")]
 mod wasm;
 
 use std::process::ExitCode;
@@ -56,7 +57,7 @@ Latchkey's commands
                     [--workers N] [--tls] [--http] [--labels]
         Measures requests through Envoy alone and through Latchkey, and prints tables of medians.
         --compare  also another proxy that knows idempotency keys, at several sizes of load
-        --against  also another build of Latchkey, which is then the base of the last ratios
+        --against  also another build of Latchkey; repeat it for more. A single one is the base of the last ratios
         --http     also with state.stream: false
         --labels   also with a label on each key
   cargo xtask bench outage|hostile|network|questions|scale|snapshot|start|store|strangers|stuck [--help]

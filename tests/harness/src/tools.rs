@@ -33,13 +33,8 @@ impl Tools {
     /// When one is missing; the error says how to get it.
     pub fn find() -> anyhow::Result<Self> {
         let binaries = binaries()?;
-        let filter = variable("LATCHKEY_FILTER").map_or_else(
-            || {
-                let target = binaries.parent().context("the binaries are in no target folder")?;
-                Ok::<_, anyhow::Error>(target.join("wasm32-wasip1/wasm/latchkey_plugin.wasm"))
-            },
-            Ok,
-        )?;
+        let filter =
+            variable("LATCHKEY_FILTER").unwrap_or_else(|| binaries.join("latchkey_plugin.wasm"));
         Ok(Self {
             envoy: external("LATCHKEY_ENVOY", &["envoy"])?,
             filter: existing(filter, "the filter")?,

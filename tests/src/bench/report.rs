@@ -1,5 +1,6 @@
 //! The tables.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 
@@ -78,7 +79,7 @@ impl fmt::Display for Report {
         }
         writeln!(
             f,
-            "\nCPU time in µs and state calls are per request. Bare is Envoy alone. The base is the other build, or else this one with its defaults.\n\
+            "\nCPU time in µs and state calls are per request. Bare is Envoy alone. The base is the other build if there is exactly one, or else this one with its defaults.\n\
              The brackets after a ratio show how much it varies: its median lies there with a confidence of 95 %."
         )
     }
@@ -134,7 +135,9 @@ impl Row {
             Ratio::of(alike.iter().filter_map(in_round).collect())
         };
         let to_bare = |value| ratio(&|it| it.case.proxy == Proxy::Bare, value).median;
-        let build = samples.iter().find_map(|it| it.deployment.build);
+        let other_builds: BTreeSet<_> =
+            samples.iter().filter_map(|it| it.deployment.build).collect();
+        let build = other_builds.first().copied().filter(|_| other_builds.len() == 1);
         let labels = one.deployment.labels && build.is_some();
         let base = (
             Deployment {
@@ -179,7 +182,11 @@ impl Row {
             StoreKind::Redis => "Redis",
             StoreKind::Postgres => "Postgres",
         };
-        let build = if self.deployment.build.is_some() { ", other build" } else { "" };
+        let build = self
+            .deployment
+            .build
+            .map(|folder| format!(", {}", folder.display()))
+            .unwrap_or_default();
         let tls = if self.deployment.tls { ", TLS" } else { "" };
         let http = if self.deployment.http { ", HTTP" } else { "" };
         let labels = if self.deployment.labels { ", labels" } else { "" };

@@ -49,15 +49,16 @@ struct Cost {
     #[arg(long)]
     compare: bool,
     /// Also measures another build: a folder with its `latchkey`, its `latchkey_plugin.wasm` or both.
+    /// Repeat it for more builds.
     #[arg(long, value_name = "FOLDER")]
-    against: Option<PathBuf>,
+    against: Vec<PathBuf>,
     /// Also measures with mutual TLS between gateways and server.
     #[arg(long)]
     tls: bool,
     /// Also measures with `state.stream: false`.
     #[arg(long, alias = "stream")]
     http: bool,
-    /// Also measures with a label on each key, in both builds.
+    /// Also measures with a label on each key, in all builds.
     #[arg(long)]
     labels: bool,
     /// Also measures with `once_per`, and an order for each key.
@@ -234,7 +235,7 @@ async fn measure(cost: Cost) -> anyhow::Result<ExitCode> {
     let sizes = body.iter().flat_map(|body| connections.iter().map(|it| size(*it, *body)));
     let plan = Plan { rounds, duration: seconds, sizes: sizes.collect(), peer: compare, workers };
     // Needed until the program ends.
-    let build = against.map(|folder| &*folder.leak() as &Path);
+    let builds: Vec<&Path> = against.into_iter().map(|folder| &*folder.leak()).collect();
     let mut deployments = Vec::new();
     for store in store {
         let usual = Deployment {
@@ -245,15 +246,20 @@ async fn measure(cost: Cost) -> anyhow::Result<ExitCode> {
             labels: false,
             once_per: false,
         };
-        for deployment in [
-            usual,
-            Deployment { build, ..usual },
+        let mut wanted = vec![usual];
+        wanted.extend(builds.iter().map(|build| Deployment { build: Some(build), ..usual }));
+        wanted.extend([
             Deployment { tls, ..usual },
             Deployment { http, ..usual },
             Deployment { labels, ..usual },
-            Deployment { labels, build, ..usual },
-            Deployment { once_per, ..usual },
-        ] {
+        ]);
+        wanted.extend(builds.iter().map(|build| Deployment {
+            build: Some(build),
+            labels,
+            ..usual
+        }));
+        wanted.push(Deployment { once_per, ..usual });
+        for deployment in wanted {
             if !deployments.contains(&deployment) {
                 deployments.push(deployment);
             }

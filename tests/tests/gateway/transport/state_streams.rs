@@ -231,3 +231,46 @@ async fn one_workers_stream_makes_room_for_the_calls_of_another() {
     })
     .await;
 }
+
+/// One worker has a stream. The other has had no payment, so its heartbeats use HTTP.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_error_of_one_workers_call_leaves_the_stream_of_another_open() {
+    const ERRORS: &str = r#"- name: errors
+  typed_config:
+    "@type": type.googleapis.com/envoy.extensions.filters.http.lua.v3.Lua
+    default_source_code:
+      inline_string: |
+        function envoy_on_request(request)
+          if request:headers():get(":path"):find("^/state/") and io.open("SWITCH") then
+            request:respond({ [":status"] = "500" }, "")
+          end
+        end"#;
+    const REASON: &str = "low circuit breakers";
+    let folder = tempfile::tempdir().unwrap();
+    let switch = folder.path().join("switch");
+    let change = |setup: &mut Setup| {
+        behind_a_proxy(setup, SERVICE)?;
+        setup.workers = 2;
+        let errors = ERRORS.replace("SWITCH", &switch.display().to_string());
+        setup.inner.insert_before("- name: proxy_router", &errors)
+    };
+    Stage::prove_with(Options::on(StoreKind::Sqlite), change, async |stage| {
+        let statistic = async |name| stage.first_gateway().statistic(name).await;
+        let grows = async |name| {
+            let before = statistic(name).await?;
+            until(name, async || Ok((statistic(name).await? > before).then_some(()))).await
+        };
+        proxy_has_started(stage).await?;
+        check_status(&pay("/direct", "only").send(stage.gateway()).await?, 201)?;
+        let logged_before = logged(stage, REASON)?;
+        std::fs::write(&switch, "")?;
+        grows("http.proxy.downstream_rq_5xx").await?;
+        // A worker decides about its streams in a tick, and sends its pings in a tick too.
+        for _ in 0..2 {
+            grows("cluster.proxy.upstream_cx_tx_bytes_total").await?;
+        }
+        ensure!(logged(stage, REASON)? == logged_before, "the other worker has ended its stream");
+        Ok(())
+    })
+    .await;
+}
