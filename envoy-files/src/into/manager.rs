@@ -88,7 +88,7 @@ pub(super) fn plan(
     let config = rules.config()?;
     limits::plan(target, &config, &reaches, plan);
     replies::plan(target, plan);
-    header::plan(target, plan);
+    header::plan(target, request, plan);
     let is_attached = modes.iter().all(|it| *it == Mode::Attached);
     let carriers = listener.as_ref().map(|it| it.carriers.clone()).unwrap_or_default();
     filter::place(target, &rules, request, is_attached, &carriers, plan)?;
@@ -144,7 +144,7 @@ fn keep(
         target.listener()
     ));
     plan.has_other_filters = true;
-    header::plan(target, plan);
+    header::plan(target, request, plan);
     let rules = rules::changed(&target.rules, &changes)?;
     match target.guard {
         Some(guard) => filter::update(guard, &rules, request, plan),

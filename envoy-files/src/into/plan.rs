@@ -88,6 +88,10 @@ impl Plan {
         }
     }
 
+    pub(super) const fn has_several_listeners(&self) -> bool {
+        !self.other_way_out.is_empty()
+    }
+
     pub(super) fn explain(&mut self, reason: String) {
         if !self.reasons.contains(&reason) {
             self.reasons.push(reason);

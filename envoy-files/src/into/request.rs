@@ -19,6 +19,8 @@ pub struct IntoRequest {
     pub observe: bool,
     /// Whether all rules execute attached.
     pub attached: bool,
+    /// The name of a proxy in front of Envoy that overwrites the header that names clients.
+    pub client_header_set_by: Option<String>,
     /// The only listener to change. Without it, all listeners that the rules' requests can reach.
     pub listener: Option<String>,
     /// The state endpoint of `latchkey serve`. Without it, an existing cluster stays, and a new

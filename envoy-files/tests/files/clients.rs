@@ -194,6 +194,48 @@ fn a_header_that_no_filter_can_set_is_an_error() {
     }
 }
 
+fn set_by(proxy: &str, listener: Option<&str>) -> IntoRequest {
+    let (client_header_set_by, listener) = (Some(proxy.to_owned()), listener.map(str::to_owned));
+    IntoRequest { client_header_set_by, listener, ..with_rules(BY_HEADER) }
+}
+
+#[test]
+fn a_declared_proxy_in_front_may_name_clients_in_one_header() {
+    let mut old = envoy();
+    old.filters(0).remove(0);
+    assert!(refusal(&old, BY_HEADER).instead.contains("--client-header-set-by"));
+
+    let new = fitted(&old, &set_by("nginx", None));
+    assert_eq!(new.ids(), ["client-unproven"]);
+    assert!(run(&new, &with_rules(BY_HEADER)).is_ok());
+    assert!(run(&new, &with_rules(&BY_HEADER.replace("x-user", "x-other"))).is_err());
+}
+
+#[test]
+fn envoy_does_not_remove_the_header_of_a_declared_proxy() {
+    let old = with_open_route(api_keys("a", "alice"), &json!({ "prefix": "/" }));
+    let new = fitted(&old, &set_by("nginx", None));
+    assert!(!new.0.to_string().contains("early_header_mutation"));
+}
+
+#[test]
+fn a_proxy_is_declared_for_one_listener_at_a_time() {
+    let unrelated = script("function envoy_on_response(h) end");
+    let old = two_listeners(unrelated.clone(), unrelated);
+    let Err(IntoError::Refused(refusals)) = run(&old, &set_by("nginx", None)) else {
+        panic!("accepted")
+    };
+    assert!(refusals.all().iter().all(|it| it.instead.contains("--listener")));
+
+    let half = run(&old, &set_by("nginx", Some("edge"))).unwrap();
+    let half = Bootstrap(serde_json::from_str(&half.text).unwrap());
+    assert!(run(&half, &set_by("nginx", Some("partners"))).is_ok());
+    let Err(IntoError::Refused(refusals)) = run(&half, &set_by("haproxy", Some("partners"))) else {
+        panic!("accepted")
+    };
+    assert_eq!(ids(&refusals), ["clients-collide"]);
+}
+
 #[test]
 fn a_path_that_needs_no_token_gets_the_missing_rule_as_advice() {
     let mut old = behind(issuer("login"));

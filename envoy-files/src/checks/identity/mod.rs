@@ -1,13 +1,16 @@
 //! Whether clients can choose their own name.
 //!
-//! A header is safe if a filter before Latchkey sets or verifies it.
+//! A header is safe if a filter before Latchkey sets or verifies it, or if a declared proxy overwrites it.
 
 mod opaque;
+mod proxy;
 mod sources;
 mod spellings;
 
 use latchkey_core::config::{ClientName, PathMatch, Rule};
 
+use self::proxy::DECLARE_PROXY;
+pub(crate) use self::proxy::{SET_BY, proxy_that_sets};
 pub(super) use self::sources::Sources;
 pub(crate) use self::sources::{DECLARE, SAME_CLIENTS};
 pub(crate) use self::spellings::{EARLY, should_remove};
@@ -98,6 +101,9 @@ fn public_keys(case: &Case<'_>, found: &mut Findings) {
 }
 
 fn header(case: &Case<'_>, rule: &Rule, name: &str, found: &mut Findings) {
+    if let Some(proxy) = proxy_that_sets(case.guard.manager, name) {
+        return proxy::remind(case, name, proxy, found);
+    }
     let proof = header_proof(case, name, rule, |_| true);
     if proof != Proof::None {
         spellings::check(case, rule, name, found);
@@ -126,7 +132,7 @@ fn header(case: &Case<'_>, rule: &Rule, name: &str, found: &mut Findings) {
         let what = format!(
             "`{name}` names the clients of the rule `{rule}`, and no filter before Latchkey sets it"
         );
-        found.add(Lint::ClientForgeable, place, what, instead);
+        found.add(Lint::ClientForgeable, place, what, format!("{instead}. {DECLARE_PROXY}"));
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use latchkey_core::config::{ClientName, Rule, RuleMode};
 
-use super::{CERTIFICATE_HEADER, jwt_proves};
+use super::{CERTIFICATE_HEADER, jwt_proves, proxy_that_sets};
 use crate::checks::{Case, Findings, Lint};
 use crate::finding::Place;
 use crate::node::Node;
@@ -128,7 +128,8 @@ fn source<'a>(case: &Case<'a>, rule: &Rule, routes: &[Route<'a>]) -> Option<Sour
         }
         // A whole token cannot be mistaken for one of another issuer.
         ClientName::Header(name) if name == "authorization" => None,
-        ClientName::Header(name) => issuers(&|it| jwt_proves(it, name))
+        ClientName::Header(name) => of_proxy(case, name)
+            .or_else(|| issuers(&|it| jwt_proves(it, name)))
             .or_else(|| filters().rev().find_map(|it| of_filter(case, it, name))),
     }
 }
@@ -146,6 +147,11 @@ fn of_providers(providers: &[(&str, Node<'_>)]) -> Option<Source> {
         marks.extend(provider.get("issuer").or(keys).map(|it| it.value().to_string()));
     }
     (!marks.is_empty()).then_some(Source { label, marks, names: None })
+}
+
+fn of_proxy(case: &Case<'_>, header: &str) -> Option<Source> {
+    let label = format!("the proxy `{}`", proxy_that_sets(case.guard.manager, header)?);
+    Some(Source { marks: BTreeSet::from([label.clone()]), label, names: None })
 }
 
 fn of_certificates(chain: &Node<'_>) -> Option<Source> {

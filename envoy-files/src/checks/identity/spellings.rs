@@ -4,7 +4,7 @@
 
 use latchkey_core::config::Rule;
 
-use super::{Proof, jwt_proves, opaque, proof};
+use super::{Proof, jwt_proves, opaque, proof, proxy_that_sets};
 use crate::checks::{Case, Findings, Lint};
 use crate::node::Node;
 use crate::read::{
@@ -51,6 +51,7 @@ pub(crate) fn should_remove<'a>(
     let mut configs = filters.iter().filter(|it| it.kind == "ExtAuthz").filter_map(Filter::config);
     let fails_open = configs.any(|it| it.is_true("failure_mode_allow"));
     can_remove(filters, header)
+        && proxy_that_sets(manager, header).is_none()
         && !is_removed_early(manager, header)
         && (fails_open || !open_routes(gateway, manager, filters, rule, header).is_empty())
 }

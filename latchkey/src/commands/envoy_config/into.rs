@@ -27,8 +27,17 @@ const DIFF_TIMEOUT: Duration = Duration::from_secs(5);
 const NEW_RULES: [&str; 4] = ["path", "config", "once_per", "label"];
 
 /// The other flags that need a filter to stay.
-const SETTINGS: [&str; 8] =
-    ["observe", "attached", "state", "state_tls", "filter", "files", "remove_path", "remove_rule"];
+const SETTINGS: [&str; 9] = [
+    "client_header_set_by",
+    "observe",
+    "attached",
+    "state",
+    "state_tls",
+    "filter",
+    "files",
+    "remove_path",
+    "remove_rule",
+];
 
 /// One of the user's files.
 struct UsersFile {
@@ -56,7 +65,7 @@ pub(super) struct IntoArguments {
     #[arg(group = "client", requires = "path", conflicts_with = "config")]
     client_jwt_claim: Option<String>,
 
-    /// The client is this header, which your authentication filter sets
+    /// The client is this header, which your authentication filter or your proxy sets
     #[arg(long, value_name = "HEADER")]
     #[arg(group = "client", requires = "path", conflicts_with = "config")]
     client_header: Option<String>,
@@ -186,6 +195,7 @@ fn request(
         order: arguments.order.flags(),
         observe: flags.observe,
         attached: flags.attached,
+        client_header_set_by: arguments.client_header_set_by.clone(),
         listener: flags.listener.clone(),
         state: arguments.state.clone(),
         state_tls: arguments.state_tls.clone(),

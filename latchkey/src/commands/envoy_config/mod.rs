@@ -9,8 +9,9 @@ mod replace;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use clap::Args;
 use clap::builder::ArgPredicate::IsPresent;
+use clap::builder::NonEmptyStringValueParser;
+use clap::{ArgGroup, Args};
 use latchkey_envoy_files::{
     Document, Endpoint, IMAGE, InputError, Manifests, Output, Platform, STATE_SERVICE, Target,
     Values, default_rules, envoy_config, envoy_config_without_authentication, has_only_senders,
@@ -47,6 +48,7 @@ Examples:
 
 /// The arguments of `envoy-config`.
 #[derive(Args, Debug)]
+#[command(group(ArgGroup::new("setup").args(["into", "platform"]).multiple(true)))]
 pub struct EnvoyConfigArguments {
     /// Print manifests for envoy-gateway, istio-gateway, istio-gateway-api or istio-sidecar
     #[arg(long = "for", value_name = "PLATFORM", conflicts_with_all = ["listen", "upstream"])]
@@ -96,9 +98,14 @@ pub struct EnvoyConfigArguments {
     #[arg(long, value_name = "DIRECTORY", conflicts_with = "platform")]
     pub files: Option<PathBuf>,
 
-    /// The filter's configuration, JSON
+    /// Your rules, as JSON. This is not the server's file of settings
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
+
+    /// With --into or --for: the proxy, policy or filter that overwrites the header that names clients,
+    /// if Envoy's configuration does not show it
+    #[arg(long, value_name = "NAME", requires = "setup", value_parser = NonEmptyStringValueParser::new())]
+    client_header_set_by: Option<String>,
 
     #[command(flatten)]
     order: OrderArguments,
@@ -141,9 +148,9 @@ fn print(arguments: EnvoyConfigArguments, rules: &Document) -> Output {
         return unusable("pass --state and --filter");
     };
     if let Some(platform) = arguments.platform {
-        let EnvoyConfigArguments { target, xds_listener, xds_routes, .. } = arguments;
-        let platform::PlatformArguments { envoy, stage, route, client_header_set_by } =
-            arguments.control_plane;
+        let EnvoyConfigArguments { target, xds_listener, xds_routes, client_header_set_by, .. } =
+            arguments;
+        let platform::PlatformArguments { envoy, stage, route } = arguments.control_plane;
         let dump = match envoy.as_deref().map(Document::read_envoy).transpose() {
             Ok(dump) => dump,
             Err(error) => return unusable(&error.to_string()),

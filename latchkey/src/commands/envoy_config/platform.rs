@@ -23,8 +23,4 @@ pub(super) struct PlatformArguments {
     /// Without --envoy: a route of Envoy Gateway that gets the filter. Repeat it for more routes
     #[arg(long, value_name = "NAMESPACE/NAME")]
     pub(super) route: Vec<RouteName>,
-
-    /// Name the policy or filter that overwrites the header that names clients, if --envoy cannot see it
-    #[arg(long, value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new())]
-    pub(super) client_header_set_by: Option<String>,
 }
