@@ -809,15 +809,15 @@ groups:
         {{ $labels.instance }} rejects {{ $value | printf "%.2f" }} requests a second before they
         run. Why: a worker has reached `limits.executions_max` (4096 by default) or
         `limits.bytes_max`. Usually the service is slow, or the state is slow and outcomes wait to
-        be stored. High traffic is a rare cause. What to do: compare running executions with first
-        executions in Grafana. If only running executions grow, the service or the state is
+        be stored. High traffic is a rare cause. What to do: compare running attempts with first
+        attempts in Grafana. If only running attempts grow, the service or the state is
         slow: repair it, or lower `execute.timeout_ms`. If both grow, add gateways. Raise a limit
         only if the machine has enough memory.
       runbook: docs/filter.md#fields
       runbook_url: >-
         {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/filter.md#fields
         {{- else }}{{ $externalURL }}{{ tableLink "ALERTS{alertname='LatchkeyGatewayOverloaded'}" }}{{ end }}
-  # 1 in 10 first executions, for 15 minutes. Budgets reject retries in an outage, and their window
+  # 1 in 10 first attempts, for 15 minutes. Budgets reject retries in an outage, and their window
   # is 10 s. If this takes so long, the outage lasts, or the budget is too small for normal traffic.
   - alert: LatchkeyRetriesOverBudget
     expr: |

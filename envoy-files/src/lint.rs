@@ -77,7 +77,7 @@ macro_rules! lints {
 lints! {
     ClientIsCredential = ("client-is-credential", Warning):
         "Keys belong to a client. A renewed credential looks like a new client, so a retry with it \
-         executes again."
+         runs again."
         => "Name clients by something stable: `client.jwt_claim`, or a header that your authentication \
          filter sets. You can ignore this finding if the credential never changes.";
     ClientsAnonymous = ("clients-anonymous", Warning):
@@ -97,8 +97,8 @@ lints! {
          one would."
         => "Put the narrower rule first, or remove it.";
     StateFailurePasses = ("state-failure-passes", Note):
-        "While the state is unreachable, retries are executed again, unguarded."
-        => "Set `on_state_failure` to `reject`, unless a second execution is harmless.";
+        "While the state is unreachable, retries run again, unguarded."
+        => "Set `on_state_failure` to `reject`, unless a second attempt is harmless.";
     ProxyRepeats = ("proxy-repeats", Warning):
         "Caddy, Traefik and other Go proxies repeat a request that has `Idempotency-Key` and no body. \
          If one stands before your service, a payment can run twice."
@@ -132,6 +132,11 @@ lints! {
     KeyNamesOneItem = ("key-names-one-item", Warning):
         "A later batch that begins with the same event gets a replay, so its other events never reach your service."
         => "Put `body` first in `key.parts`, so that each batch has its own key. Keep the old `key` in `previous`.";
+    ForgeryIsFinal = ("forgery-is-final", Warning):
+        "Services answer a wrong signature with this status. A forger who guesses an event's whole body makes \
+         Latchkey store that refusal, and the real event then never reaches your service."
+        => "Remove the status from `outcomes.final`. Let your service refuse a real event for good with another \
+         status, such as 410 or 422.";
     FormLosesCookie = ("form-loses-cookie", Warning):
         "After a double click, the browser keeps only the second response, which is a replay without cookies. If \
          your service has renewed the session, the customer has paid and is signed out."
@@ -244,22 +249,22 @@ lints! {
         => "List the variables in `vm_config.environment_variables.host_env_keys`, and set them in \
          Envoy's environment.";
     DirectSkipsFilters = ("direct-skips-filters", Error):
-        "A direct execution goes from the filter straight to the cluster. Filters after it do not \
+        "A direct attempt goes from the filter straight to the cluster. Filters after it do not \
          see guarded requests."
         => "Put the other filter before Latchkey, or execute through an internal listener that has it. \
          `latchkey envoy-config --into envoy.yaml` adds that listener.";
     DirectSkipsRoute = ("direct-skips-route", Error):
-        "A direct execution goes from the filter straight to the cluster. It ignores all other \
+        "A direct attempt goes from the filter straight to the cluster. It ignores all other \
          settings of the route."
         => "Execute through an internal listener that has your routes. `latchkey envoy-config --into \
          envoy.yaml` adds that listener.";
     DirectWithoutAddress = ("direct-without-address", Error):
-        "The cluster takes its address from the client's connection. A direct execution has none, so \
+        "The cluster takes its address from the client's connection. A direct attempt has none, so \
          every guarded request fails with 503."
         => "Give the cluster an address. In Istio, add the `Sidecar` that `latchkey envoy-config --for \
          istio-sidecar` prints.";
     ClusterSkipsFilters = ("cluster-skips-filters", Warning):
-        "A detached execution goes through the internal listener. It skips filters that only the \
+        "A detached attempt goes through the internal listener. It skips filters that only the \
          outer listener has."
         => "Put the other filter before Latchkey, or run `latchkey envoy-config --into envoy.yaml` to \
          update the internal listener.";
@@ -268,7 +273,7 @@ lints! {
          the right clients in this file, so it changes nothing."
         => "Follow the finding's advice, and run the command again.";
     ExecutionDiffers = ("execution-differs", Error):
-        "A detached execution is a call of the filter, and not the client's own request. This \
+        "A detached attempt is a call of the filter, and not the client's own request. This \
          setting would not apply to it, so your service would get another request than before."
         => "Take the setting off the guarded routes, or use attached mode.";
     InnerRouteDiffers = ("inner-route-differs", Error):
@@ -287,7 +292,7 @@ lints! {
          change that the stored response already has is applied again."
         => "Make the change in one filter, before Latchkey.";
     ListenerNotNeeded = ("listener-not-needed", Note):
-        "Envoy spends about a third more CPU time on an execution through an internal listener."
+        "Envoy spends about a third more CPU time on an attempt through an internal listener."
         => "Replace `execute.cluster` with `execute.direct`, and remove the internal listener.";
     AuthenticationAfter = ("authentication-after", Error):
         "Replays are answered before this filter runs. Clients without access could get stored \
@@ -301,7 +306,8 @@ lints! {
         "Keys belong to a client. A client that can choose its name can get another's responses."
         => "Let a filter before Latchkey overwrite the header, for example jwt_authn with \
          `claim_to_headers`. Or use `client.jwt_claim`. If a route turns that filter off, also remove \
-         the header before the filter. Replace any API key that comes from this manual.";
+         the header before the filter. If a proxy in front of Envoy overwrites the header, name that proxy \
+         with `--client-header-set-by`. Replace any API key that comes from this manual.";
     ClientsCollide = ("clients-collide", Error):
         "Two listeners, filter chains or rules take their clients' names from different sources, such as \
          two issuers of tokens. A client of one gets the responses of its namesake in the other."
@@ -312,10 +318,10 @@ lints! {
         "Latchkey's manual prints this key. Any program on this machine, and any client of a proxy there, can use it."
         => "Use your own keys. `latchkey envoy-config` takes them from `LATCHKEY_API_KEYS`.";
     ClientUnproven = ("client-unproven", Note):
-        "Keys belong to a client. This check cannot see whether a filter before Latchkey overwrites \
-         this header."
-        => "Make sure that your filter overwrites the header on every guarded request, also if the \
-         client sends it.";
+        "Keys belong to a client. This check cannot see whether a filter before Latchkey, or a proxy in \
+         front of Envoy, overwrites this header."
+        => "Make sure that your filter or proxy overwrites the header on every guarded request, also if the \
+         client sends it. Nobody may reach Envoy without passing that proxy.";
     JwtPayloadMissing = ("jwt-payload-missing", Error):
         "The filter reads the claim from the payload that jwt_authn stores as metadata. Without it, \
          no client has a name."
@@ -333,8 +339,8 @@ lints! {
          listener's `per_connection_buffer_limit_bytes`, while HTTP/2 and HTTP/3 use \
          `initial_stream_window_size`. A route's `request_body_buffer_limit` raises all three.";
     BufferTooSmallToStore = ("buffer-too-small-to-store", Error):
-        "Envoy holds the response of an attached execution until it is stored. If it exceeds this \
-         buffer, the client gets a 500 although the service executed the request."
+        "Envoy holds the response of an attached attempt until it is stored. If it exceeds this \
+         buffer, the client gets a 500 although the service ran the request."
         => "Raise the limit that the finding names above `store.response_body_max_bytes`.";
     RepliesRewritten = ("replies-rewritten", Error):
         "Envoy treats the filter's responses and replays as local replies. This setting would \
@@ -348,23 +354,23 @@ lints! {
     ResponseHeadersLimited = ("response-headers-limited", Error):
         "The internal listener adds headers to the service's response. If the response then exceeds \
          the cluster's limit, Envoy drops it, and the outcome is unknown although the service has \
-         executed the request."
+         ran the request."
         => "Give the cluster of the internal listener a higher `max_headers_count` and \
          `max_response_headers_kb` than your service's cluster.";
     RouteRetries = ("route-retries", Error):
-        "Envoy could execute a request several times under one claim, and the filter would see only \
+        "Envoy could run a request several times under one claim, and the filter would see only \
          one response."
         => "Add the header_mutation filter of `deploy/execute-listener.yaml` to the internal listener. \
          It sets `x-envoy-max-retries: 0`.";
     RouteRetriesUnsent = ("route-retries-unsent", Note):
-        "Envoy retries only what did not reach the service. Nothing is executed twice."
+        "Envoy retries only what did not reach the service. Nothing runs twice."
         => "You do not need to change anything.";
     RouteHedges = ("route-hedges", Error):
-        "Envoy could execute a request several times at once under one claim."
+        "Envoy could run a request several times at once under one claim."
         => "Add the header_mutation filter of `deploy/execute-listener.yaml` to the internal listener. \
          It sets `x-envoy-max-retries: 0`.";
     RouteMirrors = ("route-mirrors", Error):
-        "Every execution is copied to another cluster, without a claim."
+        "Every attempt is copied to another cluster, without a claim."
         => "Give guarded requests a route, or a cluster, without `request_mirror_policies`.";
     RouteRedirects = ("route-redirects", Error):
         "Envoy would follow the service's redirect with another request under the same claim."
@@ -384,21 +390,21 @@ lints! {
         => "Raise Envoy's timeout above `execute.timeout_ms` and `on_conflict.wait.timeout_ms`. With \
          `on_ambiguous: ask`, raise it above their sum, because a retry can first wait and then run.";
     InnerTimeoutTooShort = ("inner-timeout-too-short", Error):
-        "Envoy would end an execution too early, and its outcome would be unknown."
+        "Envoy would end an attempt too early, and its outcome would be unknown."
         => "Set this timeout of the internal listener to `0s`. The rule's `execute.timeout_ms` ends the \
-         execution.";
+         attempt.";
     RouteTimeoutTooShort = ("route-timeout-too-short", Error):
-        "Envoy would end an execution too early, and its outcome would be unknown. The default \
+        "Envoy would end an attempt too early, and its outcome would be unknown. The default \
          timeout of a route is 15 s."
         => "Set this timeout of the internal route to `0s`. The rule's `execute.timeout_ms` ends the \
-         execution.";
+         attempt.";
     RuleTimeoutBelowRoute = ("rule-timeout-below-route", Warning):
         "The rule's timeout replaces that of the route. A payment that takes longer gets an error, \
          although its route would have waited."
         => "Raise the rule's `execute.timeout_ms`. Or remove that field, and run `latchkey envoy-config \
          --into` again, which takes the route's `timeout`.";
     AttachedTimeoutDefault = ("attached-timeout-default", Warning):
-        "An attached execution ends with its route's timeout, which is 15 s by default. A slower \
+        "An attached attempt ends with its route's timeout, which is 15 s by default. A slower \
          payment has an unknown outcome."
         => "Set the route's `timeout` above the time of your slowest payment.";
     ListeningCutShort = ("listening-cut-short", Note):
@@ -455,19 +461,19 @@ lints! {
         "If this link is between server and store, the store rejects such a write with any timeout."
         => "Lower `store.response_body_max_bytes`, or put the server near its store.";
     ClusterNotInternal = ("cluster-not-internal", Error):
-        "Executions through a cluster need an internal listener, which adds two headers to every \
+        "Attempts through a cluster need an internal listener, which adds two headers to every \
          response. Without them, every outcome is unknown."
         => "To call your service's cluster, use `execute.direct`. `execute.cluster` must name a cluster \
          whose endpoint is an `envoy_internal_address`.";
     InternalListenerMissing = ("internal-listener-missing", Error):
-        "Executions go to this internal listener, but it does not exist."
+        "Attempts go to this internal listener, but it does not exist."
         => "Correct `server_listener_name` in the cluster, or add the listener with `latchkey \
          envoy-config --into envoy.yaml`.";
     InternalListenersOff = ("internal-listeners-off", Error):
         "Without this extension Envoy cannot connect to its own internal listeners."
         => "Add `envoy.bootstrap.internal_listener` to `bootstrap_extensions`.";
     ClientsLookInternal = ("clients-look-internal", Warning):
-        "Envoy adds `x-envoy-internal: true` to direct executions. If your service trusts this header, \
+        "Envoy adds `x-envoy-internal: true` to direct attempts. If your service trusts this header, \
          it trusts clients from the internet."
         => "Remove the header in the `http_filters` of your service's cluster, as `deploy/envoy.yaml` \
          does.";

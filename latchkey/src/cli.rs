@@ -104,8 +104,8 @@ pub enum OperatorCommand {
     /// `latchkey conflicts` has each reason. FAILURES ended without a final result. UNKEYED had no key, and
     /// STATE could not reach Latchkey. FAILURES, UNKEYED and STATE are not counted by rule.
     ///
-    /// MISMATCHES counts reused keys, and UPSTREAM ERRORS counts errors of your service. Suspected
-    /// duplicates are requests that may have run twice.
+    /// REUSED counts reused keys, and is MISMATCHES in a pipe. UPSTREAM ERRORS counts errors of your
+    /// service. Suspected duplicates are requests that may have run twice.
     #[command(after_long_help = SERVER_HELP)]
     Stats(statistics::StatsArguments),
 

@@ -1,9 +1,11 @@
 //! Standard output and standard error. `println!` would panic if they are closed, or if the disk is full.
 
-use std::io::Write as _;
+use std::io::{IsTerminal as _, Write as _};
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use latchkey_api::Named as _;
+use latchkey_api::keys::operations::OperationOutcome;
 use latchkey_envoy_files::Output;
 
 use crate::text;
@@ -16,6 +18,20 @@ pub(crate) fn print(text: &str) {
     let mut stdout = std::io::stdout().lock();
     if stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush()).is_err() {
         OUTPUT_IS_CLOSED.store(true, Ordering::Relaxed);
+    }
+}
+
+/// A person at a terminal reads the manual's word. A pipe gets the word that scripts look for.
+pub(crate) fn word(for_people: &'static str, for_scripts: &'static str) -> &'static str {
+    if std::io::stdout().is_terminal() { for_people } else { for_scripts }
+}
+
+/// The result of a change, in one word.
+pub(crate) fn outcome_word(outcome: OperationOutcome) -> &'static str {
+    if outcome == OperationOutcome::Forgotten {
+        word("deleted", outcome.name())
+    } else {
+        outcome.name()
     }
 }
 

@@ -33,7 +33,7 @@ const READ_AT_ONCE: usize = 32;
 /// Find keys by any of their names
 ///
 /// Keys are found by their label, the client's key, an event's ID, the key that the service gets, the
-/// latest execution's request id, and the identity. For keys without a final result, a part of the label
+/// latest attempt's request id, and the identity. For keys without a final result, a part of the label
 /// or key is enough, and so are the first digits of the identity. An order is also found by the keys of its
 /// earlier tries.
 #[utoipa::path(

@@ -57,11 +57,11 @@ pub struct BudgetView {
     pub client: Option<String>,
     /// The length of the window, in s.
     pub window_s: u32,
-    /// Allowed retries for each first execution.
+    /// Allowed retries for each first attempt.
     pub ratio: f64,
     /// Retries a second that are always allowed.
     pub min_per_s: u32,
-    /// First executions in the window.
+    /// First attempts in the window.
     pub first_executions: u64,
     /// Retries that ran in the window.
     pub spent: u64,

@@ -17,7 +17,7 @@ pub struct GatewayWorker {
     /// The hash of the filter's configuration. It is the same for all workers that have the same
     /// configuration.
     pub configuration_hash: String,
-    /// Running executions when the worker last called.
+    /// Running attempts when the worker last called.
     pub executions_in_flight: u32,
     /// Seconds since the worker last called.
     pub silent_s: u64,
@@ -43,7 +43,7 @@ pub struct Fleet {
     pub workers: usize,
     /// Workers that have not called for a while.
     pub silent: usize,
-    /// Executions of all workers that are live.
+    /// Attempts of all workers that are live.
     pub executions: u64,
     /// Configurations of workers that are live: more than one, and they disagree.
     pub configurations: usize,

@@ -14,7 +14,7 @@ pub struct OutageQuery {
     pub minutes: Option<u64>,
 }
 
-/// A time in which at least half of a rule's executions failed, and at least ten.
+/// A time in which at least half of a rule's attempts failed, and at least ten.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Outage {
@@ -22,11 +22,11 @@ pub struct Outage {
     pub rule: String,
     /// When it began, in s since the Unix epoch, rounded down to 10 s.
     pub from_s: u64,
-    /// When it ended, or when the last execution failed, rounded up.
+    /// When it ended, or when the last attempt failed, rounded up.
     pub to_s: u64,
     /// Whether it goes on.
     pub ongoing: bool,
-    /// Executions that the service answered with 429 or 5xx, or not at all.
+    /// Attempts that the service answered with 429 or 5xx, or not at all.
     pub upstream_errors: u64,
     /// Requests that did not reach the service.
     pub not_sent: u64,

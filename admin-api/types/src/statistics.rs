@@ -204,13 +204,13 @@ pub struct Open {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Ever {
-    /// Executions that may have been duplicates.
+    /// Attempts that may have been duplicates.
     pub suspected_duplicates: u64,
-    /// Lost executions that a retry replaced.
+    /// Lost attempts that a retry replaced.
     pub take_overs: u64,
     /// Keys that needed a decision.
     pub holds: u64,
-    /// Lost records that running executions restored.
+    /// Lost records that running attempts restored.
     pub restored: u64,
     /// Keys that expired before their outcome was known.
     pub expired_unresolved: u64,

@@ -173,10 +173,10 @@ pub struct ResponseRule {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum UpstreamKey {
-    /// The derived key, different for each client, in `Idempotency-Key` and in the rule's own header.
+    /// The upstream key, different for each client, in `Idempotency-Key` and in the rule's own header.
     #[default]
     Derived,
-    /// The derived key in `Idempotency-Operation` and in the rule's own header, but never in
+    /// The upstream key in `Idempotency-Operation` and in the rule's own header, but never in
     /// `Idempotency-Key` or `X-Idempotency-Key`. Caddy, Traefik and other Go proxies repeat requests with these.
     Operation,
     /// The client's own key in its own header. Its `Idempotency-Key` passes unchanged.

@@ -125,11 +125,11 @@ statistics! {
         exhausted: Exhausted = 7,
         /// Retries that a retry budget rejected.
         over_budget: OverBudget = 8,
-        /// Outcomes that were rejected because another execution had taken over.
+        /// Outcomes that were rejected because another attempt had taken over.
         fenced: Fenced = 9,
         /// Final outcomes.
         completions: Completions = 10,
-        /// Executions that ended without a final outcome. They are not counted by rule.
+        /// Attempts that ended without a final outcome. They are not counted by rule.
         failures: Failures = 11,
         /// Requests that ended without a known result.
         #[serde(default)]
@@ -144,10 +144,10 @@ statistics! {
         /// They are not counted by rule.
         #[serde(default)]
         state_failures: StateFailures = 13,
-        /// Executions that the upstream answered with 429 or 5xx, or not at all.
+        /// Attempts that the upstream answered with 429 or 5xx, or not at all.
         #[serde(default)]
         upstream_errors: UpstreamErrors = 45,
-        /// Executions that did not reach the upstream.
+        /// Attempts that did not reach the upstream.
         #[serde(default)]
         not_sent: NotSent = 46,
         /// Retries that were told to come back while the server asked the service about their key. They
@@ -230,7 +230,7 @@ impl Sums {
         self.conflicts + self.mismatches + self.refused()
     }
 
-    /// Executions that the upstream failed or did not get.
+    /// Attempts that the upstream failed or did not get.
     #[must_use]
     pub const fn failed(&self) -> u64 {
         self.upstream_errors + self.not_sent

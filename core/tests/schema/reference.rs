@@ -12,7 +12,7 @@ const NOT_EXPANDED: [&str; 3] = ["rules", "previous", "fingerprint.previous"];
 const GUIDES: [(&str, &str); 21] = [
     ("client", "[Identify clients](identify.md)"),
     ("client.realm", "[Several issuers](identify.md#several-issuers)"),
-    ("execute", "[Modes of execution](modes.md)"),
+    ("execute", "[Detached or attached](modes.md)"),
     ("execute.listen_ms", "[Late answers](timeouts.md#late-answers)"),
     ("execute.timeout_ms", "[Choose timeouts](timeouts.md)"),
     ("fingerprint", "[What makes a request the same](keys.md#what-makes-a-request-the-same)"),

@@ -49,7 +49,7 @@ pub fn traffic(statistics: &Statistics, rule: Option<&str>) -> Vec<Figure> {
         },
         Figure {
             name: "re_executions",
-            label: "Re-executions",
+            label: "Later attempts",
             value: count(sums.re_executions),
             note: format!("{} rejected by budgets", count(sums.over_budget)),
             needs_attention: sums.over_budget > 0,

@@ -179,7 +179,7 @@ fn per_try_timeouts(
                 continue;
             };
             let what = format!(
-                "`{field}` ends an execution after {limit_ms} ms, before its execute.timeout_ms ({timeout_ms} ms)"
+                "`{field}` ends an attempt after {limit_ms} ms, before its execute.timeout_ms ({timeout_ms} ms)"
             );
             let instead = format!("no `{field}` for guarded requests");
             found.add(

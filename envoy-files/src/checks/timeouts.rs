@@ -56,7 +56,7 @@ fn attached(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     for route in case.routes(rule).iter().filter(|it| it.forwards()) {
         if route.node.at("route.timeout").is_none() {
             let default = seconds(ROUTE_TIMEOUT_DEFAULT_MS);
-            let what = format!("Envoy ends executions of the rule `{}` after {default}", rule.name);
+            let what = format!("Envoy ends attempts of the rule `{}` after {default}", rule.name);
             let place = case.place(&route.node.path_of("route.timeout"));
             found.add(
                 Lint::AttachedTimeoutDefault,

@@ -7,6 +7,9 @@ use serde_json::Value;
 use crate::finding::{Findings, Place};
 use crate::lint::Lint;
 
+/// The statuses with which services refuse a wrong signature.
+const WRONG_SIGNATURE: [u16; 3] = [400, 401, 403];
+
 /// `written` is the rule without its defaults.
 pub(super) fn check(
     rule: &Rule,
@@ -21,6 +24,12 @@ pub(super) fn check(
         let instead =
             format!(r#"`"parts": ["body", "body:{item}"]`. Keep the old `key` in `previous`"#);
         found.add(Lint::KeyNamesOneItem, place(".key"), what, instead);
+    }
+    let final_refusal = rule.statuses.finals.iter().find(|it| WRONG_SIGNATURE.contains(it));
+    if let Some(status) = final_refusal.filter(|_| rule.terms_for("").allows_forged_events()) {
+        let what = format!("the rule `{name}` stores a {status}, which a forged event may get");
+        let instead = format!("`outcomes.final` without {status}");
+        found.add(Lint::ForgeryIsFinal, place(".outcomes"), what, instead);
     }
     let reads_forms =
         [Format::Form, Format::Multipart].iter().any(|it| recipe.normalize.contains(it));

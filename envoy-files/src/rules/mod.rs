@@ -63,8 +63,7 @@ pub(crate) fn check(
         questions::check(rule, &place, found);
         if rule.on_state_failure == OnStateFailure::Pass {
             let what = "requests pass unguarded while the state is unreachable";
-            let instead =
-                "`\"on_state_failure\": \"reject\"`, unless a second execution is harmless";
+            let instead = "`\"on_state_failure\": \"reject\"`, unless a second attempt is harmless";
             found.add(Lint::StateFailurePasses, place(".on_state_failure"), what, instead);
         }
         let mut earlier = config.rules.iter().take(at);

@@ -84,6 +84,9 @@ struct TemplateValues<'a> {
     surroundings: Surroundings,
 }
 
+const SIDECAR_REPLACES: &str = "only one Sidecar applies to a pod. If the pod, its namespace or the mesh has one, \
+    copy its `egress` and `outboundTrafficPolicy` into the printed one, or the pod loses these limits";
+
 /// An environment variable of Envoy's container, and its key in the filter's Secret.
 #[derive(Serialize)]
 struct SecretVariable {
@@ -132,7 +135,11 @@ pub(super) fn print(values: &Manifests, file: Option<&Document>) -> Result<Print
         check_gateway(&rules, &config, &plan.site, &mut findings);
     }
     let text = render(values, &plan.site, plan.rules)?;
-    Ok(Printed { text, findings, notes: plan.notes })
+    let mut notes = plan.notes;
+    if values.platform == Platform::IstioSidecar && values.stage != Some(Stage::Switch) {
+        notes.push(SIDECAR_REPLACES.to_owned());
+    }
+    Ok(Printed { text, findings, notes })
 }
 
 fn render(values: &Manifests, site: &Site, mut rules: Document) -> Result<String, InputError> {
@@ -232,7 +239,7 @@ fn check_gateway(document: &Document, config: &Config, site: &Site, found: &mut 
         let is_direct = *to == ExecuteTo::Direct && !rule.has_default_execute;
         if is_direct && site.policies.direct_clusters.is_empty() {
             // The control plane makes the service's cluster, so no manifest removes Envoy's mark there.
-            let what = "these manifests do not remove x-envoy-internal, and direct executions keep \
+            let what = "these manifests do not remove x-envoy-internal, and direct attempts keep \
                         a client's header that a route would overwrite";
             let instead =
                 r#"`"cluster": "latchkey_execute"`, or a service that trusts no such header"#;

@@ -71,6 +71,12 @@ const CASES: &[Case] = &[
             rule["fingerprint"] = json!({ "body": "ignore" });
         });
     }),
+    ("forgery-is-final", |it| {
+        it.rule(|rule| {
+            *rule = json!({ "source": "github-events", "paths": ["/events"], "outcomes": { "final": [401] } });
+            rule["request_body_max_bytes"] = json!(1024);
+        });
+    }),
     ("form-loses-cookie", |it| {
         it.rule(|rule| {
             rule["key"] = json!({ "body": "key" });

@@ -99,7 +99,10 @@ fn without_a_dump_each_named_route_gets_a_policy_that_cannot_replace_the_gateway
 fn deploy_has_the_output_for_the_default_rules() {
     for (platform, name) in PLATFORMS {
         let printed = manifests(&values(platform), None);
-        assert_eq!((printed.stderr.as_str(), printed.code), ("", 0));
+        assert_eq!(printed.code, 0);
+        let notes: Vec<_> =
+            printed.stderr.lines().map(|it| it.contains("only one Sidecar")).collect();
+        assert_eq!(notes, Vec::from_iter((platform == Platform::IstioSidecar).then_some(true)));
         let file = format!("{}/../deploy/{name}.yaml", env!("CARGO_MANIFEST_DIR"));
         if std::env::var_os("LATCHKEY_UPDATE").is_some() {
             std::fs::write(&file, &printed.stdout).unwrap();

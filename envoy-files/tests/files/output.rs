@@ -60,7 +60,7 @@ fn json_output_has_the_same_findings() {
           "line": 10,
           "listener": null,
           "what": "`authorization` names the clients, and changes with each new credential",
-          "why": "Keys belong to a client. A renewed credential looks like a new client, so a retry with it executes again.",
+          "why": "Keys belong to a client. A renewed credential looks like a new client, so a retry with it runs again.",
           "instead": "a stable name: a header that the authentication filter sets, or `jwt_claim`",
           "docs": "docs/check.md#client-is-credential"
         },
@@ -84,8 +84,8 @@ fn json_output_has_the_same_findings() {
           "line": 13,
           "listener": null,
           "what": "requests pass unguarded while the state is unreachable",
-          "why": "While the state is unreachable, retries are executed again, unguarded.",
-          "instead": "`\"on_state_failure\": \"reject\"`, unless a second execution is harmless",
+          "why": "While the state is unreachable, retries run again, unguarded.",
+          "instead": "`\"on_state_failure\": \"reject\"`, unless a second attempt is harmless",
           "docs": "docs/check.md#state-failure-passes"
         }
       ],

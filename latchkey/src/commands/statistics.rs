@@ -9,7 +9,7 @@ use super::shared::failure::Failure;
 use super::shared::http::Client;
 use super::shared::since;
 use super::shared::table::{ALL, NO_RULE, Table, fields};
-use crate::output::print;
+use crate::output::{print, word};
 
 /// The arguments of `stats`.
 #[derive(Args, Debug)]
@@ -114,8 +114,7 @@ fn observed(wholes: &[Whole]) {
     }
 }
 
-/// Request outcomes, a line for each rule or client. Scripts find columns by their headings, so these
-/// keep the words of the metrics.
+/// Request outcomes, a line for each rule or client. Scripts find columns by their headings.
 fn sums(wholes: &[Whole], unnamed: &str) -> Table {
     let mut table = Table::new(&[
         "RULE",
@@ -125,7 +124,7 @@ fn sums(wholes: &[Whole], unnamed: &str) -> Table {
         "AGAIN",
         "REPLAYS",
         "CONFLICTS",
-        "MISMATCHES",
+        word("REUSED", "MISMATCHES"),
         "REFUSED",
         "FAILURES",
         "UNKEYED",

@@ -265,7 +265,7 @@ table! {
         name: "token_file",
         kind: Kind::Text("FILE"),
         default: "",
-        help: "File with the token that filters must send",
+        help: "File with the token that gateways must send. Operators have tokens of their own",
         example: "/run/secrets/latchkey-token",
     };
     SECRET_FILE = Row {

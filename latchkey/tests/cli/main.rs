@@ -243,6 +243,8 @@ fn an_operator_resolves_and_deletes_a_key() {
         is_deleted.then_some(())
     });
     world.run(&forget).code(1);
+    let shown = world.shown_at_terminal(&["audit"]);
+    assert!(shown.contains(" deleted ") && !shown.contains("forg"), "{shown}");
     world.hold("order-18");
     let held = [&["keys", "delete", "order-18"][..], &WHY].concat();
     assert!(world.run(&held).code(1).out.starts_with("refused: "));
@@ -280,6 +282,8 @@ fn stats_shows_request_outcomes() {
     let released = "RULE CLIENT REQUESTS FIRST AGAIN REPLAYS CONFLICTS MISMATCHES REFUSED FAILURES \
                     UNKEYED STATE CLAIM P50 CLAIM P99 UPSTREAM ERRORS";
     assert!(heads.join(" ").starts_with(released), "{told}");
+    let shown = world.shown_at_terminal(&["stats"]);
+    assert!(shown.contains(" REUSED ") && !shown.contains("MISMATCHES"), "{shown}");
     assert!(told.contains("\nsuspected duplicates, ever  0\n"), "{told}");
     let none = world.run(&["stats", "--rule", "another"]).ok();
     assert!(none.err.contains("No requests in the last 15 minutes"), "{none:?}");

@@ -63,6 +63,20 @@ impl World {
         self.home.run_with(arguments, &variables, input)
     }
 
+    /// What a command shows the operator at a terminal.
+    pub(crate) fn shown_at_terminal(&self, arguments: &[&str]) -> String {
+        let mut python = Command::new("python3");
+        python.args([
+            "-c",
+            "import pty, sys; pty.spawn(sys.argv[1:])",
+            env!("CARGO_BIN_EXE_latchkey"),
+        ]);
+        python
+            .env("LATCHKEY_SERVER", self.server.url())
+            .env("LATCHKEY_ADMIN_TOKEN", &self.operator);
+        String::from_utf8(python.args(arguments).output().unwrap().stdout).unwrap()
+    }
+
     pub(crate) fn json(&self, arguments: &[&str]) -> Value {
         self.run(&[arguments, &["--json"]].concat()).ok().json()
     }

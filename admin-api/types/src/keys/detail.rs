@@ -73,9 +73,9 @@ pub struct Happening {
     pub at_us: u64,
     /// What happened.
     pub what: What,
-    /// The execution's id, in hexadecimal. None if the entry is not about an execution.
+    /// The attempt's id, in hexadecimal. None if the entry is not about an attempt.
     pub execution: Option<String>,
-    /// The execution's fence.
+    /// The attempt's fence.
     pub fence: Option<u64>,
     /// The operator. None if the entry is not about an operator's action.
     pub actor: Option<String>,

@@ -32,7 +32,7 @@ pub struct OrderTry {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Reopen {
-    /// The derived key that the service got with the payment, in `Idempotency-Key` or `Idempotency-Operation`.
+    /// The upstream key that the service got with the payment, in `Idempotency-Key` or `Idempotency-Operation`.
     #[cfg_attr(feature = "openapi", schema(min_length = 1, max_length = 255))]
     pub upstream_key: String,
     /// The highest `Idempotency-Fence` that the service had got with this key when the payment failed. You need it

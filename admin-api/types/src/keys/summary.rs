@@ -105,9 +105,9 @@ pub struct KeySummary {
     pub proposed_by: Option<String>,
     /// Whether the request may have run twice.
     pub suspected_duplicate: bool,
-    /// The number of the latest execution, from 1.
+    /// The number of the latest attempt, from 1.
     pub attempt: u32,
-    /// Executions that may have reached the service since the last release.
+    /// Attempts that may have reached the service since the last release.
     pub sent: u32,
     /// The maximum of `sent`, not counting attempts that the service has closed. Further retries are rejected.
     pub attempts_max: u32,

@@ -53,7 +53,7 @@ pub(in crate::config) struct Backoff {
     pub(in crate::config) cap_s: u32,
 }
 
-/// A limit for re-executions: within a window, `ratio` × first executions + `min_per_s` ×
+/// A limit for later attempts: within a window, `ratio` × first attempts + `min_per_s` ×
 /// `window_s`.
 #[derive(Debug, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]

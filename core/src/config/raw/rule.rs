@@ -336,7 +336,7 @@ pub(in crate::config) struct Key {
     /// The longest key, without its quotes, 1 to 1,024 bytes.
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = KEY_LENGTH_MAX_BYTES)))]
     pub(in crate::config) length_max: usize,
-    /// Which key your service gets. The derived key is made from the client's name and its key, so two
+    /// Which key your service gets. The upstream key is made from the client's name and its key, so two
     /// clients never have the same one.
     pub(in crate::config) upstream: UpstreamKey,
 }

@@ -38,7 +38,7 @@ fn rules(app: App, data: &Data) -> AnyView {
     let of = query
         .rule
         .is_some()
-        .then(|| view! { <p class="faint">"Rates and re-executions show this rule only."</p> });
+        .then(|| view! { <p class="faint">"Rates and later attempts show this rule only."</p> });
     view! { <div class="ranges" role="group" aria-label="Rule">{all}{links}</div>{of} }.into_any()
 }
 
@@ -68,7 +68,7 @@ pub(super) fn by_rule(data: &Data) -> AnyView {
         "Requests",
         "First",
         "Replays",
-        "Re-executions",
+        "Later attempts",
         "Rejected",
         "Service errors",
         "Claim p99",

@@ -161,7 +161,7 @@ mod tests {
         // 3 first executions, and a conflict upon them, of at most 8.
         assert!(svg.contains("M56 174V112h"), "{svg}");
         assert!(svg.contains("M56 112V91h"), "{svg}");
-        assert!(svg.contains("First executions: 11, Replays: 0"), "{svg}");
+        assert!(svg.contains("First attempts: 11, Replays: 0"), "{svg}");
     }
 
     #[test]
@@ -187,6 +187,6 @@ mod tests {
     #[test]
     fn an_empty_chart_is_a_chart() {
         let svg = drawing(&outcomes(&points_of_nothing()), |at_s| at_s, "out", "Outcomes", 640);
-        assert!(svg.contains("First executions: 0") && svg.ends_with("</svg>"), "{svg}");
+        assert!(svg.contains("First attempts: 0") && svg.ends_with("</svg>"), "{svg}");
     }
 }

@@ -34,9 +34,9 @@ fn failed_again(sums: &Sums) -> u64 {
 pub fn outcomes(points: &Points) -> Chart {
     let wanted: [Wanted; 7] = [
         ("Failed or unknown", 7, |sums| Some(failed(sums))),
-        ("First executions", 1, |it| Some(it.first_executions + failed_again(it) - failed(it))),
+        ("First attempts", 1, |it| Some(it.first_executions + failed_again(it) - failed(it))),
         ("Replays", 2, |sums| Some(sums.replays)),
-        ("Re-executions", 3, |sums| Some(sums.re_executions - failed_again(sums))),
+        ("Later attempts", 3, |sums| Some(sums.re_executions - failed_again(sums))),
         ("Conflicts (409)", 4, |sums| Some(sums.conflicts)),
         ("Key reused (422)", 5, |sums| Some(sums.mismatches)),
         ("Other rejections", 6, |sums| Some(sums.refused())),
@@ -94,7 +94,7 @@ pub fn observed(points: &Points) -> Chart {
 #[must_use]
 pub fn retries(points: &Points) -> Chart {
     let wanted: [Wanted; 2] = [
-        ("Re-executions", 3, |sums| Some(sums.re_executions)),
+        ("Later attempts", 3, |sums| Some(sums.re_executions)),
         ("Rejected by a budget", 5, |sums| Some(sums.over_budget)),
     ];
     chart(points, Shape::Stacked, Unit::Count, &wanted)

@@ -9,7 +9,7 @@ use crate::commands::shared::csv::print_csv;
 use crate::commands::shared::failure::Failure;
 use crate::commands::shared::http::Client;
 use crate::commands::shared::table::Table;
-use crate::output::{print, print_aside, print_json};
+use crate::output::{outcome_word, print, print_aside, print_json, word};
 use crate::text;
 use crate::text::short;
 
@@ -87,13 +87,15 @@ fn log(entries: &[AuditEntry], wide: bool) -> String {
         } else {
             format!(" --despite {}", kinds.join(","))
         };
+        let action = entry.action.name();
+        let action = if entry.action == Action::Forget { word("delete", action) } else { action };
         let reason = &entry.reason;
         let mut cells = vec![
             entry.number.to_string(),
             text::time(entry.at_us),
             entry.who(),
             entry.address.clone(),
-            format!("{}{force}{days}{despite}", entry.action.name()),
+            format!("{action}{force}{days}{despite}"),
             subject,
             outcome(entry).to_owned(),
             if wide { reason.clone() } else { text::cut(reason, REASON_SHOWN) },
@@ -118,7 +120,7 @@ fn log(entries: &[AuditEntry], wide: bool) -> String {
 fn outcome(entry: &AuditEntry) -> &'static str {
     match (entry.phase, entry.outcome, entry.action) {
         (Phase::Intent, _, _) => "(intent)",
-        (Phase::Outcome, Some(outcome), _) => outcome.name(),
+        (Phase::Outcome, Some(outcome), _) => outcome_word(outcome),
         (
             Phase::Outcome,
             None,

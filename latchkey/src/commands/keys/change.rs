@@ -23,7 +23,7 @@ use crate::commands::shared::failure::Failure;
 use crate::commands::shared::http::Client;
 use crate::commands::shared::table::Table;
 use crate::commands::shared::terminal;
-use crate::output::{print, print_aside, print_json};
+use crate::output::{outcome_word, print, print_aside, print_json};
 use crate::text;
 use crate::text::short;
 
@@ -190,13 +190,13 @@ pub(super) fn report(results: &[Operated], as_json: bool) {
         // Texts and numbers, which serialise.
         print_json(&serde_json::to_string(&all).unwrap_or_default());
     } else if let [one] = results {
-        print(&format!("{}: {}\n", one.outcome.name(), text::shown(&one.detail)));
+        print(&format!("{}: {}\n", outcome_word(one.outcome), text::shown(&one.detail)));
     } else {
         let mut outcomes = Table::new(&["IDENTITY", "OUTCOME", "DETAIL", "NAME"]);
         for Operated { identity, name, outcome, detail, .. } in results {
             outcomes.add([
                 short(identity),
-                outcome.name().to_owned(),
+                outcome_word(*outcome).to_owned(),
                 detail.clone(),
                 name.clone(),
             ]);

@@ -19,7 +19,7 @@ use crate::text;
 /// Which keys, by what they have in common.
 #[derive(Args, Clone, Debug, Default, PartialEq, Eq)]
 pub struct Filters {
-    /// Only keys in this state
+    /// Only keys in this state. The server's address goes into --server
     #[arg(long, value_name = "STATE", value_parser = named_hiding(|state: KeyState| state == KeyState::Completed))]
     pub state: Option<KeyState>,
 

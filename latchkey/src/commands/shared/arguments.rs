@@ -21,7 +21,7 @@ pub struct ServerArguments {
     #[arg(long, value_name = "FILE", env = "LATCHKEY_CA_FILE")]
     pub ca_file: Option<PathBuf>,
 
-    /// Read the token from this file instead of LATCHKEY_ADMIN_TOKEN
+    /// Read your own token, `lk_…`, from this file instead of LATCHKEY_ADMIN_TOKEN
     #[arg(long, value_name = "FILE")]
     pub token_file: Option<PathBuf>,
 

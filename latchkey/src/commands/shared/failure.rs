@@ -114,7 +114,8 @@ const fn remedy(code: Code) -> Option<&'static str> {
     match code {
         Code::Unauthenticated => Some(
             "The token is invalid or has been revoked. Create one on the server with `latchkey \
-             token create`, and set LATCHKEY_ADMIN_TOKEN or --token-file.",
+             token create`, and set LATCHKEY_ADMIN_TOKEN or --token-file. The gateways' token, from \
+             `latchkey serve --token-file` or LATCHKEY_TOKEN, does not work here.",
         ),
         Code::Forbidden => Some(
             "`latchkey me` shows your role and namespaces. To change keys, you need a token from \

@@ -66,7 +66,7 @@ pub(super) const GATEWAY_WORKERS: Family = gauge(
 );
 pub(super) const GATEWAY_EXECUTIONS: Family = gauge(
     "latchkey_gateway_executions_in_flight",
-    "Running executions of those workers at their last call.",
+    "Running attempts of those workers at their last call.",
 );
 pub(super) const BATCHES: Family =
     counter("latchkey_batches_total", "Batches of operations, by result.");
@@ -78,7 +78,7 @@ pub(super) const STORE_TIME: Family = histogram(
     "How long the store took over a batch, also if it failed.",
 );
 pub(super) const CLAIMS: Family =
-    counter("latchkey_claims_total", "Executions that this server allowed, by rule.");
+    counter("latchkey_claims_total", "Attempts that this server allowed, by rule.");
 pub(super) const UNKNOWN_RESULTS: Family = counter(
     "latchkey_unknown_results_total",
     "Requests that ended without a known result, by rule.",

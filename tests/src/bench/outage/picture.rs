@@ -49,10 +49,10 @@ fn head(height: f64) -> String {
     format!(
         r##"<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH} {height}" role="img" aria-labelledby="t d" font-family="system-ui, sans-serif" font-size="13" fill="#1d2a36">
 <title id="t">An outage, without and with a retry budget</title>
-<desc id="d">Executions that reach the upstream in each second, first ones and re-executions, and those that are served. Without a budget, clients that retry at once keep the upstream overloaded after it is back; with a budget, the load stays close to the first executions, and it recovers. The table next to this picture has the figures.</desc>
+<desc id="d">Attempts that reach the upstream in each second, first ones and later attempts, and those that are served. Without a budget, clients that retry at once keep the upstream overloaded after it is back; with a budget, the load stays close to the first attempts, and it recovers. The table next to this picture has the figures.</desc>
 <rect width="{WIDTH}" height="{height}" fill="#ffffff"/>
-<text x="{LEFT}" y="32" font-size="18" font-weight="600">Executions that reach the upstream, per second</text>
-<g transform="translate({LEFT} 58)"><rect width="14" height="12" y="-10" fill="{FIRSTS}"/><text x="20">first executions</text><rect x="140" width="14" height="12" y="-10" fill="{AGAIN}"/><text x="160">re-executions</text><path d="M270 -4h24" stroke="{SERVED}" stroke-width="3"/><text x="300">served</text><rect x="370" width="14" height="12" y="-10" fill="#f6dcdc"/><text x="390">the upstream is down</text></g>
+<text x="{LEFT}" y="32" font-size="18" font-weight="600">Attempts that reach the upstream, per second</text>
+<g transform="translate({LEFT} 58)"><rect width="14" height="12" y="-10" fill="{FIRSTS}"/><text x="20">first attempts</text><rect x="140" width="14" height="12" y="-10" fill="{AGAIN}"/><text x="160">later attempts</text><path d="M270 -4h24" stroke="{SERVED}" stroke-width="3"/><text x="300">served</text><rect x="370" width="14" height="12" y="-10" fill="#f6dcdc"/><text x="390">the upstream is down</text></g>
 "##
     )
 }

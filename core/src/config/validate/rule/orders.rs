@@ -105,7 +105,7 @@ pub(in crate::config::validate) fn say_who_shares(list: &Field<'_>, rules: &[Rul
         if let Some(other) = rules.iter().take(index).find(forgets_at_other_time) {
             field.at("ttl_s").error(format!(
                 "differs from that of the rule `{}`, which has the same orders. One rule could pay an order \
-                 again that the other has forgotten. Give both the same ttl_s",
+                 again that the other has let expire. Give both the same ttl_s",
                 other.name
             ));
         }

@@ -59,7 +59,7 @@ fn row(it: Page, happening: &Happening, is_asking: bool) -> AnyView {
     };
     let execution = execution.as_ref().map(|id| {
         let short = id.get(..8).unwrap_or(id).to_owned();
-        view! { <span title=id.clone()>"execution "<code>{short}</code></span> }
+        view! { <span title=id.clone()>"attempt "<code>{short}</code></span> }
     });
     let fence = fence.map(|fence| view! { <span>"fence "{fence}</span> });
     let codes = sentence.is_some().then(|| view! { <code>{detail.clone()}</code> });
