@@ -1,4 +1,4 @@
-//! Why an operator makes a decision, and which of its doubts that may override.
+//! What a decision rests on (one key, a selection, a file or an answer), and which doubts that may override.
 
 use latchkey_api::Named as _;
 use latchkey_api::keys::doubts;
