@@ -1,4 +1,4 @@
-//! The settings of the admin plane.
+//! The types of the admin plane's settings, and the default list of fields to redact.
 
 use std::time::Duration;
 

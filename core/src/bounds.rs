@@ -1,4 +1,6 @@
-//! Ranges, each with its reason. The published schema has them too.
+//! The allowed ranges of the configuration's fields, and the default timeouts for executing and listening.
+//!
+//! Each range has its reason. The published schema has the ranges too.
 
 /// Half of the 1 GiB that Envoy gives a VM.
 pub(crate) const BYTES_MAX: u64 = 512 * 1024 * 1024;

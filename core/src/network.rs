@@ -1,4 +1,4 @@
-//! The latency of a network path, and the timeouts that fit it.
+//! The latency of a network path, the timeouts that fit it, and the default of `state.timeout_ms`.
 
 pub use crate::bounds::STATE_TIMEOUT_MAX_MS as TIMEOUT_MAX_MS;
 

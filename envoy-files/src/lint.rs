@@ -1,4 +1,4 @@
-//! Everything that `latchkey check` can find. `docs/check.md` has a section for each.
+//! Each finding of `latchkey check`: its id, severity, reason and general fix. `docs/check.md` has a section for each.
 
 use serde::Serialize;
 

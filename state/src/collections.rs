@@ -1,4 +1,6 @@
-//! The list of all collections: for each its name in stores, its kind, and how its entries expire.
+//! All collections in a store, and how long their entries stay, such as statistics, idle sessions and settlements.
+//!
+//! Each collection has its name in stores, its kind, and its rule for expiry.
 //!
 //! A new collection is one more row at the end of the list. The row is all that the
 //! [sweep](crate::tables::Sweep) needs to delete the collection's expired entries.

@@ -1,4 +1,4 @@
-//! Authentication: who sends a request.
+//! Checks tokens and sessions, caches the tokens, and says how long the printed sign-in link is valid.
 //!
 //! A request has a token or a session. The store keeps digests of tokens. The server caches them
 //! for [`FRESH`], or while the store is down. So a revoked token and its sessions end within that

@@ -1,4 +1,4 @@
-//! Which names of operators are one person, and which new names are allowed.
+//! Whether two operators' names are one person, and the names of services and of users of single sign-on.
 
 use latchkey_api::text::is_unseen;
 use unicode_normalization::UnicodeNormalization as _;

@@ -1,4 +1,6 @@
-//! Sessions of browsers. They are in the store, so they work on every server, and survive a restart.
+//! Stores browsers' sessions, and sets their longest life. The idle timeout is in `state/src/collections.rs`.
+//!
+//! Sessions are in the store, so they work on every server, and survive a restart.
 
 use std::collections::HashMap;
 use std::sync::Mutex;

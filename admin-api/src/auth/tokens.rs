@@ -1,4 +1,6 @@
-//! Tokens: random, shown once, and stored as digests.
+//! Creates and stores operators' tokens, checks their names, and limits their number.
+//!
+//! A token is random, shown once, and stored as a digest.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! JSON bodies of requests.
+//! Reads the JSON bodies of requests, with limits on their size and time.
 
 use std::sync::Arc;
 use std::time::Duration;

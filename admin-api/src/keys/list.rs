@@ -1,4 +1,4 @@
-//! The list of keys without a final result: filtered, sorted and grouped.
+//! The list of keys without a final result: its filters, sorting, groups and default page size.
 
 use std::cmp::{Ordering, Reverse};
 use std::collections::HashMap;

@@ -1,5 +1,6 @@
-//! What every request passes before its handler: a request id, then checks of the host, the origin
-//! and the token or session. And the headers that every response gets.
+//! Checks each request's host, origin and token or session, and adds the security headers to each response.
+//!
+//! Each request gets its id before these checks.
 //!
 //! A foreign page in an operator's browser must not act as the operator. So the guard rejects other
 //! host names (DNS rebinding) and changes from other origins (`Sec-Fetch-Site` or `Origin`), and

@@ -1,4 +1,4 @@
-//! Retry budgets: what is spent, what is left, and raises.
+//! The handlers that list retry budgets and raise them, with the limits for a raise.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap};

@@ -1,4 +1,4 @@
-//! What the fleet has told people: one row for each kind of message.
+//! What the fleet has already told people, and the shortest pause between two messages of one kind.
 //!
 //! A server takes the minute's turn by compare and swap, posts, and only then notes what the message covered.
 //! So a message is repeated if its call fails or its server dies, and is never lost.

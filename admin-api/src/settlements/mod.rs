@@ -1,4 +1,4 @@
-//! Settling stuck keys from a provider's file.
+//! The handlers that preview, start, stop and delete settlements, which decide stuck keys from a provider's file.
 //!
 //! A preview stores nothing. It returns a digest of each change, and a start makes only the changes
 //! with these digests. So any server can take either request.

@@ -1,4 +1,4 @@
-//! Problem details (RFC 9457), with stable codes.
+//! The admin API's error codes, each with its status and title, as problem details (RFC 9457).
 
 use serde::{Deserialize, Serialize};
 use strum::{EnumIter, IntoStaticStr};

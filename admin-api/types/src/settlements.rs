@@ -1,4 +1,4 @@
-//! Settling stuck keys from a file.
+//! The requests, previews and progress of settlements, and the limits for a file's size and a preview's rows.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! A checked rule.
+//! The types of a rule after validation. `raw/rule.rs` has the defaults, and `validate/rule/` the checks.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! Compares requests.
+//! Computes the fingerprint by which requests are compared, and the derived key that the upstream gets.
 //!
 //! A fingerprint is SHA-256 over a version byte and the length-framed parts of a request, then HMAC
 //! with the deployment's secret. So people who can read the store cannot confirm a guess at a short

@@ -1,5 +1,6 @@
-//! The errors that clients get if a request is not sent upstream or not replayed: problem details
-//! (RFC 9457). Clients check `type`. `detail` is for people.
+//! The type, title and body of each error that clients get. The filter chooses the status and the detail.
+//!
+//! Errors are problem details (RFC 9457). Clients check `type`. `detail` is for people.
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;

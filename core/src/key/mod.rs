@@ -1,4 +1,4 @@
-//! What a key may be.
+//! Which keys are valid: their syntax, characters and length, and the errors for invalid keys.
 //!
 //! The draft (draft-ietf-httpapi-idempotency-key-header-06 §2.1) wants a Structured Field String in
 //! quotes (RFC 9651 §3.3.3), but most providers document bare keys. `"abc"` and `abc` are one key.

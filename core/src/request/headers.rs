@@ -1,4 +1,4 @@
-//! Which headers are stored, and which are removed.
+//! The names of Latchkey's own headers, which headers go upstream, and which are stored for replays.
 //!
 //! Unknown headers are stored (RFC 9111 §3.1). Those that belong to one connection, one moment or
 //! one client are not.

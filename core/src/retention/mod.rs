@@ -1,4 +1,4 @@
-//! How long a record is kept. Once it has expired, the key's next request runs as a new one.
+//! When a record expires, given its rule's `ttl_s` and `held_ttl_s`. Then the key's next request runs as a new one.
 //!
 //! Most clients have their answer, so their keys stay for the rule's `ttl_s`. A client whose key is stuck has
 //! no answer, and may retry days later. So a key stays for `held_ttl_s`

@@ -1,4 +1,6 @@
-//! What operators do: Release, Resolve, Forget and Keep. A server that [asks the service](crate::questions)
+//! What an operator's release, resolve, delete or keep does to a record, and what a service's answer does.
+//!
+//! Operators have Release, Resolve, Forget and Keep. A server that [asks the service](crate::questions)
 //! is an operator too, and also has Close, `NoteDone` and `StopAsking`.
 //!
 //! The service's answer counts if the key still has the question's fence, and still needs a decision:

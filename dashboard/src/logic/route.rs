@@ -1,4 +1,4 @@
-//! Which page an address means, and which address a page has.
+//! Each page's path, title, place in the navigation, and link to the manual.
 
 use latchkey_api::keys::is_identity;
 

@@ -1,4 +1,4 @@
-//! Mistakes in Envoy's configuration around each Latchkey filter.
+//! Calls the checks of Envoy's configuration for each Latchkey filter, and says which ones need an enforced rule.
 
 mod access;
 mod buffers;

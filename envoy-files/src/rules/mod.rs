@@ -1,4 +1,4 @@
-//! Mistakes in the filter's rules.
+//! Mistakes in a rule's client, key, fingerprint or cluster, and rules that an earlier rule covers.
 
 mod effect;
 mod losses;

@@ -1,4 +1,4 @@
-//! The names and limits around the filter, which have to fit the filter's configuration.
+//! The cluster names, timeouts, buffer size and drain time in a printed configuration, fitted to the rules.
 
 use std::collections::BTreeSet;
 

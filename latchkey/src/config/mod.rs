@@ -1,4 +1,4 @@
-//! The configuration of the server. It fails before the start if a setting is invalid.
+//! Builds the server's configuration from its settings, and checks them. An invalid setting stops the start.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! The settings of `latchkey serve`. Each one is a flag, a variable and a field of the file.
+//! The name, default and help of each setting of `latchkey serve`. Each is a flag, a variable and a field of the file.
 
 /// The definition of one setting.
 #[derive(Clone, Copy, Debug)]

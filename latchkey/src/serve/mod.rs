@@ -1,4 +1,4 @@
-//! The server.
+//! Starts and stops the server, and sets how long a shutdown waits for open requests.
 //!
 //! It binds its addresses before it opens the store, so that a second server fails immediately. It
 //! listens only after the store is open. If the store fails later, the server answers 503 until the

@@ -1,4 +1,4 @@
-//! Routes for gateways, probes and Prometheus.
+//! The routes for gateways and Prometheus, and the probes `/healthz` and `/readyz`.
 
 use std::sync::Arc;
 use std::time::Instant;

@@ -1,4 +1,4 @@
-//! Finds, starts and drains Envoy.
+//! Finds, starts and drains Envoy, and names the oldest version that `up` accepts.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! Calls to the state: puts operations into them, and reads the replies.
+//! Calls to the state: how large a batch is, its timeout, the heartbeat, and reading the replies.
 
 use latchkey_core::operation::{Event, Operation};
 use latchkey_core::time::StoreTime;

@@ -1,4 +1,4 @@
-//! One execution: its stage, its lease and its memory.
+//! One execution: its stage, its memory, and when it renews its lease.
 //!
 //! Other files of the engine add what an execution does at each stage.
 

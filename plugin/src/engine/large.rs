@@ -1,5 +1,4 @@
-//! A large outcome that does not get through lets others go first. In the end, only its status is
-//! stored.
+//! A large outcome that does not reach the state lets others go first. In the end, only its status is stored.
 //!
 //! After each failure, the execution renews its lease before it tries again. So an outage counts as one
 //! failure, however long it lasts.

@@ -1,4 +1,4 @@
-//! Executions of one worker, from claim to outcome.
+//! The engine, which takes a worker's executions from claim to outcome, and how long a client waits for the state.
 //!
 //! A client can hang up while its request runs. So the engine owns every call to the upstream, and
 //! streams only wait for the response.

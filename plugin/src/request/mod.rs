@@ -1,4 +1,4 @@
-//! Decides whether a request passes, is rejected or is guarded.
+//! Decides whether a request passes, is rejected or is guarded, and has the error texts for invalid requests.
 //!
 //! A guarded route rejects gRPC instead of passing it, because any client can claim to speak gRPC.
 

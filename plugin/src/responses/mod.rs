@@ -1,4 +1,4 @@
-//! The responses that clients get.
+//! Builds replays and fresh responses, and the status, text and `Retry-After` of errors such as 409, 422 and 503.
 
 mod fitting;
 

@@ -1,4 +1,4 @@
-//! Reading request bodies.
+//! Reads request bodies within limits of memory and time that the caller sets.
 //!
 //! A caller decides how long a body is and how slowly it arrives. So a listener reads no more
 //! bytes at once than it has room for, and gives each body a limited time.

@@ -1,4 +1,4 @@
-//! The state endpoint, which filters call.
+//! The state endpoint, which filters call: its handlers, its timeouts, and its limits for the size of a batch.
 //!
 //! `POST /state/v2/batch` gets a protobuf `BatchRequest` and returns a `BatchReply`
 //! (`core/proto/state.proto`). All state is in the store, so any number of servers can use one.

@@ -1,4 +1,4 @@
-//! Doubts as facts that a person can check.
+//! The sentences that operators read for each doubt, as facts that a person can check.
 
 use latchkey_api::keys::doubts::{Doubt, DoubtKind};
 use latchkey_core::doubt::{self, Gap, NamedBy, OtherKey};

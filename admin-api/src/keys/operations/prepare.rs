@@ -1,4 +1,6 @@
-//! What a change needs from the key's record: its names, the right to make it, and the encrypted response.
+//! Checks a change before it runs: the operator's rights, the doubts, and whether it needs a second person.
+//!
+//! It also reads the key's names from the record, and prepares the encrypted response.
 
 use std::time::Duration;
 

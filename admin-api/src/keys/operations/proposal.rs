@@ -1,4 +1,4 @@
-//! Changes that wait for a second operator.
+//! Changes that wait for a second operator: how they are stored, how long they wait, and who counts as their author.
 //!
 //! The first operator's change is only stored. It is made when another operator sends the same one. So this
 //! works for one key, for a selection and for a file alike.

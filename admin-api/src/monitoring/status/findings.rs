@@ -1,4 +1,4 @@
-//! Which facts need a person, and what that person should do.
+//! The thresholds and texts of the status: which facts need a person, and what that person should do.
 //!
 //! Each kind of trouble is one line, however many keys, rules or outages it has. So no kind can push
 //! another off the first screen.

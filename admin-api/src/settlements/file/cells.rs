@@ -1,4 +1,4 @@
-//! The cells of a file, on their way from its reader to the server.
+//! A file's limits for sheets, lines and columns, and the format in which its reader sends the cells to the server.
 //!
 //! The reader writes one record for each sheet, line and cell, and keeps none of them. The server
 //! does not trust these records: it counts them against the same limits as the reader did.

@@ -1,5 +1,6 @@
-//! Which columns of a file have the key, the result, the type, the amount and the payment's id. What
-//! the values mean is never guessed.
+//! Guesses which columns of a file have the key, the result, the type, the amount and the payment's id.
+//!
+//! What the values mean is never guessed.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap};

@@ -1,4 +1,4 @@
-//! Changes to keys.
+//! The requests and results of changes to keys, the check of a reason, and the most keys in a bulk change.
 
 use serde::{Deserialize, Serialize};
 use strum::{EnumIter, IntoStaticStr};

@@ -1,4 +1,4 @@
-//! A key as lists show it.
+//! A key as lists show it, with the names that people see for its state and its cause.
 
 use serde::{Deserialize, Serialize};
 use strum::{EnumIter, IntoStaticStr};

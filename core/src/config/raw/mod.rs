@@ -1,4 +1,4 @@
-//! The configuration as it is written, with its defaults. Only its shape is checked here.
+//! The top-level fields of the configuration, with their defaults. Only their shape is checked here.
 //! Required fields are options too, so that validation can report all that are missing.
 //!
 //! The published schema and the fields in `docs/filter.md` are made from these comments.

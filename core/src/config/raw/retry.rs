@@ -1,4 +1,4 @@
-//! A rule's retry settings as they are written.
+//! A rule's retry settings as users write them, with the defaults for attempts and budgets.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! A rule as it is written.
+//! A rule's fields as users write them, with their defaults and their texts for the manual.
 
 use serde::{Deserialize, Serialize};
 

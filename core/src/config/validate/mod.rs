@@ -1,4 +1,4 @@
-//! Checks a configuration.
+//! Checks the fields outside the rules (namespace, secrets, `state`, `limits`), and what spans several rules.
 
 mod field;
 mod rule;

@@ -1,4 +1,6 @@
-//! What services, and the proxies and CDNs in front of them, mean by a status.
+//! Which HTTP statuses count as final, as not done, or as unknown by default.
+//!
+//! The table follows what services, and the proxies and CDNs in front of them, mean by a status.
 //!
 //! Only a standard status can free a key, because any service can give another number its own meaning.
 //!

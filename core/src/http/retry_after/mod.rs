@@ -1,4 +1,4 @@
-//! When clients should retry.
+//! When clients should retry: the spread of `Retry-After`, and the backoff with its defaults.
 //!
 //! Clients that get the same `Retry-After` return in the same second. So it is a range, and each
 //! client gets a value from it. It is at least a second, since clients read 0 as "at once", and

@@ -1,4 +1,4 @@
-//! An id alone earns a confirmation, never content.
+//! What the replay of an event contains: a request with only the same id gets a confirmation, never content.
 //!
 //! Anyone can post `{"update_id": 1001}` to a webhook, and the service, which checks secrets and signatures,
 //! does not see a replayed request. So the service's body and headers go only to the very request that it has

@@ -1,4 +1,4 @@
-//! Requests to the admin API.
+//! The dashboard's requests to the admin API, and their timeouts.
 
 use latchkey_api::{IDLE_HEADER, PREFIX};
 use leptos::prelude::window;

@@ -1,4 +1,4 @@
-//! Navigation, environment and user.
+//! Draws the sidebar: navigation, environment and user. `logic/route.rs` has the pages' order and titles.
 
 use latchkey_api::Named as _;
 use leptos::prelude::*;

@@ -1,4 +1,4 @@
-//! Fields of forms.
+//! Fields of forms: filters, choices, and the reason with its suggested texts.
 
 use leptos::prelude::*;
 

@@ -1,4 +1,4 @@
-//! What pages have in common: they load something again and again, and show it.
+//! Loads a page's data again and again, at the default interval, and shows the data.
 
 use leptos::prelude::*;
 

@@ -1,4 +1,4 @@
-//! Small parts that pages are made of.
+//! Small parts of pages: badges, times, copy buttons, notices, alerts, tables and empty states.
 
 use std::ops::Range;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! What the charts of a page show. It is in the address.
+//! The time windows that you can choose for charts, and the choices that the address keeps.
 
 use std::ops::Range;
 

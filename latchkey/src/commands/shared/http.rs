@@ -1,4 +1,4 @@
-//! Requests to the admin API.
+//! The command line's requests to the admin API, and their timeouts.
 //!
 //! It follows no redirects and uses no proxy from the environment, so only the named server gets
 //! the token.

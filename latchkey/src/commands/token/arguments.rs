@@ -1,4 +1,4 @@
-//! The arguments of `latchkey token`.
+//! The arguments of `latchkey token`, with the default life of a new token.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Serves one connection, with or without TLS.
+//! Serves one connection, with or without TLS, and has its idle and write timeouts.
 
 use std::convert::Infallible;
 use std::pin::Pin;

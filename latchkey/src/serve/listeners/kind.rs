@@ -1,4 +1,4 @@
-//! What differs between the three listeners.
+//! What differs between the three listeners: the size of headers, HTTP/2, and the limit of unauthenticated connections.
 
 use crate::config::table;
 

@@ -1,4 +1,4 @@
-//! Metrics in Prometheus' text format.
+//! Collects the values of the server's metrics for each scrape. `families.rs` has their names and help texts.
 
 mod expiries;
 mod families;

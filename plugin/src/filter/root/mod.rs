@@ -1,4 +1,4 @@
-//! The root context of a worker. It owns the engine and all calls.
+//! A worker's root context: loads the configuration and the secrets, sets the tick, and owns the engine and all calls.
 //!
 //! While a configuration is replaced, a VM has two root contexts, each with its own engine, mailbox
 //! and queue. The old one returns false from `on_done` while it has calls, because Envoy would

@@ -1,4 +1,4 @@
-//! One request, and in `attached` mode its response.
+//! Envoy's callbacks for one request: buffers its body, and in `attached` mode handles its response.
 //!
 //! A stream is in exactly one [`StreamState`]. It answers at most once and never resumes itself: Envoy
 //! would send a request twice or crash if a callback did both. A guarded stream pauses in every

@@ -1,4 +1,4 @@
-//! Requests over a few connections, which are made when they are needed.
+//! Sends requests over a few connections that are made when needed, with timeouts for connecting and for answers.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! The file: how it is opened, and what is in it.
+//! The SQLite file: its tables, and how it is opened, with its page size, busy timeout and write-ahead log.
 
 use std::path::Path;
 use std::time::{Duration, Instant};

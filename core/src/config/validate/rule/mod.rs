@@ -1,4 +1,4 @@
-//! Checks a rule.
+//! Checks a rule's name, client, lease, retention, fingerprint, execution, conflicts, statuses and storage.
 
 mod key;
 mod matching;
