@@ -1,11 +1,11 @@
-//! Keeps a client from sending the header that names it.
+//! Keeps a client from choosing the header that names it: Envoy removes the header, or a declared proxy overwrites it.
 
 use latchkey_core::config::{ClientName, Rule};
 use serde_json::{Map, json};
 
 use super::plan::{Plan, Target};
 use super::request::IntoRequest;
-use crate::checks::{EARLY, SET_BY, proxy_that_sets, should_remove};
+use crate::checks::{EARLY, SET_BY, can_remove, should_remove};
 use crate::edit::Change;
 use crate::lint::Lint;
 use crate::read::HEADER_REMOVAL;
@@ -13,38 +13,55 @@ use crate::read::HEADER_REMOVAL;
 const KIND: &str = "type.googleapis.com/envoy.extensions.http.early_header_mutation.header_mutation.v3.HeaderMutation";
 
 pub(super) fn plan(target: &Target<'_>, request: &IntoRequest, plan: &mut Plan) {
-    match &request.client_header_set_by {
-        Some(proxy) => declare_proxy(target, proxy, plan),
-        None => remove_early(target, plan),
-    }
+    remove_early(target, plan);
+    declare_proxy(target, request.client_header_set_by.as_deref(), plan);
 }
 
-/// Notes in the file that `proxy` overwrites the header, so that `check` and later runs know it too.
-fn declare_proxy(target: &Target<'_>, proxy: &str, plan: &mut Plan) {
+/// Notes in the file which headers a `proxy` overwrites, so that `check` and later runs know it too.
+/// The trust in a header ends with the last rule that reads it.
+fn declare_proxy(target: &Target<'_>, proxy: Option<&str>, plan: &mut Plan) {
     let chain = &target.manager.chain;
-    let headers: Vec<&str> = target.config.rules.iter().flat_map(client_headers).collect();
-    if headers.is_empty() {
-        let listener = target.listener();
-        return plan.explain(format!(
-            "No rule in {listener} names its clients by a header, so `--client-header-set-by` changes nothing."
-        ));
+    let mut headers: Vec<&str> = target.config.rules.iter().flat_map(client_headers).collect();
+    headers.retain(|header| !can_remove(&target.manager.filters, header));
+    let entries = chain.entries(SET_BY).into_iter();
+    let earlier: Map<_, _> =
+        entries.map(|(name, it)| (name.to_ascii_lowercase(), it.value().clone())).collect();
+    let mut declared = earlier.clone();
+    declared.retain(|name, _| headers.contains(&name.as_str()));
+    if let Some(proxy) = proxy {
+        if headers.is_empty() {
+            plan.explain(format!(
+                "In {}, no client's name comes in a header from outside Envoy, so `--client-header-set-by` changes nothing.",
+                target.listener()
+            ));
+        }
+        for header in headers {
+            let was_declared =
+                declared.insert(header.to_owned(), proxy.into()) == Some(proxy.into());
+            // Clients may reach one of the chains without the proxy.
+            if !was_declared && plan.has_several_chains {
+                let what = "it is unknown whether all clients of this filter chain pass the proxy";
+                let instead = format!(
+                    "`--listener NAME`, for one listener at a time. If it has several chains, write \
+                     `{SET_BY}: {{ {header}: NAME }}` into those behind the proxy"
+                );
+                return plan.refusals.add(
+                    Lint::ClientForgeable,
+                    target.place(chain.path()),
+                    what,
+                    instead,
+                );
+            }
+        }
     }
-    if headers.iter().all(|header| proxy_that_sets(target.manager, header) == Some(proxy)) {
+    if declared == earlier {
         return;
     }
-    // Clients may reach one of the listeners without the proxy.
-    if plan.has_several_listeners() {
-        let what = format!("it is unknown whether all clients of this listener pass `{proxy}`");
-        let instead =
-            "run the command once for each listener behind that proxy, with `--listener NAME`";
-        return plan.refusals.add(Lint::ClientForgeable, target.place(chain.path()), what, instead);
-    }
-    let earlier = chain.entries(SET_BY).into_iter();
-    let mut declared: Map<_, _> =
-        earlier.map(|(name, it)| (name.to_owned(), it.value().clone())).collect();
-    declared.extend(headers.iter().map(|header| ((*header).to_owned(), proxy.into())));
     let comment = "Latchkey added this. Only that proxy may connect to this listener.";
-    plan.change(Change::set(chain.path_of(SET_BY), declared).with_comment(comment));
+    plan.change(match declared.is_empty() {
+        true => Change::remove(chain.path_of(SET_BY)),
+        false => Change::set(chain.path_of(SET_BY), declared).with_comment(comment),
+    });
 }
 
 /// Envoy removes the header before any filter runs, so no route can turn the removal off.

@@ -28,6 +28,7 @@ pub(super) fn plan<'a>(
             limits::lower_listening(target, listening_max, &mut plan)?;
         }
     }
+    plan.has_several_chains = targets.len() > 1;
     let listener = |it: &Target<'_>| it.manager.listener.path().to_owned();
     if targets.iter().any(|it| listener(it) != listener(&targets[0])) {
         plan.other_way_out = ". If this listener gets no payments, name another with `--listener`";

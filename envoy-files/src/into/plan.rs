@@ -27,6 +27,8 @@ pub(super) struct Plan {
     pub(super) first_filter: Option<(Document, String)>,
     /// The end of each refusal's advice, if Latchkey goes into several listeners.
     pub(super) other_way_out: &'static str,
+    /// Whether Latchkey goes into several filter chains.
+    pub(super) has_several_chains: bool,
     /// The internal listeners of the new file.
     pub(super) inner: Vec<InternalListener>,
     /// The clusters of the state endpoint in the new file.
@@ -86,10 +88,6 @@ impl Plan {
             Action::Set(value) => Some(value),
             Action::Insert { .. } | Action::Remove => None,
         }
-    }
-
-    pub(super) const fn has_several_listeners(&self) -> bool {
-        !self.other_way_out.is_empty()
     }
 
     pub(super) fn explain(&mut self, reason: String) {

@@ -31,6 +31,9 @@ const CREDENTIALS: [&str; 9] = [
     "password",
 ];
 
+/// Headers that describe one request or its connection, and not its client.
+const OF_ONE_REQUEST: [&str; 4] = ["x-request-id", "traceparent", "x-forwarded-for", "x-real-ip"];
+
 /// Checks the rules, which were read from `text`. `place` returns the place of a field.
 pub(crate) fn check(
     config: &Config,
@@ -160,6 +163,13 @@ fn client(rule: &Rule, client: &ClientRule, place: &dyn Fn(&str) -> Place, found
     {
         let what = format!("`{header}` names the clients, and changes with each new credential");
         let instead = "a stable name: a header that the authentication filter sets, or `jwt_claim`";
+        found.add(Lint::ClientIsCredential, place(".client.header"), what, instead);
+    }
+    if let ClientName::Header(header) = &client.name
+        && OF_ONE_REQUEST.contains(&header.as_str())
+    {
+        let what = format!("`{header}` names the clients, and a retry can have another value");
+        let instead = "a stable name: a header that your authentication sets, or `jwt_claim`";
         found.add(Lint::ClientIsCredential, place(".client.header"), what, instead);
     }
     // One sender for each rule is how events are meant to be set up.

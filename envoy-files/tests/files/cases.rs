@@ -71,6 +71,10 @@ const CASES: &[Case] = &[
             rule["fingerprint"] = json!({ "body": "ignore" });
         });
     }),
+    ("client-is-credential", |it| {
+        it.rule(|rule| rule["client"]["header"] = json!("x-real-ip"));
+        it.filters(0)[0]["typed_config"]["forwarding"]["header"] = json!("x-real-ip");
+    }),
     ("forgery-is-final", |it| {
         it.rule(|rule| {
             *rule = json!({ "source": "github-events", "paths": ["/events"], "outcomes": { "final": [401] } });

@@ -212,10 +212,34 @@ fn a_declared_proxy_in_front_may_name_clients_in_one_header() {
 }
 
 #[test]
-fn envoy_does_not_remove_the_header_of_a_declared_proxy() {
+fn a_proxy_counts_for_no_header_that_envoy_sets_or_removes() {
     let old = with_open_route(api_keys("a", "alice"), &json!({ "prefix": "/" }));
-    let new = fitted(&old, &set_by("nginx", None));
-    assert!(!new.0.to_string().contains("early_header_mutation"));
+    let mut new = fitted(&old, &set_by("nginx", None));
+    assert_eq!(new.0, fitted(&old, &with_rules(BY_HEADER)).0);
+
+    new.filters(0).remove(0);
+    let Err(IntoError::Refused(refusals)) = run(&new, &set_by("nginx", None)) else {
+        panic!("accepted")
+    };
+    assert!(refusals.all()[0].instead.contains("this listener removes it"), "{refusals:#?}");
+}
+
+#[test]
+fn each_trusted_header_gets_a_note_and_loses_the_trust_with_its_rule() {
+    let rule = |name: &str| {
+        let client = json!({ "header": format!("x-{name}"), "realm": name });
+        json!({ "name": name, "paths": [format!("/{name}")], "client": client })
+    };
+    let rules = with_rules(&json!({ "rules": [rule("a"), rule("b")] }).to_string());
+    let mut old = envoy();
+    old.filters(0).remove(0);
+    let both = fitted(&old, &IntoRequest { rules: rules.rules.clone(), ..set_by("a\nb", None) });
+    assert_eq!(both.ids(), ["client-unproven", "client-unproven"]);
+    assert!(run(&both, &rules).unwrap().findings.all().iter().all(|it| !it.what.contains('\n')));
+
+    let without_b = IntoRequest { removed_rules: vec!["b".to_owned()], ..IntoRequest::default() };
+    let one = Bootstrap(serde_json::from_str(&run(&both, &without_b).unwrap().text).unwrap());
+    assert!(run(&one, &rules).is_err());
 }
 
 #[test]

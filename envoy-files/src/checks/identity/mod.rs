@@ -9,11 +9,11 @@ mod spellings;
 
 use latchkey_core::config::{ClientName, PathMatch, Rule};
 
-use self::proxy::DECLARE_PROXY;
-pub(crate) use self::proxy::{SET_BY, proxy_that_sets};
+pub(crate) use self::proxy::SET_BY;
+use self::proxy::proxy_that_sets;
 pub(super) use self::sources::Sources;
 pub(crate) use self::sources::{DECLARE, SAME_CLIENTS};
-pub(crate) use self::spellings::{EARLY, should_remove};
+pub(crate) use self::spellings::{EARLY, can_remove, should_remove};
 use super::order::is_authentication;
 use super::{Case, Findings, Lint, certificate};
 use crate::endpoint::is_local;
@@ -101,8 +101,11 @@ fn public_keys(case: &Case<'_>, found: &mut Findings) {
 }
 
 fn header(case: &Case<'_>, rule: &Rule, name: &str, found: &mut Findings) {
-    if let Some(proxy) = proxy_that_sets(case.guard.manager, name) {
-        return proxy::remind(case, name, proxy, found);
+    // If a filter writes the header, what arrives in it is a stranger's, whatever the file declares.
+    if !can_remove(case.guard.before(), name)
+        && let Some(proxy) = proxy_that_sets(case.guard.manager, name)
+    {
+        return proxy::remind(case, name, &proxy, found);
     }
     let proof = header_proof(case, name, rule, |_| true);
     if proof != Proof::None {
@@ -132,7 +135,8 @@ fn header(case: &Case<'_>, rule: &Rule, name: &str, found: &mut Findings) {
         let what = format!(
             "`{name}` names the clients of the rule `{rule}`, and no filter before Latchkey sets it"
         );
-        found.add(Lint::ClientForgeable, place, what, format!("{instead}. {DECLARE_PROXY}"));
+        let about_proxy = proxy::advice(case.guard.manager, name);
+        found.add(Lint::ClientForgeable, place, what, format!("{instead}. {about_proxy}"));
     }
 }
 

@@ -128,9 +128,9 @@ fn source<'a>(case: &Case<'a>, rule: &Rule, routes: &[Route<'a>]) -> Option<Sour
         }
         // A whole token cannot be mistaken for one of another issuer.
         ClientName::Header(name) if name == "authorization" => None,
-        ClientName::Header(name) => of_proxy(case, name)
-            .or_else(|| issuers(&|it| jwt_proves(it, name)))
-            .or_else(|| filters().rev().find_map(|it| of_filter(case, it, name))),
+        ClientName::Header(name) => issuers(&|it| jwt_proves(it, name))
+            .or_else(|| filters().rev().find_map(|it| of_filter(case, it, name)))
+            .or_else(|| of_proxy(case, name)),
     }
 }
 

@@ -4,7 +4,7 @@
 
 use latchkey_core::config::Rule;
 
-use super::{Proof, jwt_proves, opaque, proof, proxy_that_sets};
+use super::{Proof, jwt_proves, opaque, proof};
 use crate::checks::{Case, Findings, Lint};
 use crate::node::Node;
 use crate::read::{
@@ -51,7 +51,6 @@ pub(crate) fn should_remove<'a>(
     let mut configs = filters.iter().filter(|it| it.kind == "ExtAuthz").filter_map(Filter::config);
     let fails_open = configs.any(|it| it.is_true("failure_mode_allow"));
     can_remove(filters, header)
-        && proxy_that_sets(manager, header).is_none()
         && !is_removed_early(manager, header)
         && (fails_open || !open_routes(gateway, manager, filters, rule, header).is_empty())
 }
@@ -100,7 +99,7 @@ fn is_fallback(route: &Route<'_>, rule: &Rule) -> bool {
 }
 
 /// Whether one of `filters` writes the header, so that honest clients do not send it.
-fn can_remove(filters: &[Filter<'_>], header: &str) -> bool {
+pub(crate) fn can_remove(filters: &[Filter<'_>], header: &str) -> bool {
     let is = |it: Option<&str>| it.is_some_and(|it| it.eq_ignore_ascii_case(header));
     let writes = |filter: &Filter<'_>| {
         filter.config().is_some_and(|config| match filter.kind {
@@ -129,7 +128,7 @@ fn is_credential(filters: &[Filter<'_>], header: &str) -> bool {
     header == "authorization" || filters.iter().filter_map(Filter::config).any(reads)
 }
 
-fn is_removed_early(manager: &Manager<'_>, header: &str) -> bool {
+pub(super) fn is_removed_early(manager: &Manager<'_>, header: &str) -> bool {
     let extensions = manager.node.items(EARLY);
     let mutations = extensions.iter().flat_map(|it| it.items("typed_config.mutations"));
     let mut removed: Vec<_> = mutations.filter_map(|it| it.text("remove")).collect();

@@ -102,8 +102,8 @@ pub struct EnvoyConfigArguments {
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
 
-    /// With --into or --for: the proxy, policy or filter that overwrites the header that names clients,
-    /// if Envoy's configuration does not show it
+    /// What overwrites the header that names clients. With --into: your proxy in front of Envoy. With
+    /// --for: a policy or filter that --envoy cannot see
     #[arg(long, value_name = "NAME", requires = "setup", value_parser = NonEmptyStringValueParser::new())]
     client_header_set_by: Option<String>,
 
