@@ -26,3 +26,13 @@ fn an_order_is_shown_decided_and_reopened_by_what_an_operator_knows() {
     world.hold("no-label");
     assert!(change(&["release", "no-label"]).ok().err.contains("the key has no label"));
 }
+
+#[test]
+fn a_backup_counts_an_order_as_one_key_however_many_tries_it_has() {
+    let world = World::start();
+    world.try_order("card-a", 1, 402);
+    world.try_order("card-b", 2, 201);
+    let backup = world.home.path("backup.sqlite");
+    let saved = world.json(&["store", "backup", backup.to_str().unwrap()]);
+    assert_eq!((&saved["keys"], &world.json(&["store", "check"])["keys"]), (&1.into(), &1.into()));
+}

@@ -274,7 +274,7 @@ impl Facts {
             (orders, _) => format!("{} paid twice", many(orders, "order")),
         };
         let text = format!("Observe mode: {found} in 24 hours");
-        let remedy = "Check them at your provider, and let the rule enforce.";
+        let remedy = "Check them at your provider, and let the rule enforce if it still observes.";
         Some(line(FindingKind::ObservedDuplicates, text, "/traffic", remedy))
     }
 }

@@ -2,6 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
+use latchkey_core::record::mark::Stored;
+use latchkey_core::wire::decode_stored;
 use latchkey_state::transfer::{
     Filling, copy_log_since, is_served, latest_block_number, put, whole_stamp,
 };
@@ -104,7 +106,12 @@ async fn fill<'a>(from: &Opened, to: &'a Opened) -> Result<(Filling<'a>, usize),
     let mut keys = 0;
     let write = async |page: Vec<Entry>| {
         let written = to.ask(put(&*to.store, page, |_, _| true)).await?;
-        keys += written.iter().filter(|it| it.collection == Collection::Records).count();
+        // A mark is only another name of a key or an order.
+        let is_mark = |it: &&Entry| matches!(decode_stored(&it.value.bytes), Ok(Stored::Mark(_)));
+        keys += written
+            .iter()
+            .filter(|it| it.collection == Collection::Records && !is_mark(it))
+            .count();
         Ok(())
     };
     let block_number = from.ask(latest_block_number(&*from.store)).await?;
