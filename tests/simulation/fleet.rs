@@ -94,12 +94,17 @@ impl World {
             gateway.wake();
             let envoy = Rc::clone(&gateway.envoy);
             for (stream, response) in std::mem::take(&mut gateway.responses) {
-                self.stream_ended(at, stream, response.as_ref());
+                if self.plan.deliveries {
+                    self.delivery_ended(at, stream, response.as_ref());
+                } else {
+                    self.stream_ended(at, stream, response.as_ref());
+                }
             }
             for id in envoy.outgoing.take() {
                 let call = envoy.calls.borrow().get(&id).cloned();
                 match call {
                     Some(call) if call.is_to_server() => self.call_server(at, id, &call),
+                    Some(_) | None if self.plan.deliveries => self.receive_delivery(at, id),
                     Some(_) | None => self.call_service(at, id),
                 }
             }
@@ -166,7 +171,9 @@ impl World {
         }
         let operations = operations_in(&call.body);
         for operation in &operations {
-            if let OperationEvent::Filter { event, .. } = &operation.event {
+            if let OperationEvent::Filter { event, .. } = &operation.event
+                && !self.plan.deliveries
+            {
                 let key = self.ledger.key_named(&event.subject().request_id);
                 self.ledger.note_handled(key, at, self.now_us);
             }

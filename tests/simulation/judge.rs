@@ -41,6 +41,12 @@ pub(crate) enum Promise {
     EveryKeyEnds,
     /// Under `ask`, only an order with several keys may need a person, and under `once_per` none does.
     AskingNeedsNoPerson,
+    /// An event's sender hears a success or a refusal only if the service has given it to the real event.
+    RealSenderHearsItsResult,
+    /// A request without the right signature never gets the body of a real event's response.
+    ForgerReadsNothing,
+    /// A JSON-RPC response has the `id` of the call that gets it.
+    ResponseHasItsId,
 }
 
 /// What the guarantees exclude.
@@ -75,6 +81,9 @@ pub(crate) struct Judgement {
     pub(crate) exceptions: BTreeMap<Exception, usize>,
     pub(crate) charges: usize,
     pub(crate) listed_duplicates: usize,
+    /// The replays in a run with deliveries, and the successes that forgers have got.
+    pub(crate) replays: usize,
+    pub(crate) confirmations: usize,
 }
 
 impl World {

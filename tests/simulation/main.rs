@@ -2,11 +2,13 @@
 //!
 //! The shipped code runs here: the filter on the model of Envoy (`fleet`), and the driver and the admin API on
 //! the memory store (`server`). Around it are a `service`, `clients`, an `operator` and `faults`. None of them
-//! knows a rule of Latchkey. `judge` compares the `ledger` with what they have seen.
+//! knows a rule of Latchkey. `judge` compares the `ledger` with what they have seen. Other runs have `deliveries`
+//! of webhooks and JSON-RPC calls in place of payments.
 //!
 //! CONTRIBUTING.md says how to search longer, and how to repeat a seed.
 
 mod clients;
+mod deliveries;
 mod faults;
 mod fleet;
 mod judge;
@@ -35,6 +37,7 @@ use story::Story;
 use world::World;
 
 const SEEDS: Range<u64> = 0..100;
+const DELIVERY_SEEDS: Range<u64> = 0..30;
 
 /// Within how many seeds the lack of a safeguard must show.
 const SAFEGUARD_SEEDS: u64 = 300;
@@ -105,6 +108,23 @@ fn no_seed_breaks_a_promise() {
         }
     }
     assert!(charges > 0, "no payment went through");
+}
+
+#[test]
+fn no_seed_breaks_a_promise_to_senders_of_events_and_calls() {
+    let (mut confirmations, mut replays) = (0, 0);
+    for seed in chosen_seeds().unwrap_or(DELIVERY_SEEDS) {
+        let run = Run::of(seed, |plan| *plan = plan.with_deliveries());
+        if let Some(failure) = run.failure() {
+            panic!("{failure}");
+        }
+        confirmations += run.judgement.confirmations;
+        replays += run.judgement.replays;
+    }
+    assert!(
+        replays > confirmations && confirmations > 0,
+        "{replays} replays, {confirmations} to forgers"
+    );
 }
 
 /// Each run passes, and one of them fails without the safeguard. So a change that loses it fails here.

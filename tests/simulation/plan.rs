@@ -57,6 +57,8 @@ pub(crate) struct Faults {
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Plan {
+    /// Whether webhooks and JSON-RPC calls take the place of payments.
+    pub(crate) deliveries: bool,
     pub(crate) policy: OnAmbiguous,
     /// Whether the rule has `once_per`. Otherwise the order is only its label.
     pub(crate) once_per: bool,
@@ -94,6 +96,7 @@ impl Plan {
             one_of(random, [Duplicates::Replayed, Duplicates::Refused, Duplicates::RolledBack])
         };
         Self {
+            deliveries: false,
             policy,
             once_per: seed % 5 >= 3,
             keyless: seed % 5 == 4,
@@ -140,6 +143,11 @@ impl Plan {
         Self { faults, attempts_max: 2, declines: 50, second_tabs: 40, twins: 100, ..self }
     }
 
+    pub(crate) const fn with_deliveries(self) -> Self {
+        let faults = Faults { maintenance: false, silence_us: 0, ..self.faults };
+        Self { deliveries: true, policy: OnAmbiguous::Reexecute, once_per: false, faults, ..self }
+    }
+
     pub(crate) fn gateway_setup(&self) -> Setup {
         let timeout_ms = EXECUTE_TIMEOUT_US / MS;
         let mut execute = match self.manner {
@@ -175,6 +183,9 @@ impl Plan {
             rule.insert("once_per".to_owned(), json!("body:order"));
             rule.insert("key".to_owned(), json!({"required": !self.keyless}));
             rule.insert("fingerprint".to_owned(), json!({"body": "json", "body_exclude": ["key"]}));
+        }
+        if self.deliveries {
+            json["rules"] = crate::deliveries::rules(&json["rules"][0]);
         }
         let holds = self.policy.holds();
         Setup { json, manner: self.manner, passes: false, holds, response_body_max_bytes: 1 << 20 }

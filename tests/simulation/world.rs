@@ -13,6 +13,7 @@ use latchkey_state::StoreClock;
 use latchkey_state::stores::memory::MemoryStore;
 
 use crate::clients::ClientEvent;
+use crate::deliveries::{Deliveries, DeliveryEvent};
 use crate::faults::Fault;
 use crate::fleet::{FleetEvent, GatewayProcess};
 use crate::judge::Judgement;
@@ -33,6 +34,7 @@ const END_US: u64 = 50 * 60 * SECOND;
 
 pub(crate) enum Event {
     Client(ClientEvent),
+    Delivery(DeliveryEvent),
     Fleet(FleetEvent),
     Service(ServiceEvent),
     Pending(PendingEvent),
@@ -53,6 +55,7 @@ pub(crate) struct World {
     pub(crate) servers: Vec<Server>,
     pub(crate) operator_token: String,
     pub(crate) ledger: Ledger,
+    pub(crate) deliveries: Deliveries,
     pub(crate) story: Story,
     pub(crate) judgement: Judgement,
 }
@@ -73,6 +76,7 @@ impl World {
             servers: Vec::new(),
             operator_token: String::new(),
             ledger: Ledger::default(),
+            deliveries: Deliveries::default(),
             story: Story::default(),
             judgement: Judgement::default(),
         };
@@ -81,6 +85,13 @@ impl World {
             world.servers.push(server);
         }
         world.operator_token = world.servers[0].create_operator().await;
+        if plan.deliveries {
+            world.plan_deliveries();
+            world.plan_faults();
+            world.run_until_at_rest().await;
+            world.judge_deliveries();
+            return (world.judgement, world.story);
+        }
         world.plan_orders();
         world.plan_faults();
         // After a silence, each overdue key gets its next question within a minute.
@@ -116,6 +127,7 @@ impl World {
     fn is_at_rest(&self) -> bool {
         self.now_us > 2 * BUSY_US
             && self.ledger.is_at_rest()
+            && self.deliveries.is_at_rest()
             && self.gateways.iter().all(GatewayProcess::is_at_rest)
     }
 
@@ -137,6 +149,7 @@ impl World {
         for event in self.events.remove(&next_us).unwrap_or_default() {
             match event {
                 Event::Client(event) => self.client_event(event),
+                Event::Delivery(event) => self.delivery_event(event),
                 Event::Fleet(event) => self.fleet_event(event),
                 Event::Service(event) => self.service_event(event),
                 Event::Pending(event) => self.pending_event(event).await,
@@ -163,6 +176,9 @@ impl World {
         while let Ok(output) = self.output.1.try_recv() {
             match output {
                 Output::Reply { gateway, token, reply } => self.send_reply(gateway, token, reply),
+                Output::Success { key } if self.plan.deliveries => {
+                    self.deliveries.note_stored_success(&key)
+                }
                 Output::Success { key } => self.ledger.note_stored_success(&key, self.now_us),
                 Output::Question { server, body, answer } => self.question(server, &body, answer),
             }
