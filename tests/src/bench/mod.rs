@@ -158,19 +158,21 @@ pub async fn run(plan: Plan, deployments: &[Deployment]) -> anyhow::Result<Repor
         let cases = vec![Case::first(Proxy::Direct), Case::replayed(Proxy::Direct)];
         sites.push(Site::start(deployment, cases, plan.workers).await?);
     }
-    let (mut samples, mut run) = (Vec::new(), 0);
+    let (mut samples, mut run, mut random) = (Vec::new(), 0, fastrand::Rng::with_seed(0));
     // One size after the other: a heavy load changes the times of a light one that follows it.
     for &size in &plan.sizes {
         eprintln!("{size}: warm-up");
         for site in &sites {
             site.measure(0, size, WARM_UP.min(plan.duration), &mut run).await?;
         }
+        let mut order: Vec<_> = sites.iter().collect();
         for round in 1..=plan.rounds {
             eprintln!("{size}: round {round} of {}", plan.rounds);
-            // A load warms up the machine for the next, so each site is the first in turn.
-            for site in sites.iter().cycle().skip(round as usize - 1).take(sites.len()) {
+            for site in &order {
                 samples.extend(site.measure(round, size, plan.duration, &mut run).await?);
             }
+            // A load changes the times of the next one, so no site may always follow the same site.
+            random.shuffle(&mut order);
         }
     }
     Ok(Report::new(plan, &samples))
