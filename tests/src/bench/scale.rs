@@ -15,7 +15,7 @@ use super::load::{ANSWER_BYTES_MAX, Measured, read_response};
 use super::store::fill::{claim_of, decode, encode, operation, outcome};
 use crate::stage::{StateServer, StateStage, StoreKind};
 
-/// How long gateways call before anything is measured: all are connected by then.
+/// How long gateways call before anything is measured.
 const WARM_UP: Duration = Duration::from_secs(2);
 
 /// How much is measured.
@@ -124,6 +124,8 @@ impl Gateway {
     /// Claims and completes a key after each pause. Returns how long each took that ended after `start`
     /// and before the end.
     async fn call(mut self, start: Instant) -> anyhow::Result<Vec<Duration>> {
+        // Like Envoy, it connects when it has a call. A server keeps few connections that have sent nothing.
+        tokio::time::sleep_until(self.first.into()).await;
         let mut stream = TcpStream::connect(self.server).await.context("no connection")?;
         stream.set_nodelay(true)?;
         let mut times = Vec::new();
