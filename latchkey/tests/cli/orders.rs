@@ -30,6 +30,8 @@ fn an_order_is_shown_decided_and_reopened_by_what_an_operator_knows() {
 #[test]
 fn a_backup_counts_an_order_as_one_key_however_many_tries_it_has() {
     let world = World::start();
+    let empty = world.run(&["store", "backup", world.home.path("empty.sqlite").to_str().unwrap()]);
+    assert!(empty.ok().err.contains("has no keys"));
     world.try_order("card-a", 1, 402);
     world.try_order("card-b", 2, 201);
     let backup = world.home.path("backup.sqlite");

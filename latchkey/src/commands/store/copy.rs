@@ -16,6 +16,7 @@ use crate::commands::shared::failure::Failure;
 use crate::commands::shared::open_store::{Absent, StoreArguments, locate};
 use crate::config::parse_store;
 use crate::data_loss;
+use crate::output::print_aside;
 use crate::text::time;
 
 pub(super) async fn copy(from: &str, to: &str, json: bool) -> Result<(), Failure> {
@@ -76,6 +77,12 @@ pub(super) async fn backup(file: &Path, arguments: &StoreArguments) -> Result<()
         .map_err(|error| Failure::NotDone(format!("Cannot write {name}: {error}.")))?;
     let text = format!("{name} has {keys} keys, as of {}.\n", time(stamp.written_at_us()));
     report(arguments.json, &json!({ "keys": keys, "until_us": stamp.written_at_us() }), &text);
+    if keys == 0 {
+        print_aside(&format!(
+            "latchkey: {} has no keys. If your server uses another store, pass its --config or --store.\n",
+            from.url
+        ));
+    }
     // A nightly job must not replace the good backups.
     stamp.open_loss().map_or(Ok(()), |it| {
         let lost = data_loss::sentence(&data_loss::view(it));
