@@ -141,8 +141,12 @@ async fn play(stage: &Stage, platform: &Platform, version: &str) -> anyhow::Resu
     }
     let printed = print.output()?;
     let stderr = without_suggestion(&printed.stderr);
-    let is_known = stderr.is_empty()
-        || stderr.starts_with("warning[api-key-public]") && stderr.matches("at: ").count() == 1;
+    let is_known = if *name == "istio-sidecar" {
+        stderr.contains("only one Sidecar applies") && stderr.lines().count() == 1
+    } else {
+        stderr.is_empty()
+            || stderr.starts_with("warning[api-key-public]") && stderr.matches("at: ").count() == 1
+    };
     ensure!(printed.status.success() && is_known, "envoy-config: {stderr}");
     let printed = resources::read(&String::from_utf8(printed.stdout)?)?;
 
