@@ -57,7 +57,7 @@ async fn search_finds_the_right_page() -> Result<()> {
         ("prefix_rewrite", "envoy.html"),
         ("reconcile", "settling.html"),
         ("deduplicate", "events.html"),
-        ("four-eyes", "stuck-keys.html"),
+        ("four-eyes", "access.html"),
         ("high availability", "stores.html"),
         ("mTLS", "server.html"),
         ("GDPR", "data.html"),
@@ -66,7 +66,8 @@ async fn search_finds_the_right_page() -> Result<()> {
         page.goto(&site.docs).await?;
         page.click("#mdbook-search-toggle").await?;
         page.fill("#mdbook-searchbar", word).await?;
-        page.press("Enter").await?;
+        // Any key starts the search. Enter would also open the first result, if the page has searched already.
+        page.press(" ").await?;
         let has_searched = "document.querySelector('#mdbook-searchresults-header').textContent";
         page.until("the search has ended", has_searched).await?;
         let found = "[...document.querySelectorAll('#mdbook-searchresults a')]
