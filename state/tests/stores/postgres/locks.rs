@@ -65,7 +65,9 @@ async fn a_write_that_waited_until_it_was_too_late_does_nothing() {
         let store = Arc::clone(&store);
         async move { store.swap(Collection::Records, writes).await }
     });
-    eventually(async || now(&*store).await > void_after).await;
+    // Not through the store: if Postgres answers slowly, a read can share the connection of the waiting write.
+    let is_late = format!("SELECT clock() > {}", void_after.0);
+    eventually(async || session.query_one(&is_late, &[]).await.unwrap().get(0)).await;
     session.batch_execute("COMMIT").await.unwrap();
     let results: Vec<_> = late.await.unwrap().into_iter().map(|it| it.unwrap().result).collect();
     assert_eq!(results, [Swapped::Done, Swapped::Void]);
