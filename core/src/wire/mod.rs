@@ -36,7 +36,7 @@ pub use convert::{
 pub use first_format::FirstRecord;
 pub use key_standing::with_key_standing;
 pub use prost::Message;
-pub use stored::{decode_record, decode_stored, encode_mark, encode_record};
+pub use stored::{decode_record, decode_stored, encode_mark, encode_record, is_mark};
 
 pub use crate::bounds::{CANDIDATES_MAX, CLAIM_CANDIDATES_MAX, PREVIOUS_MAX};
 use crate::operation::Reply;

@@ -36,6 +36,12 @@ pub fn encode_mark(mark: Mark) -> Vec<u8> {
     [vec![MARK], message.encode_to_vec()].concat()
 }
 
+/// Whether `bytes` are in the format of a mark. It reads no further, so they may be corrupt.
+#[must_use]
+pub const fn is_mark(bytes: &[u8]) -> bool {
+    matches!(bytes, [MARK, ..])
+}
+
 /// Reads a record or a mark.
 ///
 /// # Errors

@@ -2,16 +2,14 @@
 
 use std::path::{Path, PathBuf};
 
-use latchkey_core::record::mark::Stored;
-use latchkey_core::wire::decode_stored;
 use latchkey_state::transfer::{
     Filling, copy_log_since, is_served, latest_block_number, put, whole_stamp,
 };
-use latchkey_state::{Collection, Entry, StoreUrl};
+use latchkey_state::{Entry, StoreUrl};
 use serde_json::json;
 
 use super::opened::Opened;
-use super::report;
+use super::{count_keys, report};
 use crate::commands::shared::failure::Failure;
 use crate::commands::shared::open_store::{Absent, StoreArguments, locate};
 use crate::config::parse_store;
@@ -43,7 +41,8 @@ pub(super) async fn copy(from: &str, to: &str, json: bool) -> Result<(), Failure
     }
     to.ask(filling.finish(&stamp)).await?;
     let text = format!(
-        "Copied {keys} keys with tokens, audit log and statistics to {}. Start all servers with this store.\n",
+        "Copied {} with tokens, audit log and statistics to {}. Start all servers with this store.\n",
+        counted(keys),
         to.url
     );
     report(json, &json!({ "keys": keys }), &text);
@@ -75,7 +74,7 @@ pub(super) async fn backup(file: &Path, arguments: &StoreArguments) -> Result<()
     drop(to);
     publish(&partial, file)
         .map_err(|error| Failure::NotDone(format!("Cannot write {name}: {error}.")))?;
-    let text = format!("{name} has {keys} keys, as of {}.\n", time(stamp.written_at_us()));
+    let text = format!("{name} has {}, as of {}.\n", counted(keys), time(stamp.written_at_us()));
     report(arguments.json, &json!({ "keys": keys, "until_us": stamp.written_at_us() }), &text);
     if keys == 0 {
         print_aside(&format!(
@@ -113,12 +112,7 @@ async fn fill<'a>(from: &Opened, to: &'a Opened) -> Result<(Filling<'a>, usize),
     let mut keys = 0;
     let write = async |page: Vec<Entry>| {
         let written = to.ask(put(&*to.store, page, |_, _| true)).await?;
-        // A mark is only another name of a key or an order.
-        let is_mark = |it: &&Entry| matches!(decode_stored(&it.value.bytes), Ok(Stored::Mark(_)));
-        keys += written
-            .iter()
-            .filter(|it| it.collection == Collection::Records && !is_mark(it))
-            .count();
+        keys += count_keys(&written);
         Ok(())
     };
     let block_number = from.ask(latest_block_number(&*from.store)).await?;
@@ -126,6 +120,10 @@ async fn fill<'a>(from: &Opened, to: &'a Opened) -> Result<(Filling<'a>, usize),
     from.ask(copy_log_since(&*from.store, &*to.store, block_number)).await?;
     to.take_counts(from).await?;
     Ok((filling, keys))
+}
+
+fn counted(keys: usize) -> String {
+    if keys == 1 { "1 key".to_owned() } else { format!("{keys} keys") }
 }
 
 fn url(name: &str, text: &str) -> Result<StoreUrl, Failure> {

@@ -9,7 +9,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::opened::Opened;
-use super::report;
+use super::{count_keys, report};
 use crate::commands::shared::failure::Failure;
 use crate::commands::shared::open_store::{Absent, StoreArguments, locate};
 use crate::commands::shared::table::{Table, fields};
@@ -23,13 +23,13 @@ pub(super) async fn check(arguments: &StoreArguments) -> Result<(), Failure> {
     let (mut entries, mut keys, mut open, mut unreadable) = (0, 0, 0, Vec::new());
     let look = async |page: Vec<Entry>| {
         entries += page.len();
+        keys += count_keys(&page);
         for entry in page.iter().filter(|it| it.collection == Collection::Records) {
             match decode_stored(&entry.value.bytes) {
-                Ok(Stored::Mark(_)) => continue,
+                Ok(Stored::Mark(_)) => {}
                 Ok(Stored::Record(record)) => open += u64::from(record.unresolved()),
                 Err(_) => unreadable.push(format!("{:?}", entry.name)),
             }
-            keys += 1;
         }
         Ok(())
     };

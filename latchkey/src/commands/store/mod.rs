@@ -9,6 +9,8 @@ mod restore;
 use std::path::PathBuf;
 
 use clap::Subcommand;
+use latchkey_core::wire::is_mark;
+use latchkey_state::{Collection, Entry};
 use serde_json::Value;
 
 use super::shared::failure::Failure;
@@ -112,6 +114,12 @@ pub(crate) async fn run(command: &StoreCommand) -> Result<(), Failure> {
             acknowledge::acknowledge(reason, store).await
         }
     }
+}
+
+/// A mark does not count: it is only another name of a key or an order.
+fn count_keys(entries: &[Entry]) -> usize {
+    let is_key = |it: &&Entry| it.collection == Collection::Records && !is_mark(&it.value.bytes);
+    entries.iter().filter(is_key).count()
 }
 
 fn report(as_json: bool, json: &Value, text: &str) {
