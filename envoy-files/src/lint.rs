@@ -76,10 +76,10 @@ macro_rules! lints {
 
 lints! {
     ClientIsCredential = ("client-is-credential", Warning):
-        "Keys belong to a client. A renewed credential looks like a new client, so a retry with it \
-         runs again."
+        "Keys belong to a client. A renewed credential, a new request id or another address looks \
+         like a new client, so a retry with it runs again."
         => "Name clients by something stable: `client.jwt_claim`, or a header that your authentication \
-         filter sets. You can ignore this finding if the credential never changes.";
+         filter sets. You can ignore this finding if the value never changes.";
     ClientsAnonymous = ("clients-anonymous", Warning):
         "All clients without a name share their keys. A client that guesses or reuses another's key \
          gets the other's response."

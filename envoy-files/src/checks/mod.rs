@@ -24,7 +24,9 @@ mod timeouts;
 
 use latchkey_core::config::{Config, Execute, Rule, RuleMode};
 
-pub(crate) use self::identity::{DECLARE, EARLY, SAME_CLIENTS, SET_BY, can_remove, should_remove};
+pub(crate) use self::identity::{
+    DECLARE, EARLY, SAME_CLIENTS, SET_BY, is_written_by_filter, should_remove,
+};
 pub(crate) use self::listening::listening_max_that_fits;
 pub(crate) use self::paths::Widening;
 pub(crate) use self::replies::{OWN_REPLIES, mappers_for_our_replies};

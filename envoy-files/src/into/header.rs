@@ -5,7 +5,7 @@ use serde_json::{Map, json};
 
 use super::plan::{Plan, Target};
 use super::request::IntoRequest;
-use crate::checks::{EARLY, SET_BY, can_remove, should_remove};
+use crate::checks::{EARLY, SET_BY, is_written_by_filter, should_remove};
 use crate::edit::Change;
 use crate::lint::Lint;
 use crate::read::HEADER_REMOVAL;
@@ -22,7 +22,7 @@ pub(super) fn plan(target: &Target<'_>, request: &IntoRequest, plan: &mut Plan) 
 fn declare_proxy(target: &Target<'_>, proxy: Option<&str>, plan: &mut Plan) {
     let chain = &target.manager.chain;
     let mut headers: Vec<&str> = target.config.rules.iter().flat_map(client_headers).collect();
-    headers.retain(|header| !can_remove(&target.manager.filters, header));
+    headers.retain(|header| !is_written_by_filter(&target.manager.filters, header));
     let entries = chain.entries(SET_BY).into_iter();
     let earlier: Map<_, _> =
         entries.map(|(name, it)| (name.to_ascii_lowercase(), it.value().clone())).collect();
@@ -35,24 +35,11 @@ fn declare_proxy(target: &Target<'_>, proxy: Option<&str>, plan: &mut Plan) {
                 target.listener()
             ));
         }
-        for header in headers {
-            let was_declared =
-                declared.insert(header.to_owned(), proxy.into()) == Some(proxy.into());
-            // Clients may reach one of the chains without the proxy.
-            if !was_declared && plan.has_several_chains {
-                let what = "it is unknown whether all clients of this filter chain pass the proxy";
-                let instead = format!(
-                    "`--listener NAME`, for one listener at a time. If it has several chains, write \
-                     `{SET_BY}: {{ {header}: NAME }}` into those behind the proxy"
-                );
-                return plan.refusals.add(
-                    Lint::ClientForgeable,
-                    target.place(chain.path()),
-                    what,
-                    instead,
-                );
-            }
+        let new = headers.iter().find(|it| declared.get(**it).is_none_or(|old| old != proxy));
+        if let Some(header) = new.filter(|_| plan.has_several_chains) {
+            return refuse_several_chains(target, header, plan);
         }
+        declared.extend(headers.iter().map(|&it| (it.to_owned(), proxy.into())));
     }
     if declared == earlier {
         return;
@@ -62,6 +49,17 @@ fn declare_proxy(target: &Target<'_>, proxy: Option<&str>, plan: &mut Plan) {
         true => Change::remove(chain.path_of(SET_BY)),
         false => Change::set(chain.path_of(SET_BY), declared).with_comment(comment),
     });
+}
+
+/// Clients may reach one of the chains without the proxy.
+fn refuse_several_chains(target: &Target<'_>, header: &str, plan: &mut Plan) {
+    let what = "it is unknown whether all clients of this filter chain pass the proxy";
+    let instead = format!(
+        "`--listener NAME`, for one listener at a time. If it has several chains, write \
+         `{SET_BY}: {{ {header}: NAME }}` into those behind the proxy"
+    );
+    let place = target.place(target.manager.chain.path());
+    plan.refusals.add(Lint::ClientForgeable, place, what, instead);
 }
 
 /// Envoy removes the header before any filter runs, so no route can turn the removal off.

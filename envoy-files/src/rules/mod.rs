@@ -157,19 +157,24 @@ fn is_json_rpc(rule: &Rule) -> bool {
     by_path || rule.key.body.iter().flatten().next().is_some_and(|it| it == "params")
 }
 
+/// Why one client does not always send the same value in `header`, if that is known.
+fn how_it_changes(header: &str) -> Option<&'static str> {
+    let joined = header.replace(['-', '_'], "");
+    if CREDENTIALS.iter().any(|it| joined.ends_with(it)) {
+        Some("changes with each new credential")
+    } else if OF_ONE_REQUEST.contains(&header) {
+        Some("a retry can have another value")
+    } else {
+        None
+    }
+}
+
 fn client(rule: &Rule, client: &ClientRule, place: &dyn Fn(&str) -> Place, found: &mut Findings) {
     if let ClientName::Header(header) = &client.name
-        && CREDENTIALS.iter().any(|it| header.replace(['-', '_'], "").ends_with(it))
+        && let Some(change) = how_it_changes(header)
     {
-        let what = format!("`{header}` names the clients, and changes with each new credential");
+        let what = format!("`{header}` names the clients, and {change}");
         let instead = "a stable name: a header that the authentication filter sets, or `jwt_claim`";
-        found.add(Lint::ClientIsCredential, place(".client.header"), what, instead);
-    }
-    if let ClientName::Header(header) = &client.name
-        && OF_ONE_REQUEST.contains(&header.as_str())
-    {
-        let what = format!("`{header}` names the clients, and a retry can have another value");
-        let instead = "a stable name: a header that your authentication sets, or `jwt_claim`";
         found.add(Lint::ClientIsCredential, place(".client.header"), what, instead);
     }
     // One sender for each rule is how events are meant to be set up.

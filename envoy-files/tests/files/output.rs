@@ -60,7 +60,7 @@ fn json_output_has_the_same_findings() {
           "line": 10,
           "listener": null,
           "what": "`authorization` names the clients, and changes with each new credential",
-          "why": "Keys belong to a client. A renewed credential looks like a new client, so a retry with it runs again.",
+          "why": "Keys belong to a client. A renewed credential, a new request id or another address looks like a new client, so a retry with it runs again.",
           "instead": "a stable name: a header that the authentication filter sets, or `jwt_claim`",
           "docs": "docs/check.md#client-is-credential"
         },

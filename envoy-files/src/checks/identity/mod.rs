@@ -13,7 +13,7 @@ pub(crate) use self::proxy::SET_BY;
 use self::proxy::proxy_that_sets;
 pub(super) use self::sources::Sources;
 pub(crate) use self::sources::{DECLARE, SAME_CLIENTS};
-pub(crate) use self::spellings::{EARLY, can_remove, should_remove};
+pub(crate) use self::spellings::{EARLY, is_written_by_filter, should_remove};
 use super::order::is_authentication;
 use super::{Case, Findings, Lint, certificate};
 use crate::endpoint::is_local;
@@ -102,7 +102,7 @@ fn public_keys(case: &Case<'_>, found: &mut Findings) {
 
 fn header(case: &Case<'_>, rule: &Rule, name: &str, found: &mut Findings) {
     // If a filter writes the header, what arrives in it is a stranger's, whatever the file declares.
-    if !can_remove(case.guard.before(), name)
+    if !is_written_by_filter(case.guard.before(), name)
         && let Some(proxy) = proxy_that_sets(case.guard.manager, name)
     {
         return proxy::remind(case, name, &proxy, found);

@@ -28,7 +28,7 @@ pub(super) fn check(case: &Case<'_>, rule: &Rule, header: &str, found: &mut Find
          route, on which no filter sets `{header}`",
         rule.name
     );
-    let removal = if can_remove(case.guard.before(), header) {
+    let removal = if is_written_by_filter(case.guard.before(), header) {
         format!("run `latchkey envoy-config --into`, or remove `{header}` yourself")
     } else {
         format!("if clients need not send `{header}`, remove it")
@@ -50,7 +50,7 @@ pub(crate) fn should_remove<'a>(
 ) -> bool {
     let mut configs = filters.iter().filter(|it| it.kind == "ExtAuthz").filter_map(Filter::config);
     let fails_open = configs.any(|it| it.is_true("failure_mode_allow"));
-    can_remove(filters, header)
+    is_written_by_filter(filters, header)
         && !is_removed_early(manager, header)
         && (fails_open || !open_routes(gateway, manager, filters, rule, header).is_empty())
 }
@@ -99,7 +99,7 @@ fn is_fallback(route: &Route<'_>, rule: &Rule) -> bool {
 }
 
 /// Whether one of `filters` writes the header, so that honest clients do not send it.
-pub(crate) fn can_remove(filters: &[Filter<'_>], header: &str) -> bool {
+pub(crate) fn is_written_by_filter(filters: &[Filter<'_>], header: &str) -> bool {
     let is = |it: Option<&str>| it.is_some_and(|it| it.eq_ignore_ascii_case(header));
     let writes = |filter: &Filter<'_>| {
         filter.config().is_some_and(|config| match filter.kind {
