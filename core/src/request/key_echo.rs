@@ -22,10 +22,7 @@ impl KeyEcho {
     pub fn restore(&self, headers: &mut Vec<(String, Vec<u8>)>) -> Vec<String> {
         let mut changed = Vec::new();
         headers.retain_mut(|(name, value)| {
-            if value.len() < self.derived.len()
-                || !self.is_for_keys(name)
-                || !self.is_derived(value)
-            {
+            if !self.is_derived(value) || !self.is_for_keys(name) {
                 return true;
             }
             changed.push(name.clone());
@@ -45,8 +42,11 @@ impl KeyEcho {
 
     /// A service may add quotes, or print the UUID in capitals. Envoy may join two lines with a comma.
     fn is_derived(&self, line: &[u8]) -> bool {
-        line.split(|byte| b"\",; \t".contains(byte))
-            .any(|word| !word.is_empty() && word.eq_ignore_ascii_case(self.derived.as_bytes()))
+        let key = self.derived.as_bytes();
+        let mut words = line.split(|byte| b"\",; \t".contains(byte));
+        // Most lines are shorter than a key, and need no search.
+        line.len() >= key.len()
+            && words.any(|word| !word.is_empty() && word.eq_ignore_ascii_case(key))
     }
 
     /// As bytes, which Envoy keeps with a request through its redirects.

@@ -120,17 +120,11 @@ impl Engine {
     fn call(&mut self, batch: Batch, operations: Vec<wire::Operation>, out: &mut Vec<Command>) {
         let in_flight = u32::try_from(self.executions_in_flight()).unwrap_or(u32::MAX);
         let reported = std::mem::take(&mut self.unreported);
-        // The request borrows the gateway's description, which saves a copy of its texts.
-        let gateway = wire::Gateway {
-            executions_in_flight: in_flight,
-            timeout_ms: self.config.state.timeout_ms,
-            unkeyed: reported.unkeyed,
-            state_failures: reported.state_failures,
-            ..std::mem::take(&mut self.gateway)
-        };
-        let request = wire::BatchRequest { gateway: Some(gateway), operations };
-        let body = request.encode_to_vec();
-        self.gateway = request.gateway.unwrap_or_default();
+        self.gateway.executions_in_flight = in_flight;
+        self.gateway.timeout_ms = self.config.state.timeout_ms;
+        self.gateway.unkeyed = reported.unkeyed;
+        self.gateway.state_failures = reported.state_failures;
+        let body = encode_request(&mut self.gateway, operations);
         let id = self.fresh_id();
         out.push(Command::CallState {
             batch: id,
@@ -184,4 +178,12 @@ impl Engine {
             self.drop_if_over(id);
         }
     }
+}
+
+/// The body of a call. `gateway` comes back unchanged: it moves through the request, which saves a copy of its texts.
+fn encode_request(gateway: &mut wire::Gateway, operations: Vec<wire::Operation>) -> Vec<u8> {
+    let request = wire::BatchRequest { gateway: Some(std::mem::take(gateway)), operations };
+    let body = request.encode_to_vec();
+    *gateway = request.gateway.unwrap_or_default();
+    body
 }

@@ -22,8 +22,7 @@ pub(super) fn request(rule: &Rule, headers: &[(String, String)], other_parts: &s
     if rule.is_for_events() && !other_parts.is_empty() {
         text = format!("{text} ({other_parts})");
     }
-    text.truncate(text.floor_char_boundary(REQUEST_BYTES_MAX));
-    text
+    cut(&text, REQUEST_BYTES_MAX).to_owned()
 }
 
 /// Envoy's request id, or else the id of the trace.
