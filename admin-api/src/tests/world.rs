@@ -116,10 +116,15 @@ impl World {
 
     /// Another server with the same store.
     pub(super) async fn restarted(&self) -> Self {
+        self.restarted_with(self.clock.clone()).await
+    }
+
+    /// The same, but the new server has `own_clock`, while the store keeps its clock.
+    pub(super) async fn restarted_with(&self, own_clock: StoreClock) -> Self {
         let Self { store, clock, operator, viewer, .. } = self;
         let (store, clock, operator, viewer) =
             (store.clone(), clock.clone(), operator.clone(), viewer.clone());
-        let driver = Arc::new(Driver::new(store.clone(), clock.clone()));
+        let driver = Arc::new(Driver::new(store.clone(), own_clock));
         driver.ping().await.unwrap();
         let endpoint = Endpoint::new(driver.clone(), Tokens::none());
         let plane = AdminPlane::new(driver.clone(), endpoint.clone(), defaults());

@@ -16,6 +16,7 @@ use latchkey_api::keys::{KeyState, KeySummary};
 use latchkey_api::outages::{Outage, OutageList, OutageQuery, WaitingClient};
 use latchkey_api::statistics::{By, Whole};
 use latchkey_core::key::identity::Identity;
+use latchkey_state::endpoint::STORE_TIMEOUT;
 use latchkey_state::statistics::{Counted, each};
 
 use detect::Point;
@@ -68,12 +69,9 @@ pub(crate) async fn list(
     let mut keys = vec![Vec::new(); outages.len()];
     for key in open.within(&scope).filter(|key| has_failed(key) && !key.asking) {
         // A key belongs to the last outage that it has met.
-        let has_met = |it: &Outage| {
-            it.rule == key.rule
-                && key.created_at_us / 1_000_000 < it.to_s
-                && key.changed_at_us / 1_000_000 >= it.from_s
-        };
-        outages.iter().position(has_met).into_iter().for_each(|at| keys[at].push(key));
+        if let Some(at) = outages.iter().position(|outage| has_met(key, outage)) {
+            keys[at].push(key);
+        }
     }
     let is_listed = |(it, keys): &(Outage, Vec<_>)| it.to_s > window.start || !keys.is_empty();
     let listed: Vec<_> = outages.into_iter().zip(keys).filter(is_listed).collect();
@@ -89,6 +87,15 @@ pub(crate) async fn list(
         outages.push(outage);
     }
     Ok(Json(OutageList { outages, total }))
+}
+
+/// A key has the time from before its write, and the statistics have the time of the store's answer. So the
+/// first keys of an outage can be older than it.
+fn has_met(key: &KeySummary, outage: &Outage) -> bool {
+    let counted_by_s = key.changed_at_us / 1_000_000 + STORE_TIMEOUT.as_secs();
+    key.rule == outage.rule
+        && key.created_at_us / 1_000_000 < outage.to_s
+        && counted_by_s >= outage.from_s
 }
 
 /// A declined payment also waits for a retry, but its client has an answer.

@@ -4,6 +4,7 @@ use latchkey_api::outages::OutageList;
 use latchkey_core::budget::{Budget, Limits};
 use latchkey_core::operation::{Claim, FailKind, FilterEvent, Reply, Verdict};
 use latchkey_core::record::OnAmbiguous;
+use latchkey_state::StoreClock;
 use serde_json::json;
 
 use crate::tests::world::{SECOND_US, World, claim, fail, outcome};
@@ -104,6 +105,29 @@ async fn ten_minutes_of_failures_are_one_outage_with_the_numbers_of_the_services
     }
     let budgets = world.restarted().await.get("/budgets").await;
     assert_eq!(budgets["budgets"][0]["client"], "acme");
+}
+
+#[tokio::test]
+async fn keys_belong_to_an_outage_that_begins_while_the_store_writes_them() {
+    let world = World::start().await;
+    // The server's own clock stands still, so it decides by the time of the store's last answer.
+    let server = world.restarted_with(StoreClock::manual(world.clock.now())).await;
+    let claims: Vec<_> =
+        (0..12).map(|nth| claim(&format!("order-{nth}"), OnAmbiguous::Hold, 1)).collect();
+    world.clock.advance(10 * SECOND_US - 1);
+    let replies = server.gateway(claims.iter().cloned().map(FilterEvent::Claim).collect()).await;
+    let failure = |(claim, reply): (Claim, Reply)| {
+        let Reply::Claimed(claimed) = reply else { panic!("not claimed: {reply:?}") };
+        FilterEvent::Fail(fail(&claim.ticket(claimed), FailKind::Ambiguous))
+    };
+    world.clock.advance(1);
+    server.gateway(claims.into_iter().zip(replies).map(failure).collect()).await;
+    server.endpoint.flush(false).await.unwrap();
+
+    let list = outages(&server).await;
+    let [it] = &list.outages[..] else { panic!("{list:?}") };
+    assert_eq!((it.from_s * SECOND_US, it.upstream_errors), (world.clock.now().0, 12));
+    assert_eq!(it.stuck, 12);
 }
 
 #[tokio::test]
