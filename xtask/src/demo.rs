@@ -19,7 +19,7 @@ pub(crate) fn run(arguments: &[String]) -> Outcome<ExitCode> {
     };
     // A build for the tests has everything. Only without one is it faster to leave out features.
     let profile = if server.is_some() || has_test_build()? { Profile::Test } else { Profile::Demo };
-    eprintln!("xtask: building the demo, about 7 minutes on two cores for the first time");
+    eprintln!("xtask: building the demo, about 6 minutes on two cores for the first time");
     let envoy = std::thread::spawn(envoy);
     let built = everything(profile);
     let (envoy, built) = (envoy.join().map_err(|_| fail!("could not fetch Envoy"))??, built?);
