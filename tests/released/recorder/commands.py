@@ -3,6 +3,7 @@
 import csv
 import io
 import json
+import re
 import shlex
 import shutil
 import subprocess
@@ -78,6 +79,11 @@ def cells(name: str, table: bytes) -> Results:
     return found
 
 
+def resource_kinds(name: str, manifests: str) -> Results:
+    """One result for each kind of Kubernetes resource. A deployment that prunes deletes a kind that goes missing."""
+    return {f"{name}.kind.{kind}": "(present)" for kind in re.findall(r"^kind: (\w+)", manifests, re.MULTILINE)}
+
+
 def probes(stage: Stage) -> Results:
     paths = ("/readyz", "/readyz?exclude=full", "/healthz")
     return {f"commands.get.state{path}": send(stage.state_port, "GET", path, {}).status for path in paths}
@@ -129,7 +135,9 @@ class Terminal:
             return cells(name, self.download(arguments))
         done = self.latchkey(arguments.replace("$NO_SERVER", self.no_server))
         results: Results = {f"{name}.exit": done.returncode}
-        if compared != "exit":
+        if compared == "kinds":
+            results |= resource_kinds(name, done.stdout.decode())
+        elif compared != "exit":
             results |= normalise(f"{name}.json", done.stdout, compared)
         if "--output" in words and (file := self.stage.folder / words[words.index("--output") + 1]).exists():
             results |= cells(f"{name}.output", file.read_bytes())

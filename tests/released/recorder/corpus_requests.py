@@ -62,7 +62,7 @@ def case(name: str, rules: Iterable[str], gateway: str = "main", /, **fields: An
 
 def keys_and_credentials() -> Iterator[Json]:
     for gateway, rules in GATEWAYS.items():
-        origins = {"origins": RELEASE_ONLY} if gateway == "no-server" else {}
+        origins = {"origins": RELEASE_ONLY} if gateway in ("no-server", "once-per") else {}
         yield case("valid", rules, gateway, **origins)
         yield case("no-key", rules, gateway, request={"headers": {}, "body": "{}"}, **origins)
         yield case("no-credentials", rules, gateway, request={"credentials": {}}, **origins)
@@ -151,8 +151,20 @@ def upgrades() -> Iterator[Json]:
     yield case("failed-before", ["reexecute"], answer={"status": 500}, notes="retry", origins=UPGRADE_ONLY)
 
 
+def orders() -> Iterator[Json]:
+    rules = GATEWAYS["once-per"]
+    second_tab = {"headers": {"idempotency-key": "other-$ID"}}
+    other_amount = second_tab | {"body": PAYMENT.replace("1250", "1251")}
+    for name, retry in {"second-tab": second_tab, "second-amount": other_amount}.items():
+        yield case(f"{name}-overlaps", rules, "once-per", retry=retry, timing="overlap", origins=RELEASE_ONLY)
+        for status in (201, 202, 302, 303, 402, 409, 422, 429, 500, 503):
+            answer = {"status": status}
+            yield case(f"{name}-after-{status}", rules, "once-per", retry=retry, answer=answer, origins=RELEASE_ONLY)
+    yield case("only-an-order", rules, "once-per", request={"headers": {}}, origins=RELEASE_ONLY)
+
+
 def cases(effective_rules: Json) -> list[Json]:
     return [
         *keys_and_credentials(), *addresses(), *other_retries(), *sizes(effective_rules), *answers(),
-        *rollbacks(), *what_the_service_gets(), *upgrades(),
+        *rollbacks(), *what_the_service_gets(), *upgrades(), *orders(),
     ]

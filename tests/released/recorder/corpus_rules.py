@@ -92,6 +92,11 @@ GATEWAYS: dict[str, dict[str, Json]] = {
     "main": KEYED | OWN_KEYED | SPECIAL | SOURCES,
     # No rule reads a client's name from a header here.
     "one-client": {"fixed": {"client": {"fixed": "shop"}}},
+    "once-per": {
+        "order": {"once_per": "body:order", "orders": "keyed"},
+        "order-keyless": {"once_per": "body:order", "orders": "keyless", "key": {"required": False}},
+        "order-observe": {"once_per": "body:order", "orders": "observed", "mode": "observe"},
+    },
     "no-server": {
         "down-reject": {},
         "down-pass": {"key": {"required": False}, "on_state_failure": "pass"},

@@ -4,8 +4,6 @@
 """
 
 import base64
-import contextlib
-import http.client
 import json
 import time
 from collections.abc import Callable
@@ -14,6 +12,7 @@ from typing import Any
 
 import filling_rules
 from client import PATIENCE_S, Response, send
+from filling_orders import Shopper
 from releases import Json
 from service import NOTIFICATIONS_PATH, QUESTIONS_PATH, VISIT_HEADER, Visit
 from stage import Stage, envoy_config
@@ -55,6 +54,7 @@ class Filling:
         self.about: Json = {"key_prefix": key_prefix}
         # The key of each request that the client's report has to count.
         self.enforced: list[str] = []
+        self.shopper = Shopper(stage.service, key_prefix)
 
     def fill(self) -> Json:
         service = f"http://127.0.0.1:{self.stage.service.server_port}"
@@ -68,6 +68,7 @@ class Filling:
         # These take minutes, so they come before the entries that soon expire.
         self.let_keys_wait_and_expire()
         self.pay_and_decide()
+        self.shopper.leave_orders(self.gateway, lambda decision: self.latchkey(f"keys {decision} {DECIDED}"))
         self.settle()
         self.let_the_server_ask()
         self.share_access()
@@ -223,30 +224,31 @@ class Filling:
     def observe(self) -> None:
         for _ in range(2):
             self.pay("/direct", "observed", "ok", port=self.other_gateway)
+        self.about["observed_requests"] = 2 + self.shopper.leave_observed(self.other_gateway)
 
     def wait_for_buffers(self) -> None:
         def is_counted() -> bool:
             wholes = self.get("statistics?minutes=60&spans=false")["wholes"]
             return any(it["rule"] == "budgeted" and it["re_executions"] for it in wholes)
 
-        self.wait_until("both observed requests are counted", lambda: self.get("observations")["day"]["requests"] == 2)
+        observed = self.about["observed_requests"]
+        self.wait_until("all observed requests count", lambda: self.get("observations")["day"]["requests"] == observed)
         self.wait_until("the retry is counted", is_counted)
         self.wait_until("the budget is listed", lambda: any(it["spent"] for it in self.get("budgets")["budgets"]))
 
     def lose_gateways(self) -> None:
         """Kills both gateways during a payment, and stops the server, which then writes what it has buffered."""
-        def send_in_vain(port: int, name: str, visit: Visit) -> None:
-            with contextlib.suppress(OSError, http.client.HTTPException):
-                self.post(port, "/payments", name, "slow", visit)
-
-        payments = [("observing", self.other_gateway, "lost"), ("enforcing", self.gateway, "running")]
+        lost, running, running_order = visits = [self.stage.service.expect({}, is_slow=True) for _ in range(3)]
         with ThreadPoolExecutor() as pool:
-            for gateway, port, name in payments:
-                visit = self.stage.service.expect({}, is_slow=True)
-                pool.submit(send_in_vain, port, name, visit)
-                if not visit.has_arrived.wait(PATIENCE_S):
-                    raise RuntimeError(f"{self.key(name)} has not reached the service")
+            # These requests end with a broken connection, so nobody asks for their results.
+            pool.submit(self.post, self.other_gateway, "/payments", "lost", "slow", lost)
+            pool.submit(self.post, self.gateway, "/payments", "running", "slow", running)
+            pool.submit(self.shopper.post, self.gateway, "running", running_order)
+            if not all(visit.has_arrived.wait(PATIENCE_S) for visit in visits):
+                raise RuntimeError("a slow payment has not reached the service")
+            for gateway in ("observing", "enforcing"):
                 self.stage.kill(gateway)
+            for visit in visits:
                 visit.may_answer.set()
         self.about["client_requests"] = sent = len(self.enforced)
         self.wait_until("the report has all requests", lambda: self.get("report?client=acme")["requests"] == sent)

@@ -33,9 +33,11 @@ def config(*rules: Json) -> Json:
 
 INTERNAL = {"cluster": "latchkey_execute"}
 PAYMENTS = rule("payments", execute=INTERNAL, label="invoice")
+CHECKOUT = rule("checkout", once_per="body:order")
 
 ENFORCING = config(
     PAYMENTS,
+    CHECKOUT,
     rule("orders", execute=INTERNAL, on_ambiguous="reexecute", retry=NO_BUDGETS | {"attempts_max": 2}),
     rule("direct", second_person=True),
     rule("budgeted", on_ambiguous="reexecute", retry=NO_BUDGETS | {"budget": {"window_s": 3600}}),
@@ -46,4 +48,4 @@ ENFORCING = config(
 )
 
 # The rules of a second gateway, which is killed during a payment.
-OBSERVING = config(PAYMENTS, rule("direct", mode="observe"))
+OBSERVING = config(PAYMENTS, CHECKOUT | {"mode": "observe"}, rule("direct", mode="observe"))
