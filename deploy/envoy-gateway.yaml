@@ -358,7 +358,7 @@ spec:
       image:
         # Build and push this image yourself, and pass its name with --filter: see docs/install.md#images.
         # The default name is not in a registry of this project. Do not pull it.
-        url: "ghcr.io/latchkey/filter:0.5.0" # CHANGE
+        url: "ghcr.io/latchkey/filter:0.6.0" # CHANGE
         # If your registry needs a login, name a Secret from `kubectl create secret docker-registry`.
         # pullSecretRef: { name: latchkey-registry }
     env: { hostKeys: [ LATCHKEY_SECRET, LATCHKEY_TOKEN ] }

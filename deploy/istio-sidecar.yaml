@@ -71,7 +71,7 @@ spec:
               runtime: envoy.wasm.runtime.v8
               # Build and push this image yourself, and pass its name with --filter: see docs/install.md#images.
               # The default name is not in a registry of this project. Do not pull it.
-              code: { remote: { http_uri: { uri: "oci://ghcr.io/latchkey/filter:0.5.0", timeout: 30s } } } # CHANGE
+              code: { remote: { http_uri: { uri: "oci://ghcr.io/latchkey/filter:0.6.0", timeout: 30s } } } # CHANGE
               environment_variables: { host_env_keys: [ LATCHKEY_SECRET, LATCHKEY_TOKEN ] }
             configuration:
               "@type": type.googleapis.com/google.protobuf.StringValue
