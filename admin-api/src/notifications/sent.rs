@@ -70,11 +70,26 @@ pub(super) async fn take_turn(
     driver: &Driver,
     situation: &Situation,
 ) -> Result<TurnResult, StoreError> {
+    let announced = announced_by_0_5(driver, situation).await?;
     table(driver)
         .update(name(situation.kind), |row, moment| {
-            decide_turn(row.unwrap_or_default(), situation, moment.now)
+            let mut sent: Sent = row.unwrap_or_default();
+            sent.covered.digests.extend(announced.iter().cloned());
+            decide_turn(sent, situation, moment.now)
         })
         .await
+}
+
+/// The digests of the duplicates that servers of 0.5.0 have announced, so that an upgrade repeats no message.
+async fn announced_by_0_5(
+    driver: &Driver,
+    situation: &Situation,
+) -> Result<BTreeSet<String>, StoreError> {
+    if situation.kind != Kind::SuspectedDuplicates || situation.items.is_empty() {
+        return Ok(BTreeSet::new());
+    }
+    let row = table(driver).get(row_name(&situation.kind.name())).await?;
+    Ok(row.unwrap_or_default().covered.digests)
 }
 
 fn decide_turn(
@@ -170,7 +185,15 @@ fn put(sent: Sent) -> Option<RowChange<Sent>> {
 }
 
 fn name(kind: Kind) -> Name {
-    Name(Sha256::digest(kind.name()).into())
+    // Under the name of this kind, 0.4.0 counts all duplicates that there ever were, also checked ones.
+    if kind == Kind::SuspectedDuplicates {
+        return row_name("latchkey.unchecked_duplicates");
+    }
+    row_name(&kind.name())
+}
+
+fn row_name(text: &str) -> Name {
+    Name(Sha256::digest(text).into())
 }
 
 fn table(driver: &Driver) -> Table<Sent> {

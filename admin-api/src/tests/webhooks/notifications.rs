@@ -4,7 +4,10 @@ use latchkey_core::data_loss::{Cause, Loss};
 use latchkey_core::operation::{Claim, FailKind, FilterEvent, Reply};
 use latchkey_core::questions::{AskedRules, PATIENCE_US};
 use latchkey_core::record::OnAmbiguous;
+use latchkey_state::tables::Table;
+use latchkey_state::{Collection, Kept, Name};
 use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
 
 use super::receiver::{Receiver, SECRET};
 use crate::tests::keys::approvals;
@@ -186,6 +189,20 @@ async fn only_new_suspected_duplicates_are_announced() {
         let data = fleet.messages_after(0, "suspected_duplicates").await[0]["data"].take();
         assert_eq!((&data["new"], &data["total"]), (&json!(1), &json!(total)));
     }
+}
+
+#[tokio::test]
+async fn the_lifetime_count_of_0_4_hides_no_duplicate_and_stays_as_it_is() {
+    let fleet = Fleet::start().await;
+    let rows = Table::<Value>::new(fleet.world.driver.side_data(), Collection::Notifications);
+    let name = Name(Sha256::digest("latchkey.suspected_duplicates").into());
+    let old_row = json!({ "covered": { "digests": [], "unnamed": 40 } });
+    rows.put(name, &old_row, Kept::Listed).await.unwrap();
+    for execution in [1, 2] {
+        fleet.end_unknown(claim("a", OnAmbiguous::Reexecute, execution)).await;
+    }
+    assert_eq!(fleet.messages_after(0, "suspected_duplicates").await[0]["data"]["new"], 1);
+    assert_eq!(rows.get(name).await.unwrap(), Some(old_row));
 }
 
 #[tokio::test]

@@ -11,6 +11,7 @@ use latchkey_tests::stage::Setup;
 use serde_json::{Value, json};
 
 use super::newer_collections::{Notifications, rule_for_events};
+use super::orders::rule_for_orders;
 use super::past::{self, Past, has};
 use super::{get, has_its_keys, retry};
 use crate::site::{SQLITE, Site, postgres_url, with_rules};
@@ -34,6 +35,9 @@ impl Past {
             self.reads_newer_collections(site, &notifications).await?;
         }
         has_its_keys(site, &self.dump.about).await?;
+        if self.has_orders() {
+            self.keeps_its_orders(site).await?;
+        }
         let observed = retry(site, "/direct", &self.key("observed"), "ok").await?;
         ensure!(observed.status == 409, "an observed request ran again: {observed}");
         has(&get(site, &self.dump.about["operator"], "store").await?, &json!({ "loss": null }))?;
@@ -71,6 +75,8 @@ impl Past {
             json!({ "rule": "budgeted", "window_s": 3600, "spent": 1, "raise": { "per_s": 7 } });
         let event = json!({ "client": "stripe", "reason": "key_missing", "deliveries": 1 });
         let observed = json!({ "observed_as": "prevented", "request": "POST /direct" });
+        let observed_requests = self.dump.about["observed_requests"].as_u64().unwrap_or(2);
+        let observed_day = json!({ "requests": observed_requests });
         let reused = json!({ "reason": "idempotency-key-reused", "requests": 1 });
         let counted = json!({ "rule": "budgeted", "first_executions": 1, "re_executions": 1 });
         let requests = &self.dump.about["client_requests"];
@@ -78,7 +84,7 @@ impl Past {
             ("audit", json!({ "entries": [{ "action": "share_report", "actor": "anna" }] })),
             ("budgets", json!({ "budgets": [budget] })),
             ("conflicts", json!({ "keys": [{ "rule": "payments", "mismatches": 1 }] })),
-            ("observations", json!({ "day": { "requests": 2 }, "requests": [observed] })),
+            ("observations", json!({ "day": observed_day, "requests": [observed] })),
             ("refused-events", json!({ "events": [event] })),
             ("report?client=acme", json!({ "requests": requests, "rejected": [reused] })),
             ("sessions", json!({ "sessions": [{ "actor": "viv", "role": "viewer" }] })),
@@ -156,7 +162,10 @@ impl Past {
 async fn on_one_stage(proof: impl AsyncFnOnce(&mut Site<'_>) -> anyhow::Result<()>) {
     let rules = |setup: &mut Setup| {
         setup.rule("payments")["on_store_loss"] = "reject".into();
-        setup.filter["rules"].as_array_mut().context("no rules")?.push(rule_for_events());
+        setup.filter["rules"]
+            .as_array_mut()
+            .context("no rules")?
+            .extend([rule_for_events(), rule_for_orders()]);
         Ok(())
     };
     with_rules(SQLITE, rules, proof).await;

@@ -4,6 +4,7 @@ mod clock;
 mod collections;
 mod dumps;
 mod newer_collections;
+mod orders;
 mod past;
 
 use std::process::Stdio;
@@ -51,14 +52,18 @@ async fn get(site: &Site<'_>, token: &Value, path: &str) -> anyhow::Result<Value
 
 /// Sends the request again with which the release's gateway got `key`.
 async fn retry(site: &Site<'_>, path: &str, key: &str, action: &str) -> anyhow::Result<Response> {
-    let retry = Request::post(path)
-        .key(key)
-        .header("host", "api.example")
-        .header("content-type", "application/json");
-    let retry = retry.bytes(format!(r#"{{"amount": 1200, "key": "{key}", "do": "{action}"}}"#));
+    let body = format!(r#"{{"amount": 1200, "key": "{key}", "do": "{action}"}}"#);
+    send_until_answered(site, Request::post(path).key(key).bytes(body))
+        .await
+        .with_context(|| key.to_owned())
+}
+
+/// Adds the host and the content type of all recorded requests.
+async fn send_until_answered(site: &Site<'_>, request: Request) -> anyhow::Result<Response> {
+    let request = request.header("host", "api.example").header("content-type", "application/json");
     let answered =
-        async || Ok(Some(retry.send(site.stage.gateway()).await?).filter(|it| it.status != 503));
-    latchkey_tests::wait::until(key, answered).await
+        async || Ok(Some(request.send(site.stage.gateway()).await?).filter(|it| it.status != 503));
+    latchkey_tests::wait::until("the gateway reaches the store", answered).await
 }
 
 async fn is_whole(site: &mut Site<'_>, url: &str, Dump { about, .. }: &Dump) -> anyhow::Result<()> {

@@ -83,9 +83,10 @@ impl Past {
         let answer = json!({ "answer": "not_done", "is_trial": true });
         has(&asked["questions"], &json!({ "answers": [answer] }))?;
 
-        // The release has told people of the first duplicate.
+        // The release has told people of the first duplicate. 0.4.0 stored only a count, which names no entry.
+        let new = if self.text("key_prefix").starts_with("0.4.") { 2 } else { 1 };
         let message = notifications.first_of("latchkey.suspected_duplicates").await?;
-        has(&message["data"], &json!({ "new": 1, "total": 2 }))?;
+        has(&message["data"], &json!({ "new": new, "total": 2 }))?;
 
         self.drops_its_forged_event(site).await
     }
