@@ -312,31 +312,79 @@ fn a_file_for_lds_changes_in_place_so_that_a_running_envoy_does_not_load_it() {
     assert_eq!([folder.read("envoy.yaml"), folder.read("lds.yaml")], [bootstrap, listeners]);
 }
 
-#[test]
-fn no_file_is_paired_with_a_filter_that_is_too_old() {
-    let folder = Folder::new();
-    let refuses = |line: &str| {
-        let before = (folder.names(), folder.read("envoy.yaml"));
-        let run = folder.run(line);
-        assert!(run.code == Some(2) && run.stderr.contains(".wasm is "), "{line}: {}", run.stderr);
-        assert_eq!(
-            (run.stdout.as_str(), (folder.names(), folder.read("envoy.yaml"))),
-            ("", before)
-        );
-    };
-    fs::write(folder.path("latchkey_plugin.wasm"), "another build").unwrap();
-    fs::write(folder.path("old.wasm"), "a filter of 0.3.0").unwrap();
-    refuses("--files .");
-    refuses("--files . --filter old.wasm");
-    refuses(&format!("{ADD} --write"));
-    refuses(&format!("{ADD} --write --filter old.wasm"));
+const VERSIONED_FILTER: &str = concat!("latchkey_plugin-", env!("CARGO_PKG_VERSION"), ".wasm");
 
-    // A filter that is in use may stay for as long as it knows all fields of the rules.
-    fs::remove_file(folder.path("latchkey_plugin.wasm")).unwrap();
+/// The name of the filter that `envoy.yaml` loads. That file must be WebAssembly.
+#[track_caller]
+fn loaded_filter(folder: &Folder) -> String {
+    let text = folder.read("envoy.yaml");
+    let name =
+        text.split(['"', ' ', '\n']).find(|part| part.starts_with("latchkey_plugin")).unwrap();
+    assert!(fs::read(folder.path(name)).unwrap().starts_with(b"\0asm"), "{name} is no filter");
+    name.to_owned()
+}
+
+#[test]
+fn a_new_configuration_gets_this_versions_filter_and_the_old_filter_stays() {
+    for old in ["latchkey_plugin.wasm", "of-0.3.0.wasm"] {
+        for (flags, output) in [
+            ("--upstream 127.0.0.1:8080", "envoy.yaml"),
+            ("--files .", "envoy.yaml"),
+            (&format!("{ADD} --write"), "output"),
+        ] {
+            let folder = Folder::new();
+            fs::write(folder.path(old), "another build").unwrap();
+            let output = File::create(folder.path(output)).unwrap();
+            let run = run(folder.command(&format!("{flags} --filter {old}")).stdout(output));
+            assert!(run.code == Some(0) && run.stderr.contains(VERSIONED_FILTER), "{}", run.stderr);
+            assert_eq!(loaded_filter(&folder), VERSIONED_FILTER);
+            assert_eq!(folder.read(old), "another build");
+        }
+    }
+}
+
+#[test]
+fn another_build_of_this_version_keeps_its_filter_and_a_diff_writes_none() {
+    let folder = Folder::new();
+    for name in ["latchkey_plugin.wasm", VERSIONED_FILTER] {
+        fs::write(folder.path(name), "another build").unwrap();
+    }
+    let diff = folder.succeed(&format!("{ADD} --diff")).stdout;
+    assert_eq!(folder.names().len(), 3);
+    folder.succeed(&format!("{ADD} --write"));
+    assert!(diff.contains(&loaded_filter(&folder)), "{diff}");
+    assert_eq!(folder.read(VERSIONED_FILTER), "another build");
+}
+
+#[test]
+fn a_filter_in_use_is_replaced_only_when_it_lacks_a_field_of_the_rules() {
+    let folder = Folder::new();
     folder.succeed(&format!("{ADD} --write"));
     let filter = fs::read(folder.path("latchkey_plugin.wasm")).unwrap();
     let older = String::from_utf8_lossy(&filter).replace("once_per", "");
     fs::write(folder.path("latchkey_plugin.wasm"), older).unwrap();
     folder.succeed(&format!("{ADD} --path /v1/refunds --write"));
-    refuses("--into envoy.yaml --once-per body:order --write");
+    assert_eq!(loaded_filter(&folder), "latchkey_plugin.wasm");
+    folder.succeed("--into envoy.yaml --once-per body:order --write");
+    assert_eq!(loaded_filter(&folder), VERSIONED_FILTER);
+}
+
+#[test]
+fn a_link_in_the_filters_place_stays_and_a_pipe_gets_a_warning() {
+    let folder = Folder::new();
+    symlink("not-mounted/filter.wasm", folder.path("latchkey_plugin.wasm")).unwrap();
+    assert!(folder.succeed("--upstream 127.0.0.1:8080").stderr.contains("add --files"));
+    folder.succeed(&format!("{ADD} --write"));
+    assert_eq!(loaded_filter(&folder), VERSIONED_FILTER);
+    assert!(folder.path("latchkey_plugin.wasm").is_symlink());
+}
+
+#[test]
+fn a_configuration_can_go_back_to_the_last_versions_filter() {
+    let folder = Folder::new();
+    folder.succeed(&format!("{ADD} --write --filter {VERSIONED_FILTER}"));
+    let filter = fs::read(folder.path(VERSIONED_FILTER)).unwrap();
+    fs::write(folder.path("latchkey_plugin.wasm"), [&filter[..], b"older"].concat()).unwrap();
+    folder.succeed("--into envoy.yaml --filter latchkey_plugin.wasm --write");
+    assert_eq!(loaded_filter(&folder), "latchkey_plugin.wasm");
 }

@@ -3,7 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use crate::embedded::{FILTER, FILTER_FILE};
+use super::pairing::{advice, is_taken};
+use crate::embedded::FILTER;
 use crate::environment;
 
 /// The file that standard output goes to. A pipe or a terminal has none.
@@ -17,18 +18,18 @@ pub(super) fn folder_of_output() -> Option<PathBuf> {
     Some(if file.starts_with("/dev/fd") { Path::new(".") } else { file.parent()? }.to_owned())
 }
 
-/// Writes the filter and values for these variables, and returns what it did.
+/// Writes the filter under the name `filter`, and values for these variables, and returns what it did.
 ///
 /// # Errors
 /// Which file could not be written, and why.
 pub(super) fn write(
     folder: &Path,
-    needs_filter: bool,
+    filter: Option<&str>,
     variables: &[String],
 ) -> Result<Vec<String>, String> {
     let mut notes = Vec::new();
-    if needs_filter {
-        let file = folder.join(FILTER_FILE);
+    if let Some(filter) = filter {
+        let file = folder.join(filter);
         notes.push(write_filter(&file).map_err(|error| cannot_write(&file, &error))?);
     }
     // Variables that are set already stay out of the file.
@@ -50,18 +51,15 @@ pub(super) fn write(
 /// Returns what it did. A gateway may be using the file, and servers are upgraded first, so it stays.
 fn write_filter(file: &Path) -> io::Result<String> {
     let name = file.display();
-    match fs::read(file) {
-        Ok(found) if found == FILTER => Ok(format!("the filter is in {name}")),
-        Ok(_) => Ok(format!(
-            "{name} is not this version's filter. To replace it, delete it and run this again"
-        )),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            // The next run would keep half a filter.
-            fs::write(file, FILTER).inspect_err(|_| drop(fs::remove_file(file)))?;
-            Ok(format!("wrote the filter to {name}"))
-        }
-        Err(error) => Err(error),
+    if is_taken(file) {
+        return Ok(format!("{name} is not this version's filter, and stays. {}", advice()));
     }
+    if file.exists() {
+        return Ok(format!("the filter is in {name}"));
+    }
+    // The next run would keep half a filter.
+    fs::write(file, FILTER).inspect_err(|_| drop(fs::remove_file(file)))?;
+    Ok(format!("wrote the filter to {name}"))
 }
 
 fn cannot_write(file: &Path, error: &io::Error) -> String {

@@ -12,7 +12,7 @@ use latchkey_envoy_files::{
 use serde_json::{Value, json};
 use similar::TextDiff;
 
-use super::pairing::{Pairing, ensure_fit};
+use super::pairing::{self, Pairing, Replacement};
 use super::replace::{overwrite, replace};
 use super::{EnvoyConfigArguments, as_lines, files};
 use crate::embedded::FILTER_FILE;
@@ -166,7 +166,16 @@ pub(super) fn run(file: &Path, arguments: &EnvoyConfigArguments) -> Result<Outpu
         };
     }
 
-    let new = match latchkey_envoy_files::into(&old, &request(arguments, resources)?) {
+    let mut request = request(arguments, resources)?;
+    let mut fitted = latchkey_envoy_files::into(&old, &request);
+    let replacement = fitted.as_ref().ok().and_then(|new| {
+        filter_replacement(&users_files(&new.text, &new.resources), arguments, new)
+    });
+    if let Some(replacement) = &replacement {
+        request.filter = Some(replacement.filter.clone());
+        fitted = latchkey_envoy_files::into(&old, &request);
+    }
+    let new = match fitted {
         Ok(new) => new,
         Err(error) => return refuse(error, &format!("add Latchkey to {}", old.name)),
     };
@@ -175,7 +184,7 @@ pub(super) fn run(file: &Path, arguments: &EnvoyConfigArguments) -> Result<Outpu
     let mut notes = new.reasons.clone();
     notes.extend(suggest_order(&new.rules, arguments.config.is_none()));
     // These come first, because Envoy cannot start from the new configuration without them.
-    notes.extend(write_files(&files, arguments, &new)?);
+    notes.extend(write_files(&files, arguments, &new, replacement)?);
     let mut output = finish(&files, flags, notes, "start `latchkey serve`, and restart Envoy")?;
     if !new.findings.all().is_empty() {
         output.stderr.insert_str(0, &human(&new.findings));
@@ -316,41 +325,72 @@ fn read(file: &Path, will_write: bool) -> Result<Document, String> {
     Ok(document)
 }
 
+/// Whether none of the user's files had `name` so far.
+fn is_new(files: &[UsersFile], name: &str) -> bool {
+    files.iter().all(|file| !file.old.text.contains(name))
+}
+
+/// Where the filter and the secret go. A pipe has no folder, and a diff writes nothing.
+fn output_folder(files: &[UsersFile], arguments: &EnvoyConfigArguments) -> Option<PathBuf> {
+    let flags = &arguments.existing;
+    let default =
+        if flags.write { Some(folder_of(&files[0].path)) } else { files::folder_of_output() };
+    arguments.files.clone().or(default).filter(|_| !flags.diff)
+}
+
+fn filter_replacement(
+    files: &[UsersFile],
+    arguments: &EnvoyConfigArguments,
+    new: &Fitted,
+) -> Option<Replacement> {
+    if arguments.files.is_none() && !files.iter().any(UsersFile::is_changed) {
+        return None;
+    }
+    let folder = output_folder(files, arguments).unwrap_or_else(|| folder_of(&files[0].path));
+    let pairing = match (is_new(files, &new.filter), arguments.filter.as_deref()) {
+        (false, _) => Pairing::Existing,
+        (true, Some(FILTER_FILE)) => Pairing::Chosen,
+        (true, _) => Pairing::New,
+    };
+    pairing::replacement(&folder, &new.filter, &new.rules, pairing)
+}
+
 /// Writes the filter and the secret if the configuration needs them for the first time, or if
 /// --files asks for them. A gateway that runs has its secret, and a new one would lose its keys.
 fn write_files(
     files: &[UsersFile],
     arguments: &EnvoyConfigArguments,
     new: &Fitted,
+    replacement: Option<Replacement>,
 ) -> Result<Vec<String>, String> {
     if arguments.files.is_none() && !files.iter().any(UsersFile::is_changed) {
         return Ok(Vec::new());
     }
-    let is_new = |name: &str| files.iter().all(|it| !it.old.text.contains(name));
-    let is_wanted = |name: &str| arguments.files.is_some() || is_new(name);
-    let needs_filter = new.filter == FILTER_FILE && is_wanted(FILTER_FILE);
+    let is_wanted = |name: &str| arguments.files.is_some() || is_new(files, name);
+    let filter = new.filter.as_str();
+    let needs_filter = replacement.is_some() || (pairing::is_own_name(filter) && is_wanted(filter));
     let mut names = variables(Some(&new.rules)).map_err(|error| error.to_string())?;
     names.retain(|name| is_wanted(name));
 
-    let (flags, own_folder) = (&arguments.existing, folder_of(&files[0].path));
-    let default_folder =
-        if flags.write { Some(own_folder.clone()) } else { files::folder_of_output() };
-    let envoys_folder =
-        arguments.files.as_ref().or(default_folder.as_ref().filter(|_| !flags.diff));
-    let pairing = if is_new(&new.filter) { Pairing::New } else { Pairing::Existing };
-    ensure_fit(envoys_folder.unwrap_or(&own_folder), &new.filter, &new.rules, pairing)?;
-    if flags.diff || (!needs_filter && names.is_empty()) {
-        return Ok(Vec::new());
-    }
-
-    let Some(folder) = arguments.files.clone().or(default_folder) else {
-        let note = "Envoy also needs the filter and a secret. To write them, add --files DIRECTORY";
-        return Ok(vec![note.to_owned()]);
-    };
-    let mut notes = files::write(&folder, needs_filter, &names)?;
-    if needs_filter {
+    let mut notes = Vec::from_iter(replacement.map(|new| new.note));
+    if arguments.files.is_some() && arguments.filter.is_none() && !needs_filter {
         notes.push(format!(
-            "Envoy looks for {FILTER_FILE} in the directory where it starts. For another path, use --filter"
+            "wrote no filter, because the configuration loads {filter}. {}",
+            pairing::advice()
+        ));
+    }
+    if arguments.existing.diff || (!needs_filter && names.is_empty()) {
+        return Ok(notes);
+    }
+    let Some(folder) = output_folder(files, arguments) else {
+        let note = "Envoy also needs the filter and a secret. To write them, add --files DIRECTORY";
+        notes.push(note.to_owned());
+        return Ok(notes);
+    };
+    notes.extend(files::write(&folder, needs_filter.then_some(filter), &names)?);
+    if needs_filter && Path::new(filter).is_relative() {
+        notes.push(format!(
+            "Envoy looks for {filter} in the directory where it starts. For another path, use --filter"
         ));
     }
     Ok(notes)

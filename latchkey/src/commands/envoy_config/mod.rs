@@ -19,7 +19,6 @@ use latchkey_envoy_files::{
 };
 
 use crate::api_keys;
-use crate::embedded::FILTER_FILE;
 use crate::order_arguments::OrderArguments;
 
 /// The exit code if a file cannot be read or written.
@@ -170,13 +169,13 @@ fn print(arguments: EnvoyConfigArguments, rules: &Document) -> Output {
         };
         return manifests(&values, Some(rules));
     }
-    let needs_filter = filter == FILTER_FILE;
     let folder = arguments.files.or_else(files::folder_of_output);
-    if let Some(folder) = &folder
-        && let Err(why) = pairing::ensure_fit(folder, &filter, rules, pairing::Pairing::New)
-    {
-        return unusable(&why);
-    }
+    let replacement = folder
+        .as_ref()
+        .and_then(|folder| pairing::replacement(folder, &filter, rules, pairing::Pairing::New));
+    let filter = replacement.as_ref().map_or(filter, |new| new.filter.clone());
+    let written_filter =
+        (replacement.is_some() || pairing::is_own_name(&filter)).then(|| filter.clone());
     let api_keys = if arguments.no_authentication || !prints_api_keys(rules) {
         Ok(Vec::new())
     } else if has_only_senders(rules) {
@@ -200,12 +199,20 @@ fn print(arguments: EnvoyConfigArguments, rules: &Document) -> Output {
         output.stderr += "latchkey: the configuration contains API keys, so keep it private\n";
     }
     if let Some(folder) = folder.filter(|_| !output.stdout.is_empty()) {
+        output.stderr += &as_lines(replacement.map(|new| new.note).as_slice());
         let names = variables(Some(rules)).unwrap_or_default();
-        let notes = files::write(&folder, needs_filter, &names).unwrap_or_else(|why| {
-            output.code = EXIT_UNUSABLE;
-            vec![why]
-        });
+        let notes =
+            files::write(&folder, written_filter.as_deref(), &names).unwrap_or_else(|why| {
+                output.code = EXIT_UNUSABLE;
+                vec![why]
+            });
         output.stderr += &as_lines(&notes);
+    } else if let Some(filter) = written_filter.filter(|name| pairing::is_taken(name.as_ref())) {
+        // A pipe does not say where its output ends up.
+        let note = format!(
+            "{filter} here is not this version's filter. To write the new filter, add --files DIRECTORY"
+        );
+        output.stderr += &as_lines(&[note]);
     }
     output
 }

@@ -1,15 +1,19 @@
-//! Keeps a configuration away from a filter that is too old for it.
+//! Gives a configuration a filter that is new enough for it.
 //!
 //! A filter rejects a field that it does not know, and then Envoy does not start. It is worse if it
 //! accepts the file: before 0.4.0, filters relied on Envoy to normalise paths, and new files do not ask
 //! for that. `/pay%6Dents` would then run on each retry.
+//!
+//! A running gateway may still need the old file. So the new filter gets a name with its version.
 
 use std::fs::File;
 use std::io::Read as _;
 use std::path::Path;
 
+use latchkey_core::hex;
 use latchkey_envoy_files::Document;
 use serde_json::Value;
+use sha2::{Digest as _, Sha256};
 
 use crate::embedded::{FILTER, FILTER_FILE};
 
@@ -19,45 +23,85 @@ const FIELD_OF_0_4: &str = "listening_max";
 /// Many times the size of a filter.
 const BYTES_MAX: u64 = 64 << 20;
 
-/// Whether a configuration gets its filter for the first time, or has worked with it so far.
+/// How a configuration came to its filter.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Pairing {
+    /// The configuration is new, so a file with one of our names must be this version's filter.
     New,
+    /// The user has chosen the filter for an existing configuration, for example to go back.
+    Chosen,
+    /// The configuration has worked with the filter so far.
     Existing,
 }
 
-/// Judges the file that a configuration in `folder` loads as `filter`, if this machine has it.
-///
-/// # Errors
-/// Why that filter does not fit, and what to do.
-pub(super) fn ensure_fit(
+/// The filter that a configuration must load in place of one that does not fit.
+pub(super) struct Replacement {
+    /// Its path, in the directory of the other filter.
+    pub(super) filter: String,
+    /// Tells the user why.
+    pub(super) note: String,
+}
+
+/// Judges the file that a configuration in `folder` loads as `filter`. `None` if that file fits, or if this
+/// machine does not have it.
+pub(super) fn replacement(
     folder: &Path,
     filter: &str,
     rules: &Document,
     pairing: Pairing,
-) -> Result<(), String> {
+) -> Option<Replacement> {
     let file = folder.join(filter);
-    let Some(found) = read(&file).filter(|it| it != FILTER) else { return Ok(()) };
+    let problem = if pairing == Pairing::New && is_own_name(filter) {
+        is_taken(&file).then(|| "is not this version's filter".to_owned())?
+    } else {
+        why_too_old(&read(&file).filter(|found| found != FILTER)?, rules, pairing)?
+    };
+    let [by_version, by_content] =
+        versioned_names().map(|name| Path::new(filter).with_file_name(name));
+    let free = if is_taken(&folder.join(&by_version)) { by_content } else { by_version };
+    let filter = free.display().to_string();
+    let note = format!(
+        "{} {problem}, so the configuration loads {filter} instead. Upgrade your servers first, and \
+         deploy that file together with the configuration",
+        file.display()
+    );
+    Some(Replacement { filter, note })
+}
+
+fn why_too_old(filter: &[u8], rules: &Document, pairing: Pairing) -> Option<String> {
     let rules: Value = serde_json::from_str(&rules.text).unwrap_or_default();
     let mut fields = Vec::new();
     collect_names(&rules, &mut fields);
     // A filter has the names of its fields as plain text, for its error messages.
-    let (ours, theirs) = (String::from_utf8_lossy(FILTER), String::from_utf8_lossy(&found));
+    let (ours, theirs) = (String::from_utf8_lossy(FILTER), String::from_utf8_lossy(filter));
     let lacks = |field: &&str| !theirs.contains(field) && ours.contains(field);
-    let problem = if pairing == Pairing::New && filter == FILTER_FILE {
-        "is not this version's filter, and may be too old for the new configuration".to_owned()
-    } else if pairing == Pairing::New && lacks(&FIELD_OF_0_4) {
-        "is not a filter of version 0.4.0 or later, which the new configuration needs".to_owned()
-    } else if let Some(field) = fields.into_iter().find(lacks) {
-        format!("is too old for `{field}` in the rules")
-    } else {
-        return Ok(());
-    };
-    Err(format!(
-        "{} {problem}. Nothing was printed or changed. Upgrade your servers first. Then move that file \
-         away, and run this again with --files, which writes the new filter as {FILTER_FILE}",
-        file.display()
-    ))
+    if pairing != Pairing::Existing && lacks(&FIELD_OF_0_4) {
+        return Some("is not a filter of version 0.4.0 or later".to_owned());
+    }
+    fields.into_iter().find(lacks).map(|field| format!("is too old for `{field}` in the rules"))
+}
+
+/// Whether this program writes its filter under the name `filter`.
+pub(super) fn is_own_name(filter: &str) -> bool {
+    filter == FILTER_FILE || versioned_names().iter().any(|name| name == filter)
+}
+
+/// How to give an existing configuration this version's filter.
+pub(super) fn advice() -> String {
+    let [by_version, _] = versioned_names();
+    format!("For this version's filter, upgrade your servers, and add --filter {by_version}")
+}
+
+/// The second name tells two builds of one version apart.
+fn versioned_names() -> [String; 2] {
+    let stem = concat!("latchkey_plugin-", env!("CARGO_PKG_VERSION"));
+    let digest = hex::encode(&Sha256::digest(FILTER)[..4]);
+    [format!("{stem}.wasm"), format!("{stem}-{digest}.wasm")]
+}
+
+/// Whether anything but this program's filter has that name, also a directory or a dangling link.
+pub(super) fn is_taken(file: &Path) -> bool {
+    file.symlink_metadata().is_ok() && read(file).is_none_or(|found| found != FILTER)
 }
 
 fn read(file: &Path) -> Option<Vec<u8>> {
