@@ -138,9 +138,17 @@ pub struct Recipe {
     pub body_exclude: Vec<String>,
     /// Formats whose encoding can differ, sorted.
     pub normalize: Vec<Format>,
-    /// Whether `body_exclude` also finds members whose names have dots. Only [`Self::variants`] sets it, and it is
-    /// no part of the checksum.
-    pub excludes_dotted_names: bool,
+    /// Only [`Self::variants`] sets it.
+    pub dotted_names: DottedNames,
+}
+
+/// What `body_exclude: ["meta.ts"]` does with the member in `{"meta.ts": 1}`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct DottedNames {
+    /// Whether the fingerprint leaves the member out.
+    are_excluded: bool,
+    /// Whether the checksum says so. 0.5.0 left the member out, but stored the checksum of 0.4.0.
+    is_in_checksum: bool,
 }
 
 /// The parts of a request that a recipe can use.
@@ -249,17 +257,28 @@ impl Recipe {
     /// filter of 0.3.0 answers 503 to the retries of such keys. Likewise, 0.4.0 excluded no member with a dot.
     #[must_use]
     pub fn variants(&self, request: &Parts<'_>) -> Vec<Cow<'_, Self>> {
-        let is_dotted = |path: &String| json::may_have_dotted_name(request.body, path);
-        if matches!(self.body, BodyMode::Json | BodyMode::JsonValues)
-            && json::is_json(request.content_type)
-            && self.body_exclude.iter().any(is_dotted)
-        {
-            let with_dots = Self { excludes_dotted_names: true, ..self.clone() };
-            let mut variants = self.multipart_variants(request);
-            variants.insert(0, Cow::Owned(with_dots));
+        let mut variants = self.multipart_variants(request);
+        let reads_json = matches!(self.body, BodyMode::Json | BodyMode::JsonValues);
+        if !reads_json || !self.body_exclude.iter().any(|path| path.contains('.')) {
             return variants;
         }
-        self.multipart_variants(request)
+        let is_dotted = |path: &String| json::may_have_dotted_name(request.body, path);
+        let are_excluded =
+            json::is_json(request.content_type) && self.body_exclude.iter().any(is_dotted);
+        let variant = |is_in_checksum| {
+            Cow::Owned(Self {
+                dotted_names: DottedNames { are_excluded, is_in_checksum },
+                ..self.clone()
+            })
+        };
+        if are_excluded {
+            variants.splice(..0, [variant(true), variant(false)]);
+        } else {
+            // The key's first request may have had such a member. Without that checksum, this request would
+            // look like a change of the rule, and not like a reused key.
+            variants.push(variant(true));
+        }
+        variants
     }
 
     fn multipart_variants(&self, request: &Parts<'_>) -> Vec<Cow<'_, Self>> {
@@ -277,20 +296,24 @@ impl Recipe {
     }
 
     /// Tells recipes apart (FNV-1a). It is stored with keys, and never 0.
+    ///
+    /// Whatever changes a fingerprint must change the checksum. Otherwise a filter that lacks the change takes an
+    /// identical retry for a reused key.
     #[must_use]
     pub fn checksum(&self) -> u32 {
-        let names = self
-            .headers
+        let Self { body, headers, query_exclude, host, body_exclude, normalize, dotted_names } =
+            self;
+        let names = headers
             .iter()
             .map(|it| (it, 0))
-            .chain(self.query_exclude.iter().map(|it| (it, 1)))
-            .chain(self.body_exclude.iter().map(|it| (it, 2)));
-        let bytes =
-            names.flat_map(|(name, end)| name.bytes().chain([end])).chain([self.body as u8]);
+            .chain(query_exclude.iter().map(|it| (it, 1)))
+            .chain(body_exclude.iter().map(|it| (it, 2)));
+        let bytes = names.flat_map(|(name, end)| name.bytes().chain([end])).chain([*body as u8]);
         // Defaults add nothing, so stored checksums stay valid.
         bytes
-            .chain(self.normalize.iter().map(|it| 0xf8 | *it as u8))
-            .chain((self.host == HostMode::Ignore).then_some(0xff))
+            .chain(normalize.iter().map(|it| 0xf8 | *it as u8))
+            .chain((*host == HostMode::Ignore).then_some(0xff))
+            .chain(dotted_names.is_in_checksum.then_some(0xf7))
             .fold(0x811c_9dc5_u32, |sum, byte| (sum ^ u32::from(byte)).wrapping_mul(0x0100_0193))
             .max(1)
     }
@@ -327,7 +350,8 @@ impl Recipe {
     /// The recipe without what it says about headers, query and host.
     fn for_body(&self) -> Self {
         let (headers, query_exclude) = (Vec::new(), Vec::new());
-        Self { headers, query_exclude, host: HostMode::default(), ..self.clone() }
+        let dotted_names = DottedNames { is_in_checksum: false, ..self.dotted_names };
+        Self { headers, query_exclude, host: HostMode::default(), dotted_names, ..self.clone() }
     }
 
     /// `None` if nothing of the request counts.

@@ -70,8 +70,22 @@ fn an_excluded_member_can_have_dots_and_keys_that_counted_it_are_still_recognise
     };
     let first = br#"{"meta": {"com.example/at": 1}}"#;
     assert_eq!(digests(first)[0], digests(br#"{"meta": {"com.example\/at": 2}}"#)[0]);
-    assert_eq!(digests(first)[1], json().digest(&Parts { body: first, ..BASE }));
-    assert_eq!(digests(BASE.body).len(), 1);
+    assert_eq!(digests(first)[2], json().digest(&Parts { body: first, ..BASE }));
+    assert_eq!(digests(BASE.body), [recipe.digest(&BASE); 2]);
+}
+
+#[test]
+fn a_fingerprint_without_a_dotted_member_has_a_checksum_of_its_own() {
+    let recipe = Recipe { body_exclude: vec!["meta.ts".to_owned()], ..json() };
+    let offered = |body| -> Vec<_> {
+        let request = Parts { body, ..BASE };
+        recipe.variants(&request).iter().map(|it| (it.checksum(), it.digest(&request))).collect()
+    };
+    let (dotted, plain) = (offered(br#"{"meta.ts": 1}"#), offered(BASE.body));
+    let (stored_checksum, stored_digest) = dotted[0];
+    assert_ne!(stored_checksum, recipe.checksum(), "0.4.0 would see a reused key");
+    assert!(dotted.contains(&(recipe.checksum(), stored_digest)), "0.5.0 has stored this");
+    assert_eq!([plain[0].0, plain[1].0], [recipe.checksum(), stored_checksum]);
 }
 
 #[test]

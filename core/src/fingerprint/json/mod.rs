@@ -47,7 +47,7 @@ pub(super) fn canonical(request: &Parts<'_>, numbers: Numbers, recipe: &Recipe) 
     }
     let mut out = Vec::with_capacity(request.body.len() + 1);
     let mut value = Reader::read(request.body)?;
-    let steps_max = if recipe.excludes_dotted_names { usize::MAX } else { 1 };
+    let steps_max = if recipe.dotted_names.are_excluded { usize::MAX } else { 1 };
     for path in &recipe.body_exclude {
         value.remove(&path.split('.').collect::<Vec<_>>(), steps_max);
     }
