@@ -23,7 +23,7 @@ const SSO: &str = "{{sso}}";
 /// The routes of the dashboard, with the base path.
 pub(super) fn routes(admin: Arc<Admin>) -> Router {
     let base = admin.settings.base_path.clone();
-    let page = || get(page).fallback(async || ApiError::not_found("page"));
+    let page = || get(page).fallback(async || ApiError::no_such_page());
     let routes = Router::new()
         .route(&format!("{base}/"), page())
         .route(&format!("{base}/{{*page}}"), page())
@@ -34,7 +34,7 @@ pub(super) fn routes(admin: Arc<Admin>) -> Router {
 }
 
 async fn nothing() -> ApiError {
-    ApiError::not_found("page")
+    ApiError::no_such_page()
 }
 
 async fn home(State(admin): State<Arc<Admin>>) -> Response {

@@ -13,6 +13,10 @@ use crate::config::Config;
 use crate::text::time;
 use latchkey_admin_api::token_texts;
 
+/// `latchkey up` hides this line of its server's log.
+pub(crate) const NEW_STORE_WARNING: &str = "store opened, and it is new. If you expected keys in it, stop the \
+    server: their retries would run again. Set `store_must_exist` to forbid a new store";
+
 /// The pause between attempts.
 const PAUSE: Duration = Duration::from_millis(500);
 
@@ -85,11 +89,7 @@ pub(crate) async fn open_to_serve(config: &Config) -> Result<(Arc<Driver>, bool)
             info!(store = location, "store opened");
         } else {
             forbid_new()?;
-            warn!(
-                store = location,
-                "store opened, and it is new. If you expected keys in it, stop the server: their \
-                 retries would run again. Set `store_must_exist` to forbid a new store"
-            );
+            warn!(store = location, "{NEW_STORE_WARNING}");
         }
         let driver = drive(store).await?;
         // A store that is full can still replay. The server tries again.

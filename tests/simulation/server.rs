@@ -192,7 +192,8 @@ fn key_of_success(operation: &Operation) -> Option<String> {
 }
 
 fn failed() -> wire::Result {
-    let failed = wire::Failed { why: "the store is unavailable".to_owned() };
+    let failed =
+        wire::Failed { why: "the store is unavailable".to_owned(), ..wire::Failed::default() };
     wire::Result { kind: Some(wire::result::Kind::Failed(failed)), ..wire::Result::default() }
 }
 

@@ -55,7 +55,7 @@ impl AuditLog {
         let block = String::from(self.add_block(block).await?);
         // For log systems. The reason stays out, because it can name a client's key.
         for it in entries.iter().filter(|it| it.intent.is_some() || it.outcome.is_some()) {
-            let (action, subject) = (<&str>::from(it.action), it.subject.as_deref());
+            let (action, subject) = (it.action.name(), it.subject.as_deref());
             tracing::info!(actor = it.actor, action, subject, outcome = ?it.outcome, link = block, "audit");
         }
         Ok(numbers)

@@ -2,6 +2,7 @@
 
 use axum::http::HeaderMap;
 use axum::http::header::USER_AGENT;
+use latchkey_api::Open;
 use latchkey_api::audit::Action;
 
 /// The actions that those versions do not know.
@@ -19,8 +20,8 @@ const NEWER_ACTIONS: &[Action] = &[
 
 /// Whether the sender of `headers` can read an entry with `action`. Newer command lines call
 /// themselves `latchkey-cli`.
-pub(super) fn can_read(headers: &HeaderMap, action: Action) -> bool {
+pub(super) fn can_read(headers: &HeaderMap, action: Open<Action>) -> bool {
     let is_older =
         headers.get(USER_AGENT).is_some_and(|it| it.as_bytes().starts_with(b"latchkey/"));
-    !(is_older && NEWER_ACTIONS.contains(&action))
+    !(is_older && action.known().is_none_or(|action| NEWER_ACTIONS.contains(&action)))
 }

@@ -71,8 +71,10 @@ pub(super) fn wanted(entry: &AuditEntry, query: &AuditQuery, scope: &Scope) -> b
 }
 
 fn is_decision_of_person(entry: &AuditEntry) -> bool {
-    let decides_nothing =
-        matches!(entry.action, Action::Expire | Action::SeeBody | Action::SignIn | Action::SignOut);
+    let decides_nothing = matches!(
+        entry.action.known(),
+        Some(Action::Expire | Action::SeeBody | Action::SignIn | Action::SignOut)
+    );
     !decides_nothing && !names::is_service(&entry.actor)
 }
 

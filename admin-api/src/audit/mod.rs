@@ -46,7 +46,7 @@ pub fn entry(driver: &Driver, actor: &Actor, action: Action) -> AuditEntry {
         at_us: driver.moment().now.0,
         phase: Phase::Intent,
         intent: None,
-        action,
+        action: action.into(),
         actor: actor.name.clone(),
         proposed_by: None,
         namespaces: actor.sees().list(),

@@ -49,7 +49,7 @@ impl Page {
         // A key's latest entry is its outcome, unless that is missing.
         if group.keys.insert(entry.subject) {
             let outcome = entry.outcome.filter(|_| entry.phase == Phase::Outcome);
-            let outcome = outcome.unwrap_or(OperationOutcome::Unknown);
+            let outcome = outcome.unwrap_or(OperationOutcome::Unknown.into());
             let counts = &mut self.entries[group.at].outcomes;
             match counts.iter_mut().find(|(known, _)| *known == outcome) {
                 Some((_, keys)) => *keys += 1,

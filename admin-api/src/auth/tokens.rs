@@ -78,7 +78,7 @@ impl Token {
         } else {
             None
         };
-        TokenInfo { warning, ..self.info }
+        TokenInfo { warning: warning.map(Into::into), ..self.info }
     }
 }
 

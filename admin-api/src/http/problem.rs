@@ -7,7 +7,7 @@ use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
 use latchkey_api::Named as _;
-use latchkey_api::problem::{Code, Problem};
+use latchkey_api::problem::{Code, NO_SUCH_PAGE, Problem};
 use latchkey_state::StoreError;
 use utoipa::IntoResponses;
 use utoipa::openapi::{ContentBuilder, Ref, RefOr, ResponseBuilder};
@@ -23,6 +23,7 @@ pub(super) const TYPE_BASE: &str = "https://latchkey.dev/problems/admin/";
 pub(crate) struct ApiError {
     pub(crate) code: Code,
     pub(crate) detail: String,
+    subcode: Option<&'static str>,
 }
 
 /// What handlers return.
@@ -32,7 +33,7 @@ pub(crate) type ApiResult<T> = Result<T, ApiError>;
 
 impl ApiError {
     pub(crate) fn new(code: Code, detail: impl Into<String>) -> Self {
-        Self { code, detail: detail.into() }
+        Self { code, detail: detail.into(), subcode: None }
     }
 
     pub(crate) fn unprocessable(detail: impl Into<String>) -> Self {
@@ -47,16 +48,22 @@ impl ApiError {
         Self::new(Code::NotFound, format!("No such {what}."))
     }
 
+    /// Keep its sentence, which command lines up to 0.5.0 compare.
+    pub(crate) fn no_such_page() -> Self {
+        Self { subcode: Some(NO_SUCH_PAGE), ..Self::new(Code::NotFound, "No such page.") }
+    }
+
     /// The response to the request of this id.
     pub(crate) fn problem(self, request: &str) -> Response {
-        let Self { code, detail } = self;
+        let Self { code, detail, subcode } = self;
         let status = StatusCode::from_u16(code.status());
         let problem = Problem {
             r#type: format!("{TYPE_BASE}{}", code.name()),
             title: code.title().to_owned(),
             status: code.status(),
             detail,
-            code,
+            code: code.into(),
+            subcode: subcode.map(str::to_owned),
             request: request.to_owned(),
         };
         let status = status.unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);

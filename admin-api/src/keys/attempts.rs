@@ -99,7 +99,7 @@ fn happening(
 ) -> Happening {
     Happening {
         at_us: at.0,
-        what,
+        what: what.into(),
         execution: Some(hex::encode(&execution.0)),
         fence: Some(fence.0),
         actor: None,

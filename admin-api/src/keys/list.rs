@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::State;
-use latchkey_api::Named as _;
 use latchkey_api::keys::list::{Group, Groups, KeyPage, KeyQuery, PAGE_MAX, SortBy};
 use latchkey_api::keys::{Cause, KeyState, KeySummary};
 
@@ -82,7 +81,7 @@ fn matches(key: &KeySummary, query: &KeyQuery, now_us: u64) -> bool {
         && query.stuck.is_none_or(|stuck| key.stuck == stuck)
         && query.needs_approval.is_none_or(|wanted| key.proposed_by.is_some() == wanted)
         && query.asking.is_none_or(|asking| key.asking == asking)
-        && query.cause.is_none_or(|cause| key.cause == Some(cause))
+        && query.cause.is_none_or(|cause| key.cause == Some(cause.into()))
         && query.rule.as_ref().is_none_or(|rule| key.rule == *rule)
         && query.client.as_ref().is_none_or(|client| key.client == *client)
         && query.gateway.as_ref().is_none_or(|gateway| key.gateway == *gateway)
@@ -91,7 +90,8 @@ fn matches(key: &KeySummary, query: &KeyQuery, now_us: u64) -> bool {
 }
 
 fn order(a: &KeySummary, b: &KeySummary, sort: Option<SortBy>) -> Ordering {
-    let state = |key: &KeySummary| (key.state_label(), key.cause.map(Cause::label));
+    let state =
+        |key: &KeySummary| (key.state_label(), key.cause.map(|cause| cause.text(Cause::label)));
     match sort {
         None => Ordering::Equal,
         Some(SortBy::Key) => a.name().cmp(b.name()),

@@ -244,7 +244,8 @@ fn keep_most_urgent(keys: &mut Vec<KeySummary>) -> bool {
 fn count(open: &mut Open, key: &KeySummary, now_us: u64) {
     open.stuck += u64::from(key.stuck);
     open.needs_approval += u64::from(key.proposed_by.is_some());
-    *match key.state {
+    let Some(state) = key.state.known() else { return };
+    *match state {
         KeyState::InProgress => {
             let age_s = now_us.saturating_sub(key.created_at_us) / 1_000_000;
             open.oldest_in_progress_s = open.oldest_in_progress_s.max(Some(age_s));

@@ -78,7 +78,15 @@ pub(crate) async fn open_response(
     let (phase, namespaces) = (Phase::Outcome, vec![record.subject.namespace]);
     admin
         .log
-        .append(&[AuditEntry { phase, subject, label, reason, outcome, namespaces, ..entry }])
+        .append(&[AuditEntry {
+            phase,
+            subject,
+            label,
+            reason,
+            outcome: outcome.map(Into::into),
+            namespaces,
+            ..entry
+        }])
         .await?;
     let Some(outcome) = opened else {
         let why = "key: this is not the client's key, or the response was changed.";
@@ -137,7 +145,7 @@ mod tests {
 
     fn of(headers: &[(&str, &str)], body: &[u8]) -> StoredBody {
         let headers = headers.iter().map(|(name, value)| ((*name).into(), (*value).into()));
-        let response = Response { status: 201, headers: headers.collect(), body: body.to_vec() };
+        let response = Response::new(201, headers.collect(), body.to_vec());
         shown(&response, &["card".to_owned()])
     }
 

@@ -1,6 +1,7 @@
 //! An entry of the audit log, as a key's timeline tells it.
 
 use latchkey_api::Named as _;
+use latchkey_api::Open;
 use latchkey_api::audit::{Action, AuditEntry};
 use latchkey_api::keys::operations::OperationOutcome;
 use latchkey_api::keys::{Happening, What};
@@ -10,7 +11,7 @@ pub(super) fn happening(entry: AuditEntry) -> Happening {
     let (detail, sentence) = (codes(&entry) + &despite, sentence(&entry) + &despite);
     Happening {
         at_us: entry.at_us,
-        what: What::Operator,
+        what: What::Operator.into(),
         execution: None,
         fence: entry.seen.map(|seen| seen.fence),
         actor: Some(entry.actor),
@@ -41,7 +42,11 @@ fn sentence(entry: &AuditEntry) -> String {
     };
     let reason =
         if entry.reason.is_empty() { String::new() } else { format!(" Reason: {}", entry.reason) };
-    format!("{}{author}.{reason}", deed(entry.action, entry.outcome))
+    let deed = match entry.action {
+        Open::Known(action) => deed(action, entry.outcome.map(Open::or_unknown)),
+        Open::Unknown(text) => text.into(),
+    };
+    format!("{deed}{author}.{reason}")
 }
 
 fn deed(action: Action, outcome: Option<OperationOutcome>) -> String {

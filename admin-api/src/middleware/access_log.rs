@@ -36,7 +36,7 @@ impl AccessLog {
     pub(crate) fn rejected(
         &self,
         what: &str,
-        ApiError { code, detail }: &ApiError,
+        ApiError { code, detail, .. }: &ApiError,
         visitor: &Visitor,
         actor: Option<&str>,
     ) {

@@ -62,7 +62,13 @@ pub async fn acknowledge(
     driver.change_stamps(|stamp, _| stamp.acknowledge(until_us)).await?;
     let status = status(driver).await?;
     let outcome = status.loss.is_some().then_some(OperationOutcome::Changed);
-    log.append(&[AuditEntry { phase: Phase::Outcome, intent, outcome, ..entry() }]).await?;
+    log.append(&[AuditEntry {
+        phase: Phase::Outcome,
+        intent,
+        outcome: outcome.map(Into::into),
+        ..entry()
+    }])
+    .await?;
     Ok(status)
 }
 

@@ -74,7 +74,7 @@ fn request(listed: Listed) -> ObservedRequest {
         What::Rejected => ObservedAs::Rejected,
     };
     ObservedRequest {
-        observed_as,
+        observed_as: observed_as.into(),
         rule: listed.rule,
         client: listed.client,
         request: listed.request,

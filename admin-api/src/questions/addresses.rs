@@ -107,7 +107,7 @@ pub(crate) async fn share(admin: &Admin) -> Result<(), StoreError> {
             row.add(&calls);
             (Some(RowChange::Put(row.clone(), Kept::Until(moment.now.plus(KEPT_US)))), row)
         };
-        let shared = table(admin).update(name(&url), add).await?;
+        let shared = table(admin).update(name(admin, &url), add).await?;
         let host = host_of(&url);
         match (was_failing, shared.is_failing(now)) {
             (false, true) => error!(
@@ -126,12 +126,19 @@ pub(crate) async fn share(admin: &Admin) -> Result<(), StoreError> {
 
 /// What all servers have seen of `url`, if it is failing.
 pub(crate) async fn failing(admin: &Admin, url: &str) -> Result<Option<Calls>, StoreError> {
-    let row = table(admin).get(name(url)).await?;
+    let row = table(admin).get(name(admin, url)).await?;
     Ok(row.filter(|calls| calls.is_failing(admin.driver.moment().now)))
 }
 
-fn name(url: &str) -> Name {
-    Name(framed_digest([&b"address"[..], url.as_bytes()]))
+/// A URL can contain a password, and its digest would confirm a guess. So its host and its rules name the row.
+fn name(admin: &Admin, url: &str) -> Name {
+    let mut parts = vec![host_of(url)];
+    for (namespace, rule, asked) in admin.settings.webhooks.asked.rules() {
+        if asked.url == url {
+            parts.push(format!("{}/{rule}", namespace.unwrap_or_default()));
+        }
+    }
+    Name(framed_digest(parts.iter().map(String::as_bytes)))
 }
 
 fn table(admin: &Admin) -> Table<Calls> {

@@ -272,7 +272,7 @@ mod tests {
                 count: 1,
                 fence: 1,
                 attempt: 1,
-                answer: if number == 0 { Answer::Done } else { Answer::StillWorking },
+                answer: if number == 0 { Answer::Done.into() } else { Answer::StillWorking.into() },
                 status: None,
                 detail: format!("step {number}"),
                 result: String::new(),

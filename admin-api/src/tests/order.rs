@@ -61,7 +61,7 @@ impl Order {
     pub(super) async fn answer(&self, ticket: Ticket, status: u16) {
         let (identity, fingerprint) = (&self.identity(), &ticket.candidate.fingerprint);
         let lock = Lock { identity, key: ticket.subject.lock_key(), fingerprint };
-        let response = Response { status, headers: Vec::new(), body: br#"{"id": 17}"#.to_vec() };
+        let response = Response::new(status, Vec::new(), br#"{"id": 17}"#.to_vec());
         let sealed = lock.seal(&[secret()], [1; 16], Outcome::Response(response)).unwrap();
         let outcome = Sealed { shows_no_work: true, ..sealed };
         self.world.gateway(vec![FilterEvent::Complete { ticket, outcome }]).await;

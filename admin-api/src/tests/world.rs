@@ -368,6 +368,7 @@ pub(super) fn outcome(name: &str) -> Sealed {
     let identity = &identity(name);
     let lock = Lock { identity, key: name, fingerprint: &candidate.fingerprint };
     let outcome = Outcome::Response(record::Response {
+        made_for: None,
         status: 201,
         headers: vec![
             ("content-type".to_owned(), b"application/json".to_vec()),

@@ -3,6 +3,8 @@
 use serde::{Deserialize, Serialize};
 use strum::{EnumIter, IntoStaticStr};
 
+use crate::Open;
+
 /// What a token allows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr, EnumIter)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -81,7 +83,8 @@ pub struct TokenInfo {
     pub expires_at_us: Option<u64>,
     /// In lists: why the token cannot do all that its role allows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub warning: Option<TokenWarning>,
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<TokenWarning>))]
+    pub warning: Option<Open<TokenWarning>>,
 }
 
 /// Why a token cannot do all that its role allows.

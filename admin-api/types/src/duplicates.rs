@@ -3,6 +3,8 @@
 use serde::{Deserialize, Serialize};
 use strum::{EnumIter, IntoStaticStr};
 
+use crate::Open;
+
 /// Why a request may have run twice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr, EnumIter)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -77,7 +79,8 @@ pub struct DuplicateEntry {
     /// When the second attempt began, or when the late answer came, in µs since the Unix epoch.
     pub at_us: u64,
     /// Why the request may have run twice.
-    pub cause: DuplicateCause,
+    #[cfg_attr(feature = "openapi", schema(value_type = DuplicateCause))]
+    pub cause: Open<DuplicateCause>,
     /// Who has checked the entry, if anybody has.
     pub check: Option<DuplicateCheck>,
 }

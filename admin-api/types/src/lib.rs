@@ -7,7 +7,6 @@
 #![forbid(unsafe_code)]
 
 pub mod access;
-mod action;
 pub mod audit;
 pub mod budgets;
 pub mod client_reports;
@@ -18,6 +17,7 @@ pub mod gateways;
 pub mod keys;
 pub mod live_updates;
 pub mod observations;
+mod open;
 pub mod outages;
 pub mod overview;
 pub mod problem;
@@ -31,6 +31,7 @@ pub mod success;
 pub mod text;
 
 pub use latchkey_statistics::latency;
+pub use open::Open;
 
 /// The path of the API, below the base path.
 pub const PREFIX: &str = "/api/v1";

@@ -3,6 +3,8 @@
 use serde::{Deserialize, Serialize};
 use strum::IntoStaticStr;
 
+use crate::Open;
+
 pub use latchkey_statistics::Observed;
 
 /// What a rule would have done with a request.
@@ -30,7 +32,8 @@ pub enum ObservedAs {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ObservedRequest {
     /// What the rule would have done.
-    pub observed_as: ObservedAs,
+    #[cfg_attr(feature = "openapi", schema(value_type = ObservedAs))]
+    pub observed_as: Open<ObservedAs>,
     /// The rule.
     pub rule: String,
     /// The client.

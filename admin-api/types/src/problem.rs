@@ -3,6 +3,11 @@
 use serde::{Deserialize, Serialize};
 use strum::{EnumIter, IntoStaticStr};
 
+use crate::Open;
+
+/// The subcode for a path that the server does not have.
+pub const NO_SUCH_PAGE: &str = "no-such-page";
+
 /// Why a request failed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -16,7 +21,11 @@ pub struct Problem {
     /// What happened, and what to do.
     pub detail: String,
     /// The code. Use it in programs.
-    pub code: Code,
+    #[cfg_attr(feature = "openapi", schema(value_type = Code))]
+    pub code: Open<Code>,
+    /// A finer code. `no-such-page` means that the server has no such path. Expect further values.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub subcode: Option<String>,
     /// The request's id. The server's logs have it too.
     #[serde(default)]
     pub request: String,

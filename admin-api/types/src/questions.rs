@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use strum::{EnumIter, IntoStaticStr};
 
+use crate::Open;
 use crate::text::many;
 
 /// The most keys in one [`AskAgain`].
@@ -93,7 +94,8 @@ pub struct AnsweredQuestion {
     /// The number of that attempt.
     pub attempt: u32,
     /// What the service said.
-    pub answer: Answer,
+    #[cfg_attr(feature = "openapi", schema(value_type = Answer))]
+    pub answer: Open<Answer>,
     /// With `done`, the status for retries.
     #[serde(default)]
     pub status: Option<u16>,
@@ -143,7 +145,7 @@ impl AnsweredQuestion {
         let trial = if self.is_trial { "Trial: " } else { "" };
         let status = self.status.map(|status| format!(", status {status}")).unwrap_or_default();
         let times = if self.count > 1 { format!(" ({} times)", self.count) } else { String::new() };
-        format!("{trial}{}{status}{times}", self.answer.label())
+        format!("{trial}{}{status}{times}", self.answer.text(Answer::label))
     }
 }
 

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::Open;
 use crate::keys::operations::SuppliedResponse;
 
 /// The largest file, in bytes.
@@ -161,7 +162,8 @@ pub struct SettlementPreview {
     pub csv: Option<String>,
     /// The choices that would let more keys change.
     #[serde(default)]
-    pub missing: Vec<MissingChoice>,
+    #[cfg_attr(feature = "openapi", schema(value_type = Vec<MissingChoice>))]
+    pub missing: Vec<Open<MissingChoice>>,
     /// The column that tells payments from refunds and fees: the one in `only`, or a guess.
     #[serde(default)]
     pub type_column: Option<TypeColumn>,
@@ -188,7 +190,8 @@ pub struct SettlementRow {
     /// The key, unless the line names none or several.
     pub key: Option<RowKey>,
     /// What would happen.
-    pub action: RowAction,
+    #[cfg_attr(feature = "openapi", schema(value_type = RowAction))]
+    pub action: Open<RowAction>,
     /// What speaks against a change, or why there is none, and what you can do.
     pub doubt: String,
 }
@@ -231,7 +234,8 @@ pub enum RowAction {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ActionCount {
     /// The action.
-    pub action: RowAction,
+    #[cfg_attr(feature = "openapi", schema(value_type = RowAction))]
+    pub action: Open<RowAction>,
     /// The number of rows, at least 1.
     pub rows: usize,
 }
@@ -324,7 +328,8 @@ pub struct Settlement {
     /// When it started, in µs since the Unix epoch. It expires 7 days later.
     pub started_at_us: u64,
     /// The state.
-    pub state: SettlementState,
+    #[cfg_attr(feature = "openapi", schema(value_type = SettlementState))]
+    pub state: Open<SettlementState>,
     /// How many keys it is to change.
     pub changes: usize,
     /// How many of them have a result.

@@ -172,6 +172,16 @@ pub struct Response {
     pub headers: Vec<(String, Vec<u8>)>,
     /// The whole body.
     pub body: Vec<u8>,
+    /// The [note](crate::request::recipient) of the request that the service has answered. It is never sent.
+    pub made_for: Option<Vec<u8>>,
+}
+
+impl Response {
+    /// A response without a note.
+    #[must_use]
+    pub const fn new(status: u16, headers: Vec<(String, Vec<u8>)>, body: Vec<u8>) -> Self {
+        Self { status, headers, body, made_for: None }
+    }
 }
 
 /// Responses are other people's payments: they stay out of logs.

@@ -4,7 +4,9 @@ use prost::Message as _;
 
 use super::budgets::{decode_budget, decode_over_budget, encode_budget, encode_over_budget};
 use super::checks::{Decoded, execution, fence, fixed, micros, optional_status, status, text};
-use super::{CANDIDATES_MAX, OperationResult, PREVIOUS_MAX, WireError, state_v1 as wire};
+use super::{
+    CANDIDATES_MAX, OperationResult, PREVIOUS_MAX, WireError, deprecated, state_v1 as wire,
+};
 use crate::bounds::{
     ATTEMPTS_MAX, CLAIM_CANDIDATES_MAX, LEASE_MAX_MS, LEASE_MIN_MS, LISTEN_MAX_MS,
     RETRY_AFTER_MAX_S, TTL_MAX_S,
@@ -50,21 +52,6 @@ pub fn encode_operation(operation: Operation) -> Option<wire::Operation> {
         return Some(wire::Operation { on_order: message.encode_to_vec(), ..Default::default() });
     }
     Some(message)
-}
-
-/// Whether an operation on an order has failed for the reason `why` because the server does not know orders.
-#[must_use]
-pub fn is_refusal_of_orders(why: &str) -> bool {
-    why.ends_with(&WireError::Missing("kind").to_string())
-}
-
-/// [`Reply::Full`] is a failure with this reason, so that older filters refuse the event too.
-const FULL: &str = "the rule has `stranger_keys_max` held events. Decide some of them";
-
-/// Whether a claim has failed for the reason `why` because its reply is [`Reply::Full`].
-#[must_use]
-pub fn is_refusal_as_full(why: &str) -> bool {
-    why == FULL
 }
 
 /// A message as a filter's operation.
@@ -449,6 +436,7 @@ pub(super) fn encode_outcome(outcome: Outcome) -> wire::Outcome {
                 status: response.status.into(),
                 headers: response.headers.into_iter().map(header).collect(),
                 body: response.body,
+                made_for: response.made_for,
             })
         }
         Outcome::Tombstone { status, location } => {
@@ -475,6 +463,7 @@ pub(super) fn decode_outcome(outcome: wire::Outcome) -> Decoded<Outcome> {
                 status: status(response.status)?,
                 headers: response.headers.into_iter().map(|it| (it.name, it.value)).collect(),
                 body: response.body,
+                made_for: response.made_for,
             })
         }
         wire::outcome::Kind::Tombstone(tombstone) => Outcome::Tombstone {
@@ -536,11 +525,16 @@ pub fn encode_reply(reply: Reply) -> wire::Result {
             why: "the store has lost data, and the rule's `on_store_loss` is `reject`. See \
                   `latchkey store check`"
                 .to_owned(),
+            ..wire::Failed::default()
         }),
-        Reply::Full => wire::result::Kind::Failed(wire::Failed { why: FULL.to_owned() }),
+        Reply::Full => wire::result::Kind::Failed(wire::Failed {
+            why: deprecated::RULE_FULL.to_owned(),
+            code: wire::FailureCode::RuleFull.into(),
+        }),
         Reply::Unpaid(_) => wire::result::Kind::Alone(wire::Alone { unpaid: true }),
         Reply::Operator(_) => wire::result::Kind::Failed(wire::Failed {
             why: "the state endpoint only accepts operations of filters".to_owned(),
+            ..wire::Failed::default()
         }),
     };
     wire::Result { kind: Some(kind), ..wire::Result::default() }
@@ -591,7 +585,10 @@ pub fn decode_result(result: wire::Result) -> Decoded<OperationResult> {
         },
         wire::result::Kind::Alone(wire::Alone { unpaid: true }) => Reply::Unpaid(Budget::default()),
         wire::result::Kind::Alone(_) => return Ok(OperationResult::Alone),
-        wire::result::Kind::Failed(it) => return Ok(OperationResult::Failed(it.why)),
+        wire::result::Kind::Failed(failed) => match failed.code_of_any_version() {
+            wire::FailureCode::RuleFull => Reply::Full,
+            wire::FailureCode::Unspecified => return Ok(OperationResult::Failed(failed.why)),
+        },
     };
     Ok(OperationResult::Reply(reply))
 }

@@ -7,6 +7,7 @@ mod attempts;
 mod budgets;
 mod checks;
 mod convert;
+mod deprecated;
 mod first_format;
 mod key_standing;
 mod record_message;
@@ -29,10 +30,8 @@ pub mod record_v1;
 #[rustfmt::skip]
 pub mod state_v1;
 
-pub use convert::{
-    decode_operation, decode_result, encode_operation, encode_reply, is_refusal_as_full,
-    is_refusal_of_orders,
-};
+pub use convert::{decode_operation, decode_result, encode_operation, encode_reply};
+pub use deprecated::is_refusal_of_orders;
 pub use first_format::FirstRecord;
 pub use key_standing::with_key_standing;
 pub use prost::Message;

@@ -79,11 +79,13 @@ pub struct Waited {
     /// The claim, as an encoded `Operation`.
     #[prost(bytes = "vec", tag = "1")]
     pub claim: ::prost::alloc::vec::Vec<u8>,
-    /// The name of the filter's metric for the answer.
+    /// `result` as the name of a metric, for servers of 0.5.0.
     #[prost(string, tag = "2")]
     pub metric: ::prost::alloc::string::String,
     #[prost(uint32, tag = "3")]
     pub status: u32,
+    #[prost(enumeration = "WaitResult", tag = "4")]
+    pub result: i32,
 }
 /// A request that passed under a rule that only observes. Sent after its response.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -473,6 +475,9 @@ pub struct Response {
     pub headers: ::prost::alloc::vec::Vec<Header>,
     #[prost(bytes = "vec", tag = "3")]
     pub body: ::prost::alloc::vec::Vec<u8>,
+    /// Identifies the request that the service has answered, if a retry may differ from that request.
+    #[prost(bytes = "vec", optional, tag = "4")]
+    pub made_for: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Header {
@@ -611,8 +616,11 @@ pub struct Alone {
 /// The store failed, so the result is unknown. Ask again.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Failed {
+    /// For the gateway's log. Branch on `code`.
     #[prost(string, tag = "1")]
     pub why: ::prost::alloc::string::String,
+    #[prost(enumeration = "FailureCode", tag = "2")]
+    pub code: i32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Verdict {
@@ -693,6 +701,60 @@ pub struct OverBudget {
     pub after_us: u64,
     #[prost(uint32, tag = "4")]
     pub window_s: u32,
+}
+/// What a client has got after it waited.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum WaitResult {
+    Unspecified = 0,
+    Replay = 1,
+    Conflict = 2,
+    Mismatch = 3,
+    OrderCompleted = 4,
+    RuleChanged = 5,
+    Held = 6,
+    Asking = 7,
+    RetryLater = 8,
+    Exhausted = 9,
+    OverBudget = 10,
+}
+impl WaitResult {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "WAIT_RESULT_UNSPECIFIED",
+            Self::Replay => "WAIT_RESULT_REPLAY",
+            Self::Conflict => "WAIT_RESULT_CONFLICT",
+            Self::Mismatch => "WAIT_RESULT_MISMATCH",
+            Self::OrderCompleted => "WAIT_RESULT_ORDER_COMPLETED",
+            Self::RuleChanged => "WAIT_RESULT_RULE_CHANGED",
+            Self::Held => "WAIT_RESULT_HELD",
+            Self::Asking => "WAIT_RESULT_ASKING",
+            Self::RetryLater => "WAIT_RESULT_RETRY_LATER",
+            Self::Exhausted => "WAIT_RESULT_EXHAUSTED",
+            Self::OverBudget => "WAIT_RESULT_OVER_BUDGET",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "WAIT_RESULT_UNSPECIFIED" => Some(Self::Unspecified),
+            "WAIT_RESULT_REPLAY" => Some(Self::Replay),
+            "WAIT_RESULT_CONFLICT" => Some(Self::Conflict),
+            "WAIT_RESULT_MISMATCH" => Some(Self::Mismatch),
+            "WAIT_RESULT_ORDER_COMPLETED" => Some(Self::OrderCompleted),
+            "WAIT_RESULT_RULE_CHANGED" => Some(Self::RuleChanged),
+            "WAIT_RESULT_HELD" => Some(Self::Held),
+            "WAIT_RESULT_ASKING" => Some(Self::Asking),
+            "WAIT_RESULT_RETRY_LATER" => Some(Self::RetryLater),
+            "WAIT_RESULT_EXHAUSTED" => Some(Self::Exhausted),
+            "WAIT_RESULT_OVER_BUDGET" => Some(Self::OverBudget),
+            _ => None,
+        }
+    }
 }
 /// What an observed request has done to its order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
@@ -823,6 +885,33 @@ impl Standing {
             "STANDING_WAITS_FOR_RETRY" => Some(Self::WaitsForRetry),
             "STANDING_SUCCEEDED" => Some(Self::Succeeded),
             "STANDING_DECLINED" => Some(Self::Declined),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum FailureCode {
+    Unspecified = 0,
+    /// The rule has `stranger_keys_max` held events. A filter that does not know this code refuses the event too.
+    RuleFull = 1,
+}
+impl FailureCode {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "FAILURE_CODE_UNSPECIFIED",
+            Self::RuleFull => "FAILURE_CODE_RULE_FULL",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "FAILURE_CODE_UNSPECIFIED" => Some(Self::Unspecified),
+            "FAILURE_CODE_RULE_FULL" => Some(Self::RuleFull),
             _ => None,
         }
     }

@@ -138,7 +138,7 @@ fn row(app: App, act: &Act) -> AnyView {
         let (actor, before) = (Some(entry.actor.clone()), Some(entry.number + 1));
         let each = AuditQuery {
             actor,
-            action: Some(entry.action),
+            action: entry.action.known(),
             before,
             grouped: Some(false),
             ..AuditQuery::default()
@@ -147,7 +147,7 @@ fn row(app: App, act: &Act) -> AnyView {
     } else {
         (
             name,
-            (words::is_about_a_key(entry.action) && !id.is_empty())
+            (entry.action.known().is_some_and(words::is_about_a_key) && !id.is_empty())
                 .then(|| href(&Route::Key(id), "")),
         )
     };
@@ -162,7 +162,7 @@ fn row(app: App, act: &Act) -> AnyView {
         <tr data-number=entry.number>
             <td>{parts::ago(app, entry.at_us)}</td>
             <th scope="row" title=format!("From {}, request {}", entry.address, entry.request)>{entry.who()}</th>
-            <td>{words::action(entry.action)}{force}{despite}</td>
+            <td>{entry.action.text(words::action)}{force}{despite}</td>
             <td>{subject}</td>
             <td>{end(act)}</td>
             <td class="reason">{entry.reason.clone()}{details(entry)}</td>
@@ -208,7 +208,9 @@ fn end(act: &Act) -> AnyView {
         (End::Known, None) if act.entry.action == Action::Expire => {
             badge("Outcome unknown", Tone::Warn)
         }
-        (End::Known, None) if !words::changes_a_key(act.entry.action) => badge("Done", Tone::Calm),
+        (End::Known, None) if !act.entry.action.known().is_none_or(words::changes_a_key) => {
+            badge("Done", Tone::Calm)
+        }
         (End::Known | End::Unknown, None | Some(_)) => badge("Result unknown", Tone::Warn),
         (End::Elsewhere, _) => badge("See newer entries", Tone::Calm),
     }

@@ -1,6 +1,6 @@
 //! The names of actions, and why you can't do one.
 
-use latchkey_api::Named as _;
+use latchkey_api::Open;
 use latchkey_api::access::{Me, Role};
 use latchkey_api::csv::csv_line;
 use latchkey_api::keys::actions::{Effect, KeyAction};
@@ -61,7 +61,7 @@ pub const fn needs_decision(state: KeyState) -> bool {
 /// Whether `action` may make an operation run twice. Its button is red then.
 #[must_use]
 pub fn may_run_twice(action: KeyAction, keys: &[KeySummary]) -> bool {
-    keys.iter().any(|key| action.may_run_twice(key.state))
+    keys.iter().any(|key| key.state.known().is_none_or(|state| action.may_run_twice(state)))
 }
 
 /// The address of a CSV file with `results`.
@@ -89,7 +89,7 @@ pub fn barred(me: &Me) -> Option<String> {
 
 /// Why `me` can't do `action` to a key in this state, if so.
 #[must_use]
-pub fn hindrance(action: KeyAction, state: KeyState, me: &Me) -> Option<String> {
+pub fn hindrance(action: KeyAction, state: impl Into<Open<KeyState>>, me: &Me) -> Option<String> {
     match action.effect(state) {
         Effect::Impossible(why) => Some(why.to_owned()),
         Effect::Does(_) | Effect::DoesByForce(_) => barred(me),

@@ -49,7 +49,7 @@ mod tests {
             at_us: number,
             phase: if intent.is_some() { Phase::Outcome } else { Phase::Intent },
             intent,
-            action: Action::Release,
+            action: Action::Release.into(),
             actor: "anna".to_owned(),
             proposed_by: None,
             namespaces: Vec::new(),

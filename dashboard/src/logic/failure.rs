@@ -29,7 +29,7 @@ impl Failure {
     #[must_use]
     pub fn code(&self) -> Option<Code> {
         match self {
-            Self::Problem(problem) => Some(problem.code),
+            Self::Problem(problem) => problem.code.known(),
             Self::Unreachable | Self::Foreign(_) => None,
         }
     }
@@ -116,7 +116,8 @@ mod tests {
             title: code.title().to_owned(),
             status: code.status(),
             detail: "Why.".to_owned(),
-            code,
+            code: code.into(),
+            subcode: None,
             request: "ab12".to_owned(),
         };
         Failure::read(code.status(), &serde_json::to_string(&problem).unwrap())

@@ -22,7 +22,7 @@ pub(crate) mod tests {
             upstream_key: "3a0c8916".to_owned(),
             request: "POST /payments".to_owned(),
             request_id: "4f961c32".to_owned(),
-            state,
+            state: state.into(),
             cause: None,
             suspected_duplicate: false,
             stuck: state == KeyState::Held,

@@ -1,5 +1,6 @@
 //! What the page that settles keys from a file decides and says.
 
+use latchkey_api::Open;
 use latchkey_api::settlements::{
     LineSelection, MatchBy, MissingChoice, RowAction, SettleChoices, Settlement, SettlementPreview,
     SettlementState,
@@ -146,7 +147,14 @@ pub struct ActionWords {
 
 /// The words for `action`.
 #[must_use]
-pub const fn action_words(action: RowAction) -> ActionWords {
+pub fn action_words(action: Open<RowAction>) -> ActionWords {
+    let Some(action) = action.known() else {
+        return ActionWords {
+            id: "other",
+            tone: Tone::Warn,
+            consequence: "This action is new. Reload the page.",
+        };
+    };
     let (id, tone, consequence) = match action {
         RowAction::PaidTwice => (
             "paid_twice",
@@ -177,11 +185,11 @@ pub fn derived_file_name(name: &str, suffix: &str) -> String {
 
 /// How good a settlement's state is.
 #[must_use]
-pub const fn tone(settlement: &Settlement) -> Tone {
-    match settlement.state {
-        SettlementState::Running => Tone::Busy,
-        SettlementState::Done if settlement.failed + settlement.unknown == 0 => Tone::Good,
-        SettlementState::Done | SettlementState::Stopped => Tone::Warn,
+pub fn tone(settlement: &Settlement) -> Tone {
+    match settlement.state.known() {
+        Some(SettlementState::Running) => Tone::Busy,
+        Some(SettlementState::Done) if settlement.failed + settlement.unknown == 0 => Tone::Good,
+        Some(SettlementState::Done | SettlementState::Stopped) | None => Tone::Warn,
     }
 }
 

@@ -1,5 +1,6 @@
 //! The words that people read for states, results and events.
 
+use latchkey_api::Open;
 use latchkey_api::access::Role;
 use latchkey_api::audit::Action;
 use latchkey_api::keys::operations::{Operated, OperationOutcome};
@@ -45,7 +46,10 @@ impl Tone {
 /// What Latchkey would have done with an observed request.
 #[must_use]
 pub fn observed_as(request: &ObservedRequest) -> String {
-    match request.observed_as {
+    let Some(observed_as) = request.observed_as.known() else {
+        return request.observed_as.name().to_owned();
+    };
+    match observed_as {
         ObservedAs::Prevented if request.resent => "turned off Envoy's own retry".to_owned(),
         ObservedAs::Allowed if request.resent => "let Envoy retry: it has no key".to_owned(),
         ObservedAs::Prevented => "prevented this duplicate".to_owned(),
@@ -101,8 +105,8 @@ pub const fn meaning(state: KeyState) -> &'static str {
 
 /// The name of an operation's result, and how good it is.
 #[must_use]
-pub const fn outcome(outcome: OperationOutcome) -> (&'static str, Tone) {
-    let tone = match outcome {
+pub fn outcome(outcome: Open<OperationOutcome>) -> (&'static str, Tone) {
+    let tone = match outcome.or_unknown() {
         OperationOutcome::Released
         | OperationOutcome::Resolved
         | OperationOutcome::Forgotten
@@ -120,7 +124,7 @@ pub const fn outcome(outcome: OperationOutcome) -> (&'static str, Tone) {
         | OperationOutcome::Unknown => Tone::Warn,
         OperationOutcome::NotFound => Tone::Bad,
     };
-    (outcome.label(), tone)
+    (outcome.text(OperationOutcome::label), tone)
 }
 
 /// The name of a key's result, and how good it is.
@@ -196,7 +200,8 @@ pub const fn changes_a_key(action: Action) -> bool {
 
 /// What happened to a key.
 #[must_use]
-pub const fn happened(what: What) -> (&'static str, Tone) {
+pub fn happened(what: Open<What>) -> (&'static str, Tone) {
+    let Some(what) = what.known() else { return (what.name(), Tone::Calm) };
     let tone = match what {
         What::Claimed => Tone::Busy,
         What::Renewed | What::Retryable | What::Operator => Tone::Calm,
@@ -254,10 +259,10 @@ mod tests {
     #[test]
     fn results_are_counted_by_kind() {
         use OperationOutcome::{Changed, Released};
-        let operated = |outcome| Operated {
+        let operated = |outcome: OperationOutcome| Operated {
             identity: String::new(),
             name: String::new(),
-            outcome,
+            outcome: outcome.into(),
             detail: String::new(),
             key: None,
             doubts: Vec::new(),

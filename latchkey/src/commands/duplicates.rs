@@ -2,7 +2,8 @@
 
 use clap::{Args, Subcommand};
 use latchkey_api::duplicates::{
-    CheckDuplicates, CheckedDuplicates, DuplicateEntry, DuplicatePage, DuplicateQuery,
+    CheckDuplicates, CheckedDuplicates, DuplicateCause, DuplicateEntry, DuplicatePage,
+    DuplicateQuery,
 };
 use latchkey_api::text::count;
 
@@ -157,7 +158,7 @@ fn table(entries: &[DuplicateEntry]) -> Table {
             entry.client,
             entry.rule,
             entry.upstream_key,
-            entry.cause.label().to_owned(),
+            entry.cause.text(DuplicateCause::label).to_owned(),
             actor,
             note,
         ]);

@@ -64,7 +64,7 @@ fn pass_webhook_settings(command: &mut Command, arguments: &UpArguments, gateway
 
 fn shorten(line: &str) -> &str {
     // A new store is no mistake here.
-    if line.contains("stop the server") && line.contains("new") {
+    if line.contains(crate::store::NEW_STORE_WARNING) {
         return "";
     }
     let parts = line.split_once(' ').filter(|(time, _)| humantime::parse_rfc3339(time).is_ok());

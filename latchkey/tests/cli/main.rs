@@ -1,6 +1,7 @@
 //! The commands for operators, against a server with a SQLite store.
 
 mod deprecated;
+mod newer_server;
 mod night;
 mod orders;
 mod questions;

@@ -14,6 +14,22 @@ pub(crate) fn missing(released: &Facts, today: &Facts) -> Facts {
     released.difference(today).filter(|fact| !is_relaxed(fact, today)).cloned().collect()
 }
 
+/// The values that `today` adds to members of released responses. A strict client rejects such a response whole.
+pub(crate) fn added_values(released: &Facts, today: &Facts) -> Facts {
+    let mut added = Facts::new();
+    for fact in today.difference(released) {
+        let Some((place, _value)) = fact.split_once(" = ") else { continue };
+        let member = place.split(' ').nth(2).unwrap_or_default();
+        // Errors have no status here. `docs/api.md` tells programs to expect new codes and new findings.
+        let is_closed =
+            member.starts_with(char::is_numeric) && !member.ends_with("findings[].kind");
+        if is_closed && released.contains(place) {
+            added.insert(fact.clone());
+        }
+    }
+    added
+}
+
 /// Whether `fact` is a limit, and this version accepts more.
 fn is_relaxed(fact: &str, today: &Facts) -> bool {
     let Some((subject, old)) = fact.split_once(':') else { return false };

@@ -11,7 +11,7 @@ mod schemas;
 use std::fs;
 use std::path::Path;
 
-use facts::{Facts, missing};
+use facts::{Facts, added_values, missing};
 use releases::Release;
 
 const FILES: [&str; 4] = ["openapi.json", "filter.schema.json", "commands.txt", "names.txt"];
@@ -54,8 +54,21 @@ fn assert_nothing_is_lost(releases: &[Release]) {
 #[test]
 fn what_a_release_offered_is_still_there() {
     let releases = releases::all();
-    assert!(releases.len() >= 5, "a folder in tests/released is missing");
+    assert!(releases.len() >= 6, "a folder in tests/released is missing");
     assert_nothing_is_lost(&releases);
+}
+
+#[test]
+fn a_released_member_of_a_response_gets_no_new_value() {
+    let released: Facts = releases::all().into_iter().flat_map(|release| release.facts).collect();
+    let added = added_values(&released, &facts(&today()));
+    assert!(added.is_empty(), "put a finer value into a new member: {added:#?}");
+
+    let planted = facts(&today().map(|text| text.replace("\"daily_limit\"", "\"finer\"")));
+    assert!(
+        added_values(&released, &planted)
+            .contains("GET /duplicates 200.entries[].cause = \"finer\"")
+    );
 }
 
 #[test]

@@ -5,7 +5,7 @@ use latchkey_core::fingerprint::{Candidate, Secret};
 use latchkey_core::operation::{Claim, Claimed, Detour, Reply, Verdict};
 use latchkey_core::record::Outcome;
 use latchkey_core::record::key_standing::{KeyStanding, Standing};
-use latchkey_core::wire::{OperationResult, is_refusal_as_full, is_refusal_of_orders};
+use latchkey_core::wire::{OperationResult, is_refusal_of_orders};
 
 use super::client::Stored;
 use super::execution::{Execution, Need, OperationState, Stage};
@@ -33,7 +33,6 @@ impl Engine {
                 let group = self.fresh_id();
                 return self.enqueue(id, Some(group), now_us);
             }
-            OperationResult::Failed(why) if is_refusal_as_full(&why) => Reply::Full,
             OperationResult::Failed(mut why) => {
                 if execution.claim.subject.order.is_some() && is_refusal_of_orders(&why) {
                     "the server is too old for a rule with once_per. Upgrade all servers"

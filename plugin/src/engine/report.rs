@@ -9,7 +9,6 @@ use latchkey_core::operation::{FailKind, Ticket};
 use latchkey_core::record::attempts::Fate;
 use latchkey_core::record::key_standing::{KeyStanding, Standing};
 use latchkey_core::record::{OnAmbiguous, Outcome, Redirect};
-use latchkey_core::request::recipient::MADE_FOR_HEADER;
 use latchkey_core::time::StoreTime;
 
 use super::client::Stored;
@@ -174,7 +173,7 @@ impl Execution {
         if let (Report::Complete(Outcome::Response(stored)), Some(recipient)) =
             (&mut ending.report, &self.recipient)
         {
-            stored.headers.push((MADE_FOR_HEADER.to_owned(), recipient.note().to_vec()));
+            recipient.leave_note(stored);
         }
         if let Origin::Upstream(meant) | Origin::Filter(meant) = origin {
             ending.record_status(meant);

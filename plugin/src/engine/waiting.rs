@@ -30,7 +30,7 @@ use latchkey_core::operation::{Claim, Event, FilterEvent, Operation, Verdict};
 use latchkey_core::record::key_standing::{KeyStanding, Standing};
 use latchkey_core::record::{OnAmbiguous, Outcome};
 use latchkey_core::time::StoreTime;
-use latchkey_core::wire::state_v1::Waited;
+use latchkey_core::wire::state_v1::{WaitResult, Waited};
 use latchkey_core::wire::{Message as _, encode_operation};
 
 use super::execution::{Execution, FreshResponse, OperationState, Report, Stage};
@@ -356,8 +356,8 @@ impl Execution {
         let claim = Claim { previous: Vec::new(), ..self.claim.clone() };
         let event = Event::Filter { void_after: StoreTime(0), event: FilterEvent::Claim(claim) };
         if let Some(claim) = encode_operation(Operation { identity: self.identity, event }) {
-            let (claim, metric) = (claim.encode_to_vec(), metric.name().to_owned());
-            out.push(Command::ReportWaited(Waited { claim, metric, status: status.into() }));
+            let waited = Waited::new(claim.encode_to_vec(), wait_result(metric), status);
+            out.push(Command::ReportWaited(waited));
         }
     }
 
@@ -409,5 +409,22 @@ impl Execution {
             }
             (Report::Fail { .. }, Some(FreshResponse::PausedInEnvoy { .. }) | None) => None,
         }
+    }
+}
+
+#[expect(clippy::wildcard_enum_match_arm, reason = "the other metrics count no verdict")]
+const fn wait_result(metric: Metric) -> WaitResult {
+    match metric {
+        Metric::Replays => WaitResult::Replay,
+        Metric::Conflicts => WaitResult::Conflict,
+        Metric::Mismatches => WaitResult::Mismatch,
+        Metric::OrderCompleted => WaitResult::OrderCompleted,
+        Metric::RuleChanged => WaitResult::RuleChanged,
+        Metric::Held => WaitResult::Held,
+        Metric::Asking => WaitResult::Asking,
+        Metric::RetryLater => WaitResult::RetryLater,
+        Metric::Exhausted => WaitResult::Exhausted,
+        Metric::OverBudget => WaitResult::OverBudget,
+        _ => WaitResult::Unspecified,
     }
 }

@@ -474,7 +474,7 @@ impl Plan {
         let identity = Identity::of(&subject);
         let terms = rule.terms_for(&subject.client);
         let (digests, recipient) = self.with_parts(&body, |parts| {
-            (Digests::new(parts, &recipes, rule), Recipient::of(rule, &terms, parts))
+            (Digests::new(parts, &recipes, rule), Recipient::of(rule, &terms, parts, secrets))
         });
         let delivery = self.delivery(&body);
         let has_payment = self.has_payment();

@@ -73,9 +73,9 @@ impl HttpResponse {
             Fit::Whole => return None,
             Fit::Changed(response) => response,
             Fit::Refused if self.outcome == REPLAYED => return Some(self.for_other_ids(rule)),
-            Fit::Refused => Response { status: self.status, headers: Vec::new(), body: Vec::new() },
+            Fit::Refused => Response::new(self.status, Vec::new(), Vec::new()),
         };
-        let Response { status, mut headers, body } = response;
+        let Response { status, mut headers, body, .. } = response;
         headers.retain(|line| !is_gateways(line));
         headers.extend(self.headers.iter().filter(|line| is_gateways(line)).cloned());
         let (echo, outcome) = (self.echo.clone(), self.outcome);

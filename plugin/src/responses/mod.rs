@@ -18,7 +18,7 @@ use latchkey_core::record::{Outcome, Response};
 use latchkey_core::request::age::MADE_AT_HEADER;
 use latchkey_core::request::cors;
 use latchkey_core::request::headers::{EXPOSE, answered, is_hop_by_hop, ours, stored};
-use latchkey_core::request::recipient::MADE_FOR_HEADER;
+use latchkey_core::request::recipient::take_note;
 use latchkey_core::time::StoreTime;
 
 use crate::metric::Metric;
@@ -123,10 +123,9 @@ impl HttpResponse {
 
     /// What was stored.
     #[must_use]
-    pub fn replay(response: Response, rule: &ResponseRule) -> Self {
-        let Response { status, mut headers, body } = response;
-        let made_for = headers.extract_if(.., |(name, _)| name == MADE_FOR_HEADER).next();
-        let made_for = made_for.map(|(_, note)| note);
+    pub fn replay(mut response: Response, rule: &ResponseRule) -> Self {
+        let made_for = take_note(&mut response);
+        let Response { status, mut headers, body, .. } = response;
         headers.push((ours::REPLAYED.to_owned(), b"true".to_vec()));
         let echo = rule.echo.clone();
         let answer = Self {
@@ -305,7 +304,7 @@ impl HttpResponse {
     fn tombstone(status: u16, location: Option<Vec<u8>>, rule: &ResponseRule) -> Self {
         if rule.errors == ErrorFormat::Events {
             // Its sender needs no more than the status.
-            return Self::replay(Response { status, headers: Vec::new(), body: Vec::new() }, rule);
+            return Self::replay(Response::new(status, Vec::new(), Vec::new()), rule);
         }
         let problem = Problem::new(
             Kind::ReplayUnavailable,
@@ -346,7 +345,7 @@ pub fn outcome(
         .filter(|(name, value)| is_valid(name, value))
         .cloned()
         .collect();
-    Outcome::Response(Response { status, headers, body: std::mem::take(body) })
+    Outcome::Response(Response::new(status, headers, std::mem::take(body)))
 }
 
 /// Whether a client reads this response while the service still writes it. A sequence with a length is

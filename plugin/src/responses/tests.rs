@@ -73,7 +73,7 @@ const UPSTREAM: [(&str, &str); 18] = [
 #[test]
 fn a_stored_response_is_replayed_as_it_is_and_says_so() {
     let headers = lines(&[("location", "/payments/1"), ("link", "<a>"), ("link", "<b>")]);
-    let response = Response { status: 201, headers: headers.clone(), body: b"paid".to_vec() };
+    let response = Response::new(201, headers.clone(), b"paid".to_vec());
     let (answer, metric) = response_to(Verdict::Completed(Outcome::Response(response)));
     assert_eq!(metric, Metric::Replays);
     assert_eq!((answer.status, answer.body.as_slice()), (201, &b"paid"[..]));
@@ -174,7 +174,7 @@ fn the_over_budget_response_describes_the_budget() {
 fn every_problem_and_every_replayed_failure_says_whether_to_retry() {
     let replay = |status| {
         let headers = vec![("x-should-retry".to_owned(), b"true".to_vec())];
-        Verdict::Completed(Outcome::Response(Response { status, headers, body: Vec::new() }))
+        Verdict::Completed(Outcome::Response(Response::new(status, headers, Vec::new())))
     };
     let tombstone = Verdict::Completed(Outcome::Tombstone { status: 201, location: None });
     for (verdict, wanted) in [
@@ -279,7 +279,7 @@ fn fresh(status: u16, headers: &[(String, Vec<u8>)], body: &[u8]) -> HttpRespons
 fn a_response_repeats_headers_of_its_own_request() {
     let rule = ResponseRule { echo: vec!["request-id".to_owned()], ..ResponseRule::default() };
     let stored = lines(&[("request-id", "first"), ("etag", "1")]);
-    let response = Response { status: 201, headers: stored, body: Vec::new() };
+    let response = Response::new(201, stored, Vec::new());
     let mut replay = HttpResponse::replay(response, &rule);
     for id in ["second", "third"] {
         let request = [("request-id", id), ("cookie", "1")];
@@ -315,7 +315,7 @@ fn headers_that_connection_names_reach_only_the_first_client() {
     let headers =
         lines(&[("connection", "x-a"), ("connection", "X-B"), ("x-a", "1"), ("x-b", "1")]);
     assert_eq!(names(&fresh(200, &headers, b"").headers), ["x-a", "x-b"]);
-    let stored = Response { status: 200, headers: Vec::new(), body: Vec::new() };
+    let stored = Response::new(200, Vec::new(), Vec::new());
     assert_eq!(outcome(200, &headers, Some(b""), &store(4)), Outcome::Response(stored));
 }
 

@@ -197,7 +197,7 @@ fn encode_result(result: Option<Result<Reply, StoreError>>) -> (ResultKind, Resu
 }
 
 fn failed(why: String) -> (ResultKind, ResultMessage) {
-    (ResultKind::Failed, message_of(result::Kind::Failed(Failed { why })))
+    (ResultKind::Failed, message_of(result::Kind::Failed(Failed { why, ..Failed::default() })))
 }
 
 fn message_of(kind: result::Kind) -> ResultMessage {

@@ -51,9 +51,10 @@ fn waits(encoded: Vec<Bytes>, namespace: &str) -> Result<Vec<Note>, CallError> {
     }
     let mut notes = Vec::new();
     for bytes in encoded {
-        let Waited { claim, metric, status } = Waited::decode(bytes).map_err(invalid)?;
-        let claim = decode_one(claim.into()).0.map_err(invalid)?;
-        let note = Note::after_waiting(&claim, &metric, status.try_into().map_err(invalid)?);
+        let waited = Waited::decode(bytes).map_err(invalid)?;
+        let result = waited.result_of_any_version();
+        let claim = decode_one(waited.claim.into()).0.map_err(invalid)?;
+        let note = Note::after_waiting(&claim, result, waited.status.try_into().map_err(invalid)?);
         notes.extend(
             note.filter(|it| {
                 it.seen_by_client().is_some_and(|(who, _)| who.namespace == namespace)

@@ -6,6 +6,7 @@ use latchkey_core::operation::{
 };
 use latchkey_core::record::{Strangers, Subject};
 use latchkey_core::transition::stored_error::is_other_error;
+use latchkey_core::wire::state_v1::WaitResult;
 
 use super::{Names, Statistic};
 
@@ -178,15 +179,25 @@ impl Note {
         Self { what: self.what.filter(is_heard), ..self }
     }
 
-    /// The client of `claim` has waited, and got an answer with this `status`, which the filter counts as `metric`.
-    pub(crate) fn after_waiting(claim: &Operation, metric: &str, status: u16) -> Option<Self> {
+    /// The client of `claim` has waited, and got this `result` with this `status`.
+    pub(crate) fn after_waiting(
+        claim: &Operation,
+        result: WaitResult,
+        status: u16,
+    ) -> Option<Self> {
         let CountedOperation::Claim(who) = CountedOperation::of(claim) else { return None };
-        let what = match metric.strip_prefix("latchkey_")? {
-            "order_completed" => Statistic::Replays,
-            "rule_changed" => Statistic::RetryLater,
-            name => Statistic::from_name(name)?,
+        let what = match result {
+            WaitResult::Replay | WaitResult::OrderCompleted => Statistic::Replays,
+            WaitResult::Conflict => Statistic::Conflicts,
+            WaitResult::Mismatch => Statistic::Mismatches,
+            WaitResult::RetryLater | WaitResult::RuleChanged => Statistic::RetryLater,
+            WaitResult::Held => Statistic::Held,
+            WaitResult::Asking => Statistic::Asking,
+            WaitResult::Exhausted => Statistic::Exhausted,
+            WaitResult::OverBudget => Statistic::OverBudget,
+            WaitResult::Unspecified => return None,
         };
-        let stored_status = (metric == "latchkey_replays").then_some(status);
+        let stored_status = (result == WaitResult::Replay).then_some(status);
         Some(Self { counted: CountedOperation::Claim(who), what: Some(what), stored_status })
     }
 

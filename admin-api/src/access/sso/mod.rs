@@ -69,7 +69,7 @@ struct SignedIn {
 }
 
 fn provider(admin: &Admin) -> ApiResult<&Provider> {
-    admin.sso.as_ref().ok_or_else(|| ApiError::not_found("page"))
+    admin.sso.as_ref().ok_or_else(ApiError::no_such_page)
 }
 
 /// The redirect URI, as the browser knows this server.

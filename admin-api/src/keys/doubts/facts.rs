@@ -108,7 +108,7 @@ pub(crate) fn shown(doubt: &doubt::Doubt, record: &Record) -> Doubt {
         }
     };
     let other_key = other.and_then(|other| other.identity).map(|identity| identity.to_hex());
-    Doubt { kind, fact, other_key }
+    Doubt { kind: kind.into(), fact, other_key }
 }
 
 /// What happened to the attempt that may run `until` then.

@@ -42,7 +42,8 @@ impl Grounds {
     pub(super) fn weigh(&self, doubts: Vec<Doubt>, force: bool) -> Weighed {
         let overrides = |doubt: &Doubt| match self {
             Self::OneKey { despite } => {
-                despite.contains(&doubt.kind) || (force && doubt.kind == DoubtKind::StillWorking)
+                despite.iter().any(|kind| doubt.kind == *kind)
+                    || (force && doubt.kind == DoubtKind::StillWorking)
             }
             Self::Selection | Self::File(_) | Self::Answer | Self::StoredError { .. } => false,
         };

@@ -190,6 +190,7 @@ async fn one(
     let keys = vec![Target { identity: identity(text)?, seen }];
     let mut results = run(admin, actor, keys, command).await?;
     let operated = results.pop().ok_or_else(|| ApiError::not_found("key"))?;
-    let status = StatusCode::from_u16(operated.outcome.status()).unwrap_or(StatusCode::OK);
+    let status =
+        StatusCode::from_u16(operated.outcome.or_unknown().status()).unwrap_or(StatusCode::OK);
     Ok((status, Json(operated)).into_response())
 }

@@ -153,7 +153,15 @@ async fn note_not_found(admin: &Admin, by: Requester<'_>, upstream_key: &str) ->
     };
     let intent = admin.log.append(std::slice::from_ref(&entry)).await?.pop();
     let outcome = Some(OperationOutcome::NotFoundYet);
-    admin.log.append(&[AuditEntry { phase: Phase::Outcome, intent, outcome, ..entry }]).await?;
+    admin
+        .log
+        .append(&[AuditEntry {
+            phase: Phase::Outcome,
+            intent,
+            outcome: outcome.map(Into::into),
+            ..entry
+        }])
+        .await?;
     Ok(())
 }
 
@@ -161,7 +169,7 @@ fn not_found_yet() -> Operated {
     Operated {
         identity: String::new(),
         name: String::new(),
-        outcome: OperationOutcome::NotFoundYet,
+        outcome: OperationOutcome::NotFoundYet.into(),
         detail: outcome::NOT_FOUND_YET.to_owned(),
         key: None,
         doubts: Vec::new(),
@@ -175,9 +183,12 @@ fn response(mut operated: Operated) -> Response {
     } else if operated.outcome == OperationOutcome::Changed {
         RAN_AGAIN.clone_into(&mut operated.detail);
     }
-    let status = StatusCode::from_u16(operated.outcome.status()).unwrap_or(StatusCode::CONFLICT);
-    let needs_person =
-        matches!(operated.outcome, OperationOutcome::NeedsApproval | OperationOutcome::Changed);
+    let status = StatusCode::from_u16(operated.outcome.or_unknown().status())
+        .unwrap_or(StatusCode::CONFLICT);
+    let needs_person = matches!(
+        operated.outcome.or_unknown(),
+        OperationOutcome::NeedsApproval | OperationOutcome::Changed
+    );
     let must_come_again = !status.is_success() && !needs_person;
     let mut response = (status, Json(operated)).into_response();
     if must_come_again {

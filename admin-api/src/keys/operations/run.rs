@@ -8,7 +8,6 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use futures_util::{StreamExt as _, TryStreamExt as _};
-use latchkey_api::Named as _;
 use latchkey_api::audit::{AuditEntry, Phase};
 use latchkey_api::keys::KeySummary;
 use latchkey_api::keys::operations::{Operated, OperationOutcome};
@@ -198,7 +197,7 @@ async fn change(admin: Arc<Admin>, intents: Vec<Intent>) -> Vec<Operated> {
     let (written, operated) = tokio::join!(writing, reading.collect::<Vec<_>>());
     if !matches!(written, Ok(Ok(_))) {
         for entry in &entries {
-            let outcome = entry.outcome.map(OperationOutcome::name);
+            let outcome = entry.outcome.map(|outcome| outcome.name());
             error!(intent = entry.intent, outcome, "an outcome may be missing in the audit log");
         }
     }
@@ -213,7 +212,7 @@ fn operated(change: &Change, (outcome, detail): (OperationOutcome, &str)) -> Ope
     Operated {
         identity,
         name,
-        outcome,
+        outcome: outcome.into(),
         detail: detail.to_owned(),
         key: None,
         doubts: Vec::new(),

@@ -48,7 +48,7 @@ async fn ask(admin: &Arc<Admin>, server: &str, identity: Identity) -> Asked {
         count: 1,
         fence: record.fence.0,
         attempt: record.attempt,
-        answer,
+        answer: answer.into(),
         status: reply.status(),
         detail: reply.detail,
         result: String::new(),

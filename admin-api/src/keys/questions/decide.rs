@@ -198,7 +198,7 @@ async fn too_late(
 }
 
 fn next_after(operated: &Operated) -> Next {
-    match operated.outcome {
+    match operated.outcome.or_unknown() {
         OperationOutcome::Resolved => Next::Nothing("The key is resolved.".to_owned()),
         OperationOutcome::Released => Next::Nothing("The attempt is closed without an effect.".to_owned()),
         OperationOutcome::NeedsApproval => Next::LeaveToPerson(

@@ -71,7 +71,13 @@ pub(crate) async fn check(
             None => Some(OperationOutcome::NotFound),
         };
         let (phase, intent) = (Phase::Outcome, Some(number));
-        outcomes.push(AuditEntry { phase, intent, outcome, at_us, ..entry });
+        outcomes.push(AuditEntry {
+            phase,
+            intent,
+            outcome: outcome.map(Into::into),
+            at_us,
+            ..entry
+        });
     }
     if let Err(error) = admin.log.append(&outcomes).await {
         tracing::error!(%error, "an outcome may be missing in the audit log");

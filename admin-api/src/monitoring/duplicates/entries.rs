@@ -76,7 +76,8 @@ pub(super) fn view(name: Name, duplicate: Duplicate) -> DuplicateEntry {
             Cause::Release => DuplicateCause::Release,
             Cause::NotDone => DuplicateCause::NotDone,
             Cause::DailyLimit => DuplicateCause::DailyLimit,
-        },
+        }
+        .into(),
         check: duplicate.check.map(check),
     }
 }

@@ -88,7 +88,8 @@ impl Parts for File {
 }
 
 fn line(entry: &DuplicateEntry) -> String {
-    let is_after_release = matches!(entry.cause, DuplicateCause::Release | DuplicateCause::NotDone);
+    let is_after_release =
+        matches!(entry.cause.known(), Some(DuplicateCause::Release | DuplicateCause::NotDone));
     let (checked_by, checked_at, note) = match &entry.check {
         Some(check) => (check.actor.as_str(), date_and_time(check.at_us), check.note.as_str()),
         None => ("", String::new(), ""),
@@ -96,7 +97,7 @@ fn line(entry: &DuplicateEntry) -> String {
     download::line(&[
         &date_and_time(entry.at_us),
         if is_after_release { "Ran after a release" } else { "May have run twice" },
-        entry.cause.label(),
+        entry.cause.text(DuplicateCause::label),
         &entry.label,
         &entry.client,
         &entry.rule,

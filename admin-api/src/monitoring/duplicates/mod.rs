@@ -1,7 +1,6 @@
 //! The requests that may have run twice: their list, their CSV file, and operators' checks.
 
 pub(crate) mod check;
-mod deprecated;
 mod entries;
 pub(crate) mod file;
 
@@ -9,7 +8,6 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::State;
-use axum::http::HeaderMap;
 use latchkey_api::duplicates::{DuplicatePage, DuplicateQuery, Unchecked};
 use latchkey_api::problem::Code;
 use latchkey_state::duplicates::{List, id_of, name_of};
@@ -40,7 +38,6 @@ pub(crate) async fn list(
     State(admin): State<Arc<Admin>>,
     Viewer(actor): Viewer,
     QueryParams(query): QueryParams<DuplicateQuery>,
-    headers: HeaderMap,
 ) -> ApiResult<Json<DuplicatePage>> {
     let list = if query.after_release == Some(true) { List::AfterRelease } else { List::Suspected };
     let mut reader = Reader::new(list, &days::range(query.from.as_deref(), query.to.as_deref())?);
@@ -62,7 +59,7 @@ pub(crate) async fn list(
             last_name = Some(listed.name);
             match listed.duplicate {
                 Some(duplicate) if is_wanted(&duplicate, &query, &scope) => {
-                    page.entries.push(deprecated::readable(view(listed.name, duplicate), &headers));
+                    page.entries.push(view(listed.name, duplicate));
                 }
                 Some(_) => {}
                 None => page.unreadable += 1,

@@ -40,7 +40,7 @@ pub(crate) fn of(plan: Plan, with_csv: bool) -> SettlementPreview {
         rows_left_out: rows.left_out(),
         actions: rows.actions(),
         csv: with_csv.then(|| rows.csv()),
-        missing: plan.missing.iter().copied().collect(),
+        missing: plan.missing.iter().copied().map(Into::into).collect(),
         type_column: type_column(&plan),
         time_column: plan.times.as_ref().map(|times| times.shown(&plan.table)),
         sheets: plan.table.sheet.iter().cloned().chain(other_sheets).collect(),

@@ -82,7 +82,10 @@ impl<'a> Rows<'a> {
         for place in self.for_screen() {
             *counts.entry(place.action).or_default() += 1;
         }
-        counts.into_iter().map(|(action, rows)| ActionCount { action, rows }).collect()
+        counts
+            .into_iter()
+            .map(|(action, rows)| ActionCount { action: action.into(), rows })
+            .collect()
     }
 
     /// All rows, with the separator of the operator's own file.
@@ -102,7 +105,7 @@ impl<'a> Rows<'a> {
                 key.map_or("", |key| &key.client),
                 key.map_or("", |key| &key.rule),
                 requested_at.as_deref().unwrap_or_default(),
-                row.action.label(),
+                row.action.text(RowAction::label),
                 &row.doubt,
                 key.map_or("", |key| &key.identity),
             ];
@@ -129,7 +132,7 @@ impl<'a> Rows<'a> {
                     value: clipped(plan.meanings.value(line)),
                     line_time: plan.times.as_ref().map(|it| it.text(line)).unwrap_or_default(),
                     key: key.map(row_key),
-                    action: place.action,
+                    action: place.action.into(),
                     doubt: ruling.detail.clone(),
                 }
             }
@@ -139,7 +142,7 @@ impl<'a> Rows<'a> {
                 value: String::new(),
                 line_time: String::new(),
                 key: Some(row_key(&plan.keys[key])),
-                action: place.action,
+                action: place.action.into(),
                 doubt: plan.matches.blocked.get(&key).cloned().unwrap_or_default(),
             },
         }

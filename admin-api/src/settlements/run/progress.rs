@@ -142,7 +142,7 @@ impl Progress {
             actor: self.actor.name.clone(),
             reason: self.reason.clone(),
             started_at_us: self.started_at_us,
-            state: self.state,
+            state: self.state.into(),
             changes: self.changes,
             done: self.changes.saturating_sub(self.tally.left()),
             failed: self.tally.count(Verdict::is_problem),

@@ -198,7 +198,7 @@ async fn change(
         if result.outcome == OperationOutcome::Unknown && taken.tries < TRIES_MAX {
             return Err(ApiError::new(Code::StoreUnavailable, result.detail));
         }
-        (line.verdict, line.detail) = (Verdict::of(result.outcome), result.detail);
+        (line.verdict, line.detail) = (Verdict::of(result.outcome.or_unknown()), result.detail);
         if step.is_selected {
             line.name_key(&result.name, &result.identity);
             if !result.doubts.is_empty() {

@@ -46,7 +46,7 @@ async fn a_key_that_is_asked_about_keeps_its_state_and_is_not_stuck() {
         let key = detail(&world, name).await;
         assert_eq!(
             (key.summary.state, key.summary.asking, key.summary.stuck),
-            (state, true, false)
+            (state.into(), true, false)
         );
         assert_eq!((key.on_ambiguous.as_str(), key.not_asking_because), ("ask", None));
     }
@@ -136,7 +136,7 @@ async fn a_closed_key_says_that_the_service_confirmed_that_it_did_not_run() {
     let event = Event::Operator { seen, event: OperatorEvent::Close };
     world.driver.apply(vec![Operation { identity: identity("a"), event }]).await.unwrap();
     let key = detail(&world, "a").await.summary;
-    assert_eq!((key.state, key.closed, key.cause), (KeyState::Retryable, true, None));
+    assert_eq!((key.state, key.closed, key.cause), (KeyState::Retryable.into(), true, None));
     assert_eq!(key.why().unwrap(), "The service confirmed that the request did not run.");
 }
 

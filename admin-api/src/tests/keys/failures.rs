@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use latchkey_api::Named as _;
 use latchkey_api::audit::Phase;
 use latchkey_api::keys::operations::OperationOutcome;
 use latchkey_state::Name;
@@ -130,7 +129,10 @@ async fn a_change_without_a_response_of_the_store_is_an_unknown_result() {
         let state = if fault == Fault::IsDown { "held" } else { "retryable" };
         assert_eq!(response["key"]["state"], state, "the key as it is now");
         let last = world.audit().await.pop().unwrap();
-        assert_eq!((last.phase, last.outcome), (Phase::Outcome, Some(OperationOutcome::Unknown)));
+        assert_eq!(
+            (last.phase, last.outcome),
+            (Phase::Outcome, Some(OperationOutcome::Unknown.into()))
+        );
     }
 }
 

@@ -1,6 +1,5 @@
 //! Release, resolve and delete.
 
-use latchkey_api::Named as _;
 use latchkey_api::access::Role;
 use latchkey_core::operation::{FilterEvent, Reply};
 use latchkey_core::record::{OnAmbiguous, REST_US};

@@ -6,7 +6,6 @@ use axum::Extension;
 use axum::body::{Body, Bytes};
 use axum::http::Request;
 use futures_util::StreamExt as _;
-use latchkey_api::Named as _;
 use latchkey_api::audit::{Action, AuditEntry};
 use latchkey_api::keys::actions::{Effect, KeyAction};
 use latchkey_api::keys::list::{FoundKeys, KeyPage};

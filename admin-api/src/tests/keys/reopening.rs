@@ -36,7 +36,10 @@ async fn a_failed_payment_frees_its_order_and_a_late_copy_of_the_call_changes_no
             json!([true, "succeeded"])
         );
         let entry = order.world.audit().await.pop().unwrap();
-        assert_eq!((entry.action, entry.key.unwrap().upstream_key), (Action::Reopen, pending));
+        assert_eq!(
+            (entry.action, entry.key.unwrap().upstream_key),
+            (Action::Reopen.into(), pending)
+        );
     }
 }
 

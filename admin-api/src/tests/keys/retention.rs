@@ -35,7 +35,10 @@ async fn a_list_warns_of_an_expiry_until_an_operator_keeps_the_key() {
     );
     assert_eq!(warning(&world).await, None);
     let entry = world.audit().await.pop().unwrap();
-    assert_eq!((entry.action, entry.keep_days, &*entry.actor), (Action::Keep, Some(30), "anna"));
+    assert_eq!(
+        (entry.action, entry.keep_days, &*entry.actor),
+        (Action::Keep.into(), Some(30), "anna")
+    );
     world.clock.advance(28 * DAY_US);
     assert_eq!(warning(&world).await.unwrap(), "expires in 2 days");
 }
@@ -70,7 +73,7 @@ async fn an_undecided_expiry_is_one_audit_entry_without_the_clients_key() {
         assert_eq!(audit_expiries(&world.driver, &world.plane.0.log).await.unwrap(), written);
     }
     let entry = world.audit().await.pop().unwrap();
-    assert_eq!((entry.action, entry.phase), (Action::Expire, Phase::Outcome));
+    assert_eq!((entry.action, entry.phase), (Action::Expire.into(), Phase::Outcome));
     assert_eq!(
         (entry.label, entry.namespaces),
         (Some(ticket.subject.label), vec!["prod".to_owned()])

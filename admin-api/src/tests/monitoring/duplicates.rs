@@ -237,7 +237,7 @@ async fn the_audit_log_shows_which_of_two_checks_at_once_has_counted() {
     assert_eq!(outcomes.len(), 2);
     for entry in outcomes {
         let wanted = (note != entry.reason).then_some(OperationOutcome::Changed);
-        assert_eq!(entry.outcome, wanted, "{}", entry.reason);
+        assert_eq!(entry.outcome, wanted.map(Into::into), "{}", entry.reason);
     }
 }
 

@@ -106,7 +106,7 @@ async fn operators_list_and_revoke_the_links_of_their_namespaces() {
 
     assert_eq!(revoke(&carla, cards["id"].as_str().unwrap()).await.json(), listed);
     let entry = anna.audit().await.pop().unwrap();
-    assert_eq!((entry.action, &*entry.actor), (Action::RevokeReportLink, "carla"));
+    assert_eq!((entry.action, &*entry.actor), (Action::RevokeReportLink.into(), "carla"));
     for (name, text) in backup {
         anna.driver.side_data().add(Collection::Links, name, text, Kept::Listed).await.unwrap();
     }

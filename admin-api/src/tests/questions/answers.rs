@@ -58,7 +58,7 @@ async fn a_question_describes_the_attempt_and_still_working_decides_nothing() {
 async fn done_stores_the_response_in_the_name_of_the_service() {
     let response = |body: &[u8]| {
         let headers = [b"1", b"2"].map(|value| ("x-part".to_owned(), value.to_vec())).to_vec();
-        Outcome::Response(record::Response { status: 201, headers, body: body.to_vec() })
+        Outcome::Response(record::Response::new(201, headers, body.to_vec()))
     };
     let headers = json!({ "X-Part": ["1", "2"] });
     for (supplied, expected) in [
@@ -81,7 +81,10 @@ async fn done_stores_the_response_in_the_name_of_the_service() {
         );
         let answers = questions(&world, "a").await.answers;
         assert_eq!((answers.len(), answers[0].count), (1, 1));
-        assert_eq!((answers[0].answer, answers[0].status), (Answer::Done, Some(expected.status())));
+        assert_eq!(
+            (answers[0].answer, answers[0].status),
+            (Answer::Done.into(), Some(expected.status()))
+        );
     }
 }
 

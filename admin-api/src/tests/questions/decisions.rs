@@ -176,7 +176,7 @@ async fn a_trial_changes_nothing_and_its_history_outlasts_the_decision() {
 
     assert_eq!(change(&world, "resolve", json!({ "status": 201 })).await, "resolved");
     let entry = questions(&world, "a").await.answers.remove(0);
-    assert_eq!((entry.answer, entry.is_trial), (Answer::NotDone, true));
+    assert_eq!((entry.answer, entry.is_trial), (Answer::NotDone.into(), true));
 
     // After the trial, the server asks again, and follows only the new answer.
     ask(&mut another_server(&world, service.settings(false)).await.asker().unwrap()).await;

@@ -16,7 +16,12 @@ async fn the_retry_after_not_done_is_listed_and_exported_and_raises_no_alarm() {
     run(&world, claim("a", OnAmbiguous::Ask, 2)).await;
 
     let path = "/duplicates?after_release=true";
-    for (user_agent, cause) in [("curl/8", "not_done"), ("latchkey-cli/0.4.0", "release")] {
+    // The release 0.4.0 calls itself 0.3.0.
+    for (user_agent, cause) in [
+        ("curl/8", "not_done"),
+        ("latchkey-cli/0.5.0", "not_done"),
+        ("latchkey-cli/0.3.0", "release"),
+    ] {
         let mut request = world.request("GET", path, None);
         request.headers_mut().insert("user-agent", user_agent.parse().unwrap());
         assert_eq!(world.send(request).await.json()["entries"][0]["cause"], cause);

@@ -172,7 +172,7 @@ async fn paid_lines_are_resolved_and_unpaid_ones_released_and_the_file_gets_thei
         entries.iter().filter(|it| it.phase == Phase::Outcome).map(|it| it.action).collect();
     assert_eq!(
         (entries.len(), outcomes),
-        (6, vec![Action::Settle, Action::Resolve, Action::Release])
+        (6, vec![Action::Settle.into(), Action::Resolve.into(), Action::Release.into()])
     );
     assert!(entries.iter().all(|it| it.actor == "anna" && it.reason == "the export"));
     let opened = format!("/keys/{}/response", identity("order-1").to_hex());

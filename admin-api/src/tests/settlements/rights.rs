@@ -32,7 +32,7 @@ async fn settle(user: &World, orders: u32) -> String {
 
 async fn resolved_by(world: &World, name: &str) -> usize {
     let mut entries = world.audit().await;
-    entries.retain(|it| it.actor == name && it.outcome == Some(OperationOutcome::Resolved));
+    entries.retain(|it| it.actor == name && it.outcome == Some(OperationOutcome::Resolved.into()));
     entries.len()
 }
 

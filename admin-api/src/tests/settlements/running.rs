@@ -42,7 +42,15 @@ async fn another_server_finishes_wherever_the_first_one_ends() {
         world.clock.advance(6 * SECOND_US);
         assert_eq!(finish(&world).await["summary"], "2 resolved. 2 released.", "call {last}");
         let made = [Some(OperationOutcome::Resolved), Some(OperationOutcome::Released)];
-        assert!(world.audit().await.iter().filter(|it| made.contains(&it.outcome)).count() <= 4);
+        assert!(
+            world
+                .audit()
+                .await
+                .iter()
+                .filter(|it| made.contains(&it.outcome.and_then(|outcome| outcome.known())))
+                .count()
+                <= 4
+        );
         for (number, wanted) in (0..4).zip(["completed", "retryable"].repeat(2)) {
             assert_eq!(state(&world, &format!("order-{number}")).await, wanted, "call {last}");
         }

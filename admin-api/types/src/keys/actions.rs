@@ -5,6 +5,8 @@
 
 use super::summary::{KeyState, KeySummary};
 
+use crate::Open;
+
 /// What an operator does to a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KeyAction {
@@ -63,7 +65,12 @@ impl KeyAction {
 
     /// The effect on a key in `state`.
     #[must_use]
-    pub const fn effect(self, state: KeyState) -> Effect {
+    pub fn effect(self, state: impl Into<Open<KeyState>>) -> Effect {
+        let Some(state) = state.into().known() else {
+            return Effect::Impossible(
+                "This key has a state of a newer version. Use that version to change it.",
+            );
+        };
         match (self, state) {
             (Self::Release, KeyState::InProgress) => Effect::DoesByForce(
                 "The running request continues, and the client's next retry is sent to the \

@@ -8,6 +8,7 @@ use super::operations::Proposal;
 use super::orders::OrderTry;
 use super::responses::StoredResponse;
 use super::summary::KeySummary;
+use crate::Open;
 use crate::questions::KeyQuestions;
 
 /// A key with its history and its stored response.
@@ -72,7 +73,8 @@ pub struct Happening {
     /// When it happened, in µs since the Unix epoch.
     pub at_us: u64,
     /// What happened.
-    pub what: What,
+    #[cfg_attr(feature = "openapi", schema(value_type = What))]
+    pub what: Open<What>,
     /// The attempt's id, in hexadecimal. None if the entry is not about an attempt.
     pub execution: Option<String>,
     /// The attempt's fence.

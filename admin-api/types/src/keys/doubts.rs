@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use strum::{EnumIter, IntoStaticStr};
 
+use crate::Open;
 use crate::success::is_success;
 
 /// A fact that speaks against a decision. The server refuses the decision unless `despite` has its kind.
@@ -10,7 +11,8 @@ use crate::success::is_success;
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Doubt {
     /// The kind.
-    pub kind: DoubtKind,
+    #[cfg_attr(feature = "openapi", schema(value_type = DoubtKind))]
+    pub kind: Open<DoubtKind>,
     /// The fact, in sentences.
     pub fact: String,
     /// The identity of the other key that the fact is about, if that key still exists.
@@ -90,10 +92,11 @@ impl KeyDoubts {
     }
 }
 
-/// The kinds of `doubts`, each once. This is what `despite` needs to override them all.
+/// The kinds of `doubts`, each once. This is what `despite` needs to override them all. A kind that this
+/// version does not know cannot be overridden.
 #[must_use]
 pub fn kinds(doubts: &[Doubt]) -> Vec<DoubtKind> {
-    let mut kinds: Vec<_> = doubts.iter().map(|doubt| doubt.kind).collect();
+    let mut kinds: Vec<_> = doubts.iter().filter_map(|doubt| doubt.kind.known()).collect();
     kinds.sort_unstable();
     kinds.dedup();
     kinds

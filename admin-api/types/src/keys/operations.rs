@@ -9,7 +9,8 @@ use super::actions::KeyAction;
 use super::doubts::{Doubt, DoubtKind};
 use super::responses::HeaderLine;
 use super::summary::KeySummary;
-use crate::action::Action;
+use crate::Open;
+use crate::audit::action::Action;
 
 /// The most keys in one bulk operation.
 pub const BULK_MAX: usize = 200;
@@ -209,7 +210,8 @@ pub struct Operated {
     #[serde(default)]
     pub name: String,
     /// The outcome.
-    pub outcome: OperationOutcome,
+    #[cfg_attr(feature = "openapi", schema(value_type = OperationOutcome))]
+    pub outcome: Open<OperationOutcome>,
     /// What the outcome means, in a sentence.
     pub detail: String,
     /// The key as it is now; none if it does not exist, or could not be read.
@@ -293,6 +295,14 @@ pub(crate) fn reason_schema() -> Object {
             r"[^\u0000-\u001f\u007f-\u009f]*$",
         )))
         .build()
+}
+
+impl Open<OperationOutcome> {
+    /// An outcome of a newer version does not tell us whether the key was changed.
+    #[must_use]
+    pub fn or_unknown(self) -> OperationOutcome {
+        self.known().unwrap_or(OperationOutcome::Unknown)
+    }
 }
 
 // === impl Proposal ===

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::operations::Selected;
+use crate::Open;
 use crate::text::many;
 
 /// The most keys in one preview, and in one change.
@@ -110,7 +111,8 @@ pub enum SkipReason {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct SkippedKeys {
     /// Why.
-    pub reason: SkipReason,
+    #[cfg_attr(feature = "openapi", schema(value_type = SkipReason))]
+    pub reason: Open<SkipReason>,
     /// How many.
     pub keys: u64,
 }
@@ -166,7 +168,7 @@ impl SkippedKeys {
     /// How many keys are left out and why, in a sentence.
     #[must_use]
     pub fn sentence(&self) -> String {
-        let why = match self.reason {
+        let why = self.reason.text(|reason| match reason {
             SkipReason::Resolved => "an operator or your service has recorded the result",
             SkipReason::MayHaveActed => "an attempt may have had an effect",
             SkipReason::OtherLocation => "the redirect has another Location",
@@ -176,7 +178,7 @@ impl SkippedKeys {
             SkipReason::CannotCheck => "Latchkey could not check all keys of the order",
             SkipReason::Forbidden => "you can read the namespace, but not change its keys",
             SkipReason::Changed => "changed since the preview. Preview again",
-        };
+        });
         format!("{} left out: {why}.", many(self.keys, "key"))
     }
 }

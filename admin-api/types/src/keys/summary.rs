@@ -3,6 +3,8 @@
 use serde::{Deserialize, Serialize};
 use strum::{EnumIter, IntoStaticStr};
 
+use crate::Open;
+
 /// The state of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, IntoStaticStr, EnumIter)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -80,9 +82,11 @@ pub struct KeySummary {
     /// The latest request's id in logs and traces. Empty if it has none.
     pub request_id: String,
     /// The state.
-    pub state: KeyState,
+    #[cfg_attr(feature = "openapi", schema(value_type = KeyState))]
+    pub state: Open<KeyState>,
     /// Why the last attempt ended without a result. None while it runs, after a release, and if the key is `closed`.
-    pub cause: Option<Cause>,
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<Cause>))]
+    pub cause: Option<Open<Cause>>,
     /// Whether the key needs you: it is held, lost, exhausted, or running for too long. Never while `asking`.
     pub stuck: bool,
     /// Whether the key waits for the service's answer, and not for you. Its state is `held` or `lost`.
@@ -196,7 +200,7 @@ impl KeySummary {
 
     /// The name of its state that people see. A proposal comes first, because it waits for a person.
     #[must_use]
-    pub const fn state_label(&self) -> &'static str {
+    pub fn state_label(&self) -> &'static str {
         if self.proposed_by.is_some() {
             APPROVAL_LABEL
         } else {
@@ -207,8 +211,8 @@ impl KeySummary {
     /// The same for the command line. A script that looks for "Needs decision" must also find a held key
     /// with a proposal.
     #[must_use]
-    pub const fn state_label_without_proposal(&self) -> &'static str {
-        if self.asking { ASKING_LABEL } else { self.state.label() }
+    pub fn state_label_without_proposal(&self) -> &'static str {
+        if self.asking { ASKING_LABEL } else { self.state.text(KeyState::label) }
     }
 
     /// What Latchkey cannot check before a release of this key. An order needs no such check.
@@ -226,7 +230,11 @@ impl KeySummary {
             return Some("The service confirmed that the request did not run.".to_owned());
         }
         let status = self.last_status.map_or_else(String::new, |status| format!(" {status}"));
-        Some(match self.cause? {
+        let cause = match self.cause? {
+            Open::Known(cause) => cause,
+            Open::Unknown(text) => return Some(format!("The cause is {text}.")),
+        };
+        Some(match cause {
             Cause::GatewayLost if self.gateway.is_empty() => {
                 "The gateway stopped while the request was running.".to_owned()
             }

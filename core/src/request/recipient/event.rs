@@ -6,7 +6,7 @@
 //! some that differ each time.
 
 use super::Fit;
-use crate::fingerprint::Parts;
+use crate::fingerprint::{Parts, Secret};
 use crate::hex;
 use crate::record::Response;
 
@@ -27,14 +27,16 @@ const DIGEST_BYTES: usize = 16;
 /// One delivery of an event.
 #[derive(Clone, Debug)]
 pub struct Delivery {
-    /// The digest of its body, and then that of its query and credentials.
-    note: String,
+    /// Its note under each secret: the keyed digest of its body, and then that of its query and credentials.
+    notes: Vec<String>,
+    /// The note that 0.5.0 stored. Never store it: without a key, its digests confirm a guessed password.
+    unkeyed_note: String,
     /// Whether its rule has compared nothing but the id.
     is_named_by_id: bool,
 }
 
 impl Delivery {
-    pub(super) fn of(request: &Parts<'_>, is_named_by_id: bool) -> Self {
+    pub(super) fn of(request: &Parts<'_>, is_named_by_id: bool, secrets: &[Secret]) -> Self {
         let is_credential = |name: &str| CREDENTIAL_WORDS.iter().any(|word| name.contains(word));
         let mut credentials: Vec<_> =
             request.headers.iter().filter(|(name, _)| is_credential(name)).collect();
@@ -44,18 +46,35 @@ impl Delivery {
         for part in lines.map(String::as_bytes).chain([request.query]) {
             proof.update(&(part.len() as u64).to_be_bytes()).update(part);
         }
-        let short = |digest: blake3::Hash| {
-            hex::encode(digest.as_bytes().get(..DIGEST_BYTES).unwrap_or_default())
-        };
-        let note = format!("{} {}", short(blake3::hash(request.body)), short(proof.finalize()));
-        Self { note, is_named_by_id }
+        let digests: [[u8; 32]; 2] = [blake3::hash(request.body).into(), proof.finalize().into()];
+        let keyed = |secret: &Secret| digests.map(|digest| secret.keyed(b"event note", &digest));
+        let notes = secrets.iter().map(keyed).map(note_of).collect();
+        Self { notes, unkeyed_note: note_of(digests), is_named_by_id }
     }
 
     pub(super) fn note(&self) -> &[u8] {
-        self.note.as_bytes()
+        self.notes.first().map_or(&[], String::as_bytes)
     }
 
-    /// For a response that was not made for this very delivery, or has no note.
+    fn all_notes(&self) -> impl Iterator<Item = &[u8]> {
+        self.notes.iter().chain([&self.unkeyed_note]).map(String::as_bytes)
+    }
+
+    /// If the rule compares bodies, a filter of 0.5.0 replays a response without a note to any sender of that
+    /// body. A note that fits no delivery makes that filter send only a confirmation.
+    pub(super) fn header_for_0_5(&self) -> Option<&[u8]> {
+        (!self.is_named_by_id).then_some(b"-")
+    }
+
+    /// Without a key.
+    pub(super) fn body_digest(&self) -> &[u8] {
+        body_part(self.unkeyed_note.as_bytes())
+    }
+
+    pub(super) fn has_other_body(&self, made_for: &[u8]) -> bool {
+        self.all_notes().all(|note| body_part(note) != body_part(made_for))
+    }
+
     pub(super) fn fit(
         &self,
         made_for: Option<&[u8]>,
@@ -63,10 +82,14 @@ impl Delivery {
         headers: &[(String, Vec<u8>)],
         body: &[u8],
     ) -> Fit {
-        if made_for.is_none() && !self.is_named_by_id {
+        let is_same_delivery = match made_for {
+            Some(stored) => self.all_notes().any(|note| note == stored),
+            None => !self.is_named_by_id,
+        };
+        if is_same_delivery {
             return Fit::Whole;
         }
-        let mut confirmation = Response { status, headers: Vec::new(), body: Vec::new() };
+        let mut confirmation = Response::new(status, Vec::new(), Vec::new());
         if only_confirms(body) {
             let content_type = headers.iter().filter(|(name, _)| name == "content-type");
             confirmation.headers.extend(content_type.cloned());
@@ -76,8 +99,12 @@ impl Delivery {
     }
 }
 
+fn note_of(digests: [[u8; 32]; 2]) -> String {
+    digests.map(|digest| hex::encode(digest.get(..DIGEST_BYTES).unwrap_or_default())).join(" ")
+}
+
 /// The part of a delivery's `note` that stands for its body.
-pub(super) fn body_digest(note: &[u8]) -> &[u8] {
+fn body_part(note: &[u8]) -> &[u8] {
     note.get(..2 * DIGEST_BYTES).unwrap_or(note)
 }
 

@@ -122,7 +122,7 @@ impl Calls {
             Some(changed) if changed.as_bytes() == body => Fit::Whole,
             Some(changed) if !SEALS.into_iter().any(has) => {
                 let headers = headers.iter().filter(|(name, _)| name != "etag").cloned().collect();
-                Fit::Changed(Response { status, headers, body: changed.into_bytes() })
+                Fit::Changed(Response::new(status, headers, changed.into_bytes()))
             }
             // No client finds an id in a text without an object, such as an error page.
             None if body.is_empty() => Fit::Whole,

@@ -1,18 +1,17 @@
 //! Fits a replay to the request that gets it, where a rule lets that request differ from the first one.
 //!
-//! The first request leaves a note in its stored response, under [`MADE_FOR_HEADER`]. A later request compares
+//! The first request leaves a note in its stored response. A later request compares
 //! itself with that note: see [`event`] and [`json_rpc`]. Responses of older versions, of operators and of
 //! questions have no note.
 
 mod event;
 mod json_rpc;
 
-use self::event::body_digest;
 use crate::config::Rule;
 use crate::fingerprint::{BodyMode, Parts, Secret};
 use crate::record::{Response, Terms};
 
-/// Which request a response was made for. It is stored with the response, and never sent.
+/// Where filters of 0.5.0 store and expect the note. Filters of 0.4.0 send this header to their clients.
 pub const MADE_FOR_HEADER: &str = "x-latchkey-made-for";
 
 /// A request that must not get just any response of its key.
@@ -38,13 +37,13 @@ pub enum Fit {
 impl Recipient {
     /// `None` for an ordinary request, whose fingerprint says all.
     #[must_use]
-    pub fn of(rule: &Rule, terms: &Terms, request: &Parts<'_>) -> Option<Self> {
+    pub fn of(rule: &Rule, terms: &Terms, request: &Parts<'_>, secrets: &[Secret]) -> Option<Self> {
         let earlier = rule.previous.iter().flat_map(|it| &it.fingerprints);
         let mut recipes = rule.fingerprints.iter().chain(earlier);
         if let Some(strangers) = terms.strangers {
             let is_named_by_id = recipes.clone().any(|it| it.body == BodyMode::Ignore);
             if strangers.are_events || (strangers.is_certain && is_named_by_id) {
-                return Some(Self::Stranger(event::Delivery::of(request, is_named_by_id)));
+                return Some(Self::Stranger(event::Delivery::of(request, is_named_by_id, secrets)));
             }
         }
         let ignores_id = recipes
@@ -52,13 +51,26 @@ impl Recipient {
         ignores_id.then(|| json_rpc::Calls::of(request.body)).flatten().map(Self::JsonRpc)
     }
 
-    /// The value of [`MADE_FOR_HEADER`] in the response to this request.
+    /// The note for the response to this request.
     #[must_use]
     pub fn note(&self) -> &[u8] {
         match self {
             Self::Stranger(delivery) => delivery.note(),
             Self::JsonRpc(calls) => calls.note(),
         }
+    }
+
+    /// Marks `response` as the service's answer to this request.
+    pub fn leave_note(&self, response: &mut Response) {
+        let header = match self {
+            Self::Stranger(delivery) => {
+                response.made_for = Some(delivery.note().to_vec());
+                delivery.header_for_0_5()
+            }
+            // The ids of calls are no secret. Without them, a filter of 0.5.0 refuses the retry of a batch.
+            Self::JsonRpc(calls) => Some(calls.note()),
+        };
+        response.headers.extend(header.map(|value| (MADE_FOR_HEADER.to_owned(), value.to_vec())));
     }
 
     /// What it gets of a response with this `status`, these `headers` and this `body`, which has the note `made_for`.
@@ -70,11 +82,9 @@ impl Recipient {
         headers: &[(String, Vec<u8>)],
         body: &[u8],
     ) -> Fit {
-        if made_for == Some(self.note()) {
-            return Fit::Whole;
-        }
         match self {
             Self::Stranger(delivery) => delivery.fit(made_for, status, headers, body),
+            Self::JsonRpc(calls) if made_for == Some(calls.note()) => Fit::Whole,
             Self::JsonRpc(calls) => calls.fit(made_for, status, headers, body),
         }
     }
@@ -83,16 +93,22 @@ impl Recipient {
     #[must_use]
     pub fn signed_body(&self, secret: &Secret) -> Option<[u8; 32]> {
         let Self::Stranger(delivery) = self else { return None };
-        Some(secret.keyed(b"event body", body_digest(delivery.note())))
+        Some(secret.keyed(b"event body", delivery.body_digest()))
     }
 
     /// Whether it is an event whose body is known to differ from the one in `made_for`. It may then be another
     /// event with the same id, which never reaches the service.
     #[must_use]
     pub fn has_other_body(&self, made_for: Option<&[u8]>) -> bool {
-        matches!(self, Self::Stranger(_))
-            && made_for.is_some_and(|note| body_digest(note) != body_digest(self.note()))
+        let Self::Stranger(delivery) = self else { return false };
+        made_for.is_some_and(|note| delivery.has_other_body(note))
     }
+}
+
+/// Takes the note out of a stored `response`.
+pub fn take_note(response: &mut Response) -> Option<Vec<u8>> {
+    let header = response.headers.extract_if(.., |(name, _)| name == MADE_FOR_HEADER).next();
+    response.made_for.take().or(header.map(|(_, note)| note))
 }
 
 #[cfg(test)]

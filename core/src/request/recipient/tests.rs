@@ -6,6 +6,17 @@ use crate::config::Config;
 type Lines<'a> = &'a [(&'a str, &'a str)];
 
 fn recipient(rule: &Value, headers: Lines<'_>, body: &str) -> Option<Recipient> {
+    with_secrets(&["first"], rule, headers, body)
+}
+
+fn with_secrets(
+    secrets: &[&str],
+    rule: &Value,
+    headers: Lines<'_>,
+    body: &str,
+) -> Option<Recipient> {
+    let secrets: Vec<_> =
+        secrets.iter().map(|id| Secret::new((*id).to_owned(), id.as_bytes())).collect();
     let config = Config::from_json(json!({ "rules": [rule] }).to_string().as_bytes()).unwrap();
     let headers: Vec<_> = headers.iter().map(|(a, b)| ((*a).to_owned(), (*b).to_owned())).collect();
     let request = Parts {
@@ -18,7 +29,7 @@ fn recipient(rule: &Value, headers: Lines<'_>, body: &str) -> Option<Recipient> 
         headers: &headers,
         body: body.as_bytes(),
     };
-    Recipient::of(&config.rules[0], &config.rules[0].terms_for("acme"), &request)
+    Recipient::of(&config.rules[0], &config.rules[0].terms_for("acme"), &request, &secrets)
 }
 
 fn caller(body: &str) -> Option<Recipient> {
@@ -156,7 +167,7 @@ fn only_the_very_delivery_gets_the_content() {
         (sender(&[secret], r#"{"id":"evt_1"}"#), true),
     ] {
         let headers = [("location".to_owned(), b"/private".to_vec())];
-        let bare = Response { status: 201, headers: Vec::new(), body: Vec::new() };
+        let bare = Response::new(201, Vec::new(), Vec::new());
         assert_eq!(stranger.fit(Some(first.note()), 201, &headers, b"code"), Fit::Changed(bare));
         assert_eq!(stranger.has_other_body(Some(first.note())), has_other_body);
     }
@@ -169,4 +180,33 @@ fn a_body_that_only_confirms_goes_to_every_delivery() {
         assert_eq!(replay(None, &retry, &[], body).as_deref(), Some(body));
     }
     assert_eq!(replay(None, &retry, &[], r#"{"ok": 551203}"#).as_deref(), Some(""));
+}
+
+#[test]
+fn the_note_of_an_event_is_keyed_survives_a_rotation_and_is_no_header() {
+    let rule = json!({ "paths": ["/"], "source": "stripe-events" });
+    let under = |secrets| with_secrets(secrets, &rule, &[("authorization", "weak")], "{}").unwrap();
+    let mut stored = Response::new(200, Vec::new(), Vec::new());
+    under(&["old"]).leave_note(&mut stored);
+    assert_eq!(stored.headers, []);
+
+    let note = take_note(&mut stored).unwrap();
+    assert_eq!(under(&["new", "old"]).fit(Some(&note), 200, &[], b"code"), Fit::Whole);
+    let outsider = under(&["guessed"]);
+    for digest in str::from_utf8(&note).unwrap().split(' ') {
+        assert!(!format!("{outsider:?}").contains(digest), "{digest} needs no secret");
+    }
+}
+
+#[test]
+fn an_event_that_0_5_has_stored_is_replayed_whole_to_the_same_delivery() {
+    // The body, and the length of an empty query.
+    let digests = [&b"{}"[..], &[0; 8]].map(|part| blake3::hash(part).to_hex()[..32].to_owned());
+    let header = (MADE_FOR_HEADER.to_owned(), digests.join(" ").into_bytes());
+    let mut stored = Response::new(200, vec![header], Vec::new());
+    let note = take_note(&mut stored);
+    assert_eq!(stored.headers, []);
+    let fit = |headers| sender(headers, "{}").fit(note.as_deref(), 200, &[], b"code");
+    assert_eq!(fit(&[]), Fit::Whole);
+    assert_ne!(fit(&[("authorization", "guess")]), Fit::Whole);
 }

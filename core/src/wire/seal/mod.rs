@@ -86,7 +86,7 @@ impl Lock<'_> {
 /// The status that operators and labels see. A declined gRPC-Web call has 200, but is no success.
 #[must_use]
 pub fn recorded_status(outcome: &Outcome) -> u16 {
-    if let Outcome::Response(Response { status, headers, body }) = outcome
+    if let Outcome::Response(Response { status, headers, body, .. }) = outcome
         && let Some(Ending::Failed(code) | Ending::FailedAfterMessage(code)) =
             Ending::of(*status, headers, Some(body))
     {
@@ -115,7 +115,7 @@ impl BytesLock<'_> {
     pub fn seal(self, salt: [u8; 16], bytes: &[u8]) -> Option<Vec<u8>> {
         let fingerprint = self.fingerprint();
         let lock = Lock { identity: self.identity, key: self.purpose, fingerprint: &fingerprint };
-        let response = Response { status: BYTES_STATUS, headers: Vec::new(), body: bytes.to_vec() };
+        let response = Response::new(BYTES_STATUS, Vec::new(), bytes.to_vec());
         let sealed =
             lock.seal(std::slice::from_ref(self.secret), salt, Outcome::Response(response))?;
         Some([salt.as_slice(), &sealed.text].concat())

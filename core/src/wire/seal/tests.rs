@@ -13,7 +13,7 @@ fn fingerprint(secret: &str) -> Fingerprint {
 
 fn outcome() -> Outcome {
     let headers = vec![("location".to_owned(), b"/payments/9".to_vec())];
-    Outcome::Response(Response { status: 201, headers, body: b"IBAN DE02".to_vec() })
+    Outcome::Response(Response::new(201, headers, b"IBAN DE02".to_vec()))
 }
 
 fn sealed() -> Sealed {
@@ -82,7 +82,7 @@ fn plain_bytes_are_stored_as_released_stores_have_them() {
     let stored = lock.seal([3; 16], b"order-7").unwrap();
 
     let fingerprint = Fingerprint { version: 0, secret: String::new(), digest: [0; 32] };
-    let response = Response { status: 200, headers: Vec::new(), body: b"order-7".to_vec() };
+    let response = Response::new(200, Vec::new(), b"order-7".to_vec());
     let released = Lock { identity: &IDENTITY, key: "settlement", fingerprint: &fingerprint }
         .seal(&secrets, [3; 16], Outcome::Response(response))
         .unwrap();
@@ -98,7 +98,7 @@ fn a_declined_grpc_web_call_is_recorded_as_a_failure_and_replayed_unchanged() {
     let (secrets, fingerprint) = (secrets(), fingerprint("old"));
     let lock = Lock { identity: &IDENTITY, key: KEY, fingerprint: &fingerprint };
     let headers = vec![("grpc-status".to_owned(), b"9".to_vec())];
-    let declined = Outcome::Response(Response { status: 200, headers, body: Vec::new() });
+    let declined = Outcome::Response(Response::new(200, headers, Vec::new()));
     let sealed = lock.seal(&secrets, [3; 16], declined.clone()).unwrap();
     assert_eq!(sealed.status, 400);
     assert_eq!(lock.open(&secrets, &sealed), Some(declined));

@@ -82,7 +82,8 @@ fn token(confirming: Confirming, token: &TokenInfo) -> AnyView {
     let bodies = if token.may_see_bodies { "Can view" } else { "No access" };
     // The column "Expires" says that a token has expired.
     let warning = token.warning.filter(|warning| *warning != TokenWarning::Expired);
-    let warning = warning.map(|warning| parts::badge(warning.label(), Tone::Warn, icons::WARN));
+    let warning = warning
+        .map(|warning| parts::badge(warning.text(TokenWarning::label), Tone::Warn, icons::WARN));
     let revoke = Question {
         action: "Revoke token",
         title: format!("Revoke token of {}", token.name),

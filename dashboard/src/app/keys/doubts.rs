@@ -15,7 +15,7 @@ pub(crate) fn other_key_link(doubt: &Doubt) -> Option<AnyView> {
 /// The facts, each with its link.
 pub(crate) fn list<'a>(doubts: impl IntoIterator<Item = &'a Doubt>) -> AnyView {
     let fact = |doubt: &Doubt| {
-        let kind: &str = doubt.kind.into();
+        let kind = doubt.kind.name();
         view! { <li data-doubt=kind>{doubt.fact.clone()}" "{other_key_link(doubt)}</li> }
     };
     view! { <ul class="doubts">{doubts.into_iter().map(fact).collect_view()}</ul> }.into_any()

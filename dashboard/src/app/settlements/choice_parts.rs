@@ -19,7 +19,7 @@ pub(super) fn column_options(none: &str, columns: &[String]) -> Vec<(String, Str
 pub(super) fn missing(draft: Draft, choice: MissingChoice) -> AnyView {
     let all = draft.of_preview(|preview| preview.missing.clone());
     live(move || {
-        let text = all.get().contains(&choice).then_some(advice(choice))?;
+        let text = all.get().contains(&choice.into()).then_some(advice(choice))?;
         Some(view! { <p class="missing">{icon(icons::WARN)}<span>{text}</span></p> })
     })
 }

@@ -49,7 +49,7 @@ fn changes_of(preview: &SettlementPreview) -> AnyView {
     });
     let missing = (!preview.missing.is_empty()).then(|| {
         let title = "Some orders stay stuck with these choices".to_owned();
-        let advice: Vec<_> = preview.missing.iter().map(|choice| advice(*choice)).collect();
+        let advice: Vec<_> = preview.missing.iter().map(|choice| choice.text(advice)).collect();
         parts::notice(Tone::Warn, title, advice.join(" "), None)
     });
     let notes =

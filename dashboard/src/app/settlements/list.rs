@@ -72,8 +72,11 @@ fn card(confirming: Confirming, poll: Poll, first: Settlement, now: Memo<Settlem
             poll.ask_now();
         });
     };
-    let badge =
-        move || now.with(|it| parts::badge(it.state.label(), tone(it), icons::of_tone(tone(it))));
+    let badge = move || {
+        now.with(|it| {
+            parts::badge(it.state.text(SettlementState::label), tone(it), icons::of_tone(tone(it)))
+        })
+    };
     let me = app.me();
     let may_change = me.as_ref().is_some_and(|me| barred(me).is_none());
     let may_read = me.is_some_and(|me| me.role == latchkey_api::access::Role::Operator);

@@ -1,5 +1,6 @@
 //! What a file will change: each line next to its key.
 
+use latchkey_api::Open;
 use latchkey_api::settlements::{ActionCount, RowAction, SettlementPreview, SettlementRow};
 use leptos::prelude::*;
 
@@ -46,14 +47,14 @@ pub(super) fn table(preview: &SettlementPreview) -> Option<AnyView> {
     Some(view! { {table}{left_out} }.into_any())
 }
 
-fn badge(action: RowAction) -> AnyView {
+fn badge(action: Open<RowAction>) -> AnyView {
     let tone = action_words(action).tone;
-    let shape = match action {
+    let shape = match action.known().unwrap_or(RowAction::Check) {
         RowAction::Release => icons::AGAIN,
         RowAction::NotInFile | RowAction::NoChange => icons::PAUSE,
         RowAction::PaidTwice | RowAction::Check | RowAction::Resolve => icons::of_tone(tone),
     };
-    parts::badge(action.label(), tone, shape)
+    parts::badge(action.text(RowAction::label), tone, shape)
 }
 
 fn row(row: &SettlementRow) -> AnyView {

@@ -135,16 +135,17 @@ async fn send(Question { path, body, .. }: Question, reason: String) -> fetch::A
 
 /// An operation that has changed nothing keeps the dialog open, with its reason.
 fn ended_if_done(Operated { outcome, detail, .. }: Operated) -> fetch::ApiResult<Ended> {
-    let status = outcome.status();
+    let status = outcome.or_unknown().status();
     if status == 200 {
         return Ok(Ended { _id: IgnoredAny });
     }
     Err(Failure::Problem(Box::new(Problem {
         r#type: String::new(),
-        title: outcome.label().to_owned(),
+        title: outcome.or_unknown().label().to_owned(),
         status,
         detail,
-        code: if status >= 500 { Code::Internal } else { Code::Unprocessable },
+        code: if status >= 500 { Code::Internal } else { Code::Unprocessable }.into(),
+        subcode: None,
         request: String::new(),
     })))
 }

@@ -45,8 +45,10 @@ pub(crate) fn key_badge(key: &KeySummary) -> AnyView {
         badge(key.state_label(), Tone::Warn, icons::PERSON)
     } else if key.asking {
         badge(key.state_label(), Tone::Busy, icons::of_tone(Tone::Busy))
+    } else if let Some(state) = key.state.known() {
+        state_badge(state, key.stuck)
     } else {
-        state_badge(key.state, key.stuck)
+        badge(key.state_label(), Tone::Warn, icons::WARN)
     }
 }
 

@@ -84,7 +84,7 @@ mod tests {
 
     fn paid_at(time: &str) -> Doubt {
         let fact = format!("Order 1001 was paid with another key at {time}.");
-        Doubt { kind: DoubtKind::OtherKeySucceeded, fact, other_key: None }
+        Doubt { kind: DoubtKind::OtherKeySucceeded.into(), fact, other_key: None }
     }
 
     #[test]

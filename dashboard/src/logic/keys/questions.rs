@@ -7,19 +7,20 @@ use crate::logic::words::{self, Tone};
 
 /// What a key's state means for the request and its retries.
 #[must_use]
-pub const fn meaning(key: &KeySummary) -> &'static str {
+pub fn meaning(key: &KeySummary) -> &'static str {
     if key.asking {
         "The outcome is unknown, so Latchkey asks the service, and tells retries to come back. You do \
          not have to do anything, but you can still decide the key."
     } else {
-        words::meaning(key.state)
+        key.state.text(words::meaning)
     }
 }
 
 /// How good an answer is. An answer in trial mode has changed nothing, so it never looks like a success.
 #[must_use]
-pub const fn tone(question: &AnsweredQuestion) -> Tone {
-    match question.answer {
+pub fn tone(question: &AnsweredQuestion) -> Tone {
+    let Some(answer) = question.answer.known() else { return Tone::Calm };
+    match answer {
         Answer::NoAnswer => Tone::Warn,
         Answer::StillWorking => Tone::Busy,
         Answer::Done | Answer::NotDone if question.is_trial => Tone::Calm,
@@ -62,7 +63,7 @@ mod tests {
             count: 1,
             fence: 4,
             attempt: 1,
-            answer: Answer::Done,
+            answer: Answer::Done.into(),
             status: Some(201),
             detail: String::new(),
             result: String::new(),

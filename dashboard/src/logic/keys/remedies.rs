@@ -49,7 +49,8 @@ pub fn remedies(doubts: &[&Doubt], state: KeyState) -> Vec<Remedy> {
     let is_said_done = doubts.iter().any(|doubt| doubt.kind == DoubtKind::ServiceSaidDone);
     let mut remedies = Vec::new();
     for doubt in doubts {
-        let remedy = match doubt.kind {
+        let Some(kind) = doubt.kind.known() else { continue };
+        let remedy = match kind {
             DoubtKind::ServiceSaidDone => Remedy::RecordSuccess,
             // This request has run, whatever other keys have done.
             DoubtKind::OtherKeySucceeded | DoubtKind::OtherKeyOpen if is_said_done => continue,
@@ -73,7 +74,8 @@ mod tests {
     use super::*;
 
     fn of(kinds: &[DoubtKind], state: KeyState) -> Vec<Remedy> {
-        let doubt = |kind: &DoubtKind| Doubt { kind: *kind, fact: String::new(), other_key: None };
+        let doubt =
+            |kind: &DoubtKind| Doubt { kind: (*kind).into(), fact: String::new(), other_key: None };
         let doubts: Vec<_> = kinds.iter().map(doubt).collect();
         remedies(&Vec::from_iter(&doubts), state)
     }

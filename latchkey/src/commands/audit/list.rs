@@ -118,36 +118,41 @@ fn log(entries: &[AuditEntry], wide: bool) -> String {
 
 /// The result, in one word.
 fn outcome(entry: &AuditEntry) -> &'static str {
-    match (entry.phase, entry.outcome, entry.action) {
+    match (entry.phase, entry.outcome, entry.action.known()) {
         (Phase::Intent, _, _) => "(intent)",
-        (Phase::Outcome, Some(outcome), _) => outcome_word(outcome),
+        (Phase::Outcome, Some(outcome), _) => outcome.text(outcome_word),
         (
             Phase::Outcome,
             None,
-            Action::Release | Action::Resolve | Action::Forget | Action::Keep | Action::Reopen,
+            None
+            | Some(
+                Action::Release | Action::Resolve | Action::Forget | Action::Keep | Action::Reopen,
+            ),
         ) => "unknown",
-        (Phase::Outcome, None, Action::Expire) => "undecided",
+        (Phase::Outcome, None, Some(Action::Expire)) => "undecided",
         (
             Phase::Outcome,
             None,
-            Action::SeeBody
-            | Action::CreateToken
-            | Action::RevokeToken
-            | Action::SignIn
-            | Action::SignOut
-            | Action::AcknowledgeLoss
-            | Action::AcceptAudit
-            | Action::Restore
-            | Action::Settle
-            | Action::RaiseBudget
-            | Action::ShareReport
-            | Action::EndSession
-            | Action::ConfirmTokens
-            | Action::WithdrawProposal
-            | Action::DeclineProposal
-            | Action::CheckDuplicate
-            | Action::ChangeSelection
-            | Action::RevokeReportLink,
+            Some(
+                Action::SeeBody
+                | Action::CreateToken
+                | Action::RevokeToken
+                | Action::SignIn
+                | Action::SignOut
+                | Action::AcknowledgeLoss
+                | Action::AcceptAudit
+                | Action::Restore
+                | Action::Settle
+                | Action::RaiseBudget
+                | Action::ShareReport
+                | Action::EndSession
+                | Action::ConfirmTokens
+                | Action::WithdrawProposal
+                | Action::DeclineProposal
+                | Action::CheckDuplicate
+                | Action::ChangeSelection
+                | Action::RevokeReportLink,
+            ),
         ) => "done",
     }
 }

@@ -190,13 +190,13 @@ pub(super) fn report(results: &[Operated], as_json: bool) {
         // Texts and numbers, which serialise.
         print_json(&serde_json::to_string(&all).unwrap_or_default());
     } else if let [one] = results {
-        print(&format!("{}: {}\n", outcome_word(one.outcome), text::shown(&one.detail)));
+        print(&format!("{}: {}\n", one.outcome.text(outcome_word), text::shown(&one.detail)));
     } else {
         let mut outcomes = Table::new(&["IDENTITY", "OUTCOME", "DETAIL", "NAME"]);
         for Operated { identity, name, outcome, detail, .. } in results {
             outcomes.add([
                 short(identity),
-                outcome_word(*outcome).to_owned(),
+                outcome.text(outcome_word).to_owned(),
                 detail.clone(),
                 name.clone(),
             ]);
@@ -209,7 +209,7 @@ pub(super) fn report(results: &[Operated], as_json: bool) {
 pub(super) fn is_done(action: KeyAction, results: &[Operated]) -> Result<(), Failure> {
     let all = results.len();
     let count = |fits: fn(&OperationOutcome) -> bool| {
-        results.iter().filter(|result| fits(&result.outcome)).count()
+        results.iter().filter(|result| fits(&result.outcome.or_unknown())).count()
     };
     let unknown = count(|outcome| *outcome == OperationOutcome::Unknown);
     if unknown > 0 {

@@ -1,6 +1,5 @@
 //! Prints a key's details.
 
-use latchkey_api::Named as _;
 use latchkey_api::keys::operations::Proposal;
 use latchkey_api::keys::orders::{self, OrderTry};
 use latchkey_api::keys::{Happening, KeyDetail, KeyState, KeySummary};
@@ -145,7 +144,8 @@ fn facts(detail: &KeyDetail) -> String {
 
 /// What a state means, in few words.
 fn meaning(key: &KeySummary) -> &'static str {
-    match key.state {
+    let Some(state) = key.state.known() else { return "a state of a newer version" };
+    match state {
         KeyState::Lost | KeyState::Held if key.asking => {
             "the outcome is unknown, and the service's answer decides the key without you"
         }

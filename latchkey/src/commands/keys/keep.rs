@@ -58,7 +58,8 @@ pub(super) fn run(KeepArguments { which, days, change }: &KeepArguments) -> Resu
         }
     }
     report(&results, change.server.json);
-    let count = |outcome| results.iter().filter(|result| result.outcome == outcome).count();
+    let count =
+        |outcome| results.iter().filter(|result| result.outcome.or_unknown() == outcome).count();
     let (all, kept) = (results.len(), count(OperationOutcome::Kept));
     match count(OperationOutcome::Unknown) {
         0 if kept == all => Ok(()),

@@ -1,5 +1,6 @@
 //! Keys as a table.
 
+use latchkey_api::Open;
 use latchkey_api::keys::{Cause, KeySummary};
 
 use crate::commands::shared::table::Table;
@@ -28,8 +29,10 @@ pub(super) fn table(keys: &[KeySummary], now_us: u64, wide: bool) -> Table {
         let identity = if wide { key.identity.clone() } else { short(&key.identity) };
         let cause = match (key.cause, key.last_status) {
             _ if key.closed => "Did not run".to_owned(),
-            (Some(Cause::ErrorStatus) | None, Some(status)) => format!("Status {status}"),
-            (cause, _) => cause.map_or("", Cause::label).to_owned(),
+            (Some(Open::Known(Cause::ErrorStatus)) | None, Some(status)) => {
+                format!("Status {status}")
+            }
+            (cause, _) => cause.map_or("", |cause| cause.text(Cause::label)).to_owned(),
         };
         let mut cells = vec![
             identity,

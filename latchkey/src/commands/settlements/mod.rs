@@ -9,6 +9,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use latchkey_admin_api::{encode_file, restore_columns};
+use latchkey_api::Open;
 use latchkey_api::keys::HeaderLine;
 use latchkey_api::keys::operations::SuppliedResponse;
 use latchkey_api::settlements::{
@@ -232,9 +233,12 @@ fn finish(
             "We don't know whether {} keys were changed. Settle the file again.",
             it.unknown
         ))),
-        Settlement { state: SettlementState::Stopped, .. } => {
+        Settlement { state: Open::Known(SettlementState::Stopped), .. } => {
             Err(Failure::NotDone(format!("Stopped. To go on: {again}")))
         }
+        Settlement { state: Open::Unknown(state), .. } => Err(Failure::Unknown(format!(
+            "The settlement is {state}. Upgrade this command line, and run: {again}"
+        ))),
         Settlement { failed: 1.., .. } => {
             Err(Failure::NotDone(format!("{} of the lines could not be settled.", it.failed)))
         }
@@ -254,14 +258,18 @@ fn report(it: &Settlement, arguments: &SettleArguments) {
     if arguments.change.server.json {
         print_json(&serde_json::to_string(it).unwrap_or_default());
     } else {
-        print(&format!("{}: {}\n", it.state.label(), text::shown(&it.summary)));
+        print(&format!(
+            "{}: {}\n",
+            it.state.text(SettlementState::label),
+            text::shown(&it.summary)
+        ));
     }
 }
 
 fn list(SettlementList { settlements }: SettlementList) {
     let mut table = Table::new(&["ID", "STARTED", "WHO", "FILE", "STATE", "RESULT"]);
     for it in settlements {
-        let state = it.state.label().to_owned();
+        let state = it.state.text(SettlementState::label).to_owned();
         table.add([it.id, text::time(it.started_at_us), it.actor, it.name, state, it.summary]);
     }
     table.print("No settlements in the last 7 days.\n");

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use latchkey_api::settlements::{
-    EXPORTED_NOW, MatchBy, MissingChoice, SettleChoices, SettlementPreview,
+    EXPORTED_NOW, MatchBy, MissingChoice, RowAction, SettleChoices, SettlementPreview,
 };
 
 use crate::commands::shared::table::Table;
@@ -30,7 +30,8 @@ pub(super) fn shown(preview: &SettlementPreview) -> String {
         sample.push("The first paid key gets:".to_owned());
         sample.extend(response.lines().map(str::to_owned));
     }
-    let advice: Vec<_> = preview.missing.iter().map(|choice| advice(*choice).to_owned()).collect();
+    let advice: Vec<_> =
+        preview.missing.iter().map(|choice| choice.text(advice).to_owned()).collect();
     let mut shown = paragraph(&reading(preview)) + &table(preview);
     for lines in [&preview.summary, &preview.notes, &sample, &advice] {
         shown += &paragraph(lines);
@@ -108,7 +109,7 @@ fn table(preview: &SettlementPreview) -> String {
             key.map(|key| key.client.clone()).unwrap_or_default(),
             key.map(|key| key.rule.clone()).unwrap_or_default(),
             key.map(|key| text::time(key.requested_at_us)).unwrap_or_default(),
-            row.action.label().to_owned(),
+            row.action.text(RowAction::label).to_owned(),
             row.doubt.clone(),
         ]);
     }

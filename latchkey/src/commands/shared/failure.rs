@@ -1,7 +1,7 @@
 //! Why a command fails, and the exit codes.
 
 use latchkey_admin_api::TokenError;
-use latchkey_api::problem::Code;
+use latchkey_api::problem::{Code, NO_SUCH_PAGE};
 use serde_json::Value;
 
 use crate::config::ConfigError;
@@ -78,8 +78,11 @@ impl Failure {
         let request = field("request").unwrap_or_default();
         // The server names a command only if it knows a better remedy.
         let remedy = code.and_then(remedy).filter(|_| !detail.contains("`latchkey "));
+        // Servers up to 0.5.0 send only the sentence.
+        let lacks_page =
+            field("subcode").map_or(detail == "No such page.", |subcode| subcode == NO_SUCH_PAGE);
         // A server that says which thing it lacks was reached at the right path.
-        let lacks_thing = code == Some(Code::NotFound) && detail != "No such page.";
+        let lacks_thing = code == Some(Code::NotFound) && !lacks_page;
         let remedy = remedy.filter(|_| !lacks_thing).map(|it| format!(" {it}")).unwrap_or_default();
         let message = text::shown(&format!("{title} ({status} {slug}). {detail}"));
         let message = format!("{message}{remedy} (Request {}.)", text::shown(request));

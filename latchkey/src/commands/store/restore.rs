@@ -136,7 +136,8 @@ async fn removed_since(driver: &Driver, since_us: u64) -> Result<Vec<AuditEntry>
         let entries =
             page.iter().filter_map(|(_, text)| serde_json::from_str::<AuditEntry>(text).ok());
         removed.extend(entries.filter(|it| {
-            it.action == Action::RevokeToken || it.outcome == Some(OperationOutcome::Forgotten)
+            it.action == Action::RevokeToken
+                || it.outcome == Some(OperationOutcome::Forgotten.into())
         }));
     }
 }

@@ -143,7 +143,7 @@ async fn list(arguments: &StoreArguments) -> Result<(), Failure> {
     }
     table.print(&format!("No tokens in {location}.\n"));
     for (warning, advice) in ADVICE {
-        if tokens.iter().any(|token| token.warning == Some(warning)) {
+        if tokens.iter().any(|token| token.warning == Some(warning.into())) {
             print_aside(&format!("{}: {advice}\n", warning.label()));
         }
     }
@@ -269,8 +269,10 @@ fn expiry(token: &TokenInfo) -> String {
 
 fn warning(token: &TokenInfo) -> String {
     match token.warning {
-        Some(TokenWarning::Expired) => format!("Expired on {}", expiry(token)),
-        Some(warning) => warning.label().to_owned(),
+        Some(warning) if warning == TokenWarning::Expired => {
+            format!("Expired on {}", expiry(token))
+        }
+        Some(warning) => warning.text(TokenWarning::label).to_owned(),
         None => String::new(),
     }
 }

@@ -10,7 +10,7 @@ use crate::metric::Metric;
 
 #[test]
 fn each_verdict_is_returned_and_nothing_is_executed() {
-    let response = Response { status: 201, headers: vec![], body: b"paid".to_vec() };
+    let response = Response::new(201, vec![], b"paid".to_vec());
     let verdicts = [
         (Verdict::InProgress { age_us: 1, lease_left_us: 1 }, 409, Metric::Conflicts),
         (completed(Outcome::Response(response)), 201, Metric::Replays),
@@ -38,7 +38,7 @@ fn a_replay_is_the_stored_response() {
     let stream = it.submit("k1");
     let claim = it.call();
     let headers = vec![("location".to_owned(), b"/payments/1".to_vec())];
-    let response = Response { status: 201, headers: headers.clone(), body: b"paid".to_vec() };
+    let response = Response::new(201, headers.clone(), b"paid".to_vec());
     it.reply(&claim, vec![refused(completed(Outcome::Response(response)))]);
     let answer = it.response(stream);
     assert_eq!(answer.body, b"paid");

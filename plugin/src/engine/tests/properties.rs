@@ -95,7 +95,7 @@ fn steps() -> impl Strategy<Value = Step> {
 
 /// A result of the kind that `kind` names, fitting or not.
 fn result(call: &StateCall, at: usize, kind: u8) -> wire::Result {
-    let outcome = Outcome::Response(Response { status: 200, headers: vec![], body: vec![1] });
+    let outcome = Outcome::Response(Response::new(200, vec![], vec![1]));
     match kind % 16 {
         0..=4 => leave(call, at, u64::from(kind) * 50_000).unwrap_or_else(reported),
         5 | 6 => reported(),

@@ -31,7 +31,7 @@ fn should_retry(response: &HttpResponse) -> Vec<&[u8]> {
 }
 
 fn paid() -> Verdict {
-    completed(Outcome::Response(Response { status: 201, headers: vec![], body: b"paid".to_vec() }))
+    completed(Outcome::Response(Response::new(201, vec![], b"paid".to_vec())))
 }
 
 /// Sends a retry, which finds that the server asks.

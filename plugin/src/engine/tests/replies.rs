@@ -104,7 +104,7 @@ pub(super) fn alone() -> wire::Result {
 pub(super) fn failed() -> wire::Result {
     let why = "disk full".to_owned();
     wire::Result {
-        kind: Some(wire::result::Kind::Failed(wire::Failed { why })),
+        kind: Some(wire::result::Kind::Failed(wire::Failed { why, ..wire::Failed::default() })),
         ..wire::Result::default()
     }
 }

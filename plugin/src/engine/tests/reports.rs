@@ -175,7 +175,7 @@ fn a_void_completion_is_offered_again_after_a_pause() {
 
 #[test]
 fn a_fenced_execution_returns_the_records_verdict() {
-    let response = Response { status: 200, headers: vec![], body: b"the other's".to_vec() };
+    let response = Response::new(200, vec![], b"the other's".to_vec());
     let verdicts = [
         (completed(Outcome::Response(response)), 200, Metric::Replays),
         (Verdict::Held { last_status: None }, 409, Metric::Held),

@@ -24,7 +24,7 @@ fn in_progress() -> Verdict {
 }
 
 fn paid() -> Verdict {
-    let response = Response { status: 201, headers: vec![], body: b"paid".to_vec() };
+    let response = Response::new(201, vec![], b"paid".to_vec());
     completed(Outcome::Response(response))
 }
 

@@ -196,7 +196,7 @@ const fn skip_reason(obstacle: Obstacle) -> SkipReason {
 pub(super) fn count_skipped(skipped: &mut Vec<SkippedKeys>, reason: SkipReason) {
     match skipped.iter_mut().find(|group| group.reason == reason) {
         Some(group) => group.keys += 1,
-        None => skipped.push(SkippedKeys { reason, keys: 1 }),
+        None => skipped.push(SkippedKeys { reason: reason.into(), keys: 1 }),
     }
 }
 

@@ -45,7 +45,7 @@ pub(crate) fn outcome(status: u16, response: Option<SuppliedResponse>) -> ApiRes
     let sandbox = is_markup.then(|| (POLICY.to_owned(), b"sandbox".to_vec()));
     let headers = headers.into_iter().map(|line| (line.name, line.value.into_bytes()));
     let headers = headers.chain(sandbox).collect();
-    Ok(Outcome::Response(Response { status, headers, body: body.into_bytes() }))
+    Ok(Outcome::Response(Response::new(status, headers, body.into_bytes())))
 }
 
 /// What an operator has to send to get `outcome`.

@@ -1,6 +1,5 @@
 //! The result for each key.
 
-use latchkey_api::Named as _;
 use latchkey_api::keys::operations::Operated;
 use leptos::prelude::*;
 

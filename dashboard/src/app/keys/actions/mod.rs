@@ -253,7 +253,10 @@ impl Form {
         let incomplete = move || it.busy.get() || !it.is_complete();
         let (fields, is_risky, reasons) = match task {
             Task::Decide(action) => {
-                let may_record_unpaid = keys.iter().any(|key| action.may_record_unpaid(key.state));
+                let may_record_unpaid = keys
+                    .iter()
+                    .filter_map(|key| key.state.known())
+                    .any(|state| action.may_record_unpaid(state));
                 let is_risky = may_record_unpaid || may_run_twice(action, &keys);
                 (self.decision_fields(action, &keys), is_risky, &fields::REASONS[..])
             }

@@ -26,7 +26,7 @@ pub(super) fn fields(app: App) -> AnyView {
             return None;
         }
         let state = acting.keys.with_untracked(|keys| keys.first().map(|key| key.state))?;
-        let remedies = remedies(&Vec::from_iter(&doubts), state);
+        let remedies = remedies(&Vec::from_iter(&doubts), state.known()?);
         let remedies = remedy_buttons(app, remedies, move |remedy| acting.switch_to_remedy(remedy));
         let boxes = doubts.into_iter().map(|doubt| tick_box(acting, doubt)).collect_view();
         Some(view! {
@@ -57,10 +57,13 @@ pub(crate) fn remedy_buttons(
 }
 
 fn tick_box(acting: Acting, doubt: Doubt) -> AnyView {
-    let kind: &str = doubt.kind.into();
+    let kind = doubt.kind.name();
     let (fact, link) = (doubt.fact.clone(), other_key_link(&doubt));
     let is_ticked = acting.overrides.with_untracked(|it| it.is_ticked(&doubt));
-    let unseen_by = acting.proposal.get_untracked().filter(|it| !it.despite.contains(&doubt.kind));
+    let unseen_by = acting
+        .proposal
+        .get_untracked()
+        .filter(|proposal| proposal.despite.iter().all(|kind| doubt.kind != *kind));
     let unseen = unseen_by.map(|proposal| {
         let text = format!(
             "{} did not override this doubt. If you do, another operator has to approve your change.",

@@ -1,6 +1,6 @@
 //! One row.
 
-use latchkey_api::Named as _;
+use latchkey_api::Open;
 use latchkey_api::keys::list::KeyQuery;
 use latchkey_api::keys::{Cause, KeyState, KeySummary};
 use leptos::prelude::*;
@@ -109,8 +109,8 @@ fn cause(key: &KeySummary) -> Option<String> {
     }
     match (key.cause?, key.last_status) {
         // The name of the state says the same.
-        (Cause::GatewayLost, _) if key.state == KeyState::Lost => None,
-        (Cause::ErrorStatus, Some(status)) => Some(format!("Status {status}")),
-        (cause, _) => Some(cause.label().to_owned()),
+        (Open::Known(Cause::GatewayLost), _) if key.state == KeyState::Lost => None,
+        (Open::Known(Cause::ErrorStatus), Some(status)) => Some(format!("Status {status}")),
+        (cause, _) => Some(cause.text(Cause::label).to_owned()),
     }
 }

@@ -56,7 +56,7 @@ pub(super) fn evidence(it: Page, detail: &KeyDetail) -> AnyView {
 /// How to find out, and what to do then.
 pub(super) fn decision(it: Page, detail: &KeyDetail) -> AnyView {
     let key = &detail.summary;
-    let question = needs_decision(key.state).then(|| {
+    let question = key.state.known().is_some_and(needs_decision).then(|| {
         view! { <h2 id="decision-title">"Did it go through?"</h2><p>"Search the provider for the key that the gateway sent:"</p> }
     });
     let possible = |action: &KeyAction| !matches!(action.effect(key.state), Effect::Impossible(_));
@@ -64,12 +64,12 @@ pub(super) fn decision(it: Page, detail: &KeyDetail) -> AnyView {
     let buttons =
         all_actions.into_iter().filter(possible).map(|action| action_button(it, action, key));
     let is_question_planned = detail.questions.as_ref().is_some_and(|it| it.next_at_us.is_some());
-    let retries = match (key.state, detail.on_ambiguous.as_str()) {
+    let retries = match (key.state.known(), detail.on_ambiguous.as_str()) {
         _ if key.asking || is_question_planned => "Latchkey goes on asking the service.",
-        (KeyState::Lost, "reexecute") => "The client's next retry is sent to the service.",
+        (Some(KeyState::Lost), "reexecute") => "The client's next retry is sent to the service.",
         _ => "Retries stay blocked. Nothing is sent to the service.",
     };
-    let later = needs_decision(key.state).then(|| {
+    let later = key.state.known().is_some_and(needs_decision).then(|| {
         view! {
             <div class="action">
                 <a class="button" href=href(&Route::InFlight, "")>"Not sure, decide later"</a>
@@ -111,7 +111,8 @@ fn doubts_notice(it: Page, detail: &KeyDetail) -> Option<AnyView> {
             it.app.acting.take_remedy(remedy, &detail);
         }
     };
-    let remedies = actions::remedy_buttons(it.app, remedies(&all, detail.summary.state), take);
+    let remedies = detail.summary.state.known().map(|state| remedies(&all, state));
+    let remedies = actions::remedy_buttons(it.app, remedies.unwrap_or_default(), take);
     let facts = view! { {doubts::list(all)}{remedies} }.into_any();
     let notice = parts::notice(Tone::Warn, title, String::new(), Some(facts));
     Some(view! { <div id="doubts">{notice}</div> }.into_any())
@@ -150,7 +151,7 @@ fn action_button(it: Page, action: KeyAction, key: &KeySummary) -> AnyView {
         <div class="action">
             <button type="button" class:small=is_rare class:quiet=is_rare data-act=action.name() aria-describedby=described
                 disabled=move || why.get().is_some() on:click=move |_| ask(it, action)>
-                {button(action, state)}
+                {state.text(|state| button(action, state))}
             </button>
             <p class="faint" id=id>{live(says)}</p>
             {note}

@@ -1,6 +1,5 @@
 //! The events of a key.
 
-use latchkey_api::Named as _;
 use latchkey_api::keys::{ASKING_LABEL, Happening, KeyDetail, What};
 use leptos::prelude::*;
 

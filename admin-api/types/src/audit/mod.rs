@@ -1,10 +1,13 @@
 //! The audit log: who did what, why, and the result.
 
+pub(crate) mod action;
+
 use serde::{Deserialize, Serialize};
 
-pub use crate::action::Action;
+use crate::Open;
 use crate::keys::HeaderLine;
 use crate::keys::operations::{OperationOutcome, SeenKey};
+pub use action::Action;
 
 /// Whether an entry was written before or after the action.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,7 +35,8 @@ pub struct AuditEntry {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub intent: Option<u64>,
     /// The action.
-    pub action: Action,
+    #[cfg_attr(feature = "openapi", schema(value_type = Action))]
+    pub action: Open<Action>,
     /// The name of the token that was used.
     pub actor: String,
     /// Who proposed the change, if `actor` approved or declined it as the second person.
@@ -79,13 +83,15 @@ pub struct AuditEntry {
     pub expired_key: Option<crate::keys::retention::ExpiredKey>,
     /// The result of a change to a key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub outcome: Option<OperationOutcome>,
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<OperationOutcome>))]
+    pub outcome: Option<Open<OperationOutcome>>,
     /// Whether the key was changed together with others.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub bulk: bool,
     /// With `grouped`, if the entry stands for a bulk change: how many keys had each result.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub outcomes: Vec<(OperationOutcome, usize)>,
+    #[cfg_attr(feature = "openapi", schema(value_type = Vec<(OperationOutcome, usize)>))]
+    pub outcomes: Vec<(Open<OperationOutcome>, usize)>,
 }
 
 impl AuditEntry {
