@@ -18,7 +18,7 @@ pub use act::{
 };
 pub use crashes::*;
 pub use keys::*;
-pub use modes::{EVERY_MODE, Mode, Variant, play_scripted};
+pub use modes::{EVERY_MODE, Mode, Variant, any_mode, play_scripted};
 pub use numbers::{check_number, check_unguarded, number_responses};
 pub use retries::*;
 pub use upstreams::*;

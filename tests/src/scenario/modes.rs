@@ -1,5 +1,6 @@
 //! The execution modes of a rule.
 
+use latchkey_harness::sizes::size;
 use serde_json::json;
 
 use super::act::{Act, Narrator};
@@ -26,6 +27,13 @@ pub const EVERY_MODE: [Variant; 3] = [
     (Mode::Direct, StoreKind::Sqlite),
     (Mode::Attached, StoreKind::Sqlite),
 ];
+
+/// For a test of what all modes share, such as finding the key or classifying a status. It runs in the default mode,
+/// and in every mode only at full size.
+#[must_use]
+pub fn any_mode() -> &'static [Variant] {
+    size(&[(Mode::Direct, StoreKind::Sqlite)], &EVERY_MODE)
+}
 
 /// Runs one step for each of `variants`. Each has a scripted upstream, and a stage that `change` sets up.
 ///

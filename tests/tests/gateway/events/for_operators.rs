@@ -4,7 +4,8 @@ use anyhow::{Context as _, ensure};
 use hyper::Method;
 use latchkey_tests::client::Request;
 use latchkey_tests::scenario::{
-    Act, EVERY_MODE, Mode, Variant, check_number, check_status, number_responses, play_scripted,
+    Act, EVERY_MODE, Mode, Variant, any_mode, check_number, check_status, number_responses,
+    play_scripted,
 };
 use latchkey_tests::scripted::path;
 use latchkey_tests::stage::{Setup, StoreKind};
@@ -44,7 +45,7 @@ async fn events_that_no_retry_can_deliver_are_listed_with_their_ids_and_counted(
     let rule = orders(
         json!({ "source": "cloud-events", "request_body_max_bytes": 100, "key": { "required": true } }),
     );
-    play_scripted(&EVERY_MODE, rule, async |act, upstream, _| {
+    play_scripted(any_mode(), rule, async |act, upstream, _| {
         number_responses(upstream, "events");
         check_number(act, &cloud_event("/a", "passes"), 1, false).await?;
         let plain = Request::post(&path("orders", "events"));
@@ -211,7 +212,7 @@ async fn the_manuals_lines_for_another_sender_run_each_event_once() -> anyhow::R
     let lines =
         section.split("```").nth(1).and_then(|it| it.strip_prefix("json")).context("no lines")?;
     let rule = orders(serde_json::from_str(&format!("{{{lines}}}"))?);
-    play_scripted(&EVERY_MODE, rule, async |act, upstream, _| {
+    play_scripted(any_mode(), rule, async |act, upstream, _| {
         number_responses(upstream, "events");
         let event = |account: &str, attempt: u32| {
             let request = Request::post(&path("orders", "events")).header("x-account", account);

@@ -5,7 +5,7 @@ use anyhow::{Context as _, ensure};
 use hyper::StatusCode;
 use latchkey_tests::client::{Client, Request, Response};
 use latchkey_tests::scenario::{
-    Act, EVERY_MODE, Narrator, check_problem, check_status, pay, play_scripted,
+    Act, EVERY_MODE, Narrator, any_mode, check_problem, check_status, pay, play_scripted,
 };
 use latchkey_tests::scripted::{path, response};
 use latchkey_tests::stage::{Options, Setup, Stage, StoreKind};
@@ -146,7 +146,7 @@ async fn a_retry_over_budget_does_not_change_its_record() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_exhausted_key_reports_the_last_outcome_and_is_not_retryable() {
-    play_scripted(&EVERY_MODE, two_attempts, async |act, upstream, _| {
+    play_scripted(any_mode(), two_attempts, async |act, upstream, _| {
         let name = "vain";
         upstream.respond_with(name, &[response(500, &[], "")]);
         let request = Request::post(&path("orders", name)).key(name).bytes("an order");

@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context as _, bail, ensure};
+use latchkey_harness::sizes::size;
 use latchkey_tests::client::{Request, Response};
 use latchkey_tests::stage::{Options, Setup, Stage, StoreKind};
 use serde_json::json;
 use tokio::task::JoinSet;
 
-const KEYS: usize = 200;
 const COPIES: usize = 20;
 /// The number of concurrent clients.
 const IN_FLIGHT: usize = 64;
@@ -26,7 +26,8 @@ fn name(key: usize) -> String {
 
 /// Every copy of every key once, in an order that looks random and is the same in every run.
 fn shuffled() -> Vec<usize> {
-    let mut order: Vec<usize> = (0..KEYS * COPIES).map(|number| number % KEYS).collect();
+    let mut order: Vec<usize> =
+        (0..key_count() * COPIES).map(|number| number % key_count()).collect();
     let mut state: u64 = 1;
     for end in (1..order.len()).rev() {
         // Knuth's MMIX generator; its high bits are the random ones.
@@ -40,7 +41,7 @@ fn shuffled() -> Vec<usize> {
 
 async fn send_all(stage: &Stage) -> anyhow::Result<Vec<(usize, Response)>> {
     let gateways: Vec<_> = stage.gateways().iter().map(|gateway| gateway.address()).collect();
-    let mut responses = Vec::with_capacity(KEYS * COPIES);
+    let mut responses = Vec::with_capacity(key_count() * COPIES);
     let mut in_flight = JoinSet::new();
     for (number, key) in shuffled().into_iter().enumerate() {
         if in_flight.len() == IN_FLIGHT {
@@ -57,7 +58,7 @@ async fn send_all(stage: &Stage) -> anyhow::Result<Vec<(usize, Response)>> {
 }
 
 fn check(responses: &[(usize, Response)]) -> anyhow::Result<()> {
-    ensure!(responses.len() == KEYS * COPIES, "{} responses", responses.len());
+    ensure!(responses.len() == key_count() * COPIES, "{} responses", responses.len());
     let mut executed = BTreeMap::new();
     for (key, response) in responses {
         match (response.status, response.is_replayed(), response.problem().as_deref()) {
@@ -69,7 +70,7 @@ fn check(responses: &[(usize, Response)]) -> anyhow::Result<()> {
             _ => bail!("a copy of key {key} got {response}: {:?}", response.body),
         }
     }
-    ensure!(executed.len() == KEYS, "{} keys have a first response", executed.len());
+    ensure!(executed.len() == key_count(), "{} keys have a first response", executed.len());
     for (key, response) in responses.iter().filter(|(_, response)| response.status == 201) {
         ensure!(executed[key] == &response.body, "a replay of key {key} has another body");
     }
@@ -79,23 +80,27 @@ fn check(responses: &[(usize, Response)]) -> anyhow::Result<()> {
 async fn twenty_duplicates_of_each_key_execute_once(stage: &mut Stage) -> anyhow::Result<()> {
     check(&send_all(stage).await?)?;
     let executions = stage.all_executions().await?;
-    ensure!(executions.len() == KEYS, "{} executions", executions.len());
+    ensure!(executions.len() == key_count(), "{} executions", executions.len());
     let keys: BTreeSet<_> = executions.iter().map(|execution| &execution.key).collect();
-    ensure!(keys.len() == KEYS, "{} derived keys", keys.len());
+    ensure!(keys.len() == key_count(), "{} derived keys", keys.len());
     // Rejected duplicates get the response on their next retry, at either gateway.
-    for key in 0..KEYS {
+    for key in 0..key_count() {
         for gateway in stage.gateways() {
             let response = request(key).send(gateway.address()).await?;
             ensure!(response.status == 201 && response.is_replayed(), "key {key}: {response}");
         }
     }
-    ensure!(stage.all_executions().await?.len() == KEYS, "a retry has executed");
+    ensure!(stage.all_executions().await?.len() == key_count(), "a retry has executed");
     ensure!(stage.counted("suspected_duplicates").await? == 0, "a duplicate is suspected");
     Ok(())
 }
 
 const fn two_gateways(store: StoreKind) -> Options {
     Options { gateways: 2, ..Options::on(store) }
+}
+
+fn key_count() -> usize {
+    size(50, 200)
 }
 
 /// A busy machine must not look like a store that is down.

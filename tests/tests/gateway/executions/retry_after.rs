@@ -6,7 +6,7 @@ use std::time::Instant;
 use anyhow::{Context as _, ensure};
 use latchkey_tests::client::{Request, Response};
 use latchkey_tests::scenario::{
-    Act, EVERY_MODE, check_problem, check_status, pay, play, play_scripted,
+    Act, EVERY_MODE, any_mode, check_problem, check_status, pay, play, play_scripted,
 };
 use latchkey_tests::scripted::{path, response};
 use latchkey_tests::stage::Setup;
@@ -62,7 +62,7 @@ async fn a_retry_before_the_upstreams_retry_after_is_rejected_by_the_gateway() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_retry_after_that_time_is_executed() {
-    play_scripted(&EVERY_MODE, for_an_hour, async |act, upstream, _| {
+    play_scripted(any_mode(), for_an_hour, async |act, upstream, _| {
         for (book, name, after) in [("orders", "a-second", "1"), ("payments", "at-once", "3000")] {
             let line = format!("retry-after: {after}");
             upstream.respond_with(name, &[response(429, &[&line], ""), response(201, &[], "paid")]);

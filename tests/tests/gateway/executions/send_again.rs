@@ -3,7 +3,8 @@
 use anyhow::{Context as _, ensure};
 use latchkey_tests::client::Request;
 use latchkey_tests::scenario::{
-    Act, EVERY_MODE, OUTCOME_UNKNOWN, check_number, check_problem, check_status, play_scripted,
+    Act, EVERY_MODE, OUTCOME_UNKNOWN, any_mode, check_number, check_problem, check_status,
+    play_scripted,
 };
 use latchkey_tests::scripted::{Scripted, path, response};
 use latchkey_tests::stage::Setup;
@@ -81,7 +82,7 @@ async fn only_the_same_request_runs_again_if_the_service_asks_for_it() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_later_attempt_that_did_nothing_does_not_free_the_key() {
-    play_scripted(&EVERY_MODE, rules, async |act, upstream, _| {
+    play_scripted(any_mode(), rules, async |act, upstream, _| {
         upstream.respond_with("locked", &[response(423, &[], ""), response(401, &[], "")]);
         let request = Request::post(&path("payments", "locked")).key("locked").bytes("an order");
         for status in [423, 401] {
@@ -95,7 +96,7 @@ async fn a_later_attempt_that_did_nothing_does_not_free_the_key() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn advice_changes_nothing_for_other_statuses() {
-    play_scripted(&EVERY_MODE, rules, async |act, upstream, _| {
+    play_scripted(any_mode(), rules, async |act, upstream, _| {
         let advice: &[&str] = &[AGAIN, "transient-error: true"];
         for status in [201, 303, 501] {
             let (request, _) = rejected(act, upstream, "payments", (status, advice)).await?;
@@ -126,7 +127,7 @@ async fn the_service_and_the_rule_can_keep_a_rejection_final() {
         ("orders", 409, &[AGAIN]),
         ("orders", 423, &[]),
     ];
-    play_scripted(&EVERY_MODE, rules, async |act, upstream, _| {
+    play_scripted(any_mode(), rules, async |act, upstream, _| {
         for (book, status, headers) in cases {
             let (request, _) = rejected(act, upstream, book, (status, headers)).await?;
             check_final(act, &request, status).await.with_context(|| format!("{headers:?}"))?;

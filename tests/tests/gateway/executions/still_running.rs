@@ -2,7 +2,7 @@
 
 use anyhow::{Context as _, ensure};
 use latchkey_tests::client::Request;
-use latchkey_tests::scenario::{Act, EVERY_MODE, check_status, play_scripted};
+use latchkey_tests::scenario::{Act, EVERY_MODE, any_mode, check_status, play_scripted};
 use latchkey_tests::scripted::{Scripted, path, response};
 use latchkey_tests::stage::Setup;
 use serde_json::json;
@@ -63,7 +63,7 @@ async fn a_conflict_after_an_unknown_attempt_is_not_stored_and_uses_no_attempt()
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_decline_is_final_and_so_is_a_conflict_after_a_release_or_a_known_failure() {
-    play_scripted(&EVERY_MODE, two_attempts, async |act, upstream, _| {
+    play_scripted(any_mode(), two_attempts, async |act, upstream, _| {
         let declined = unknown(act, upstream, "declined", &[response(402, &[], "no")]).await?;
         check_final(act, &declined, 402).await.context("declined")?;
 

@@ -9,8 +9,8 @@ use anyhow::{Context as _, ensure};
 use latchkey_tests::client::{Client, Request};
 use latchkey_tests::scenario::{
     Act, EVERY_MODE, OUTCOME_UNKNOWN, a_gateway_that_dies_is_replaced_if_the_rule_says_so,
-    check_nothing_in_flight, check_problem, check_replay, check_status, pay, pay_without_key,
-    play_scripted,
+    any_mode, check_nothing_in_flight, check_problem, check_replay, check_status, pay,
+    pay_without_key, play_scripted,
 };
 use latchkey_tests::scripted;
 use latchkey_tests::stage::Setup;
@@ -102,7 +102,7 @@ async fn orphan_lock() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_expiry() {
-    play_scripted(&EVERY_MODE, unchanged, async |act, _, _| {
+    play_scripted(any_mode(), unchanged, async |act, _, _| {
         a_gateway_that_dies_is_replaced_if_the_rule_says_so(act).await
     })
     .await;
@@ -139,12 +139,12 @@ async fn crash_then_409() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn cached_5xx() {
-    play_scripted(&EVERY_MODE, unchanged, async |act, _, _| fails_once(act, 503).await).await;
+    play_scripted(any_mode(), unchanged, async |act, _, _| fails_once(act, 503).await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn status_409_for_422() {
-    play_scripted(&EVERY_MODE, unchanged, async |act, _, _| {
+    play_scripted(any_mode(), unchanged, async |act, _, _| {
         let name = "running";
         let request = pay("/payments/on-approval", name);
         let first = act.send_for_later(&request);
@@ -160,7 +160,7 @@ async fn status_409_for_422() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn hash_lost() {
-    play_scripted(&EVERY_MODE, unchanged, async |act, _, _| {
+    play_scripted(any_mode(), unchanged, async |act, _, _| {
         let name = "kept";
         let request = pay("/payments", name);
         check_kept(act, &request, 201).await?;
@@ -217,7 +217,7 @@ fn id(body: &Value) -> Option<i64> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn cross_tenant() {
-    play_scripted(&EVERY_MODE, unchanged, async |act, _, _| {
+    play_scripted(any_mode(), unchanged, async |act, _, _| {
         let name = "shared";
         let request = pay("/payments", name);
         let first = act.send(&request).await?;
@@ -241,7 +241,7 @@ async fn keyless_shared() {
         setup.rule("orders")["key"] = json!({ "required": false });
         Ok(())
     };
-    play_scripted(&EVERY_MODE, optional, async |act, _, _| {
+    play_scripted(any_mode(), optional, async |act, _, _| {
         let name = "keyless";
         for number in 1..=2 {
             let response = act.send(&pay_without_key("/orders", name)).await?;

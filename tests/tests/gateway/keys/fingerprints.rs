@@ -3,7 +3,7 @@
 use anyhow::{Context as _, ensure};
 use latchkey_tests::client::Request;
 use latchkey_tests::scenario::{
-    Act, EVERY_MODE, check_number, check_problem, number_responses, play_scripted,
+    Act, EVERY_MODE, any_mode, check_number, check_problem, number_responses, play_scripted,
 };
 use latchkey_tests::scripted::{Scripted, path};
 use latchkey_tests::stage::Setup;
@@ -107,7 +107,7 @@ fn nested(levels: usize, space: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn only_json_content_types_are_compared_by_value() {
-    play_scripted(&EVERY_MODE, json_payments, async |act, upstream, _| {
+    play_scripted(any_mode(), json_payments, async |act, upstream, _| {
         let apart = [(r#"{"a":1,"b":2}"#, r#"{ "b": 2, "a": 1 }"#)];
         for (kind, coding, same) in [
             ("application/json; charset=utf-8", None, true),
@@ -150,7 +150,7 @@ fn multipart(boundary: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn forms_and_multipart_bodies_are_compared_by_their_bytes() {
-    play_scripted(&EVERY_MODE, json_payments, async |act, upstream, _| {
+    play_scripted(any_mode(), json_payments, async |act, upstream, _| {
         let form = [("a=1&b=2", "a=1&b=2", true), ("a=1&b=2", "b=2&a=1", false)];
         let form_type = ("content-type", "application/x-www-form-urlencoded");
         compare(act, upstream, &[form_type], &form).await?;
@@ -181,7 +181,7 @@ async fn chosen_headers_count_and_excluded_query_parameters_do_not() {
             json!({ "headers": ["X-Version", "x-part"], "query_exclude": ["signature", "t"] });
         Ok(())
     };
-    play_scripted(&EVERY_MODE, chosen, async |act, upstream, _| {
+    play_scripted(any_mode(), chosen, async |act, upstream, _| {
         let first =
             ("?a=1&signature=x&b=2", &[("x-version", "1"), ("x-part", "p"), ("x-part", "q")][..]);
         for (number, (query, headers, same)) in [

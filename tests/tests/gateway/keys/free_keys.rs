@@ -3,7 +3,8 @@
 use anyhow::ensure;
 use latchkey_tests::client::Request;
 use latchkey_tests::scenario::{
-    Act, EVERY_MODE, check_number, check_problem, check_status, number_responses, play_scripted,
+    Act, EVERY_MODE, any_mode, check_number, check_problem, check_status, number_responses,
+    play_scripted,
 };
 use latchkey_tests::scripted::{path, response};
 use latchkey_tests::stage::Setup;
@@ -34,7 +35,7 @@ async fn requests_and_httpx_follow_redirects_and_pay_once() {
         setup.rule("orders")["profile"] = json!("stripe");
         rules(setup)
     };
-    play_scripted(&EVERY_MODE, stripe, async |act, upstream, _| {
+    play_scripted(any_mode(), stripe, async |act, upstream, _| {
         let cases = [
             ("payments", "requests-307", 307),
             ("payments", "httpx-308", 308),
@@ -119,7 +120,7 @@ async fn a_challenge_can_be_paid_but_a_declined_payment_is_final() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_form_can_be_corrected_only_if_no_attempt_did_anything() {
-    play_scripted(&EVERY_MODE, rules, async |act, upstream, _| {
+    play_scripted(any_mode(), rules, async |act, upstream, _| {
         let (invalid, paid) = (response(400, &[], ""), response(201, &[], "2"));
         let said = response(409, &["idempotency-outcome: retryable"], "");
         for (name, first) in [("listed", &invalid), ("said", &said)] {
@@ -148,7 +149,7 @@ async fn a_form_can_be_corrected_only_if_no_attempt_did_anything() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn another_body_still_needs_a_budget_and_waits_for_any_form_of_retry_after() {
-    play_scripted(&EVERY_MODE, rules, async |act, upstream, _| {
+    play_scripted(any_mode(), rules, async |act, upstream, _| {
         for (book, name, time, problem) in [
             ("payments", "budget", "0", Some("idempotency-over-budget")),
             ("orders", "date", "Fri, 01 Jan 2100 00:00:00 GMT", Some("idempotency-retry-later")),
@@ -174,7 +175,7 @@ async fn under_the_stripe_profile_a_corrected_request_runs_only_if_the_rule_free
         setup.rule("payments")["profile"] = json!("stripe");
         rules(setup)
     };
-    play_scripted(&EVERY_MODE, stripe, async |act, upstream, _| {
+    play_scripted(any_mode(), stripe, async |act, upstream, _| {
         for (book, status, runs) in [("orders", 201, 2), ("payments", 400, 1)] {
             let name = &format!("invalid-{book}");
             upstream

@@ -4,7 +4,9 @@ use anyhow::{Context as _, ensure};
 use hyper::Method;
 use latchkey_tests::client::{Client, Request, raw};
 use latchkey_tests::http1::Message;
-use latchkey_tests::scenario::{Act, EVERY_MODE, check_problem, check_status, play_scripted};
+use latchkey_tests::scenario::{
+    Act, EVERY_MODE, any_mode, check_problem, check_status, play_scripted,
+};
 use latchkey_tests::scripted::{Scripted, path, response};
 use latchkey_tests::stage::Setup;
 use latchkey_tests::wait::until;
@@ -45,7 +47,7 @@ async fn check_number(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_spelling_of_a_key_is_the_same_key_and_case_counts() {
-    play_scripted(&EVERY_MODE, unchanged, async |act, upstream, _| {
+    play_scripted(any_mode(), unchanged, async |act, upstream, _| {
         let name = "spelled";
         counts(upstream, name);
         check_number(act, &post(name).key("8e03978e-40d5"), "1", false).await?;
@@ -69,7 +71,7 @@ async fn every_spelling_of_a_key_is_the_same_key_and_case_counts() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_invalid_key_header_is_rejected_and_never_ignored() {
-    play_scripted(&EVERY_MODE, unchanged, async |act, upstream, _| {
+    play_scripted(any_mode(), unchanged, async |act, upstream, _| {
         let name = "no-key";
         counts(upstream, name);
         let longest = "k".repeat(255);
@@ -119,7 +121,7 @@ async fn a_key_belongs_to_one_method_host_path_query_and_type() {
         setup.rule("payments")["fingerprint"] = json!({ "headers": ["x-version"] });
         Ok(())
     };
-    play_scripted(&EVERY_MODE, more_methods, async |act, upstream, _| {
+    play_scripted(any_mode(), more_methods, async |act, upstream, _| {
         let name = "belongs";
         counts(upstream, name);
         let at = &path("payments", name);
@@ -258,7 +260,7 @@ async fn clients_without_access_get_no_replay() {
         setup.dynamic_listeners = true;
         Ok(())
     };
-    play_scripted(&EVERY_MODE, dynamic, async |act, upstream, _| {
+    play_scripted(any_mode(), dynamic, async |act, upstream, _| {
         let name = "revoked";
         counts(upstream, name);
         let request = post(name).key(name);

@@ -7,7 +7,8 @@ use flate2::Compression;
 use flate2::read::GzEncoder;
 use latchkey_tests::client::Request;
 use latchkey_tests::scenario::{
-    EVERY_MODE, check_number, check_problem, check_unguarded, number_responses, play_scripted,
+    EVERY_MODE, any_mode, check_number, check_problem, check_unguarded, number_responses,
+    play_scripted,
 };
 use latchkey_tests::scripted::path;
 use serde_json::json;
@@ -33,7 +34,7 @@ fn gzip(text: &str) -> std::io::Result<Vec<u8>> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_key_can_be_in_the_query() {
     let rule = orders(json!({ "key": { "query": "ClientToken", "required": false } }));
-    play_scripted(&EVERY_MODE, rule, async |act, upstream, _| {
+    play_scripted(any_mode(), rule, async |act, upstream, _| {
         let with = |query: &str, body: &str| {
             post(FORM, body).path(&format!("{}?{query}", path("orders", NAME)))
         };
@@ -92,7 +93,7 @@ async fn a_key_is_found_in_every_wrapping_and_the_body_stays_unchanged() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_unreadable_body_does_not_pass_unguarded() {
     let rule = orders(json!({ "key": { "parts": ["body:id"], "required": false } }));
-    play_scripted(&EVERY_MODE, rule, async |act, upstream, _| {
+    play_scripted(any_mode(), rule, async |act, upstream, _| {
         number_responses(upstream, NAME);
         let huge = gzip(&format!("{}&id=1", "a".repeat(5 << 20)))?;
         for request in [

@@ -5,7 +5,8 @@ use std::process::Command;
 use anyhow::{Context as _, ensure};
 use latchkey_tests::client::{Client, Request};
 use latchkey_tests::scenario::{
-    Act, EVERY_MODE, check_number, check_problem, check_unguarded, number_responses, play_scripted,
+    Act, EVERY_MODE, any_mode, check_number, check_problem, check_unguarded, number_responses,
+    play_scripted,
 };
 use latchkey_tests::scripted::path;
 use serde_json::json;
@@ -66,7 +67,7 @@ async fn the_stripe_profile_takes_any_quotes_and_finds_the_keys_that_it_stored_a
 /// `lib/HttpClient/CurlClient.php`: it has a key only if `$maxNetworkRetries`, 0 by default, is more.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_request_of_stripe_php_needs_no_key() {
-    play_scripted(&EVERY_MODE, orders(json!({ "profile": "stripe" })), async |act, upstream, _| {
+    play_scripted(any_mode(), orders(json!({ "profile": "stripe" })), async |act, upstream, _| {
         number_responses(upstream, "php");
         let request = Request::post(&path("orders", "php"))
             .header("user-agent", "Stripe/v1 PhpBindings/21.0.0")

@@ -4,7 +4,7 @@
 use anyhow::{Context as _, ensure};
 use latchkey_tests::client::Request;
 use latchkey_tests::scenario::{
-    Act, EVERY_MODE, check_number, check_problem, number_responses, play_scripted,
+    Act, EVERY_MODE, any_mode, check_number, check_problem, number_responses, play_scripted,
 };
 use latchkey_tests::scripted::{path, response};
 use latchkey_tests::stage::Setup;
@@ -102,7 +102,7 @@ async fn a_secret_can_be_rotated_without_false_mismatches() {
 async fn a_fingerprint_can_be_rotated_without_false_mismatches() {
     let fingerprint =
         |it: Value| move |setup: &mut Setup| setup.rule("payments")["fingerprint"] = it;
-    play_scripted(&EVERY_MODE, with_two_secrets, async |act, upstream, _| {
+    play_scripted(any_mode(), with_two_secrets, async |act, upstream, _| {
         let (raw, value) = ("made-of-bytes", "made-of-values");
         let request = |name, body| {
             post(name).header("content-type", "application/json").header("x-a", "1").bytes(body)

@@ -3,7 +3,8 @@
 use anyhow::{Context as _, ensure};
 use latchkey_tests::client::Request;
 use latchkey_tests::scenario::{
-    EVERY_MODE, check_number, check_problem, check_status, number_responses, play_scripted,
+    EVERY_MODE, any_mode, check_number, check_problem, check_status, number_responses,
+    play_scripted,
 };
 use latchkey_tests::scripted::{path, response};
 use latchkey_tests::stage::Setup;
@@ -23,7 +24,7 @@ fn post(content_type: &str, body: impl AsRef<[u8]>) -> Request {
 /// Each case is a request, its retry, and a different request.
 async fn compare(fingerprint: Value, cases: &[[Request; 3]]) {
     let rule = orders(json!({ "fingerprint": fingerprint }));
-    play_scripted(&EVERY_MODE, rule, async |act, upstream, _| {
+    play_scripted(any_mode(), rule, async |act, upstream, _| {
         number_responses(upstream, NAME);
         for (number, case) in (1..).zip(cases) {
             let [first, retry, other] = case.clone().map(|it| it.key(&format!("case-{number}")));

@@ -5,7 +5,7 @@ use anyhow::{Context as _, ensure};
 use hyper::Method;
 use latchkey_tests::client::{Request, Response};
 use latchkey_tests::scenario::{
-    Act, EVERY_MODE, OUTCOME_UNKNOWN, check_problem, check_replay, check_status, pay, play_scripted,
+    Act, OUTCOME_UNKNOWN, any_mode, check_problem, check_replay, check_status, pay, play_scripted,
 };
 use latchkey_tests::scripted::{path, response};
 use latchkey_tests::stage::{Options, Setup, Stage, StoreKind};
@@ -86,7 +86,7 @@ pub(super) fn as_it_is(_: &mut Setup) -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_held_key_can_be_released_by_identity_by_name_and_on_the_command_line() {
-    play_scripted(&EVERY_MODE, as_it_is, async |act, upstream, _| {
+    play_scripted(any_mode(), as_it_is, async |act, upstream, _| {
         let operator = Operator::new(act)?;
         for name in ["by-identity", "by-key", "by-command"] {
             upstream.respond_with(name, &[response(500, &[], ""), response(201, &[], "paid")]);

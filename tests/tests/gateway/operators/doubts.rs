@@ -3,7 +3,7 @@
 use anyhow::{Context as _, ensure};
 use latchkey_tests::client::Request;
 use latchkey_tests::scenario::{
-    Act, EVERY_MODE, OUTCOME_UNKNOWN, check_problem, check_status, pay, play_scripted,
+    Act, EVERY_MODE, OUTCOME_UNKNOWN, any_mode, check_problem, check_status, pay, play_scripted,
 };
 use latchkey_tests::scripted::{path, response};
 use latchkey_tests::stage::Setup;
@@ -39,7 +39,7 @@ fn release(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_order_that_was_paid_with_another_key_is_released_only_on_purpose() {
-    play_scripted(&EVERY_MODE, labelled, async |act, upstream, _| {
+    play_scripted(any_mode(), labelled, async |act, upstream, _| {
         upstream.respond_with("order", &[response(500, &[], ""), response(201, &[], "paid")]);
         let order = |key| {
             Request::post(&path("payments", "order"))

@@ -7,16 +7,20 @@ use anyhow::ensure;
 use futures_util::future::try_join_all;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use latchkey_harness::redis::Cluster;
+use latchkey_harness::sizes::size;
 use latchkey_tests::client::Request;
 use latchkey_tests::scenario::IN_PROGRESS;
 use latchkey_tests::stage::{Options, Setup, Side, Stage, StoreKind};
 use serde_json::json;
 
-const ORDERS: usize = 200;
 const KEYS: usize = 10;
 
 /// How many orders are being paid at any moment.
 const AT_ONCE: usize = 8;
+
+fn order_count() -> usize {
+    size(40, 200)
+}
 
 async fn pay_with_all_keys(order: usize, gateways: [SocketAddr; 2]) -> anyhow::Result<()> {
     let pay = async |key: usize| {
@@ -52,7 +56,7 @@ async fn each_order_is_charged_once(kind: StoreKind, url: impl FnOnce(String) ->
         let mut a = Side::start(stage, "a", &url, once).await?;
         let mut b = Side::start(stage, "b", &url, once).await?;
         let gateways = [a.gateway().address(), b.gateway().address()];
-        let orders = stream::iter(0..ORDERS).map(Ok);
+        let orders = stream::iter(0..order_count()).map(Ok);
         orders.try_for_each_concurrent(AT_ONCE, |order| pay_with_all_keys(order, gateways)).await?;
 
         let mut charges = BTreeMap::<_, usize>::new();
@@ -60,7 +64,7 @@ async fn each_order_is_charged_once(kind: StoreKind, url: impl FnOnce(String) ->
             *charges.entry(execution.reference).or_default() += 1;
         }
         ensure!(
-            charges.len() == ORDERS && charges.values().all(|count| *count == 1),
+            charges.len() == order_count() && charges.values().all(|count| *count == 1),
             "{charges:?}"
         );
         Ok(())

@@ -3,6 +3,7 @@
 
 use std::process::Command;
 
+use latchkey_harness::sizes::size;
 use latchkey_tests::tools::{Tools, output};
 
 const SCRIPT: &str =
@@ -11,11 +12,27 @@ const SCRIPT: &str =
 const ROUTES: &str =
     concat!(env!("CARGO_MANIFEST_DIR"), "/tests/gateway/platforms/existing_envoy/routes.py");
 
+/// Each accepted file starts two Envoys, so all cases run only at full size. `envoy-files/tests/files/` checks what
+/// `--into` writes, and these cases show that Envoy agrees.
+const USUAL_CASES: [&str; 11] = [
+    "refused/",
+    "filters/ext_authz",
+    "layouts/anchors",
+    "layouts/attached",
+    "layouts/newcomer",
+    "requests/claim_from_the_filter",
+    "requests/other_spellings",
+    "requests/path_rewrites",
+    "responses/compression",
+    "upstreams/retries",
+    "upstreams/weights",
+];
+
 #[test]
 fn a_configuration_behaves_as_before_and_pays_once_or_is_refused() -> anyhow::Result<()> {
     let tools = Tools::find()?;
     let mut python = Command::new("python3");
-    python.args(["-B", SCRIPT]);
+    python.args(["-B", SCRIPT]).args(size(&USUAL_CASES[..], &[]));
     python.arg("--envoy").arg(&tools.envoy);
     python.arg("--latchkey").arg(&tools.latchkey);
     python.arg("--filter").arg(&tools.filter);
@@ -26,7 +43,7 @@ fn a_configuration_behaves_as_before_and_pays_once_or_is_refused() -> anyhow::Re
 fn check_knows_every_generated_route_that_envoy_chooses() -> anyhow::Result<()> {
     let tools = Tools::find()?;
     let mut python = Command::new("python3");
-    python.args(["-B", ROUTES]);
+    python.args(["-B", ROUTES, "--listeners", size("20", "60")]);
     python.arg("--envoy").arg(&tools.envoy);
     python.arg("--latchkey").arg(&tools.latchkey);
     output(&mut python).map(drop)

@@ -4,6 +4,7 @@
 use std::net::SocketAddr;
 
 use anyhow::{Context as _, ensure};
+use latchkey_harness::sizes::size;
 use latchkey_tests::ports;
 use latchkey_tests::stage::{Options, Stage, StoreKind};
 use latchkey_tests::tools::{Tools, envoy, program};
@@ -53,28 +54,28 @@ struct Platform {
 #[tokio::test(flavor = "multi_thread")]
 async fn envoy_guards_payments() {
     let flags = &["--listen", "LISTEN", "--upstream", "UPSTREAM", "--filter", "FILTER"];
-    on_every_envoy(Platform { name: "envoy", flags, translate: alone }).await;
+    on_supported_envoys(Platform { name: "envoy", flags, translate: alone }).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn envoy_gateway_guards_payments_after_late_patches_and_with_new_secrets() {
     let flags = &["--for", "envoy-gateway", "--target", "default/eg/http"];
     let translate = envoy_gateway::translate;
-    on_every_envoy(Platform { name: "envoy-gateway", flags, translate }).await;
+    on_supported_envoys(Platform { name: "envoy-gateway", flags, translate }).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_istio_gateway_guards_payments() {
     let flags = &["--for", "istio-gateway", "--target", "istio-ingress/ingress/PORT"];
     let translate = istio_gateway::translate;
-    on_every_envoy(Platform { name: "istio-gateway", flags, translate }).await;
+    on_supported_envoys(Platform { name: "istio-gateway", flags, translate }).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_istio_sidecar_guards_payments() {
     let flags = &["--for", "istio-sidecar", "--target", "payments/payments/PORT"];
     let translate = istio_sidecar::translate;
-    on_every_envoy(Platform { name: "istio-sidecar", flags, translate }).await;
+    on_supported_envoys(Platform { name: "istio-sidecar", flags, translate }).await;
 }
 
 /// Without a control plane, the output is Envoy's bootstrap.
@@ -97,10 +98,10 @@ async fn with_tokens(needs_token: bool, test: impl AsyncFnOnce(&mut Stage) -> an
     Stage::prove(options, test).await;
 }
 
-async fn on_every_envoy(platform: Platform) {
+async fn on_supported_envoys(platform: Platform) {
     // Without a control plane, a filter sends no token to a server on its own machine.
     with_tokens(platform.name != "envoy", async |stage| {
-        let versions = versions();
+        let versions = if platform.name == "envoy" { versions() } else { boundary_versions() };
         ensure!(!versions.is_empty(), "docs/platforms.md has no versions");
         for version in versions {
             let played = play(stage, &platform, version).await;
@@ -115,6 +116,12 @@ async fn on_every_envoy(platform: Platform) {
 fn versions() -> Vec<&'static str> {
     let rows = VERSIONS.lines().filter_map(|it| it.strip_suffix(" |")?.rsplit("| ").next());
     rows.filter(|it| it.starts_with(|first: char| first.is_ascii_digit())).collect()
+}
+
+/// The oldest and the newest version. All versions at full size.
+fn boundary_versions() -> Vec<&'static str> {
+    let all = versions();
+    size(all.first().into_iter().chain(all.last()).copied().collect(), all)
 }
 
 async fn play(stage: &Stage, platform: &Platform, version: &str) -> anyhow::Result<()> {

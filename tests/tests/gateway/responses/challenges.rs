@@ -4,7 +4,7 @@ use anyhow::ensure;
 use hyper::Method;
 use latchkey_tests::client::Request;
 use latchkey_tests::scenario::{
-    EVERY_MODE, Mode, check_problem, check_replay, check_status, play_scripted,
+    EVERY_MODE, Mode, any_mode, check_problem, check_replay, check_status, play_scripted,
 };
 use latchkey_tests::scripted::{path, response};
 use latchkey_tests::stage::{Setup, StoreKind};
@@ -57,7 +57,7 @@ async fn the_request_after_any_challenge_runs_once() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_result_that_only_looks_like_a_challenge_or_a_move_is_replayed() {
-    play_scripted(&EVERY_MODE, unchanged, async |act, upstream, _| {
+    play_scripted(any_mode(), unchanged, async |act, upstream, _| {
         let refuses = ["www-authenticate: Bearer", "x-should-retry: false"];
         for (name, first) in [
             ("success", response(200, &["www-authenticate: Bearer"], "paid")),

@@ -4,7 +4,7 @@ use anyhow::{Context as _, ensure};
 use latchkey_tests::client::{Request, Response};
 use latchkey_tests::http1::Message;
 use latchkey_tests::scenario::{
-    Act, EVERY_MODE, OUTCOME_UNKNOWN, check_problem, check_status, play_scripted,
+    Act, EVERY_MODE, OUTCOME_UNKNOWN, any_mode, check_problem, check_status, play_scripted,
 };
 use latchkey_tests::scripted::{Scripted, path, response};
 use latchkey_tests::stage::Setup;
@@ -126,7 +126,7 @@ impl<'a> Trial<'a> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn rejections_and_successes_are_final() {
-    play_scripted(&EVERY_MODE, unchanged, async |act, upstream, _| {
+    play_scripted(any_mode(), unchanged, async |act, upstream, _| {
         for book in [HOLDS, REEXECUTES] {
             for status in [
                 200, 201, 202, 203, 204, 205, 301, 302, 303, 304, 307, 308, 400, 402, 404, 405,
@@ -143,7 +143,7 @@ async fn rejections_and_successes_are_final() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn statuses_that_do_not_concern_the_operation_are_executed_again() {
-    play_scripted(&EVERY_MODE, unchanged, async |act, upstream, _| {
+    play_scripted(any_mode(), unchanged, async |act, upstream, _| {
         for book in [HOLDS, REEXECUTES] {
             for status in [401, 403, 407, 421, 425, 429, 511] {
                 let trial = Trial::new(act, upstream, book, (status, &[]));

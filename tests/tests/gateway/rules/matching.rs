@@ -8,8 +8,8 @@ use anyhow::{Context as _, ensure};
 use hyper::Method;
 use latchkey_tests::client::{Request, raw};
 use latchkey_tests::scenario::{
-    Act, EVERY_MODE, Mode, check_number, check_problem, check_unguarded, number_responses,
-    play_scripted,
+    Act, EVERY_MODE, Mode, any_mode, check_number, check_problem, check_unguarded,
+    number_responses, play_scripted,
 };
 use latchkey_tests::scripted::{Scripted, path};
 use latchkey_tests::stage::{Setup, StoreKind};
@@ -78,7 +78,7 @@ async fn the_first_rule_that_matches_host_path_and_method_applies() {
         )?;
         add_rule(setup, "shadowed", &json!({ "path_prefix": "/a/scripted/v2" }), 422)
     };
-    play_scripted(&EVERY_MODE, change, async |act, upstream, _| {
+    play_scripted(any_mode(), change, async |act, upstream, _| {
         let host = "any.example";
         for (request, status) in [
             // Hosts match without port and case. A wildcard matches only subdomains.
@@ -151,7 +151,7 @@ fn with_one_host(setup: &mut Setup) -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_spelling_of_a_guarded_request_is_paid_once() {
-    play_scripted(&EVERY_MODE, with_one_host, async |act, upstream, _| {
+    play_scripted(any_mode(), with_one_host, async |act, upstream, _| {
         let host = "api.example";
         for (name, method, host, path) in [
             ("case", "POST", host, "/Payments/scripted/case"),
@@ -197,7 +197,7 @@ async fn a_method_in_lower_case_over_http2_is_paid_once() -> anyhow::Result<()> 
         http2::put_in_front(front, setup)?;
         setup.ingress.insert_before("- name: envoy.filters.http.router", LOWER_CASE)
     };
-    play_scripted(&EVERY_MODE, change, async |act, upstream, _| {
+    play_scripted(any_mode(), change, async |act, upstream, _| {
         let name = "lower-case";
         let request = raw_post("POST", "api.example", &path("payments", name), name);
         check_paid_once(act, upstream, (front, name), &request).await
@@ -325,7 +325,7 @@ async fn the_rule_of_a_route_overrides_every_match() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_route_with_an_unknown_rule_executes_nothing() {
-    play_scripted(&EVERY_MODE, with_named_rules, async |act, upstream, _| {
+    play_scripted(any_mode(), with_named_rules, async |act, upstream, _| {
         for path in ["/unknown/keyed", "/payments/scripted/unknown"] {
             let name = path.rsplit('/').next().unwrap_or_default();
             number_responses(upstream, name);
@@ -369,7 +369,7 @@ fn keys_received(upstream: &Scripted, name: &str) -> anyhow::Result<Vec<(String,
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_key_can_be_in_any_key_header_but_only_in_one() {
-    play_scripted(&EVERY_MODE, several_fields("derived"), async |act, upstream, _| {
+    play_scripted(any_mode(), several_fields("derived"), async |act, upstream, _| {
         for first in FIELDS {
             let name = &format!("first-in-{first}");
             number_responses(upstream, name);

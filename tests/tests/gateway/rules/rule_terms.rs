@@ -6,8 +6,8 @@ use anyhow::{Context as _, ensure};
 use bytes::Bytes;
 use latchkey_tests::client::{Client, Request};
 use latchkey_tests::scenario::{
-    Act, EVERY_MODE, OUTCOME_UNKNOWN, check_number, check_problem, check_status, check_unguarded,
-    number_responses, pay, play_scripted,
+    Act, EVERY_MODE, OUTCOME_UNKNOWN, any_mode, check_number, check_problem, check_status,
+    check_unguarded, number_responses, pay, play_scripted,
 };
 use latchkey_tests::scripted::{Scripted, path, response};
 use latchkey_tests::stage::Setup;
@@ -32,7 +32,7 @@ fn strict_payments(setup: &mut Setup) -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_strict_rule_requires_quotes_around_keys() {
-    play_scripted(&EVERY_MODE, strict_payments, async |act, upstream, _| {
+    play_scripted(any_mode(), strict_payments, async |act, upstream, _| {
         for (number, (key, strict, lenient)) in [
             ("bare", false, true),
             ("\"quoted\"", true, true),
@@ -81,7 +81,7 @@ async fn the_rule_sets_the_status_for_reused_keys() {
         setup.rule("direct")["on_mismatch"] = json!({ "status": 422 });
         Ok(())
     };
-    play_scripted(&EVERY_MODE, with_statuses, async |act, upstream, _| {
+    play_scripted(any_mode(), with_statuses, async |act, upstream, _| {
         for (book, status) in [("payments", 400), ("orders", 409), ("direct", 422)] {
             number_responses(upstream, book);
             let request = post(book, book).key(book);
@@ -160,7 +160,7 @@ async fn the_rule_sets_what_a_status_means_and_the_upstream_can_override_it() {
     const FINAL: &str = "idempotency-outcome: final";
     const RETRYABLE: &str = "idempotency-outcome: retryable";
     const AMBIGUOUS: &str = "idempotency-outcome: ambiguous";
-    play_scripted(&EVERY_MODE, other_outcomes, async |act, upstream, _| {
+    play_scripted(any_mode(), other_outcomes, async |act, upstream, _| {
         for (status, outcome, under_hold) in [
             (200, "", Fate::Final),
             (401, "", Fate::Final),

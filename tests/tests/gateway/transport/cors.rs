@@ -3,7 +3,7 @@
 use anyhow::ensure;
 use hyper::Method;
 use latchkey_tests::client::{Request, Response};
-use latchkey_tests::scenario::{EVERY_MODE, check_problem, check_status, play_scripted};
+use latchkey_tests::scenario::{EVERY_MODE, any_mode, check_problem, check_status, play_scripted};
 use latchkey_tests::scripted::{path, response};
 use latchkey_tests::stage::Setup;
 
@@ -83,7 +83,7 @@ async fn a_replay_has_the_cors_headers_of_the_requesting_origin() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_preflight_needs_no_key() {
-    play_scripted(&EVERY_MODE, with_cors, async |act, upstream, _| {
+    play_scripted(any_mode(), with_cors, async |act, upstream, _| {
         let name = "preflight";
         upstream.respond_with(name, &[response(201, &[], "made")]);
         let preflight = Request::new(Method::OPTIONS, &path("payments", name))

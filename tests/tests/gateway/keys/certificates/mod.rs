@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use anyhow::ensure;
 use latchkey_tests::client::Request;
 use latchkey_tests::scenario::{
-    EVERY_MODE, check_problem, check_status, number_responses, play_scripted,
+    EVERY_MODE, any_mode, check_problem, check_status, number_responses, play_scripted,
 };
 use latchkey_tests::scripted::path;
 use latchkey_tests::stage::Setup;
@@ -94,7 +94,7 @@ async fn the_rule_decides_about_certificates_without_a_uri() {
         let clients = &clients;
         move |setup: &mut Setup| by_certificate(clients, missing, setup)
     };
-    play_scripted(&EVERY_MODE, change("reject"), async |_, upstream, _| {
+    play_scripted(any_mode(), change("reject"), async |_, upstream, _| {
         number_responses(upstream, name);
         let refused = post(name).send(nameless).await?;
         check_problem(&refused, 400, "idempotency-client-unknown")?;
@@ -102,14 +102,14 @@ async fn the_rule_decides_about_certificates_without_a_uri() {
         check_number(&post(name), acme, 1, false).await
     })
     .await;
-    play_scripted(&EVERY_MODE, change("anonymous"), async |_, upstream, _| {
+    play_scripted(any_mode(), change("anonymous"), async |_, upstream, _| {
         number_responses(upstream, name);
         check_number(&post(name), nameless, 1, false).await?;
         check_number(&post(name), nameless_too, 1, true).await?;
         check_number(&post(name), acme, 2, false).await
     })
     .await;
-    play_scripted(&EVERY_MODE, change("bypass"), async |_, upstream, _| {
+    play_scripted(any_mode(), change("bypass"), async |_, upstream, _| {
         number_responses(upstream, name);
         for number in ["1", "2"] {
             let passed = post(name).send(nameless).await?;
@@ -132,7 +132,7 @@ async fn clients_without_a_trusted_certificate_get_no_replay() {
         Identity::new("nobody", Proof::Nothing),
     ];
     let change = |setup: &mut Setup| by_certificate(&clients, "anonymous", setup);
-    play_scripted(&EVERY_MODE, change, async |_, upstream, _| {
+    play_scripted(any_mode(), change, async |_, upstream, _| {
         let [acme, strangers @ ..] = clients.each_ref().map(|client| client.proxy);
         let name = "trusted";
         number_responses(upstream, name);

@@ -4,7 +4,8 @@
 use anyhow::{Context as _, ensure};
 use latchkey_tests::client::{Client, Request, raw};
 use latchkey_tests::scenario::{
-    Act, EVERY_MODE, check_number, check_problem, check_status, number_responses, play_scripted,
+    Act, EVERY_MODE, any_mode, check_number, check_problem, check_status, number_responses,
+    play_scripted,
 };
 use latchkey_tests::scripted::{Scripted, path};
 use latchkey_tests::stage::Setup;
@@ -76,7 +77,7 @@ async fn a_claim_identifies_the_client_across_tokens() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_token_without_the_claim_is_rejected() {
-    play_scripted(&EVERY_MODE, with_tokens("sub", "reject"), async |act, upstream, _| {
+    play_scripted(any_mode(), with_tokens("sub", "reject"), async |act, upstream, _| {
         let name = "nobody";
         number_responses(upstream, name);
         let request = post("payments", name);
@@ -93,7 +94,7 @@ async fn a_token_without_the_claim_is_rejected() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_invalid_claim_is_rejected_whatever_missing_says() {
     for missing in ["reject", "anonymous", "bypass"] {
-        play_scripted(&EVERY_MODE, with_tokens("account", missing), async |act, upstream, _| {
+        play_scripted(any_mode(), with_tokens("account", missing), async |act, upstream, _| {
             let name = "no-name";
             number_responses(upstream, name);
             let request = post("payments", name);
@@ -125,7 +126,7 @@ async fn an_invalid_claim_is_rejected_whatever_missing_says() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn clients_without_a_name_share_keys_if_the_rule_says_so() {
-    play_scripted(&EVERY_MODE, with_tokens("account", "anonymous"), async |act, upstream, _| {
+    play_scripted(any_mode(), with_tokens("account", "anonymous"), async |act, upstream, _| {
         let name = "anonymous";
         number_responses(upstream, name);
         let order = post("orders", name);
@@ -178,7 +179,7 @@ async fn a_fixed_client_includes_all_callers() {
         setup.rule("orders")["client"] = json!({ "fixed": "another" });
         Ok(())
     };
-    play_scripted(&EVERY_MODE, fixed, async |act, upstream, _| {
+    play_scripted(any_mode(), fixed, async |act, upstream, _| {
         let name = "fixed";
         number_responses(upstream, name);
         let request = post("payments", name);
@@ -235,7 +236,7 @@ async fn ways(act: &Act<'_>, upstream: &Scripted) -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_client_is_the_same_however_it_authenticates() {
-    play_scripted(&EVERY_MODE, by_several_ways, async |act, upstream, _| ways(act, upstream).await)
+    play_scripted(any_mode(), by_several_ways, async |act, upstream, _| ways(act, upstream).await)
         .await;
 }
 
@@ -245,7 +246,7 @@ async fn a_client_header_must_be_one_line_of_text() {
         setup.rule("payments")["client"] = json!({ "header": "X-Tenant" });
         Ok(())
     };
-    play_scripted(&EVERY_MODE, by_tenant, async |act, upstream, _| {
+    play_scripted(any_mode(), by_tenant, async |act, upstream, _| {
         let name = "tenants";
         number_responses(upstream, name);
         let bytes = |tenant: &[u8]| {

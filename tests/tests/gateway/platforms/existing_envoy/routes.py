@@ -210,9 +210,10 @@ def main():
     parser.add_argument("--envoy", default="envoy")
     parser.add_argument("--latchkey", default="latchkey")
     parser.add_argument("--seed", type=int, default=1)
+    parser.add_argument("--listeners", type=int, default=60)
     options = parser.parse_args()
     dice = random.Random(options.seed)
-    tables = [generate(dice, number) for number in range(60)]
+    tables = [generate(dice, number) for number in range(options.listeners)]
     with tempfile.TemporaryDirectory() as name:
         taken = ask_envoy(options.envoy, Path(name), tables)
         expected, coverage = ask_check(options.latchkey, Path(name), tables)
