@@ -16,6 +16,7 @@ mod ledger;
 mod operator;
 mod pending;
 mod plan;
+mod searches;
 mod server;
 mod service;
 mod store_link;
@@ -27,20 +28,15 @@ use std::ops::Range;
 use std::panic::catch_unwind;
 
 use fastrand::Rng;
-use latchkey_core::record::OnAmbiguous;
-use latchkey_core::transition::Safeguard;
-use latchkey_fuzz::envoy::Manner;
 
-use judge::{Judgement, Promise};
-use plan::{Duplicates, Faults, Plan};
+use judge::Judgement;
+use plan::{Faults, Plan};
 use story::Story;
 use world::World;
 
-const SEEDS: Range<u64> = 0..100;
-const DELIVERY_SEEDS: Range<u64> = 0..30;
-
-/// Within how many seeds the lack of a safeguard must show.
-const SAFEGUARD_SEEDS: u64 = 300;
+/// The seeds for every day. `searches` goes on from their end.
+const SEEDS: Range<u64> = 0..15;
+const DELIVERY_SEEDS: Range<u64> = 0..8;
 
 struct Run {
     seed: u64,
@@ -93,8 +89,12 @@ fn chosen_seeds() -> Option<Range<u64>> {
 
 #[test]
 fn no_seed_breaks_a_promise() {
+    check_payments(chosen_seeds().unwrap_or(SEEDS));
+}
+
+fn check_payments(seeds: Range<u64>) {
     let (mut charges, mut exceptions) = (0, BTreeMap::new());
-    for seed in chosen_seeds().unwrap_or(SEEDS) {
+    for seed in seeds {
         let run = Run::of(seed, |_| {});
         if let Some(failure) = run.failure() {
             panic!("{failure}");
@@ -112,8 +112,12 @@ fn no_seed_breaks_a_promise() {
 
 #[test]
 fn no_seed_breaks_a_promise_to_senders_of_events_and_calls() {
+    check_deliveries(chosen_seeds().unwrap_or(DELIVERY_SEEDS));
+}
+
+fn check_deliveries(seeds: Range<u64>) {
     let (mut confirmations, mut replays) = (0, 0);
-    for seed in chosen_seeds().unwrap_or(DELIVERY_SEEDS) {
+    for seed in seeds {
         let run = Run::of(seed, |plan| *plan = plan.with_deliveries());
         if let Some(failure) = run.failure() {
             panic!("{failure}");
@@ -125,58 +129,6 @@ fn no_seed_breaks_a_promise_to_senders_of_events_and_calls() {
         replays > confirmations && confirmations > 0,
         "{replays} replays, {confirmations} to forgers"
     );
-}
-
-/// Each run passes, and one of them fails without the safeguard. So a change that loses it fails here.
-#[test]
-fn each_safeguard_of_the_rule_for_attempts_is_needed() {
-    use Duplicates::{Refused, RolledBack, Run as RunAgain};
-    use OnAmbiguous::{Ask, Hold, Reexecute};
-    for (safeguard, policy, duplicates, promise) in [
-        (Safeguard::SuccessOutranks, Reexecute, Refused, Promise::NoAttemptAfterSuccess),
-        (Safeguard::FailureOfLatestOnly, Reexecute, RolledBack, Promise::DeclineIsTrue),
-        (Safeguard::UnknownIsRemembered, Reexecute, Refused, Promise::DeclineIsTrue),
-        (Safeguard::UnseenEndMayRun, Hold, RunAgain, Promise::ChargedOnce),
-        (Safeguard::ContradictionsKept, Hold, RunAgain, Promise::ContradictionIsShown),
-        (Safeguard::ClosedAttemptsAreFree, Ask, RunAgain, Promise::AskingNeedsNoPerson),
-        (Safeguard::OpenCallBlocksRetries, Reexecute, RolledBack, Promise::ChargedOnce),
-        (Safeguard::OtherKeysCount, Hold, RunAgain, Promise::NoReleasedKeyAfterPayment),
-        (Safeguard::OneTryAtATime, Hold, RunAgain, Promise::OrderChargedOnce),
-    ] {
-        let run = |seed, without| {
-            Run::of(seed, |plan| {
-                let once_per = safeguard == Safeguard::OneTryAtATime;
-                let keyless = false;
-                *plan =
-                    Plan { policy, once_per, keyless, duplicates, without, ..plan.on_a_bad_day() };
-                if safeguard == Safeguard::OpenCallBlocksRetries {
-                    (plan.manner, plan.listen_ms) = (Manner::Direct, Some(20_000));
-                }
-            })
-        };
-        let is_broken =
-            |run: Run| run.judgement.breaches.iter().any(|breach| breach.promise == promise);
-        // Few seeds need this one. To begin with one that has needed it saves most of the test's time.
-        let first = if safeguard == Safeguard::SuccessOutranks { 76 } else { 0 };
-        let mut seeds = first..first + SAFEGUARD_SEEDS;
-        let Some(seed) = seeds.find(|seed| is_broken(run(*seed, Some(safeguard)))) else {
-            panic!("no seed needs {safeguard:?}")
-        };
-        println!("Without {safeguard:?}, seed {seed} breaks {promise:?}.");
-        if let Some(failure) = run(seed, None).failure() {
-            panic!(
-                "{failure}\nThis run had the plan for {safeguard:?}, so repeat it with this test instead."
-            );
-        }
-    }
-}
-
-#[test]
-fn a_seed_repeats_exactly() {
-    for seed in 0..6 {
-        let (first, second) = (Run::of(seed, |_| {}), Run::of(seed, |_| {}));
-        assert_eq!((first.story, first.judgement), (second.story, second.judgement), "seed {seed}");
-    }
 }
 
 #[test]

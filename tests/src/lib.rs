@@ -1,9 +1,7 @@
 //! Proves Latchkey end to end, on real parts: Envoy with the filter, the server, Redis, and a
 //! payments service that counts what it executes.
 
-#[cfg(feature = "full")]
 pub mod bench;
-#[cfg(feature = "full")]
 pub mod browser;
 pub mod certificates;
 pub mod chaos;

@@ -4,13 +4,12 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context as _, ensure};
-use latchkey_tests::tools::{Tools, postgres, program, redis_server};
+use latchkey_tests::tools::{Tools, fetched, postgres, program, redis_server};
 
 const RECORDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/released/recorder");
 
 fn python() -> anyhow::Result<Command> {
-    let modules = std::env::var_os("LATCHKEY_KUBERNETES")
-        .context("PyYAML is missing. Use `cargo xtask test`")?;
+    let modules = fetched(&["kubernetes"])?;
     let mut python = program(Path::new("python3"));
     python.env("PYTHONPATH", modules).arg("-B");
     Ok(python)
@@ -51,4 +50,15 @@ fn record_the_behaviour_and_the_stores() -> anyhow::Result<()> {
     let mut recorder = recorder("record")?;
     recorder.arg("--redis").arg(redis_server()?).arg("--postgres").arg(postgres()?);
     succeeds(recorder.arg("--into").arg(folder))
+}
+
+#[test]
+#[ignore = "`cargo xtask last-release` runs it"]
+fn the_last_release_and_this_version_work_in_one_fleet() -> anyhow::Result<()> {
+    let release =
+        std::env::var_os("LATCHKEY_CHAOS_FROM").context("use `cargo xtask last-release`")?;
+    let mut recorder = recorder("fleet")?;
+    recorder.arg("--redis").arg(redis_server()?).arg("--postgres").arg(postgres()?);
+    ensure!(recorder.arg("--release").arg(release).status()?.success(), "see the lines above");
+    Ok(())
 }

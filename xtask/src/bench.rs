@@ -15,6 +15,6 @@ pub(crate) fn run(arguments: &[String]) -> Outcome<ExitCode> {
     let mut bench = Command::new(built.binaries.join("latchkey-bench"));
     bench.args(arguments).env(REDIS_PROGRAM, redis).env(POSTGRES_PROGRAM, postgres);
     bench.envs(peer.map(|peer| (PEER_PROGRAM, peer)));
-    let error = built.tell(&mut bench, &envoy).exec();
+    let error = built.tell(&mut bench).env("LATCHKEY_ENVOY", envoy).exec();
     Err(fail!("cannot start the benchmark: {error}"))
 }

@@ -15,7 +15,7 @@ const FILTER_FILE: &str = "latchkey_plugin.wasm";
 /// How the native binaries are built. The filter is always optimised.
 #[derive(Clone, Copy)]
 pub(crate) enum Profile {
-    /// The fastest build, with the libraries of [`Self::Test`].
+    /// The part of [`Self::Test`] that the demo runs.
     Demo,
     /// To be tested. `cargo test` uses the same dependencies, with the same features.
     Test,
@@ -49,11 +49,6 @@ pub(crate) fn everything(profile: Profile) -> Outcome<Built> {
     build(profile, None)
 }
 
-/// Whether `cargo xtask test` has built the programs before.
-pub(crate) fn has_test_build() -> Outcome<bool> {
-    Ok(target()?.join(TESTED).is_dir())
-}
-
 /// The same as [`everything`], with the commit in their version. Tests do without it, so a commit rebuilds nothing.
 pub(crate) fn with_commit(profile: Profile) -> Outcome<Built> {
     build(profile, version::with_commit().as_deref())
@@ -75,15 +70,6 @@ fn build(profile: Profile, version: Option<&str>) -> Outcome<Built> {
     };
     let mut native = wasm::build(&workspace, &["build"], &flags);
     native.args(arguments.split(' '));
-    if let Profile::Demo = profile {
-        // These only change our own crates.
-        native.args([
-            "--no-default-features",
-            "--config",
-            "profile.dev.package.latchkey-core.opt-level=0",
-        ]);
-        native.env("CARGO_INCREMENTAL", "0").env("CARGO_PROFILE_DEV_DEBUG", "false");
-    }
     if let Profile::Shipped = profile {
         // C libraries contain the time of their build.
         native.env("SOURCE_DATE_EPOCH", "0");
@@ -103,7 +89,7 @@ fn build(profile: Profile, version: Option<&str>) -> Outcome<Built> {
 }
 
 /// The program's build finishes the filter. This writes it next to the program, so tests run what users get.
-fn unpack_filter(binaries: &Path) -> Outcome<PathBuf> {
+pub(crate) fn unpack_filter(binaries: &Path) -> Outcome<PathBuf> {
     let (folder, filter) =
         (binaries.join(format!("filter-{}", std::process::id())), binaries.join(FILTER_FILE));
     let unwritable = |error| fail!("cannot write to {}: {error}", binaries.display());
@@ -150,11 +136,8 @@ impl Built {
         Ok(Self { filter: binaries.join(FILTER_FILE), binaries })
     }
 
-    /// Tells `command` where everything is.
-    pub(crate) fn tell<'a>(&self, command: &'a mut Command, envoy: &PathBuf) -> &'a mut Command {
-        command
-            .env("LATCHKEY_BINARIES", &self.binaries)
-            .env("LATCHKEY_FILTER", &self.filter)
-            .env("LATCHKEY_ENVOY", envoy)
+    /// Tells `command` where the programs and the filter are.
+    pub(crate) fn tell<'a>(&self, command: &'a mut Command) -> &'a mut Command {
+        command.env("LATCHKEY_BINARIES", &self.binaries).env("LATCHKEY_FILTER", &self.filter)
     }
 }

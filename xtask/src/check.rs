@@ -5,46 +5,8 @@ use std::process::{Command, ExitCode};
 use std::time::Instant;
 
 use crate::command::{Led, cargo, target, workspace};
-use crate::test::{count, limit_parallelism};
-use crate::tools::{GRAFANA_SDK, grafana_sdk};
+use crate::test::{count, everyday_skips, limit_parallelism};
 use crate::{Failure, Outcome, fail, scripts, wasm};
-
-/// The test programs that run, next to the unit tests of all libraries. Most tests of the others
-/// need Envoy, a store or a browser. `corpus` tries hundreds of thousands of inputs.
-const PROGRAMS: [&str; 16] = [
-    "audit",
-    "cli",
-    "compatibility",
-    "deploy",
-    "downloads",
-    "driver",
-    "files",
-    "help",
-    "proto",
-    "reference",
-    "reqwest",
-    "schema",
-    "server",
-    "simulation",
-    "tables",
-    "tower",
-];
-
-/// Tests of these programs that are left to `cargo xtask test`, by a part of their names.
-const LEFT_OUT: [&str; 10] = [
-    // They need a store or a browser.
-    "redis::connection::",
-    "batches_get_503_until_redis_is_back",
-    "the_server_waits_for_redis_to_start",
-    "full::a_full_redis_",
-    "full::a_postgres_",
-    "survives_an_outage_of_its_store",
-    "browser::tests::",
-    // They take too long.
-    "transition::tests::model::",
-    "alerts_fire_for_their_faults",
-    "ten_thousand_strangers",
-];
 
 /// The packages that `--core` tests.
 const CORE_PACKAGES: [&str; 3] = ["latchkey-core", "latchkey-plugin", "latchkey-simulation"];
@@ -102,11 +64,11 @@ impl Steps {
         self.clippy(module.name, &build.get_args().skip(1).collect::<Vec<_>>())
     }
 
-    /// Runs a `cargo test` without the tests in [`LEFT_OUT`], and closes with the sums of all steps.
+    /// Runs a `cargo test` without the long tests, and closes with the sums of all steps.
     fn end_with_tests(self, mut tests: Command) -> Outcome<ExitCode> {
         self.announce("tests");
         tests.args(["--no-fail-fast", "--", "--format", "terse"]);
-        limit_parallelism(tests.args(LEFT_OUT.iter().flat_map(|name| ["--skip", name])));
+        limit_parallelism(tests.args(everyday_skips()));
         let mut sums = count(&mut tests, |line| println!("{line}"))?;
         self.announce("done");
         for step in &self.failed {
@@ -118,21 +80,18 @@ impl Steps {
 }
 
 fn everything() -> Outcome<ExitCode> {
-    // Before it is built again: the path of a replaced program leads nowhere.
-    let xtask = std::env::current_exe();
     let mut steps = Steps::start();
     steps.format()?;
     steps.announce("Python and shell files");
     steps.failed.extend(scripts::lint()?);
     steps.clippy("the workspace", &["--workspace", "--all-targets"].map(OsStr::new))?;
+    // `--all-targets` leaves out the programs with `test = false`.
+    steps.clippy("all test programs", &["--workspace", "--test", "*"].map(OsStr::new))?;
     steps.clippy_on(&wasm::FILTER)?;
     steps.clippy_on(&wasm::DASHBOARD)?;
 
     let mut tests = cargo()?;
-    // With `--workspace`, libraries have the features of `cargo xtask test`, and are not built twice.
-    tests.args(["test", "--workspace", "--lib", "--bin", "xtask", "--bin", "latchkey-dist"]);
-    tests.args(PROGRAMS.iter().flat_map(|program| ["--test", program]));
-    tests.env(GRAFANA_SDK, grafana_sdk()?).envs(xtask.iter().map(|it| ("LATCHKEY_XTASK", it)));
+    tests.args(["test", "--workspace", "--tests"]);
     steps.end_with_tests(tests)
 }
 

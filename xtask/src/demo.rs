@@ -3,7 +3,7 @@
 use std::os::unix::process::CommandExt as _;
 use std::process::{Command, ExitCode};
 
-use crate::build::{Profile, everything, has_test_build};
+use crate::build::{Profile, everything};
 use crate::tools::{POSTGRES_PROGRAM, REDIS_PROGRAM, envoy, postgres, redis};
 use crate::{Outcome, fail};
 
@@ -17,18 +17,16 @@ pub(crate) fn run(arguments: &[String]) -> Outcome<ExitCode> {
         "postgres" => Some((POSTGRES_PROGRAM, postgres()?)),
         _ => None,
     };
-    // A build for the tests has everything. Only without one is it faster to leave out features.
-    let profile = if server.is_some() || has_test_build()? { Profile::Test } else { Profile::Demo };
     eprintln!("xtask: building the demo, about 6 minutes on two cores for the first time");
     let envoy = std::thread::spawn(envoy);
-    let built = everything(profile);
+    let built = everything(Profile::Demo);
     let (envoy, built) = (envoy.join().map_err(|_| fail!("could not fetch Envoy"))??, built?);
     if arguments.iter().any(|it| it == "--no-run") {
         return Ok(ExitCode::SUCCESS);
     }
     let mut demo = Command::new(built.binaries.join("latchkey-demo"));
     demo.args(arguments).envs(server);
-    let error = built.tell(&mut demo, &envoy).exec();
+    let error = built.tell(&mut demo).env("LATCHKEY_ENVOY", envoy).exec();
     Err(fail!("cannot start the demo: {error}"))
 }
 

@@ -12,6 +12,7 @@ mod demo;
 mod dist;
 mod docs;
 mod fuzz;
+mod last_release;
 mod progress;
 mod record;
 mod scripts;
@@ -36,14 +37,20 @@ Latchkey's commands
 
   cargo xtask check [--core|--scripts]
         Takes a few minutes: format, Clippy, the linters for Python and shell, and the tests that need
-        no Envoy, store or browser. Leaves the exhaustive searches to `test`, and closes with the sums.
+        no Envoy, store or browser. Leaves the exhaustive searches to `test --all`, and closes with the sums.
         --core     after a change in `core` or `plugin`: only their lints, their tests and the simulation
         --scripts  only ruff, mypy and shellcheck
 
-  cargo xtask test [--full-size] [ARGUMENTS FOR cargo test]
-        Runs every test, also those through real Envoy, Redis and Postgres, and closes with their times
-        and the sums. A test that this machine cannot run counts as skipped, and as failed if CI is set.
-        --full-size  with more keys, payments and seconds in the large tests, as a release needs it
+  cargo xtask test [--all|--rest|--full-size] [--no-run]
+        The test for every day: unit tests, the driver, the admin API, the command line, some seeds of
+        the simulation, and payments through real Envoy. Downloads only Envoy, and closes with the sums.
+        A test that this machine cannot run counts as skipped, and as failed if CI is set.
+        --all        also the other tests, with Redis, Postgres, Chromium and more versions of Envoy
+        --rest       only those other tests
+        --full-size  for a release: as --all, with larger sizes, every execution mode, and `cargo install`
+        --no-run     only downloads and builds
+  cargo xtask test [--full-size] [--test PROGRAM] [NAME] [ARGUMENTS FOR cargo test]
+        Chooses among all tests, and downloads only what the chosen tests need.
 
   cargo xtask chaos [--store sqlite|redis|sentinel|cluster|postgres|regions] [--seconds N] [--seed N]
         Kills, freezes and cuts off gateways, servers and stores while clients pay, then checks each
@@ -68,7 +75,7 @@ Latchkey's commands
 
   cargo xtask fuzz key|fingerprint|config|filter [--seconds N]
         Searches for an input that breaks a property, for a minute or N seconds, and keeps the
-        inputs that reach new code in tests/fuzz/corpus, where `cargo xtask test` runs them.
+        inputs that reach new code in tests/fuzz/corpus, where `cargo xtask test --all` runs them.
 
   cargo xtask build
         Builds the filter (wasm), the server with its dashboard, and what tests run. Prints
@@ -81,6 +88,10 @@ Latchkey's commands
         Builds a release in target/dist: server, filter, images, Debian package, chart, manual,
         man pages, completions, bill of materials and checksums.
         The same commit gives the same bytes.
+
+  cargo xtask last-release
+        Builds the last release from git, and runs its manual with today's program. Then runs its filter,
+        server and command line next to today's on each store, and upgrades a fleet under load.
 
   cargo xtask record VERSION
         Records this commit as a release in tests/released: its names, its behaviour and its stores.
@@ -145,6 +156,7 @@ fn main() -> ExitCode {
         "dist" => dist::run(&rest),
         "docs" => docs::run(&rest),
         "record" => record::run(&rest),
+        "last-release" => last_release::run(&rest),
         "tool" => tools::run(&rest),
         test::timed::COMMAND => test::timed::run(&rest),
         "help" | "--help" | "-h" => {

@@ -2,16 +2,20 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::ExitCode;
+use std::process::{Command, ExitCode};
 
-use crate::command::workspace;
+use crate::command::{output, workspace};
 use crate::{Outcome, fail, test};
 
-/// The tests that write a recording. The quick one is first, so that its failure costs no time.
-const STEPS: [&str; 2] = ["record_the_names", "record_the_behaviour_and_the_stores"];
+/// The programs and tests that write a recording. The quick one is first, so that its failure costs no time.
+const STEPS: [(&str, &str); 2] =
+    [("compatibility", "record_the_names"), ("behaviour", "record_the_behaviour_and_the_stores")];
 
 /// Tells the [`STEPS`] where to write. The folder's name is the version.
 const FOLDER_VARIABLE: &str = "LATCHKEY_RECORDING";
+
+/// The file of a recording that names its commit.
+pub(crate) const COMMIT_FILE: &str = "commit.txt";
 
 /// In `tests/released`, so that one rename moves a whole recording into its place. No test reads it.
 const UNFINISHED: &str = ".unfinished";
@@ -21,9 +25,15 @@ pub(crate) fn run(arguments: &[String]) -> Outcome<ExitCode> {
         [version] if is_version(version) => version,
         _ => return Err(fail!("`record` needs a version, as in `cargo xtask record 0.4.0`")),
     };
+    let commit = output(Command::new("git").current_dir(workspace()?).args(["rev-parse", "HEAD"]))
+        .ok_or_else(|| {
+            fail!("cannot read the commit. Record a release in a clone, with git installed")
+        })?;
     record(&workspace()?.join("tests/released"), version, |folder| {
-        for step in STEPS {
-            let arguments = ["--tests", step, "--", "--ignored"].map(str::to_owned);
+        fs::write(folder.join(COMMIT_FILE), &commit)
+            .map_err(|error| fail!("cannot write {COMMIT_FILE}: {error}"))?;
+        for (program, step) in STEPS {
+            let arguments = ["--test", program, step, "--", "--ignored"].map(str::to_owned);
             let code = test::run(&arguments, &[(FOLDER_VARIABLE, folder.display().to_string())])?;
             if code != ExitCode::SUCCESS {
                 return Ok(code);

@@ -3,18 +3,14 @@
 use std::io::Write as _;
 use std::process::{Command, Stdio};
 
-use crate::DASHBOARD;
+use latchkey_harness::tools::fetched;
 
-/// The folder with the SDK. Without it, Python looks among its own packages.
-const SDK: &str = "LATCHKEY_GRAFANA_SDK";
+use crate::DASHBOARD;
 
 /// What is wrong with a dashboard.
 fn problems(dashboard: &str) -> String {
-    let mut command = Command::new("python3");
-    if let Some(sdk) = std::env::var_os(SDK) {
-        command.env("PYTHONPATH", sdk);
-    }
-    let mut python = command
+    let mut python = Command::new("python3")
+        .env("PYTHONPATH", fetched(&["grafana-sdk"]).unwrap())
         .args(["-c", include_str!("grafana.py")])
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
@@ -22,10 +18,7 @@ fn problems(dashboard: &str) -> String {
         .expect("this test needs python3");
     python.stdin.take().unwrap().write_all(dashboard.as_bytes()).unwrap();
     let output = python.wait_with_output().unwrap();
-    assert!(
-        output.status.success(),
-        "Python failed. If the SDK is missing, set {SDK} to what `cargo xtask tool grafana-sdk` prints"
-    );
+    assert!(output.status.success(), "Python failed");
     String::from_utf8(output.stdout).unwrap()
 }
 

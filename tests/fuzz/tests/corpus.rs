@@ -13,6 +13,7 @@ use std::{env, fs};
 
 use corpus::mutation::Mutations;
 use latchkey_fuzz::{TARGETS, Target};
+use latchkey_harness::sizes::size;
 
 /// The seeds of a target. Each line has one in hex, and can have a comment after `#`.
 fn seeds(target: &str) -> Vec<Vec<u8>> {
@@ -55,20 +56,20 @@ fn run(name: &str, inputs: u64) {
 
 #[test]
 fn key() {
-    run("key", 200_000);
+    run("key", size(50_000, 200_000));
 }
 
 #[test]
 fn fingerprint() {
-    run("fingerprint", 100_000);
+    run("fingerprint", size(25_000, 100_000));
 }
 
 #[test]
 fn config() {
-    run("config", 10_000);
+    run("config", size(2_500, 10_000));
 }
 
 #[test]
 fn filter() {
-    run("filter", 6_000);
+    run("filter", size(1_500, 6_000));
 }

@@ -1,15 +1,15 @@
 //! Where the programs under test are.
 
 use std::collections::BTreeMap;
-use std::io::Write as _;
+use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Stdio};
 use std::sync::{Mutex, OnceLock, PoisonError};
 
 use anyhow::{Context as _, bail, ensure};
 
 /// The programs under test. `cargo xtask` builds or downloads them. Plain `cargo test` uses the
-/// last `cargo xtask build`, and Envoy and Redis on the path.
+/// last `cargo xtask build`.
 #[derive(Clone, Debug)]
 pub struct Tools {
     /// Envoy.
@@ -36,7 +36,7 @@ impl Tools {
         let filter =
             variable("LATCHKEY_FILTER").unwrap_or_else(|| binaries.join("latchkey_plugin.wasm"));
         Ok(Self {
-            envoy: external("LATCHKEY_ENVOY", &["envoy"])?,
+            envoy: external("LATCHKEY_ENVOY", "envoy")?,
             filter: existing(filter, "the filter")?,
             latchkey: existing(binaries.join("latchkey"), "the server")?,
             payments: existing(binaries.join("payments"), "the payments service")?,
@@ -105,8 +105,17 @@ pub fn fetched(tool: &[&str]) -> anyhow::Result<PathBuf> {
     }
     let xtask = variable("LATCHKEY_XTASK")
         .map_or_else(|| existing(binaries()?.join("xtask"), "xtask"), Ok)?;
-    let output = Command::new(xtask).arg("tool").args(tool).output()?;
-    let stderr = String::from_utf8_lossy(&output.stderr);
+    let mut command = Command::new(xtask);
+    command.arg("tool").args(tool).stdin(Stdio::null());
+    let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
+    let mut stderr = String::new();
+    for line in BufReader::new(child.stderr.take().context("xtask has no output")?).split(b'\n') {
+        let line = format!("{}\n", String::from_utf8_lossy(&line?));
+        // A download can take minutes, and the output of `eprintln!` would be hidden.
+        let _closed = std::io::stderr().write_all(line.as_bytes());
+        stderr += &line;
+    }
+    let output = child.wait_with_output()?;
     ensure!(output.status.success(), "no {tool:?}: {stderr}");
     let path = PathBuf::from(String::from_utf8(output.stdout)?.trim());
     known().insert(tool.join(" "), path.clone());
@@ -124,7 +133,7 @@ pub fn fetched_or_skip(tool: &str, test: &str) -> Option<PathBuf> {
 /// # Errors
 /// When it is missing. The error says how to get it.
 pub fn redis_server() -> anyhow::Result<PathBuf> {
-    external("LATCHKEY_REDIS_SERVER", &["redis-server", "valkey-server"])
+    external("LATCHKEY_REDIS_SERVER", "redis")
 }
 
 /// An `idempotent-proxy-server`.
@@ -132,7 +141,7 @@ pub fn redis_server() -> anyhow::Result<PathBuf> {
 /// # Errors
 /// When it is missing. The error says how to get it.
 pub fn peer() -> anyhow::Result<PathBuf> {
-    external("LATCHKEY_PEER", &["idempotent-proxy-server"])
+    external("LATCHKEY_PEER", "peer")
 }
 
 /// A Postgres server.
@@ -140,7 +149,7 @@ pub fn peer() -> anyhow::Result<PathBuf> {
 /// # Errors
 /// When it is missing. The error says how to get it.
 pub fn postgres() -> anyhow::Result<PathBuf> {
-    external("LATCHKEY_POSTGRES", &["postgres"])
+    external("LATCHKEY_POSTGRES", "postgres")
 }
 
 /// A Chromium.
@@ -148,7 +157,7 @@ pub fn postgres() -> anyhow::Result<PathBuf> {
 /// # Errors
 /// When it is missing. The error says how to get it.
 pub fn chromium() -> anyhow::Result<PathBuf> {
-    external("LATCHKEY_CHROMIUM", &["chromium", "chromium-browser", "google-chrome"])
+    external("LATCHKEY_CHROMIUM", "chromium")
 }
 
 /// The script of axe, which checks accessibility.
@@ -156,8 +165,7 @@ pub fn chromium() -> anyhow::Result<PathBuf> {
 /// # Errors
 /// When it is not there; the error says how to get it.
 pub fn axe() -> anyhow::Result<String> {
-    let path = variable("LATCHKEY_AXE")
-        .context("the path of axe is missing. Use `cargo xtask test`, which downloads it")?;
+    let path = external("LATCHKEY_AXE", "axe")?;
     std::fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))
 }
 
@@ -228,18 +236,6 @@ fn existing(path: PathBuf, what: &str) -> anyhow::Result<PathBuf> {
     Ok(path)
 }
 
-fn external(variable_name: &str, names: &[&str]) -> anyhow::Result<PathBuf> {
-    if let Some(path) = variable(variable_name) {
-        return Ok(path);
-    }
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    std::env::split_paths(&path)
-        .flat_map(|folder| names.iter().map(move |name| folder.join(name)))
-        .find(|file| file.is_file())
-        .with_context(|| {
-            format!(
-                "no {} on the path: use `cargo xtask test`, which fetches it, or set {variable_name}",
-                names.join(" or ")
-            )
-        })
+fn external(variable_name: &str, tool: &str) -> anyhow::Result<PathBuf> {
+    variable(variable_name).map_or_else(|| fetched(&[tool]), Ok)
 }

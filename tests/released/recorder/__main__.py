@@ -5,6 +5,7 @@ import sys
 from pathlib import Path
 
 import dumps
+import fleet
 import recording
 import releases
 import replay
@@ -20,13 +21,14 @@ def absolute(text: str) -> Path:
 
 def arguments() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("action", choices=("record", "replay"))
+    parser.add_argument("action", choices=("record", "replay", "fleet"))
     parser.add_argument("--program", type=absolute, required=True, help="latchkey")
     parser.add_argument("--filter", type=absolute, required=True, help="latchkey_plugin.wasm")
     parser.add_argument("--envoy", type=absolute, required=True)
     parser.add_argument("--effective-rules", type=absolute, help="the tests' program of this name")
     parser.add_argument("--source", type=absolute, default=RELEASED.parents[1], help="has alerts and libraries")
     parser.add_argument("--parts", nargs="+", choices=PARTS, default=PARTS, help="what to replay")
+    parser.add_argument("--release", type=absolute, help="for `fleet`: has the last release's program and filter")
     record = parser.add_argument_group("record", "`cargo xtask record` passes these, and removes a failed recording.")
     record.add_argument("--into", type=absolute, help="a folder that has the release's version as its name")
     record.add_argument("--redis", type=absolute, help="redis-server")
@@ -45,6 +47,12 @@ def main() -> int:
         parser.error(f"{RELEASED} has no recording")
     if options.action == "replay":
         report = replay.judge(latest, replay.observe(today, latest, parts), parts)
+    elif options.action == "fleet":
+        if not (options.release and options.redis and options.postgres):
+            parser.error("a fleet needs --release, --redis and --postgres")
+        old = Programs(options.release / "latchkey", options.release / "latchkey_plugin.wasm", options.envoy)
+        exceptions = latest.folder.with_name("fleet-exceptions.txt")
+        report = fleet.judge(old, today.programs, StorePrograms(options.redis, options.postgres), exceptions)
     else:
         if not (options.into and options.redis and options.postgres) or set(parts) != set(PARTS):
             parser.error("a recording needs --into, --redis and --postgres, and has all parts")

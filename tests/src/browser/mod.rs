@@ -156,6 +156,3 @@ async fn address(process: &mut Process, file: &Path) -> anyhow::Result<String> {
         None => waited.with_context(|| process.log_end()),
     }
 }
-
-#[cfg(test)]
-mod tests;

@@ -194,9 +194,6 @@ impl Ready {
                 stream.read_exact(&mut response).await?;
                 if &response == b"+PONG\r\n" { Ok(true) } else { bail!("it is still loading") }
             }
-            #[cfg(not(feature = "full"))]
-            Self::Postgres { at } => bail!("this build cannot use the Postgres at {at}"),
-            #[cfg(feature = "full")]
             Self::Postgres { at } => {
                 let url = format!("postgres://postgres@{at}/postgres");
                 drop(tokio_postgres::connect(&url, tokio_postgres::NoTls).await?);

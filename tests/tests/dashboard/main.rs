@@ -1,6 +1,7 @@
 //! The dashboard in a real Chromium, with a real server and gateway.
 
 mod acts;
+mod browser;
 mod charts;
 mod decisions;
 mod dialogs;

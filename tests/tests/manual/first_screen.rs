@@ -47,7 +47,7 @@ fn the_first_screen_leads_to_a_replay() -> anyhow::Result<()> {
     let commands = commands(&screen, "Try it")?.concat();
     let commands = commands.lines().filter_map(|it| it.split('#').next()).map(str::trim);
     let (in_ci, others): (Vec<_>, Vec<_>) =
-        commands.partition(|it| CI.lines().any(|line| line == *it));
+        commands.partition(|it| CI.lines().any(|line| line.split(" |").next() == Some(*it)));
     assert_eq!((in_ci, others.len()), (vec!["cargo xtask test"], 1));
 
     let folder = tempfile::tempdir()?.keep();

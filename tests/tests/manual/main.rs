@@ -3,6 +3,7 @@
 mod addresses;
 mod conformance;
 mod first_screen;
+mod last_release;
 mod map;
 mod nothing_left;
 mod pages;

@@ -74,6 +74,11 @@ tested_pages! {
 
 /// Runs the page's commands. Returns false if this machine cannot.
 fn follow(page: &Path) -> anyhow::Result<bool> {
+    follow_in(Path::new(ROOT), page)
+}
+
+/// The same with the runner, the fixtures and the examples of the checkout in `root`.
+pub(crate) fn follow_in(root: &Path, page: &Path) -> anyhow::Result<bool> {
     if !can_run(&NAMESPACES, "the commands of a page") {
         return Ok(false);
     }
@@ -98,7 +103,7 @@ fn follow(page: &Path) -> anyhow::Result<bool> {
     path.extend(std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()));
 
     let mut runner = program(Path::new("python3"));
-    runner.arg(Path::new(ROOT).join("tests/pages/run.py")).arg(page);
+    runner.arg(root.join("tests/pages/run.py")).arg(page);
     output(runner.env("PATH", std::env::join_paths(path)?))?;
     Ok(true)
 }

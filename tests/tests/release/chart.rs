@@ -2,7 +2,6 @@
 
 use std::process::Command;
 
-use anyhow::Context as _;
 use latchkey_tests::tools::fetched;
 
 use crate::{RELEASE, VERSION, output};
@@ -17,10 +16,7 @@ fn script(name: &str) -> Command {
 
 #[test]
 fn kubernetes_accepts_what_the_chart_makes() -> anyhow::Result<()> {
-    let modules = std::env::var_os("LATCHKEY_KUBERNETES").context(
-        "the schemas of Kubernetes are missing. Use `cargo xtask test`, or set LATCHKEY_KUBERNETES to what \
-         `cargo xtask tool kubernetes` prints",
-    )?;
+    let modules = fetched(&["kubernetes"])?;
     output(script("chart.py").env("PYTHONPATH", modules).env("HELM", fetched(&["helm"])?))?;
     Ok(())
 }

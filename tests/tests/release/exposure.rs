@@ -2,7 +2,6 @@
 
 use std::path::{Path, PathBuf};
 
-use anyhow::Context as _;
 use latchkey_tests::tools::{fetched, program, redis_server};
 
 use crate::compose::ALONE;
@@ -26,8 +25,7 @@ fn start(kind: &str, path: PathBuf) -> anyhow::Result<()> {
     let image = Image::unpack(&file("image-latchkey", ".tar")?, folder.path())?;
     let mut python = program(Path::new(ALONE[0]));
     python.args(&ALONE[1..]).args(["python3", SCRIPT, kind]).arg(image.root).arg(path);
-    let modules = std::env::var_os("LATCHKEY_KUBERNETES")
-        .context("Python's modules for Kubernetes are missing. Use `cargo xtask test`")?;
+    let modules = fetched(&["kubernetes"])?;
     python.env("HELM", fetched(&["helm"])?);
     python.env("PYTHONPATH", modules).env("REDIS", redis_server()?).current_dir(folder.path());
     assert_listed(&output(&mut python)?);

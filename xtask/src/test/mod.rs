@@ -1,11 +1,11 @@
-//! `cargo xtask test`: every test there is, where the time went, and one line of sums at the end.
+//! `cargo xtask test`: runs tests, and ends with their times and one line of sums.
 
 mod plan;
+mod selection;
 pub(crate) mod timed;
 mod times;
 
 use std::io::{BufRead as _, BufReader};
-use std::path::PathBuf;
 use std::process::{Command, ExitCode, Stdio};
 use std::thread::available_parallelism;
 use std::time::Instant;
@@ -13,11 +13,10 @@ use std::time::Instant;
 use crate::build::{Profile, everything};
 use crate::command::{Led, cargo};
 use crate::sums::Sums;
-use crate::tools::{
-    GRAFANA_SDK, POSTGRES_PROGRAM, REDIS_PROGRAM, axe, chromium, envoy, grafana_sdk, kubernetes,
-    postgres, redis,
-};
+use crate::tools::{axe, chromium, envoy, postgres, redis};
 use crate::{Outcome, fail};
+pub(crate) use plan::everyday_skips;
+use selection::{Selection, Suite};
 pub(crate) use times::Times;
 
 /// Most tests wait for leases and timeouts, so two run on each processor, up to this many.
@@ -33,13 +32,15 @@ const FULL_SIZE_VARIABLE: &str = "LATCHKEY_FULL_SIZE";
 pub(crate) fn run(arguments: &[String], variables: &[(&str, String)]) -> Outcome<ExitCode> {
     let (full_size, arguments): (Vec<_>, Vec<_>) =
         arguments.iter().map(String::as_str).partition(|it| *it == FULL_SIZE_FLAG);
-    // Before it is built again: the path of a replaced program leads nowhere.
     let xtask = std::env::current_exe().map_err(|error| fail!("cannot find myself: {error}"))?;
-    let (envoy, tools, built) = std::thread::scope(|scope| {
-        let fetching = scope.spawn(|| Outcome::Ok((envoy()?, other_tools()?)));
+    // Once a build has replaced this program, Linux adds " (deleted)" to its name.
+    let xtask = xtask.with_file_name("xtask");
+    let selection = Selection::of(&arguments, !full_size.is_empty());
+    let built = std::thread::scope(|scope| {
+        let fetching = scope.spawn(|| prefetch(&selection));
         let built = everything(Profile::Test)?.set_aside()?;
-        let (envoy, tools) = fetching.join().map_err(|_| fail!("a thread has panicked"))??;
-        Outcome::Ok((envoy, tools, built))
+        fetching.join().map_err(|_| fail!("a thread has panicked"))??;
+        Outcome::Ok(built)
     })?;
 
     let command = |arguments: &[&str]| {
@@ -48,36 +49,42 @@ pub(crate) fn run(arguments: &[String], variables: &[(&str, String)]) -> Outcome
         command
             .args(["test", "--workspace", "--no-fail-fast", "--config", &runner])
             .args(arguments);
-        built.tell(&mut command, &envoy).envs(tools.iter().cloned()).env("LATCHKEY_XTASK", &xtask);
+        built.tell(&mut command).env("LATCHKEY_XTASK", &xtask);
         if !full_size.is_empty() {
             command.env(FULL_SIZE_VARIABLE, "1");
         }
         limit_parallelism(command.envs(variables.iter().cloned()));
         Ok(command)
     };
-    let sums = if arguments.is_empty() {
-        plan::run_all(command)?
-    } else {
-        count(&mut command(&arguments)?, print)?
-    };
-    if sums.is_empty() && arguments.contains(&"--no-run") {
+    let only_builds = arguments.contains(&"--no-run");
+    let mut sums = Sums::default();
+    match &selection {
+        Selection::Suite(suite) => sums = plan::run(*suite, only_builds, &command)?,
+        Selection::Chosen(runs) => {
+            for arguments in runs {
+                sums.merge(count(&mut command(arguments)?, print)?);
+            }
+        }
+    }
+    if sums.is_empty() && only_builds {
         return Ok(ExitCode::SUCCESS);
     }
     print(&sums.times.tables());
+    if let Selection::Suite(suite) = selection {
+        print(suite.left_out());
+    }
     Ok(sums.report())
 }
 
-/// Finds or fetches the tools that many tests use, and returns each with the variable that names it.
-/// A test asks `cargo xtask tool` for any other.
-fn other_tools() -> Outcome<[(&'static str, PathBuf); 6]> {
-    Ok([
-        (REDIS_PROGRAM, redis()?),
-        (POSTGRES_PROGRAM, postgres()?),
-        ("LATCHKEY_CHROMIUM", chromium()?),
-        ("LATCHKEY_AXE", axe()?),
-        (GRAFANA_SDK, grafana_sdk()?),
-        ("LATCHKEY_KUBERNETES", kubernetes()?),
-    ])
+/// A test asks `cargo xtask tool` for what it needs. A suite downloads its main tools while it builds.
+fn prefetch(selection: &Selection<'_>) -> Outcome<()> {
+    match selection {
+        Selection::Chosen(_) => Ok(()),
+        Selection::Suite(Suite::Everyday) => envoy().map(drop),
+        Selection::Suite(Suite::Rest | Suite::All | Suite::FullSize) => {
+            [envoy, redis, postgres, chromium, axe].iter().try_for_each(|fetch| fetch().map(drop))
+        }
+    }
 }
 
 fn print(line: &str) {

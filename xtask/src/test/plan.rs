@@ -1,60 +1,127 @@
-//! The order of a whole run. It keeps all processors busy, but never so busy that a test misses a time limit.
+//! The contents and the order of each suite. A run keeps all processors busy, but never so busy that a test misses
+//! a time limit.
+//!
+//! The everyday suite is what plain `cargo test` runs, with [`SMOKE`] and without [`SEARCHES`] and [`HEAVY`].
+//! A program leaves that suite with `test = false` in its `Cargo.toml`, and is then not even compiled.
 
 use std::collections::BTreeSet;
 use std::process::Command;
 use std::thread::ScopedJoinHandle;
 
+use super::selection::{EVERY_PROGRAM, Suite};
 use super::timed::LOW_PRIORITY;
 use super::{THREADS, count, print, threads};
 use crate::sums::Sums;
 use crate::{Outcome, fail};
 
+/// The everyday suite runs these programs after the unit tests, from the lowest level to the highest.
+const FIRST_PROGRAMS: [&str; 3] = ["driver", "audit", "cli"];
+
+/// The main job through real Envoy, with which the everyday suite ends.
+const SMOKE: &str = "smoke";
+
+/// Parts of the names of tests in everyday programs that search for long. They only compute.
+const SEARCHES: [&str; 2] = ["transition::tests::model::", "searches::"];
+
+/// The same for tests that need Redis, or prove a large size. They have time limits.
+const HEAVY: [&str; 8] = [
+    "redis::connection::",
+    "uploads::",
+    "_fit_into_512_mib",
+    "tests::growth::",
+    "tests::questions::pace::",
+    "tests::settlements::histories::",
+    "a_preview_sees_more_keys_than_a_list_reads",
+    "a_huge_list_is_cut",
+];
+
 /// Each chaos test starts a fleet, which misses its time limits on a machine that has other work.
 /// So the chaos tests run first, one on each processor.
 const CHAOS: &str = "chaos";
 
-/// These programs and these unit tests only compute, and have no time limit. They run with a low priority
-/// from the start, and so get the time in which the other tests wait.
-const COMPUTING_PROGRAMS: [&str; 2] = ["corpus", "simulation"];
-const COMPUTING_UNIT_TESTS: &str = "transition::tests::model::";
+/// This program and the [`SEARCHES`] have no time limit. They run with a low priority from the start, and so
+/// get the time in which the other tests wait.
+const CORPUS: &str = "corpus";
 
-/// These tests of the program `release` compile for minutes, so they begin early.
-const COMPILING_TESTS: &str = "git::";
+/// These tests of the program `release` build or pack a second time, so only a run at full size has them.
+const REBUILDS: [&str; 2] = ["git::", "the_same_files_give_the_same_bytes"];
 
-/// Runs every test. `command` makes a `cargo test` with more arguments.
-pub(super) fn run_all(command: impl Fn(&[&str]) -> Outcome<Command> + Sync) -> Outcome<Sums> {
-    let command = |arguments: &str| command(&arguments.split_whitespace().collect::<Vec<_>>());
-    let mut programs = BTreeSet::new();
-    let compiled = count(&mut command("--no-run")?, |line| {
-        programs.extend(test_program(line).map(str::to_owned));
-        print(line);
-    })?;
-    if compiled.failed > 0 {
-        return Ok(compiled);
+/// Makes a `cargo test` with more arguments.
+type CargoTest<'a> = &'a dyn Fn(&[&str]) -> Outcome<Command>;
+
+pub(super) fn run(suite: Suite, only_builds: bool, cargo: CargoTest<'_>) -> Outcome<Sums> {
+    let mut sums = Sums::default();
+    let widest: &[&str] =
+        if suite == Suite::Everyday { &["--test", SMOKE] } else { &EVERY_PROGRAM };
+    let mut others = compile(cargo, widest, &mut sums)?;
+    let everyday = compile(cargo, &["--tests"], &mut sums)?;
+    if only_builds || sums.failed > 0 {
+        return Ok(sums);
     }
-    if !COMPUTING_PROGRAMS.into_iter().chain([CHAOS]).all(|program| programs.remove(program)) {
+    if !others.remove(SMOKE) {
         return Err(fail!(
             "Cargo has not listed the test programs. Unset `term.quiet` in its settings"
         ));
     }
+    if suite != Suite::Rest {
+        sums.merge(run_everyday(cargo, &everyday)?);
+    }
+    if suite != Suite::Everyday {
+        sums.merge(run_rest(cargo, &(&others - &everyday), suite == Suite::FullSize)?);
+    }
+    Ok(sums)
+}
 
-    let computing = format!("--lib -- {COMPUTING_UNIT_TESTS}");
-    let mut computing = [command(&flags(COMPUTING_PROGRAMS))?, command(&computing)?];
+/// Returns the names of the programs in `tests` folders. A failure counts in `sums`.
+fn compile(cargo: CargoTest<'_>, targets: &[&str], sums: &mut Sums) -> Outcome<BTreeSet<String>> {
+    let mut programs = BTreeSet::new();
+    sums.merge(count(cargo(targets)?.arg("--no-run"), |line| {
+        programs.extend(test_program(line).map(str::to_owned));
+        print(line);
+    })?);
+    Ok(programs)
+}
+
+/// The arguments with which the everyday programs leave their long tests to `--all`.
+pub(crate) fn everyday_skips() -> impl Iterator<Item = &'static str> {
+    SEARCHES.into_iter().chain(HEAVY).flat_map(|name| ["--skip", name])
+}
+
+fn run_everyday(cargo: CargoTest<'_>, programs: &BTreeSet<String>) -> Outcome<Sums> {
+    let mut steps = vec![vec!["--lib", "--bins"]];
+    steps.extend(FIRST_PROGRAMS.map(|program| vec!["--test", program]));
+    steps.extend([flags_without(programs, &FIRST_PROGRAMS), vec!["--test", SMOKE]]);
+    let mut sums = Sums::default();
+    for targets in steps {
+        sums.merge(count(cargo(&targets)?.arg("--").args(everyday_skips()), print)?);
+    }
+    Ok(sums)
+}
+
+fn run_rest(
+    cargo: CargoTest<'_>,
+    programs: &BTreeSet<String>,
+    is_full_size: bool,
+) -> Outcome<Sums> {
+    let skipped = |names| cargo(&[&["--tests", "--"][..], names].concat());
+    let mut computing = vec![skipped(&SEARCHES)?, cargo(&["--test", CORPUS])?];
     for command in &mut computing {
         command.env(LOW_PRIORITY, "1").env(THREADS, threads(1));
     }
-    let mut chaos = command(&flags([CHAOS]))?;
+    let mut chaos = cargo(&["--test", CHAOS])?;
     chaos.env(THREADS, threads(1));
-    let compiling = [command("--doc")?, command(&format!("--test release {COMPILING_TESTS}"))?];
-    let mut others = command(&format!(
-        "--lib --bins {} -- --skip {COMPUTING_UNIT_TESTS} --skip {COMPILING_TESTS}",
-        flags(programs.iter().map(String::as_str))
-    ))?;
+    let mut compiling = vec![cargo(&["--doc"])?];
+    if is_full_size {
+        compiling.push(cargo(&[&["--test", "release", "--"][..], &REBUILDS].concat())?);
+    }
+    let mut others = cargo(&flags_without(programs, &[CHAOS, CORPUS]))?;
+    others.arg("--").args(REBUILDS.iter().flat_map(|name| ["--skip", name]));
 
     std::thread::scope(|scope| {
         let computing = scope.spawn(|| in_background(computing));
         let mut sums = count(&mut chaos, print)?;
         let compiling = scope.spawn(|| in_background(compiling));
+        sums.merge(count(&mut skipped(&HEAVY)?, print)?);
         sums.merge(count(&mut others, print)?);
         for background in [computing, compiling] {
             sums.merge(finish(background)?);
@@ -63,12 +130,13 @@ pub(super) fn run_all(command: impl Fn(&[&str]) -> Outcome<Command> + Sync) -> O
     })
 }
 
-fn flags<'a>(programs: impl IntoIterator<Item = &'a str>) -> String {
-    programs.into_iter().map(|program| format!("--test {program} ")).collect()
+fn flags_without<'a>(programs: &'a BTreeSet<String>, left_out: &[&str]) -> Vec<&'a str> {
+    let chosen = programs.iter().map(String::as_str).filter(|program| !left_out.contains(program));
+    chosen.flat_map(|program| ["--test", program]).collect()
 }
 
 /// Runs one command after the other. Their output is kept, so that it does not mix with that of the other tests.
-fn in_background(commands: [Command; 2]) -> Outcome<(Sums, Vec<String>)> {
+fn in_background(commands: Vec<Command>) -> Outcome<(Sums, Vec<String>)> {
     let (mut sums, mut lines) = (Sums::default(), Vec::new());
     for mut command in commands {
         sums.merge(count(&mut command, |line| lines.push(line.to_owned()))?);

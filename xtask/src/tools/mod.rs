@@ -32,9 +32,6 @@ pub(crate) const POSTGRES_PROGRAM: &str = "LATCHKEY_POSTGRES";
 /// The variable with the program `idempotent-proxy-server`.
 pub(crate) const PEER_PROGRAM: &str = "LATCHKEY_PEER";
 
-/// The variable with the folder of Grafana's SDK.
-pub(crate) const GRAFANA_SDK: &str = "LATCHKEY_GRAFANA_SDK";
-
 /// Whether every tool has a pinned download for this machine.
 const HAS_DOWNLOADS: bool = cfg!(all(target_os = "linux", target_arch = "x86_64"));
 
@@ -63,6 +60,7 @@ const TOOLS: &[(&str, Fetch)] = &[
     ("nginx", nginx),
     ("node-20", || node("node-20", "v20.")),
     ("node-22", || node("node-22", "v22.13.")),
+    ("peer", peer),
     ("postgres", postgres),
     ("promtool", promtool),
     ("redis", redis),
@@ -129,12 +127,12 @@ pub(crate) fn peer() -> Outcome<PathBuf> {
 }
 
 /// The folder for `PYTHONPATH` with Grafana's SDK, which knows what Grafana understands.
-pub(crate) fn grafana_sdk() -> Outcome<PathBuf> {
+fn grafana_sdk() -> Outcome<PathBuf> {
     python::modules("grafana-sdk")
 }
 
 /// The folder for `PYTHONPATH` with the schemas of Kubernetes.
-pub(crate) fn kubernetes() -> Outcome<PathBuf> {
+fn kubernetes() -> Outcome<PathBuf> {
     python::modules("kubernetes")
 }
 

@@ -5,7 +5,6 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use rustix::process::Signal;
-#[cfg(feature = "full")]
 use tokio_postgres::{NoTls, SimpleQueryMessage};
 
 use crate::ports;
@@ -84,7 +83,6 @@ impl PostgresServer {
     }
 
     /// Runs statements as the administrator, and returns the first column.
-    #[cfg(feature = "full")]
     pub async fn run(&self, statements: &str) -> Vec<String> {
         let url = self.url("postgres", "sslmode=disable");
         let (client, connection) = tokio_postgres::connect(&url, NoTls).await.unwrap();

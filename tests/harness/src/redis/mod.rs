@@ -1,15 +1,12 @@
 //! Starts Redis or Valkey.
 
-#[cfg(feature = "full")]
 mod cluster;
-#[cfg(feature = "full")]
 mod server;
 
 use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-#[cfg(feature = "full")]
 pub use {cluster::Cluster, server::RedisServer};
 
 /// The command that runs `program` on a loopback port, with its files in `data`.

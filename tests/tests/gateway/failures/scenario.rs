@@ -1,35 +1,19 @@
-//! Every step of the scenario, on every store, through an Envoy with two workers.
+//! Every step of the scenario, on Redis. `smoke.rs` plays the steps on SQLite.
 //!
-//! On Redis, the gateway calls the server only over HTTP, so that both transports play every step.
+//! Here the gateway calls the server only over HTTP, so that both transports play every step.
 
 use latchkey_tests::scenario::{self, Act, Narrator};
 use latchkey_tests::scenario_steps;
 use latchkey_tests::stage::{Options, Setup, Stage, StoreKind};
 
-async fn play(store: StoreKind, step: impl AsyncFnOnce(&mut Act<'_>) -> anyhow::Result<()>) {
+async fn play(step: impl AsyncFnOnce(&mut Act<'_>) -> anyhow::Result<()>) {
     let change = |setup: &mut Setup| {
-        if store == StoreKind::Redis {
-            setup.filter["state"]["stream"] = false.into();
-        }
+        setup.filter["state"]["stream"] = false.into();
         Ok(())
     };
     let act = async |stage: &mut Stage| step(&mut Act::new(stage, &Narrator)).await;
-    Stage::prove_with(Options::on(store), change, act).await;
+    Stage::prove_with(Options::on(StoreKind::Redis), change, act).await;
 }
-
-macro_rules! on_sqlite {
-    ($($step:ident),* $(,)?) => {
-        mod on_sqlite {
-            $(
-                #[tokio::test(flavor = "multi_thread")]
-                async fn $step() {
-                    super::play(super::StoreKind::Sqlite, super::scenario::$step).await;
-                }
-            )*
-        }
-    };
-}
-scenario_steps!(on_sqlite);
 
 macro_rules! on_redis {
     ($($step:ident),* $(,)?) => {
@@ -37,7 +21,7 @@ macro_rules! on_redis {
             $(
                 #[tokio::test(flavor = "multi_thread")]
                 async fn $step() {
-                    super::play(super::StoreKind::Redis, super::scenario::$step).await;
+                    super::play(super::scenario::$step).await;
                 }
             )*
         }

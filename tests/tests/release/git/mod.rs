@@ -1,15 +1,14 @@
 //! The program and the libraries from git, outside this checkout.
 //!
-//! These builds share the target folder, so they only compile what differs.
+//! These builds share the target folder, so they only compile what differs. That still takes minutes, so
+//! `cargo xtask test --all` leaves them to `--full-size`.
 
-use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::LazyLock;
 
 use anyhow::{Context as _, Result};
-use latchkey_harness::sizes::size;
 use latchkey_tests::manual::{ROOT, commands};
 use latchkey_tests::ports;
 use latchkey_tests::tools::{Tools, output};
@@ -17,9 +16,6 @@ use latchkey_tests::tools::{Tools, output};
 use crate::up::{Home, guards_a_service};
 
 const TEMPORARY: &str = env!("CARGO_TARGET_TMPDIR");
-
-/// With this, the server's libraries are those that the tests have built. `tests/features` explains it.
-const AS_TESTED: &str = "--features as-tested";
 
 /// The URL of a repository with today's files, committed or not.
 static REPOSITORY: LazyLock<String> = LazyLock::new(|| {
@@ -88,27 +84,6 @@ fn new_program(folder: &Path) -> Result<PathBuf> {
     checkout.map(PathBuf::from).context("no checkout")
 }
 
-/// The libraries of some packages, each with its version and features.
-fn libraries(packages: &str) -> Result<BTreeSet<String>> {
-    let tree = format!("cargo tree --locked {packages} --prefix none --format '{{p}} {{f}}'");
-    let tree = output(&mut shell(&tree, Path::new(ROOT)))?;
-    let others = tree.lines().filter(|line| !line.starts_with("latchkey"));
-    Ok(others.map(|line| line.trim_end_matches(" (*)").to_owned()).collect())
-}
-
-#[test]
-fn cargo_install_needs_only_libraries_that_the_tests_have_built() -> Result<()> {
-    let installed = libraries(&format!("--package latchkey --edges normal {AS_TESTED}"))?;
-    let tested = libraries("--workspace")?;
-    assert!(installed.iter().any(|it| it.starts_with("tokio ")), "{installed:?}");
-    let compiled_again: Vec<_> = installed.difference(&tested).collect();
-    assert!(
-        compiled_again.is_empty(),
-        "The tests use these with more features. Add the features to tests/features/Cargo.toml: {compiled_again:#?}"
-    );
-    Ok(())
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn cargo_install_gives_a_program_that_guards_a_service() -> Result<()> {
     let (program, root) = (tempfile::tempdir()?, tempfile::tempdir()?);
@@ -126,11 +101,15 @@ async fn cargo_install_gives_a_program_that_guards_a_service() -> Result<()> {
         "--debug --config profile.dev.package.latchkey-core.opt-level=0 \
          --config profile.dev.codegen-units={units}"
     );
-    // At full size, the server must build with nothing but its own features.
-    let features = size(AS_TESTED, "");
-    let install = format!("{} --root . {quick} {features}", line.context("no command")?);
+    let install = format!("{} --root . {quick}", line.context("no command")?);
     output(shell(&install, root.path()).env("REPOSITORY", &*REPOSITORY))?;
     guards_a_service(&root.path().join("bin/latchkey")).await
+}
+
+#[test]
+fn the_program_compiles_without_its_default_features() -> Result<()> {
+    let lint = "cargo clippy --package latchkey --no-default-features -- -D warnings";
+    output(&mut shell(lint, Path::new(ROOT))).map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -5,9 +5,8 @@ use axum::http::StatusCode;
 use axum::http::header::CONTENT_SECURITY_POLICY;
 use axum::response::Html;
 use axum::routing::get;
+use latchkey_tests::browser::{Browser, Scheme};
 use serde_json::json;
-
-use super::{Browser, Scheme};
 
 /// The text that grows comes last, so that it cannot move a button in the middle of a click.
 const PAGE: &str = "<!doctype html><title>A page</title>

@@ -1,0 +1,80 @@
+//! `cargo xtask last-release`: builds the last release from git, and tries it next to today's version.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitCode};
+
+use crate::build::unpack_filter;
+use crate::command::{self, target, workspace};
+use crate::record::COMMIT_FILE;
+use crate::{Outcome, fail, test, version, wasm};
+
+/// The release's manual, a fleet of both versions, and a rolling upgrade under load. One test runs at a time,
+/// because each keeps the machine busy.
+const TESTS: &str = "--test behaviour --test chaos --test manual -- \
+    --include-ignored --nocapture --test-threads=1 the_last_release upgrades::";
+
+pub(crate) fn run(arguments: &[String]) -> Outcome<ExitCode> {
+    if !arguments.is_empty() {
+        return Err(fail!("`last-release` has no arguments"));
+    }
+    let recording = latest_recording()?;
+    let file = recording.join(COMMIT_FILE);
+    let commit = fs::read_to_string(&file)
+        .map_err(|error| fail!("cannot read {}: {error}", file.display()))?;
+    let source = unpack(commit.trim())?;
+    let programs = build(&source)?;
+    let variables = [
+        ("LATCHKEY_RELEASE_RECORDING", recording),
+        ("LATCHKEY_RELEASE_SOURCE", source),
+        ("LATCHKEY_CHAOS_FROM", programs),
+    ];
+    let arguments: Vec<_> = TESTS.split_whitespace().map(str::to_owned).collect();
+    test::run(&arguments, &variables.map(|(name, path)| (name, path.display().to_string())))
+}
+
+/// The folder in `tests/released` with the highest version.
+fn latest_recording() -> Outcome<PathBuf> {
+    let released = workspace()?.join("tests/released");
+    let mut recordings = Vec::new();
+    for entry in fs::read_dir(&released).into_iter().flatten().flatten() {
+        let version: Result<Vec<u32>, _> =
+            entry.file_name().to_string_lossy().split('.').map(str::parse).collect();
+        recordings.extend(version.map(|version| (version, entry.path())));
+    }
+    let latest = recordings.into_iter().max();
+    latest.map(|(_, folder)| folder).ok_or_else(|| fail!("{} has no release", released.display()))
+}
+
+/// Returns a folder with the files of `commit`. They get the commit's time, so a second run compiles nothing.
+fn unpack(commit: &str) -> Outcome<PathBuf> {
+    let source = target()?.join("released").join(commit);
+    fs::create_dir_all(&source)
+        .map_err(|error| fail!("cannot create {}: {error}", source.display()))?;
+    let archive = source.with_extension("tar");
+    let mut git = Command::new("git");
+    git.current_dir(workspace()?).args(["archive", "--output"]).arg(&archive).arg(commit);
+    command::run(
+        &mut git,
+        &format!("read the commit {commit} (a shallow clone needs `git fetch --unshallow`)"),
+    )?;
+    command::run(
+        Command::new("tar").arg("-xf").arg(&archive).current_dir(&source),
+        "unpack the release",
+    )?;
+    Ok(source)
+}
+
+/// Returns the folder with the release's program and filter.
+fn build(source: &Path) -> Outcome<PathBuf> {
+    eprintln!("xtask: building the last release in {}", source.display());
+    // The file of a filter has no hash in its name, so a shared target folder would mix up both versions.
+    let target = source.join("target");
+    let mut cargo = wasm::build(source, &["build", "--locked", "--package", "latchkey"], &[]);
+    cargo.env("CARGO_TARGET_DIR", &target).env_remove(version::VARIABLE);
+    cargo.env("CARGO_INCREMENTAL", "0").env("CARGO_PROFILE_DEV_DEBUG", "false");
+    command::run(&mut cargo, "build the last release")?;
+    let programs = target.join("debug");
+    unpack_filter(&programs)?;
+    Ok(programs)
+}
