@@ -103,9 +103,7 @@ pub fn fetched(tool: &[&str]) -> anyhow::Result<PathBuf> {
     if let Some(path) = known().get(&tool.join(" ")) {
         return Ok(path.clone());
     }
-    let xtask = variable("LATCHKEY_XTASK")
-        .map_or_else(|| existing(binaries()?.join("xtask"), "xtask"), Ok)?;
-    let mut command = Command::new(xtask);
+    let mut command = xtask()?;
     command.arg("tool").args(tool).stdin(Stdio::null());
     let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
     let mut stderr = String::new();
@@ -120,6 +118,17 @@ pub fn fetched(tool: &[&str]) -> anyhow::Result<PathBuf> {
     let path = PathBuf::from(String::from_utf8(output.stdout)?.trim());
     known().insert(tool.join(" "), path.clone());
     Ok(path)
+}
+
+/// `cargo test --package NAME` does not build xtask, so Cargo may have to.
+fn xtask() -> anyhow::Result<Command> {
+    let built = variable("LATCHKEY_XTASK").unwrap_or(binaries()?.join("xtask"));
+    if built.is_file() {
+        return Ok(Command::new(built));
+    }
+    let mut cargo = Command::new(env!("CARGO"));
+    cargo.arg("xtask").current_dir(env!("CARGO_MANIFEST_DIR"));
+    Ok(cargo)
 }
 
 /// The same for a tool that not every machine can get. Without it, `test` is skipped.
