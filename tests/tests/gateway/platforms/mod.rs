@@ -101,7 +101,7 @@ async fn with_tokens(needs_token: bool, test: impl AsyncFnOnce(&mut Stage) -> an
 async fn on_supported_envoys(platform: Platform) {
     // Without a control plane, a filter sends no token to a server on its own machine.
     with_tokens(platform.name != "envoy", async |stage| {
-        let versions = if platform.name == "envoy" { versions() } else { boundary_versions() };
+        let versions = versions();
         ensure!(!versions.is_empty(), "docs/platforms.md has no versions");
         for version in versions {
             let played = play(stage, &platform, version).await;
@@ -112,15 +112,11 @@ async fn on_supported_envoys(platform: Platform) {
     .await;
 }
 
-/// The versions in the last column of the table.
+/// The oldest and the newest version in the last column of the table. All of them at full size.
 fn versions() -> Vec<&'static str> {
     let rows = VERSIONS.lines().filter_map(|it| it.strip_suffix(" |")?.rsplit("| ").next());
-    rows.filter(|it| it.starts_with(|first: char| first.is_ascii_digit())).collect()
-}
-
-/// The oldest and the newest version. All versions at full size.
-fn boundary_versions() -> Vec<&'static str> {
-    let all = versions();
+    let all: Vec<_> =
+        rows.filter(|it| it.starts_with(|first: char| first.is_ascii_digit())).collect();
     size(all.first().into_iter().chain(all.last()).copied().collect(), all)
 }
 
