@@ -46,6 +46,14 @@ const CORPUS: &str = "corpus";
 /// These tests of the program `release` build or pack a second time, so only a run at full size has them.
 const REBUILDS: [&str; 2] = ["git::", "the_same_files_give_the_same_bytes"];
 
+/// These tests repeat a long proof in a second setup, so only a run at full size has them.
+const SECOND_SETUPS: [&str; 4] = [
+    "faults::promises_hold_on::regions",
+    "faults::promises_hold_on::sentinel",
+    "each_client_pays_once_while_the_service_the_server_and_envoy_fail",
+    "payments_pass_at_each_step_with_the_old_names",
+];
+
 /// Makes a `cargo test` with more arguments.
 type CargoTest<'a> = &'a dyn Fn(&[&str]) -> Outcome<Command>;
 
@@ -109,13 +117,18 @@ fn run_rest(
         command.env(LOW_PRIORITY, "1").env(THREADS, threads(1));
     }
     let mut chaos = cargo(&["--test", CHAOS])?;
-    chaos.env(THREADS, threads(1));
+    chaos.env(THREADS, threads(1)).arg("--");
     let mut compiling = vec![cargo(&["--doc"])?];
     if is_full_size {
         compiling.push(cargo(&[&["--test", "release", "--"][..], &REBUILDS].concat())?);
     }
     let mut others = cargo(&flags_without(programs, &[CHAOS, CORPUS]))?;
     others.arg("--").args(REBUILDS.iter().flat_map(|name| ["--skip", name]));
+    if !is_full_size {
+        for command in [&mut chaos, &mut others] {
+            command.args(SECOND_SETUPS.iter().flat_map(|name| ["--skip", name]));
+        }
+    }
 
     std::thread::scope(|scope| {
         let computing = scope.spawn(|| in_background(computing));

@@ -64,7 +64,7 @@ impl Suite {
             }
             Self::Rest => "Left out: the tests for every day. Run them with `cargo xtask test`.",
             Self::All => {
-                "Left out: full sizes, `cargo install` and reproducible packing. Before a release, run `cargo xtask test --full-size`."
+                "Left out: full sizes, second setups, `cargo install` and reproducible packing. Before a release, run `cargo xtask test --full-size`."
             }
             Self::FullSize => "Left out: the last release. Try it with `cargo xtask last-release`.",
         }
