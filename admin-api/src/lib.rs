@@ -91,7 +91,7 @@ pub use monitoring::data_loss::{
 pub use notifications::{Notifier, NotifyError};
 pub use openapi::document;
 pub use questions::answer::{
-    Content, DoneResult, InvalidResult, ServiceReply, Statement, may_be_success, printable,
+    Content, DoneResult, InvalidResult, ServiceReply, Statement, kind_of, printable,
 };
 pub use questions::counts::QuestionCount;
 pub use questions::question::{Question, Questioner};

@@ -10,8 +10,8 @@
 use serde::{Deserialize, Serialize};
 
 use crate::key::identity::Identity;
-use crate::label::{Standing, is_success};
-use crate::record::Record;
+use crate::label::Standing;
+use crate::record::{FinalKind, Record};
 use crate::time::StoreTime;
 
 /// How far a provider's clock may be behind the store's, in µs.
@@ -23,10 +23,7 @@ pub enum Decision {
     /// Let the next retry run.
     Release,
     /// Record a result.
-    Resolve {
-        /// The status that retries get.
-        status: u16,
-    },
+    Resolve(FinalKind),
 }
 
 /// The name by which a line of a file finds its key.
@@ -87,6 +84,8 @@ pub struct OtherKey {
     pub is_same_rule: bool,
     /// Whether the other key is an [order](crate::record::order).
     pub is_order: bool,
+    /// Whether one request is a [later step](crate::label::second_success::are_two_steps) of the other.
+    pub is_other_step: bool,
     /// What the other key has done.
     pub standing: Standing,
     /// When it got that standing.
@@ -181,9 +180,9 @@ pub fn doubts(case: &Case<'_>, now: StoreTime) -> Vec<Doubt> {
     match case.decision {
         Decision::Release if case.record.lets_retry_run(now) => against_needless_release(case),
         Decision::Release => against_release(case, now),
-        Decision::Resolve { status } if is_success(status) => against_success(case),
+        Decision::Resolve(kind) if kind.may_be_receipt() => against_success(case),
         // A client that hears "failed" pays again with a new key.
-        Decision::Resolve { .. } => against_failure(case.record, now),
+        Decision::Resolve(_) => against_failure(case.record, now),
     }
 }
 
@@ -193,7 +192,7 @@ pub fn doubts(case: &Case<'_>, now: StoreTime) -> Vec<Doubt> {
 /// service's work on it. But the service does not know that another key has paid the same order.
 #[must_use]
 pub fn doubts_after_answer(case: &Case<'_>, now: StoreTime) -> Vec<Doubt> {
-    if matches!(case.decision, Decision::Resolve { status } if is_success(status)) {
+    if matches!(case.decision, Decision::Resolve(kind) if kind.may_be_receipt()) {
         return Vec::new();
     }
     let mut doubts = doubts(case, now);
@@ -209,7 +208,10 @@ pub fn has_other_key_paid(record: &Record, others: &OtherKeys) -> bool {
     let case = Case { record, decision: Decision::Release, evidence: None, others };
     let has_paid =
         |other: &OtherKey| matches!(other.standing, Standing::Succeeded | Standing::Running);
-    others.keys.iter().any(|other| has_paid(other) && is_same_order(&case, other))
+    others
+        .keys
+        .iter()
+        .any(|other| has_paid(other) && !other.is_other_step && is_same_order(&case, other))
 }
 
 /// What speaks against a new run of a [stored error](crate::transition::stored_error).
@@ -253,7 +255,7 @@ pub fn is_order_taken(record: &Record, others: &OtherKeys) -> bool {
 
 /// What speaks against a new run of a key that has a result. Whoever deletes a success knows that it pays again.
 fn against_delete(case: &Case<'_>) -> Vec<Doubt> {
-    if case.record.has_stored_success() {
+    if case.record.may_have_stored_receipt() {
         return Vec::new();
     }
     let mut doubts = Vec::from_iter(case.record.is_said_done().then_some(Doubt::ServiceSaidDone));

@@ -18,7 +18,7 @@
 //! | [`label`], [`doubt`] | Which keys an order has had, and what speaks against an operator's decision. |
 //! | [`wire`], [`data_loss`] | The messages between filter and server, the stored formats, and the encryption of outcomes ([`seal`]). Whether a store has lost data. |
 //! | [`config`] | The filter's configuration, and which rule matches a request. |
-//! | [`request`], [`observe`] | What a rule does to a request and its response, and what a rule that only observes would have done. |
+//! | [`request`], [`observe`] | What a rule does to a request and its response, and what a gateway reports while it only observes. |
 
 #![cfg_attr(
     not(test),

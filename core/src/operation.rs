@@ -4,7 +4,7 @@ use crate::budget::{Budget, Denied, Scope};
 use crate::fingerprint::{Candidate, Fingerprint};
 use crate::key::identity::Identity;
 use crate::record::order::OrderDigest;
-use crate::record::{ExecutionId, Fence, LocationDigest, Sealed, Subject, Terms};
+use crate::record::{ExecutionId, Fence, FinalKind, LocationDigest, Sealed, Subject, Terms};
 use crate::time::StoreTime;
 
 /// An operation on one key's record. Filters and operators ask for these, stores apply them.
@@ -182,6 +182,25 @@ pub struct Fail {
     pub timing: Timing,
 }
 
+impl Fail {
+    /// The failure of a request that was only observed, and so had no claim.
+    #[must_use]
+    pub fn observed(kind: FailKind, status: Option<u16>, retry_after_us: u64) -> Self {
+        let (execution, subject, timing) =
+            (ExecutionId::OBSERVED, Subject::default(), Timing::InTime);
+        Self {
+            execution,
+            fence: None,
+            fingerprint: None,
+            kind,
+            status,
+            retry_after_us,
+            subject,
+            timing,
+        }
+    }
+}
+
 /// An execution that times out reports twice: first the timeout, and then the upstream's late answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Timing {
@@ -217,13 +236,22 @@ pub enum FailKind {
     /// Nothing reached the upstream, for sure.
     NeverSent,
     /// The upstream says that it did nothing and may be asked again.
-    Retryable,
+    NotDone,
+    /// The upstream did nothing, and asks for the same request with another header.
+    NeedsHeader,
     /// The upstream asks for the same request again. It may have done a part of the work.
     SendAgain,
-    /// A 503 that the rule retries like `Retryable`, although a proxy may have sent it while the service works on.
+    /// A 503 that the rule retries like `NotDone`, although a proxy may have sent it while the service works on.
     Unavailable,
     /// It may have been executed, or may still be running.
     Ambiguous,
+}
+
+impl FailKind {
+    /// Whether only the same request may use the key afterwards.
+    pub(crate) const fn binds_key(self) -> bool {
+        !matches!(self, Self::NeverSent | Self::NotDone)
+    }
 }
 
 /// What an operator compares with before anything is changed.
@@ -269,13 +297,15 @@ pub enum OperatorEvent {
     Close,
     /// Leaves the key to a person: it is no longer asked about.
     StopAsking,
-    /// The service has said that the attempt with the seen fence has succeeded. That stays true whatever
+    /// The service has said that the attempt with the seen fence is done, and has not failed. That stays true whatever
     /// has happened to the key since the question, so the seen revision does not matter.
     NoteDone {
         /// The execution of that attempt.
         execution: ExecutionId,
         /// The status that the service has named, or 200.
         status: u16,
+        /// What its response says about the money.
+        kind: FinalKind,
         /// Whether another key has paid the same order.
         is_order_paid_twice: bool,
     },
@@ -355,6 +385,8 @@ pub struct Claimed {
     pub sent: u32,
     /// Whether an earlier attempt may have succeeded, or may still succeed.
     pub earlier_may_have_succeeded: bool,
+    /// Whether an earlier attempt may have done the work, or a part of it.
+    pub earlier_may_have_acted: bool,
     /// Whether a gateway may still have the call of an earlier attempt open, and no operator has accepted that.
     pub may_meet_open_call: bool,
     /// Whether the execution had claimed before, and asks again. Servers count by it; gateways do

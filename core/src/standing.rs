@@ -5,40 +5,30 @@
 //!
 //! * **A known success outranks every failure**, whichever attempt or source it comes from.
 //! * **A failure speaks only for its own attempt.** Attempt 1 times out, and attempt 2 gets 422. That may be
-//!   the refusal of a duplicate, so the key stays unknown. Only a 402, or a service that says `declined`,
-//!   speaks for the whole key.
+//!   the refusal of a duplicate, so the key stays unknown. The same goes after a step that may have charged.
+//!   Only a 402, or a service that says `declined`, speaks for the whole key.
 //! * **An attempt whose end nobody has seen may still run**, for five minutes from the last contact.
 //!
 //! Transitions, questions, doubts, labels, responses and the admin API all ask this module.
 
-use crate::http::classify::status::{may_follow_work, may_hide_success, only_redirects};
 use crate::operation::FailKind;
 use crate::record::attempts::{Attempt, Fate, SERVICE_WORKS_US};
-use crate::record::key_standing::{KeyStanding, Standing};
-use crate::record::mark::{Mark, MarkKind};
-use crate::record::success::is_success;
-use crate::record::{CompletedBy, Record, Sealed, State};
+use crate::record::key_standing::{KeyStanding, PENDING_STATUS, Standing};
+use crate::record::{CompletedBy, FinalKind, Record, Sealed, State};
 use crate::time::StoreTime;
-
-/// The only status that says by itself that the payment was declined.
-const PAYMENT_REQUIRED: u16 = 402;
 
 /// The only unclear status that a proxy does not send while the service works on.
 const INTERNAL_ERROR: u16 = 500;
 
 impl Fate {
-    /// The fate of an attempt with a final response. `is_said_declined` is `Idempotency-Outcome: declined`.
+    /// The fate of an attempt with a final response.
     #[must_use]
-    pub fn of_result(status: u16, is_said_declined: bool) -> Self {
-        if is_said_declined {
-            Self::Declined
-        } else if is_success(status) {
-            Self::Succeeded
-        } else if status >= 500 || may_hide_success(status) || may_follow_work(status) {
-            // Such a status can be final, but does not say what was done. A 409 can mean "paid already".
-            Self::Unknown
-        } else {
-            Self::Declined
+    pub const fn of_result(kind: FinalKind) -> Self {
+        match kind {
+            FinalKind::Succeeded | FinalKind::Pending => Self::Succeeded,
+            FinalKind::Declined | FinalKind::Refused => Self::Declined,
+            FinalKind::Moved => Self::NoEffect,
+            FinalKind::Redirected | FinalKind::Unclear => Self::Unknown,
         }
     }
 
@@ -46,17 +36,12 @@ impl Fate {
     #[must_use]
     pub fn of_failure(kind: FailKind, status: Option<u16>) -> Self {
         match kind {
-            FailKind::NeverSent | FailKind::Retryable | FailKind::SendAgain => Self::NoEffect,
+            FailKind::NeverSent | FailKind::NotDone | FailKind::NeedsHeader => Self::NoEffect,
+            FailKind::SendAgain => Self::Partial,
             FailKind::Ambiguous if status == Some(INTERNAL_ERROR) => Self::Unknown,
             FailKind::Ambiguous | FailKind::Unavailable => Self::MayRun,
         }
     }
-}
-
-/// Whether a result with `status` says if its order is paid. A 409 can mean "paid already", whoever reports it.
-#[must_use]
-pub fn decides_order(status: u16) -> bool {
-    is_success(status) || status >= 400 && Fate::of_result(status, false) == Fate::Declined
 }
 
 impl Standing {
@@ -66,35 +51,33 @@ impl Standing {
         if record.known_success().is_some() {
             return Self::Succeeded;
         }
-        let may_have_succeeded = record.may_have_succeeded();
         match &record.state {
             State::InProgress { .. } => Self::Running,
             State::Held { .. } => Self::Unknown,
-            State::Retryable { .. } => Self::without_result(may_have_succeeded),
+            State::Retryable { .. } => Self::without_result(record.may_have_succeeded()),
             State::Completed { outcome, .. } if outcome.is_success() => Self::Succeeded,
-            State::Completed { by: CompletedBy::Operator, .. } => Self::Declined,
+            State::Completed { outcome, by: CompletedBy::Operator } => {
+                Self::with_result(outcome.kind, false)
+            }
             // Older servers have stored the failure of an earlier attempt as the key's result.
             State::Completed { by: CompletedBy::Execution(by), .. } if *by != record.execution => {
                 Self::Unknown
             }
             State::Completed { outcome, .. } => {
-                Self::with_result(outcome.status, outcome.is_said_declined, may_have_succeeded)
+                Self::with_result(outcome.kind, record.may_have_acted())
             }
         }
     }
 
-    /// The standing once the latest attempt has a final response. A gateway asks this before the state has it.
-    #[must_use]
-    pub fn with_result(
-        status: u16,
-        is_said_declined: bool,
-        other_may_have_succeeded: bool,
-    ) -> Self {
-        let speaks_for_key = is_said_declined || status == PAYMENT_REQUIRED;
-        match Fate::of_result(status, is_said_declined) {
-            Fate::Succeeded => Self::Succeeded,
-            Fate::Declined if speaks_for_key || !other_may_have_succeeded => Self::Declined,
-            Fate::Declined | Fate::Unknown | Fate::MayRun | Fate::NoEffect => Self::Unknown,
+    /// The standing once the latest attempt has a final response.
+    const fn with_result(kind: FinalKind, other_may_have_acted: bool) -> Self {
+        match kind {
+            FinalKind::Succeeded | FinalKind::Pending => Self::Succeeded,
+            FinalKind::Declined => Self::Declined,
+            FinalKind::Refused | FinalKind::Moved if !other_may_have_acted => Self::Declined,
+            FinalKind::Refused | FinalKind::Moved | FinalKind::Redirected | FinalKind::Unclear => {
+                Self::Unknown
+            }
         }
     }
 
@@ -111,40 +94,46 @@ impl KeyStanding {
     pub fn of(record: &Record) -> Self {
         let (standing, status) = (Standing::of(record), record.last_status());
         match (&record.state, record.known_success()) {
-            // The client acts on "succeeded" and on "declined", and a redirect proves neither.
-            (State::Completed { outcome, .. }, _)
-                if only_redirects(outcome.status) && !outcome.is_said_declined =>
-            {
-                Self { standing: Standing::Unknown, status }
+            (_, Some(success)) if !record.has_stored_success() => {
+                Self { standing, status: success.said_done.or(success.status) }
             }
-            (State::Completed { outcome, .. }, _) if outcome.is_success() => {
-                Self { standing, status }
-            }
-            (_, Some(success)) => Self { standing, status: success.said_done.or(success.status) },
             // "Declined" would make the client pay with a new key, and a label is too weak to say "paid".
-            (State::Completed { outcome, .. }, None) if outcome.yields_to_other_key => {
+            (State::Completed { outcome, .. }, _) if outcome.yields_to_other_key => {
                 Self { standing: Standing::Unknown, status }
             }
-            (_, None) => Self { standing, status },
+            (State::Completed { outcome, .. }, _) => {
+                Self::for_client(standing, outcome.kind, outcome.status)
+            }
+            _ => Self { standing, status },
         }
     }
 
-    /// The same for a request that was only observed. `None` for any other mark.
+    /// The same once the latest attempt has a final response. A gateway asks this before the server has it.
     #[must_use]
-    pub fn of_mark(mark: &Mark) -> Option<Self> {
-        let MarkKind::Observed { status, .. } = mark.kind else { return None };
-        let result = status.filter(|it| !only_redirects(*it));
-        let standing =
-            result.map_or(Standing::Unknown, |it| Standing::with_result(it, false, false));
-        Some(Self { standing, status })
+    pub fn with_result(kind: FinalKind, status: u16, other_may_have_acted: bool) -> Self {
+        Self::for_client(Standing::with_result(kind, other_may_have_acted), kind, status)
+    }
+
+    fn for_client(standing: Standing, kind: FinalKind, status: u16) -> Self {
+        Self {
+            // The key can still follow its redirect, so its client must not take a new one.
+            standing: if kind == FinalKind::Moved { Standing::Unknown } else { standing },
+            status: Some(if kind == FinalKind::Pending { PENDING_STATUS } else { status }),
+        }
     }
 }
 
 impl Sealed {
     /// Whether this result says that the request has succeeded.
     #[must_use]
-    pub fn is_success(&self) -> bool {
-        Fate::of_result(self.status, self.is_said_declined) == Fate::Succeeded
+    pub const fn is_success(&self) -> bool {
+        self.kind.is_success()
+    }
+
+    /// Whether it may be the answer to a payment, and no redirect that the same request follows.
+    #[must_use]
+    pub const fn may_be_receipt(&self) -> bool {
+        self.is_success() || self.kind.may_be_receipt() && self.redirect.is_none()
     }
 }
 
@@ -152,13 +141,9 @@ impl Record {
     /// What this try of an order has done, as far as it matters to the order's other keys.
     #[must_use]
     pub fn try_standing(&self) -> Standing {
-        let is_unfinished = self.of_order.as_ref().is_some_and(|facts| facts.is_unfinished);
-        match (&self.state, KeyStanding::of(self).standing) {
-            // A decision leaves nothing to find out, whatever its status is.
-            (State::Completed { by: CompletedBy::Operator, .. }, _) => Standing::of(self),
-            (_, Standing::WaitsForRetry) if is_unfinished => Standing::Unknown,
-            (_, standing) => standing,
-        }
+        let standing = Standing::of(self);
+        let is_partial = standing == Standing::WaitsForRetry && self.may_have_acted();
+        if is_partial { Standing::Unknown } else { standing }
     }
 
     /// Whether this try surely has not paid and is not running, so that another try of its order may run.
@@ -173,6 +158,34 @@ impl Record {
         self.tries().rfind(|tried| tried.try_standing() == Standing::Succeeded)
     }
 
+    /// What is stored if a person resolves this record with a result of `kind`, or if that `is_answer` of the service.
+    /// `None` if it would leave an order as stuck as it is.
+    #[must_use]
+    pub fn kind_of_resolution(&self, kind: FinalKind, is_answer: bool) -> Option<FinalKind> {
+        if self.is_order() {
+            // The key's client still needs its redirect, as after a direct response.
+            let is_of_use = kind.is_success()
+                || kind.is_failure()
+                || is_answer && kind == FinalKind::Redirected;
+            return is_of_use.then_some(kind);
+        }
+        // A person who records an error has found that the request failed.
+        Some(if kind == FinalKind::Unclear && !is_answer { FinalKind::Declined } else { kind })
+    }
+
+    /// How many attempts of this order are known to have succeeded.
+    #[must_use]
+    pub fn payments(&self) -> usize {
+        let successes = |tried: &Self| {
+            tried
+                .attempts
+                .iter()
+                .filter(|attempt| attempt.counted_fate() == Fate::Succeeded)
+                .count()
+        };
+        self.tries().map(|tried| successes(tried).max(tried.has_stored_success().into())).sum()
+    }
+
     /// When the key got its standing. The service's "done" can come long after the state has changed.
     #[must_use]
     pub fn standing_since(&self) -> StoreTime {
@@ -184,6 +197,18 @@ impl Record {
     #[must_use]
     pub fn has_stored_success(&self) -> bool {
         matches!(&self.state, State::Completed { outcome, .. } if outcome.is_success())
+    }
+
+    /// Whether retries get a success, or a redirect that may lead to one.
+    #[must_use]
+    pub const fn may_have_stored_receipt(&self) -> bool {
+        matches!(&self.state, State::Completed { outcome, .. } if outcome.may_be_receipt())
+    }
+
+    /// Whether its result is a payment that may still succeed.
+    #[must_use]
+    pub fn is_pending(&self) -> bool {
+        matches!(&self.state, State::Completed { outcome, .. } if outcome.kind == FinalKind::Pending)
     }
 
     /// Whether the key's next attempt must look at the other keys of its order.
@@ -202,6 +227,12 @@ impl Record {
     #[must_use]
     pub fn may_have_succeeded(&self) -> bool {
         self.attempts.iter().any(|attempt| attempt.counted_fate().may_be_success())
+    }
+
+    /// Whether an attempt may have moved money, apart from the one that is running.
+    #[must_use]
+    pub fn may_have_acted(&self) -> bool {
+        self.attempts.iter().any(|attempt| attempt.counted_fate().may_have_acted())
     }
 
     /// Whether the service has answered a question with "done", and not with a failure such as 402.

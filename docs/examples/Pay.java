@@ -3,6 +3,7 @@
 //     PAY_URL=... PAY_ORDER=/var/orders/7 PAY_BODY='{"order": "7", "amount": 1200}' java Pay.java
 //
 // Exit code 0: paid. 10: not paid, so use a new order. 11: another request has completed the order, so look it up.
+// 12: pending, so the payment may still succeed or fail.
 // Any other: unknown, so run it again with the same order.
 
 import java.io.IOException;
@@ -37,6 +38,10 @@ class Pay {
         var paid = result.equals("succeeded");
         var declined = result.equals("declined");
         var details = response == null ? "no response" : response.statusCode() + " " + response.body();
+        if (paid && response.headers().firstValueAsLong("Idempotency-Key-Status").orElse(response.statusCode()) == 202) {
+            System.out.println("Pending: " + details);
+            System.exit(12);
+        }
         System.out.println((paid ? "Paid: " : declined ? "Not paid: " : "Unknown: ") + details);
         System.exit(paid ? 0 : declined ? 10 : 1);
     }

@@ -4,6 +4,7 @@
 //	PAY_URL=... PAY_ORDER=/var/orders/7 PAY_BODY='{"order": "7", "amount": 1200}' ./pay
 //
 // Exit code 0: paid. 10: not paid, so use a new order. 11: another request has completed the order, so look it up.
+// 12: pending, so the payment may still succeed or fail.
 // Any other: unknown, so run it again with the same order.
 package main
 
@@ -56,6 +57,10 @@ func main() {
 	}
 	switch status := response.StatusCode; resultOf(response, text) {
 	case "succeeded":
+		if status == 202 || response.Header.Get("Idempotency-Key-Status") == "202" {
+			fmt.Println("Pending:", status, text)
+			os.Exit(12)
+		}
 		fmt.Println("Paid:", status, text)
 	case "declined":
 		fmt.Println("Not paid:", status, text)

@@ -3,6 +3,7 @@
 //     PAY_URL=... PAY_ORDER=/var/orders/7 PAY_BODY='{"order": "7", "amount": 1200}' node pay.js
 //
 // Exit code 0: paid. 10: not paid, so use a new order. 11: another request has completed the order, so look it up.
+// 12: pending, so the payment may still succeed or fail.
 // Any other: unknown, so run it again with the same order.
 
 const { randomUUID } = require("node:crypto");
@@ -98,6 +99,11 @@ async function main(pay) {
     return;
   }
   const result = response && resultOf(response);
+  if (result === "succeeded" && Number(response.headers["idempotency-key-status"] ?? response.status) === 202) {
+    console.log("Pending:", `${response.status} ${response.body}`);
+    process.exitCode = 12;
+    return;
+  }
   const paid = result === "succeeded";
   const declined = result === "declined";
   console.log(paid ? "Paid:" : declined ? "Not paid:" : "Unknown:", response ? `${response.status} ${response.body}` : "no response");

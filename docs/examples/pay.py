@@ -3,6 +3,7 @@
     PAY_URL=... PAY_ORDER=/var/orders/7 PAY_BODY='{"order": "7", "amount": 1200}' python3 pay.py
 
 Exit code 0: paid. 10: not paid, so use a new order. 11: another request has completed the order, so look it up.
+12: pending, so the payment may still succeed or fail.
 Any other: unknown, so run it again with the same order.
 """
 
@@ -104,6 +105,9 @@ async def main():
         print("Already completed:", response.status_code, response.text)
         return 11
     result = result_of(response)
+    if result == "succeeded" and response.headers.get("Idempotency-Key-Status", str(response.status_code)) == "202":
+        print("Pending:", response.status_code, response.text)
+        return 12
     if result == "succeeded":
         print("Paid:", response.status_code, response.text)
         return 0

@@ -4,6 +4,7 @@
 //     PAY_URL=... PAY_ORDER=/var/orders/7 PAY_BODY='{"order": "7", "amount": 1200}' cargo run
 //
 // Exit code 0: paid. 10: not paid, so use a new order. 11: another request has completed the order, so look it up.
+// 12: pending, so the payment may still succeed or fail.
 // Any other: unknown, so run it again with the same order.
 
 use std::io::{ErrorKind, Write as _};
@@ -11,7 +12,7 @@ use std::time::UNIX_EPOCH;
 use std::{env, fs, path, process};
 
 use anyhow::{Context as _, ensure};
-use latchkey_client::{KeyStanding, order_status};
+use latchkey_client::{KeyStanding, key_status, order_status};
 use reqwest::header::HeaderMap;
 
 use reqwest_middleware::{ClientBuilder, ClientWithMiddleware};
@@ -81,9 +82,11 @@ async fn main() -> anyhow::Result<()> {
     let response = request.header("Idempotency-Key", key).send().await.context("Unknown")?;
     let (status, headers) = (response.status().as_u16(), response.headers().clone());
     let text = response.text().await?;
+    let is_pending = key_status(&headers).map_or(status, u16::from) == 202;
     let (result, code) = match result_of(status, &headers, &text) {
         // This request did not run, and no other key would. The request that did may have had another card or amount.
         _ if order_status(&headers).is_some() => ("Already completed", 11),
+        Some(KeyStanding::Succeeded) if is_pending => ("Pending", 12),
         Some(KeyStanding::Succeeded) => ("Paid", 0),
         Some(KeyStanding::Declined) => ("Not paid", 10),
         _ => ("Unknown", 1),

@@ -3,9 +3,12 @@
 use std::time::Duration;
 
 use latchkey_core::data_loss::{INTERVAL_US, Loss, Stamp};
+use latchkey_core::record::Record;
 use latchkey_core::record::counter::{Counter, Counts};
 use latchkey_core::time::StoreTime;
+use latchkey_core::wire::encode_record;
 
+use crate::formats::records;
 use crate::formats::stamps::{INCOMPLETE, stamp_entry, stamp_in, stamps_of};
 use crate::stores::clock::wall_time;
 use crate::tables::Log;
@@ -150,7 +153,7 @@ async fn has_any(store: &dyn Inventory, collections: &[Collection]) -> Result<bo
 pub async fn put(
     store: &dyn Store,
     mut entries: Vec<Entry>,
-    mut replaces: impl FnMut(&Entry, &Value) -> bool,
+    mut replaces: impl FnMut(&mut Entry, &Value) -> bool,
 ) -> Result<Vec<Entry>, StoreError> {
     let now = count(store, Counts::default()).await?;
     entries.retain(|entry| !matches!(entry.kept, Kept::Until(end) if end < now));
@@ -164,11 +167,11 @@ pub async fn put(
             ..Write::check(entry.name, *expected)
         });
         let answers = store.swap(collection, writes.collect()).await;
-        for ((entry, _), answer) in batch.into_iter().zip(answers) {
+        for ((mut entry, _), answer) in batch.into_iter().zip(answers) {
             match answer?.result {
                 Swapped::Done => written.push(entry),
                 Swapped::Changed(Some(present)) => {
-                    if present.bytes != entry.value.bytes && replaces(&entry, &present) {
+                    if present.bytes != entry.value.bytes && replaces(&mut entry, &present) {
                         left.push((entry, Some(present.version)));
                     }
                 }
@@ -177,6 +180,12 @@ pub async fn put(
         }
     }
     Ok(written)
+}
+
+/// Lets an `entry` of the records have this `record`.
+pub fn set_record(entry: &mut Entry, record: Record) {
+    entry.kept = records::kept(&record);
+    entry.value.bytes = encode_record(record);
 }
 
 /// The number of the latest block of the audit log, or 0.
@@ -245,7 +254,7 @@ async fn count(store: &dyn Store, counts: Counts) -> Result<StoreTime, StoreErro
 async fn replace_stamps(store: &dyn Store, seen: &[Stamp], new: &Stamp) -> Result<(), StoreError> {
     let entries = (0..store.parts()).map(|part| stamp_entry(part, new)).collect();
     let was_seen =
-        |_: &Entry, present: &Value| stamp_in(present).is_none_or(|it| seen.contains(&it));
+        |_: &mut Entry, present: &Value| stamp_in(present).is_none_or(|it| seen.contains(&it));
     let written = put(store, entries, was_seen).await?;
     if written.len() == store.parts() { Ok(()) } else { Err(changed_meanwhile()) }
 }

@@ -131,9 +131,9 @@ impl World {
             ClientEvent::Pay { tab } => {
                 self.ledger.tabs[tab].deadline_us = self.now_us + DEADLINE_US;
                 self.ledger.tabs[tab].pause_us = 250 * MS;
-                self.send(tab);
+                self.send(tab, "/payments");
             }
-            ClientEvent::Send { tab } => self.send(tab),
+            ClientEvent::Send { tab } => self.send(tab, "/payments"),
             ClientEvent::Timeout { tab, gateway, stream } => {
                 if self.ledger.tabs[tab].request == Some((gateway, stream)) {
                     self.stream_ended(gateway, stream, None);
@@ -148,14 +148,14 @@ impl World {
         }
     }
 
-    fn send(&mut self, tab: usize) {
+    fn send(&mut self, tab: usize, path: &str) {
         let gateway = self.random.usize(..self.gateways.len());
         if self.frozen_for_us(gateway).is_some() {
             return self.retry(tab, 0);
         }
         let Key { name, order, card, is_unsent, .. } = &self.ledger.keys[self.ledger.tabs[tab].key];
         let Order { client, number, .. } = &self.ledger.orders[*order];
-        let mut request = Model::post("/payments", Some(name.as_str()).filter(|_| !is_unsent));
+        let mut request = Model::post(path, Some(name.as_str()).filter(|_| !is_unsent));
         request.request.push(pair("x-request-id", name.as_bytes()));
         request.request.push(pair("x-client", client.as_bytes()));
         request.request.push(pair("content-type", b"application/json"));
@@ -187,6 +187,11 @@ impl World {
         self.ledger.tabs[tab].request = None;
         let Some(response) = response else { return self.retry(tab, 0) };
         let text = |name| header(&response.headers, name).map(String::from_utf8_lossy);
+        if let (307 | 308, Some(location), None) =
+            (response.status, text("location"), text("idempotency-status"))
+        {
+            return self.send(tab, &location);
+        }
         let is_retried = match text("x-should-retry") {
             Some(hint) => hint == "true",
             None => matches!(response.status, 429 | 502 | 503 | 504),
@@ -266,7 +271,7 @@ fn shown(response: &ClientResponse) -> Shown {
         };
     }
     match response.status {
-        200..=299 if !has_hint => Shown::Paid,
+        200..=299 if !has_hint || standing == Some(b"succeeded") => Shown::Paid,
         400 | 402 | 422 if !has_hint => Shown::Declined,
         _ => Shown::Unknown,
     }

@@ -38,6 +38,8 @@ pub(crate) struct Key {
     pub(crate) is_unsent: bool,
     /// What the service gets in its place. Empty before the first attempt.
     pub(crate) upstream_key: String,
+    /// Whether the service remembers a step of this key, and so never charges it again.
+    pub(crate) has_step: bool,
     /// The service has promised that no attempt up to this fence takes effect.
     pub(crate) closed_up_to: u64,
     pub(crate) success_stored_at_us: Option<u64>,

@@ -3,7 +3,7 @@
 //! The shipped code runs here: the filter on the model of Envoy (`fleet`), and the driver and the admin API on
 //! the memory store (`server`). Around it are a `service`, `clients`, an `operator` and `faults`. None of them
 //! knows a rule of Latchkey. `judge` compares the `ledger` with what they have seen. Other runs have `deliveries`
-//! of webhooks and JSON-RPC calls in place of payments.
+//! of webhooks and JSON-RPC calls in place of payments. `modes` has no faults, and so can predict each answer.
 //!
 //! CONTRIBUTING.md says how to search longer, and how to repeat a seed.
 
@@ -13,6 +13,7 @@ mod faults;
 mod fleet;
 mod judge;
 mod ledger;
+mod modes;
 mod operator;
 mod pending;
 mod plan;

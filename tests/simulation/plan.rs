@@ -66,6 +66,8 @@ pub(crate) struct Plan {
     pub(crate) keyless: bool,
     /// Whether, under `once_per`, some payments get 202 and fail later.
     pub(crate) pending: bool,
+    /// Whether the service also charges in a step before its result, and answers with redirects and further words.
+    pub(crate) steps: bool,
     /// Whether the service sends its receipts as event streams, which can break off.
     pub(crate) event_streams: bool,
     pub(crate) duplicates: Duplicates,
@@ -102,6 +104,7 @@ impl Plan {
             keyless: seed % 5 == 4,
             // A service that forgets duplicates could not tell which of a key's payments has failed.
             pending: seed % 10 >= 8 && duplicates != Duplicates::RolledBack,
+            steps: seed % 5 == 3 && policy.holds(),
             event_streams: seed % 3 == 2,
             duplicates,
             manner: one_of(random, [Manner::Direct, Manner::Cluster, Manner::Attached]),

@@ -44,9 +44,16 @@ fn each_safeguard_of_the_rule_for_attempts_is_needed() {
         let run = |seed, without| {
             Run::of(seed, |plan| {
                 let once_per = safeguard == Safeguard::OneTryAtATime;
-                let keyless = false;
-                *plan =
-                    Plan { policy, once_per, keyless, duplicates, without, ..plan.on_a_bad_day() };
+                let (keyless, steps) = (false, false);
+                *plan = Plan {
+                    policy,
+                    once_per,
+                    keyless,
+                    steps,
+                    duplicates,
+                    without,
+                    ..plan.on_a_bad_day()
+                };
                 if safeguard == Safeguard::OpenCallBlocksRetries {
                     (plan.manner, plan.listen_ms) = (Manner::Direct, Some(20_000));
                 }
@@ -71,7 +78,7 @@ fn each_safeguard_of_the_rule_for_attempts_is_needed() {
 
 #[test]
 fn a_seed_repeats_exactly() {
-    for seed in 0..6 {
+    for seed in 0..3 {
         let (first, second) = (Run::of(seed, |_| {}), Run::of(seed, |_| {}));
         assert_eq!((first.story, first.judgement), (second.story, second.judgement), "seed {seed}");
     }

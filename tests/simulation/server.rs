@@ -58,8 +58,8 @@ pub(crate) enum Output {
 pub(crate) struct Server {
     pub(crate) link: Arc<StoreLink>,
     pub(crate) plane: AdminPlane,
-    driver: Arc<Driver>,
-    endpoint: Endpoint,
+    pub(crate) driver: Arc<Driver>,
+    pub(crate) endpoint: Endpoint,
     output: Sender<Output>,
     /// Building the routes takes much longer than a request.
     routes: OnceCell<Router>,
@@ -88,13 +88,11 @@ impl Server {
         let plane = AdminPlane::new(driver.clone(), endpoint.clone(), settings(plan.policy))
             .simulated(network);
         let (routes, tasks) = (OnceCell::new(), JoinSet::new());
-        let mut server = Self { link, plane, driver, endpoint, output, routes, tasks };
-        server.start_background_tasks();
-        server
+        Self { link, plane, driver, endpoint, output, routes, tasks }
     }
 
     /// As in the program, a task that fails tries again in its next run.
-    fn start_background_tasks(&mut self) {
+    pub(crate) fn start_background_tasks(&mut self) {
         let (driver, endpoint) = (self.driver.clone(), self.endpoint.clone());
         self.tasks.spawn(async move {
             loop {

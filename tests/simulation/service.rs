@@ -61,7 +61,13 @@ impl World {
         let has_trouble = self.has_faults() && self.chance(self.plan.faults.service);
         let is_slow = has_trouble && self.chance(50);
         let fails = has_trouble && (!is_slow || self.chance(40));
-        let work = if fails { self.failure() } else { self.result(attempt) };
+        let work = if fails && self.plan.steps && self.random.bool() {
+            self.unfinished_step(key)
+        } else if fails {
+            self.failure()
+        } else {
+            self.result(attempt)
+        };
         if let Some(response) = self.answer_without_work(attempt) {
             // The service can fail while it looks for a duplicate, too.
             let response = if fails && self.now_us >= self.ledger.maintenance_until_us {
@@ -147,6 +153,11 @@ impl World {
         let is_running = earlier().any(Attempt::is_running);
         let is_pending = self.ledger.has(key, Booking::Pending);
         match (self.plan.duplicates, charge) {
+            (_, Some(charge)) if self.ledger.keys[key].has_step => Some(if fence % 3 == 0 {
+                says(201, &receipt(charge))
+            } else {
+                says(422, "the quote has expired")
+            }),
             (Duplicates::Replayed, _) if is_pending => Some(says(202, PENDING)),
             (Duplicates::Replayed, Some(charge)) => Some(says(201, &receipt(charge))),
             (Duplicates::Replayed, None) if is_running => Some(says(409, "still running")),
@@ -173,7 +184,11 @@ impl World {
             );
         }
         if self.plan.once_per && self.plan.pending && self.chance(40) {
-            return Work(Booking::Pending, says(202, PENDING));
+            let by_word = says(200, PENDING).with("idempotency-outcome", b"pending");
+            return Work(
+                Booking::Pending,
+                if self.plan.steps { by_word } else { says(202, PENDING) },
+            );
         }
         let response = match self.random.u8(..6) {
             0 => says(422, "invalid card"),
@@ -181,6 +196,27 @@ impl World {
             _ => says(402, "declined"),
         };
         Work(Booking::Declined, response)
+    }
+
+    /// The service asks for the key's next request, before or after it has charged.
+    fn unfinished_step(&mut self, key: usize) -> Work {
+        let either = if self.random.bool() { Booking::Charged } else { Booking::Nothing };
+        self.ledger.keys[key].has_step = true;
+        let is_first = self.ledger.attempts_of(key).count() == 1;
+        match self.random.u8(..6) {
+            0 if is_first => {
+                Work(either, says(307, "see the receipt").with("location", b"/payments/7"))
+            }
+            1 if is_first => {
+                Work(Booking::Nothing, says(308, "add a slash").with("location", b"/payments/"))
+            }
+            2 => Work(either, says(302, "a receipt or a login").with("location", b"/account")),
+            3 => Work(
+                Booking::Nothing,
+                says(503, "maintenance").with("idempotency-outcome", b"not_done"),
+            ),
+            _ => Work(either, says(503, "after a step").with("idempotency-outcome", b"retryable")),
+        }
     }
 
     /// The service gives no result.

@@ -115,7 +115,10 @@ impl World {
 
     pub(crate) async fn start_server(&mut self, number: usize) -> Server {
         let link = StoreLink::new(self.store.clone());
-        Server::start(number, link, &self.clock, &self.plan, self.output.0.clone()).await
+        let mut server =
+            Server::start(number, link, &self.clock, &self.plan, self.output.0.clone()).await;
+        server.start_background_tasks();
+        server
     }
 
     async fn run_until_at_rest(&mut self) {

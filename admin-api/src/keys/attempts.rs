@@ -14,7 +14,7 @@ pub(super) fn happenings(record: &Record, now: StoreTime) -> Vec<Happening> {
         let entry = |what, detail: &str| {
             happening(StoreTime(past.fence.0), what, past.execution, past.fence, detail)
         };
-        let sentence = record.attempts.get(past.fence).map(|attempt| told(attempt, now));
+        let sentence = record.attempts.get(past.fence).map(|attempt| told(record, attempt, now));
         all.push(Happening { sentence, ..entry(What::Claimed, "An earlier attempt.") });
         if past.suspected {
             all.push(entry(
@@ -27,7 +27,7 @@ pub(super) fn happenings(record: &Record, now: StoreTime) -> Vec<Happening> {
     for attempt in record.attempts.iter().filter(|attempt| attempt.contradicts_result) {
         let detail = format!(
             "{} That contradicts what was the key's result, so its client may have heard the wrong one.",
-            told(attempt, now)
+            told(record, attempt, now)
         );
         let entry =
             happening(attempt.at, What::Contradicted, record.execution, attempt.fence, &detail);
@@ -55,6 +55,9 @@ fn of_latest_attempt(record: &Record, now: StoreTime) -> Vec<Happening> {
         }
         State::Completed { outcome, by } => {
             let by = match by {
+                CompletedBy::Execution(ExecutionId::OBSERVED) => {
+                    "from the service, in observe mode"
+                }
                 CompletedBy::Execution(_) => "from the service",
                 CompletedBy::Operator if record.is_said_done() => {
                     "after the service had answered \"done\""
@@ -73,7 +76,7 @@ fn of_latest_attempt(record: &Record, now: StoreTime) -> Vec<Happening> {
             (What::Retryable, "The service confirmed that the request did not run.".to_owned())
         }
         State::Retryable { last_status, .. } => (What::Retryable, status_text(*last_status)),
-        State::Held { .. } if !record.may_have_succeeded() => {
+        State::Held { .. } if !record.may_have_acted() => {
             (What::Held, "Its retry did not run, because its order has another key.".to_owned())
         }
         State::Held { last_status, lost_lease } => {
@@ -81,12 +84,15 @@ fn of_latest_attempt(record: &Record, now: StoreTime) -> Vec<Happening> {
             (What::Held, format!("{} {why}", status_text(*last_status)))
         }
     };
-    let sentence = record.attempts.get(record.fence).map(|attempt| told(attempt, now));
+    let sentence = record.attempts.get(record.fence).map(|attempt| told(record, attempt, now));
     let claimed =
         Happening { sentence, ..entry(StoreTime(record.fence.0), What::Claimed, &attempt) };
     let is_unsure = !record.unresolved() && Standing::of(record) == Standing::Unknown;
     let sentence =
         is_unsure.then(|| format!("{detail} An attempt may have succeeded all the same."));
+    let sentence = sentence.or_else(|| {
+        record.is_pending().then(|| format!("{detail} It is pending, and may still fail."))
+    });
     vec![claimed, Happening { sentence, ..entry(record.changed_at, what, &detail) }]
 }
 
@@ -109,7 +115,7 @@ fn happening(
 }
 
 /// For example `Attempt 2. Status 503. The service has closed it without an effect.`
-fn told(attempt: &Attempt, now: StoreTime) -> String {
+fn told(record: &Record, attempt: &Attempt, now: StoreTime) -> String {
     let name = match attempt.number {
         0 => "An earlier attempt.".to_owned(),
         number => format!("Attempt {number}."),
@@ -120,6 +126,7 @@ fn told(attempt: &Attempt, now: StoreTime) -> String {
         Call::Ended => status_text(attempt.status),
     };
     let fate = match (attempt.fate, attempt.cleared_by) {
+        (Fate::Succeeded, _) if record.is_pending() => "It is pending.",
         (Fate::Succeeded, _) if attempt.said_done.is_some() => {
             "The service has answered that it is done."
         }
@@ -128,9 +135,10 @@ fn told(attempt: &Attempt, now: StoreTime) -> String {
         (Fate::NoEffect, _) => "It had no effect.",
         (Fate::Declined, _) => "It was refused.",
         (Fate::MayRun, _) if attempt.may_run_until() > Some(now) => "It may still be running.",
-        (Fate::MayRun | Fate::Unknown, Some(ClearedBy::Operator)) => {
+        (Fate::MayRun | Fate::Partial | Fate::Unknown, Some(ClearedBy::Operator)) => {
             "An operator has said that it had no effect."
         }
+        (Fate::Partial, None) => "It may have done a part of the work.",
         (Fate::MayRun | Fate::Unknown, None) => "Its outcome is unknown.",
     };
     format!("{name} {response} {fate}")

@@ -92,7 +92,8 @@ async fn search_among(
     let mut read = summaries(admin, wanted, identities).await?;
     let is_whole = |key: &KeySummary| wanted.rank(key) == Some(Rank::Whole);
     if !read.iter().any(is_whole) {
-        let identities = unindexed::identities(admin, query, &wanted.keys, &within).await?;
+        let identities =
+            unindexed::identities(admin, query, &wanted.scope, &wanted.keys, &within).await?;
         read = summaries(admin, wanted, identities).await?;
     }
     let known: BTreeSet<_> = read.iter().map(|key| &key.identity).collect();
@@ -149,7 +150,9 @@ impl Wanted<'_> {
         let is_id =
             [&found.upstream_key, &found.request_id].iter().any(|it| it.eq_ignore_ascii_case(text));
         let is_identity = text.len() >= IDENTITY_DIGITS_MIN && found.identity.starts_with(lower);
-        if is_id || is_identity || label == *lower || keys.contains(&found.key) {
+        let is_named_order =
+            found.observed && text.split_once(':').is_some_and(|(_, order)| order == found.label);
+        if is_id || is_identity || is_named_order || label == *lower || keys.contains(&found.key) {
             return Some(Rank::Whole);
         }
         let is_part = label.contains(lower) || found.key.to_ascii_lowercase().contains(lower);

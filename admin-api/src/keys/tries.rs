@@ -18,11 +18,13 @@ pub(super) fn shown(record: &Record) -> Vec<OrderTry> {
         shown.push(OrderTry {
             number,
             created_at_us: tried.created_at.0,
-            upstream_key: tried.candidate.derived_key.clone(),
-            fence: tried.fence.0,
+            upstream_key: tried.upstream_key().to_owned(),
+            fence: tried.attempts.iter().map(|attempt| attempt.fence).fold(tried.fence, Ord::max).0,
             standing: tried.try_standing().name().to_owned(),
             status: tried.last_status(),
             is_reopened: tried.is_reopened(),
+            is_pending: tried.is_pending(),
+            is_observed: tried.is_observed(),
             is_current: std::ptr::eq(tried, record),
         });
     }
@@ -36,7 +38,11 @@ pub(super) fn first_used_at(record: &Record) -> StoreTime {
 
 /// The latest try that the service knows by `upstream_key`. Tries without a client's key can share one.
 pub(super) fn with_upstream_key<'r>(record: &'r Record, upstream_key: &str) -> Option<&'r Record> {
-    record.tries().rfind(|tried| tried.candidate.derived_key.eq_ignore_ascii_case(upstream_key))
+    // An observed try has its client's key, whose case counts.
+    record.tries().rfind(|tried| {
+        tried.upstream_key() == upstream_key
+            || tried.candidate.derived_key.eq_ignore_ascii_case(upstream_key)
+    })
 }
 
 /// Whether the client has sent `key` for this try, or for this key's record. A completed record no longer has

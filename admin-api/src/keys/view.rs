@@ -6,7 +6,7 @@ use latchkey_core::hex;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::label::Standing;
 use latchkey_core::questions::{AskedRules, PATIENCE_US};
-use latchkey_core::record::{CompletedBy, ExecutionId, OnAmbiguous, Record, State};
+use latchkey_core::record::{CompletedBy, OnAmbiguous, Record, State};
 use latchkey_state::Moment;
 use latchkey_state::reports::conflicts::Blocked;
 
@@ -108,7 +108,7 @@ impl<'a> View<'a> {
                 "An operator has asked again, and Latchkey waits for the service's answer.".to_owned(),
             ),
             // Only the order's other keys hold a key again whose attempts have had no effect.
-            (_, Some(_)) if !record.may_have_succeeded() => Some(
+            (_, Some(_)) if !record.may_have_acted() => Some(
                 "No attempt has had an effect, but the key did not run again, because its order has another key."
                     .to_owned(),
             ),
@@ -163,7 +163,7 @@ impl<'a> View<'a> {
             is_order: record.is_order(),
             is_earlier_try: false,
             label: subject.label.clone(),
-            upstream_key: record.candidate.derived_key.clone(),
+            upstream_key: record.upstream_key().to_owned(),
             request: subject.request.clone(),
             request_id: subject.request_id.clone(),
             state: self.state(record).into(),
@@ -171,7 +171,7 @@ impl<'a> View<'a> {
             stuck: self.is_stuck(record),
             asking: self.is_asking(record),
             closed: record.is_closed(),
-            observed: record.execution == ExecutionId::OBSERVED,
+            observed: record.is_observed(),
             ask_address_missing: self.is_address_missing(record),
             has_ask_address: self.has_address(record) == Some(true),
             proposed_by: None,
@@ -214,6 +214,7 @@ impl<'a> View<'a> {
             fingerprint_prefix: fingerprint.chars().take(FINGERPRINT_DIGITS).collect(),
             on_ambiguous: record.terms.on_ambiguous.name().to_owned(),
             standing: Standing::of(record).name().to_owned(),
+            is_pending: record.is_pending(),
             not_asking_because: self.not_asking_because(record, questions.as_ref()),
             questions,
             timeline,

@@ -7,6 +7,7 @@ use axum::Json;
 use axum::extract::State;
 use latchkey_api::observations::{
     ObservationList, Observed, ObservedAs, ObservedClient, ObservedRequest, OrderPaidTwice,
+    UnclearRequest,
 };
 use latchkey_api::statistics::{By, Whole};
 use latchkey_state::reports::observations::{Listed, ListedOrder, What};
@@ -44,8 +45,12 @@ pub(crate) async fn list(
     let mut orders = admin.endpoint.observations().orders_paid_twice(&admin.driver).await?;
     orders.retain(|it| scope.has(&it.namespace));
     list.orders_paid_twice = orders.into_iter().map(order).collect();
-    let found =
-        |it: &Observed| (it.orders_paid_twice, it.ran_twice() + it.would_reject() + it.blocked);
+    let mut unclear = admin.endpoint.observations().cannot_tell(&admin.driver).await?;
+    unclear.retain(|listed| scope.has(&listed.namespace));
+    list.cannot_tell = unclear.into_iter().map(unclear_request).collect();
+    let found = |it: &Observed| {
+        (it.orders_paid_twice, it.ran_twice() + it.would_reject() + it.blocked + it.cannot_tell)
+    };
     if found(&day) != (0, 0) {
         let mut clients = admin.statistics.wholes(&scope, By::Client, MINUTES_MAX).await?;
         clients.retain(|it| found(&it.sums.observed) != (0, 0));
@@ -62,6 +67,12 @@ fn order(listed: ListedOrder) -> OrderPaidTwice {
     let ListedOrder { order, rule, client, payments, mut request_ids, last_at_us, .. } = listed;
     request_ids.retain(|id| !id.is_empty());
     OrderPaidTwice { order, rule, client, payments, request_ids, last_at_us }
+}
+
+fn unclear_request(listed: Listed) -> UnclearRequest {
+    let Listed { rejected: reason, rule, client, request, request_id, count, last_at_us, .. } =
+        listed;
+    UnclearRequest { reason, rule, client, request, request_id, count, last_at_us }
 }
 
 fn request(listed: Listed) -> ObservedRequest {
@@ -81,6 +92,7 @@ fn request(listed: Listed) -> ObservedRequest {
         request_id: listed.request_id,
         other_request_id: listed.other_request_id,
         rejected: listed.rejected,
+        code: listed.code,
         resent: listed.resent,
         count: listed.count,
         last_at_us: listed.last_at_us,

@@ -11,9 +11,8 @@ use latchkey_api::keys::HeaderLine;
 use latchkey_api::keys::operations::SuppliedResponse;
 use latchkey_api::questions::Answer;
 use latchkey_api::text::is_unseen;
-use latchkey_core::http::classify::{OUTCOME_HEADER, UpstreamResponse, is_usually_final};
-use latchkey_core::label::is_success;
-use latchkey_core::record::{Fence, Record};
+use latchkey_core::http::classify::{OUTCOME_HEADER, Word, is_usually_final};
+use latchkey_core::record::{Fence, FinalKind, Record};
 use serde::de::{IgnoredAny, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer as _};
 use serde_json::Value;
@@ -60,12 +59,20 @@ pub struct InvalidResult {
     pub why: String,
     /// The status that the service seems to mean, if it has named exactly one.
     status: Option<u16>,
+    word: Option<Word>,
 }
 
-/// Whether a "done" with this `result` may mean that money has moved. Only a final rejection, such as 402, does not.
+/// What a "done" with this `result` says about the money.
 #[must_use]
-pub fn may_be_success(result: &Result<DoneResult, InvalidResult>) -> bool {
-    status_of(result).is_none_or(|status| is_success(status) || !is_usually_final(status))
+pub fn kind_of(result: &Result<DoneResult, InvalidResult>) -> FinalKind {
+    let word = result.as_ref().map_or_else(|invalid| invalid.word, |result| result.word);
+    // Without a final result, only the word "done" counts.
+    let status = status_of(result).filter(|status| is_final(*status, word));
+    status.map_or(FinalKind::Succeeded, |status| FinalKind::of(status, word))
+}
+
+fn is_final(status: u16, word: Option<Word>) -> bool {
+    is_usually_final(status) || word.is_some_and(Word::is_final)
 }
 
 const fn status_of(result: &Result<DoneResult, InvalidResult>) -> Option<u16> {
@@ -81,6 +88,7 @@ pub struct DoneResult {
     pub status: u16,
     /// `None` if the service has given at most a status.
     pub content: Option<Content>,
+    word: Option<Word>,
 }
 
 /// The headers and the body of a response.
@@ -239,35 +247,32 @@ fn read_done(
         let why = format!(
             "response: has over {RESPONSE_VALUES_MAX} JSON values. Send its body as a text."
         );
-        return Err(InvalidResult { why, status: None });
+        return Err(InvalidResult { why, status: None, word: None });
     }
     let response = response.map(|it| serde_json::from_str::<Value>(it.get()).unwrap_or_default());
     let inside = response.as_ref().and_then(|it| u16::try_from(it.get("status")?.as_u64()?).ok());
     let status = if inside == others.status { inside } else { inside.xor(others.status) };
 
+    let word = response.as_ref().and_then(word_in);
     let misplaced = if response.is_none() { others.first_name } else { others.misplaced_name };
     let result = if let Some(name) = misplaced {
         let name = printable(&name);
         Err(format!("`{name}`: is unknown here. Status, headers and body belong in `response`."))
     } else {
-        response.map_or(Ok(DoneResult { status: 200, content: None }), read_response)
+        response.map_or(Ok(DoneResult { status: 200, content: None, word }), read_response)
     };
-    let result = result.map_err(|why| InvalidResult { why, status })?;
-    if result.content.iter().flat_map(|content| &content.headers).any(says_declined) {
-        let why = "response.headers: call it declined. Give a decline a status such as 402.";
-        return Err(InvalidResult { why: why.to_owned(), status: Some(402) });
-    }
-    Ok(result)
+    result.map_err(|why| InvalidResult { why, status, word })
 }
 
-fn says_declined(header: &HeaderLine) -> bool {
-    let response =
-        UpstreamResponse { outcome: Some(header.value.as_bytes()), ..Default::default() };
-    header.name == OUTCOME_HEADER && response.is_said_declined()
+/// What the headers of `response` say about its meaning.
+fn word_in(response: &Value) -> Option<Word> {
+    let mut headers = response.get("headers")?.as_object()?.iter();
+    let (_, value) = headers.find(|(name, _)| name.eq_ignore_ascii_case(OUTCOME_HEADER))?;
+    Word::read(value.get(0).unwrap_or(value).as_str()?.as_bytes())
 }
 
 fn read_response(response: Value) -> Result<DoneResult, String> {
-    let is_object = response.is_object();
+    let (is_object, word) = (response.is_object(), word_in(&response));
     let Some(raw) = serde_json::from_value::<RawResponse>(response).ok().filter(|_| is_object)
     else {
         return Err("response: must be an object with a number as `status`. Headers and body must be texts.".to_owned());
@@ -278,7 +283,7 @@ fn read_response(response: Value) -> Result<DoneResult, String> {
         ));
     }
     // With 503 or 429, the client would hear both that the request is done and that it should come back.
-    if !is_usually_final(raw.status) {
+    if !is_final(raw.status, word) {
         return Err(format!(
             "response.status: {} is not a final result. Use a status such as 201 or 402.",
             raw.status
@@ -291,7 +296,7 @@ fn read_response(response: Value) -> Result<DoneResult, String> {
             .decode(encoded.as_bytes())
             .map_err(|_| "response.body_base64: is not Base64 with padding.".to_owned())?,
         (None, None) if raw.headers.is_none() => {
-            return Ok(DoneResult { status: raw.status, content: None });
+            return Ok(DoneResult { status: raw.status, content: None, word });
         }
         (None, None) => Vec::new(),
     };
@@ -313,5 +318,5 @@ fn read_response(response: Value) -> Result<DoneResult, String> {
             headers.push(HeaderLine { name: name.to_ascii_lowercase(), value });
         }
     }
-    Ok(DoneResult { status: raw.status, content: Some(Content { headers, body }) })
+    Ok(DoneResult { status: raw.status, content: Some(Content { headers, body }), word })
 }

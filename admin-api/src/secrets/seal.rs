@@ -33,7 +33,10 @@ impl<'a> ResponseCipher<'a> {
         let mut secrets =
             text.split_whitespace().map(|secret| Secret::new(id.clone(), secret.as_bytes()));
         let is_it = |it: &Secret| has_derived_key(it, identity, record);
-        secrets.find(is_it).map(|secret| Self { secret: [secret], identity, record }).ok_or_else(|| {
+        // The derived key of an observed try may be only a name, which shows no secret.
+        let preferred =
+            secrets.clone().next().filter(|_| record.is_order() && record.is_observed());
+        secrets.find(is_it).or(preferred).map(|secret| Self { secret: [secret], identity, record }).ok_or_else(|| {
             let why = if text.trim().is_empty() {
                 format!(
                     "Responses are encrypted, and this server does not have the gateways' secret \

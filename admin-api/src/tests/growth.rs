@@ -1,7 +1,7 @@
 //! The same answers with 2,000 clients and 30,000 stuck keys.
 
 use latchkey_core::operation::{Claim, FailKind, FilterEvent, Reply, Ticket};
-use latchkey_core::record::OnAmbiguous;
+use latchkey_core::record::{FinalKind, OnAmbiguous};
 use latchkey_core::seal::Sealed;
 use latchkey_state::statistics::Statistic;
 use serde_json::json;
@@ -37,7 +37,7 @@ async fn the_completed_keys_of_all_clients_are_found() {
     let world = World::start().await;
     let outcome = |ticket| FilterEvent::Complete {
         ticket,
-        outcome: Sealed { status: 201, ..Sealed::default() },
+        outcome: Sealed { status: 201, kind: FinalKind::of(201, None), ..Sealed::default() },
     };
     run(&world, 0..CLIENTS, outcome).await;
     let world = world.restarted().await;

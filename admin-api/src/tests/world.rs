@@ -318,6 +318,7 @@ pub(super) fn claim(name: &str, on_ambiguous: OnAmbiguous, execution: u8) -> Cla
             derives_key: None,
             second_person: false,
             label_repeats: false,
+            outcomes: 0,
         },
         subject: Subject {
             namespace: "prod".to_owned(),
@@ -330,6 +331,7 @@ pub(super) fn claim(name: &str, on_ambiguous: OnAmbiguous, execution: u8) -> Cla
             host: String::new(),
             label: format!("label-of-{name}"),
             order: None,
+            lower_case_order: None,
         },
         gateway: "gateway-1".to_owned(),
         budget: Budget::default(),

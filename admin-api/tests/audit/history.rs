@@ -174,7 +174,7 @@ impl History {
     /// As `latchkey store restore` does it: it adds what the store lacks.
     pub(crate) async fn restore(&self, backup: &[Entry]) {
         let mut displaced_blocks = Vec::new();
-        let keep_present = |entry: &Entry, _: &latchkey_state::Value| {
+        let keep_present = |entry: &mut Entry, _: &latchkey_state::Value| {
             displaced_blocks.push(entry.clone());
             false
         };

@@ -83,6 +83,25 @@ pub struct DuplicateEntry {
     pub cause: Open<DuplicateCause>,
     /// Who has checked the entry, if anybody has.
     pub check: Option<DuplicateCheck>,
+    /// Whether the request ran while its rule only observed. The service then got the client's own key.
+    #[serde(default)]
+    pub observed: bool,
+}
+
+impl DuplicateEntry {
+    /// The cause, for people.
+    #[must_use]
+    pub fn cause_label(&self) -> &'static str {
+        match self.cause.known() {
+            Some(DuplicateCause::OrderPaidTwice) if self.observed => {
+                "Observe mode: the order succeeded again"
+            }
+            Some(DuplicateCause::UnknownOutcome) if self.observed => {
+                "Observe mode: the request ran again"
+            }
+            _ => self.cause.text(DuplicateCause::label),
+        }
+    }
 }
 
 /// An operator's word that they have looked into an entry.

@@ -13,11 +13,11 @@ pub use latchkey_statistics::Observed;
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
 pub enum ObservedAs {
-    /// The request ran twice. The rule would have prevented that.
+    /// The request repeats an earlier one, or pays its order again. The rule would have prevented that.
     Prevented,
     /// The request ran twice. The rule would have allowed that, because the first result was unknown.
     Allowed,
-    /// The request ran after an error. The rule would have returned the error again, or held the key.
+    /// The request is no known duplicate, but would have got an error because of an earlier request.
     Blocked,
     /// The request has a new key or none, and looks like a retry.
     Alike,
@@ -46,12 +46,37 @@ pub struct ObservedRequest {
     pub other_request_id: String,
     /// Why the rule would have rejected it, as in the access log. Empty for the others.
     pub rejected: String,
+    /// What its client would have got: an error's `code`, or `replay`. Empty if the request would have run, or if
+    /// observing cannot tell.
+    #[serde(default)]
+    pub code: String,
     /// Whether Envoy's own retries or hedging sent the request more than once.
     #[serde(default)]
     pub resent: bool,
     /// How often it happened.
     pub count: u64,
     /// When it happened last, in µs since the Unix epoch.
+    pub last_at_us: u64,
+}
+
+/// Observed requests of which Latchkey cannot tell what enforcing would have done.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct UnclearRequest {
+    /// Why: `hung_up`, `timeout`, `unreadable_body`, `envoy_retried`, `service_decides`, `rule_changed`,
+    /// `retry_budget` or `report_lost`. Later versions can add reasons.
+    pub reason: String,
+    /// The rule.
+    pub rule: String,
+    /// The client.
+    pub client: String,
+    /// Method and path. Empty if they are unknown.
+    pub request: String,
+    /// The ID of the last such request in the gateway's log.
+    pub request_id: String,
+    /// How many requests there were.
+    pub count: u64,
+    /// When the last one was reported, in µs since the Unix epoch.
     pub last_at_us: u64,
 }
 
@@ -104,4 +129,7 @@ pub struct ObservationList {
     /// The orders that were paid again in the last 24 hours, at most 512. The latest comes first.
     #[serde(default)]
     pub orders_paid_twice: Vec<OrderPaidTwice>,
+    /// Where observing cannot tell what enforcing would have done, at most 512. The latest comes first.
+    #[serde(default)]
+    pub cannot_tell: Vec<UnclearRequest>,
 }

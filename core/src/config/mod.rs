@@ -42,6 +42,9 @@ pub const DEFAULT_NAMESPACE: &str = "default";
 /// position: stored keys, statistics and the server's settings refer to a rule by its name.
 pub const DEFAULT_RULE: &str = "default";
 
+/// How much of a method and path is stored, in bytes.
+pub const REQUEST_BYTES_MAX: usize = 200;
+
 /// A configuration that was checked.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
@@ -172,17 +175,36 @@ impl Config {
     /// order's `request` and `rule_name` are as in its [`Subject`](crate::record::Subject).
     ///
     /// Say that a file had one rule for payments, and now also has one for refunds. Both look among the unnamed
-    /// orders, which belong to the rule that guards their path today. In doubt, an order belongs to both: that
-    /// may block a refund, but pays nothing twice.
+    /// orders. Such an order is foreign only if no rule with the same orders could have stored it. In doubt, it
+    /// belongs to both: that may block a refund, but pays nothing twice.
     #[must_use]
     pub fn is_foreign_order(&self, rule: &Rule, request: &str, rule_name: &str) -> bool {
-        let by_path = request.split_once(' ').and_then(|(method, path)| {
-            self.rule_for(&Target::new(vec![method.as_bytes()], b"", path.as_bytes()))
-        });
-        let mut owners = by_path.into_iter().chain(self.rule_named(rule_name.as_bytes()));
-        let owners_orders = owners.find_map(|(_, owner)| owner.once_per.as_ref());
-        let own_orders = rule.once_per.as_ref().map(|own| &own.orders);
-        owners_orders.is_some_and(|other| Some(&other.orders) != own_orders)
+        fn orders_of(rule: &Rule) -> Option<&Option<String>> {
+            rule.once_per.as_ref().map(|once_per| &once_per.orders)
+        }
+        // A path of the full length may be cut, also a few bytes early.
+        let is_whole = request.len() + char::MAX.len_utf8() <= REQUEST_BYTES_MAX;
+        let target = request.split_once(' ').filter(|_| is_whole);
+        let target =
+            target.map(|(method, path)| Target::new(vec![method.as_bytes()], b"", path.as_bytes()));
+        let has_path =
+            |rule: &&Rule| target.as_ref().is_some_and(|target| rule.matches.has_endpoint(target));
+
+        // The host is not stored, so each rule counts, up to the first one that takes all hosts.
+        let mut owners = Vec::new();
+        for owner in self.rules.iter().filter(has_path) {
+            owners.extend(orders_of(owner));
+            if owner.matches.hosts.is_empty() {
+                break;
+            }
+        }
+        // A route can name its rule, which then needs no path, and need not be the first one.
+        if let Some((_, named)) = self.rule_named(rule_name.as_bytes())
+            && (owners.is_empty() || named.matches.paths.is_empty() || has_path(&named))
+        {
+            owners.extend(orders_of(named));
+        }
+        !owners.is_empty() && owners.into_iter().all(|orders| Some(orders) != orders_of(rule))
     }
 
     /// The rule of this name, and its index.

@@ -13,8 +13,11 @@ use crate::record::{ExecutionId, Fence, HISTORY_MAX, Record, State};
 use crate::time::StoreTime;
 use crate::wire::state_v1;
 
+mod restore;
 #[cfg(test)]
 mod tests;
+
+pub use restore::{joined, ran_twice, replaces};
 
 /// How often the time is written, in µs.
 pub const INTERVAL_US: u64 = 1_000_000;
@@ -330,38 +333,9 @@ pub fn suspect(record: &mut Record, execution: ExecutionId, fence: Fence) -> Cou
     }
 }
 
-/// Whether a key began again while the store lacked the backup's record, and both may have had an effect.
-#[must_use]
-pub fn ran_twice(backup: &Record, present: &Record) -> bool {
-    let is_another =
-        backup.execution != present.execution && backup.created_at != present.created_at;
-    let is_same_order =
-        backup.is_order() && present.tries().any(|tried| tried.knows(backup.execution));
-    is_another && !is_same_order && !did_nothing(backup) && !did_nothing(present)
-}
-
 fn did_nothing(record: &Record) -> bool {
     if record.is_order() {
         return record.frees_order();
     }
     matches!(record.state, State::Retryable { unknown: false, .. })
-}
-
-/// Whether a backup's record replaces the `present` one. An outcome that a client may have stays.
-#[must_use]
-pub fn replaces(backup: &Record, present: &Record) -> bool {
-    if present.is_order() && present.frees_order() && !backup.frees_order() {
-        // The order could be paid again, unless the store knows what has become of the backup's try.
-        return !present
-            .tries()
-            .any(|tried| tried.knows(backup.execution) && tried.changed_at >= backup.changed_at);
-    }
-    if present.is_order() && !present.frees_order() && backup.frees_order() {
-        return false;
-    }
-    let is_later = backup.changed_at > present.changed_at;
-    let is_lost = Trace::of(backup.execution, backup.fence, Some(present)) == Trace::Missing;
-    // A retry that found the record in progress has changed it since.
-    let is_its_outcome = backup.execution == present.execution && !backup.unresolved();
-    present.unresolved() && (is_later || is_lost || is_its_outcome)
 }

@@ -1,14 +1,14 @@
 //! What the gateway adds to a service's response, so that no client takes it for more than it is.
 //!
-//! A client reads a plain 402 as "declined", and pays with a new key. It reads a plain 202 as "paid". So a
+//! A client reads a plain 402 as "declined", and pays with a new key. It reads a plain 200 as "paid". So a
 //! response gets a [`Hint`] whenever its status alone would say something else than the key's standing.
 
-use crate::http::classify::UpstreamResponse;
 use crate::http::classify::status::only_redirects;
-use crate::http::problem::{STANDING_HEADER, should_retry};
+use crate::http::classify::{UpstreamResponse, Word};
+use crate::http::problem::{key_headers, should_retry};
 use crate::operation::FailKind;
 use crate::record::OnAmbiguous;
-use crate::record::key_standing::{KeyStanding, Standing};
+use crate::record::key_standing::{KeyStanding, PENDING_STATUS, Standing};
 use crate::record::success::is_success;
 
 /// The headers that tell a client where it stands.
@@ -18,23 +18,27 @@ pub struct Hint {
     pub should_retry: bool,
     /// The key's standing.
     pub standing: Standing,
+    /// Whether the result is pending, although its status is not 202.
+    pub is_pending: bool,
 }
 
 impl Hint {
     /// For a refusal that the state does not have yet. If it never gets it, the key may run again.
-    pub const UNSTORED_FAILURE: Self = Self { should_retry: true, standing: Standing::Unknown };
+    pub const UNSTORED_FAILURE: Self =
+        Self { should_retry: true, standing: Standing::Unknown, is_pending: false };
 
-    /// For the response that is the key's result, and for its replays.
+    /// For the response that is the key's result, and for its replays. The client gets it with `sent_status`.
     #[must_use]
-    pub fn for_result(key: KeyStanding) -> Option<Self> {
+    pub fn for_result(key: KeyStanding, sent_status: u16) -> Option<Self> {
         let status = key.status?;
+        let is_pending = status == PENDING_STATUS && sent_status != status;
         let is_plain = match key.standing {
-            Standing::Succeeded => true,
+            Standing::Succeeded => is_success(status) && !is_pending,
             Standing::Declined => !is_success(status) && !libraries_retry(status),
             Standing::Unknown => only_redirects(status),
             Standing::Running | Standing::WaitsForRetry => false,
         };
-        (!is_plain).then_some(Self { should_retry: false, standing: key.standing })
+        (!is_plain).then_some(Self { should_retry: false, standing: key.standing, is_pending })
     }
 
     /// For a `response` that does not end its key. `None` if it asks the client to do something first, such as
@@ -59,7 +63,7 @@ impl Hint {
             (FailKind::NeverSent, _) => libraries_retry(status),
             _ => !response.advice.forbids_retry(),
         };
-        Some(Self { should_retry, standing })
+        Some(Self { should_retry, standing, is_pending: false })
     }
 
     /// For a response that streams to its client before the gateway has judged it. `None` unless a client
@@ -68,16 +72,24 @@ impl Hint {
     pub fn for_stream(response: &UpstreamResponse<'_>) -> Option<Self> {
         let status = response.status?;
         let is_refusal = status >= 400 && !matches!(status, 401 | 403) && !libraries_retry(status);
-        let is_false_success =
-            status < 400 && response.outcome.is_some() && !response.says("final");
+        let is_false_success = status < 400
+            && response.outcome.is_some()
+            && !matches!(response.word(), Some(Word::Final | Word::Succeeded));
         let needs_hint = (is_refusal && response.challenge.is_none()) || is_false_success;
-        needs_hint.then_some(Self { should_retry: false, standing: Standing::Unknown })
+        needs_hint.then_some(Self {
+            should_retry: false,
+            standing: Standing::Unknown,
+            is_pending: false,
+        })
     }
 
     /// Its headers. They replace the service's own.
     pub fn headers(self) -> impl Iterator<Item = (String, Vec<u8>)> {
-        let standing = (STANDING_HEADER.to_owned(), self.standing.name().into());
-        should_retry(self.should_retry).chain([standing])
+        let key = KeyStanding {
+            standing: self.standing,
+            status: self.is_pending.then_some(PENDING_STATUS),
+        };
+        should_retry(self.should_retry).chain(key_headers(key))
     }
 }
 

@@ -21,7 +21,7 @@ pub const SHOULD_RETRY: [&str; 2] = ["x-should-retry", "stripe-should-retry"];
 pub const STANDING_HEADER: &str = "idempotency-key-standing";
 
 /// Has the status of the key's result, or else of its last attempt.
-const KEY_STATUS_HEADER: &str = "idempotency-key-status";
+pub const KEY_STATUS_HEADER: &str = "idempotency-key-status";
 
 /// Has the status with which another request has completed the order.
 const ORDER_STATUS_HEADER: &str = "idempotency-order-status";

@@ -154,9 +154,9 @@ impl LabelHistory {
     pub fn may_have_second_success(&self, note: &LabelledKey) -> bool {
         let is_rival = |key: &LabelledKey| {
             key.identity != note.identity
-                && (&key.client, &key.rule) == (&note.client, &note.rule)
+                && key.client == note.client
+                && (key.rule == note.rule || key.is_order && note.is_order)
                 && key.standing != Standing::Declined
-                && !(key.is_order && note.is_order)
         };
         // A label with more keys than a history names does not name one order.
         matches!(note.standing, Standing::Succeeded | Standing::Unknown)

@@ -9,7 +9,6 @@ pub mod recheck;
 pub mod second_success;
 
 pub use crate::record::key_standing::Standing;
-pub use crate::record::success::is_success;
 pub use history::{LabelHistory, OrderHistory};
 
 use serde::{Deserialize, Serialize};
@@ -80,6 +79,9 @@ pub struct LabelledKey {
     /// payment and its refund.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_order: bool,
+    /// The method and path of a success, which tell a payment from its capture. Empty from older servers.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub request: String,
 }
 
 impl LabelledKey {
@@ -113,6 +115,11 @@ impl LabelledKey {
             until_us: until.0,
             may_be_dropped: record.may_be_dropped(),
             is_order: record.is_order(),
+            request: if standing == Standing::Succeeded {
+                record.subject.request.clone()
+            } else {
+                String::new()
+            },
         }
     }
 }

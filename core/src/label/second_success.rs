@@ -2,9 +2,13 @@
 
 use super::{LabelledKey, Standing};
 use crate::key::identity::Identity;
-use crate::record::Record;
+use crate::record::order::is_uuid;
+use crate::record::{Record, Subject};
 use crate::time::StoreTime;
 use crate::transition::duplicates::Finding;
+
+/// A key of a label, with its record unless that has expired.
+type Key<'a> = (LabelledKey, Option<&'a Record>);
 
 /// A success that is not its order's first.
 #[derive(Clone, Copy, Debug)]
@@ -17,24 +21,21 @@ pub struct SecondSuccess<'a> {
     pub finding: Finding,
 }
 
-/// The second successes under `rule` among the `keys` of one client and label, each with its record unless that
-/// has expired. A refund under another rule has the same label, and pays nothing twice.
+/// The second successes under `rule` among the `keys` of one client and label.
+/// A refund under another rule has the same label, and pays nothing twice.
 #[must_use]
 pub fn second_successes<'a>(
     rule: &str,
-    keys: &[(LabelledKey, Option<&'a Record>)],
+    keys: &[Key<'a>],
     now: StoreTime,
 ) -> Vec<SecondSuccess<'a>> {
     let mut successes: Vec<_> = keys
         .iter()
-        .filter(|(key, _)| key.rule == rule)
+        .filter(|(key, _)| key.rule == rule || key.is_order)
         .filter(|(key, record)| {
             key.standing == Standing::Succeeded || record.is_some_and(hides_success)
         })
         .collect();
-    if successes.iter().all(|(key, _)| key.is_order) {
-        return Vec::new();
-    }
     // A "done" that finds another success lists its own key at once. That key counts as the later one, so this
     // makes the same finding, and repeats the entry if the store has not got it.
     let is_suspected_by_done =
@@ -44,8 +45,10 @@ pub fn second_successes<'a>(
     });
 
     let mut found = Vec::new();
-    for (key, record) in successes.iter().skip(1) {
-        if let (Some(identity), Some(record)) = (Identity::from_hex(&key.identity), *record) {
+    for (place, success @ (key, record)) in successes.iter().enumerate() {
+        if repeats_one_of(success, successes.get(..place).unwrap_or_default())
+            && let (Some(identity), Some(record)) = (Identity::from_hex(&key.identity), *record)
+        {
             let fence = record.known_success().map_or(record.fence, |attempt| attempt.fence);
             let finding = Finding::of_second_payment(fence, now);
             found.push(SecondSuccess { identity, record, finding });
@@ -54,12 +57,69 @@ pub fn second_successes<'a>(
     found
 }
 
+/// Whether `success` can be the same operation as one of the `earlier` ones.
+fn repeats_one_of(success: &Key<'_>, earlier: &[&Key<'_>]) -> bool {
+    fn request<'k>((note, record): &'k Key<'_>) -> &'k str {
+        record.map_or(&note.request, |record| &record.subject.request)
+    }
+    let (note, record) = success;
+    let mut rivals = Vec::new();
+    for other @ (other_note, other_record) in earlier {
+        if note.is_order && other_note.is_order {
+            if record
+                .zip(*other_record)
+                .is_some_and(|(one, other)| is_one_uuid(&one.subject, &other.subject))
+            {
+                return true;
+            }
+        } else if note.rule == other_note.rule
+            && !has_other_method(request(other), request(success))
+        {
+            rivals.push(request(other));
+        }
+    }
+    // A capture is no second payment, but a second capture is.
+    rivals.contains(&request(success))
+        || rivals.first().is_some_and(|first| !is_later_step(first, request(success)))
+}
+
+/// Whether two orders differ only in the case of a UUID. Older filters do not say so, but their labels show it.
+fn is_one_uuid(one: &Subject, other: &Subject) -> bool {
+    let in_lower_case =
+        |subject: &Subject| subject.lower_case_order.as_deref().copied().or(subject.order);
+    let differ_in_label =
+        one.rule == other.rule && one.label != other.label && is_uuid(one.label.as_bytes());
+    in_lower_case(one) == in_lower_case(other) || differ_in_label
+}
+
+/// Whether `request` continues what `first` has begun, as `POST /payments/7/capture` follows `POST /payments`. Both
+/// are a method and a path, or empty if unknown. One more segment is another way to pay, such as `/payments/wallet`.
+fn is_later_step(first: &str, request: &str) -> bool {
+    let segments = |request| {
+        str::split(request, '/').filter(|segment| !segment.is_empty()).collect::<Vec<_>>()
+    };
+    let further = segments(request).strip_prefix(segments(first).as_slice()).map_or(0, <[_]>::len);
+    has_other_method(first, request) || !first.is_empty() && further >= 2
+}
+
+/// Whether one of two requests continues the other, so that they cannot be the same operation.
+#[must_use]
+pub fn are_two_steps(one: &str, other: &str) -> bool {
+    is_later_step(one, other) || is_later_step(other, one)
+}
+
+fn has_other_method(one: &str, other: &str) -> bool {
+    one.split_once(' ')
+        .zip(other.split_once(' '))
+        .is_some_and(|((one, _), (other, _))| one != other)
+}
+
 /// Whether the key has ended in doubt, and no list has it. A proxy answers attempt 1 with 503 while the service
 /// charges, and attempt 2 is refused as a duplicate. Nobody will ever report that charge.
 fn hides_success(record: &Record) -> bool {
     let mut earlier = record.attempts.iter().filter(|attempt| attempt.fence != record.fence);
     !record.unresolved()
         && Standing::of(record) == Standing::Unknown
-        && earlier.any(|attempt| attempt.counted_fate().may_be_success())
+        && earlier.any(|attempt| attempt.counted_fate().may_have_acted())
         && !record.history.iter().any(|past| past.suspected)
 }

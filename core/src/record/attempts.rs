@@ -15,6 +15,8 @@ pub enum Fate {
     NoEffect,
     /// The service has refused it for good.
     Declined,
+    /// It may have done a part of the work, and the service has asked for the key's next request.
+    Partial,
     /// It has ended, and may have had an effect.
     Unknown,
     /// It has succeeded. That never changes.
@@ -82,6 +84,12 @@ pub struct Attempts {
 
 impl Fate {
     /// Whether money may have moved.
+    #[must_use]
+    pub const fn may_have_acted(self) -> bool {
+        !matches!(self, Self::NoEffect | Self::Declined)
+    }
+
+    /// Whether the attempt may have done all the work, so that a retry would be a duplicate.
     #[must_use]
     pub const fn may_be_success(self) -> bool {
         matches!(self, Self::MayRun | Self::Unknown | Self::Succeeded)
@@ -185,6 +193,7 @@ impl Attempts {
                     it.fate == Fate::Succeeded,
                     it.contradicts_result,
                     it.counted_fate().may_be_success(),
+                    it.counted_fate().may_have_acted(),
                 )
             };
             if let Some(least) = self.list.iter().min_by_key(|it| weight(it)) {
@@ -197,6 +206,13 @@ impl Attempts {
 
     pub(crate) fn remove(&mut self, fence: Fence) {
         self.list.retain(|attempt| attempt.fence != fence);
+    }
+
+    /// Gives the `chosen` attempts another `fate`.
+    pub(crate) fn set_fate(&mut self, fate: Fate, chosen: impl Fn(&Attempt) -> bool) {
+        for attempt in self.list.iter_mut().filter(|attempt| chosen(attempt)) {
+            attempt.fate = fate;
+        }
     }
 
     /// Notes that `who` has said that the `chosen` attempts have had no effect.

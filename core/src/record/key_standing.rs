@@ -2,6 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
+/// The status by which clients know a pending result.
+pub const PENDING_STATUS: u16 = 202;
+
 /// What a key has done for its order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -23,7 +26,7 @@ pub enum Standing {
 pub struct KeyStanding {
     /// Only [`Standing::Declined`] makes a new key safe.
     pub standing: Standing,
-    /// The status of the key's result, or else of its last attempt.
+    /// The status of the key's result, or else of its last attempt. A pending result always has 202.
     pub status: Option<u16>,
 }
 

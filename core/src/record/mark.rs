@@ -36,7 +36,7 @@ pub enum MarkKind {
         /// The name of the order's record.
         identity: Identity,
     },
-    /// The request ran under a rule that only observed.
+    /// A version up to 0.5.0 has observed the request. See [`crate::transition::observed::deprecated`].
     Observed {
         /// The gateway's. Reports have no key, so a server cannot check that the name is in it.
         namespace: String,

@@ -15,15 +15,19 @@
 
 pub mod attempts;
 pub mod counter;
+mod final_kind;
+pub mod journal;
 pub mod key_standing;
 pub mod mark;
 pub mod order;
-pub(crate) mod success;
+pub mod success;
 
 use crate::fingerprint::{Candidate, Secret};
 use crate::key::identity::framed_digest;
 use crate::time::StoreTime;
 use attempts::Attempts;
+pub use final_kind::FinalKind;
+use journal::Journal;
 use order::{OrderDigest, Try};
 
 /// How many past executions a record remembers. It needs each for one state timeout, while copies
@@ -111,6 +115,8 @@ pub struct Terms {
     pub second_person: bool,
     /// Whether different operations have the same label on purpose, as instalments do.
     pub label_repeats: bool,
+    /// A checksum of the rule's `outcomes`. 0 from older filters, and for a rule that enforces without orders.
+    pub outcomes: u32,
 }
 
 /// The terms for requests that may come from anyone.
@@ -161,6 +167,8 @@ pub struct Subject {
     pub label: String,
     /// Under `once_per`: the order, which then names the record. `key` is empty for a request without one.
     pub order: Option<OrderDigest>,
+    /// If the order has a UUID with capitals: its digest with that UUID in lower case.
+    pub lower_case_order: Option<Box<OrderDigest>>,
 }
 
 /// An HTTP response, as it was stored and will be replayed.
@@ -238,6 +246,8 @@ impl Outcome {
 pub struct Sealed {
     /// The response's status, which operators see. A changed one does not open.
     pub status: u16,
+    /// What it says about the money.
+    pub kind: FinalKind,
     /// The version of the fingerprint that opens it.
     pub version: u32,
     /// The id of the secret that opens it.
@@ -250,11 +260,9 @@ pub struct Sealed {
     pub redirect: Option<Box<Redirect>>,
     /// The `Location` of a 3xx. Older gateways send none, and older servers drop it.
     pub location: Option<Box<LocationDigest>>,
-    /// For an error or a redirect: whether the gateway has seen no sign that work came before it.
-    /// Older gateways did not look, and older servers drop it.
+    /// For an error or a redirect: whether the gateway has seen no sign that work came before it. Only the
+    /// [deletion of stored errors](crate::transition::stored_error) needs this proof. Older gateways did not look.
     pub shows_no_work: bool,
-    /// Whether the service has sent `Idempotency-Outcome: declined`. Older servers drop it.
-    pub is_said_declined: bool,
     /// Whether an operator has recorded this failure while another key of the order had paid, or may have.
     /// Older servers drop it.
     pub yields_to_other_key: bool,
@@ -298,7 +306,7 @@ pub struct Redirect {
 /// The encrypted text may be large, and is useless in a log.
 impl std::fmt::Debug for Sealed {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Sealed({}, {} bytes)", self.status, self.text.len())
+        write!(f, "Sealed({}, {:?}, {} bytes)", self.status, self.kind, self.text.len())
     }
 }
 
@@ -353,13 +361,15 @@ pub struct Record {
     pub closed: u32,
     /// Set if the record is an [order], or one of its tries.
     pub of_order: Option<Box<Try>>,
+    /// Set if the last change was an observed request.
+    pub journal: Option<Box<Journal>>,
 }
 
 /// What all attempts of a key have left behind. Unlike `sent` and the history, it never shrinks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Trail {
-    /// Whether one of them may have had an effect.
-    pub may_have_acted: bool,
+    /// Whether the service may know the key with its request. No release undoes that.
+    pub is_bound: bool,
     /// The redirects that the client has followed, at most [`HOPS_MAX`].
     pub hops: Vec<Hop>,
 }
@@ -525,9 +535,9 @@ impl Record {
         self.trail.as_ref().map_or(&[], |trail| &trail.hops)
     }
 
-    /// Whether an attempt may have had an effect, apart from what the state says.
-    pub(crate) fn may_have_acted(&self) -> bool {
-        self.trail.as_ref().is_none_or(|trail| trail.may_have_acted)
+    /// Whether the service may know the key with its request, so that the key never passes to another request.
+    pub(crate) fn is_bound_to_request(&self) -> bool {
+        self.trail.as_ref().is_none_or(|trail| trail.is_bound)
             || self.history.iter().any(|past| past.suspected)
     }
 }

@@ -30,6 +30,16 @@ impl OrderDigest {
     }
 }
 
+/// Whether `value` is a UUID, also without its hyphens, in braces or as a URN.
+pub(crate) fn is_uuid(value: &[u8]) -> bool {
+    let digits = match value.split_at_checked(9) {
+        Some((urn, rest)) if urn.eq_ignore_ascii_case(b"urn:uuid:") => rest,
+        Some(_) | None => value,
+    };
+    let mut digits = digits.iter().filter(|byte| !b"-{}".contains(byte));
+    value.len() <= 45 && digits.clone().count() == 32 && digits.all(u8::is_ascii_hexdigit)
+}
+
 /// What an order knows about one of its tries, besides that try's record.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Try {
@@ -37,8 +47,6 @@ pub struct Try {
     pub key: Option<Identity>,
     /// Set while the order is held only for the sake of other keys: what the try's own retries find.
     pub own_state: Option<State>,
-    /// Whether the service may have done a part of the work, although the try's own key may send its next request.
-    pub is_unfinished: bool,
     /// Whether the service has said that this payment has failed after all.
     pub is_reopened: bool,
     /// In the current try: the order's other tries, oldest first.

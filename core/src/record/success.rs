@@ -1,4 +1,4 @@
-//! Which statuses are a success.
+//! Which statuses look like a success to a client. What they say about the money is a `FinalKind`.
 //!
 //! `admin-api/types` compiles this file too, because the dashboard needs the rule but not all of `core`.
 //! So this file must import nothing.

@@ -46,6 +46,8 @@ struct Transport {
 /// Where a `Location` leads a request.
 struct Destination {
     digest: [u8; 32],
+    /// The digest with a final slash added to the path, or removed from it.
+    with_other_slash: [u8; 32],
     transport: Transport,
 }
 
@@ -120,6 +122,16 @@ impl Delivery {
             && self.destination(location).is_some_and(|it| self.asks_for_other_transport(&it))
     }
 
+    /// Whether a response only adds or removes a final slash, as routers do before any handler runs. A 302 does not
+    /// count, because `POST /orders` can end with a 302 to the list `/orders/`.
+    #[must_use]
+    pub fn changes_slash(&self, status: u16, location: &[u8]) -> bool {
+        matches!(status, 301 | 307 | 308)
+            && self
+                .destination(location)
+                .is_some_and(|target| target.with_other_slash == self.digest)
+    }
+
     fn asks_for_other_transport(&self, destination: &Destination) -> bool {
         let is_downgrade = self.transport.is_https && !destination.transport.is_https;
         destination.digest == self.digest
@@ -140,8 +152,12 @@ impl Delivery {
             _ => (self.transport.is_https, reference),
         };
         let (host, path) = self.resolve(reference);
-        let digest = digest(&self.content, host, &without_dots(&path), query);
-        Some(Destination { digest, transport: Transport::of(is_https, host) })
+        let path = without_dots(&path);
+        let other_path =
+            path.strip_suffix(b"/").map_or_else(|| [&path[..], b"/"].concat(), <[u8]>::to_vec);
+        let [digest, with_other_slash] =
+            [path, other_path].map(|path| digest(&self.content, host, &path, query));
+        Some(Destination { digest, with_other_slash, transport: Transport::of(is_https, host) })
     }
 
     /// The host and path of a reference without a scheme (RFC 3986 §5.2).
@@ -224,6 +240,24 @@ mod tests {
                 let wanted = changes && [301, 307, 308].contains(&status);
                 let actual = first.changes_transport(status, location.as_bytes());
                 assert_eq!(actual, wanted, "{status} {location}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_redirect_changes_the_slash_only_if_host_and_query_stay() {
+        for (target, location, changes) in [
+            ("/pay?a=1", "/pay/?a=1", true),
+            ("/pay/", "https://127.0.0.1:8443/pay", true),
+            ("/pay?a=1", "/pay/", false),
+            ("/pay", "/pay", false),
+            ("/pay", "/pay/7", false),
+            ("/pay", "//127.0.0.2/pay/", false),
+        ] {
+            for status in [301, 302, 303, 307, 308] {
+                let actual =
+                    delivery("127.0.0.1", target, b"1").changes_slash(status, location.as_bytes());
+                assert_eq!(actual, changes && !matches!(status, 302 | 303), "{status} {location}");
             }
         }
     }

@@ -70,6 +70,9 @@ impl Record {
     /// The expiry of such a key is counted and reported.
     #[must_use]
     pub fn is_undecided(&self) -> bool {
+        if self.is_only_observed() {
+            return false;
+        }
         // Otherwise anyone could fill the audit log with forged events.
         if self.leftover().is_some() && !self.is_missed_if_dropped() {
             return false;
@@ -80,6 +83,12 @@ impl Record {
             // If attempt 1 timed out and attempt 2 got 429, `sent` still counts attempt 1.
             State::Retryable { unknown, .. } => unknown || self.sent > self.closed,
         }
+    }
+
+    /// Whether it was observed without a result, and has stopped no request since. It needs nobody.
+    #[must_use]
+    pub fn is_only_observed(&self) -> bool {
+        self.is_observed() && matches!(self.state, State::Retryable { released: false, .. })
     }
 
     /// Whether retries are rejected because no attempt is left. That includes a key whose gateway was lost
@@ -96,7 +105,7 @@ impl Record {
         let State::Retryable { unknown, .. } = self.state else { return None };
         if self.has_used_all_attempts() {
             None
-        } else if unknown || self.sent > 0 || self.may_have_acted() {
+        } else if unknown || self.sent > 0 || self.is_bound_to_request() {
             Some(Waiting::Unconfirmed)
         } else {
             Some(Waiting::WithoutEffect)
@@ -146,12 +155,27 @@ impl Record {
     }
 }
 
+impl Record {
+    /// Whether a claim in `namespace` has to respect it. An observed request without an effect binds nobody, whatever
+    /// has changed in the rule since. And older filters report only a name, which may be of any namespace.
+    pub(crate) fn counts_in(&self, namespace: &str) -> bool {
+        self.tries().any(|tried| tried.try_counts_in(namespace))
+    }
+
+    pub(crate) fn try_counts_in(&self, namespace: &str) -> bool {
+        let did_nothing = self.is_only_observed() && !self.is_bound_to_request();
+        !self.is_observed() || self.subject.namespace == namespace && !did_nothing
+    }
+}
+
 impl Stored {
     /// Whether it counts for a key in `namespace`. Otherwise the name is free.
     #[must_use]
     pub fn counts(&self, namespace: &str, now: StoreTime, is_clock_in_doubt: bool) -> bool {
         match self {
-            Self::Record(record) => !record.has_expired(now, is_clock_in_doubt),
+            Self::Record(record) => {
+                !record.has_expired(now, is_clock_in_doubt) && record.counts_in(namespace)
+            }
             Self::Mark(mark) => mark.counts(namespace, now),
         }
     }

@@ -13,7 +13,7 @@
 use crate::http::classify::status::may_hide_success;
 use crate::http::classify::{Meaning, Statuses};
 use crate::operation::FailKind;
-use crate::record::{CompletedBy, REST_US, Record, State, Strangers, Terms};
+use crate::record::{CompletedBy, FinalKind, REST_US, Record, State, Strangers, Terms};
 use crate::time::StoreTime;
 
 /// The default of `stranger_keys_max`. With the longest keys, each kind then takes about 15 MB.
@@ -74,17 +74,24 @@ impl Terms {
 
     /// Whether a response with `status` refuses an event that may be forged.
     #[must_use]
-    pub fn refuses_event(&self, status: u16) -> bool {
-        self.allows_forged_events() && (300..500).contains(&status) && !may_hide_success(status)
+    pub fn refuses_event(&self, status: u16, kind: FinalKind) -> bool {
+        // A 303 can lead to a login. Any other success with such a status is the service's word.
+        let is_confirmed = kind.is_success() && status != 303;
+        self.allows_forged_events()
+            && !is_confirmed
+            && (300..500).contains(&status)
+            && !may_hide_success(status)
     }
 
     /// What a response with `status` means under these terms. A refusal may answer a forgery, so it is an event's
     /// outcome only if the rule lists its status among the `stated` ones. Even then, only the same body gets it.
     #[must_use]
     pub fn meaning(&self, meaning: Meaning, status: Option<u16>, stated: &Statuses) -> Meaning {
-        let is_free = |status| self.refuses_event(status) && !stated.finals.contains(&status);
-        if meaning == Meaning::Final && status.is_some_and(is_free) {
-            return Meaning::Failed(FailKind::Retryable);
+        if let (Meaning::Final(kind), Some(status)) = (meaning, status)
+            && self.refuses_event(status, kind)
+            && !stated.finals.contains(&status)
+        {
+            return Meaning::Failed(FailKind::NotDone);
         }
         meaning
     }
@@ -101,17 +108,23 @@ impl Record {
             | State::Retryable { released: true, .. } => return None,
             State::Held { .. } => Leftover::Held,
             State::Completed { outcome, .. } if outcome.only_for.is_some() => {
-                if self.may_have_acted() { Leftover::Failed } else { Leftover::Refused }
+                if self.is_bound_to_request() { Leftover::Failed } else { Leftover::Refused }
             }
-            State::Completed { outcome, .. } if outcome.status < 400 => return None,
+            State::Completed { outcome, .. } if outcome.kind.may_be_receipt() => return None,
             State::Completed { .. } if self.known_success().is_some() => return None,
-            State::Completed { .. } if self.may_have_acted() => Leftover::Held,
-            State::Completed { outcome, .. } => of_final_error(outcome.status),
+            State::Completed { .. } if self.is_bound_to_request() => Leftover::Held,
+            State::Completed { outcome, .. } if outcome.kind == FinalKind::Refused => {
+                Leftover::Refused
+            }
+            // After a decline or a conflict, the same request can succeed later, when its customer has paid in another way.
+            State::Completed { .. } => Leftover::Held,
             State::Retryable { unknown, .. } => {
                 let is_out_of_attempts = self.has_used_all_attempts();
-                if !unknown && !self.may_have_acted() {
+                if !unknown && !self.is_bound_to_request() {
                     Leftover::Refused
-                } else if self.terms.on_ambiguous.holds() || is_out_of_attempts {
+                } else if self.terms.on_ambiguous.holds() && !self.is_observed()
+                    || is_out_of_attempts
+                {
                     Leftover::Held
                 } else {
                     Leftover::Failed
@@ -167,18 +180,8 @@ impl Record {
     pub fn is_missed_if_dropped(&self) -> bool {
         match self.leftover() {
             Some(Leftover::Held) => true,
-            Some(Leftover::Failed) => !self.terms.allows_forged_events(),
+            Some(Leftover::Failed) => !self.terms.allows_forged_events() && !self.is_observed(),
             Some(Leftover::Refused) | None => false,
         }
-    }
-}
-
-/// What a stored error is. After a decline (402) or a conflict (409), the same request can succeed
-/// later, when its customer has paid in another way.
-pub(crate) fn of_final_error(status: u16) -> Leftover {
-    if matches!(status, 402 | 409 | 500..) || may_hide_success(status) {
-        Leftover::Held
-    } else {
-        Leftover::Refused
     }
 }

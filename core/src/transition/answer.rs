@@ -16,12 +16,19 @@ pub(super) struct Answer {
     status: Option<u16>,
     call: Call,
     is_final: bool,
+    may_be_receipt: bool,
 }
 
 impl Answer {
     pub(super) fn of_result(outcome: &Sealed) -> Self {
-        let fate = Fate::of_result(outcome.status, outcome.is_said_declined);
-        Self { fate, status: Some(outcome.status), call: Call::Ended, is_final: true }
+        let fate = Fate::of_result(outcome.kind);
+        Self {
+            fate,
+            status: Some(outcome.status),
+            call: Call::Ended,
+            is_final: true,
+            may_be_receipt: outcome.may_be_receipt(),
+        }
     }
 
     pub(super) fn of_failure(fail: &Fail, env: &Env) -> Self {
@@ -35,7 +42,7 @@ impl Answer {
         if fate == Fate::MayRun && !env.holds(Safeguard::UnseenEndMayRun) {
             fate = Fate::Unknown;
         }
-        Self { fate, status: fail.status, call, is_final: false }
+        Self { fate, status: fail.status, call, is_final: false, may_be_receipt: false }
     }
 
     fn is_news_for(self, attempt: &Attempt) -> bool {
@@ -72,14 +79,14 @@ impl Record {
         }
         let standing_before = Standing::of(self);
         attempt.contradicts_result |=
-            self.is_contradicted(&attempt, answer.fate) && env.holds(Safeguard::ContradictionsKept);
+            self.is_contradicted(&attempt, answer) && env.holds(Safeguard::ContradictionsKept);
         attempt.call = answer.call;
         attempt.status = answer.status;
         attempt.at = env.now;
         if attempt.fate != Fate::Succeeded {
             attempt.fate = answer.fate;
             // Whoever has cleared the attempt did not know of its success.
-            attempt.cleared_by = attempt.cleared_by.filter(|_| answer.fate != Fate::Succeeded);
+            attempt.cleared_by = attempt.cleared_by.filter(|_| !answer.may_be_receipt);
         }
         self.attempts.put(attempt);
 
@@ -91,25 +98,25 @@ impl Record {
         true
     }
 
-    /// Whether the key's result, or the service's "not done", cannot be true if `attempt` has this `fate`.
+    /// Whether the key's result, or the service's "not done", cannot be true if `attempt` has this `answer`.
     ///
     /// A decline of attempt 2 does not contradict the success of attempt 1. But it contradicts an operator's
     /// "paid" if no other attempt can have paid.
-    fn is_contradicted(&self, attempt: &Attempt, fate: Fate) -> bool {
+    fn is_contradicted(&self, attempt: &Attempt, answer: Answer) -> bool {
         let result = match &self.state {
-            State::Completed { outcome, by } => Some((outcome.is_success(), *by)),
+            State::Completed { outcome, by } => Some((outcome.may_be_receipt(), *by)),
             State::InProgress { .. } | State::Retryable { .. } | State::Held { .. } => None,
         };
-        match fate {
-            Fate::Succeeded => matches!(result, Some((false, _))) || attempt.is_closed(),
-            Fate::Declined | Fate::NoEffect => {
+        match answer.fate {
+            _ if answer.may_be_receipt => matches!(result, Some((false, _))) || attempt.is_closed(),
+            Fate::Declined | Fate::NoEffect | Fate::Partial => {
                 let mut others = self.attempts.iter().filter(|other| other.fence != attempt.fence);
                 let other_may_have_paid = others.any(|other| other.counted_fate().may_be_success());
                 let is_called_paid =
                     attempt.said_done.is_some() || result == Some((true, CompletedBy::Operator));
                 is_called_paid && !other_may_have_paid
             }
-            Fate::MayRun | Fate::Unknown => false,
+            Fate::MayRun | Fate::Unknown | Fate::Succeeded => false,
         }
     }
 }

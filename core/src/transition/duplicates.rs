@@ -113,8 +113,9 @@ impl Finding {
     pub fn of_order(order: &Record, now: StoreTime) -> Option<Self> {
         order.of_order.as_ref().filter(|current| !current.earlier.is_empty())?;
         let paid = order.paid_try()?;
-        let other =
-            order.tries().find(|tried| tried.fence != paid.fence && !tried.frees_order())?;
+        // An observed request gets its entry when it is reported.
+        let mut guarded = order.tries().filter(|tried| !tried.is_observed());
+        let other = guarded.find(|tried| tried.fence != paid.fence && !tried.frees_order())?;
         Some(Self::of_second_payment(paid.fence.max(other.fence), now))
     }
 

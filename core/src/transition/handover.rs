@@ -31,7 +31,8 @@ pub(super) fn hand_over(record: &Record, claim: &Claim, env: &Env) -> Option<Rec
         let hop = Hop { candidate: record.candidate.clone(), outcome: redirect.clone() };
         handed_over.trail.as_mut()?.hops.push(hop);
         // The redirect has only led to this request, so it is no success, however many attempts got it.
-        let (fate, status, call) = (Fate::NoEffect, Some(redirect.status), Call::Ended);
+        let (fate, status, call) =
+            (fate_once_followed(redirect), Some(redirect.status), Call::Ended);
         if record.attempts.get(record.fence).is_none() {
             handed_over.attempts.put(Attempt {
                 fate,
@@ -40,11 +41,10 @@ pub(super) fn hand_over(record: &Record, claim: &Claim, env: &Env) -> Option<Rec
                 ..record.attempt_with(record.fence, env)
             });
         }
-        for redirected in record.attempts.iter().filter(|attempt| attempt.status == status) {
-            handed_over.attempts.put(Attempt { fate, ..*redirected });
-        }
-        // A handler can do its work before it redirects.
-        handed_over.note_effect();
+        let got_redirect =
+            |attempt: &Attempt| attempt.status == status && attempt.fate.may_be_success();
+        handed_over.attempts.set_fate(fate, got_redirect);
+        handed_over.bind_to_request();
         handed_over.state = State::Retryable {
             last_status: Some(redirect.status),
             not_before: env.now,
@@ -55,6 +55,12 @@ pub(super) fn hand_over(record: &Record, claim: &Claim, env: &Env) -> Option<Rec
     Some(handed_over)
 }
 
+/// A handler can do its work before it redirects. But a request follows a 302 only to another scheme or port.
+const fn fate_once_followed(redirect: &Sealed) -> Fate {
+    let may_have_acted = Fate::of_result(redirect.kind).may_have_acted() && redirect.status != 302;
+    if may_have_acted { Fate::Partial } else { Fate::NoEffect }
+}
+
 /// Whether the key's state lets the key pass to the request in `claim`.
 fn may_pass_on(record: &Record, trail: &Trail, claim: &Claim, env: &Env) -> bool {
     if forgery::may_be_forgery_of(record, claim) {
@@ -62,7 +68,7 @@ fn may_pass_on(record: &Record, trail: &Trail, claim: &Claim, env: &Env) -> bool
     }
     match &record.state {
         State::Retryable { unknown: false, .. } => {
-            !record.may_have_acted() || !env.holds(Safeguard::EffectsRemembered)
+            !record.is_bound_to_request() || !env.holds(Safeguard::EffectsRemembered)
         }
         State::Completed { outcome, .. } => follows_redirect(outcome, trail, claim),
         State::Retryable { .. } | State::InProgress { .. } | State::Held { .. } => false,
@@ -88,7 +94,7 @@ fn candidate_with_same_secret<'a>(record: &Record, claim: &'a Claim) -> Option<&
 /// Whether `outcome` is a redirect to the request in `claim`, and the key may follow that redirect.
 fn follows_redirect(outcome: &Sealed, trail: &Trail, claim: &Claim) -> bool {
     let Some(redirect) = &outcome.redirect else { return false };
-    if !claim.deliveries.contains(&redirect.to) {
+    if outcome.is_success() || !claim.deliveries.contains(&redirect.to) {
         return false;
     }
     // If `/a` leads to `/b` and `/b` back to `/a`, then `/a` must not run again.
@@ -145,9 +151,9 @@ impl Record {
     }
 
     /// From now on, the key is never free.
-    pub(super) fn note_effect(&mut self) {
+    pub(super) fn bind_to_request(&mut self) {
         if let Some(trail) = &mut self.trail {
-            trail.may_have_acted = true;
+            trail.is_bound = true;
         }
     }
 }

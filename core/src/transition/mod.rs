@@ -12,6 +12,7 @@
 //! | `operator` | What an operator's release, resolve, delete or keep does, and the service's answer to a question. |
 //! | `handover`, `forgery` | When a key passes to a different request. |
 //! | [`order`] | Which try of an order an event belongs to, and whether that try may run. |
+//! | [`observed`] | What a request that was only observed does to its record, and what enforcing would have answered. |
 //! | [`names`] | Which name has the record, if a key has several names. |
 //!
 //! # What each operation does
@@ -50,7 +51,7 @@
 //! * A record that an **older server** has written gets its attempts back.
 //! * A **"done"** counts as a duplicate if another key has paid the order.
 //! * A **forged event** does not keep the real event out.
-//! * A request that ran while its rule only **observed** counts as the key's first attempt. The service
+//! * A request that ran while its rule only **observed** counts as an attempt. The service
 //!   is not asked about it.
 //!
 //! No transition checks an operation's `void_after`. The store does.
@@ -61,6 +62,7 @@ pub mod duplicates;
 mod forgery;
 mod handover;
 pub mod names;
+pub mod observed;
 mod operator;
 pub mod order;
 mod report;
@@ -70,11 +72,11 @@ pub mod swap;
 mod tests;
 
 use crate::key::identity::Identity;
-use crate::operation::{Event, FilterEvent, Reply, Verdict};
+use crate::operation::{Detour, Event, FilterEvent, Reply, Verdict};
 use crate::record::counter::{Counter, Counts};
 use crate::record::key_standing::KeyStanding;
-use crate::record::mark::Mark;
-use crate::record::{Record, State};
+use crate::record::mark::{Mark, MarkKind};
+use crate::record::{OnAmbiguous, Record, State};
 use crate::time::StoreTime;
 
 /// What a transition needs to know of the store.
@@ -187,7 +189,16 @@ pub struct Step {
 #[must_use]
 pub fn apply(record: Option<Record>, event: &Event, env: &Env) -> Step {
     let expiry_counts = record.as_ref().and_then(|record| expired(record, env));
-    let live_record = if expiry_counts.is_some() { None } else { record };
+    let mut live_record = if expiry_counts.is_some() { None } else { record };
+    let mut observed_record = None;
+    if let Event::Filter { event: FilterEvent::Claim(claim), .. } = event
+        && live_record.iter().flat_map(Record::tries).any(Record::is_observed)
+    {
+        observed_record.clone_from(&live_record);
+        live_record = live_record.and_then(|record| observed::as_found_by(record, claim));
+    }
+    // After any change, the record no longer follows from its journal.
+    let journal = live_record.as_mut().and_then(|record| record.journal.take());
     let is_order = match (&live_record, event) {
         (Some(record), _) => record.is_order(),
         (None, Event::Filter { event, .. }) => event.subject().order.is_some(),
@@ -198,10 +209,18 @@ pub fn apply(record: Option<Record>, event: &Event, env: &Env) -> Step {
     } else {
         apply_to_key(live_record, event, env)
     };
-    if step.changed
-        && let Some(record) = &mut step.record
+    match &mut step.record {
+        Some(record) if step.changed => record.raise_terms_for_older_servers(),
+        record if observed_record.is_some() => *record = observed_record,
+        Some(record) => record.journal = journal,
+        None => {}
+    }
+    if let Reply::NotClaimed(verdict) | Reply::Fenced(verdict) = &mut step.reply
+        && let Verdict::Completed(outcome) = verdict
+        && outcome.text.is_empty()
     {
-        record.raise_terms_for_older_servers();
+        // The request was only observed, its try was reopened, or its order had no room for the response.
+        *verdict = Verdict::Observed { status: outcome.status };
     }
     if let Some(expiry_counts) = expiry_counts {
         // The expired record leaves the store, even if the event itself has changed nothing.
@@ -225,13 +244,23 @@ fn apply_to_key(record: Option<Record>, event: &Event, env: &Env) -> Step {
     }
 }
 
-/// Applies `event` to a name that holds `mark`. The mark stays unless the step has a record.
+/// Applies `event` to a name that holds `mark`. The mark stays unless the step is a change.
 #[must_use]
 pub fn apply_marked(mark: &Mark, event: &Event, env: &Env) -> Step {
     if let Event::Filter { event: FilterEvent::Claim(claim), .. } = event
         && mark.counts(&claim.subject.namespace, env.now)
     {
-        return claim::claim_marked_name(&mark.kind, claim, env);
+        return match mark.kind {
+            MarkKind::Moved(target) => claim::claim_moved_key(target, claim, env),
+            MarkKind::Order { digest, .. } => {
+                Step::unchanged(None, Reply::ClaimAgain(Detour::Order(Some(digest))))
+            }
+            MarkKind::Observed { .. } => {
+                let step = apply(mark.record_for(claim, env.now), event, env);
+                // Operators must be able to find an order that has stopped a request.
+                Step { changed: step.changed || claim.subject.order.is_some(), ..step }
+            }
+        };
     }
     apply(None, event, env)
 }
@@ -263,7 +292,7 @@ pub fn verdict(record: &Record, env: &Env) -> Verdict {
         },
         State::Completed { outcome, .. } => match record.known_success() {
             // The service has said "done" after a failure was stored. That failure is no longer replayed.
-            Some(success) if !outcome.is_success() => {
+            Some(success) if !outcome.may_be_receipt() => {
                 Verdict::Observed { status: success.said_done.unwrap_or(200) }
             }
             Some(_) | None => Verdict::Completed(outcome.clone()),
@@ -350,8 +379,10 @@ impl Record {
     fn enter_as_is(&mut self, state: State, env: &Env) {
         if let State::Completed { by, .. } = state {
             self.protect_result(by);
-            // The key decrypts the outcome, and is no longer needed.
-            self.subject.key = String::new();
+            // The key decrypts the outcome, and is no longer needed. Only an observed try is known by it.
+            if !(self.is_order() && self.is_observed()) {
+                self.subject.key = String::new();
+            }
         }
         self.state = state;
         self.revision = self.revision.saturating_add(1);
@@ -362,6 +393,13 @@ impl Record {
     fn suspect_latest(&mut self, counts: &mut Counts) {
         if self.history.suspect(self.execution, self.fence) {
             counts.add(Counter::SuspectedDuplicates, 1);
+        }
+    }
+
+    /// From now on, the service is not asked about this key.
+    fn leave_to_person(&mut self) {
+        if self.terms.on_ambiguous == OnAmbiguous::Ask {
+            self.terms.on_ambiguous = OnAmbiguous::Hold;
         }
     }
 

@@ -18,7 +18,9 @@ use crate::operation::{OperatorEvent, OperatorReply, Reply, Seen};
 use crate::questions::pause_after_close_us;
 use crate::record::attempts::{ClearedBy, Fate};
 use crate::record::counter::Counter;
-use crate::record::{CompletedBy, ExecutionId, Fence, OnAmbiguous, REST_US, Record, Sealed, State};
+use crate::record::{
+    CompletedBy, ExecutionId, Fence, FinalKind, OnAmbiguous, REST_US, Record, Sealed, State,
+};
 use crate::time::StoreTime;
 
 pub(super) fn apply(record: Option<Record>, seen: Seen, event: &OperatorEvent, env: &Env) -> Step {
@@ -41,8 +43,8 @@ pub(super) fn apply(record: Option<Record>, seen: Seen, event: &OperatorEvent, e
         OperatorEvent::Close => close(record, seen, env),
         OperatorEvent::Reopen { .. } => unchanged(record, OperatorReply::NotFound),
         OperatorEvent::StopAsking => stop_asking(record, seen, env),
-        OperatorEvent::NoteDone { execution, status, is_order_paid_twice } => {
-            note_done(record, *execution, seen.fence, *status, *is_order_paid_twice, env)
+        OperatorEvent::NoteDone { execution, status, kind, is_order_paid_twice } => {
+            note_done(record, *execution, seen.fence, *status, *kind, *is_order_paid_twice, env)
         }
     }
 }
@@ -105,7 +107,7 @@ fn close(mut record: Record, seen: Seen, env: &Env) -> Step {
         record.closed = record.sent;
     }
     // The service knows the key with this request, so the key is not free for another request.
-    record.note_effect();
+    record.bind_to_request();
     // Older servers know a closed key by the time 0.
     let not_before = match pause_after_close_us(record.closed) {
         0 => StoreTime(0),
@@ -126,6 +128,7 @@ fn note_done(
     execution: ExecutionId,
     fence: Fence,
     status: u16,
+    kind: FinalKind,
     is_order_paid_twice: bool,
     env: &Env,
 ) -> Step {
@@ -137,8 +140,7 @@ fn note_done(
     // An operator who has decided after the first "done" knew of it, so a second one undoes nothing.
     let is_news = !record.is_said_done();
     // A client that has heard "failed" pays again with a new key.
-    let has_failed =
-        matches!(&record.state, State::Completed { outcome, .. } if !outcome.is_success());
+    let has_failed = !record.unresolved() && !record.may_have_stored_receipt();
     let is_duplicate = is_order_paid_twice || (is_news && (has_failed || !is_latest_attempt));
     let is_newly_suspected = is_duplicate && record.history.suspect(execution, fence);
     if !is_news && !is_newly_suspected {
@@ -148,11 +150,14 @@ fn note_done(
     if is_news {
         let mut attempt = record.attempt_with(fence, env);
         attempt.contradicts_result |= attempt.is_closed();
-        (attempt.fate, attempt.cleared_by) = (Fate::Succeeded, None);
+        if attempt.fate != Fate::Succeeded {
+            attempt.fate = Fate::of_result(kind);
+        }
+        attempt.cleared_by = None;
         (attempt.said_done, attempt.at) = (Some(status), env.now);
         record.attempts.put(attempt);
     }
-    record.note_effect();
+    record.bind_to_request();
     if is_news && let State::Retryable { last_status, .. } = record.state {
         record.sent = record.sent.max(1);
         record.closed = 0;
@@ -176,7 +181,7 @@ fn stop_asking(mut record: Record, seen: Seen, env: &Env) -> Step {
     if record.terms.on_ambiguous != OnAmbiguous::Ask {
         return unchanged(record, OperatorReply::StoppedAsking);
     }
-    record.terms.on_ambiguous = OnAmbiguous::Hold;
+    record.leave_to_person();
     Step::changed(Some(record), Reply::Operator(OperatorReply::StoppedAsking))
 }
 
@@ -191,7 +196,11 @@ fn resolve(mut record: Record, seen: Seen, outcome: &Sealed, force: bool, env: &
         }
         State::InProgress { .. } | State::Retryable { .. } | State::Held { .. } => {}
     }
-    if !outcome.is_success() {
+    if Fate::of_result(outcome.kind) == Fate::Unknown && record.is_order() {
+        // The next question would get the same answer, so only a person can free the order.
+        record.leave_to_person();
+    }
+    if outcome.kind.is_failure() {
         record.note_unreported_attempt(env);
         record.attempts.clear(ClearedBy::Operator, |_| true);
     }

@@ -7,7 +7,6 @@
 use super::answer::Answer;
 use super::{Env, Safeguard, Step, forgery, verdict};
 use crate::fingerprint::Fingerprint;
-use crate::http::classify::status::may_hide_success;
 use crate::operation::{Fail, FailKind, Reply, Ticket, Timing, Verdict};
 use crate::record::attempts::{Attempt, Attempts, Call, Fate};
 use crate::record::counter::Counter;
@@ -97,8 +96,9 @@ pub(super) fn complete(
 
     // If an execution that has lost the key may have succeeded, the request may have run twice. But the
     // service has promised that a closed attempt does nothing, and now only rejects it.
+    let may_be_receipt = outcome.may_be_receipt();
     let is_rejected_as_closed =
-        answer.fate != Fate::Succeeded && record.attempt_with(ticket.fence, env).is_closed();
+        !may_be_receipt && record.attempt_with(ticket.fence, env).is_closed();
     let may_be_duplicate = !is_owner && answer.fate.may_be_success() && !is_rejected_as_closed;
     let is_newly_suspected =
         may_be_duplicate && record.history.suspect(ticket.execution, ticket.fence);
@@ -108,13 +108,16 @@ pub(super) fn complete(
 
     let is_result = if is_success {
         !is_ignored && !record.has_stored_success()
+    } else if may_be_receipt {
+        // No attempt may follow a redirect to a receipt.
+        !record.may_have_stored_receipt()
     } else {
         let is_latest = is_owner || (!is_running && !env.holds(Safeguard::FailureOfLatestOnly));
         is_latest && record.unresolved() && !is_rejected_as_closed
     };
     let mut step = if !is_result {
         fenced(record, Some(fingerprint), env)
-    } else if !is_success && record.known_success().is_some() {
+    } else if !may_be_receipt && record.known_success().is_some() {
         let counts_as_hold = hold_for_known_success(&mut record, Some(outcome.status), env);
         let mut step = fenced(record, Some(fingerprint), env);
         step.counts.add(Counter::Holds, counts_as_hold.into());
@@ -211,10 +214,10 @@ fn note_earlier_failure(record: &mut Record, fail: &Fail, answer: Answer, env: &
     // An attempt from before a release is not suspected, and no longer counts in `sent`.
     if is_news
         && suspected
-        && answer.fate == Fate::NoEffect
+        && !answer.fate.may_be_success()
         && before.counted_fate() == Fate::MayRun
     {
-        // It has cost the key an attempt while nobody knew that it did nothing.
+        // It has cost the key an attempt while nobody knew that it had failed.
         record.sent = record.sent.saturating_sub(1).max(record.closed);
     }
     is_news
@@ -238,11 +241,6 @@ fn stay_unknown(record: &mut Record, fail: &Fail, env: &Env) {
     record.enter(state, env);
 }
 
-/// Neither a retryable 503 nor the wish for a retry says that another request may take the key, or its order.
-pub(super) fn may_have_acted(fail: &Fail) -> bool {
-    fail.kind == FailKind::SendAgain || fail.status.is_some_and(may_hide_success)
-}
-
 /// Ends the key's latest attempt as `fail` says. The key then waits for a retry, or is held.
 fn end_attempt(mut record: Record, fail: &Fail, env: &Env) -> Step {
     let last_status = fail.status;
@@ -250,8 +248,8 @@ fn end_attempt(mut record: Record, fail: &Fail, env: &Env) -> Step {
     if !unknown {
         // It costs the client no attempt.
         record.sent = record.sent.saturating_sub(1);
-        if may_have_acted(fail) {
-            record.note_effect();
+        if fail.kind.binds_key() {
+            record.bind_to_request();
         }
     }
     if record.known_success().is_some() {
@@ -312,5 +310,6 @@ fn restored(ticket: &Ticket, state: State, env: &Env) -> Record {
         kept_until: StoreTime(0),
         closed: 0,
         of_order: Try::new(&ticket.subject),
+        journal: None,
     }
 }

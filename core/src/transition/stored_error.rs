@@ -5,7 +5,7 @@
 //! them, so only a key that shows no sign of an effect qualifies.
 
 use crate::http::classify::status::{may_follow_work, may_hide_success};
-use crate::record::{CompletedBy, LocationDigest, Record, Sealed, State};
+use crate::record::{CompletedBy, FinalKind, LocationDigest, Record, Sealed, State};
 use crate::time::StoreTime;
 
 /// The stored responses that an operator asks for.
@@ -60,7 +60,7 @@ pub const fn is_error_or_redirect(status: u16) -> bool {
 /// service, such as a proxy that answers 405 during maintenance.
 #[must_use]
 pub const fn is_other_error(outcome: &Sealed) -> bool {
-    outcome.status >= 400 && outcome.status != 402 && !outcome.is_said_declined
+    outcome.status >= 400 && matches!(outcome.kind, FinalKind::Refused | FinalKind::Unclear)
 }
 
 /// Whether keys with `status` qualify only if the operator names their `Location`. Services answer
@@ -93,11 +93,16 @@ pub fn obstacle(record: &Record, named: Option<LocationDigest>) -> Option<Obstac
     if *by == CompletedBy::Operator {
         return Some(Obstacle::Resolved);
     }
-    if !can_qualify(outcome.status) {
+    // A 303 can lead to a login, and the operator names its `Location`. Any other success is the service's word.
+    if !can_qualify(outcome.status) || outcome.is_success() && outcome.status != 303 {
         return Some(Obstacle::NoRejection);
     }
     // A payment redirects to its receipt, Envoy follows, and the receipt's page answers 404.
-    if record.may_have_acted() || record.may_have_succeeded() || !outcome.shows_no_work {
+    let mut earlier_attempts =
+        record.attempts.iter().filter(|attempt| attempt.fence != record.fence);
+    let earlier_may_have_acted =
+        earlier_attempts.any(|attempt| attempt.counted_fate().may_have_acted());
+    if record.is_bound_to_request() || earlier_may_have_acted || !outcome.shows_no_work {
         return Some(Obstacle::MayHaveActed);
     }
     if !needs_location(outcome.status) {

@@ -7,7 +7,7 @@ use super::checks::{Decoded, optional_status};
 use super::record_v1 as wire;
 use crate::operation::FailKind;
 use crate::record::attempts::{Attempt, Attempts, Call, ClearedBy, Fate};
-use crate::record::{CompletedBy, Fence, Record, State};
+use crate::record::{CompletedBy, Fence, FinalKind, Record, State};
 use crate::time::StoreTime;
 
 /// What older servers know about a key's attempts, besides its state and its history.
@@ -62,7 +62,7 @@ impl OlderFields {
         }
         let is_resolved_as_failed = matches!(
             &record.state,
-            State::Completed { outcome, by: CompletedBy::Operator } if !outcome.is_success()
+            State::Completed { outcome, by: CompletedBy::Operator } if outcome.kind.is_failure()
         );
         // A "done" that comes after the decision makes its attempt suspected.
         let is_done_later = self.is_said_done
@@ -110,6 +110,22 @@ impl OlderFields {
     }
 }
 
+/// Corrects the fates that 0.5.0 has stored. It kept a try's signs of work in the flag `is_unfinished`, and took a
+/// 302 for a success.
+pub(super) fn correct_older_fates(record: &mut Record, is_unfinished: bool) {
+    if is_unfinished {
+        record.attempts.set_fate(Fate::Partial, |attempt| attempt.fate == Fate::NoEffect);
+    }
+    if let State::Completed { outcome, .. } = &record.state
+        && outcome.kind == FinalKind::Redirected
+    {
+        let redirect = Some(outcome.status);
+        record.attempts.set_fate(Fate::Unknown, |attempt| {
+            attempt.fate == Fate::Succeeded && attempt.said_done.or(attempt.status) == redirect
+        });
+    }
+}
+
 /// What the state of a record without stored attempts says about its latest one.
 fn latest_attempt(record: &Record) -> Option<Attempt> {
     let unreported = Attempt::unreported(record.fence, record.attempt, record.changed_at);
@@ -141,16 +157,18 @@ pub(super) fn encode_attempts(record: &Record) -> Option<wire::Attempts> {
         && record.history.iter().len() == 0
         && latest_attempt(record).is_none();
     (!is_usual).then(|| wire::Attempts {
-        list: attempts.iter().map(encode_attempt).collect(),
+        list: attempts.iter().map(|attempt| encode_attempt(attempt, record.is_order())).collect(),
         was_held: attempts.was_held,
         other_keys_accepted_at_us: attempts.other_keys_accepted_at.0,
     })
 }
 
-fn encode_attempt(attempt: &Attempt) -> wire::Attempt {
+fn encode_attempt(attempt: &Attempt, is_of_order: bool) -> wire::Attempt {
     let fate = match attempt.fate {
         Fate::MayRun => wire::Fate::MayRun,
-        Fate::NoEffect => wire::Fate::NoEffect,
+        // An older server must not free the order.
+        Fate::Partial if is_of_order => wire::Fate::Unknown,
+        Fate::NoEffect | Fate::Partial => wire::Fate::NoEffect,
         Fate::Declined => wire::Fate::Declined,
         Fate::Unknown => wire::Fate::Unknown,
         Fate::Succeeded => wire::Fate::Succeeded,
@@ -171,6 +189,7 @@ fn encode_attempt(attempt: &Attempt) -> wire::Attempt {
         at_us: attempt.at.0,
         is_cleared_by_operator: attempt.cleared_by == Some(ClearedBy::Operator),
         is_closed: attempt.is_closed(),
+        is_partial: attempt.fate == Fate::Partial,
         said_done: attempt.said_done.map_or(0, u32::from),
         contradicts_result: attempt.contradicts_result,
     }
@@ -191,6 +210,7 @@ fn decode_attempt(attempt: &wire::Attempt) -> Decoded<Attempt> {
         fence: Fence(attempt.fence),
         number: attempt.number,
         fate: match attempt.fate() {
+            _ if attempt.is_partial => Fate::Partial,
             wire::Fate::MayRun => Fate::MayRun,
             wire::Fate::NoEffect => Fate::NoEffect,
             wire::Fate::Declined => Fate::Declined,

@@ -4,6 +4,7 @@ use prost::Message as _;
 
 use super::budgets::{decode_budget, decode_over_budget, encode_budget, encode_over_budget};
 use super::checks::{Decoded, execution, fence, fixed, micros, optional_status, status, text};
+use super::final_kind::{decode_kind, encode_kind, give_older_result_its_kind};
 use super::{
     CANDIDATES_MAX, OperationResult, PREVIOUS_MAX, WireError, deprecated, state_v1 as wire,
 };
@@ -21,7 +22,8 @@ use crate::operation::{
 };
 use crate::record::order::OrderDigest;
 use crate::record::{
-    LocationDigest, OnAmbiguous, Outcome, Redirect, Response, Sealed, Strangers, Subject, Terms,
+    CompletedBy, FinalKind, LocationDigest, OnAmbiguous, Outcome, Redirect, Response, Sealed,
+    Strangers, Subject, Terms,
 };
 use crate::retention::strangers::KEYS_MAX_LIMIT;
 use crate::time::StoreTime;
@@ -69,10 +71,16 @@ pub fn decode_operation(mut message: wire::Operation) -> Decoded<Operation> {
     let event = match message.kind.ok_or(WireError::Missing("kind"))? {
         wire::operation::Kind::Claim(claim) => FilterEvent::Claim(decode_claim(claim)?),
         wire::operation::Kind::Renew(renew) => FilterEvent::Renew(decode_ticket(renew.ticket)?),
-        wire::operation::Kind::Complete(complete) => FilterEvent::Complete {
-            ticket: decode_ticket(complete.ticket)?,
-            outcome: decode_sealed(complete.outcome.ok_or(WireError::Missing("outcome"))?)?,
-        },
+        wire::operation::Kind::Complete(complete) => {
+            let ticket = decode_ticket(complete.ticket)?;
+            let mut outcome = complete.outcome.ok_or(WireError::Missing("outcome"))?;
+            give_older_result_its_kind(
+                &mut outcome,
+                CompletedBy::Execution(ticket.execution),
+                &ticket.subject,
+            );
+            FilterEvent::Complete { ticket, outcome: decode_sealed(outcome)? }
+        }
         wire::operation::Kind::Fail(fail) => FilterEvent::Fail(decode_fail(fail)?),
     };
     let void_after = StoreTime(message.void_after_us);
@@ -80,7 +88,7 @@ pub fn decode_operation(mut message: wire::Operation) -> Decoded<Operation> {
     Ok(Operation { identity, event: Event::Filter { void_after, event } })
 }
 
-fn encode_claim(claim: Claim) -> wire::Claim {
+pub(super) fn encode_claim(claim: Claim) -> wire::Claim {
     wire::Claim {
         execution: claim.execution.0.to_vec(),
         candidates: claim.candidates.into_iter().map(encode_candidate).collect(),
@@ -95,7 +103,7 @@ fn encode_claim(claim: Claim) -> wire::Claim {
     }
 }
 
-fn decode_claim(claim: wire::Claim) -> Decoded<Claim> {
+pub(super) fn decode_claim(claim: wire::Claim) -> Decoded<Claim> {
     if claim.candidates.is_empty() || claim.candidates.len() > CLAIM_CANDIDATES_MAX {
         return Err(WireError::OutOfRange("candidates"));
     }
@@ -157,10 +165,10 @@ fn decode_ticket(ticket: Option<wire::Ticket>) -> Decoded<Ticket> {
 /// kind, but they never free a key after a status that can hide a success.
 const STATUS_THAT_KEEPS_THE_KEY: u32 = 503;
 
-fn encode_fail(fail: Fail) -> wire::Fail {
+pub(super) fn encode_fail(fail: Fail) -> wire::Fail {
     let kind = match fail.kind {
         FailKind::NeverSent => wire::FailKind::NeverSent,
-        FailKind::Retryable | FailKind::SendAgain | FailKind::Unavailable => {
+        FailKind::NotDone | FailKind::NeedsHeader | FailKind::SendAgain | FailKind::Unavailable => {
             wire::FailKind::Retryable
         }
         FailKind::Ambiguous => wire::FailKind::Ambiguous,
@@ -170,7 +178,9 @@ fn encode_fail(fail: Fail) -> wire::Fail {
         Timing::InTime | Timing::HungUp | Timing::Late => 0,
     };
     let status = fail.status.map_or(0, u32::from);
-    let (status, send_again_status) = if fail.kind == FailKind::SendAgain {
+    let follows_from_status = fail.status.map(FailKind::of_retryable) == Some(fail.kind);
+    let asks_again = matches!(fail.kind, FailKind::SendAgain | FailKind::NeedsHeader);
+    let (status, send_again_status) = if asks_again && !follows_from_status {
         (STATUS_THAT_KEEPS_THE_KEY, status)
     } else {
         (status, 0)
@@ -188,16 +198,21 @@ fn encode_fail(fail: Fail) -> wire::Fail {
         send_again_status,
         has_hung_up: fail.timing == Timing::HungUp,
         is_unavailable: fail.kind == FailKind::Unavailable,
+        is_not_done: matches!(fail.kind, FailKind::NotDone | FailKind::NeedsHeader),
     }
 }
 
-fn decode_fail(fail: wire::Fail) -> Decoded<Fail> {
+pub(super) fn decode_fail(fail: wire::Fail) -> Decoded<Fail> {
+    let asks_again = fail.send_again_status != 0;
+    let status = optional_status(if asks_again { fail.send_again_status } else { fail.status })?;
     let kind = match fail.kind() {
         wire::FailKind::Unspecified => return Err(WireError::OutOfRange("kind")),
         wire::FailKind::NeverSent => FailKind::NeverSent,
-        wire::FailKind::Retryable if fail.send_again_status != 0 => FailKind::SendAgain,
+        wire::FailKind::Retryable if asks_again && fail.is_not_done => FailKind::NeedsHeader,
+        wire::FailKind::Retryable if asks_again => FailKind::SendAgain,
         wire::FailKind::Retryable if fail.is_unavailable => FailKind::Unavailable,
-        wire::FailKind::Retryable => FailKind::Retryable,
+        wire::FailKind::Retryable if fail.is_not_done => FailKind::NotDone,
+        wire::FailKind::Retryable => status.map_or(FailKind::NotDone, FailKind::of_retryable),
         wire::FailKind::Ambiguous => FailKind::Ambiguous,
     };
     let timing = match (fail.listens_us, fail.is_late) {
@@ -209,13 +224,12 @@ fn decode_fail(fail: wire::Fail) -> Decoded<Fail> {
         }
         (_, _) => return Err(WireError::OutOfRange("listens_us")),
     };
-    let status = if kind == FailKind::SendAgain { fail.send_again_status } else { fail.status };
     Ok(Fail {
         execution: execution(&fail.execution)?,
         fence: fence(fail.fence)?,
         fingerprint: fail.fingerprint.map(decode_fingerprint).transpose()?,
         kind,
-        status: optional_status(status)?,
+        status,
         retry_after_us: Some(fail.retry_after_us)
             .filter(|us| *us <= u64::from(RETRY_AFTER_MAX_S) * 1_000_000)
             .ok_or(WireError::OutOfRange("retry_after_us"))?,
@@ -276,6 +290,7 @@ pub(super) fn encode_terms(terms: Terms) -> wire::Terms {
         derives_key: terms.derives_key,
         second_person: terms.second_person,
         label_repeats: terms.label_repeats,
+        outcomes: terms.outcomes,
     }
 }
 
@@ -327,6 +342,7 @@ pub(super) fn decode_terms(terms: Option<wire::Terms>) -> Decoded<Terms> {
         derives_key: terms.derives_key,
         second_person: terms.second_person,
         label_repeats: terms.label_repeats,
+        outcomes: terms.outcomes,
     })
 }
 
@@ -342,6 +358,10 @@ pub(super) fn encode_subject(subject: Subject) -> wire::Subject {
         label: subject.label,
         scope: subject.scope.map(Vec::from).unwrap_or_default(),
         order: subject.order.map(|order| order.0.to_vec()).unwrap_or_default(),
+        lower_case_order: subject
+            .lower_case_order
+            .map(|order| order.0.to_vec())
+            .unwrap_or_default(),
     }
 }
 
@@ -361,6 +381,7 @@ pub(super) fn decode_subject(subject: Option<wire::Subject>) -> Decoded<Subject>
             scope => Some(fixed(scope, "scope")?),
         },
         order: decode_order(&subject.order)?,
+        lower_case_order: decode_order(&subject.lower_case_order)?.map(Box::new),
     })
 }
 
@@ -378,7 +399,7 @@ pub(super) fn encode_sealed(sealed: Sealed) -> wire::Sealed {
         redirect,
         location,
         shows_no_work,
-        is_said_declined,
+        kind,
         yields_to_other_key,
         only_for,
     } = sealed;
@@ -393,7 +414,8 @@ pub(super) fn encode_sealed(sealed: Sealed) -> wire::Sealed {
         redirect,
         location,
         shows_no_work,
-        is_said_declined,
+        is_said_declined: kind == FinalKind::Declined,
+        kind: encode_kind(kind).into(),
         yields_to_other_key,
         only_for: only_for.map(|digest| digest.to_vec()).unwrap_or_default(),
     }
@@ -401,6 +423,7 @@ pub(super) fn encode_sealed(sealed: Sealed) -> wire::Sealed {
 
 pub(super) fn decode_sealed(sealed: wire::Sealed) -> Decoded<Sealed> {
     Ok(Sealed {
+        kind: decode_kind(&sealed),
         status: status(sealed.status)?,
         version: sealed.version,
         secret: text(sealed.secret, "secret")?,
@@ -418,7 +441,6 @@ pub(super) fn decode_sealed(sealed: wire::Sealed) -> Decoded<Sealed> {
             Some(Box::new(LocationDigest(fixed(&sealed.location, "location")?)))
         },
         shows_no_work: sealed.shows_no_work,
-        is_said_declined: sealed.is_said_declined,
         yields_to_other_key: sealed.yields_to_other_key,
         only_for: if sealed.only_for.is_empty() {
             None
@@ -489,6 +511,7 @@ pub fn encode_reply(reply: Reply) -> wire::Result {
             terms: Some(encode_terms(claimed.terms)),
             earlier_may_have_succeeded: (claimed.attempt > 1)
                 .then_some(claimed.earlier_may_have_succeeded),
+            earlier_may_have_acted: claimed.earlier_may_have_acted,
             may_meet_open_call: claimed.may_meet_open_call,
         }),
         Reply::NotClaimed(verdict @ (Verdict::RuleChanged | Verdict::Observed { .. })) => {
@@ -555,6 +578,7 @@ pub fn decode_result(result: wire::Result) -> Decoded<OperationResult> {
                 let policy = claimed.terms.as_ref().map(wire::Terms::on_ambiguous);
                 claimed.sent > 1 && policy == Some(wire::OnAmbiguous::Reexecute)
             }),
+            earlier_may_have_acted: claimed.earlier_may_have_acted,
             may_meet_open_call: claimed.may_meet_open_call,
             repeated: false,
             lease_left_us: micros(claimed.lease_left_us, "lease_left_us")?,

@@ -8,8 +8,10 @@ mod budgets;
 mod checks;
 mod convert;
 mod deprecated;
+mod final_kind;
 mod first_format;
 mod key_standing;
+mod observed;
 mod record_message;
 pub mod seal;
 mod stored;
@@ -34,6 +36,7 @@ pub use convert::{decode_operation, decode_result, encode_operation, encode_repl
 pub use deprecated::is_refusal_of_orders;
 pub use first_format::FirstRecord;
 pub use key_standing::with_key_standing;
+pub use observed::{decode_run, encode_run};
 pub use prost::Message;
 pub use stored::{decode_record, decode_stored, encode_mark, encode_record, is_mark};
 

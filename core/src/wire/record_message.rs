@@ -4,17 +4,20 @@
 
 use prost::Message;
 
-use super::attempts::{OlderFields, decode_attempts, encode_attempts};
+use super::attempts::{OlderFields, correct_older_fates, decode_attempts, encode_attempts};
 use super::checks::{Decoded, execution, fixed, optional_status};
 use super::convert::{
     decode_candidate, decode_sealed, decode_subject, decode_terms, encode_candidate, encode_sealed,
     encode_subject, encode_terms,
 };
+use super::final_kind::give_older_result_its_kind;
+use super::observed::{decode_run, encode_run};
 use super::{WireError, record_v1 as wire};
 use crate::key::identity::Identity;
 use crate::record::attempts::Attempts;
+use crate::record::journal::{Journal, RUNS_MAX};
 use crate::record::order::Try;
-use crate::record::{CompletedBy, Fence, History, Hop, Past, Record, State, Trail};
+use crate::record::{CompletedBy, Fence, History, Hop, Past, Record, State, Subject, Trail};
 use crate::time::StoreTime;
 
 pub(super) fn to_message(record: Record) -> wire::Record {
@@ -47,6 +50,7 @@ pub(super) fn to_message(record: Record) -> wire::Record {
         is_said_done,
         attempts,
         of_order: record.of_order.map(|facts| encode_try(*facts)),
+        journal: record.journal.map(|journal| encode_journal(*journal)),
     }
 }
 
@@ -66,8 +70,9 @@ pub(super) fn check_record(record: wire::Record) -> Result<Record, WireError> {
         timed_out_at_us: record.timed_out_at_us,
         is_said_done: record.is_said_done,
     };
+    let is_unfinished = record.of_order.as_ref().is_some_and(|facts| facts.is_unfinished);
+    let subject = decode_subject(record.subject)?;
     let mut checked = Record {
-        subject: decode_subject(record.subject)?,
         candidate: decode_candidate(record.candidate)?,
         terms: decode_terms(record.terms)?,
         execution: execution(&record.execution)?,
@@ -81,12 +86,19 @@ pub(super) fn check_record(record: wire::Record) -> Result<Record, WireError> {
         history: History::restore(
             record.history.into_iter().map(past).collect::<Result<_, WireError>>()?,
         ),
-        state: decode_state(record.state.ok_or(WireError::Missing("state"))?)?,
+        state: decode_state(record.state.ok_or(WireError::Missing("state"))?, &subject)?,
         trail: record.trail.map(decode_trail).transpose()?,
         attempts: Attempts::default(),
         kept_until: StoreTime(record.kept_until_us),
         closed: record.closed,
-        of_order: record.of_order.map(decode_try).transpose()?.map(Box::new),
+        of_order: record
+            .of_order
+            .map(|facts| decode_try(facts, &subject))
+            .transpose()?
+            .map(Box::new),
+        // The record is complete without its journal.
+        journal: record.journal.and_then(|journal| decode_journal(journal).ok()).map(Box::new),
+        subject,
     };
     if checked.subject.order.is_some() != checked.is_order() {
         return Err(WireError::Missing("of_order"));
@@ -95,6 +107,7 @@ pub(super) fn check_record(record: wire::Record) -> Result<Record, WireError> {
         Some(stored) => decode_attempts(stored)?,
         None => older.attempts_of(&checked),
     };
+    correct_older_fates(&mut checked, is_unfinished);
     Ok(checked)
 }
 
@@ -106,20 +119,20 @@ fn gateway(gateway: String, state: Option<&wire::record::State>) -> String {
     }
 }
 
-fn encode_trail(Trail { may_have_acted, hops }: Trail) -> wire::Trail {
+fn encode_trail(Trail { is_bound, hops }: Trail) -> wire::Trail {
     let hop = |hop: Hop| wire::Hop {
         candidate: Some(encode_candidate(hop.candidate)),
         outcome: Some(encode_sealed(hop.outcome)),
     };
-    wire::Trail { may_have_acted, hops: hops.into_iter().map(hop).collect() }
+    wire::Trail { is_bound, hops: hops.into_iter().map(hop).collect() }
 }
 
-fn decode_trail(wire::Trail { may_have_acted, hops }: wire::Trail) -> Result<Trail, WireError> {
+fn decode_trail(wire::Trail { is_bound, hops }: wire::Trail) -> Result<Trail, WireError> {
     let hop = |hop: wire::Hop| {
         let outcome = decode_sealed(hop.outcome.ok_or(WireError::Missing("outcome"))?)?;
         Ok(Hop { candidate: decode_candidate(hop.candidate)?, outcome })
     };
-    Ok(Trail { may_have_acted, hops: hops.into_iter().map(hop).collect::<Result<_, WireError>>()? })
+    Ok(Trail { is_bound, hops: hops.into_iter().map(hop).collect::<Result<_, WireError>>()? })
 }
 
 fn encode_state(state: State) -> wire::record::State {
@@ -153,7 +166,7 @@ fn encode_state(state: State) -> wire::record::State {
     }
 }
 
-fn decode_state(state: wire::record::State) -> Result<State, WireError> {
+fn decode_state(state: wire::record::State, subject: &Subject) -> Result<State, WireError> {
     Ok(match state {
         wire::record::State::InProgress(it) if it.lease_until_us == 0 => {
             return Err(WireError::Missing("lease_until_us"));
@@ -162,14 +175,16 @@ fn decode_state(state: wire::record::State) -> Result<State, WireError> {
             claimed_at: StoreTime(it.claimed_at_us),
             lease_until: StoreTime(it.lease_until_us),
         },
-        wire::record::State::Completed(it) => State::Completed {
-            outcome: decode_sealed(it.outcome.ok_or(WireError::Missing("outcome"))?)?,
-            by: if it.by.is_empty() {
+        wire::record::State::Completed(it) => {
+            let by = if it.by.is_empty() {
                 CompletedBy::Operator
             } else {
                 CompletedBy::Execution(execution(&it.by)?)
-            },
-        },
+            };
+            let mut outcome = it.outcome.ok_or(WireError::Missing("outcome"))?;
+            give_older_result_its_kind(&mut outcome, by, subject);
+            State::Completed { outcome: decode_sealed(outcome)?, by }
+        }
         wire::record::State::Retryable(it) => State::Retryable {
             last_status: optional_status(it.last_status)?,
             not_before: StoreTime(it.not_before_us),
@@ -183,7 +198,7 @@ fn decode_state(state: wire::record::State) -> Result<State, WireError> {
 }
 
 fn encode_try(facts: Try) -> wire::Try {
-    let Try { key, own_state, is_unfinished, is_reopened, earlier, dropped_declines } = facts;
+    let Try { key, own_state, is_reopened, earlier, dropped_declines } = facts;
     let own_state = own_state.and_then(|state| match encode_state(state) {
         wire::record::State::InProgress(it) => Some(wire::r#try::OwnState::InProgress(it)),
         wire::record::State::Completed(it) => Some(wire::r#try::OwnState::Completed(it)),
@@ -194,14 +209,14 @@ fn encode_try(facts: Try) -> wire::Try {
     wire::Try {
         key: key.map(|key| key.0.to_vec()).unwrap_or_default(),
         own_state,
-        is_unfinished,
+        is_unfinished: false,
         is_reopened,
         earlier: earlier.into_iter().map(|tried| to_message(tried).encode_to_vec()).collect(),
         dropped_declines,
     }
 }
 
-fn decode_try(facts: wire::Try) -> Decoded<Try> {
+fn decode_try(facts: wire::Try, subject: &Subject) -> Decoded<Try> {
     let own_state = facts.own_state.map(|state| match state {
         wire::r#try::OwnState::InProgress(it) => wire::record::State::InProgress(it),
         wire::r#try::OwnState::Completed(it) => wire::record::State::Completed(it),
@@ -209,8 +224,7 @@ fn decode_try(facts: wire::Try) -> Decoded<Try> {
     });
     Ok(Try {
         key: if facts.key.is_empty() { None } else { Some(Identity(fixed(&facts.key, "key")?)) },
-        own_state: own_state.map(decode_state).transpose()?,
-        is_unfinished: facts.is_unfinished,
+        own_state: own_state.map(|state| decode_state(state, subject)).transpose()?,
         is_reopened: facts.is_reopened,
         earlier: facts.earlier.iter().map(|bytes| decode_earlier(bytes)).collect::<Decoded<_>>()?,
         dropped_declines: facts.dropped_declines,
@@ -218,10 +232,30 @@ fn decode_try(facts: wire::Try) -> Decoded<Try> {
 }
 
 fn decode_earlier(bytes: &[u8]) -> Decoded<Record> {
-    let message =
-        wire::Record::decode(bytes).map_err(|error| WireError::Undecodable(error.to_string()))?;
+    let message = inner_record(bytes)?;
     if message.of_order.as_ref().is_none_or(|facts| !facts.earlier.is_empty()) {
         return Err(WireError::OutOfRange("earlier"));
     }
     check_record(message)
+}
+
+/// A record inside another one has no journal, which bounds the depth.
+fn inner_record(bytes: &[u8]) -> Decoded<wire::Record> {
+    let message =
+        wire::Record::decode(bytes).map_err(|error| WireError::Undecodable(error.to_string()))?;
+    Ok(wire::Record { journal: None, ..message })
+}
+
+fn encode_journal(Journal { base, runs }: Journal) -> wire::Journal {
+    wire::Journal {
+        base: base.map(|base| to_message(base).encode_to_vec()).unwrap_or_default(),
+        runs: runs.into_iter().map(encode_run).collect(),
+    }
+}
+
+fn decode_journal(wire::Journal { base, runs }: wire::Journal) -> Decoded<Journal> {
+    Ok(Journal {
+        base: if base.is_empty() { None } else { Some(check_record(inner_record(&base)?)?) },
+        runs: runs.into_iter().take(RUNS_MAX).map(decode_run).collect::<Decoded<_>>()?,
+    })
 }

@@ -51,6 +51,9 @@ pub struct Record {
     /// Only in an order, whose format older servers refuse.
     #[prost(message, optional, tag = "25")]
     pub of_order: ::core::option::Option<Try>,
+    /// Older servers drop it, as does any change but an observed request.
+    #[prost(message, optional, tag = "26")]
+    pub journal: ::core::option::Option<Journal>,
     #[prost(oneof = "record::State", tags = "12, 13, 14, 15")]
     pub state: ::core::option::Option<record::State>,
 }
@@ -68,12 +71,22 @@ pub mod record {
         Held(super::Held),
     }
 }
+/// The latest observed requests of a record.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Journal {
+    /// The encoded `Record` before these requests. Empty if there was none.
+    #[prost(bytes = "vec", tag = "1")]
+    pub base: ::prost::alloc::vec::Vec<u8>,
+    #[prost(message, repeated, tag = "2")]
+    pub runs: ::prost::alloc::vec::Vec<super::state_v1::ObservedRun>,
+}
 /// What an order knows about one of its tries, besides that try's record.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Try {
     /// The identity of the client's key. Empty for a request without a key.
     #[prost(bytes = "vec", tag = "1")]
     pub key: ::prost::alloc::vec::Vec<u8>,
+    /// Only 0.5.0 writes it: an attempt without an effect may in fact be partial.
     #[prost(bool, tag = "5")]
     pub is_unfinished: bool,
     #[prost(bool, tag = "6")]
@@ -134,6 +147,9 @@ pub struct Attempt {
     pub said_done: u32,
     #[prost(bool, tag = "11")]
     pub contradicts_result: bool,
+    /// It may have done a part of the work. `fate` then has the nearest value that 0.5.0 knows.
+    #[prost(bool, tag = "12")]
+    pub is_partial: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct OpenCall {
@@ -145,7 +161,7 @@ pub struct OpenCall {
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Trail {
     #[prost(bool, tag = "1")]
-    pub may_have_acted: bool,
+    pub is_bound: bool,
     #[prost(message, repeated, tag = "2")]
     pub hops: ::prost::alloc::vec::Vec<Hop>,
 }
@@ -206,7 +222,7 @@ pub struct Held {
 pub struct Mark {
     #[prost(uint64, tag = "1")]
     pub until_us: u64,
-    /// The key's other name. Empty if its request was only observed.
+    /// The key's other name. Empty if a version up to 0.5.0 has observed its request.
     #[prost(bytes = "vec", tag = "2")]
     pub moved_to: ::prost::alloc::vec::Vec<u8>,
     #[prost(string, tag = "3")]

@@ -73,6 +73,9 @@ pub struct Observations {
     /// Events that have got the replay of a delivery with another body.
     #[prost(message, repeated, tag = "5")]
     pub differing_events: ::prost::alloc::vec::Vec<Observation>,
+    /// For each rule: how many of its observations were lost since the last call that arrived.
+    #[prost(btree_map = "string, uint64", tag = "6")]
+    pub lost: ::prost::alloc::collections::BTreeMap<::prost::alloc::string::String, u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Waited {
@@ -88,6 +91,7 @@ pub struct Waited {
     pub result: i32,
 }
 /// A request that passed under a rule that only observes. Sent after its response.
+/// Where `run` is set, only servers of 0.5.0 need the fields 9, 10, 13, 16 and 19 to 21.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Observation {
     /// The identity of its key. Without a key, a digest of its client and content, unless it has an order.
@@ -150,6 +154,36 @@ pub struct Observation {
     /// Under a rule with `once_per`. Older servers ignore it: see `ObservationsReply`.
     #[prost(message, optional, tag = "21")]
     pub order: ::core::option::Option<ObservedOrder>,
+    /// An encoded `ObservedRun`. Empty if the request has neither key nor order, and from filters of 0.5.0.
+    #[prost(bytes = "vec", tag = "22")]
+    pub run: ::prost::alloc::vec::Vec<u8>,
+}
+/// What the gateway would have claimed and reported for an observed request.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ObservedRun {
+    #[prost(message, optional, tag = "1")]
+    pub claim: ::core::option::Option<Claim>,
+    /// By the gateway's clock. In a record: by the store's clock.
+    #[prost(uint64, tag = "2")]
+    pub began_at_us: u64,
+    #[prost(uint64, tag = "3")]
+    pub ended_at_us: u64,
+    /// A final answer, without its response. Otherwise `fail` is set.
+    #[prost(message, optional, tag = "4")]
+    pub outcome: ::core::option::Option<Sealed>,
+    #[prost(message, optional, tag = "5")]
+    pub fail: ::core::option::Option<Fail>,
+    /// After an unknown attempt, the final answer would only mean that this attempt still runs.
+    #[prost(bool, tag = "6")]
+    pub may_mean_running: bool,
+    /// How long the rule lets a duplicate wait.
+    #[prost(uint32, tag = "7")]
+    pub wait_ms: u32,
+    /// The rule would have refused the request before its claim reached this record.
+    #[prost(bool, tag = "8")]
+    pub is_rejected: bool,
+    #[prost(enumeration = "CannotTell", tag = "9")]
+    pub cannot_tell: i32,
 }
 /// The order of an observed request.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -304,6 +338,9 @@ pub struct Fail {
     /// With the kind retryable: only the rule takes this 503 for harmless. Older servers ignore it.
     #[prost(bool, tag = "12")]
     pub is_unavailable: bool,
+    /// With the kind retryable: the attempt did nothing, whatever its status is. Older servers go by the status.
+    #[prost(bool, tag = "13")]
+    pub is_not_done: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Fingerprint {
@@ -351,6 +388,9 @@ pub struct Terms {
     /// With HOLD: the server asks the service first. Older servers drop it, and hold.
     #[prost(bool, tag = "10")]
     pub asks: bool,
+    /// A checksum of the rule's `outcomes`, or 0.
+    #[prost(fixed32, tag = "11")]
+    pub outcomes: u32,
 }
 /// The terms for requests that may come from anyone.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -394,6 +434,9 @@ pub struct Subject {
     /// Under `once_per`: the digest of the order. It names the record, and `key` may be empty.
     #[prost(bytes = "vec", tag = "10")]
     pub order: ::prost::alloc::vec::Vec<u8>,
+    /// If the order has a UUID with capitals: its digest with that UUID in lower case.
+    #[prost(bytes = "vec", tag = "11")]
+    pub lower_case_order: ::prost::alloc::vec::Vec<u8>,
 }
 /// What an execution holds; enough to restore its record after the store has lost it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -442,7 +485,7 @@ pub struct Sealed {
     /// For an error or a redirect: whether the gateway has seen no sign that work came before it.
     #[prost(bool, tag = "8")]
     pub shows_no_work: bool,
-    /// The service has sent `Idempotency-Outcome: declined`.
+    /// For servers of 0.5.0: `kind` is declined.
     #[prost(bool, tag = "9")]
     pub is_said_declined: bool,
     /// An operator has recorded this failure while another key of the order had paid, or may have.
@@ -451,6 +494,9 @@ pub struct Sealed {
     /// For the refusal of an event that may be forged: the only delivery that gets it as a replay.
     #[prost(bytes = "vec", tag = "11")]
     pub only_for: ::prost::alloc::vec::Vec<u8>,
+    /// Versions up to 0.5.0 neither set nor keep it. It is then derived from the other fields.
+    #[prost(enumeration = "FinalKind", tag = "12")]
+    pub kind: i32,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Outcome {
@@ -576,6 +622,9 @@ pub struct Claimed {
     /// Whether a gateway may still have the call of an earlier attempt open.
     #[prost(bool, tag = "8")]
     pub may_meet_open_call: bool,
+    /// Whether an earlier attempt may have done the work, or a part of it.
+    #[prost(bool, tag = "9")]
+    pub earlier_may_have_acted: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Renewed {
@@ -756,6 +805,54 @@ impl WaitResult {
         }
     }
 }
+/// Why observing does not show what enforcing would have done.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum CannotTell {
+    Unspecified = 0,
+    HungUp = 1,
+    Timeout = 2,
+    UnreadableBody = 3,
+    EnvoyRetried = 4,
+    ServiceDecides = 5,
+    RuleChanged = 6,
+    RetryBudget = 7,
+    ReportLost = 8,
+}
+impl CannotTell {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "CANNOT_TELL_UNSPECIFIED",
+            Self::HungUp => "CANNOT_TELL_HUNG_UP",
+            Self::Timeout => "CANNOT_TELL_TIMEOUT",
+            Self::UnreadableBody => "CANNOT_TELL_UNREADABLE_BODY",
+            Self::EnvoyRetried => "CANNOT_TELL_ENVOY_RETRIED",
+            Self::ServiceDecides => "CANNOT_TELL_SERVICE_DECIDES",
+            Self::RuleChanged => "CANNOT_TELL_RULE_CHANGED",
+            Self::RetryBudget => "CANNOT_TELL_RETRY_BUDGET",
+            Self::ReportLost => "CANNOT_TELL_REPORT_LOST",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "CANNOT_TELL_UNSPECIFIED" => Some(Self::Unspecified),
+            "CANNOT_TELL_HUNG_UP" => Some(Self::HungUp),
+            "CANNOT_TELL_TIMEOUT" => Some(Self::Timeout),
+            "CANNOT_TELL_UNREADABLE_BODY" => Some(Self::UnreadableBody),
+            "CANNOT_TELL_ENVOY_RETRIED" => Some(Self::EnvoyRetried),
+            "CANNOT_TELL_SERVICE_DECIDES" => Some(Self::ServiceDecides),
+            "CANNOT_TELL_RULE_CHANGED" => Some(Self::RuleChanged),
+            "CANNOT_TELL_RETRY_BUDGET" => Some(Self::RetryBudget),
+            "CANNOT_TELL_REPORT_LOST" => Some(Self::ReportLost),
+            _ => None,
+        }
+    }
+}
 /// What an observed request has done to its order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -847,6 +944,51 @@ impl OnAmbiguous {
             "ON_AMBIGUOUS_UNSPECIFIED" => Some(Self::Unspecified),
             "ON_AMBIGUOUS_REEXECUTE" => Some(Self::Reexecute),
             "ON_AMBIGUOUS_HOLD" => Some(Self::Hold),
+            _ => None,
+        }
+    }
+}
+/// What a final answer says about the money.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum FinalKind {
+    Unspecified = 0,
+    Succeeded = 1,
+    Pending = 2,
+    Declined = 3,
+    Refused = 4,
+    Moved = 5,
+    Redirected = 6,
+    Unclear = 7,
+}
+impl FinalKind {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "FINAL_KIND_UNSPECIFIED",
+            Self::Succeeded => "FINAL_KIND_SUCCEEDED",
+            Self::Pending => "FINAL_KIND_PENDING",
+            Self::Declined => "FINAL_KIND_DECLINED",
+            Self::Refused => "FINAL_KIND_REFUSED",
+            Self::Moved => "FINAL_KIND_MOVED",
+            Self::Redirected => "FINAL_KIND_REDIRECTED",
+            Self::Unclear => "FINAL_KIND_UNCLEAR",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "FINAL_KIND_UNSPECIFIED" => Some(Self::Unspecified),
+            "FINAL_KIND_SUCCEEDED" => Some(Self::Succeeded),
+            "FINAL_KIND_PENDING" => Some(Self::Pending),
+            "FINAL_KIND_DECLINED" => Some(Self::Declined),
+            "FINAL_KIND_REFUSED" => Some(Self::Refused),
+            "FINAL_KIND_MOVED" => Some(Self::Moved),
+            "FINAL_KIND_REDIRECTED" => Some(Self::Redirected),
+            "FINAL_KIND_UNCLEAR" => Some(Self::Unclear),
             _ => None,
         }
     }

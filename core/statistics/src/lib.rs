@@ -167,7 +167,7 @@ statistics! {
         /// Requests that ran twice, which the rule would have allowed, because the first result was
         /// unknown.
         allowed: ObservedAllowed = 40,
-        /// Requests that ran after an error. The rule would have returned the error again, or held the key.
+        /// Requests that are no known duplicates, but would have got an error because of an earlier request.
         blocked: ObservedBlocked = 44,
         /// Requests with a new key or none that look like retries.
         alike: ObservedAlike = 41,
@@ -184,6 +184,12 @@ statistics! {
         /// its second payment is found. If both payments had the same key, the second is also in `prevented`.
         #[serde(default)]
         orders_paid_twice: ObservedOrdersPaidTwice = 49,
+        /// Requests of which observing cannot tell what enforcing would have done, as after a hang-up.
+        #[serde(default)]
+        cannot_tell: ObservedCannotTell = 51,
+        /// Requests that the rule would have answered itself, with a replay or an error.
+        #[serde(default)]
+        stopped: ObservedStopped = 52,
     }
 }
 

@@ -24,6 +24,9 @@ impl Observed {
         let twice = self.ran_twice();
         let all = requests(self.requests);
         let mut text = match (self.orders_paid_twice, twice) {
+            (0, 0) if self.cannot_tell > 0 => {
+                format!("None of {all} is known to have run twice in the last 24 hours.")
+            }
             (0, 0) => format!("None of {all} ran twice in the last 24 hours."),
             (0, _) => format!("{twice} of {all} ran twice in the last 24 hours."),
             (orders, 0) => paid_twice(orders),
@@ -46,11 +49,19 @@ impl Observed {
         if self.blocked > 0 {
             let them = if self.blocked == 1 { "it" } else { "them" };
             let blocked = requests(self.blocked);
-            text += &format!(" {blocked} ran after an error. Latchkey would have blocked {them}.");
+            text += &format!(
+                " {blocked} ran after an error or another try. Latchkey would have blocked {them}."
+            );
         }
         let rejected = self.would_reject();
         if rejected > 0 {
             text += &format!(" Latchkey would have rejected {}.", requests(rejected));
+        }
+        if self.cannot_tell > 0 {
+            text += &format!(
+                " Latchkey cannot tell what enforcing would have done with {}.",
+                requests(self.cannot_tell)
+            );
         }
         if self.alike > 0 || self.key_reused > 0 {
             text += " Clients should keep the key for retries, and make a new key after each final answer.";
@@ -96,7 +107,7 @@ mod tests {
         let more =
             Observed { requests: 9, alike: 1, blocked: 1, key_reused: 1, rejected: 2, ..none };
         assert!(more.summary().unwrap().ends_with(
-            " 1 request with a new key or none looks like a retry. 1 request ran after an error. Latchkey \
+            " 1 request with a new key or none looks like a retry. 1 request ran after an error or another try. Latchkey \
              would have blocked it. Latchkey would have rejected 3 requests. Clients should keep the \
              key for retries, and make a new key after each final answer."
         ));

@@ -1,7 +1,7 @@
 //! The requests that may have run twice, and the retries that ran after a release. Filters are in the address.
 
 use latchkey_api::PREFIX;
-use latchkey_api::duplicates::{DuplicateCause, DuplicateEntry, DuplicatePage, DuplicateQuery};
+use latchkey_api::duplicates::{DuplicateEntry, DuplicatePage, DuplicateQuery};
 use leptos::prelude::*;
 
 use super::App;
@@ -139,7 +139,7 @@ fn row(confirming: Confirming, entry: &DuplicateEntry) -> AnyView {
         <tr>
             <th scope="row"><a href=address>{name}</a></th>
             <td data-label="When">{parts::utc(entry.at_us)}<p class="faint">{first_sent}</p></td>
-            <td class="reason" data-label="Cause">{entry.cause.text(DuplicateCause::label)}</td>
+            <td class="reason" data-label="Cause">{entry.cause_label()}</td>
             <td data-label="Client and rule">{owner}</td>
             <td data-label="Upstream key"><code>{entry.upstream_key.clone()}</code></td>
             <td class="reason" data-label="Checked">{check}</td>

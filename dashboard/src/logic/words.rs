@@ -49,17 +49,20 @@ pub fn observed_as(request: &ObservedRequest) -> String {
     let Some(observed_as) = request.observed_as.known() else {
         return request.observed_as.name().to_owned();
     };
-    match observed_as {
+    let text = match observed_as {
         ObservedAs::Prevented if request.resent => "turned off Envoy's own retry".to_owned(),
         ObservedAs::Allowed if request.resent => "let Envoy retry: it has no key".to_owned(),
         ObservedAs::Prevented => "prevented this duplicate".to_owned(),
         ObservedAs::Allowed => "let this retry run: the first result was unknown".to_owned(),
-        ObservedAs::Blocked => {
-            "returned the first error again, or held the key or order".to_owned()
-        }
+        ObservedAs::Blocked => "stopped it because of an earlier request".to_owned(),
         ObservedAs::Alike => "prevented this retry if it had the same key".to_owned(),
         ObservedAs::KeyReused => "rejected it: the key was used for another request".to_owned(),
         ObservedAs::Rejected => format!("rejected it: {}", request.rejected.replace('_', " ")),
+    };
+    if request.code.is_empty() || !request.rejected.is_empty() {
+        text
+    } else {
+        format!("{text} ({})", request.code)
     }
 }
 

@@ -84,7 +84,7 @@ public class Rollbacks extends OncePerRequestFilter {
     private static void mark(HttpServletResponse response, int status) {
         Watch watch = CURRENT.get();
         if (status >= 400 && watch.rolledBack && watch.openTransactions.isEmpty() && !watch.inDoubt) {
-            response.setHeader("Idempotency-Outcome", "retryable");
+            response.setHeader("Idempotency-Outcome", "not_done");
         }
     }
 

@@ -44,7 +44,7 @@ function retryAfterRollback(request, response, next) {
   const writeHead = response.writeHead;
   response.writeHead = function (status, ...rest) {
     if (status >= 400 && watch.rolledBack && watch.openTransactions === 0 && !watch.inDoubt) {
-      this.setHeader("Idempotency-Outcome", "retryable");
+      this.setHeader("Idempotency-Outcome", "not_done");
     }
     return writeHead.call(this, status, ...rest);
   };

@@ -64,7 +64,7 @@ def middleware(get_response: View) -> View:
                 stack.enter_context(connection.execute_wrapper(watch.check_statement))
             response = get_response(request)
         if response.status_code >= 400 and watch.rolled_back and not watch.in_doubt:
-            response["Idempotency-Outcome"] = "retryable"
+            response["Idempotency-Outcome"] = "not_done"
         return response
 
     return respond

@@ -60,7 +60,7 @@ class Rollbacks
   def call(env)
     watch = Thread.current[:rollbacks] = Watch.new
     status, headers, body = @app.call(env)
-    headers["idempotency-outcome"] = "retryable" if status >= 400 && watch.rolled_back && !watch.in_doubt
+    headers["idempotency-outcome"] = "not_done" if status >= 400 && watch.rolled_back && !watch.in_doubt
     [status, headers, body]
   ensure
     Thread.current[:rollbacks] = nil

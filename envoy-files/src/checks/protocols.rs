@@ -115,9 +115,12 @@ fn transcoder_after(case: &Case<'_>, rule: &Rule, transcoder: &Filter<'_>, found
         found.add(Lint::GrpcUnguarded, place(), what, instead);
     }
     // The filter takes the transcoder's 429 for unknown, unless the rule says otherwise.
-    if rule.terms.on_ambiguous.holds() && rule.statuses.retryable.contains(&EXHAUSTED) {
+    let lists = [("retryable", &rule.statuses.retryable), ("not_done", &rule.statuses.not_done)];
+    if rule.terms.on_ambiguous.holds()
+        && let Some((word, _)) = lists.iter().find(|(_, statuses)| statuses.contains(&EXHAUSTED))
+    {
         let what = format!("the rule `{}` runs a request again after {EXHAUSTED}", rule.name);
-        let instead = format!("`outcomes.retryable` without {EXHAUSTED}");
+        let instead = format!("`outcomes.{word}` without {EXHAUSTED}");
         found.add(Lint::GrpcExhausted, place(), what, instead);
     }
 }

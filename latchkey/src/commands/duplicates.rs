@@ -2,8 +2,7 @@
 
 use clap::{Args, Subcommand};
 use latchkey_api::duplicates::{
-    CheckDuplicates, CheckedDuplicates, DuplicateCause, DuplicateEntry, DuplicatePage,
-    DuplicateQuery,
+    CheckDuplicates, CheckedDuplicates, DuplicateEntry, DuplicatePage, DuplicateQuery,
 };
 use latchkey_api::text::count;
 
@@ -150,6 +149,7 @@ fn table(entries: &[DuplicateEntry]) -> Table {
         "NOTE",
     ]);
     for entry in entries.iter().cloned() {
+        let cause = entry.cause_label();
         let (actor, note) = entry.check.map(|check| (check.actor, check.note)).unwrap_or_default();
         table.add([
             entry.id,
@@ -158,7 +158,7 @@ fn table(entries: &[DuplicateEntry]) -> Table {
             entry.client,
             entry.rule,
             entry.upstream_key,
-            entry.cause.text(DuplicateCause::label).to_owned(),
+            cause.to_owned(),
             actor,
             note,
         ]);

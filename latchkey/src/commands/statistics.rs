@@ -106,6 +106,13 @@ fn observed(wholes: &[Whole]) {
     if !observing.is_empty() {
         print(&format!("\nObserve mode\n{}", table.lines()));
     }
+    let cannot_tell: u64 = observing.iter().map(|whole| whole.sums.observed.cannot_tell).sum();
+    if cannot_tell > 0 {
+        print(&format!(
+            "Latchkey cannot tell what enforcing would have done with {cannot_tell} of these requests. The dashboard \
+             and /api/v1/observations say why.\n"
+        ));
+    }
     if observing.iter().any(|it| it.sums.observed.resent > 0) {
         print(
             "BY ENVOY is the part of RAN TWICE that Envoy's own retries caused. It includes any retry after \

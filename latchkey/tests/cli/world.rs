@@ -10,7 +10,7 @@ use latchkey_core::operation::{
     Claim, Event, Fail, FailKind, FilterEvent, Operation, Reply, Ticket, Timing,
 };
 use latchkey_core::record::order::OrderDigest;
-use latchkey_core::record::{ExecutionId, OnAmbiguous, Subject, Terms};
+use latchkey_core::record::{ExecutionId, FinalKind, OnAmbiguous, Subject, Terms};
 use latchkey_core::seal::Sealed;
 use latchkey_core::time::StoreTime;
 use latchkey_core::wire::state_v1::{BatchReply, BatchRequest};
@@ -126,7 +126,7 @@ impl World {
     /// A key that has an outcome.
     pub(crate) fn complete(&self, key: &str) {
         let ticket = self.claim(key);
-        let outcome = Sealed { status: 201, ..Sealed::default() };
+        let outcome = Sealed { status: 201, kind: FinalKind::of(201, None), ..Sealed::default() };
         self.filter(key, FilterEvent::Complete { ticket, outcome });
     }
 
@@ -140,7 +140,7 @@ impl World {
         let Reply::Claimed(claimed) = reply else { panic!("not claimed: {reply:?}") };
         let ticket = claim.ticket(claimed);
         let upstream_key = ticket.candidate.derived_key.clone();
-        let outcome = Sealed { status, ..Sealed::default() };
+        let outcome = Sealed { status, kind: FinalKind::of(status, None), ..Sealed::default() };
         self.send(order, FilterEvent::Complete { ticket, outcome });
         upstream_key
     }
@@ -202,6 +202,7 @@ fn claim(key: &str) -> Claim {
             derives_key: None,
             second_person: false,
             label_repeats: false,
+            outcomes: 0,
         },
         subject: Subject {
             namespace: "prod".to_owned(),
@@ -214,6 +215,7 @@ fn claim(key: &str) -> Claim {
             host: String::new(),
             label: String::new(),
             order: None,
+            lower_case_order: None,
         },
         gateway: "edge-1".to_owned(),
         budget: Budget::default(),

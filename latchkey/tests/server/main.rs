@@ -48,6 +48,7 @@ fn claim(execution: u8) -> Vec<u8> {
             derives_key: None,
             second_person: false,
             label_repeats: false,
+            outcomes: 0,
         },
         subject: subject(),
         gateway: "edge-1".into(),

@@ -18,8 +18,9 @@
 //! let request = client.post(url).header("Idempotency-Key", key_of_the_stored_order);
 //! let payment = request.body("12 EUR").send().await?.error_for_status()?;
 //!
-//! // Even a 2xx can leave the result open.
+//! // Even a 2xx can leave the result open, and 202 means that the payment is pending.
 //! let is_paid = payment.status().is_success()
+//!     && latchkey_client::key_status(payment.headers()).unwrap_or(payment.status()) != 202
 //!     && payment.headers().get("x-should-retry").is_none_or(|hint| hint != "true")
 //!     && matches!(KeyStanding::of(payment.headers()), None | Some(KeyStanding::Succeeded));
 //! # Ok(())

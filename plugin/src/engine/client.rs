@@ -5,7 +5,6 @@ use latchkey_core::http::hint::Hint;
 use latchkey_core::key;
 use latchkey_core::operation::Verdict;
 use latchkey_core::record::Outcome;
-use latchkey_core::record::key_standing::Standing;
 
 use super::Command;
 use super::execution::{Execution, FreshResponse, Report, Stage};
@@ -103,7 +102,7 @@ impl Execution {
             out.push(Command::Count(Metric::Unstored));
         }
         let Some(fresh) = answer.take() else { return };
-        let is_refusal = self.key_standing.is_some_and(|key| key.standing != Standing::Succeeded);
+        let is_refusal = !self.response.may_be_receipt();
         let is_unstored_refusal = unstored && is_refusal && matches!(report, Report::Complete(_));
         let unstored_hint = is_unstored_refusal.then_some(Hint::UNSTORED_FAILURE);
         match fresh {

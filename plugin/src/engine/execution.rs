@@ -6,15 +6,15 @@ use latchkey_core::fingerprint::Fingerprint;
 use latchkey_core::http::hint::Hint;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Claim, Claimed, FailKind, Ticket};
+use latchkey_core::record::Outcome;
 use latchkey_core::record::key_standing::KeyStanding;
-use latchkey_core::record::{Outcome, Redirect};
 use latchkey_core::request::key_echo::KeyEcho;
 use latchkey_core::request::recipient::Recipient;
 use latchkey_core::request::redirect::Delivery;
 
 use super::memory::Ledger;
 use crate::request::{Digests, Guarded, Send, size_of};
-use crate::responses::HttpResponse;
+use crate::responses::{HttpResponse, ResponseFacts};
 
 /// One request, from its claim to the report of its outcome.
 #[derive(Debug)]
@@ -38,17 +38,15 @@ pub(super) struct Execution {
     pub(super) adopt_by_us: Option<u64>,
     /// Whether Envoy ever redirected it. If so, it has reached an upstream.
     pub(super) redirected: bool,
-    /// See [`has_sign_of_work`](latchkey_core::http::classify::UpstreamResponse::has_sign_of_work).
-    pub(super) has_sign_of_work: bool,
-    /// Whether its response has `Idempotency-Outcome: declined`.
-    pub(super) is_said_declined: bool,
+    /// What its final response means, also if only a tombstone is stored.
+    pub(super) response: ResponseFacts,
+    /// Whether an earlier attempt of its key may have done a part of the work.
+    pub(super) earlier_may_have_acted: bool,
     /// Whether an earlier attempt of its key may have succeeded, as the state has said with the claim.
     pub(super) earlier_may_have_succeeded: bool,
     /// Where its key stands, by the state's last verdict or by its own response.
     pub(super) key_standing: Option<KeyStanding>,
     pub(super) delivery: Delivery,
-    /// Where its outcome sends the client.
-    pub(super) redirect: Option<Box<Redirect>>,
     /// Its two keys, once its request is sent.
     pub(super) key_echo: Option<Box<KeyEcho>>,
     /// Whether the request carries a payment, as in x402. Then a 402 is no challenge.
@@ -240,12 +238,11 @@ impl Execution {
             cross_origin,
             adopt_by_us: None,
             redirected: false,
-            has_sign_of_work: false,
-            is_said_declined: false,
+            response: ResponseFacts::default(),
+            earlier_may_have_acted: false,
             earlier_may_have_succeeded: false,
             key_standing: None,
             delivery,
-            redirect: None,
             key_echo: None,
             has_payment,
             claim,
@@ -303,6 +300,7 @@ impl Execution {
         self.claim_may_have_landed = true;
         self.set_lease(claimed.lease_left_us, claimed.terms.lease_us, sent_us);
         self.earlier_may_have_succeeded = claimed.earlier_may_have_succeeded;
+        self.earlier_may_have_acted = claimed.earlier_may_have_acted;
         self.ticket = Some(self.claim.ticket(claimed));
     }
 

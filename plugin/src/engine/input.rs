@@ -124,7 +124,14 @@ impl CallResult {
     ) -> UpstreamResponse<'_> {
         let changes_transport =
             self.location().is_some_and(|(status, to)| delivery.changes_transport(status, to));
-        UpstreamResponse { follows_payment: has_payment, changes_transport, ..self.classified() }
+        let changes_slash =
+            self.location().is_some_and(|(status, to)| delivery.changes_slash(status, to));
+        UpstreamResponse {
+            follows_payment: has_payment,
+            changes_transport,
+            changes_slash,
+            ..self.classified()
+        }
     }
 
     /// How a call with gRPC's codes has ended, if its status does not tell.
@@ -153,6 +160,7 @@ impl CallResult {
                     follows_payment: false,
                     has_receipt: has_receipt(headers),
                     changes_transport: false,
+                    changes_slash: false,
                     advice: Advice::of(first),
                     follows_unknown: false,
                     ending: None,

@@ -5,7 +5,6 @@
 
 use latchkey_core::network::LARGE_BYTES;
 use latchkey_core::record::Outcome;
-use latchkey_core::seal::recorded_status;
 
 use super::client::Stored;
 use super::execution::{Execution, Failures, OperationState, Report, Stage};
@@ -53,7 +52,7 @@ impl Engine {
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
         execution.answer_with_fresh_response(Stored::NotInTime, out);
         if let Stage::Reporting { report: Report::Complete(outcome), .. } = &mut execution.stage
-            && let status = recorded_status(outcome)
+            && let status = outcome.recorded_status()
             && let Outcome::Response(response) = outcome
         {
             out.push(Command::Warn(format!(

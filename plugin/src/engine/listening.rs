@@ -124,8 +124,7 @@ impl Engine {
         let Some(arrival) = self.arrival(id, &answer, true, now_us) else { return };
         let Some(execution) = self.executions.get_mut(&id) else { return };
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
-        execution.redirect = execution.redirect_in(&answer, &self.secrets).map(Box::new);
-        execution.note_what_a_tombstone_hides(&answer, true);
+        execution.response.redirect = execution.redirect_in(&answer, &self.secrets).map(Box::new);
         // Only the state gets this answer. The client has got the timeout instead.
         let report = execution.interpret(rule, answer, arrival).0.report;
         if !report.is_unknown() {

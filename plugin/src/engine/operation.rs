@@ -2,9 +2,8 @@
 
 use latchkey_core::fingerprint::Secret;
 use latchkey_core::operation::{Fail, FailKind, FilterEvent, Ticket, Timing};
-use latchkey_core::record::{Outcome, Sealed};
+use latchkey_core::record::Outcome;
 use latchkey_core::seal::Lock;
-use latchkey_core::transition::stored_error::is_error_or_redirect;
 
 use super::STATE_TRIES;
 use super::execution::{Execution, Need, Report, Stage};
@@ -71,15 +70,8 @@ impl Execution {
         };
         let sealed = lock.seal(secrets, self.salt(), outcome.clone())?;
         let secret = secrets.iter().find(|secret| secret.id() == sealed.secret)?;
-        let refused =
-            self.recipient.as_ref().filter(|_| self.claim.terms.refuses_event(sealed.status));
-        let outcome = Sealed {
-            only_for: refused.and_then(|it| it.signed_body(secret)).map(Box::new),
-            redirect: self.redirect.clone(),
-            shows_no_work: is_error_or_redirect(sealed.status) && !self.has_sign_of_work,
-            is_said_declined: self.is_said_declined,
-            ..sealed
-        };
+        let outcome =
+            self.response.attach(sealed, &self.claim.terms, self.recipient.as_ref(), secret);
         Some(FilterEvent::Complete { ticket, outcome })
     }
 

@@ -64,8 +64,7 @@ impl Engine {
         // Only a request that was sent can have an outcome.
         let Stage::Executing = execution.stage else { return };
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
-        execution.redirect = execution.redirect_in(&answer, &self.secrets).map(Box::new);
-        execution.note_what_a_tombstone_hides(&answer, is_whole);
+        execution.response.redirect = execution.redirect_in(&answer, &self.secrets).map(Box::new);
         execution.begin_reporting(rule, answer, arrival, answer_by_us, out);
         execution.recount(&mut self.memory);
         // If a renewal is under way, the report goes out after its reply.
@@ -116,13 +115,13 @@ impl Execution {
         if report.is_unknown() {
             out.push(Command::Count(Metric::Ambiguous));
         }
-        let is_success = key.standing == Standing::Succeeded;
+        let is_success = matches!(report, Report::Complete(_)) && self.response.may_be_receipt();
         self.stage = Stage::Reporting { report, answer: Some(response), answer_by_us };
         self.tries = 0;
         if !arrival.has_room {
             // The client gets the body at once, and the state stores only a tombstone.
             self.answer_with_fresh_response(Stored::NotInTime, out);
-        } else if arrival.may_answer_early && is_success && self.redirect.is_none() {
+        } else if arrival.may_answer_early && is_success && self.response.redirect.is_none() {
             // Only for successes: after a refusal, a client pays with a new key, so this key must not run again.
             // A client follows a redirect at once, and would find its key in progress.
             self.answer_with_fresh_response(Stored::Later, out);
@@ -131,7 +130,7 @@ impl Execution {
 
     /// What the state and the client get for the upstream's `answer`, and where the key then stands.
     pub(super) fn interpret(
-        &self,
+        &mut self,
         rule: &Rule,
         answer: CallResult,
         arrival: Arrival,
@@ -151,7 +150,7 @@ impl Execution {
         let next_attempt = self.next_attempt(rule);
 
         let mut ending = match meaning {
-            Meaning::Final => match status {
+            Meaning::Final(_) => match status {
                 Some(status) => Ending::completed(status, &headers, body, rule, arrival),
                 None => Ending::unknown(None, on_ambiguous, next_attempt, rule),
             },
@@ -193,9 +192,9 @@ impl Execution {
         (ending, key)
     }
 
-    /// Who has sent `answer`, and what it means for the key.
+    /// Who has sent `answer`, and what it means for the key. The execution keeps that for its report.
     fn classify(
-        &self,
+        &mut self,
         rule: &Rule,
         answer: &CallResult,
         arrival: Arrival,
@@ -213,19 +212,24 @@ impl Execution {
             Origin::NeverSent | Origin::Unknown => None,
         };
         let earlier = self.earlier_may_have_succeeded;
-        let standing = match (meaning, status) {
-            (Meaning::Final, Some(status)) => {
-                Standing::with_result(status, response.is_said_declined(), earlier)
+        self.response.has_sign_of_work |= response.has_sign_of_work();
+        let (key, hint) = match meaning {
+            Meaning::Final(kind) => {
+                self.response.kind = kind;
+                let status = status.unwrap_or_default();
+                let key =
+                    KeyStanding::with_result(kind, status, earlier || self.earlier_may_have_acted);
+                (key, Hint::for_result(key, status))
             }
-            (Meaning::Final, None) => Standing::Unknown,
-            (Meaning::Failed(kind), _) => {
-                Standing::without_result(earlier || Fate::of_failure(kind, status).may_be_success())
+            Meaning::Failed(kind) => {
+                let standing = Standing::without_result(
+                    earlier || Fate::of_failure(kind, status).may_be_success(),
+                );
+                (
+                    KeyStanding { standing, status },
+                    Hint::for_failure(&response, kind, on_ambiguous, standing),
+                )
             }
-        };
-        let key = KeyStanding { standing, status };
-        let hint = match meaning {
-            Meaning::Final => Hint::for_result(key),
-            Meaning::Failed(kind) => Hint::for_failure(&response, kind, on_ambiguous, standing),
         };
         Classified { origin, meaning, key, hint }
     }
@@ -244,13 +248,6 @@ impl Execution {
         response.follows_unknown =
             self.earlier_may_have_succeeded || self.ticket().is_some_and(Ticket::follows_unknown);
         response
-    }
-
-    /// A tombstone has only the status, so the execution remembers what else `answer` says.
-    pub(super) fn note_what_a_tombstone_hides(&mut self, answer: &CallResult, is_whole: bool) {
-        let response = self.upstream_response(answer, is_whole);
-        self.has_sign_of_work |= response.has_sign_of_work();
-        self.is_said_declined = response.is_said_declined();
     }
 
     /// How long a client should wait before the next attempt.
@@ -309,7 +306,8 @@ impl Ending {
         let (status, retry_after_us) = match kind {
             // A route of Envoy can redirect too, and the client needs no budget to follow it.
             FailKind::NeverSent => (matches!(status, 307 | 308).then_some(status), 0),
-            FailKind::Retryable
+            FailKind::NotDone
+            | FailKind::NeedsHeader
             | FailKind::SendAgain
             | FailKind::Unavailable
             | FailKind::Ambiguous => {

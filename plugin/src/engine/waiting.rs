@@ -393,7 +393,9 @@ impl Execution {
         let asks =
             self.ticket().is_some_and(|ticket| ticket.terms.on_ambiguous == OnAmbiguous::Ask);
         match (report, answer) {
-            (Report::Complete(outcome), _) if self.claim.terms.refuses_event(outcome.status()) => {
+            (Report::Complete(outcome), _)
+                if self.claim.terms.refuses_event(outcome.status(), self.response.kind) =>
+            {
                 None
             }
             (Report::Complete(outcome), _) => {

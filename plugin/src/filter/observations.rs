@@ -1,6 +1,7 @@
 //! A worker's reports that no request waits for, until the root context sends them.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use latchkey_core::wire::Message as _;
@@ -12,6 +13,9 @@ use crate::metric::Metric;
 /// The most reports that wait, and the most in one call.
 const WAITING_MAX: usize = 4096;
 const CALL_MAX: usize = 1000;
+
+/// The most bytes of observations in one call: half of what a server takes.
+const CALL_BYTES_MAX: usize = 2 << 20;
 
 /// The most reports of waits in one call. Each has a whole claim.
 const WAITED_CALL_MAX: usize = 250;
@@ -36,6 +40,10 @@ pub(super) struct Observations {
     refused_events: RefCell<Vec<Observation>>,
     differing_events: RefCell<Vec<Observation>>,
     waited: RefCell<Vec<Waited>>,
+    /// For each rule, how many observations the server has not got.
+    lost: RefCell<BTreeMap<String, u64>>,
+    /// The same for each call that has not ended, if that call does not arrive.
+    under_way: RefCell<BTreeMap<u64, BTreeMap<String, u64>>>,
     last_call_us: Cell<u64>,
     next_warning_us: Cell<u64>,
     copied_bytes: Rc<Cell<usize>>,
@@ -48,6 +56,8 @@ pub(super) struct Taken {
     observations: usize,
     refused_events: usize,
     has_orders: bool,
+    /// Its key in [`Observations::under_way`].
+    call: u64,
 }
 
 /// A body that passes. Its memory counts until it is dropped.
@@ -61,7 +71,22 @@ pub(super) struct Copied {
 impl Observations {
     pub(super) fn put(&self, metrics: &Metrics, observation: Observation) {
         metrics.count(Metric::Observed);
-        queue(&self.waiting, metrics, observation);
+        match self.waiting.try_borrow_mut() {
+            Ok(mut waiting) if waiting.len() < WAITING_MAX => waiting.push(observation),
+            Ok(_) | Err(_) => self.lose(metrics, &observation.rule),
+        }
+    }
+
+    /// A request of `rule` cannot be reported. The next call says so.
+    pub(super) fn lose(&self, metrics: &Metrics, rule: &str) {
+        metrics.count(Metric::Unreported);
+        self.add_lost(rule, 1);
+    }
+
+    fn add_lost(&self, rule: &str, count: u64) {
+        if let Ok(mut lost) = self.lost.try_borrow_mut() {
+            add(&mut lost, rule, count);
+        }
     }
 
     pub(super) fn refuse(&self, metrics: &Metrics, event: Observation) {
@@ -79,7 +104,7 @@ impl Observations {
 
     /// The next call. `None` if it is not time.
     pub(super) fn take(&self, now_us: u64, namespace: &str) -> Option<(Taken, Vec<u8>)> {
-        if self.is_empty() {
+        if self.is_empty() && self.lost.try_borrow().ok()?.is_empty() {
             return None;
         }
         let (mut waiting, refused_events) =
@@ -93,7 +118,18 @@ impl Observations {
             return None;
         }
         self.last_call_us.set(now_us);
-        let mut observations = first(&mut waiting, CALL_MAX);
+        let mut bytes = 0_usize;
+        let fitting = waiting.iter().take(CALL_MAX).take_while(|observation| {
+            bytes = bytes.saturating_add(observation.encoded_len());
+            bytes <= CALL_BYTES_MAX
+        });
+        let fitting = fitting.count().max(1);
+        let mut observations = first(&mut waiting, fitting);
+        let lost = std::mem::take(&mut *self.lost.try_borrow_mut().ok()?);
+        let mut by_rule = lost.clone();
+        for observation in &observations {
+            add(&mut by_rule, &observation.rule, 1);
+        }
         let differing_events = first(&mut differing_events, CALL_MAX);
         let waited = first(&mut waited, WAITED_CALL_MAX);
         let count =
@@ -102,14 +138,19 @@ impl Observations {
         for observation in observations.iter_mut().chain(&mut refused_events) {
             observation.ago_us = now_us.saturating_sub(observation.ago_us);
         }
+        let mut under_way = self.under_way.try_borrow_mut().ok()?;
+        let call = under_way.last_key_value().map_or(0, |(last, _)| last.saturating_add(1));
+        under_way.insert(call, by_rule);
         let has_orders = observations.iter().any(|it| it.order.is_some());
-        let taken = Taken { observations: count, refused_events: refused_events.len(), has_orders };
+        let taken =
+            Taken { observations: count, refused_events: refused_events.len(), has_orders, call };
         let message = wire::Observations {
             namespace: namespace.to_owned(),
             observations,
             refusals: refused_events,
             waited,
             differing_events,
+            lost,
         };
         Some((taken, message.encode_to_vec()))
     }
@@ -121,8 +162,13 @@ impl Observations {
             let done = done.min(refused_events.len());
             refused_events.drain(..done);
         }
+        let by_rule =
+            self.under_way.try_borrow_mut().ok().and_then(|mut calls| calls.remove(&taken.call));
         if !arrived {
             metrics.add(Metric::Unreported, taken.observations.saturating_add(done));
+            for (rule, count) in by_rule.iter().flatten() {
+                self.add_lost(rule, *count);
+            }
         }
     }
 
@@ -153,6 +199,11 @@ fn queue<T>(reports: &RefCell<Vec<T>>, metrics: &Metrics, report: T) {
         Ok(mut reports) if reports.len() < WAITING_MAX => reports.push(report),
         Ok(_) | Err(_) => metrics.count(Metric::Unreported),
     }
+}
+
+fn add(counts: &mut BTreeMap<String, u64>, rule: &str, count: u64) {
+    let sum = counts.entry(rule.to_owned()).or_default();
+    *sum = sum.saturating_add(count);
 }
 
 fn first<T>(reports: &mut Vec<T>, max: usize) -> Vec<T> {

@@ -1,11 +1,8 @@
 //! What operators see of a request, to find out whether it went through.
 
-use latchkey_core::config::Rule;
+use latchkey_core::config::{REQUEST_BYTES_MAX, Rule};
 
 use super::value::MARK;
-
-/// The longest method and path, in bytes.
-const REQUEST_BYTES_MAX: usize = 200;
 
 /// The longest id, in bytes.
 const ID_BYTES_MAX: usize = 64;

@@ -44,7 +44,13 @@ impl Digests {
         for name in names {
             let mut indexes = Vec::new();
             // New keys get the first recipe. Those without the account recognise older keys.
-            let variants: Vec<_> = name.iter().flat_map(|it| it.variants(request)).collect();
+            let mut variants: Vec<_> = name.iter().flat_map(|it| it.variants(request)).collect();
+            // An order compares its tries without their keys. Other rules must still recognise such a try.
+            let without_key = without_key(name, rule, request);
+            if !without_key.is_empty() {
+                let place = if rule.once_per.is_some() { 0 } else { variants.len() };
+                variants.splice(place..place, without_key);
+            }
             let with_account = variants.iter().map(|it| {
                 it.with_headers(rule.account_headers).map_or_else(|| it.clone(), Cow::Owned)
             });
@@ -172,4 +178,20 @@ impl Digests {
             .map(|it| it.framed.size())
             .fold(self.body.as_ref().map_or(0, Vec::len), usize::saturating_add)
     }
+}
+
+/// The variants of `recipes` in which the key does not count, wherever the rule has it or had it.
+fn without_key(recipes: &[&Recipe], rule: &Rule, request: &Parts<'_>) -> Vec<Cow<'static, Recipe>> {
+    let mut variants = Vec::new();
+    for key in rule.keys().filter(|_| !rule.is_for_events()) {
+        for recipe in recipes.iter().filter_map(|recipe| key.left_out_of(recipe)) {
+            variants.extend(
+                recipe
+                    .variants(request)
+                    .into_iter()
+                    .map(|variant| Cow::Owned(variant.into_owned())),
+            );
+        }
+    }
+    variants
 }

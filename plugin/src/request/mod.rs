@@ -10,6 +10,7 @@ mod observe;
 pub(crate) mod value;
 
 pub use digests::Digests;
+pub(crate) use observe::Watched;
 pub use observe::rejected;
 pub(crate) use observe::seen;
 
@@ -17,14 +18,14 @@ use latchkey_core::config::{
     Config, Execute, KeyRule, NO_RULE, OnUnmatched, Part, Rule, RuleMode, Target, UnkeyedRetries,
     UpstreamKey, overrides_method,
 };
-use latchkey_core::fingerprint::{Parts, Secret};
+use latchkey_core::fingerprint::{Parts, Recipe, Secret};
 use latchkey_core::http::classify::challenge::is_payment;
 use latchkey_core::http::problem::{Kind, Problem};
 use latchkey_core::http::syntax::connection_names;
 use latchkey_core::key;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::Claim;
-use latchkey_core::record::ExecutionId;
+use latchkey_core::record::{ExecutionId, Subject};
 use latchkey_core::request::find_key::{self, OrderError};
 use latchkey_core::request::headers::{forwarded, is_lookalike, kept_attached, ours};
 use latchkey_core::request::recipient::Recipient;
@@ -467,10 +468,23 @@ impl Plan {
         body: Vec<u8>,
     ) -> Result<Option<Guarded>, Problem> {
         let rule = config.rules.get(self.rule).ok_or_else(rule_unknown)?;
-        let (subjects, recipes): (Vec<_>, Vec<_>) =
-            self.names(config, rule, &body)?.into_iter().unzip();
+        let names = self.names(config, rule, &body)?;
+        Ok(self.guarded(rule, names, secrets, execution, gateway, body))
+    }
+
+    /// The request with these `names`. `None` if it has none.
+    fn guarded(
+        self,
+        rule: &Rule,
+        names: Vec<(Subject, Vec<&Recipe>)>,
+        secrets: &[Secret],
+        execution: ExecutionId,
+        gateway: &str,
+        body: Vec<u8>,
+    ) -> Option<Guarded> {
+        let (subjects, recipes): (Vec<_>, Vec<_>) = names.into_iter().unzip();
         let mut subjects = subjects.into_iter();
-        let Some(subject) = subjects.next() else { return Ok(None) };
+        let subject = subjects.next()?;
         let identity = Identity::of(&subject);
         let terms = rule.terms_for(&subject.client);
         let (digests, recipient) = self.with_parts(&body, |parts| {
@@ -499,7 +513,7 @@ impl Plan {
         };
         let client_key = self.headers.iter().filter(is_key).cloned().collect();
         let send = send(rule, self.headers, body);
-        Ok(Some(Guarded {
+        Some(Guarded {
             rule: self.rule,
             identity,
             claim,
@@ -510,7 +524,7 @@ impl Plan {
             send,
             cross_origin,
             recipient,
-        }))
+        })
     }
 
     /// What the request with this `body` sends, and where to.

@@ -33,12 +33,17 @@ struct OrderDigests {
     own: Option<OrderDigest>,
     /// The digest that the order had before the rule's orders got their name.
     unnamed: Option<OrderDigest>,
+    lower_case: Option<OrderDigest>,
 }
 
 fn digests(order: Option<&Order>, once_per: Option<&OncePer>) -> OrderDigests {
     let (Some(order), Some(once_per)) = (order, once_per) else { return OrderDigests::default() };
     let name = once_per.orders.as_deref();
-    OrderDigests { own: Some(order.digest(name)), unnamed: name.map(|_| order.digest(None)) }
+    OrderDigests {
+        own: Some(order.digest(name)),
+        unnamed: name.map(|_| order.digest(None)),
+        lower_case: order.lower_case_digest(name),
+    }
 }
 
 fn first_exclusions(recipes: &[Recipe]) -> &[String] {
@@ -106,7 +111,7 @@ impl Plan {
         namings.insert(0, present);
         let mut others = Vec::new();
         for naming in namings.iter().filter(|naming| naming.orders.unnamed.is_some()) {
-            let orders = OrderDigests { own: naming.orders.unnamed, unnamed: None };
+            let orders = OrderDigests { own: naming.orders.unnamed, ..OrderDigests::default() };
             others.push(Naming { key: naming.key.clone(), orders, ..*naming });
         }
         for naming in &namings {
@@ -146,6 +151,7 @@ impl Plan {
                 label: label.clone(),
                 client: client.to_owned(),
                 order: orders.own,
+                lower_case_order: orders.lower_case.map(Box::new),
             };
             match names.iter_mut().find(|(it, _)| *it == subject) {
                 Some((_, known)) => known.extend(recipes),

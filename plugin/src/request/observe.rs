@@ -1,16 +1,21 @@
 //! What a rule would have done with a request that only passes.
 
+use std::cell::OnceCell;
+
 use latchkey_core::config::{Config, KeyRule, Rule};
 use latchkey_core::fingerprint::{BodyMode, Recipe, Secret};
 use latchkey_core::http::problem::{Kind, Problem};
 use latchkey_core::key::identity::Identity;
 use latchkey_core::observe::name_by_content;
-use latchkey_core::record::Subject;
-use latchkey_core::request::find_key::{self, OrderError};
-use latchkey_core::wire::state_v1::{Observation, ObservedOrder};
+use latchkey_core::operation::Claim;
+use latchkey_core::record::{ExecutionId, Subject};
+use latchkey_core::request::recipient::Recipient;
+use latchkey_core::request::redirect::Delivery;
+use latchkey_core::wire::state_v1::Observation;
 
 use super::{
-    Attributes, Decision, Headers, Plan, client, description, is_guardable, key_missing, plan, text,
+    Attributes, Decision, Guarded, Headers, Plan, client, description, is_guardable, key_missing,
+    plan, text,
 };
 
 /// What to do under a rule that only observes. Returns the problem that the client would have got.
@@ -70,93 +75,90 @@ fn about(rule: &Rule, headers: &[(String, String)]) -> Observation {
     }
 }
 
+/// An observed request whose response is still open.
+pub(crate) struct Watched {
+    pub(crate) observation: Observation,
+    /// What the gateway would have claimed. `None` if the request has neither a key nor an order.
+    pub(crate) claim: Option<Claim>,
+    pub(crate) recipient: Option<Recipient>,
+    pub(crate) delivery: Delivery,
+    pub(crate) has_payment: bool,
+}
+
 impl Plan {
-    /// What is reported of the request, now that its `body` is here. Whether it ran is still open.
-    #[must_use]
-    pub fn observe(
+    /// What is known of the request, now that its `body` is here.
+    pub(crate) fn observe(
         mut self,
         config: &Config,
-        rule: &Rule,
-        secret: &Secret,
+        secrets: &[Secret],
+        execution: ExecutionId,
+        gateway: &str,
         body: &[u8],
-    ) -> Observation {
+    ) -> Option<Watched> {
+        let (rule, secret) = (config.rules.get(self.rule)?, secrets.first()?);
         let mut observation = about(rule, &self.headers);
         self.client().clone_into(&mut observation.client);
         observation.strangers = rule.terms_for(self.client()).strangers.map(Into::into);
-        let is_known = self.client.is_ok();
-        let order = self.order(config, rule, body);
-        // A key without an order has run all the same, so it needs its name.
-        let keys_only = order.is_err().then(|| Rule { once_per: None, ..rule.clone() });
-        let names = self.names(config, keys_only.as_ref().unwrap_or(rule), body);
-        let subject = names.map(|names| names.into_iter().next());
-        let digest = |recipe: &Recipe| {
-            let of_new_key = self.with_parts(body, |parts| {
-                recipe.variants(parts).first().map_or(recipe, AsRef::as_ref).digest(parts)
-            });
-            secret.fingerprint(&of_new_key)
-        };
-        if let Err(problem) = &subject {
+        let (client, relaxed) = (self.client.clone(), OnceCell::new());
+        let mut is_unkeyed = client.is_ok();
+        let names = self.names(config, rule, body).unwrap_or_else(|problem| {
             problem.kind.outcome().clone_into(&mut observation.rejected);
-        } else if order.is_err() {
-            Kind::OrderMissing.outcome().clone_into(&mut observation.rejected);
-        }
-        if let (Ok(Some(order)), Some(recipe)) = (order, rule.fingerprints.first()) {
-            observation.order =
-                Some(ObservedOrder { fingerprint: digest(recipe).to_vec(), ..order });
-        }
+            is_unkeyed &= problem.kind == Kind::KeyMissing;
+            // A request that the rule would have rejected has run all the same, under the name that it has.
+            self.client = client;
+            let relaxed = rule
+                .once_per
+                .as_ref()
+                .map(|_| relaxed.get_or_init(|| accepting(rule, problem.kind)));
+            relaxed.and_then(|rule| self.names(config, rule, body).ok()).unwrap_or_default()
+        });
         // Equal content only suggests a retry. A rule with `once_per` compares orders instead.
-        let compares_content = rule.once_per.is_none();
-        match subject {
-            Ok(Some((subject, recipes))) => {
-                let Some(key) = Identity::of_key(&subject) else { return observation };
-                observation.name = key.0.to_vec();
-                let Some(recipe) = recipes.into_iter().next() else { return observation };
-                let fingerprint = digest(recipe);
-                observation.fingerprint = fingerprint.to_vec();
-                // With `ignore`, all requests have one fingerprint.
-                if compares_content && recipe.body != BodyMode::Ignore {
-                    let client = identity(config, &observation.client);
-                    observation.other_name = name_by_content(&client, &fingerprint).to_vec();
-                }
-            }
-            Ok(None) | Err(Problem { kind: Kind::KeyMissing, .. })
-                if compares_content && is_known =>
-            {
+        let client = rule.once_per.is_none().then(|| identity(config, &observation.client));
+        if names.is_empty() {
+            if let Some(client) = client.filter(|_| is_unkeyed) {
                 // Byte for byte: two orders that differ in anything are two orders.
-                let client = identity(config, &observation.client);
-                observation.name = name_by_content(&client, &digest(&Recipe::default())).to_vec();
+                let content = self.with_parts(body, |parts| Recipe::default().digest(parts));
+                observation.name = name_by_content(&client, &secret.fingerprint(&content)).to_vec();
             }
-            Ok(None) | Err(_) => {}
+            let (delivery, has_payment) = (self.delivery(body), self.has_payment());
+            return Some(Watched {
+                observation,
+                claim: None,
+                recipient: None,
+                delivery,
+                has_payment,
+            });
         }
-        observation
+        let Guarded { claim, recipient, delivery, has_payment, .. } =
+            self.guarded(rule, names, secrets, execution, gateway, body.to_vec())?;
+        if let Some(key) = Identity::of_key(&claim.subject) {
+            let fingerprint = claim.candidates.first()?.fingerprint.digest;
+            (observation.name, observation.fingerprint) = (key.0.to_vec(), fingerprint.to_vec());
+            observation.content = delivery.signed_content(secret).to_vec();
+            // With `ignore`, all requests have one fingerprint.
+            if let Some(client) = client
+                && rule.fingerprints.first()?.body != BodyMode::Ignore
+            {
+                observation.other_name = name_by_content(&client, &fingerprint).to_vec();
+            }
+        }
+        Some(Watched { observation, claim: Some(claim), recipient, delivery, has_payment })
     }
+}
 
-    /// The request's order, without its fingerprint. `None` without `once_per`, or if the client is unknown.
-    ///
-    /// Unlike [`Self::names`], this also finds the order of a request that the rule rejects for its key.
-    fn order(
-        &self,
-        config: &Config,
-        rule: &Rule,
-        body: &[u8],
-    ) -> Result<Option<ObservedOrder>, OrderError> {
-        let (Some(once_per), Ok(Some(client))) = (&rule.once_per, &self.client) else {
-            return Ok(None);
-        };
-        let request = find_key::Request { headers: &self.headers, body };
-        let order = request.order(once_per)?;
-        let subject = Subject {
-            namespace: config.namespace.clone(),
-            client: client.clone(),
-            order: Some(order.digest(once_per.orders.as_deref())),
-            ..Subject::default()
-        };
-        Ok(Some(ObservedOrder {
-            identity: Identity::of(&subject).0.to_vec(),
-            label: if rule.label.is_empty() { order.label() } else { request.label(&rule.label) },
-            ..ObservedOrder::default()
-        }))
+/// A `rule` with `once_per` that does without the order if that is the `problem`, and otherwise without the key.
+fn accepting(rule: &Rule, problem: Kind) -> Rule {
+    if problem == Kind::OrderMissing {
+        return Rule { once_per: None, ..rule.clone() };
     }
+    let key = KeyRule {
+        headers: Vec::new(),
+        body: None,
+        forms: Vec::new(),
+        required: false,
+        ..rule.key.clone()
+    };
+    Rule { key, ..rule.clone() }
 }
 
 /// Identifies a client without a key.
@@ -170,6 +172,7 @@ fn identity(config: &Config, client: &str) -> Identity {
 
 #[cfg(test)]
 mod tests {
+    use latchkey_core::wire::state_v1::ObservedOrder;
     use serde_json::json;
 
     use super::super::tests::{config, request, without};
@@ -187,7 +190,16 @@ mod tests {
             return rejected(rule, problem, sent, &());
         }
         let Decision::Observe(plan) = decision else { panic!("not observed: {decision:?}") };
-        plan.observe(&config, rule, &Secret::new("1".to_owned(), b"secret"), body)
+        let secrets = [Secret::new("1".to_owned(), b"secret")];
+        let watched = plan.observe(&config, &secrets, ExecutionId([1; 16]), "", body).unwrap();
+        let order =
+            watched.claim.map(|claim| claim.subject).filter(|subject| subject.order.is_some());
+        let order = order.map(|subject| ObservedOrder {
+            identity: Identity::of(&subject).0.to_vec(),
+            label: subject.label,
+            ..<_>::default()
+        });
+        Observation { order, ..watched.observation }
     }
 
     #[test]

@@ -2,7 +2,9 @@
 
 use latchkey_core::config::Rule;
 use latchkey_core::http::page;
-use latchkey_core::http::problem::{Kind, Problem, SHOULD_RETRY, STANDING_HEADER};
+use latchkey_core::http::problem::{
+    KEY_STATUS_HEADER, Kind, Problem, SHOULD_RETRY, STANDING_HEADER,
+};
 use latchkey_core::http::rpc::{ErrorResponse, Protocol};
 use latchkey_core::record::Response;
 use latchkey_core::request::age::AGE;
@@ -105,7 +107,7 @@ impl HttpResponse {
 
 /// Whether the gateway has added this header to the service's response.
 fn is_gateways((name, value): &(String, Vec<u8>)) -> bool {
-    [ours::REPLAYED, ours::STATUS, STANDING_HEADER, AGE].contains(&name.as_str())
+    [ours::REPLAYED, ours::STATUS, STANDING_HEADER, KEY_STATUS_HEADER, AGE].contains(&name.as_str())
         || SHOULD_RETRY.contains(&name.as_str())
         || (name.as_str(), value.as_slice()) == (EXPOSE.0, EXPOSE.1.as_bytes())
 }

@@ -1,7 +1,9 @@
 //! Builds replays and fresh responses, and the status, text and `Retry-After` of errors such as 409, 422 and 503.
 
+mod facts;
 mod fitting;
 
+pub(crate) use facts::ResponseFacts;
 pub use fitting::Reader;
 
 use latchkey_core::budget::{Denied, Scope};
@@ -174,7 +176,8 @@ impl HttpResponse {
     pub fn about(mut self, key: Option<KeyStanding>, rule: &ResponseRule) -> Self {
         let Some(key) = key else { return self };
         if !self.is_problem {
-            return self.with_hint(Hint::for_result(key));
+            let hint = Hint::for_result(key, self.status);
+            return self.with_hint(hint);
         }
         self.headers.extend(key_headers(key));
         if let Some(problem) = &mut self.problem {

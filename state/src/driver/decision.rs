@@ -105,16 +105,7 @@ impl Question<'_> {
             {
                 news.duplicates.push(Duplicate::new(operation.identity, record, finding));
             }
-            let is_refused_by_mark =
-                step.record.is_none() && matches!(step.reply, Reply::NotClaimed(_));
-            standings.push(if is_refused_by_mark {
-                // An order's mark is about another key, unless this request gets its result.
-                let is_other_key =
-                    matches!(step.reply, Reply::NotClaimed(Verdict::OrderCompleted { .. }));
-                mark.filter(|_| !is_other_key).and_then(KeyStanding::of_mark)
-            } else {
-                transition::standing_after(&operation.event, &step)
-            });
+            standings.push(transition::standing_after(&operation.event, &step));
             record = step.record;
             has_changed |= step.changed;
             counts.add_all(&step.counts);
@@ -124,7 +115,7 @@ impl Question<'_> {
         if let Some(record) = &record {
             // A renewal is no news for the label. A repeated claim or report may be, although it changes
             // nothing: its first try can have failed to write the note.
-            if progress_before != Some(Progress::of(record))
+            if has_changed && progress_before != Some(Progress::of(record))
                 || grants_claim(&replies)
                 || replies.contains(&Reply::Reported)
             {

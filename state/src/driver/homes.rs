@@ -74,7 +74,9 @@ impl Driver {
             return Homes::default();
         }
         let names = names_of(&claims);
-        let marked = self.mark(&names, |name, found, now| self.mark_for(name, found, now)).await;
+        let marked = self
+            .mark(&names, |name, found, now| self.mark_for(name, found, now).map(Stored::Mark))
+            .await;
         self.report_new_marks(&names, &marked);
 
         let mut by_place = BTreeMap::new();
@@ -110,7 +112,7 @@ impl Driver {
     fn report_new_marks(&self, names: &BTreeMap<Identity, NameUse<'_>>, marked: &MarkedNames) {
         for (identity, name_use) in names {
             let NameUse::Previous { of, .. } = name_use else { continue };
-            let Some(Ok(Marked { new_mark: Some(mark), now, .. })) = marked.get(identity) else {
+            let Some(Ok(Marked { written: Some(mark), now, .. })) = marked.get(identity) else {
                 continue;
             };
             if let Stored::Mark(Mark { kind: MarkKind::Moved(moved_to), .. }) = mark.stored {

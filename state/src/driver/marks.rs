@@ -1,46 +1,45 @@
-//! Writes marks. A mark takes the place of a record under a key's name, and says that the record is under
-//! another name, or that a request with this key was observed.
+//! Writes under a key's name outside of any claim or report: marks, which lead to another name, and the records
+//! of observed requests.
 
 use std::collections::BTreeMap;
 
 use latchkey_core::key::identity::Identity;
 use latchkey_core::network::WRITE_LIVES_US;
 use latchkey_core::record::counter::Counter;
-use latchkey_core::record::mark::{Mark, Stored};
+use latchkey_core::record::mark::Stored;
 use latchkey_core::time::StoreTime;
-use latchkey_core::wire::encode_mark;
+use latchkey_core::wire::{encode_mark, encode_record};
 
 use super::Driver;
 use crate::clocks::Moment;
 use crate::expiries::Expiry;
 use crate::formats::records;
-use crate::tables::side_data::{ROUNDS_MAX, busy};
+use crate::tables::side_data::{UPDATE_ROUNDS_MAX, busy};
 use crate::{
     Change, Collection, Kept, Name, StoreError, SwapResult, Swapped, Value, Version, Write,
 };
 
-/// What a name held, and the mark that it holds now instead.
+/// What a name held, and what it holds now instead.
 #[derive(Clone, Debug)]
 pub(crate) struct Marked {
     pub(crate) before: Option<Stored>,
     /// `None` if the name stays as it was.
-    pub(super) new_mark: Option<NewMark>,
+    pub(super) written: Option<Replacement>,
     /// The store's clock in its answer.
     pub(super) now: StoreTime,
 }
 
-/// A mark that this server writes.
+/// What this server writes.
 #[derive(Clone, Debug)]
-pub(super) struct NewMark {
+pub(super) struct Replacement {
     pub(super) version: Version,
-    /// Always a [`Stored::Mark`].
     pub(super) stored: Stored,
 }
 
 impl Marked {
     /// What the name holds now.
     pub(super) fn current(&self) -> Option<&Stored> {
-        match &self.new_mark {
+        match &self.written {
             Some(mark) => Some(&mark.stored),
             None => self.before.as_ref(),
         }
@@ -79,14 +78,14 @@ enum Answered {
 }
 
 impl Driver {
-    /// Writes the marks that `decide` asks for. It gets the value of a name in `names`, what the store has
+    /// Writes what `decide` asks for. It gets the value of a name in `names`, what the store has
     /// under that name, and the time. That takes one round trip if a name is free, or stays as it is.
     pub(crate) async fn mark<T: Sync>(
         &self,
         names: &BTreeMap<Identity, T>,
-        decide: impl Fn(&T, Option<&Stored>, StoreTime) -> Option<Mark>,
+        mut decide: impl FnMut(&T, Option<&Stored>, StoreTime) -> Option<Stored>,
     ) -> BTreeMap<Identity, Result<Marked, StoreError>> {
-        let plan = |found: Found| {
+        let mut plan = |found: Found| {
             let mark = decide(&names[&found.identity], found.stored.as_ref(), found.now);
             self.plan_mark(found, mark)
         };
@@ -97,7 +96,7 @@ impl Driver {
             next_round.push(plan(Found::nothing(*identity, now)));
         }
         let mut results = BTreeMap::new();
-        for _ in 0..ROUNDS_MAX {
+        for _ in 0..UPDATE_ROUNDS_MAX {
             if next_round.is_empty() {
                 break;
             }
@@ -117,7 +116,7 @@ impl Driver {
                     Ok(Answered::DecideAgain(found)) => {
                         let is_taken = found.version.is_some();
                         let (attempt, write) = plan(found);
-                        if is_taken && attempt.marked.new_mark.is_none() {
+                        if is_taken && attempt.marked.written.is_none() {
                             // The name stays as the store has just returned it.
                             Ok(attempt.marked)
                         } else {
@@ -136,7 +135,7 @@ impl Driver {
     }
 
     /// The write that puts `mark` in the place of what was `found`. Without a mark, it only compares.
-    fn plan_mark(&self, found: Found, mut mark: Option<Mark>) -> (Attempt, Write) {
+    fn plan_mark(&self, found: Found, mut mark: Option<Stored>) -> (Attempt, Write) {
         let Found { identity, version, stored, now } = found;
         let mut write = Write::check(Name(identity.0), version);
         let mut replaced_expiry = None;
@@ -155,15 +154,18 @@ impl Driver {
                 write.counts.add(Counter::ExpiredUnresolved, 1);
             }
         }
-        let mut new_mark = None;
+        let mut written = None;
         if let Some(mark) = mark {
-            let value = Value::new(encode_mark(mark.clone()));
-            let kept = Kept::Until(mark.until);
-            new_mark = Some(NewMark { version: value.version, stored: Stored::Mark(mark) });
+            let (kept, bytes) = match mark.clone() {
+                Stored::Mark(mark) => (Kept::Until(mark.until), encode_mark(mark)),
+                Stored::Record(record) => (records::kept(&record), encode_record(record)),
+            };
+            let value = Value::new(bytes);
+            written = Some(Replacement { version: value.version, stored: mark });
             write.change = Change::Put(value, kept);
             write.void_after = now.plus(WRITE_LIVES_US);
         }
-        let marked = Marked { before: stored, new_mark, now };
+        let marked = Marked { before: stored, written, now };
         (Attempt { identity, marked, replaced_expiry }, write)
     }
 

@@ -16,6 +16,7 @@
 //! |---|---|
 //! | `apply`, `turn`, `decision`, `owned` | The way of a batch. Begin with [`Driver::apply`]. |
 //! | `homes`, `marks` | Keys with several names. |
+//! | `observed` | Requests that ran while their rule only observed. |
 //! | `records`, `open_keys` | Reads for operators. |
 //! | `sweep`, `waiting` | Deletes expired records, and unlists those that wait for a retry. |
 //! | `stamps`, `recent`, `lost_writes`, `repeated` | Finds losses of data, and the requests that ran again. |
@@ -26,6 +27,7 @@ mod decision;
 mod homes;
 mod lost_writes;
 mod marks;
+mod observed;
 mod open_keys;
 mod owned;
 mod recent;
@@ -49,6 +51,7 @@ use crate::clocks::Moment;
 use crate::{Collection, Name, Store, StoreClock, StoreError, SwapResult, Write};
 
 pub use apply::Applied;
+pub(crate) use observed::Noted;
 pub use open_keys::{OpenRecords, ReadLimits};
 pub use sweep::Swept;
 

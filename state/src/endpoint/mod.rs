@@ -321,8 +321,10 @@ impl Endpoint {
 
     async fn note(&self, body: Bytes, access: Option<&Access>) -> Result<Vec<u8>, CallError> {
         let (mut reported, counted) = reports::decode(body)?;
-        if access.is_some_and(|access| !access.allows(&reported.namespace)) {
-            return Err(CallError::Namespace(reported.namespace));
+        if let Some(forbidden) =
+            access.and_then(|access| reported.namespaces().find(|name| !access.allows(name)))
+        {
+            return Err(CallError::Namespace(forbidden.clone()));
         }
         let Inner { driver, statistics, observations, .. } = &*self.0;
         let (namespace, refusals) =

@@ -1,8 +1,11 @@
 //! Decodes a gateway's reports of observed requests, events and waits.
 
+use std::collections::BTreeMap;
+
 use axum::body::Bytes;
+use latchkey_core::record::journal::ObservedRun;
 use latchkey_core::wire::state_v1::{Observation, ObservationsReply, ObservedOrder, Waited};
-use latchkey_core::wire::{Message, TEXT_BYTES_MAX};
+use latchkey_core::wire::{Message, TEXT_BYTES_MAX, decode_run};
 
 use super::batch::decode_one;
 use super::error::CallError;
@@ -11,6 +14,9 @@ use crate::statistics::Note;
 
 /// The most reports in a call: more than a filter sends.
 const REPORTS_MAX: usize = 4096;
+
+/// The longest claim and result of an observed request, in bytes: more than a filter sends.
+const RUN_BYTES_MAX: usize = 128 << 10;
 
 /// The message with its parts still in bytes: an empty one of two bytes would grow a hundredfold.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -25,6 +31,8 @@ struct Envelope {
     waited: Vec<Bytes>,
     #[prost(bytes = "bytes", repeated, tag = "5")]
     differing_events: Vec<Bytes>,
+    #[prost(btree_map = "string, uint64", tag = "6")]
+    lost: BTreeMap<String, u64>,
 }
 
 /// The reports that only count in statistics.
@@ -34,14 +42,31 @@ pub(super) struct Counted {
 }
 
 pub(super) fn decode(body: Bytes) -> Result<(Reported, Counted), CallError> {
-    let Envelope { namespace, observations, refusals, waited, differing_events } =
+    let Envelope { namespace, observations, refusals, waited, differing_events, lost } =
         Envelope::decode(body).map_err(invalid)?;
     let counted = Counted {
         waited: waits(waited, &namespace)?,
         differing_events: reports(differing_events)?,
     };
     let (observations, refusals) = (reports(observations)?, reports(refusals)?);
-    Ok((Reported { namespace, observations, refusals }, counted))
+    if lost.len() > REPORTS_MAX || lost.keys().any(|rule| rule.len() > TEXT_BYTES_MAX) {
+        return Err(CallError::TooMany);
+    }
+    let observations = observations.into_iter().map(with_run);
+    let observations = observations.collect::<Result<_, _>>()?;
+    Ok((Reported { namespace, observations, refusals, lost }, counted))
+}
+
+fn with_run(mut observation: Observation) -> Result<(Observation, Option<ObservedRun>), CallError> {
+    let encoded = std::mem::take(&mut observation.run);
+    if encoded.is_empty() {
+        return Ok((observation, None));
+    }
+    if encoded.len() > RUN_BYTES_MAX {
+        return Err(invalid("an observed request is too long"));
+    }
+    let run = decode_run(Message::decode(encoded.as_slice()).map_err(invalid)?).map_err(invalid)?;
+    Ok((observation, Some(run)))
 }
 
 /// The waits in `namespace`, which is the one that the caller has access to.

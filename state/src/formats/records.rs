@@ -34,9 +34,13 @@ pub(crate) fn read_record(name: &Name, value: &Value) -> Option<Record> {
 }
 
 /// Open records are listed and have no end of their own: the sweep drops and counts them. It also
-/// unlists those that wait for a retry.
+/// unlists those that wait for a retry. A request that was only observed needs nobody, so it is not listed.
 pub(crate) fn kept(record: &Record) -> Kept {
-    if record.unresolved() { Kept::Listed } else { Kept::Until(record.expires_at()) }
+    if record.unresolved() && !record.is_only_observed() {
+        Kept::Listed
+    } else {
+        Kept::Until(record.expires_at())
+    }
 }
 
 /// The version that a record gets when it is unlisted. It follows from the old version, so that the queues of

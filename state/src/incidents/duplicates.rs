@@ -82,6 +82,9 @@ pub struct Duplicate {
     pub fence: u64,
     /// Why the request may have run twice.
     pub cause: Cause,
+    /// Whether the request ran while its rule only observed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_observed: bool,
     /// Who has checked the entry.
     #[serde(default)]
     pub check: Option<Check>,
@@ -113,12 +116,13 @@ impl Duplicate {
             rule: subject.rule.clone(),
             client: subject.client.clone(),
             label: subject.label.clone(),
-            upstream_key: record.candidate.derived_key.clone(),
+            upstream_key: record.upstream_key().to_owned(),
             request_id: subject.request_id.clone(),
             created_at_us: record.created_at.0,
             at_us: finding.at.0,
             fence: finding.fence.0,
             cause: finding.cause,
+            is_observed: record.is_observed(),
             check: None,
             daily_limit: finding.daily_limit(record),
         }

@@ -92,6 +92,22 @@ impl KeyNames {
         Self(items)
     }
 
+    /// Also the names of observed `requests`, which need not be the record's latest attempt.
+    pub(crate) fn with_observed<'s>(
+        identity: Name,
+        record: &Record,
+        requests: impl Iterator<Item = &'s Subject>,
+    ) -> Self {
+        let Self(mut items) = Self::of(identity, record, "");
+        let names = requests
+            .flat_map(|request| [&request.key, &request.request_id])
+            .filter(|name| !name.is_empty());
+        items.extend(names.map(|name| Item::new(name, &identity.0, record.expires_at())));
+        items.sort_unstable();
+        items.dedup();
+        Self(items)
+    }
+
     /// Only the name of its rule and status. `None` unless the key has a stored error.
     pub(crate) fn of_stored_error(identity: Name, record: &Record) -> Option<Self> {
         stored_errors::item(&identity.0, record).map(|item| Self(vec![item]))

@@ -65,10 +65,10 @@ pub(super) struct IndexedSuccess {
 }
 
 impl IndexedSuccess {
-    /// `None` unless the key has a label and has succeeded.
+    /// `None` unless the key has a label and has succeeded, or has got a redirect that may lead to its receipt.
     pub(super) fn of(identity: &[u8; 32], record: &Record) -> Option<Self> {
         let name = index_name(&record.subject)?;
-        if Standing::of(record) != Standing::Succeeded {
+        if Standing::of(record) != Standing::Succeeded && !record.may_have_stored_receipt() {
             return None;
         }
         let success = PastSuccess {

@@ -240,9 +240,11 @@ fn failure(fail: &Fail) -> Option<Statistic> {
     match fail.kind {
         // Without a fence, the gateway gave up its claim before it tried the upstream.
         FailKind::NeverSent => fail.fence.map(|_| Statistic::NotSent),
-        FailKind::Retryable | FailKind::SendAgain | FailKind::Unavailable | FailKind::Ambiguous => {
-            upstream_error(fail.status)
-        }
+        FailKind::NotDone
+        | FailKind::NeedsHeader
+        | FailKind::SendAgain
+        | FailKind::Unavailable
+        | FailKind::Ambiguous => upstream_error(fail.status),
     }
 }
 

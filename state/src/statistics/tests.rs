@@ -8,7 +8,7 @@ use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{
     Claim, Claimed, Event, Fail, FailKind, FilterEvent, Operation, Reply, Ticket, Timing, Verdict,
 };
-use latchkey_core::record::{ExecutionId, Fence, OnAmbiguous, Subject, Terms};
+use latchkey_core::record::{ExecutionId, Fence, FinalKind, OnAmbiguous, Subject, Terms};
 use latchkey_core::seal::Sealed;
 
 use super::*;
@@ -69,6 +69,7 @@ fn terms() -> Terms {
         derives_key: None,
         second_person: false,
         label_repeats: false,
+        outcomes: 0,
     }
 }
 
@@ -107,7 +108,7 @@ fn ticket(rule: &str, client: &str) -> Ticket {
 }
 
 fn outcome() -> Sealed {
-    Sealed { status: 201, ..Sealed::default() }
+    Sealed { status: 201, kind: FinalKind::of(201, None), ..Sealed::default() }
 }
 
 fn complete(rule: &str, client: &str) -> Operation {
@@ -135,6 +136,7 @@ fn claimed(attempt: u32, repeated: bool) -> Reply {
         sent: attempt,
         earlier_may_have_succeeded: false,
         may_meet_open_call: false,
+        earlier_may_have_acted: false,
         repeated,
         lease_left_us: LEASE_US - 1,
         candidate,

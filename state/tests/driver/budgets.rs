@@ -108,7 +108,7 @@ async fn apply(budgets: &Budgets, operations: Vec<Operation>) -> Vec<Reply> {
 async fn execute_and_fail(budgets: &Budgets, key: u8, claim: Claim) {
     let reply = apply(budgets, vec![claiming(identity(key), claim.clone())]).await.remove(0);
     let Reply::Claimed(claimed) = reply else { panic!("not claimed: {reply:?}") };
-    let fail = fail(&claim.ticket(claimed), FailKind::Retryable);
+    let fail = fail(&claim.ticket(claimed), FailKind::NotDone);
     let event = in_time(latchkey_core::operation::FilterEvent::Fail(fail));
     let settled = apply(budgets, vec![Operation { identity: identity(key), event }]).await;
     assert_eq!(settled, [Reply::Reported]);

@@ -42,6 +42,7 @@ async fn an_absent_key_is_claimed_and_recorded() {
         kept_until: StoreTime::default(),
         closed: 0,
         of_order: None,
+        journal: None,
     };
     assert_eq!(world.record(1).await, Some(expected));
 }
@@ -128,7 +129,7 @@ async fn a_retryable_key_waits_then_executes_and_costs_no_attempt() {
     for attempt in 1..=5 {
         let ticket = world.win(1, attempt).await;
         assert_eq!((ticket.attempt, ticket.sent), (attempt.into(), 1));
-        let mut failed = fail(&ticket, FailKind::Retryable);
+        let mut failed = fail(&ticket, FailKind::NotDone);
         failed.retry_after_us = 3 * SECOND_US;
         failed.status = Some(429);
         assert_eq!(world.filter(1, FilterEvent::Fail(failed)).await, Reply::Reported);
@@ -192,7 +193,7 @@ async fn another_request_is_a_mismatch_in_every_state() {
     world.complete(completed, &ticket, response(1)).await;
     let retryable = 3;
     let ticket = world.win(retryable, 1).await;
-    world.fail(retryable, &ticket, FailKind::Retryable).await;
+    world.fail(retryable, &ticket, FailKind::NotDone).await;
     let held = 4;
     let ticket = world.win_as(held, claim_under(1, OnAmbiguous::Hold)).await;
     world.fail(held, &ticket, FailKind::Ambiguous).await;
@@ -268,7 +269,7 @@ async fn a_long_history_drops_its_oldest_entries() {
     let terms = Terms { attempts_max: 100, ..terms(OnAmbiguous::Reexecute) };
     for n in 1..=last {
         let ticket = world.win_as(1, Claim { terms, ..claim(n) }).await;
-        let kind = if n % 2 == 0 { FailKind::Ambiguous } else { FailKind::Retryable };
+        let kind = if n % 2 == 0 { FailKind::Ambiguous } else { FailKind::NotDone };
         world.fail(1, &ticket, kind).await;
     }
     let record = world.record(1).await.unwrap();
@@ -297,7 +298,7 @@ async fn late_operations_do_nothing() {
         FilterEvent::Claim(claim(1)),
         FilterEvent::Renew(ticket.clone()),
         complete,
-        FilterEvent::Fail(fail(&ticket, FailKind::Retryable)),
+        FilterEvent::Fail(fail(&ticket, FailKind::NotDone)),
     ] {
         let late = Event::Filter { void_after, event };
         let operation = Operation { identity: identity(2), event: late };

@@ -106,11 +106,8 @@ fn entry() -> impl Strategy<Value = Entry> {
 
 fn act() -> impl Strategy<Value = Act> {
     let execution = || 0..EXECUTIONS;
-    let kind = prop_oneof![
-        Just(FailKind::NeverSent),
-        Just(FailKind::Retryable),
-        Just(FailKind::Ambiguous)
-    ];
+    let kind =
+        prop_oneof![Just(FailKind::NeverSent), Just(FailKind::NotDone), Just(FailKind::Ambiguous)];
     prop_oneof![
         8 => (execution(), request(), 0..6_usize, prop::bool::weighted(0.03))
             .prop_map(|(execution, request, terms, late)| {
@@ -430,7 +427,7 @@ impl Play {
     /// record.
     fn ticket(&self, key: u8, execution: u8) -> Ticket {
         self.tickets.get(&(key, execution)).cloned().unwrap_or_else(|| Ticket {
-            execution: latchkey_core::record::ExecutionId([execution; 16]),
+            execution: crate::support::execution(execution),
             fence: Fence(self.world.now().0 - u64::from(execution)),
             attempt: 2,
             sent: 2,

@@ -14,13 +14,13 @@ async fn unresolved_keys_are_listed_and_completed_ones_are_not() {
     let world = World::start().await;
     world.win(1, 1).await;
     let ticket = world.win(2, 1).await;
-    world.fail(2, &ticket, FailKind::Retryable).await;
+    world.fail(2, &ticket, FailKind::NotDone).await;
     let ticket = world.win_as(3, claim_under(1, OnAmbiguous::Hold)).await;
     world.fail(3, &ticket, FailKind::Ambiguous).await;
     let ticket = world.win(4, 1).await;
     world.complete(4, &ticket, response(1)).await;
     let ticket = world.win(5, 1).await;
-    world.fail(5, &ticket, FailKind::Retryable).await;
+    world.fail(5, &ticket, FailKind::NotDone).await;
     world.rest().await;
     world.operate(5, OperatorEvent::Forget).await;
 

@@ -3,7 +3,7 @@
 use latchkey_core::operation::{
     Fail, FailKind, FilterEvent, OperatorEvent, Reply, Ticket, Verdict,
 };
-use latchkey_core::record::{CompletedBy, Fence, OnAmbiguous, Sealed, State, Subject};
+use latchkey_core::record::{CompletedBy, Fence, FinalKind, OnAmbiguous, Sealed, State, Subject};
 
 use crate::support::{
     LEASE_US, SECOND_US, World, candidate, claim, claim_under, execution, fail, in_progress,
@@ -99,7 +99,7 @@ async fn a_completion_is_final_and_may_be_repeated() {
 
     assert_eq!(world.complete(1, &ticket, response(2)).await, Reply::Reported);
     let fenced = Reply::Fenced(Verdict::Completed(response(1)));
-    assert_eq!(world.fail(1, &ticket, FailKind::Retryable).await, fenced);
+    assert_eq!(world.fail(1, &ticket, FailKind::NotDone).await, fenced);
     let other = Ticket { execution: execution(2), ..ticket };
     assert_eq!(world.complete(1, &other, response(2)).await, fenced);
     assert_eq!(world.complete(1, &other, response(2)).await, fenced);
@@ -139,7 +139,7 @@ async fn a_late_success_is_kept_and_counted_once() {
     let first = world.win(1, 1).await;
     world.pass(LEASE_US).await;
     let second = world.win(1, 2).await;
-    world.fail(1, &second, FailKind::Retryable).await;
+    world.fail(1, &second, FailKind::NotDone).await;
     assert_eq!(world.complete(1, &first, response(1)).await, Reply::Reported);
     assert_eq!(world.claim(1, 3).await, Reply::NotClaimed(Verdict::Completed(response(1))));
     assert_eq!(world.counts().await.suspected_duplicates, 1, "counted at the take-over");
@@ -152,7 +152,7 @@ async fn a_late_success_is_kept_and_counted_once() {
 
     let foreign = foreign(Fence(world.now().0));
     let ticket = world.win(3, 1).await;
-    world.fail(3, &ticket, FailKind::Retryable).await;
+    world.fail(3, &ticket, FailKind::NotDone).await;
     assert_eq!(world.complete(3, &foreign, response(3)).await, Reply::Reported);
     assert_eq!(world.counts().await.suspected_duplicates, 2, "forgotten, but the truth");
     let record = world.record(3).await.unwrap();
@@ -168,7 +168,7 @@ async fn a_fenced_completion_gets_what_counts_now() {
     world.pass(LEASE_US).await;
     let second = world.win(1, 2).await;
     let running = Reply::Fenced(in_progress(0, LEASE_US));
-    let decline = || Sealed { status: 402, ..response(1) };
+    let decline = || Sealed { status: 402, kind: FinalKind::of(402, None), ..response(1) };
     assert_eq!(world.complete(1, &first, decline()).await, running);
     assert_eq!(world.complete(1, &first, decline()).await, running);
     assert_eq!(world.complete(1, &second, response(2)).await, Reply::Reported);
@@ -210,10 +210,10 @@ async fn failures_end_as_the_terms_say() {
     };
     let cases = [
         (OnAmbiguous::Reexecute, FailKind::NeverSent, 0, retryable(false)),
-        (OnAmbiguous::Reexecute, FailKind::Retryable, 0, retryable(false)),
+        (OnAmbiguous::Reexecute, FailKind::NotDone, 0, retryable(false)),
         (OnAmbiguous::Reexecute, FailKind::Ambiguous, 1, retryable(true)),
         (OnAmbiguous::Hold, FailKind::NeverSent, 0, retryable(false)),
-        (OnAmbiguous::Hold, FailKind::Retryable, 0, retryable(false)),
+        (OnAmbiguous::Hold, FailKind::NotDone, 0, retryable(false)),
         (
             OnAmbiguous::Hold,
             FailKind::Ambiguous,
@@ -244,7 +244,7 @@ async fn a_failure_without_a_fence_ends_only_what_was_never_sent() {
     };
     let fenced = Reply::Fenced(Verdict::Mismatch);
     assert_eq!(world.filter(1, unanswered(FailKind::Ambiguous)).await, fenced);
-    assert_eq!(world.filter(1, unanswered(FailKind::Retryable)).await, fenced);
+    assert_eq!(world.filter(1, unanswered(FailKind::NotDone)).await, fenced);
     assert_eq!(world.filter(1, unanswered(FailKind::NeverSent)).await, Reply::Reported);
     let record = world.record(1).await.unwrap();
     assert!(matches!(record.state, State::Retryable { last_status: None, .. }), "{record:?}");
@@ -253,8 +253,7 @@ async fn a_failure_without_a_fence_ends_only_what_was_never_sent() {
 #[tokio::test]
 async fn a_failure_after_a_hold_for_its_lost_lease_ends_it() {
     let world = World::start().await;
-    for (key, kind) in
-        [(1, FailKind::NeverSent), (2, FailKind::Retryable), (3, FailKind::Ambiguous)]
+    for (key, kind) in [(1, FailKind::NeverSent), (2, FailKind::NotDone), (3, FailKind::Ambiguous)]
     {
         let ticket = world.win_as(key, claim_under(1, OnAmbiguous::Hold)).await;
         world.pass(LEASE_US).await;
@@ -272,9 +271,9 @@ async fn a_failure_of_an_absent_key_is_gone() {
     assert_eq!(world.fail(1, &ticket, FailKind::NeverSent).await, Reply::Gone);
     assert_eq!(world.record(1).await, None);
     let ticket = world.win(1, 1).await;
-    world.fail(1, &ticket, FailKind::Retryable).await;
+    world.fail(1, &ticket, FailKind::NotDone).await;
     world.rest().await;
     world.operate(1, OperatorEvent::Forget).await;
-    assert_eq!(world.fail(1, &ticket, FailKind::Retryable).await, Reply::Gone);
+    assert_eq!(world.fail(1, &ticket, FailKind::NotDone).await, Reply::Gone);
     assert!(matches!(world.claim_as(1, claim(2)).await, Reply::Claimed(_)));
 }

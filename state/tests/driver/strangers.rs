@@ -7,7 +7,7 @@ use latchkey_core::label::{KEYS_MAX, OrderHistory, Standing};
 use latchkey_core::operation::{
     Claim, Fail, FailKind, FilterEvent, Operation, OperatorEvent, Reply, Ticket, Verdict,
 };
-use latchkey_core::record::{OnAmbiguous, Strangers, Subject, Terms};
+use latchkey_core::record::{FinalKind, OnAmbiguous, Strangers, Subject, Terms};
 use latchkey_core::retention::strangers::{Leftover, REFUSED_KEPT_US};
 use latchkey_core::seal::Sealed;
 use latchkey_state::Collection;
@@ -48,7 +48,11 @@ fn labelled(claim: Claim, label: &str) -> Claim {
 /// The request runs, and the service answers `status`.
 async fn run(world: &World, key: u8, claim: Claim, status: u16) -> Ticket {
     let ticket = world.win_as(key, claim).await;
-    let kind = if status == 500 { FailKind::Ambiguous } else { FailKind::Retryable };
+    let kind = match status {
+        500 => FailKind::Ambiguous,
+        503 => FailKind::Unavailable,
+        _ => FailKind::NotDone,
+    };
     let reply = if status == 201 {
         world.complete(key, &ticket, response(key)).await
     } else {
@@ -147,7 +151,12 @@ async fn an_event_that_replaces_the_refusal_of_a_forgery_is_no_loss() {
     world.driver().watch().await.unwrap();
     world.outage(10);
     let forged = world.win_as(1, event(1, 1)).await;
-    let refusal = Sealed { status: 410, only_for: Some(Box::new([9; 32])), ..response(1) };
+    let refusal = Sealed {
+        status: 410,
+        kind: FinalKind::of(410, None),
+        only_for: Some(Box::new([9; 32])),
+        ..response(1)
+    };
     world.complete(1, &forged, refusal).await;
     world.win_as(1, event(1, 2)).await;
     world.outage(SECOND_US / 10);
@@ -192,7 +201,13 @@ async fn payments_that_may_have_had_an_effect_stay_unless_their_rule_is_surely_o
             run(&world, 10 + key, under_hold(request(key, 1, strangers)), 500).await;
             run(&world, 20 + key, request(key, 1, strangers), 503).await;
             let ticket = world.win_as(30 + key, request(key, 1, strangers)).await;
-            world.complete(30 + key, &ticket, Sealed { status: 402, ..response(key) }).await;
+            world
+                .complete(
+                    30 + key,
+                    &ticket,
+                    Sealed { status: 402, kind: FinalKind::of(402, None), ..response(key) },
+                )
+                .await;
             run(&world, 40 + key, request(key, 1, strangers), 401).await;
         }
         trim(&world).await;
@@ -326,9 +341,7 @@ async fn a_mark_goes_only_after_its_key() {
         let ticket = claim.ticket(claimed);
         let event = match key {
             0 => FilterEvent::Complete { ticket, outcome: response(0) },
-            _ => {
-                FilterEvent::Fail(Fail { status: Some(400), ..fail(&ticket, FailKind::Retryable) })
-            }
+            _ => FilterEvent::Fail(Fail { status: Some(400), ..fail(&ticket, FailKind::NotDone) }),
         };
         let event = in_time(event);
         driver.apply(vec![Operation { identity, event }]).await.unwrap();

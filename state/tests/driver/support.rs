@@ -10,7 +10,7 @@ use latchkey_core::operation::{
     Seen, Ticket, Timing, Verdict,
 };
 use latchkey_core::record::counter::Counts;
-use latchkey_core::record::{ExecutionId, OnAmbiguous, REST_US, Record, Subject, Terms};
+use latchkey_core::record::{ExecutionId, FinalKind, OnAmbiguous, REST_US, Record, Subject, Terms};
 use latchkey_core::seal::Sealed;
 use latchkey_core::time::StoreTime;
 use latchkey_state::clocks::SILENCE_US;
@@ -181,7 +181,10 @@ pub(crate) fn scattered(key: u8) -> Identity {
 }
 
 pub(crate) fn execution(n: u8) -> ExecutionId {
-    ExecutionId([n; 16])
+    // Zeros stand for an observed request.
+    let mut id = [n.max(1); 16];
+    id[0] = n;
+    ExecutionId(id)
 }
 
 /// The request numbered `request` under the secret `secret`.
@@ -203,6 +206,7 @@ pub(crate) fn terms(on_ambiguous: OnAmbiguous) -> Terms {
         derives_key: None,
         second_person: false,
         label_repeats: false,
+        outcomes: 0,
     }
 }
 
@@ -218,6 +222,7 @@ pub(crate) fn subject() -> Subject {
         label: String::new(),
         scope: Some([5; 32]),
         order: None,
+        lower_case_order: None,
     }
 }
 
@@ -264,6 +269,7 @@ pub(crate) fn response(n: u8) -> Sealed {
     let text = [n].into_iter().chain(0..=255).collect();
     Sealed {
         status: 201,
+        kind: FinalKind::of(201, None),
         version: 1,
         secret: "2026-12".to_owned(),
         salt: [n; 16],

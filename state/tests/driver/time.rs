@@ -47,7 +47,7 @@ async fn a_key_that_expires_unresolved_counts_once() {
 
     let counted = || async { world.counts().await.expired_unresolved };
     assert_eq!(counted().await, 0, "looking does not count");
-    assert_eq!(world.fail(1, &ticket, FailKind::Retryable).await, Reply::Gone);
+    assert_eq!(world.fail(1, &ticket, FailKind::NotDone).await, Reply::Gone);
     assert_eq!(counted().await, 1, "an operation finds it");
     world.driver().sweep(None, 100).await.unwrap();
     assert_eq!(counted().await, 3, "a sweep finds the others");

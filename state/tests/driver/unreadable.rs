@@ -68,7 +68,7 @@ async fn refuses_everything(kind: Damage) {
         in_time(FilterEvent::Claim(claim(2))),
         in_time(FilterEvent::Renew(ticket.clone())),
         in_time(complete),
-        in_time(FilterEvent::Fail(fail(&ticket, FailKind::Retryable))),
+        in_time(FilterEvent::Fail(fail(&ticket, FailKind::NotDone))),
         operator(seen, OperatorEvent::Release { force: true, accepts_other_keys: false }),
         operator(seen, resolve),
         operator(seen, OperatorEvent::Forget),

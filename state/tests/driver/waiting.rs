@@ -45,7 +45,7 @@ async fn fail_keys(world: &World, numbers: Range<u16>, rule: OnAmbiguous, kind: 
 async fn crowded_world() -> World {
     let world = World::start().await;
     fail_keys(&world, STUCK, OnAmbiguous::Hold, FailKind::Ambiguous).await;
-    fail_keys(&world, REJECTED, OnAmbiguous::Hold, FailKind::Retryable).await;
+    fail_keys(&world, REJECTED, OnAmbiguous::Hold, FailKind::NotDone).await;
     fail_keys(&world, UNKNOWN, OnAmbiguous::Reexecute, FailKind::Ambiguous).await;
     world
 }
@@ -102,7 +102,7 @@ async fn unlisted_keys_are_still_read_and_each_kind_has_its_own_limit() {
 async fn no_key_is_missing_or_read_twice_whichever_swap_of_a_sweep_fails() {
     for failing in 1..=4 {
         let world = World::start().await;
-        fail_keys(&world, 0..30, OnAmbiguous::Hold, FailKind::Retryable).await;
+        fail_keys(&world, 0..30, OnAmbiguous::Hold, FailKind::NotDone).await;
         fail_keys(&world, 30..60, OnAmbiguous::Reexecute, FailKind::Ambiguous).await;
         world.store.fail_all(Fault::IsDown);
         let next = world.store.swaps.load(Ordering::SeqCst) + failing;

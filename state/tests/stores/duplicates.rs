@@ -16,6 +16,7 @@ async fn start_server(fixture: &impl Fixture) -> Driver {
 
 fn entry(at_us: u64, cause: Cause) -> Duplicate {
     Duplicate {
+        is_observed: false,
         identity: format!("{at_us:064x}"),
         namespace: "prod".to_owned(),
         rule: "payments".to_owned(),

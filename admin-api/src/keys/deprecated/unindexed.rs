@@ -1,14 +1,17 @@
-//! Finds the keys that versions without the index have completed, and those whose names a crash has lost.
+//! Finds the keys that versions without the index have completed, those whose names a crash has lost, and
+//! the keys and orders that versions up to 0.5.0 have observed.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use latchkey_api::keys::KeySummary;
 use latchkey_api::keys::list::FindKeys;
 use latchkey_api::statistics::By;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::record::Subject;
+use latchkey_core::record::order::OrderDigest;
 
 use crate::Admin;
+use crate::auth::scope::Scope;
 use crate::http::problem::ApiResult;
 
 /// How many identities are tried.
@@ -19,23 +22,67 @@ const TRIED_MAX: usize = 1_000;
 pub(crate) async fn identities(
     admin: &Admin,
     query: &FindKeys,
+    scope: &Scope,
     keys: &BTreeSet<String>,
     open: &[&KeySummary],
 ) -> ApiResult<BTreeSet<Identity>> {
-    let (namespaces, clients) =
-        (namespaces(admin, query, open).await?, clients(admin, query).await?);
-    let mut identities = BTreeSet::new();
+    let mut namespaces = namespaces(admin, query, open).await?;
+    namespaces.retain(|namespace| scope.has(namespace));
+    let active = admin.statistics.wholes(&Scope::ALL, By::Client, 24 * 60).await?;
+    // All anonymous clients are one.
+    let all_clients = || active.iter().map(|whole| whole.client.as_str()).chain([""]).collect();
+    let clients: BTreeSet<_> =
+        query.client.as_deref().map_or_else(all_clients, |client| [client].into());
+    let owners = || {
+        let pairs = clients
+            .iter()
+            .flat_map(|client| namespaces.iter().map(move |namespace| (namespace, client)));
+        pairs.map(|(namespace, client)| Subject {
+            namespace: namespace.clone(),
+            client: (*client).to_owned(),
+            ..Subject::default()
+        })
+    };
+    let (mut subjects, mut identities) = (Vec::new(), BTreeSet::new());
     for key in keys {
-        let pairs = clients.iter().flat_map(|client| namespaces.iter().map(move |it| (it, client)));
-        identities.extend(pairs.take(TRIED_MAX).map(|(namespace, client)| {
-            let [namespace, client, key] = [namespace, client, key].map(String::clone);
-            Identity::of(&Subject { namespace, client, key, ..Subject::default() })
-        }));
+        subjects
+            .extend(owners().take(TRIED_MAX).map(|owner| Subject { key: key.clone(), ..owner }));
         for namespace in &namespaces {
             identities.extend(admin.driver.bookkeeping().search.aliased(namespace, key).await?);
         }
     }
+    let orders =
+        orders_named(query.text.trim(), active.iter().map(|whole| whole.rule.as_str()).collect());
+    let of_owners = |(label, order): (String, _)| {
+        owners().map(move |owner| Subject { label: label.clone(), order: Some(order), ..owner })
+    };
+    subjects.extend(orders.into_iter().flat_map(of_owners).take(TRIED_MAX));
+
+    let subjects: BTreeMap<_, _> =
+        subjects.into_iter().map(|subject| (Identity::of(&subject), subject)).collect();
+    if admin.settings.read_only {
+        identities.extend(subjects.into_keys());
+    } else {
+        identities.extend(admin.driver.adopt_observed(&subjects).await?);
+    }
     Ok(identities)
+}
+
+/// The orders that `text` can name, each with its label. A server does not know the rules' `orders`. So it tries
+/// none, the name before a colon as in `payments:1001`, and the names of these `rules`.
+fn orders_named(text: &str, rules: BTreeSet<&str>) -> Vec<(String, OrderDigest)> {
+    let named = text.split_once(':').into_iter().chain(rules.into_iter().map(|rule| (rule, text)));
+    let mut orders = Vec::new();
+    for (name, label) in
+        [(None, text)].into_iter().chain(named.map(|(name, label)| (Some(name), label)))
+    {
+        // A label has the parts of its order, with a space between them.
+        let readings =
+            BTreeSet::from([vec![Vec::from(label)], label.split(' ').map(Vec::from).collect()]);
+        orders
+            .extend(readings.iter().map(|parts| (label.to_owned(), OrderDigest::new(name, parts))));
+    }
+    orders
 }
 
 async fn namespaces(
@@ -50,14 +97,4 @@ async fn namespaces(
     namespaces.extend(admin.endpoint.gateways().namespaces());
     namespaces.extend(open.iter().map(|key| key.namespace.clone()));
     Ok(namespaces)
-}
-
-/// The client that was asked for, or those that were active today. All anonymous clients are one.
-async fn clients(admin: &Admin, query: &FindKeys) -> ApiResult<BTreeSet<String>> {
-    if let Some(client) = &query.client {
-        return Ok(BTreeSet::from([client.clone()]));
-    }
-    let active =
-        admin.statistics.wholes(&crate::auth::scope::Scope::ALL, By::Client, 24 * 60).await?;
-    Ok(active.into_iter().map(|whole| whole.client).chain([String::new()]).collect())
 }

@@ -8,6 +8,7 @@ mod other_keys;
 use latchkey_api::keys::doubts::{Doubt, KeyDoubts};
 use latchkey_core::doubt::{self, Case, Decision, NamedBy};
 use latchkey_core::key::identity::Identity;
+use latchkey_core::record::FinalKind;
 use latchkey_core::record::Record;
 
 pub(crate) use facts::{OTHER_KEYS_UNREADABLE, shown};
@@ -64,7 +65,7 @@ pub(crate) async fn of_key(
         |decision| of_case(admin, &Case { record, decision, evidence: None, others: &others });
     KeyDoubts {
         release: against(Decision::Release),
-        success: against(Decision::Resolve { status: 200 }),
-        failure: against(Decision::Resolve { status: 400 }),
+        success: against(Decision::Resolve(FinalKind::Succeeded)),
+        failure: against(Decision::Resolve(FinalKind::Declined)),
     }
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 use futures_util::StreamExt as _;
 use latchkey_core::doubt::{Gap, NamedBy, OtherKey, OtherKeys};
 use latchkey_core::key::identity::Identity;
+use latchkey_core::label::second_success::are_two_steps;
 use latchkey_core::label::{KEYS_MAX, LabelledKey, OrderHistory, Standing};
 use latchkey_core::record::{Record, Subject};
 use latchkey_core::time::StoreTime;
@@ -63,7 +64,7 @@ pub(crate) async fn other_keys(
 ) -> Vec<OtherKeys> {
     let needs_search = |record: &Record| {
         let has_name = !record.subject.label.is_empty() || search == Search::Whole(NamedBy::Key);
-        (!record.has_stored_success() || search == Search::BeforeRerun) && has_name
+        (!record.may_have_stored_receipt() || search == Search::BeforeRerun) && has_name
     };
     let wanted: Vec<_> = keys.iter().copied().filter(|(_, record)| needs_search(record)).collect();
     let limit = TIMEOUT + TIMEOUT_PER_KEY * u32::try_from(wanted.len()).unwrap_or(u32::MAX);
@@ -285,6 +286,7 @@ impl Gatherer<'_> {
             is_same_client: other.subject.client == own.client,
             is_same_rule: other.subject.rule == own.rule,
             is_order: other.subject.order.is_some(),
+            is_other_step: are_two_steps(&own.request, &other.subject.request),
             standing: other.standing,
             at: other.since,
             identity: Some(identity),
@@ -299,6 +301,7 @@ impl Gatherer<'_> {
             is_same_client: key.client == own.client,
             is_same_rule: key.rule == own.rule,
             is_order: key.is_order,
+            is_other_step: are_two_steps(&own.request, &key.request),
             standing: key.standing.without_record(),
             at: StoreTime(key.at_us),
             identity: None,
@@ -328,6 +331,7 @@ impl Gatherer<'_> {
             is_same_rule: success.has_rule(&own.rule),
             // The index does not say. The label's history has every key that could matter to an order.
             is_order: true,
+            is_other_step: false,
             standing: Standing::Succeeded,
             at: success.at,
             identity: None,

@@ -75,7 +75,7 @@ impl What {
 
     /// Deleting a key without a result lets its request run again, as a release does.
     pub(super) fn decision(&self) -> Decision {
-        self.outcome().map_or(Decision::Release, |it| Decision::Resolve { status: it.status() })
+        self.outcome().map_or(Decision::Release, |outcome| Decision::Resolve(outcome.kind()))
     }
 }
 

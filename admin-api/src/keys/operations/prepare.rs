@@ -13,8 +13,7 @@ use latchkey_api::problem::Code;
 use latchkey_core::doubt::{Case, NamedBy, OtherKeys, is_order_taken};
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Event, OperatorEvent, OperatorReply, Reply, Seen};
-use latchkey_core::record::{Fence, Outcome, Record, State};
-use latchkey_core::standing::decides_order;
+use latchkey_core::record::{Fence, Outcome, Record, Sealed, State};
 use latchkey_core::transition::{self, Env};
 use latchkey_state::StoreError;
 use tokio::time::{Instant, timeout_at};
@@ -78,7 +77,7 @@ pub(super) fn audited_key(record: &Record) -> AuditedKey {
     AuditedKey {
         client: record.subject.client.clone(),
         rule: record.subject.rule.clone(),
-        upstream_key: record.candidate.derived_key.clone(),
+        upstream_key: record.upstream_key().to_owned(),
     }
 }
 
@@ -159,17 +158,20 @@ pub(crate) async fn prepare_with(
         }
         What::Forget { .. } => OperatorEvent::Forget,
         What::Keep { days } => OperatorEvent::Keep { for_us: u64::from(*days) * DAY_US },
-        What::Resolve { outcome, .. } if record.is_order() && !decides_order(outcome.status()) => {
-            return Err(ApiError::unprocessable(format!(
-                "The status {} does not say whether this order is paid. Nothing was changed. Record a payment \
-                 with a status such as 201, and a failure with one such as 402.",
-                outcome.status()
-            )));
-        }
-        What::Resolve { outcome, .. } => {
-            let outcome =
-                response_cipher(admin, actor, identity, &record).await?.seal(outcome.clone())?;
-            OperatorEvent::Resolve { outcome, force }
+        What::Resolve { outcome, grounds, .. } => {
+            let is_answer = matches!(grounds, Grounds::Answer);
+            let Some(kind) = record.kind_of_resolution(outcome.kind(), is_answer) else {
+                return Err(ApiError::unprocessable(format!(
+                    "The status {} does not say whether this order is paid. Nothing was changed. Record a payment \
+                     with a status such as 201 or 303, and a failure with one such as 402, or add the header \
+                     `idempotency-outcome` with `succeeded` or `declined`.",
+                    outcome.status()
+                )));
+            };
+            let sealed = response_cipher(admin, actor, identity, &record)
+                .await?
+                .seal(supplied::for_replays(outcome))?;
+            OperatorEvent::Resolve { outcome: Sealed { kind, ..sealed }, force }
         }
     };
     let if_as_seen = |event: &OperatorEvent| {
@@ -363,7 +365,7 @@ fn note_taken_order(event: &mut OperatorEvent) {
     if let OperatorEvent::Release { accepts_other_keys, .. } = event {
         *accepts_other_keys = true;
     } else if let OperatorEvent::Resolve { outcome, .. } = event {
-        outcome.yields_to_other_key = !outcome.is_success();
+        outcome.yields_to_other_key = outcome.kind.is_failure();
     }
 }
 

@@ -133,7 +133,7 @@ async fn find_among(
         }
         let Some(named) = tries::with_upstream_key(&record, upstream_key) else { continue };
         let seen = SeenKey { fence: record.fence.0, revision: record.revision };
-        let upstream_key = named.candidate.derived_key.clone();
+        let upstream_key = named.upstream_key().to_owned();
         if found.replace(FoundTry { order: Target { identity, seen }, upstream_key }).is_some() {
             let why = "Several orders have a try with this upstream key. Nothing was changed. Add the \
                        `identity` of one order.";

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use latchkey_api::keys::operations::{Operated, OperationOutcome, SeenKey};
 use latchkey_api::problem::Code;
-use latchkey_core::label::{Standing, is_success};
+use latchkey_core::label::Standing;
 use latchkey_core::operation::{Event, Operation, OperatorEvent, Seen};
 use latchkey_core::record::{Outcome, Record};
 use latchkey_core::transition::duplicates::{Cause, Finding};
@@ -21,7 +21,7 @@ use crate::auth::{Actor, names};
 use crate::http::problem::ApiResult;
 use crate::keys::doubts::OTHER_KEYS_UNREADABLE;
 use crate::keys::operations::{Grounds, Requester, Target, What, commit, prepare, supplied};
-use crate::questions::answer::{DoneResult, InvalidResult, may_be_success, printable};
+use crate::questions::answer::{DoneResult, InvalidResult, kind_of, printable};
 use crate::webhooks::host_of;
 
 const CHANGED: &str = "The key has changed meanwhile, so the answer has not decided it.";
@@ -51,11 +51,12 @@ pub(super) async fn done(
     question_id: &str,
     result: Result<DoneResult, InvalidResult>,
 ) -> Next {
-    if key.attempt.is_trial || !may_be_success(&result) {
+    let kind = kind_of(&result);
+    if key.attempt.is_trial || !kind.may_be_receipt() {
         return resolve(admin, key, question_id, result).await;
     }
     let status = result.as_ref().map_or(200, |result| result.status);
-    match success::note(admin, &key.attempt, status).await {
+    match success::note(admin, &key.attempt, status, kind).await {
         Ok(None) => resolve(admin, key, question_id, result).await,
         Ok(Some(warning)) => resolve(admin, key, question_id, result).await.with_warning(warning),
         Err(error) => {
@@ -85,7 +86,7 @@ async fn resolve(
             ));
         }
     };
-    if outcome.status() >= 400 && key.attempt.record.terms.allows_forged_events() {
+    if !outcome.kind().may_be_receipt() && key.attempt.record.terms.allows_forged_events() {
         // The service may have refused a forgery, whose result must not keep the real event out.
         let why = "The service has refused this event, which anyone could have forged. Release the key, so \
                    that the real event can run.";
@@ -174,7 +175,7 @@ async fn too_late(
     what: &What,
 ) -> Result<&'static str, StoreError> {
     let identity = key.attempt.identity;
-    let is_paid_by_service = what.outcome().is_some_and(|outcome| is_success(outcome.status()));
+    let is_paid_by_service = what.outcome().is_some_and(|outcome| outcome.kind().may_be_receipt());
     let paid_by_person = admin.driver.get(identity).await?.filter(|record| {
         record.fence == key.attempt.record.fence && Standing::of(record) == Standing::Succeeded
     });
@@ -238,7 +239,10 @@ fn actor(key: &AskedKey<'_>, question_id: &str) -> Actor {
 }
 
 /// Checks the service's response like one that an operator supplies.
-fn outcome(DoneResult { status, content }: DoneResult, record: &Record) -> Result<Outcome, String> {
+fn outcome(
+    DoneResult { status, content, .. }: DoneResult,
+    record: &Record,
+) -> Result<Outcome, String> {
     let Some(content) = content else {
         return supplied::outcome(status, None).map_err(|error| error.detail);
     };

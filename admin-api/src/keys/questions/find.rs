@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use latchkey_core::key::identity::Identity;
-use latchkey_core::record::{ExecutionId, Record};
+use latchkey_core::record::Record;
 use latchkey_state::driver::ReadLimits;
 use latchkey_state::{Moment, Name, StoreError};
 
@@ -22,7 +22,7 @@ impl<'a> AskedKey<'a> {
     pub(super) fn of(admin: &'a Admin, identity: Identity, record: &'a Record) -> Option<Self> {
         let subject = &record.subject;
         let rule = admin.settings.webhooks.asked.find(&subject.namespace, &subject.rule)?;
-        if record.execution == ExecutionId::OBSERVED {
+        if record.is_observed() {
             return None;
         }
         let Moment { now, resumed_at, .. } = admin.driver.moment();

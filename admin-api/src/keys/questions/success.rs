@@ -5,6 +5,7 @@
 
 use latchkey_core::doubt::has_other_key_paid;
 use latchkey_core::operation::{Event, Operation, OperatorEvent, Seen};
+use latchkey_core::record::FinalKind;
 use latchkey_core::transition::duplicates::Finding;
 use latchkey_state::duplicates::Duplicate;
 use latchkey_state::{Incident, IncidentKind, StoreError};
@@ -25,15 +26,17 @@ pub(super) async fn note(
     admin: &Admin,
     attempt: &Attempt<'_>,
     status: u16,
+    kind: FinalKind,
 ) -> Result<Option<&'static str>, StoreError> {
-    if apply(admin, attempt, status, false).await? {
+    if apply(admin, attempt, status, kind, false).await? {
         return Ok(Some(DECIDED_OTHERWISE));
     }
     // Two keys of one order can get their answers at once. Each writes before it looks, so one sees the other.
     let keys = [(attempt.identity, attempt.record)];
     let others = other_keys(admin, &Scope::ALL, &keys, Search::LabelHistories).await;
-    let is_paid_twice = others.iter().any(|others| has_other_key_paid(attempt.record, others));
-    if is_paid_twice && apply(admin, attempt, status, true).await? {
+    let is_paid_twice =
+        kind.is_success() && others.iter().any(|others| has_other_key_paid(attempt.record, others));
+    if is_paid_twice && apply(admin, attempt, status, kind, true).await? {
         return Ok(Some(PAID_TWICE));
     }
     Ok(None)
@@ -44,12 +47,13 @@ async fn apply(
     admin: &Admin,
     attempt: &Attempt<'_>,
     status: u16,
+    kind: FinalKind,
     is_order_paid_twice: bool,
 ) -> Result<bool, StoreError> {
     let record = attempt.record;
     let seen = Seen { fence: record.fence, revision: record.revision };
     let event =
-        OperatorEvent::NoteDone { execution: record.execution, status, is_order_paid_twice };
+        OperatorEvent::NoteDone { execution: record.execution, status, kind, is_order_paid_twice };
     let operation =
         Operation { identity: attempt.identity, event: Event::Operator { seen, event } };
     let mut applied = admin.driver.apply(vec![operation]).await?;

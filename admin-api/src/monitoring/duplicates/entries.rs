@@ -78,6 +78,7 @@ pub(super) fn view(name: Name, duplicate: Duplicate) -> DuplicateEntry {
             Cause::DailyLimit => DuplicateCause::DailyLimit,
         }
         .into(),
+        observed: duplicate.is_observed,
         check: duplicate.check.map(check),
     }
 }

@@ -49,7 +49,7 @@ impl Facts {
             self.spent_budgets(),
             self.many_conflicts(),
             self.gateways(),
-            self.observed_duplicates(),
+            self.observed_duplicates().filter(|_| self.duplicates.count > 0),
         ];
         let findings: Vec<Finding> = worst_first.into_iter().flatten().collect();
         Status { must_act: !findings.is_empty(), findings, notes: self.notes() }
@@ -58,6 +58,8 @@ impl Facts {
     fn notes(&self) -> Vec<Finding> {
         let mut notes = Vec::from_iter(self.unavailable().filter(|finding| !finding.is_urgent));
         notes.extend(self.past_outages());
+        // Each of these has an entry in the list of duplicates, and somebody has checked them all.
+        notes.extend(self.observed_duplicates().filter(|_| self.duplicates.count == 0));
         let listening = self.open.stuck.saturating_sub(self.open.needs_person);
         if listening > 0 {
             let text =
@@ -274,7 +276,8 @@ impl Facts {
             (orders, _) => format!("{} paid twice", many(orders, "order")),
         };
         let text = format!("Observe mode: {found} in 24 hours");
-        let remedy = "Check them at your provider, and let the rule enforce if it still observes.";
+        let remedy =
+            "Check them in the list of duplicates, and let the rule enforce if it still observes.";
         Some(line(FindingKind::ObservedDuplicates, text, "/traffic", remedy))
     }
 }

@@ -119,12 +119,14 @@ fn an_outage_of_latchkey_is_one_calm_line_with_its_time_unless_it_goes_on() {
 }
 
 #[test]
-fn duplicates_in_observe_mode_get_a_line() {
+fn duplicates_in_observe_mode_need_a_person_until_they_are_checked() {
     let mut facts = calm();
     facts.observations.day.prevented = 2;
-    assert_eq!(texts(facts.status().findings), ["Observe mode: 2 requests ran twice in 24 hours"]);
+    assert_eq!(texts(facts.status().notes), ["Observe mode: 2 requests ran twice in 24 hours"]);
+    assert!(!facts.status().must_act);
+    facts.duplicates.count = 1;
     facts.observations.day.orders_paid_twice = 1;
-    assert_eq!(texts(facts.status().findings), ["Observe mode: 1 order paid twice in 24 hours"]);
+    assert_eq!(texts(facts.status().findings)[1], "Observe mode: 1 order paid twice in 24 hours");
 }
 
 #[test]

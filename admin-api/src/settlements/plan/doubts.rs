@@ -5,6 +5,7 @@ use latchkey_api::keys::doubts::{Doubt, DoubtKind};
 use latchkey_api::settlements::MissingChoice;
 use latchkey_core::doubt;
 use latchkey_core::doubt::{Case, Decision, OtherKeys};
+use latchkey_core::record::FinalKind;
 
 use super::Plan;
 use super::evidence::named_by;
@@ -49,7 +50,7 @@ pub(crate) async fn drop_doubted_changes(admin: &Admin, scope: &Scope, plan: &mu
 fn drop_if_doubted(admin: &Admin, plan: &mut Plan, candidate: &Candidate, others: &OtherKeys) {
     let ruling = &plan.rulings[candidate.line];
     let decision = match &ruling.paid {
-        Some(paid) => Decision::Resolve { status: paid.status },
+        Some(paid) => Decision::Resolve(FinalKind::of(paid.status, None)),
         None => Decision::Release,
     };
     let record = &plan.keys[candidate.key].record;

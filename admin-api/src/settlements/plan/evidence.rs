@@ -2,6 +2,7 @@
 
 use latchkey_api::settlements::{MatchBy, SettleChoices};
 use latchkey_core::doubt::{self, Case, Decision, Evidence, NamedBy, OtherKeys, TimeRange};
+use latchkey_core::record::FinalKind;
 use latchkey_core::record::Record;
 use latchkey_core::time::StoreTime;
 
@@ -65,7 +66,7 @@ pub(super) const fn named_by(by: MatchBy) -> NamedBy {
 pub(super) fn is_before_request(line_time: Option<TimeRange>, record: &Record) -> bool {
     let case = Case {
         record,
-        decision: Decision::Resolve { status: 200 },
+        decision: Decision::Resolve(FinalKind::Succeeded),
         evidence: Some(Statements::new(&SettleChoices::default(), None).evidence(line_time)),
         others: &OtherKeys::default(),
     };

@@ -60,7 +60,7 @@ fn name_of(record: &Record, by: MatchBy) -> &str {
     match by {
         MatchBy::Label => &record.subject.label,
         MatchBy::Key => &record.subject.key,
-        MatchBy::UpstreamKey => &record.candidate.derived_key,
+        MatchBy::UpstreamKey => record.upstream_key(),
     }
 }
 

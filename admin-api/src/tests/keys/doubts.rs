@@ -3,7 +3,7 @@
 use latchkey_api::access::Role;
 use latchkey_core::label::history_name;
 use latchkey_core::operation::{Claim, FailKind, FilterEvent, Reply, Ticket};
-use latchkey_core::record::OnAmbiguous;
+use latchkey_core::record::{FinalKind, OnAmbiguous};
 use latchkey_state::faulty::Fault;
 use latchkey_state::tables::side_data::Text;
 use latchkey_state::{Collection, Kept, Name};
@@ -34,7 +34,7 @@ pub(super) async fn finish(world: &World, claim: Claim, status: u16) {
     let ticket = run(world, claim).await;
     let name = ticket.subject.key.clone();
     let mut outcome = outcome(&name);
-    outcome.status = status;
+    (outcome.status, outcome.kind) = (status, FinalKind::of(status, None));
     world.filter(&name, FilterEvent::Complete { ticket, outcome }).await;
 }
 

@@ -5,7 +5,7 @@ use latchkey_core::operation::{
     Claim, Event, Fail, FailKind, FilterEvent, Operation, Reply, Verdict,
 };
 use latchkey_core::record::key_standing::KeyStanding;
-use latchkey_core::record::{ExecutionId, Sealed};
+use latchkey_core::record::{ExecutionId, FinalKind, Sealed};
 use latchkey_core::time::StoreTime;
 use latchkey_state::Name;
 use latchkey_state::faulty::{Fault, Faulty};
@@ -83,7 +83,7 @@ async fn an_overridden_doubt_stays_overridden_but_a_later_payment_counts() {
 async fn a_key_that_was_never_held_runs_whatever_other_keys_have_done() {
     let world = World::start().await;
     let ticket = run(&world, for_order("first")).await;
-    let busy = Fail { status: Some(429), ..fail(&ticket, FailKind::Retryable) };
+    let busy = Fail { status: Some(429), ..fail(&ticket, FailKind::NotDone) };
     world.filter("first", FilterEvent::Fail(busy)).await;
     finish(&world, for_order("second"), 201).await;
     assert!(matches!(retry(&world, 2).await, Reply::Claimed(_)));
@@ -193,8 +193,10 @@ async fn a_decline_after_an_operators_success_is_listed_and_on_the_keys_page() {
     let ticket = run(&world, for_order("first")).await;
     pass(&world, 11).await;
     assert_eq!(change(&world, "resolve", json!({ "status": 201 })).await["outcome"], "resolved");
-    let declined =
-        FilterEvent::Complete { ticket, outcome: Sealed { status: 402, ..outcome("first") } };
+    let declined = FilterEvent::Complete {
+        ticket,
+        outcome: Sealed { status: 402, kind: FinalKind::of(402, None), ..outcome("first") },
+    };
     for _repeated in 0..2 {
         world.filter("first", declined.clone()).await;
         pass(&world, 1).await;

@@ -50,7 +50,7 @@ async fn each_state() -> World {
     world.complete("completed").await;
     world.hold("held").await;
     let retryable = world.claim("retryable", OnAmbiguous::Reexecute).await;
-    world.filter("retryable", FilterEvent::Fail(fail(&retryable, FailKind::Retryable))).await;
+    world.filter("retryable", FilterEvent::Fail(fail(&retryable, FailKind::NotDone))).await;
     for _ in 0..3 {
         // Each of these attempts may have had an effect, so it counts.
         let name = "exhausted";

@@ -95,7 +95,7 @@ async fn unlisted_waiting_keys_are_still_listed_counted_and_found() {
     for number in 0..20 {
         let name = format!("waiting-{number:02}");
         let ticket = world.claim(&name, OnAmbiguous::Hold).await;
-        let rejection = Fail { status: Some(429), ..fail(&ticket, FailKind::Retryable) };
+        let rejection = Fail { status: Some(429), ..fail(&ticket, FailKind::NotDone) };
         world.filter(&name, FilterEvent::Fail(rejection)).await;
     }
     assert_eq!(world.driver.sweep(None, 21).await.unwrap().unlisted, 20);

@@ -85,7 +85,7 @@ async fn budgets_show_what_is_spent_and_left() {
         let (claim, reply) = apply(name, 1).await;
         let Reply::Claimed(claimed) = reply else { panic!("{reply:?}") };
         let ticket = claim.ticket(claimed);
-        let failed = fail(&ticket, latchkey_core::operation::FailKind::Retryable);
+        let failed = fail(&ticket, latchkey_core::operation::FailKind::NotDone);
         world.filter(name, FilterEvent::Fail(failed)).await;
     }
     world.endpoint.budgets().flush().await.unwrap();

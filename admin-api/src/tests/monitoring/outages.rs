@@ -52,7 +52,7 @@ async fn second(
         let ticket = claim.ticket(claimed);
         if is_down {
             log.failed += 1;
-            ends.push(FilterEvent::Fail(fail(&ticket, FailKind::Retryable)));
+            ends.push(FilterEvent::Fail(fail(&ticket, FailKind::NotDone)));
             left.push((name, nth + 1));
         } else {
             ends.push(FilterEvent::Complete { ticket, outcome: outcome(&name) });

@@ -89,14 +89,23 @@ async fn done_stores_the_response_in_the_name_of_the_service() {
 }
 
 #[tokio::test]
-async fn done_with_a_200_that_says_declined_is_no_success() {
-    let response = json!({ "status": 200, "headers": { "Idempotency-Outcome": "declined" } });
-    let (world, mut asker, _service) =
-        start(json!({ "answer": "done", "response": response })).await;
-    hold(&world, "a").await;
-    ask(&mut asker).await;
-    assert!(why_left_to_person(&world, "a").await.contains("such as 402"));
-    assert!(record(&world, "a").await.known_success().is_none());
+async fn done_means_what_its_outcome_header_says() {
+    for (word, is_success, is_pending) in
+        [("declined", false, false), ("pending", true, true), ("succeeded", true, false)]
+    {
+        let response = json!({ "status": 200, "headers": { "Idempotency-Outcome": word } });
+        let (world, mut asker, _service) =
+            start(json!({ "answer": "done", "response": response })).await;
+        hold(&world, "a").await;
+        ask(&mut asker).await;
+        let record = record(&world, "a").await;
+        assert!(matches!(record.state, State::Completed { .. }), "{word}: {record:?}");
+        assert_eq!(
+            (record.known_success().is_some(), record.is_pending()),
+            (is_success, is_pending),
+            "{word}"
+        );
+    }
 }
 
 #[tokio::test]

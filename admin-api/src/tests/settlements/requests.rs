@@ -2,7 +2,7 @@
 
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Claim, Fail, FailKind, FilterEvent, Reply, Ticket, Timing};
-use latchkey_core::record::OnAmbiguous;
+use latchkey_core::record::{FinalKind, OnAmbiguous};
 use serde_json::Value;
 
 use super::super::world::{SECOND_US, World, claim, fail, outcome};
@@ -37,7 +37,7 @@ fn report(ticket: Ticket, end: End) -> FilterEvent {
     match end {
         End::Status(status) => {
             let mut outcome = outcome(&ticket.subject.key);
-            outcome.status = status;
+            (outcome.status, outcome.kind) = (status, FinalKind::of(status, None));
             FilterEvent::Complete { ticket, outcome }
         }
         End::Lost => FilterEvent::Fail(lost),

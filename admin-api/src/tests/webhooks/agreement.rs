@@ -7,7 +7,7 @@ use latchkey_api::overview::status::{FindingKind, Status};
 use latchkey_core::budget::{Budget, Limits};
 use latchkey_core::data_loss::{Cause, Loss};
 use latchkey_core::operation::{Claim, Fail, FailKind, FilterEvent, Reply, Timing};
-use latchkey_core::record::{OnAmbiguous, Sealed};
+use latchkey_core::record::{FinalKind, OnAmbiguous, Sealed};
 use serde_json::json;
 
 use super::receiver::Receiver;
@@ -45,8 +45,10 @@ enum Situation {
 async fn pay(world: &World, claim: Claim, status: u16, end: Option<FailKind>) {
     let replies = world.gateway(vec![FilterEvent::Claim(claim.clone())]).await;
     let Some(Reply::Claimed(claimed)) = replies.into_iter().next() else { return };
-    let (outcome, ticket) =
-        (Sealed { status, ..outcome(&claim.subject.key) }, claim.ticket(claimed));
+    let (outcome, ticket) = (
+        Sealed { status, kind: FinalKind::of(status, None), ..outcome(&claim.subject.key) },
+        claim.ticket(claimed),
+    );
     let report = match end {
         Some(kind) => FilterEvent::Fail(fail(&ticket, kind)),
         None => FilterEvent::Complete { ticket, outcome },
@@ -73,7 +75,7 @@ impl Situation {
             Self::Payments => pay_many(world, 201, None).await,
             Self::Declines => pay_many(world, 402, None).await,
             Self::MaintenancePage => pay_many(world, 405, None).await,
-            Self::ServiceDown => pay_many(world, 0, Some(FailKind::Retryable)).await,
+            Self::ServiceDown => pay_many(world, 0, Some(FailKind::NotDone)).await,
             Self::HeldKey => drop(world.hold("a").await),
             Self::KeyBeingAskedAbout => {
                 pay(world, claim("a", OnAmbiguous::Ask, 1), 0, unknown).await
@@ -154,7 +156,7 @@ async fn spend_budget(world: &World) {
     for execution in 1..=5 {
         let budget = Budget { rule: Some(limits), client: None };
         let retry = Claim { budget, ..claim("a", OnAmbiguous::Hold, execution) };
-        pay(world, retry, 0, Some(FailKind::Retryable)).await;
+        pay(world, retry, 0, Some(FailKind::NotDone)).await;
     }
     world.endpoint.budgets().flush().await.unwrap();
 }

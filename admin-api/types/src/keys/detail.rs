@@ -27,6 +27,9 @@ pub struct KeyDetail {
     /// `succeeded` or `declined`. A completed key can be `unknown`, if its refusal may be that of a duplicate.
     #[serde(default)]
     pub standing: String,
+    /// With the standing `succeeded`: whether the payment may still fail, as after a 202.
+    #[serde(default)]
+    pub is_pending: bool,
     /// What the service has answered about the key, also after a decision. None if no server has asked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub questions: Option<KeyQuestions>,

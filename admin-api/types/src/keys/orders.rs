@@ -23,6 +23,12 @@ pub struct OrderTry {
     pub status: Option<u16>,
     /// Whether its payment has failed after its answer, so that the order was reopened.
     pub is_reopened: bool,
+    /// With the standing `succeeded`: whether its payment may still fail, as after a 202.
+    #[serde(default)]
+    pub is_pending: bool,
+    /// Whether it ran while its rule only observed. The service then got the client's own key, and no fence.
+    #[serde(default)]
+    pub is_observed: bool,
     /// Whether a release, a result or a question is about this try.
     pub is_current: bool,
 }
@@ -52,8 +58,11 @@ pub struct Reopen {
 #[must_use]
 pub fn meaning(tries: &[OrderTry]) -> &'static str {
     let has = |standing: &str| tries.iter().any(|tried| tried.standing == standing);
-    if has("succeeded") {
+    if tries.iter().any(|tried| tried.standing == "succeeded" && !tried.is_pending) {
         "This order has succeeded. No further request for it runs."
+    } else if has("succeeded") {
+        "This order is pending. It may be paid by now, and your provider knows. No further request for it runs \
+         unless it is reopened."
     } else if has("unknown") {
         "This order may have been paid. No other key runs until its current try has a clear result."
     } else if has("running") {
@@ -73,7 +82,10 @@ pub fn latest(tries: &[OrderTry], most: usize) -> Vec<&OrderTry> {
 /// The latest of `tries` that the service knows by `upstream_key`.
 #[must_use]
 pub fn with_upstream_key<'t>(tries: &'t [OrderTry], upstream_key: &str) -> Option<&'t OrderTry> {
-    tries.iter().rfind(|tried| tried.upstream_key.eq_ignore_ascii_case(upstream_key))
+    let exact = tries.iter().rfind(|tried| tried.upstream_key == upstream_key);
+    exact.or_else(|| {
+        tries.iter().rfind(|tried| tried.upstream_key.eq_ignore_ascii_case(upstream_key))
+    })
 }
 
 impl OrderTry {
@@ -89,6 +101,7 @@ impl OrderTry {
     pub fn label(&self) -> &'static str {
         match self.standing.as_str() {
             _ if self.is_reopened => "Reopened",
+            _ if self.is_pending => "Pending",
             "running" => "Running",
             "waits_for_retry" => "No effect",
             "succeeded" => "Succeeded",

@@ -95,7 +95,7 @@ pub struct KeySummary {
     /// Whether the service has confirmed that no attempt so far has taken effect, or ever will.
     #[serde(default)]
     pub closed: bool,
-    /// Whether the last attempt ran while its rule only observed. Its status and time are then unknown.
+    /// Whether the last attempt ran while its rule only observed. The service then got the client's own key.
     #[serde(default)]
     pub observed: bool,
     /// Whether the key needs a decision because its rule says `ask`, and this server has no address for the rule.
@@ -241,9 +241,9 @@ impl KeySummary {
             Cause::GatewayLost => {
                 format!("The gateway {} stopped while the request was running.", self.gateway)
             }
-            Cause::NoResponse if self.observed => {
-                "The request ran in observe mode, before the times on this page. It got an unclear \
-                 status, such as 500, or no response."
+            Cause::NoResponse | Cause::ErrorStatus if self.observed => {
+                "The request ran in observe mode, so your service got the client's own key. It got no clear answer, \
+                 or the rule's `outcomes` have changed since."
                     .to_owned()
             }
             Cause::NoResponse if self.listening_until_us.is_some() => {

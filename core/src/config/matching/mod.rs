@@ -65,12 +65,16 @@ impl Match {
         target.methods.iter().any(is)
     }
 
+    /// Whether the target has one of the methods and paths.
+    pub(super) fn has_endpoint(&self, target: &Target<'_>) -> bool {
+        let is_listed = |path| self.paths.iter().any(|it| it.matches(path, self.ignore_case));
+        self.has_method(target) && target.paths().any(is_listed)
+    }
+
     /// Whether the rule guards a request to this target.
     #[must_use]
     pub fn matches(&self, target: &Target<'_>) -> bool {
-        let is_listed = |path| self.paths.iter().any(|it| it.matches(path, self.ignore_case));
-        self.has_method(target)
-            && target.paths().any(is_listed)
+        self.has_endpoint(target)
             && (self.hosts.is_empty() || self.hosts.iter().any(|host| host.matches(&target.host)))
     }
 }

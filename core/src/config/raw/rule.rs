@@ -579,7 +579,11 @@ pub(in crate::config) struct Outcomes {
     #[serde(rename = "final")]
     #[cfg_attr(feature = "schema", schemars(inner(range(min = STATUS_MIN, max = STATUS_MAX))))]
     pub(in crate::config) final_: Vec<u16>,
-    /// These statuses, from 300 on, mean that your service did nothing. A retry runs.
+    /// These statuses, from 300 on, mean that your service did nothing. A retry runs, and so does another key of the order.
+    #[cfg_attr(feature = "schema", schemars(inner(range(min = STATUS_AGAIN_MIN, max = STATUS_MAX))))]
+    pub(in crate::config) not_done: Vec<u16>,
+    /// After these statuses, from 300 on, a retry runs. If the status can hide a success, as 503 can, no other request
+    /// gets the key or its order.
     #[cfg_attr(feature = "schema", schemars(inner(range(min = STATUS_AGAIN_MIN, max = STATUS_MAX))))]
     pub(in crate::config) retryable: Vec<u16>,
     /// These statuses, from 300 on, mean that the outcome is unknown. `on_ambiguous` decides about a retry.

@@ -90,3 +90,25 @@ fn an_unnamed_order_belongs_to_the_rule_of_its_path_or_else_of_its_name_or_else_
     assert_eq!(owners("", "rule-1"), [false, true]);
     assert_eq!(owners("POST /gone", "gone"), [true, true]);
 }
+
+#[test]
+fn an_unnamed_order_is_foreign_only_to_rules_that_could_not_have_stored_it() {
+    let rule = |orders, matches| json!({ "orders": orders, "paths": null, "match": matches });
+    let config = read(&[
+        rule("of-one-host", json!({ "hosts": ["127.0.0.1"], "path_prefix": "/pay" })),
+        rule("of-other-hosts", json!({ "path_prefix": "/pay" })),
+        rule("of-other-paths", json!({ "path_prefix": "/" })),
+        rule("of-a-route", json!({})),
+    ])
+    .unwrap();
+    let owners = |request, name| {
+        Vec::from_iter(
+            config.rules.iter().map(|rule| !config.is_foreign_order(rule, request, name)),
+        )
+    };
+    assert_eq!(owners("POST /pay", "gone"), [true, true, false, false]);
+    assert_eq!(owners("POST /pay", "rule-2"), [true, true, true, false]);
+    assert_eq!(owners("POST /refund", "rule-3"), [false, false, true, true]);
+    let cut = format!("POST /{}", "a".repeat(194));
+    assert_eq!(owners(&cut, "gone"), [true; 4]);
+}

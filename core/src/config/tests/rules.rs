@@ -163,7 +163,7 @@ fn a_mismatch_can_have_the_statuses_that_providers_use() {
 #[test]
 fn statuses_may_mean_something_else() {
     let outcomes = json!({"final": [200, 503], "retryable": [300, 409], "ambiguous": [599]});
-    let Statuses { finals, retryable, ambiguous } = rule("outcomes", outcomes).statuses;
+    let Statuses { finals, retryable, ambiguous, .. } = rule("outcomes", outcomes).statuses;
     assert_eq!((finals, retryable, ambiguous), (vec![200, 503], vec![300, 409], vec![599]));
 }
 
@@ -228,4 +228,34 @@ fn the_client_and_the_profile_say_whether_requests_may_come_from_strangers() {
     assert_eq!(strangers(open, "a"), Some((true, false)));
     let closed = json!({"client": fixed, "source": "sns", "open_to_strangers": false});
     assert_eq!(strangers(closed, "a"), None);
+}
+
+#[test]
+fn observing_cannot_tell_what_only_a_detached_request_would_have_learnt() {
+    use crate::http::classify::UpstreamResponse;
+    use crate::observe::{cannot_tell, is_resent};
+    use crate::record::journal::CannotTell::{EnvoyRetried, HungUp, Timeout};
+
+    let detached = rule("execute", json!({ "cluster": "pay", "timeout_ms": 2_000 }));
+    for (status, details, attempts, duration_us, expected, was_resent) in [
+        (Some(201), "via_upstream", "1", 2_000_000, None, false),
+        (Some(201), "via_upstream", "1", 2_000_001, Some(Timeout), false),
+        (Some(504), "via_upstream", "1", 1, None, false),
+        (Some(504), "response_timeout", "1", 1, Some(Timeout), false),
+        (None, "downstream_remote_disconnect", "1", 1, Some(HungUp), false),
+        (Some(201), "via_upstream", "2", 1, Some(EnvoyRetried), true),
+        (Some(503), "no_healthy_upstream", "2", 1, Some(EnvoyRetried), false),
+    ] {
+        let response = UpstreamResponse {
+            status,
+            details: Some(details.as_bytes()),
+            attempts: Some(attempts.as_bytes()),
+            ..UpstreamResponse::default()
+        };
+        assert_eq!(
+            (cannot_tell(&response, duration_us, &detached), is_resent(&response)),
+            (expected, was_resent),
+            "{status:?} {details}"
+        );
+    }
 }

@@ -57,22 +57,26 @@ impl Advice {
             409 | 413 => self.has_retry_after,
             // Another moment: the resource is locked (RFC 4918 §11.3).
             423 => true,
-            // Another header: with `Content-Length`, without `Expect`, or after `Upgrade` (RFC 9110
-            // §15.5.12, §15.5.18, §15.5.22). With `If-Match`, or with fewer cookies (RFC 6585 §3, §5).
-            411 | 417 | 426 | 428 | 431 => true,
-            // Another header: a fresh CSRF token (Laravel's `Exceptions/Handler.php`), a new session
-            // (IIS, "Login Time-out"), what the response names (IIS, "Retry With"), fewer cookies
-            // (nginx's `NGX_HTTP_REQUEST_HEADER_TOO_LARGE`), or a new token (Esri, "Invalid Token").
-            419 | 440 | 449 | 494 | 498 => true,
             // These look similar, but stay final:
             // * 406: Rails sends it after the action has run (rails/rails#23160).
             // * 412: it is a decision about the operation. Twirp sends it for `failed_precondition`.
             // * 415: the content type is part of the fingerprint, so the same request cannot succeed.
             // * 424: a part of the work has run, and failed (RFC 4918 §11.4).
             // * 420, 430: they have several meanings, such as Spring's "Method Failure".
-            _ => false,
+            _ => needs_header(status),
         }
     }
+}
+
+/// Whether `status` only asks for another header or a fresh form, and so comes before any work.
+pub(super) const fn needs_header(status: u16) -> bool {
+    // With `Content-Length`, without `Expect`, or after `Upgrade` (RFC 9110 §15.5.12, §15.5.18, §15.5.22).
+    // With `If-Match`, or with fewer cookies (RFC 6585 §3, §5).
+    let is_standard = matches!(status, 411 | 417 | 426 | 428 | 431);
+    // A fresh CSRF token (Laravel's `Exceptions/Handler.php`), a new session (IIS, "Login Time-out"), what the
+    // response names (IIS, "Retry With"), fewer cookies (nginx's `NGX_HTTP_REQUEST_HEADER_TOO_LARGE`), or a new
+    // token (Esri, "Invalid Token").
+    is_standard || matches!(status, 419 | 440 | 449 | 494 | 498)
 }
 
 #[cfg(test)]

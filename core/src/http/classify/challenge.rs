@@ -15,7 +15,11 @@
 //! A success stays a result, and so does a 5xx stay unknown: the work may be done. Nor is a
 //! response with a receipt a challenge, or one whose status reports what the work has found.
 
+use std::borrow::Cow;
+
 use serde::de::{DeserializeOwned, IgnoredAny};
+
+use crate::http::rpc::inflated;
 
 /// A larger body is not read.
 pub const BODY_BYTES_MAX: usize = 16 * 1024;
@@ -65,8 +69,14 @@ pub fn has_receipt(headers: &[(String, Vec<u8>)]) -> bool {
 
 /// Whether the body of a response with `status` can make it a challenge.
 #[must_use]
-pub const fn depends_on_body(status: u16) -> bool {
-    matches!(status, 400 | 402)
+pub fn depends_on_body(status: u16, headers: &[(String, Vec<u8>)]) -> bool {
+    status == 402 || status == 400 && headers.iter().any(|(name, _)| name == "dpop-nonce")
+}
+
+/// A `body` without its `encoding`, as an enforcing gateway would have got it. `None` if it cannot be decoded.
+#[must_use]
+pub fn decoded(body: &[u8], encoding: &[u8]) -> Option<Vec<u8>> {
+    inflated(body, encoding).ok().map(Cow::into_owned)
 }
 
 impl Challenge {

@@ -9,16 +9,16 @@
 mod advice;
 pub mod challenge;
 mod local;
+mod meaning;
 pub(crate) mod status;
 
 pub use advice::Advice;
 pub use challenge::Challenge;
 pub use local::is_ended_by_client;
+pub use meaning::{Meaning, Statuses, Word, meaning};
 pub use status::is_usually_final;
 
-use super::rpc::{Code, Ending};
-use crate::operation::FailKind;
-use crate::record::OnAmbiguous;
+use super::rpc::Ending;
 
 /// The header that an internal listener sets to `%RESPONSE_CODE_DETAILS%`.
 pub const DETAILS_HEADER: &str = "x-latchkey-details";
@@ -31,7 +31,7 @@ pub const ATTEMPTS_HEADER: &str = "x-latchkey-attempts";
 /// attempts from 0 again.
 pub const REDIRECTED_HEADER: &str = "x-latchkey-redirected";
 
-/// With this header, an upstream says what its response means: `final`, `declined`, `retryable` or `ambiguous`.
+/// With this header, an upstream says what its response means. Its value is a [`Word`].
 pub const OUTCOME_HEADER: &str = "idempotency-outcome";
 
 /// Envoy's router adds it only to responses that came from its upstream.
@@ -70,6 +70,8 @@ pub struct UpstreamResponse<'a> {
     pub has_receipt: bool,
     /// Whether it only sends the request to another scheme or port: see [`crate::request::redirect`].
     pub changes_transport: bool,
+    /// Whether it only adds or removes the final slash of the request's path.
+    pub changes_slash: bool,
     /// What its headers say about a retry.
     pub advice: Advice,
     /// Whether an earlier attempt of the key has an unknown outcome that no operator has cleared.
@@ -87,22 +89,19 @@ impl UpstreamResponse<'_> {
         Self { status: ending.map(Ending::status).or(self.status), ending, ..self }
     }
 
-    /// Whether the service says that it has declined the request, whatever the status is.
+    /// What [`OUTCOME_HEADER`] says.
     #[must_use]
-    pub fn is_said_declined(&self) -> bool {
-        // After a redirect, the hop that says so is not the one that got the request.
-        !self.redirected && self.says("declined")
+    pub fn word(&self) -> Option<Word> {
+        self.outcome.and_then(Word::read)
     }
 
-    /// Whether [`OUTCOME_HEADER`] is `word`.
-    ///
-    /// Releases have ignored `Retryable` and `Final`, and to follow them could run a request that was replayed, or
-    /// end a key that was held. To overlook `Declined` or `Ambiguous` would call a failure a success.
-    #[must_use]
-    pub fn says(&self, word: &str) -> bool {
-        let Some(said) = self.outcome.map(<[u8]>::trim_ascii) else { return false };
-        let ignores_case = matches!(word, "declined" | "ambiguous");
-        said == word.as_bytes() || (ignores_case && said.eq_ignore_ascii_case(word.as_bytes()))
+    /// Whether Envoy has tried more than once. The filter turns that off, but a later filter can turn it on again.
+    pub(crate) fn was_retried(&self) -> bool {
+        !matches!(self.attempts, None | Some(b"" | b"0" | b"1"))
+    }
+
+    const fn has_sent_message(&self) -> bool {
+        matches!(self.ending, Some(Ending::FailedAfterMessage(_)))
     }
 
     /// Whether the service may have done its work before this response, whatever the status says.
@@ -110,12 +109,9 @@ impl UpstreamResponse<'_> {
     /// For example, a gRPC-Web call sends the payment's message, and then ends with `NOT_FOUND`.
     #[must_use]
     pub fn has_sign_of_work(&self) -> bool {
-        // The filter turns Envoy's retries off, but a later filter can turn them on again.
-        let was_retried = !matches!(self.attempts, None | Some(b"" | b"0" | b"1"));
-        let has_sent_message = matches!(self.ending, Some(Ending::FailedAfterMessage(_)));
         self.redirected
-            || was_retried
-            || has_sent_message
+            || self.was_retried()
+            || self.has_sent_message()
             || self.follows_payment
             || self.has_receipt
     }
@@ -132,26 +128,6 @@ pub enum Origin {
     NeverSent,
     /// It is unknown whether the upstream got the request.
     Unknown,
-}
-
-/// What a response means.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Meaning {
-    /// The outcome is final: store it and replay it.
-    Final,
-    /// The execution failed in this way.
-    Failed(FailKind),
-}
-
-/// Statuses that do not mean what they usually do.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Statuses {
-    /// Statuses of final outcomes.
-    pub finals: Vec<u16>,
-    /// Statuses that say that nothing was done.
-    pub retryable: Vec<u16>,
-    /// Statuses that may hide a success.
-    pub ambiguous: Vec<u16>,
 }
 
 /// Who answered a call-out over `route`.
@@ -235,83 +211,12 @@ fn local_text(status: u16, body: &[u8]) -> Origin {
     }
 }
 
-/// What `response` of `origin` means under a rule's `on_ambiguous` and `statuses`.
-///
-/// The upstream's header comes first, then the rule's statuses, then the upstream's [`Advice`], then
-/// the usual meaning.
-#[must_use]
-pub fn meaning(
-    origin: Origin,
-    response: &UpstreamResponse<'_>,
-    on_ambiguous: OnAmbiguous,
-    statuses: &Statuses,
-) -> Meaning {
-    let status = match origin {
-        Origin::NeverSent => return Meaning::Failed(FailKind::NeverSent),
-        Origin::Unknown => return Meaning::Failed(FailKind::Ambiguous),
-        Origin::Upstream(status) | Origin::Filter(status) => status,
-    };
-    if response.says("final") || response.says("declined") {
-        return Meaning::Final;
-    } else if response.says("retryable") {
-        return Meaning::Failed(FailKind::Retryable);
-    } else if response.says("ambiguous") {
-        return Meaning::Failed(FailKind::Ambiguous);
-    }
-    // After a payment or an earlier hop, the upstream may have done its work before this response.
-    let may_follow_work = response.follows_payment || response.redirected;
-    let challenge =
-        response.challenge.filter(|_| !may_follow_work && !response.advice.forbids_retry());
-    let changes_transport = response.changes_transport && !response.redirected;
-    let mut usual = if challenge == Some(Challenge::BeforeWork) || changes_transport {
-        Meaning::Failed(FailKind::Retryable)
-    } else if let Origin::Filter(500..) = origin {
-        // A filter often says 503 if its own call to the service has timed out.
-        Meaning::Failed(FailKind::Ambiguous)
-    } else if response.ending == Some(Ending::Failed(Code::RESOURCE_EXHAUSTED)) {
-        // Unlike a 429, this can follow the work: gRPC's libraries send it if a response is too large.
-        status::usual(Code::UNAVAILABLE.status, on_ambiguous)
-    } else {
-        status::usual(status, on_ambiguous)
-    };
-    // The service may still be working on the earlier attempt. It says so with 409 (the draft, §2.7),
-    // or with 423. That is not the operation's result, whatever its headers advise.
-    let is_still_running = response.follows_unknown && matches!(status, 409 | 423);
-    // After a redirect, a retry would also go to the first hop, which has not asked for it.
-    let asks_again = !response.redirected && response.advice.asks_again(status)
-        || challenge == Some(Challenge::WithRejection);
-    if usual == Meaning::Final && (is_still_running || asks_again) {
-        usual = Meaning::Failed(FailKind::SendAgain);
-    }
-    let meaning = statuses.meaning(status).unwrap_or(usual);
-    // Even if a later hop did nothing, the hop that redirected may have done the work.
-    // So may a call that has sent a message, whatever its code says afterwards.
-    let has_sent_message = matches!(response.ending, Some(Ending::FailedAfterMessage(_)));
-    if (response.redirected || has_sent_message) && meaning != Meaning::Final {
-        return Meaning::Failed(FailKind::Ambiguous);
-    }
-    meaning
-}
-
-// === impl Statuses ===
-
-impl Statuses {
-    fn meaning(&self, status: u16) -> Option<Meaning> {
-        if self.finals.contains(&status) {
-            Some(Meaning::Final)
-        } else if self.retryable.contains(&status) {
-            Some(Meaning::Failed(FailKind::Retryable))
-        } else if self.ambiguous.contains(&status) {
-            Some(Meaning::Failed(FailKind::Ambiguous))
-        } else {
-            None
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::http::rpc::Code;
+    use crate::operation::FailKind;
+    use crate::record::{FinalKind, OnAmbiguous};
 
     fn internal(status: u16, details: &str, attempts: &str) -> Origin {
         let response = UpstreamResponse {
@@ -406,12 +311,17 @@ mod tests {
                 let means =
                     |it| meaning(Origin::Upstream(status), it, policy, &Statuses::default());
                 let usual = status::usual(status, policy);
-                if usual == Meaning::Final {
-                    assert_eq!(means(&redirected), Meaning::Final, "{status}");
+                if matches!(usual, Meaning::Final(_)) {
+                    assert!(matches!(means(&redirected), Meaning::Final(_)), "{status}");
                 }
-                let is_rejection = usual == Meaning::Final && (400..500).contains(&status);
-                let wanted =
-                    if is_rejection { Meaning::Failed(FailKind::SendAgain) } else { usual };
+                let is_rejection =
+                    matches!(usual, Meaning::Final(_)) && (400..500).contains(&status);
+                let again = if advice::needs_header(status) {
+                    FailKind::NeedsHeader
+                } else {
+                    FailKind::SendAgain
+                };
+                let wanted = if is_rejection { Meaning::Failed(again) } else { usual };
                 assert_eq!(means(&advised), wanted, "{status}");
             }
         }
@@ -478,16 +388,16 @@ mod tests {
 
     #[test]
     fn statuses_mean_what_the_table_says() {
-        use FailKind::{Ambiguous, Retryable};
+        use FailKind::{Ambiguous, NotDone};
         let means = |status, policy| {
             meaning(Origin::Upstream(status), &saying(None), policy, &Statuses::default())
         };
         for policy in [OnAmbiguous::Hold, OnAmbiguous::Reexecute] {
             for status in [200, 201, 202, 204, 301, 303, 400, 402, 404, 409, 412, 415, 422, 501] {
-                assert_eq!(means(status, policy), Meaning::Final, "{status}");
+                assert!(matches!(means(status, policy), Meaning::Final(_)), "{status}");
             }
             for status in [401, 403, 407, 421, 425, 429, 511] {
-                assert_eq!(means(status, policy), Meaning::Failed(Retryable), "{status}");
+                assert_eq!(means(status, policy), Meaning::Failed(NotDone), "{status}");
             }
             for status in [100, 101, 408, 444, 460, 499, 500, 502, 504]
                 .into_iter()
@@ -506,31 +416,38 @@ mod tests {
         let means = |origin, outcome: &[u8]| {
             meaning(origin, &saying(Some(outcome)), OnAmbiguous::Hold, &Statuses::default())
         };
-        assert_eq!(means(Origin::Upstream(500), b"final"), Meaning::Final);
-        let retryable = Meaning::Failed(FailKind::Retryable);
+        assert_eq!(means(Origin::Upstream(500), b"final"), Meaning::Final(FinalKind::Unclear));
+        let retryable = Meaning::Failed(FailKind::NotDone);
         assert_eq!(means(Origin::Upstream(200), b" retryable "), retryable);
-        assert_eq!(means(Origin::Upstream(200), b"nonsense"), Meaning::Final);
+        assert_eq!(means(Origin::Upstream(200), b"nonsense"), Meaning::Final(FinalKind::Succeeded));
         assert_eq!(
             means(Origin::Upstream(200), b"Ambiguous"),
             Meaning::Failed(FailKind::Ambiguous)
         );
-        assert!(saying(Some(b"DECLINED")).is_said_declined());
-        assert_eq!(means(Origin::Upstream(200), b"Retryable"), Meaning::Final);
+        assert_eq!(
+            means(Origin::Upstream(200), b"Retryable"),
+            Meaning::Final(FinalKind::Succeeded)
+        );
         assert_eq!(means(Origin::Unknown, b"final"), Meaning::Failed(FailKind::Ambiguous));
     }
 
     #[test]
     fn a_rules_statuses_go_before_the_usual_meaning_and_after_the_upstreams_word() {
-        let statuses =
-            Statuses { finals: vec![500], retryable: vec![404, 409], ambiguous: vec![422] };
+        let statuses = Statuses {
+            finals: vec![500],
+            retryable: vec![404, 409],
+            ambiguous: vec![422],
+            not_done: vec![503],
+        };
         let means = |status, outcome: Option<&[u8]>| {
             meaning(Origin::Upstream(status), &saying(outcome), OnAmbiguous::Hold, &statuses)
         };
-        assert_eq!(means(500, None), Meaning::Final);
-        assert_eq!(means(404, None), Meaning::Failed(FailKind::Retryable));
+        assert_eq!(means(500, None), Meaning::Final(FinalKind::Unclear));
+        assert_eq!(means(503, None), Meaning::Failed(FailKind::NotDone));
+        assert_eq!(means(404, None), Meaning::Failed(FailKind::NotDone));
         assert_eq!(means(422, None), Meaning::Failed(FailKind::Ambiguous));
         assert_eq!(means(502, None), Meaning::Failed(FailKind::Ambiguous), "as usual");
-        assert_eq!(means(404, Some(b"final")), Meaning::Final);
+        assert_eq!(means(404, Some(b"final")), Meaning::Final(FinalKind::Refused));
         let unknown = meaning(Origin::Unknown, &saying(None), OnAmbiguous::Hold, &statuses);
         assert_eq!(unknown, Meaning::Failed(FailKind::Ambiguous), "not the upstream's 500");
     }
@@ -564,7 +481,7 @@ mod tests {
             for status in [401, 403, 404, 429, 503] {
                 assert_eq!(means(status), unknown, "{status}");
             }
-            assert_eq!(means(400), Meaning::Final);
+            assert_eq!(means(400), Meaning::Final(FinalKind::Unclear));
         }
     }
 
@@ -576,8 +493,11 @@ mod tests {
                 meaning(Origin::Upstream(status), &it, OnAmbiguous::Hold, &Statuses::default())
             };
             let response = UpstreamResponse { challenge: Some(challenge), ..saying(None) };
-            assert_ne!(means(response), Meaning::Final);
-            assert_eq!(means(UpstreamResponse { advice, ..response }), Meaning::Final);
+            assert!(matches!(means(response), Meaning::Failed(_)));
+            assert_eq!(
+                means(UpstreamResponse { advice, ..response }),
+                Meaning::Final(FinalKind::of(status, None))
+            );
         }
     }
 }

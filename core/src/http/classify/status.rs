@@ -18,17 +18,22 @@
 
 use super::Meaning;
 use crate::operation::FailKind;
-use crate::record::OnAmbiguous;
+use crate::record::{FinalKind, OnAmbiguous};
 
 /// The work was done, or this request was permanently rejected.
-const FINAL: Meaning = Meaning::Final;
+const FINAL: Option<FailKind> = None;
 /// The work was surely not done, and can succeed later.
-const NOT_DONE: Meaning = Meaning::Failed(FailKind::Retryable);
+const NOT_DONE: Option<FailKind> = Some(FailKind::NotDone);
 /// The work may have been done.
-const UNKNOWN: Meaning = Meaning::Failed(FailKind::Ambiguous);
+const UNKNOWN: Option<FailKind> = Some(FailKind::Ambiguous);
 
 /// What `status` means unless the rule or the upstream says otherwise.
 pub(super) fn usual(status: u16, on_ambiguous: OnAmbiguous) -> Meaning {
+    failure(status, on_ambiguous)
+        .map_or_else(|| Meaning::Final(FinalKind::of(status, None)), Meaning::Failed)
+}
+
+fn failure(status: u16, on_ambiguous: OnAmbiguous) -> Option<FailKind> {
     match status {
         // HTTP: the caller was not let in, came to the wrong server, too early or too often.
         401 | 403 | 407 | 421 | 425 | 429 | 511 => NOT_DONE,
@@ -44,7 +49,7 @@ pub(super) fn usual(status: u16, on_ambiguous: OnAmbiguous) -> Meaning {
         501 | 505 | 510 => FINAL,
         // HTTP: "not now". But Fastly sends it if the service is too slow, so only rules that may
         // run twice believe it.
-        503 if on_ambiguous == OnAmbiguous::Reexecute => Meaning::Failed(FailKind::Unavailable),
+        503 if on_ambiguous == OnAmbiguous::Reexecute => Some(FailKind::Unavailable),
         // HTTP: a failure in the middle of the work. AWS, Akamai and gRPC send 504 for timeouts.
         500 | 502..=504 | 506..=508 => UNKNOWN,
         // No valid response in time: Cloudflare (520, 522, 524), other proxies (598).
@@ -60,12 +65,12 @@ pub(super) fn usual(status: u16, on_ambiguous: OnAmbiguous) -> Meaning {
 /// Whether `status` usually ends a request, so that retries get it again.
 #[must_use]
 pub fn is_usually_final(status: u16) -> bool {
-    usual(status, OnAmbiguous::Hold) == FINAL
+    failure(status, OnAmbiguous::Hold) == FINAL
 }
 
 /// Whether the work may have been done although `status` reports a failure.
 pub(crate) fn may_hide_success(status: u16) -> bool {
-    usual(status, OnAmbiguous::Hold) == UNKNOWN
+    failure(status, OnAmbiguous::Hold) == UNKNOWN
 }
 
 /// Whether services also send the rejection `status` after their work, or because of an earlier run.

@@ -62,7 +62,7 @@ pub(super) fn from_text(text: &[u8]) -> Option<Vec<u8>> {
 }
 
 /// `bytes` without their `encoding`. An unknown encoding counts as invalid.
-pub(super) fn inflated<'a>(
+pub(in crate::http) fn inflated<'a>(
     bytes: &'a [u8],
     encoding: &[u8],
 ) -> Result<Cow<'a, [u8]>, InflateError> {

@@ -21,6 +21,7 @@ mod protocol;
 pub use code::Code;
 pub use ending::{Ending, depends_on_body};
 pub use frames::LAST_FRAME_MAX_BYTES;
+pub(super) use frames::inflated;
 pub use protocol::{ErrorResponse, Protocol};
 
 /// The request headers with a client's deadline. The service cancels its work when that has passed.

@@ -1,9 +1,10 @@
-//! Finds the order that a request pays, under a rule with `once_per`.
+//! Finds the order that a request pays under a rule with `once_per`, and says how its tries are compared.
 
 use super::{Field, Reading, Request, one_line};
-use crate::config::{OncePer, Part};
+use crate::config::{KeyRule, OncePer, Part};
+use crate::fingerprint::{BodyMode, Format, Recipe};
 use crate::key::{FieldError, KeyError, placeholder};
-use crate::record::order::OrderDigest;
+use crate::record::order::{OrderDigest, is_uuid};
 
 /// A request's order: the value of each part of `once_per`. A number is its text, so `1001` is `"1001"`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,6 +38,20 @@ impl Order {
     #[must_use]
     pub fn digest(&self, orders: Option<&str>) -> OrderDigest {
         OrderDigest::new(orders, &self.0)
+    }
+
+    /// Its digest with each UUID in lower case, as RFC 9562 §4 prints them. `None` if that changes nothing.
+    #[must_use]
+    pub fn lower_case_digest(&self, orders: Option<&str>) -> Option<OrderDigest> {
+        let is_changed =
+            |value: &Vec<u8>| is_uuid(value) && value.iter().any(u8::is_ascii_uppercase);
+        let lower = |value: &Vec<u8>| {
+            if is_changed(value) { value.to_ascii_lowercase() } else { value.clone() }
+        };
+        self.0
+            .iter()
+            .any(is_changed)
+            .then(|| Self(self.0.iter().map(lower).collect()).digest(orders))
     }
 
     /// Its values as a label.
@@ -83,5 +98,44 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
             values.push(value.to_vec());
         }
         Ok(Order(values))
+    }
+}
+
+impl KeyRule {
+    /// `recipe` without the key, so that two tabs with two keys send the same request. `None` if it ignores the key
+    /// already. A key of several parts still counts, because one of them may be the amount.
+    #[must_use]
+    pub fn left_out_of(&self, recipe: &Recipe) -> Option<Recipe> {
+        let is_key_header = |name: &String| self.headers.contains(name);
+        let is_only_in_headers = self.body.is_none() && self.forms.is_empty();
+        if recipe.body == BodyMode::Ignore
+            || is_only_in_headers && !recipe.headers.iter().any(is_key_header)
+        {
+            return None;
+        }
+        let mut without = recipe.clone();
+        without.headers.retain(|name| !is_key_header(name));
+        let in_body = self.body.clone().map(Part::Field);
+        for part in self.forms.iter().filter(|form| form.len() == 1).flatten().chain(&in_body) {
+            match part {
+                Part::Header(name) => without.headers.retain(|header| header != name),
+                Part::Query(name) if !without.query_exclude.contains(name) => {
+                    without.query_exclude.push(name.clone())
+                }
+                Part::Field(path) if !without.body_exclude.contains(&path.join(".")) => {
+                    without.body_exclude.push(path.join("."));
+                    // Only a body that is parsed can lose a field.
+                    without.normalize.extend([Format::Multipart, Format::Form]);
+                    if without.body == BodyMode::Raw {
+                        without.body = BodyMode::Json;
+                    }
+                }
+                Part::Query(_) | Part::Field(_) | Part::Body => {}
+            }
+        }
+        without.body_exclude.sort_unstable();
+        without.normalize.sort_unstable();
+        without.normalize.dedup();
+        (without != *recipe).then_some(without)
     }
 }

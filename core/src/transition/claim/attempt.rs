@@ -52,6 +52,7 @@ pub(super) fn first(claim: &Claim, env: &Env) -> Step {
         kept_until: StoreTime(0),
         closed: 0,
         of_order: Try::new(&claim.subject),
+        journal: None,
     };
     let reply = Reply::Claimed(claimed(&record, env));
     Step::changed(Some(record), reply)
@@ -118,8 +119,8 @@ pub(super) fn next(mut record: Record, claim: &Claim, last: LastAttempt, env: &E
     if last.may_have_succeeded && !is_released {
         record.suspect_latest(&mut counts);
     }
-    if last.may_have_succeeded || record.may_have_acted() || claim.is_of_older_filter() {
-        record.note_effect();
+    if last.may_have_succeeded || record.is_bound_to_request() || claim.is_of_older_filter() {
+        record.bind_to_request();
     }
     record.note_unreported_attempt(env);
     if !env.holds(Safeguard::UnknownIsRemembered) {
@@ -186,7 +187,7 @@ fn payers(record: &Record, budget: Budget) -> Budget {
         _ if record.invites_next_request() => Budget::default(),
         // If only forgeries were refused so far, this is the real event's first delivery.
         State::Retryable { last_status: Some(_), unknown: false, .. }
-            if record.terms.allows_forged_events() && !record.may_have_acted() =>
+            if record.terms.allows_forged_events() && !record.is_bound_to_request() =>
         {
             Budget::default()
         }
@@ -213,6 +214,7 @@ fn claimed(record: &Record, env: &Env) -> Claimed {
         attempt: record.attempt,
         sent: record.sent,
         earlier_may_have_succeeded: record.may_have_succeeded(),
+        earlier_may_have_acted: record.may_have_acted(),
         may_meet_open_call: record.attempts.iter().any(|attempt| attempt.may_be_open(env.now)),
         repeated: false,
         lease_left_us: record.lease_left_us(env.now),

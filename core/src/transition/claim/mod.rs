@@ -7,7 +7,7 @@ mod attempt;
 mod marked;
 mod other_request;
 
-pub(super) use marked::claim_marked_name;
+pub(super) use marked::claim_moved_key;
 
 use attempt::LastAttempt;
 

@@ -54,7 +54,7 @@ pub(super) fn claim(tries: &mut Tries, claim: &Claim, env: &Env) -> Decided {
         }
     }
     if begins_attempt {
-        begin_attempt(&mut step, own, tries.latest_fence());
+        begin_attempt(&mut step, tries.latest_fence());
     }
     tries.change(place, |_| step)
 }
@@ -72,7 +72,7 @@ fn own_place(tries: &Tries, claim: &Claim) -> Option<usize> {
 /// Whether `claim` is a retry of `tried`.
 ///
 /// Without a key, the same request is a retry until it is declined. After that, the customer may try it again.
-pub(super) fn is_own(tried: &Record, claim: &Claim) -> bool {
+pub(in crate::transition) fn is_own(tried: &Record, claim: &Claim) -> bool {
     if tried.knows(claim.execution) {
         return true;
     }
@@ -94,7 +94,7 @@ fn is_same_request(claim: &Claim, stored: &Candidate) -> bool {
 }
 
 /// Fingerprints are compared by their recipes only if they belong to one derived key.
-fn with_derived_key_of(stored: &Candidate, claim: &Claim) -> Claim {
+pub(in crate::transition) fn with_derived_key_of(stored: &Candidate, claim: &Claim) -> Claim {
     let mut claim = claim.clone();
     for candidate in &mut claim.candidates {
         if candidate.fingerprint.secret == stored.fingerprint.secret {
@@ -148,18 +148,14 @@ fn next_try_at(tries: &Tries) -> StoreTime {
     }
 }
 
-/// Completes a `step` that grants a new attempt. `before` is its try before the step.
-fn begin_attempt(step: &mut Step, before: Option<&Record>, latest_fence: Fence) {
+/// Completes a `step` that grants a new attempt.
+fn begin_attempt(step: &mut Step, latest_fence: Fence) {
     let (Some(tried), Reply::Claimed(claimed)) = (&mut step.record, &mut step.reply) else {
         return;
     };
     // Fences rise over all tries, also if the clock stands still.
     tried.fence = tried.fence.max(Fence(latest_fence.0.saturating_add(1)));
     claimed.fence = tried.fence;
-    if before.is_some_and(|before| before.hops().len() < tried.hops().len()) {
-        // A handler can do its work before it redirects.
-        tried.facts().is_unfinished = true;
-    }
 }
 
 /// Answers `claim` while the try at `place` has the order.
@@ -177,7 +173,10 @@ fn turn_away(tries: &mut Tries, place: usize, claim: &Claim, env: &Env) -> Decid
     if !stuck::needs_person_for_other_keys(holder, env) {
         return refused(verdict(holder, env));
     }
-    if Some(place) != tries.current() {
+    // Only the current try can be held, and it stays the current one unless it frees the order.
+    if Some(place) != tries.current()
+        && !tries.get(tries.current()).is_some_and(Record::frees_order)
+    {
         return refused(Verdict::Held { last_status: holder.last_status() });
     }
     let mut held = holder.clone();

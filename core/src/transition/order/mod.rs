@@ -18,17 +18,17 @@ mod stuck;
 mod tries;
 
 use super::duplicates::Finding;
-use super::report::may_have_acted;
 use super::{Env, Step, apply_to_key, verdict};
 use crate::key::identity::Identity;
 use crate::operation::{Event, FilterEvent, OperatorEvent, OperatorReply, Reply, Verdict};
-use crate::record::attempts::Attempt;
 use crate::record::counter::{Counter, Counts};
 use crate::record::key_standing::{KeyStanding, Standing};
 use crate::record::{ExecutionId, Record, State};
 #[cfg(test)]
 pub(super) use claim::pause_us;
+pub(super) use claim::{is_own, with_derived_key_of};
 use tries::Tries;
+pub(crate) use tries::rearrange;
 
 /// A [`Step`] whose record is among the [`Tries`].
 struct Decided {
@@ -50,7 +50,7 @@ pub(super) fn apply(order: Option<Record>, event: &Event, env: &Env) -> Step {
     };
     let was_paid_twice = is_paid_twice(order.as_ref());
     let mut tries = Tries::open(order);
-    let Decided { mut reply, changed, mut counts } = match event {
+    let Decided { reply, changed, mut counts } = match event {
         Event::Filter { event: FilterEvent::Claim(claim), .. } => {
             claim::claim(&mut tries, claim, env)
         }
@@ -63,13 +63,6 @@ pub(super) fn apply(order: Option<Record>, event: &Event, env: &Env) -> Step {
     let record = tries.close();
     if !was_paid_twice && counts.suspected_duplicates == 0 && is_paid_twice(record.as_ref()) {
         counts.add(Counter::SuspectedDuplicates, 1);
-    }
-    if let Reply::NotClaimed(verdict) | Reply::Fenced(verdict) = &mut reply
-        && let Verdict::Completed(outcome) = verdict
-        && outcome.text.is_empty()
-    {
-        // The try was reopened, or the order had no room for its response.
-        *verdict = Verdict::Observed { status: outcome.status };
     }
     Step { record, changed, reply, counts }
 }
@@ -91,19 +84,12 @@ fn apply_report(tries: &mut Tries, report: &FilterEvent, event: &Event, env: &En
     }
     tries.change(place, |tried| {
         let mut step = stuck::as_own_key_sees_it(tried, |own| apply_to_key(own, event, env));
-        let has_acted = matches!(report, FilterEvent::Fail(fail) if may_have_acted(fail));
-        if let Some(tried) = &mut step.record {
-            let is_cleared = |attempt: &Attempt| attempt.cleared_by.is_some();
-            let is_own_and_counts = tried.execution == execution_of(report)
-                && !tried.attempts.get(tried.fence).is_some_and(is_cleared);
-            let waits = matches!(tried.state, State::Retryable { released: false, .. });
-            if step.changed && has_acted && waits && is_own_and_counts {
-                tried.facts().is_unfinished = true;
-            }
-            // Operators find a held order by its key, which a result has removed.
-            if step.changed && stuck::has_unclear_result(tried) {
-                tried.subject.key.clone_from(&report.subject().key);
-            }
+        // Operators find a held order by its key, which a result has removed.
+        if let Some(tried) = &mut step.record
+            && step.changed
+            && stuck::has_unclear_result(tried)
+        {
+            tried.subject.key.clone_from(&report.subject().key);
         }
         step
     })
@@ -139,8 +125,7 @@ fn apply_decision(
             && revision_before != Some(tried.revision)
         {
             // The decision counts for the try's own key too.
-            let facts = tried.facts();
-            (facts.own_state, facts.is_unfinished) = (None, false);
+            tried.facts().own_state = None;
         }
         step
     });

@@ -9,7 +9,7 @@ use super::tries::Tries;
 use crate::operation::{OperatorReply, Reply};
 use crate::record::attempts::ClearedBy;
 use crate::record::key_standing::Standing;
-use crate::record::{CompletedBy, Fence, Record, Sealed, State};
+use crate::record::{CompletedBy, Fence, FinalKind, Record, Sealed, State};
 use crate::transition::{Env, Step};
 
 /// What the key of a reopened try hears.
@@ -22,7 +22,7 @@ struct Payment {
     is_cleared: bool,
 }
 
-/// Turns the try with `derived_key` into a decline.
+/// Turns the try that the service knows by `derived_key` into a decline.
 pub(super) fn reopen(
     tries: &mut Tries,
     derived_key: &str,
@@ -30,9 +30,10 @@ pub(super) fn reopen(
     env: &Env,
 ) -> Decided {
     let replied = |reply| Decided::unchanged(Reply::Operator(reply));
-    let is_named = |tried: &Record| tried.candidate.derived_key == derived_key;
-    // Requests without a key share a derived key until one of them is declined, so the last one speaks for it.
-    let place = tries.last_place(is_named);
+    let is_named = |tried: &Record| tried.upstream_key() == derived_key;
+    // Requests without a key share a derived key until one of them is declined, so the latest try speaks for it.
+    let latest = tries.iter().filter(|tried| is_named(tried)).map(|tried| tried.fence).max();
+    let place = tries.last_place(|tried| is_named(tried) && Some(tried.fence) == latest);
     let Some(tried) = tries.get(place) else { return replied(OperatorReply::NotFound) };
     if tried.is_reopened() {
         return replied(OperatorReply::AlreadyReopened);
@@ -53,8 +54,8 @@ pub(super) fn reopen(
             OperatorReply::Changed
         });
     }
-    let has_answer = matches!(tried.own_state(), State::Completed { .. });
-    if !has_answer && tried.try_standing() != Standing::WaitsForRetry {
+    let has_ended = tried.is_observed() || matches!(tried.own_state(), State::Completed { .. });
+    if !has_ended && tried.try_standing() != Standing::WaitsForRetry {
         return replied(OperatorReply::Live);
     }
 
@@ -65,8 +66,11 @@ pub(super) fn reopen(
             if is_declined {
                 tried.revision = tried.revision.saturating_add(1);
             } else {
-                let outcome =
-                    Sealed { status: REOPENED_STATUS, is_said_declined: true, ..Sealed::default() };
+                let outcome = Sealed {
+                    status: REOPENED_STATUS,
+                    kind: FinalKind::Declined,
+                    ..Sealed::default()
+                };
                 tried.enter_as_is(State::Completed { outcome, by: CompletedBy::Operator }, env);
             }
             let facts = tried.facts();

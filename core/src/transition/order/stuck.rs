@@ -6,12 +6,12 @@
 //! A's own retries still find that state.
 //!
 //! The same goes for a try that only waits for its own next request, as under `reexecute` or after a redirect.
-//! That request usually comes at once. So such an order is held only after it has turned another key away.
+//! That request usually comes at once. So such an order is held only after it has turned another key away,
+//! and so is one that was only observed.
 
-use crate::http::classify::status::only_redirects;
 use crate::record::attempts::{Attempt, Call, Fate};
 use crate::record::key_standing::{KeyStanding, Standing};
-use crate::record::{Record, State};
+use crate::record::{FinalKind, Record, State};
 use crate::transition::{Env, Step, lease_left_us};
 
 /// What the try's own key hears about itself.
@@ -44,7 +44,8 @@ pub(super) fn as_own_key_sees_it(
 
 /// Whether the try has a final answer that says nothing about the order, and that no client will follow.
 pub(super) fn has_unclear_result(tried: &Record) -> bool {
-    matches!(&tried.state, State::Completed { outcome, .. } if !only_redirects(outcome.status))
+    matches!(&tried.state, State::Completed { outcome, .. } if !matches!(outcome.kind, FinalKind::Redirected | FinalKind::Moved))
+        && !tried.is_observed()
         && tried.try_standing() == Standing::Unknown
 }
 
@@ -62,13 +63,13 @@ pub(super) fn needs_person_for_other_keys(holder: &Record, env: &Env) -> bool {
 pub(super) fn hold(tried: &mut Record, env: &Env) {
     let own = tried.state.clone();
     let last_status = tried.last_status();
-    if matches!(own, State::Completed { .. }) {
+    if let State::Completed { outcome, .. } = &own
+        && Fate::of_result(outcome.kind) == Fate::Unknown
+    {
         // Without its result, only its attempts say what the try has done.
         let attempt = tried.attempt_with(tried.fence, env);
-        if attempt.fate != Fate::Declined || last_status.is_some_and(only_redirects) {
-            let (fate, call) = (Fate::Unknown, Call::Ended);
-            tried.attempts.put(Attempt { fate, call, status: last_status, ..attempt });
-        }
+        let (fate, call) = (Fate::Unknown, Call::Ended);
+        tried.attempts.put(Attempt { fate, call, status: last_status, ..attempt });
     }
     let lost_lease = matches!(own, State::InProgress { .. });
     tried.enter(State::Held { last_status, lost_lease }, env);

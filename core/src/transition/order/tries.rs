@@ -162,6 +162,24 @@ impl Tries {
     }
 }
 
+/// Lets `change` add, remove and alter the tries of `order`, outside of any claim or report.
+///
+/// The try that matters most becomes the current one: a running or held try, or else a success, or else any other
+/// that stops the order.
+pub(crate) fn rearrange(
+    order: Option<Record>,
+    change: impl FnOnce(&mut Vec<Record>),
+) -> Option<Record> {
+    let mut tries = Tries::open(order);
+    change(&mut tries.list);
+    tries.list.sort_by_key(|tried| {
+        let is_open = matches!(tried.state, State::InProgress { .. } | State::Held { .. });
+        (is_open, tried.try_standing() == Standing::Succeeded, !tried.frees_order())
+    });
+    let revision = tries.revision;
+    tries.close().map(|order| Record { revision: order.revision.max(revision), ..order })
+}
+
 impl Record {
     /// What the order knows about this try.
     pub(super) fn facts(&mut self) -> &mut Try {

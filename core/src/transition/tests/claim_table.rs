@@ -114,7 +114,7 @@ fn an_early_retry_gets_the_time_to_wait() {
     let (mut store, ticket) = live(REEXECUTE);
     let fail = crate::operation::Fail {
         retry_after_us: 5 * SECOND,
-        ..failure(&ticket, FailKind::Retryable)
+        ..failure(&ticket, FailKind::NotDone)
     };
     store.filter(crate::operation::FilterEvent::Fail(fail));
     store.pass(2 * SECOND - 1);
@@ -238,7 +238,7 @@ fn only_the_rules_budget_pays_for_the_retry_of_a_request_that_was_never_sent() {
             .filter(FilterEvent::Fail(crate::operation::Fail { status, ..failure(&ticket, kind) }));
         store.claim(Claim { budget, ..claim(2, HOLD) })
     };
-    assert_eq!(retry(FailKind::Retryable, Some(429), both), Reply::Unpaid(both));
+    assert_eq!(retry(FailKind::NotDone, Some(429), both), Reply::Unpaid(both));
     assert_eq!(
         retry(FailKind::NeverSent, None, both),
         Reply::Unpaid(Budget { client: None, ..both })

@@ -9,11 +9,12 @@ use crate::doubt::{
 use crate::key::identity::Identity;
 use crate::label::{KEYS_MAX, LabelHistory, LabelledKey, Standing};
 use crate::operation::{Fail, FailKind, FilterEvent, Timing};
+use crate::record::FinalKind;
 use crate::record::attempts::SERVICE_WORKS_US;
 use crate::time::StoreTime;
 
-const PAID: Decision = Decision::Resolve { status: 201 };
-const DECLINED: Decision = Decision::Resolve { status: 402 };
+const PAID: Decision = Decision::Resolve(FinalKind::Succeeded);
+const DECLINED: Decision = Decision::Resolve(FinalKind::Declined);
 const HOUR: u64 = 3_600 * SECOND;
 
 const fn name(doubt: &Doubt) -> &'static str {
@@ -51,6 +52,7 @@ fn sibling(store: &Store, standing: Standing) -> OtherKey {
         is_same_namespace: true,
         is_same_client: true,
         is_same_rule: true,
+        is_other_step: false,
         is_order: false,
         standing,
         at: store.env.now,

@@ -9,7 +9,9 @@ use crate::operation::{
 use crate::record::counter::Counts;
 use crate::record::key_standing::Standing;
 use crate::record::order::OrderDigest;
-use crate::record::{ExecutionId, Fence, OnAmbiguous, REST_US, Record, Sealed, Subject, Terms};
+use crate::record::{
+    ExecutionId, Fence, FinalKind, OnAmbiguous, REST_US, Record, Sealed, Subject, Terms,
+};
 use crate::time::StoreTime;
 use crate::transition;
 use crate::transition::{Env, Step};
@@ -38,7 +40,10 @@ pub(super) struct Store {
 }
 
 pub(super) fn execution(number: u8) -> ExecutionId {
-    ExecutionId([number; 16])
+    // Zeros stand for an observed request.
+    let mut id = [number.max(1); 16];
+    id[0] = number;
+    ExecutionId(id)
 }
 
 /// The fingerprint and derived key of one of several requests.
@@ -59,6 +64,7 @@ pub(super) fn terms(on_ambiguous: OnAmbiguous) -> Terms {
         derives_key: None,
         second_person: false,
         label_repeats: false,
+        outcomes: 0,
     }
 }
 
@@ -74,6 +80,7 @@ pub(super) fn subject() -> Subject {
         scope: None,
         host: String::new(),
         order: None,
+        lower_case_order: None,
     }
 }
 
@@ -82,6 +89,7 @@ pub(super) fn outcome(number: u8) -> Sealed {
     let (version, secret) = (1, "2026-12".to_owned());
     Sealed {
         status: 201,
+        kind: FinalKind::of(201, None),
         version,
         secret,
         salt: [number; 16],
@@ -230,7 +238,8 @@ impl Store {
 
     /// The execution brings a final response with `status`.
     pub(super) fn answer(&mut self, ticket: &Ticket, status: u16) -> Reply {
-        let outcome = Sealed { status, ..outcome(ticket.execution.0[0]) };
+        let outcome =
+            Sealed { status, kind: FinalKind::of(status, None), ..outcome(ticket.execution.0[0]) };
         self.filter(FilterEvent::Complete { ticket: ticket.clone(), outcome })
     }
 
@@ -280,7 +289,7 @@ impl Store {
     }
 
     pub(super) fn resolve_as_failed(&mut self) -> OperatorReply {
-        let outcome = Sealed { status: 402, ..outcome(99) };
+        let outcome = Sealed { status: 402, kind: FinalKind::of(402, None), ..outcome(99) };
         self.operator(self.seen(), OperatorEvent::Resolve { outcome, force: false })
     }
 
@@ -292,7 +301,12 @@ impl Store {
     /// The service answers "done".
     pub(super) fn note_done(&mut self, ticket: &Ticket) -> OperatorReply {
         let (execution, fence) = (ticket.execution, ticket.fence);
-        let event = OperatorEvent::NoteDone { execution, status: 200, is_order_paid_twice: false };
+        let event = OperatorEvent::NoteDone {
+            execution,
+            status: 200,
+            kind: FinalKind::Succeeded,
+            is_order_paid_twice: false,
+        };
         self.operator(Seen { fence, revision: 0 }, event)
     }
 
@@ -376,7 +390,7 @@ pub(super) fn completed() -> (Store, Ticket) {
 /// Retryable, since the upstream said so.
 pub(super) fn retryable(on_ambiguous: OnAmbiguous) -> (Store, Ticket) {
     let (mut store, ticket) = live(on_ambiguous);
-    assert_eq!(store.fail(&ticket, FailKind::Retryable), Reply::Reported);
+    assert_eq!(store.fail(&ticket, FailKind::NotDone), Reply::Reported);
     (store, ticket)
 }
 

@@ -7,7 +7,7 @@ use crate::operation::{
     Claim, Event, Fail, FailKind, FilterEvent, Operation, Reply, Ticket, Verdict,
 };
 use crate::record::mark::{Mark, MarkKind};
-use crate::record::{HISTORY_MAX, HOPS_MAX, Redirect, Sealed};
+use crate::record::{FinalKind, HISTORY_MAX, HOPS_MAX, Redirect, Sealed};
 use crate::time::StoreTime;
 use crate::transition::apply_marked;
 use crate::wire::{decode_operation, encode_operation, state_v1 as wire};
@@ -30,13 +30,18 @@ fn run(store: &mut Store, claim: Claim) -> Ticket {
 }
 
 fn reject(store: &mut Store, claim: Claim, status: u16) {
-    let fail = failure(&run(store, claim), FailKind::Retryable);
+    let fail = failure(&run(store, claim), FailKind::of_retryable(status));
     store.filter(FilterEvent::Fail(Fail { status: Some(status), ..fail }));
 }
 
 fn redirect(store: &mut Store, ticket: &Ticket, to: u8) -> Verdict {
     let redirect = Redirect { from: ticket.candidate.fingerprint.digest, to: [to; 32] };
-    let outcome = Sealed { status: 307, redirect: Some(Box::new(redirect)), ..outcome(to) };
+    let outcome = Sealed {
+        status: 307,
+        kind: FinalKind::of(307, None),
+        redirect: Some(Box::new(redirect)),
+        ..outcome(to)
+    };
     store.filter(FilterEvent::Complete { ticket: ticket.clone(), outcome: outcome.clone() });
     Verdict::Completed(outcome)
 }
@@ -64,7 +69,7 @@ fn a_possible_effect_outlasts_releases_and_the_history() {
             let ticket = run(store, of(1, 1));
             store.lose();
             store.renew(&ticket);
-            store.fail(&ticket, FailKind::Retryable);
+            store.fail(&ticket, FailKind::NotDone);
         },
         |store| {
             let (namespace, fingerprint) = (subject().namespace, vec![1; 32]);
@@ -88,7 +93,7 @@ fn a_possible_effect_outlasts_releases_and_the_history() {
 #[test]
 fn a_different_request_waits_pays_and_keeps_the_derived_key() {
     let mut store = Store::new();
-    let fail = failure(&run(&mut store, of(1, 1)), FailKind::Retryable);
+    let fail = failure(&run(&mut store, of(1, 1)), FailKind::NotDone);
     store.filter(FilterEvent::Fail(Fail { retry_after_us: SECOND, ..fail }));
     let before = store.record.clone();
     assert!(matches!(store.claim(of(2, 2)), Reply::NotClaimed(Verdict::RetryLater { .. })));
@@ -185,7 +190,8 @@ fn a_client_follows_a_redirect_that_two_attempts_have_got() {
     let second = run(&mut store, of(2, 1));
     for (number, ticket) in [(1, first), (2, second)] {
         let redirect = Some(Box::new(Redirect { from: [1; 32], to: [2; 32] }));
-        let outcome = Sealed { status: 302, redirect, ..outcome(number) };
+        let outcome =
+            Sealed { status: 302, kind: FinalKind::of(302, None), redirect, ..outcome(number) };
         store.filter(FilterEvent::Complete { ticket, outcome });
     }
     granted(store.claim(of(3, 2)));

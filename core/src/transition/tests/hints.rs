@@ -4,7 +4,7 @@ use super::fixture::{ASK, HOLD, REEXECUTE};
 use crate::http::classify::challenge::Challenge;
 use crate::http::classify::{Advice, UpstreamResponse};
 use crate::http::hint::Hint;
-use crate::operation::FailKind::{Ambiguous, NeverSent, Retryable, SendAgain};
+use crate::operation::FailKind::{Ambiguous, NeverSent, NotDone, SendAgain};
 use crate::record::key_standing::KeyStanding;
 use crate::record::key_standing::Standing::{Declined, Succeeded, Unknown};
 
@@ -25,8 +25,12 @@ fn a_result_gets_a_hint_only_if_its_status_would_mislead() {
         (Unknown, 500, true),
     ];
     for (standing, status, has_hint) in table {
-        let expected = has_hint.then_some(Hint { should_retry: false, standing });
-        assert_eq!(Hint::for_result(KeyStanding { standing, status: Some(status) }), expected);
+        let expected =
+            has_hint.then_some(Hint { is_pending: false, should_retry: false, standing });
+        assert_eq!(
+            Hint::for_result(KeyStanding { standing, status: Some(status) }, status),
+            expected
+        );
     }
 }
 
@@ -39,18 +43,22 @@ fn a_response_that_does_not_end_its_key_says_whether_a_retry_helps() {
         (response(500), Ambiguous, HOLD, Some(false)),
         (response(500), Ambiguous, REEXECUTE, Some(true)),
         (UpstreamResponse { advice, ..response(500) }, Ambiguous, REEXECUTE, Some(false)),
-        (response(402), Retryable, HOLD, Some(true)),
+        (response(402), NotDone, HOLD, Some(true)),
         (response(423), SendAgain, HOLD, Some(true)),
         (response(503), NeverSent, HOLD, Some(true)),
         (response(404), NeverSent, HOLD, Some(false)),
-        (response(401), Retryable, HOLD, None),
-        (response(403), Retryable, HOLD, None),
-        (response(429), Retryable, HOLD, None),
-        (UpstreamResponse { challenge, ..response(402) }, Retryable, HOLD, None),
+        (response(401), NotDone, HOLD, None),
+        (response(403), NotDone, HOLD, None),
+        (response(429), NotDone, HOLD, None),
+        (UpstreamResponse { challenge, ..response(402) }, NotDone, HOLD, None),
         (response(403), Ambiguous, REEXECUTE, Some(true)),
     ];
     for (response, kind, on_ambiguous, should_retry) in table {
-        let expected = should_retry.map(|should_retry| Hint { should_retry, standing: Unknown });
+        let expected = should_retry.map(|should_retry| Hint {
+            is_pending: false,
+            should_retry,
+            standing: Unknown,
+        });
         let hint = Hint::for_failure(&response, kind, on_ambiguous, Unknown);
         assert_eq!(hint, expected, "{:?}, {kind:?}, {on_ambiguous:?}", response.status);
     }
@@ -63,7 +71,7 @@ fn a_stream_gets_a_hint_if_it_could_pass_for_a_decline_or_a_success() {
         assert_eq!(Hint::for_stream(&plain), None, "{plain:?}");
     }
     for unclear in [response(402), response(422), accepted(b"declined")] {
-        let expected = Hint { should_retry: false, standing: Unknown };
+        let expected = Hint { is_pending: false, should_retry: false, standing: Unknown };
         assert_eq!(Hint::for_stream(&unclear), Some(expected), "{unclear:?}");
     }
 }

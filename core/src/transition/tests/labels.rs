@@ -7,7 +7,7 @@ use crate::label::recheck::{self, OrderKey};
 use crate::label::second_success::second_successes;
 use crate::label::{KEYS_MAX, LabelHistory, LabelledKey, OrderHistory};
 use crate::operation::{Fail, FailKind, FilterEvent, OperatorEvent, Reply, Verdict};
-use crate::record::Sealed;
+use crate::record::{FinalKind, Sealed};
 use crate::time::StoreTime;
 use crate::transition::OtherKeysVerdict::{Hold, Run, Wait};
 use crate::transition::duplicates::Finding;
@@ -26,6 +26,7 @@ fn note(number: u8, standing: Standing) -> LabelledKey {
         until_us: at_us + TTL,
         may_be_dropped: false,
         is_order: false,
+        request: String::new(),
     }
 }
 
@@ -136,7 +137,12 @@ fn a_later_look_repeats_the_entry_that_a_done_has_made() {
     let (paid, _) = completed();
     let (mut asked, ticket) = held();
     let execution = ticket.execution;
-    let done = OperatorEvent::NoteDone { execution, status: 200, is_order_paid_twice: true };
+    let done = OperatorEvent::NoteDone {
+        execution,
+        status: 200,
+        kind: FinalKind::Succeeded,
+        is_order_paid_twice: true,
+    };
     asked.operator(asked.seen(), done);
     let keys =
         [(note(1, Succeeded), asked.record.as_ref()), (note(2, Succeeded), paid.record.as_ref())];
@@ -156,7 +162,10 @@ fn a_refusal_after_a_503_may_hide_a_second_success() {
             ..failure(&first, FailKind::Unavailable)
         }));
         let ticket = store.claimed(2, REEXECUTE);
-        store.filter(FilterEvent::Complete { ticket, outcome: Sealed { status, ..outcome(2) } });
+        store.filter(FilterEvent::Complete {
+            ticket,
+            outcome: Sealed { status, kind: FinalKind::of(status, None), ..outcome(2) },
+        });
         let second = (note(2, store.standing()), store.record.as_ref());
         let keys = [(note(1, Succeeded), paid.record.as_ref()), second];
         assert_eq!(second_successes("payments", &keys, START).len(), listed, "{status}");

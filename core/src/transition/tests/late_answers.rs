@@ -4,7 +4,7 @@ use super::fixture::*;
 use crate::operation::{
     Fail, FailKind, FilterEvent, OperatorReply, Reply, Ticket, Timing, Verdict,
 };
-use crate::record::{OnAmbiguous, Sealed, State};
+use crate::record::{FinalKind, OnAmbiguous, Redirect, Sealed, State};
 use crate::wire::{decode_record, encode_record};
 
 const LISTENS: u64 = 300 * SECOND;
@@ -21,7 +21,8 @@ fn timed_out(on_ambiguous: OnAmbiguous) -> (Store, Ticket) {
 }
 
 fn late_outcome(store: &mut Store, ticket: &Ticket, status: u16) -> Reply {
-    let outcome = Sealed { status, ..outcome(ticket.execution.0[0]) };
+    let outcome =
+        Sealed { status, kind: FinalKind::of(status, None), ..outcome(ticket.execution.0[0]) };
     store.filter(FilterEvent::Complete {
         ticket: Ticket { is_late: true, ..ticket.clone() },
         outcome,
@@ -65,7 +66,11 @@ fn a_late_final_answer_completes_the_key_also_after_a_release() {
                 assert_eq!(store.release(false), OperatorReply::Released);
             }
             assert_eq!(late_outcome(&mut store, &ticket, status), Reply::Reported);
-            let replay = Verdict::Completed(Sealed { status, ..outcome(1) });
+            let replay = Verdict::Completed(Sealed {
+                status,
+                kind: FinalKind::of(status, None),
+                ..outcome(1)
+            });
             assert_eq!(store.claim(claim(2, on_ambiguous)), Reply::NotClaimed(replay));
             assert_eq!((listens_for(&store), store.counts.suspected_duplicates), (None, 0));
         }
@@ -75,7 +80,7 @@ fn a_late_final_answer_completes_the_key_also_after_a_release() {
 #[test]
 fn a_late_refusal_lets_the_retry_run_and_costs_no_attempt() {
     for on_ambiguous in [HOLD, REEXECUTE] {
-        for (kind, status) in [(FailKind::Retryable, Some(429)), (FailKind::NeverSent, None)] {
+        for (kind, status) in [(FailKind::NotDone, Some(429)), (FailKind::NeverSent, None)] {
             let (mut store, ticket) = timed_out(on_ambiguous);
             assert_eq!(late_failure(&mut store, &ticket, kind, status), Reply::Reported);
             assert_eq!(listens_for(&store), None);
@@ -120,8 +125,12 @@ fn a_late_success_after_a_release_and_a_retry_is_a_suspected_duplicate() {
 fn after_a_later_attempt_has_started_no_other_late_answer_counts() {
     let answers: [fn(&mut Store, &Ticket) -> Reply; 4] = [
         |store, first| late_outcome(store, first, 402),
-        |store, first| late_outcome(store, first, 307),
-        |store, first| late_failure(store, first, FailKind::Retryable, Some(429)),
+        |store, first| {
+            let redirect = Some(Box::new(Redirect { from: [1; 32], to: [2; 32] }));
+            let outcome = Sealed { status: 307, kind: FinalKind::Moved, redirect, ..outcome(1) };
+            store.filter(FilterEvent::Complete { ticket: first.clone(), outcome })
+        },
+        |store, first| late_failure(store, first, FailKind::NotDone, Some(429)),
         |store, first| late_failure(store, first, FailKind::NeverSent, None),
     ];
     for answer in answers {
@@ -169,7 +178,11 @@ fn a_streamed_response_replaces_only_the_tombstone_of_its_own_execution() {
     let reports = [
         (&ticket, &tombstone, &tombstone),
         (&other, &whole, &tombstone),
-        (&late, &Sealed { status: 200, ..whole.clone() }, &tombstone),
+        (
+            &late,
+            &Sealed { status: 200, kind: FinalKind::of(200, None), ..whole.clone() },
+            &tombstone,
+        ),
         (&late, &whole, &whole),
         (&ticket, &tombstone, &whole),
         (&late, &tombstone, &whole),

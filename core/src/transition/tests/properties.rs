@@ -52,11 +52,8 @@ fn durations() -> impl Strategy<Value = u64> {
 fn steps() -> impl Strategy<Value = Step> {
     let execution = 0..EXECUTIONS;
     let policy = prop_oneof![Just(REEXECUTE), Just(ASK), Just(HOLD)];
-    let kind = prop_oneof![
-        Just(FailKind::NeverSent),
-        Just(FailKind::Retryable),
-        Just(FailKind::Ambiguous)
-    ];
+    let kind =
+        prop_oneof![Just(FailKind::NeverSent), Just(FailKind::NotDone), Just(FailKind::Ambiguous)];
     let operate = prop_oneof![
         any::<bool>().prop_map(release),
         any::<bool>().prop_map(|force| OperatorEvent::Resolve { outcome: outcome(99), force }),

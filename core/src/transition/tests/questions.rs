@@ -12,7 +12,7 @@ use crate::operation::{
 };
 use crate::questions::{PATIENCE_US, Reason, UnknownOutcome, pause_us};
 use crate::record::mark::{Mark, MarkKind};
-use crate::record::{Sealed, Strangers};
+use crate::record::{FinalKind, Sealed, Strangers};
 use crate::retention::strangers::Leftover;
 use crate::time::StoreTime;
 use crate::transition::apply_marked;
@@ -146,7 +146,7 @@ fn the_rejection_of_a_closed_attempt_is_not_the_result_of_the_key() {
         let (mut store, first) = lost(ASK);
         let rejection = FilterEvent::Complete {
             ticket: Ticket { is_late, ..first },
-            outcome: Sealed { status: 409, ..outcome(1) },
+            outcome: Sealed { status: 409, kind: FinalKind::of(409, None), ..outcome(1) },
         };
         store.close();
         store.filter(rejection.clone());
@@ -164,7 +164,10 @@ fn the_rejection_of_a_closed_attempt_is_not_the_result_of_the_key() {
 fn the_attempt_after_a_close_can_be_declined() {
     let (mut store, _) = closed();
     let ticket = store.claimed(2, ASK);
-    store.filter(FilterEvent::Complete { ticket, outcome: Sealed { status: 402, ..outcome(2) } });
+    store.filter(FilterEvent::Complete {
+        ticket,
+        outcome: Sealed { status: 402, kind: FinalKind::of(402, None), ..outcome(2) },
+    });
     assert_eq!(Standing::of(store.the_record()), Standing::Declined);
 }
 
@@ -354,7 +357,7 @@ fn done_about_another_request_changes_nothing() {
 #[test]
 fn an_answer_ends_the_doubt_that_the_service_still_works_unless_a_gateway_listens() {
     let others = OtherKeys::default();
-    for decision in [Decision::Release, Decision::Resolve { status: 402 }] {
+    for decision in [Decision::Release, Decision::Resolve(FinalKind::Declined)] {
         for ((store, _), remaining) in [(lost(ASK), 0), (listening(), 1)] {
             let case =
                 Case { record: store.the_record(), decision, evidence: None, others: &others };
@@ -372,6 +375,7 @@ fn other_keys_of_the_order_speak_against_not_done_but_not_against_done() {
         is_same_namespace: true,
         is_same_client: true,
         is_same_rule: true,
+        is_other_step: false,
         is_order: false,
         standing: Standing::Succeeded,
         at: store.env.now,
@@ -384,7 +388,7 @@ fn other_keys_of_the_order_speak_against_not_done_but_not_against_done() {
     };
     let expected = [Doubt::OtherKeySucceeded(paid), Doubt::CannotCheck(Gap::Unreadable)];
     assert_eq!(against(Decision::Release), expected);
-    assert_eq!(against(Decision::Resolve { status: 201 }), []);
+    assert_eq!(against(Decision::Resolve(FinalKind::Succeeded)), []);
 }
 
 // --- the wire ---

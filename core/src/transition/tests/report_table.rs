@@ -4,7 +4,7 @@ use super::fixture::*;
 use crate::operation::{Fail, FailKind, FilterEvent, Reply, Ticket, Verdict};
 use crate::record::{CompletedBy, Sealed, State};
 
-const EVERY_KIND: [FailKind; 3] = [FailKind::NeverSent, FailKind::Retryable, FailKind::Ambiguous];
+const EVERY_KIND: [FailKind; 3] = [FailKind::NeverSent, FailKind::NotDone, FailKind::Ambiguous];
 
 /// Execution 2 in the place of execution 1, whose ticket is returned with it.
 fn taken_over() -> (Store, Ticket, Ticket) {
@@ -189,7 +189,7 @@ fn a_late_success_of_an_earlier_execution_is_stored_and_counted_once() {
     // Not unknown, so that the next claim does not suspect it already.
     let (mut store, first) = retryable(HOLD);
     let second = store.claimed(2, HOLD);
-    for kind in [FailKind::Retryable, FailKind::Ambiguous] {
+    for kind in [FailKind::NotDone, FailKind::Ambiguous] {
         let mut store = store.clone();
         assert_eq!(store.fail(&second, kind), Reply::Reported);
         assert_eq!(store.counts.suspected_duplicates, 0);
@@ -218,7 +218,7 @@ fn an_owner_whose_upstream_did_nothing_makes_the_key_retryable_live_or_lost() {
         let fail = Fail {
             status: Some(429),
             retry_after_us: SECOND,
-            ..failure(&first, FailKind::Retryable)
+            ..failure(&first, FailKind::NotDone)
         };
         assert_eq!(store.filter(FilterEvent::Fail(fail)), Reply::Reported);
         let State::Retryable { last_status, not_before, unknown, released } =
@@ -302,7 +302,7 @@ fn a_repeated_failure_is_ok_and_changes_nothing() {
 
 #[test]
 fn a_failure_of_an_earlier_execution_is_fenced_in_retryable_and_held() {
-    for end in [FailKind::Retryable, FailKind::Ambiguous] {
+    for end in [FailKind::NotDone, FailKind::Ambiguous] {
         let (mut store, first) = retryable(HOLD);
         let second = store.claimed(2, HOLD);
         store.fail(&second, end);
@@ -310,7 +310,8 @@ fn a_failure_of_an_earlier_execution_is_fenced_in_retryable_and_held() {
             let Reply::Fenced(verdict) = store.fail(&first, kind) else { panic!("not fenced") };
             match end {
                 FailKind::Ambiguous => assert_eq!(verdict, Verdict::Held { last_status: None }),
-                FailKind::Retryable
+                FailKind::NotDone
+                | FailKind::NeedsHeader
                 | FailKind::SendAgain
                 | FailKind::Unavailable
                 | FailKind::NeverSent => {
@@ -324,7 +325,7 @@ fn a_failure_of_an_earlier_execution_is_fenced_in_retryable_and_held() {
 
 #[test]
 fn a_key_held_for_its_lost_lease_is_retryable_once_its_owner_says_that_nothing_was_done() {
-    for kind in [FailKind::NeverSent, FailKind::Retryable] {
+    for kind in [FailKind::NeverSent, FailKind::NotDone] {
         let (mut store, first) = held_by_lost_lease();
         assert_eq!(store.fail(&first, kind), Reply::Reported);
         assert_eq!((store.state(), store.the_record().sent), ("retryable", 0));
@@ -354,7 +355,7 @@ fn a_late_failure_does_not_free_a_key_that_its_owner_reported_as_unknown() {
 #[test]
 fn only_never_sent_may_be_said_without_a_fence() {
     let (mut store, _) = live(HOLD);
-    for kind in [FailKind::Retryable, FailKind::Ambiguous] {
+    for kind in [FailKind::NotDone, FailKind::Ambiguous] {
         let fail = Fail { kind, ..unheard(1) };
         assert_eq!(store.filter(FilterEvent::Fail(fail)), Reply::Fenced(Verdict::Mismatch));
         assert_eq!(store.state(), "in progress");

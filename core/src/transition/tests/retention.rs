@@ -192,11 +192,11 @@ fn a_key_that_has_changed_or_has_its_result_is_not_kept() {
 
 #[test]
 fn only_keys_that_may_have_had_an_effect_expire_undecided() {
-    use FailKind::{Ambiguous, NeverSent, Retryable};
+    use FailKind::{Ambiguous, NeverSent, NotDone};
     for (attempts, is_released, waiting, counted) in [
-        (&[Retryable, NeverSent][..], false, Waiting::WithoutEffect, 0),
+        (&[NotDone, NeverSent][..], false, Waiting::WithoutEffect, 0),
         (&[Ambiguous], false, Waiting::Unconfirmed, 1),
-        (&[Ambiguous, Retryable], false, Waiting::Unconfirmed, 1),
+        (&[Ambiguous, NotDone], false, Waiting::Unconfirmed, 1),
         (&[Ambiguous], true, Waiting::Unconfirmed, 0),
     ] {
         let mut store = Store::new();

@@ -64,7 +64,7 @@ fn a_record_is_matched_by_any_of_the_secrets_that_a_gateway_knows_and_keeps_its_
     };
     let mut store = Store::new();
     let first = granted(store.claim(rotating(1, vec![of("old", 1)])));
-    store.fail(&ticket(1, &first), FailKind::Retryable);
+    store.fail(&ticket(1, &first), FailKind::NotDone);
     let next = granted(store.claim(rotating(2, vec![of("new", 1), of("old", 1)])));
     assert_eq!(next.candidate, of("old", 1), "every execution carries the same derived key");
     assert_eq!(
@@ -81,7 +81,7 @@ fn an_execution_that_lost_its_place_never_claims_again() {
     let second = store.claimed(2, REEXECUTE);
     store.pass(LEASE);
     assert_eq!(store.claim(claim(1, REEXECUTE)), Reply::NotClaimed(Verdict::Spent));
-    store.fail(&second, FailKind::Retryable);
+    store.fail(&second, FailKind::NotDone);
     assert_eq!(store.claim(claim(1, REEXECUTE)), Reply::NotClaimed(Verdict::Spent));
     assert_eq!(store.owner(), (execution(2), second.fence));
 }
@@ -90,7 +90,7 @@ fn an_execution_that_lost_its_place_never_claims_again() {
 fn an_execution_that_was_refused_may_ask_again() {
     let (mut store, first) = live(REEXECUTE);
     store.claim(claim(2, REEXECUTE));
-    store.fail(&first, FailKind::Retryable);
+    store.fail(&first, FailKind::NotDone);
     assert_eq!(granted(store.claim(claim(2, REEXECUTE))).attempt, 2);
 }
 
@@ -101,7 +101,7 @@ fn the_last_executions_are_remembered_in_a_bounded_history() {
         let mut next = claim(number, REEXECUTE);
         next.terms.attempts_max = 100;
         let claimed = granted(store.claim(next));
-        store.fail(&ticket(number, &claimed), FailKind::Retryable);
+        store.fail(&ticket(number, &claimed), FailKind::NotDone);
     }
     assert_eq!(store.the_record().history.iter().len(), HISTORY_MAX);
     for number in 40 - HISTORY_MAX as u8..40 {
@@ -176,7 +176,7 @@ fn every_transition_but_a_renewal_raises_the_revision() {
     assert_eq!(store.seen().revision, 3, "held");
     store.renew(&first);
     assert_eq!(store.seen().revision, 4, "back in progress");
-    store.fail(&first, FailKind::Retryable);
+    store.fail(&first, FailKind::NotDone);
     assert_eq!(store.seen().revision, 5, "retryable");
     store.claimed(3, HOLD);
     assert_eq!(store.seen().revision, 6, "claimed");
@@ -310,7 +310,7 @@ fn an_outage_does_not_shorten_a_lease() {
 fn a_fenced_execution_gets_the_same_verdict_as_a_claim() {
     let (mut store, first) = lost(REEXECUTE);
     let second = store.claimed(2, REEXECUTE);
-    for kind in [FailKind::Retryable, FailKind::Ambiguous] {
+    for kind in [FailKind::NotDone, FailKind::Ambiguous] {
         let mut store = store.clone();
         store.fail(&second, kind);
         let Reply::Fenced(told) = store.renew(&first) else { panic!("not fenced") };
@@ -326,7 +326,7 @@ fn a_late_completion_of_another_request_after_forget_neither_completes_nor_sees_
     // Execution 2 took over from 1. Then the key was deleted, and another request has it now.
     let (mut store, first) = lost(REEXECUTE);
     let second = store.claimed(2, REEXECUTE);
-    store.fail(&second, FailKind::Retryable);
+    store.fail(&second, FailKind::NotDone);
     store.forget();
     let other = other_request(3);
     let third = ticket(3, &granted(store.claim(other)));

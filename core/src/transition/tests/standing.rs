@@ -1,6 +1,7 @@
 //! The rule for attempts: a key's standing, how long an attempt may run, and contradictions.
 
 use super::fixture::*;
+use crate::http::classify::Word;
 use crate::operation::{
     Fail, FailKind, FilterEvent, OperatorReply, Reply, Ticket, Timing, Verdict,
 };
@@ -8,7 +9,7 @@ use crate::record::Sealed;
 use crate::record::attempts::{Attempt, Attempts, Fate, SERVICE_WORKS_US};
 use crate::record::key_standing::KeyStanding;
 use crate::record::key_standing::Standing::{Declined, Running, Succeeded, Unknown, WaitsForRetry};
-use crate::record::{Fence, HISTORY_MAX};
+use crate::record::{Fence, FinalKind, HISTORY_MAX};
 
 const LISTENS: u64 = 60 * SECOND;
 const TIMED_OUT: Timing = Timing::TimedOut { listens_us: LISTENS };
@@ -38,7 +39,8 @@ fn a_result_gives_the_standing_unless_an_earlier_attempt_may_have_paid() {
         (201, false, Succeeded, Succeeded),
         (303, false, Succeeded, Succeeded),
         (402, false, Declined, Declined),
-        (307, false, Declined, Unknown),
+        (302, false, Unknown, Unknown),
+        (307, false, Unknown, Unknown),
         (409, false, Unknown, Unknown),
         (422, false, Declined, Unknown),
         (422, true, Declined, Declined),
@@ -51,7 +53,11 @@ fn a_result_gives_the_standing_unless_an_earlier_attempt_may_have_paid() {
         for ((mut store, ticket), expected) in
             [(live(REEXECUTE), alone), ((retried, second), after_an_unknown_attempt)]
         {
-            let outcome = Sealed { status, is_said_declined, ..outcome(1) };
+            let outcome = Sealed {
+                status,
+                kind: FinalKind::of(status, is_said_declined.then_some(Word::Declined)),
+                ..outcome(1)
+            };
             store.filter(FilterEvent::Complete { ticket, outcome });
             assert_eq!(store.standing(), expected, "{status}, {is_said_declined}: {store:?}");
         }
@@ -64,7 +70,10 @@ fn a_client_hears_neither_paid_nor_declined_of_a_redirect() {
         [(301, Unknown), (302, Unknown), (303, Succeeded), (307, Unknown), (308, Unknown)]
     {
         let (mut store, ticket) = live(HOLD);
-        store.filter(FilterEvent::Complete { ticket, outcome: Sealed { status, ..outcome(1) } });
+        store.filter(FilterEvent::Complete {
+            ticket,
+            outcome: Sealed { status, kind: FinalKind::of(status, None), ..outcome(1) },
+        });
         let heard = KeyStanding::of(store.the_record());
         assert_eq!(heard, KeyStanding { standing, status: Some(status) });
     }
@@ -74,7 +83,7 @@ fn a_client_hears_neither_paid_nor_declined_of_a_redirect() {
 fn an_attempt_without_a_result_leaves_the_key_unknown_if_any_attempt_may_have_paid() {
     let table = [
         (FailKind::NeverSent, WaitsForRetry),
-        (FailKind::Retryable, WaitsForRetry),
+        (FailKind::NotDone, WaitsForRetry),
         (FailKind::SendAgain, WaitsForRetry),
         (FailKind::Unavailable, Unknown),
         (FailKind::Ambiguous, Unknown),
@@ -141,7 +150,7 @@ fn no_attempt_starts_after_done_and_no_failure_is_stored() {
         store.note_done(&first);
         match decline {
             Some(status) => store.answer(&second, status),
-            None => store.fail(&second, FailKind::Retryable),
+            None => store.fail(&second, FailKind::NotDone),
         };
         assert_eq!((store.state(), store.standing()), ("held", Succeeded));
         assert!(matches!(store.claim(claim(3, REEXECUTE)), Reply::NotClaimed(_)));
@@ -173,7 +182,7 @@ fn a_late_refusal_from_before_a_release_gives_no_further_attempt() {
     store.pass(LISTENS);
     store.release(false);
     store.claimed(2, REEXECUTE);
-    let refusal = Fail { timing: Timing::Late, ..failure(&first, FailKind::Retryable) };
+    let refusal = Fail { timing: Timing::Late, ..failure(&first, FailKind::NotDone) };
     store.filter(FilterEvent::Fail(refusal));
     assert_eq!(store.the_record().sent, 1);
 }

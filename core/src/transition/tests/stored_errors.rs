@@ -2,7 +2,7 @@
 
 use super::fixture::{HOLD, Store, claim, granted, outcome, ticket};
 use crate::operation::{Claim, FailKind, FilterEvent, OperatorEvent, OperatorReply, Ticket};
-use crate::record::{LocationDigest, REST_US, Sealed};
+use crate::record::{FinalKind, LocationDigest, REST_US, Sealed};
 
 const LOGIN: LocationDigest = LocationDigest([1; 32]);
 const RECEIPT: LocationDigest = LocationDigest([2; 32]);
@@ -14,7 +14,7 @@ fn attempt(store: &mut Store, number: u8) -> Ticket {
 }
 
 fn with_status(status: u16) -> Sealed {
-    Sealed { status, shows_no_work: true, ..outcome(1) }
+    Sealed { status, kind: FinalKind::of(status, None), shows_no_work: true, ..outcome(1) }
 }
 
 fn stored(outcome: Sealed) -> Store {

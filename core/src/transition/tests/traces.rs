@@ -22,7 +22,7 @@ fn is_free(store: &Store, next: u8, attempt: u32) {
 fn a1_a_delayed_copy_of_a_claim_leaves_no_claim_without_an_owner() {
     let mut store = Store::new();
     let first = store.claimed(1, REEXECUTE);
-    assert_eq!(store.fail(&first, FailKind::Retryable), Reply::Reported);
+    assert_eq!(store.fail(&first, FailKind::NotDone), Reply::Reported);
     assert_eq!(store.claim(claim(1, REEXECUTE)), spent(), "also while it is not void");
     is_free(&store, 2, 2);
 }
@@ -33,7 +33,7 @@ fn a2_a_copy_of_its_own_claim_does_not_hold_a_key_whose_outcome_is_known() {
     let first = store.claimed(1, HOLD);
     store.pass(LEASE);
     granted(store.claim(claim(1, HOLD)));
-    assert_eq!(store.fail(&first, FailKind::Retryable), Reply::Reported);
+    assert_eq!(store.fail(&first, FailKind::NotDone), Reply::Reported);
     is_free(&store, 2, 2);
 }
 
@@ -253,7 +253,7 @@ fn a11_a_success_that_comes_after_its_successor_failed_is_kept() {
     let first = store.claimed(1, REEXECUTE);
     store.pass(LEASE);
     let second = store.claimed(2, REEXECUTE);
-    store.fail(&second, FailKind::Retryable);
+    store.fail(&second, FailKind::NotDone);
     let reply = store.complete(&first);
     assert_eq!(client_gets(outcome(1), &reply), ClientGets::Own(outcome(1)));
     let State::Completed { by, .. } = store.the_record().state else { panic!("{store:?}") };
@@ -281,6 +281,6 @@ fn a13_a_key_held_for_a_lost_lease_is_freed_by_the_refusal_that_its_owner_brings
     let second = store.claimed(2, HOLD);
     store.pass(LEASE);
     assert_eq!(store.claim(claim(1, HOLD)), Reply::NotClaimed(HELD));
-    assert_eq!(store.fail(&second, FailKind::Retryable), Reply::Reported);
+    assert_eq!(store.fail(&second, FailKind::NotDone), Reply::Reported);
     is_free(&store, 1, 2);
 }

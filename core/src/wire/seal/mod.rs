@@ -14,10 +14,9 @@ use prost::Message;
 use super::convert::{decode_outcome, encode_outcome};
 use super::state_v1;
 use crate::fingerprint::{Candidate, Fingerprint, Secret};
-use crate::http::rpc::Ending;
 use crate::key::identity::Identity;
 pub use crate::record::Sealed;
-use crate::record::{LocationDigest, Outcome, Response};
+use crate::record::{FinalKind, LocationDigest, Outcome, Response};
 
 /// What an outcome belongs to. It opens only with all of it.
 #[derive(Clone, Copy, Debug)]
@@ -31,18 +30,27 @@ pub struct Lock<'a> {
 }
 
 impl Lock<'_> {
-    /// Encrypts `outcome`. The `salt` must be new, or that of the same outcome.
+    /// Encrypts `outcome`. The `salt` must be new, or that of the same outcome. It gets the usual kind of its status.
     ///
     /// Returns `None` if the fingerprint's secret is not in `secrets`.
     #[must_use]
     pub fn seal(self, secrets: &[Secret], salt: [u8; 16], outcome: Outcome) -> Option<Sealed> {
-        let status = recorded_status(&outcome);
+        let status = outcome.recorded_status();
         let cipher = self.cipher(secrets, &salt, status)?;
         let location = self.location_digest(secrets, &salt, &outcome).map(Box::new);
         let mut text = encode_outcome(outcome).encode_to_vec();
         cipher.encrypt_in_place(&Nonce::default(), b"", &mut text).ok()?;
         let Fingerprint { version, secret, .. } = self.fingerprint.clone();
-        Some(Sealed { status, version, secret, salt, text, location, ..Sealed::default() })
+        Some(Sealed {
+            status,
+            kind: FinalKind::of(status, None),
+            version,
+            secret,
+            salt,
+            text,
+            location,
+            ..Sealed::default()
+        })
     }
 
     fn location_digest(
@@ -81,18 +89,6 @@ impl Lock<'_> {
         ]);
         Some(ChaCha20Poly1305::new(&key.into()))
     }
-}
-
-/// The status that operators and labels see. A declined gRPC-Web call has 200, but is no success.
-#[must_use]
-pub fn recorded_status(outcome: &Outcome) -> u16 {
-    if let Outcome::Response(Response { status, headers, body, .. }) = outcome
-        && let Some(Ending::Failed(code) | Ending::FailedAfterMessage(code)) =
-            Ending::of(*status, headers, Some(body))
-    {
-        return code.status;
-    }
-    outcome.status()
 }
 
 /// What plain bytes belong to, such as an operator's proposal. They open only with all of it.

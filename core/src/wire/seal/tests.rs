@@ -53,7 +53,7 @@ fn nothing_else_opens_it() {
 fn a_changed_outcome_does_not_open() {
     let good = sealed();
     let mut changed = vec![
-        Sealed { status: 200, ..good.clone() },
+        Sealed { status: 200, kind: FinalKind::of(200, None), ..good.clone() },
         Sealed { salt: [4; 16], ..good.clone() },
         Sealed { text: Vec::new(), ..good.clone() },
     ];

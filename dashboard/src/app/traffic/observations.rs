@@ -1,7 +1,7 @@
 //! What rules that only observe would have done.
 
 use latchkey_api::observations::{
-    ObservationList, ObservedClient, ObservedRequest, OrderPaidTwice,
+    ObservationList, ObservedClient, ObservedRequest, OrderPaidTwice, UnclearRequest,
 };
 use leptos::prelude::*;
 
@@ -12,7 +12,7 @@ use crate::logic::series::{percent, rate};
 use crate::logic::time::count;
 use crate::logic::words;
 
-const HEADS: [&str; 8] = [
+const HEADS: [&str; 9] = [
     "Rule, client",
     "Requests",
     "Ran twice",
@@ -21,6 +21,7 @@ const HEADS: [&str; 8] = [
     "Preventable",
     "Would reject",
     "Would block",
+    "Cannot tell",
 ];
 
 const ORDER_HEADS: [&str; 6] =
@@ -50,7 +51,7 @@ pub(crate) fn card(app: App, data: page::Data<Data>) -> AnyView {
             view! { <tr><th scope="row">{name}</th>{cells.collect_view()}</tr> }
         };
         let rows = list.iter().map(row).collect_view().into_any();
-        (!list.is_empty()).then(|| parts::table("observed-clients", "Clients", &HEADS, 1..8, rows))
+        (!list.is_empty()).then(|| parts::table("observed-clients", "Clients", &HEADS, 1..9, rows))
     };
     parts::live(move || {
         is_observed.get().then(|| {
@@ -59,14 +60,14 @@ pub(crate) fn card(app: App, data: page::Data<Data>) -> AnyView {
                     <h2>"Observe mode"</h2>
                     {parts::live(sentence)}{orders(app, observations)}{parts::live(clients)}
                     <div>{parts::copy_button(app, "Copy as Markdown", "the findings", move || observations.with_untracked(markdown))}</div>
-                    <details><summary>"Requests"</summary>{part_of(app, observations)}</details>
+                    <details><summary>"Requests"</summary>{part_of(app, observations)}{unclear(app, observations)}</details>
                 </section>
             }
         })
     })
 }
 
-fn cells(ObservedClient { rule, client, day }: &ObservedClient) -> [String; 8] {
+fn cells(ObservedClient { rule, client, day }: &ObservedClient) -> [String; 9] {
     let (name, twice) = (format!("{rule}, {}", words::counted_client(client)), day.ran_twice());
     [
         name,
@@ -77,6 +78,7 @@ fn cells(ObservedClient { rule, client, day }: &ObservedClient) -> [String; 8] {
         count(day.prevented),
         count(day.would_reject()),
         count(day.blocked),
+        count(day.cannot_tell),
     ]
 }
 
@@ -84,7 +86,7 @@ fn markdown(list: &ObservationList) -> String {
     let row = |it| format!("| {} |\n", cells(it).map(|cell| cell.replace('|', "\\|")).join(" | "));
     let (summary, rows) = (list.day.summary().unwrap_or_default(), list.clients.iter().map(row));
     let mut text = format!(
-        "{summary}\n\n| {} |\n|---|---|---|---|---|---|---|---|\n{}",
+        "{summary}\n\n| {} |\n|---|---|---|---|---|---|---|---|---|\n{}",
         HEADS.join(" | "),
         rows.collect::<String>()
     );
@@ -148,4 +150,27 @@ fn line(app: App, request: &ObservedRequest) -> AnyView {
         </tr>
     }
     .into_any()
+}
+
+/// The requests of which observing cannot tell. Nothing if there are none.
+fn unclear(app: App, observations: Memo<ObservationList>) -> AnyView {
+    let row = move |unclear: UnclearRequest| {
+        view! {
+            <tr>
+                <th scope="row">{unclear.reason.replace('_', " ")}</th>
+                <td>{unclear.request}</td>
+                <td>{unclear.rule}</td>
+                <td class="number">{count(unclear.count)}</td>
+                <td class="reason"><code>{unclear.request_id}</code></td>
+                <td>{parts::ago(app, unclear.last_at_us)}</td>
+            </tr>
+        }
+    };
+    parts::live(move || {
+        let list =
+            Some(observations.with(|it| it.cannot_tell.clone())).filter(|list| !list.is_empty())?;
+        let heads = ["Cannot tell", "Request", "Rule", "Count", "Request ID", "Last"];
+        let rows = list.into_iter().map(row).collect_view().into_any();
+        Some(parts::table("observed-unclear", "Unclear requests", &heads, 3..4, rows))
+    })
 }

@@ -5,9 +5,7 @@
 
 use std::time::{Duration, Instant};
 
-use latchkey_admin_api::{
-    DoneResult, InvalidResult, Statement, check_done, may_be_success, printable,
-};
+use latchkey_admin_api::{DoneResult, InvalidResult, Statement, check_done, kind_of, printable};
 use tokio::time::{sleep, timeout};
 
 use super::findings::{Check, Findings, Mistake, Stop};
@@ -253,7 +251,7 @@ impl<'a> Checks<'a> {
                     format!("Latchkey would leave the key to a person. {}", printable(&why));
                 self.findings.fail(check, None, detail);
             }
-            Ok(DoneResult { status, .. }) if !may_be_success(result) => {
+            Ok(DoneResult { status, .. }) if !kind_of(result).may_be_receipt() => {
                 let detail = format!(
                     "A payment got {payment}, but its `done` has the status {status}. The client \
                      would pay again. Answer with the payment's own response."
@@ -359,7 +357,7 @@ impl<'a> Checks<'a> {
         }
         let reply = self.final_answer(asked).await;
         match &reply.statement {
-            Statement::Done(result) if may_be_success(result) => {
+            Statement::Done(result) if kind_of(result).may_be_receipt() => {
                 self.service.note_effect(payment, Effect::Paid);
                 return Ok(Closed::Ran(ran));
             }
@@ -453,7 +451,7 @@ impl<'a> Checks<'a> {
             return Ok(self.judge_race(closed));
         }
         if payment.effect != Effect::Paid {
-            if matches!(&statement, Statement::Done(result) if may_be_success(result)) {
+            if matches!(&statement, Statement::Done(result) if kind_of(result).may_be_receipt()) {
                 service.note_effect(&payment, Effect::Paid);
             }
             let detail = format!("A payment got {payment}, although no answer was `not_done`.");

@@ -11,9 +11,8 @@ use latchkey_admin_api::{
 };
 use latchkey_core::hex;
 use latchkey_core::http::classify::{
-    Meaning, OUTCOME_HEADER, Origin, Statuses, UpstreamResponse, meaning,
+    Meaning, OUTCOME_HEADER, Origin, Statuses, UpstreamResponse, Word, meaning,
 };
-use latchkey_core::label::is_success;
 use latchkey_core::operation::FailKind;
 use latchkey_core::questions::{Reason, UnknownOutcome};
 use latchkey_core::record::OnAmbiguous;
@@ -237,8 +236,11 @@ fn effect(status: u16, outcome: Option<&[u8]>) -> Effect {
         return Effect::Unclear;
     }
     match meaning(Origin::Upstream(status), &response, OnAmbiguous::Ask, &Statuses::default()) {
-        Meaning::Final if is_success(status) && !response.is_said_declined() => Effect::Paid,
-        Meaning::Final | Meaning::Failed(FailKind::Retryable) => Effect::Refused,
+        Meaning::Final(kind) if kind.may_be_receipt() && !matches!(status, 307 | 308) => {
+            Effect::Paid
+        }
+        Meaning::Final(_) | Meaning::Failed(FailKind::NotDone) => Effect::Refused,
+        Meaning::Failed(_) if response.word() == Some(Word::Retryable) => Effect::Refused,
         Meaning::Failed(_) => Effect::Unclear,
     }
 }

@@ -17,7 +17,8 @@ use crate::text;
 /// The arguments of `keys reopen`.
 #[derive(Args, Debug)]
 pub struct ReopenArguments {
-    /// The key that your service got with the failed payment; `keys show` lists it for each try
+    /// The key that your service got with the failed payment; `keys show` lists it for each try. For a payment in
+    /// observe mode, the order is enough
     #[arg(value_name = "UPSTREAM_KEY")]
     pub upstream_key: String,
 
@@ -25,18 +26,37 @@ pub struct ReopenArguments {
     #[arg(long, value_name = "NAME")]
     pub order: Option<String>,
 
+    /// The order's client, if several clients have this order
+    #[arg(long, value_name = "NAME")]
+    pub client: Option<String>,
+
     /// Why, and where.
     #[command(flatten)]
     pub change: ChangeArguments,
 }
 
 pub(super) fn run(arguments: &ReopenArguments) -> Result<(), Failure> {
-    let ReopenArguments { upstream_key, order, change } = arguments;
+    let ReopenArguments { upstream_key, order, client: of_client, change } = arguments;
     terminal::check(change)?;
     let client = Client::new(&change.server)?;
-    let detail = find::detail(&client, order.as_ref().unwrap_or(upstream_key), None)?.body;
+    let detail =
+        find::detail(&client, order.as_ref().unwrap_or(upstream_key), of_client.as_deref())?.body;
     print_aside(&details::all(&detail));
-    confirm_and_send(&client, change, &detail, upstream_key)
+    let observed = order.is_none().then(|| observed_try(&detail, upstream_key)).flatten();
+    confirm_and_send(&client, change, &detail, observed.unwrap_or(upstream_key))
+}
+
+/// The upstream key of the only try that stops the order with this `name`, if that try was observed.
+fn observed_try<'d>(detail: &'d KeyDetail, name: &str) -> Option<&'d str> {
+    let (label, identity) = (&detail.summary.label, &detail.summary.identity);
+    let names_order = name == label || name == identity || name.ends_with(&format!(":{label}"));
+    let mut stopping = detail
+        .tries
+        .iter()
+        .filter(|tried| !matches!(&*tried.standing, "declined" | "waits_for_retry"));
+    let only = stopping.next().filter(|tried| tried.is_observed && stopping.next().is_none())?;
+    (names_order && orders::with_upstream_key(&detail.tries, name).is_none())
+        .then_some(&only.upstream_key)
 }
 
 /// Reopens the order, or approves that. The call speaks for all attempts that `detail` shows.

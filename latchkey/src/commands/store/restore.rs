@@ -8,14 +8,15 @@ use latchkey_api::access::TokenInfo;
 use latchkey_api::audit::{Action, AuditEntry, Phase};
 use latchkey_api::data_loss::StoreLoss;
 use latchkey_api::keys::operations::OperationOutcome;
-use latchkey_core::data_loss::{Cause, Loss, Stamp, ran_twice, replaces};
+use latchkey_core::data_loss::{Cause, Loss, Stamp, joined, ran_twice};
 use latchkey_core::key::identity::Identity;
-use latchkey_core::record::Record;
+use latchkey_core::record::mark::Stored;
+use latchkey_core::record::{Record, Subject};
 use latchkey_core::transition::duplicates::{self, Finding};
-use latchkey_core::wire::decode_record;
+use latchkey_core::wire::{decode_record, decode_stored};
 use latchkey_state::duplicates::Duplicate;
 use latchkey_state::open::drive;
-use latchkey_state::transfer::{Filling, put, whole_stamp};
+use latchkey_state::transfer::{Filling, put, set_record, whole_stamp};
 use latchkey_state::{Collection, Driver, Entry, Name, StoreError, Value};
 use serde::Serialize;
 use serde_json::json;
@@ -159,12 +160,14 @@ async fn add(
         let mut displaced_blocks = Vec::new();
         // By name, because `decide` runs again if a server changes the key meanwhile.
         let (mut repeated, mut repeated_keys) = (BTreeMap::new(), BTreeMap::new());
-        let decide = |entry: &Entry, present: &Value| {
+        let decide = |entry: &mut Entry, present: &Value| {
             if entry.collection == Collection::Chain {
                 displaced_blocks.push(entry.clone());
             }
-            let Some(old) = record(entry) else { return false };
-            let Ok(present) = decode_record(&present.bytes) else { return true };
+            let Ok(present) = decode_record(&present.bytes) else { return record(entry).is_some() };
+            let Some(old) = record(entry).or_else(|| observed_order(entry, &present)) else {
+                return false;
+            };
             if ran_twice(&old, &present) {
                 repeated_keys.insert(entry.name, Key::new(entry.name, old.clone()));
                 let cause = duplicates::Cause::DataLoss;
@@ -172,7 +175,7 @@ async fn add(
                 repeated
                     .insert(entry.name, Duplicate::new(Identity(entry.name.0), &present, finding));
             }
-            replaces(&old, &present)
+            joined(&old, &present).map(|joined| set_record(entry, joined)).is_some()
         };
         for entry in to.ask(put(&*to.store, page, decide)).await? {
             report.keys += u64::from(record(&entry).is_some());
@@ -194,6 +197,16 @@ async fn add(
 
 fn record(entry: &Entry) -> Option<Record> {
     (entry.collection == Collection::Records).then(|| decode_record(&entry.value.bytes).ok())?
+}
+
+/// The order that 0.5.0 has observed, if `entry` is its mark. The `present` record says whose order that is.
+fn observed_order(entry: &Entry, present: &Record) -> Option<Record> {
+    let Ok(Stored::Mark(mark)) = decode_stored(&entry.value.bytes) else { return None };
+    // A try that was observed may be this very mark.
+    let is_missing = present.is_order() && !present.tries().any(Record::is_observed);
+    let subject =
+        Subject { key: String::new(), request_id: String::new(), ..present.subject.clone() };
+    mark.record(subject, present.created_at).filter(|_| is_missing)
 }
 
 impl Key {

@@ -67,11 +67,11 @@ fn a_body_over_the_rules_limit_is_returned_whole_and_stored_as_a_tombstone() {
 
 #[test]
 fn a_failure_of_the_upstream_is_passed_on_as_it_is() {
-    use FailKind::{Ambiguous, Retryable, Unavailable};
+    use FailKind::{Ambiguous, NotDone, Unavailable};
     let cases = [
         ("hold", 500, Ambiguous, Some(false)),
         ("hold", 503, Ambiguous, Some(false)),
-        ("hold", 429, Retryable, None),
+        ("hold", 429, NotDone, None),
         ("reexecute", 503, Unavailable, Some(true)),
         ("reexecute", 502, Ambiguous, Some(true)),
     ];
@@ -79,8 +79,11 @@ fn a_failure_of_the_upstream_is_passed_on_as_it_is() {
         let (failed, seen, answer, counts) = failure(policy, answered(status, b"sorry"));
         assert_eq!((failed, seen), (kind, Some(status)));
         assert_eq!((answer.status, answer.body.as_slice()), (status, &b"sorry"[..]));
-        let hint =
-            should_retry.map(|should_retry| Hint { should_retry, standing: Standing::Unknown });
+        let hint = should_retry.map(|should_retry| Hint {
+            is_pending: false,
+            should_retry,
+            standing: Standing::Unknown,
+        });
         let headers: Vec<_> = hint.into_iter().flat_map(Hint::headers).collect();
         assert_eq!(answer.headers, headers, "{policy} {status}");
         let ambiguous = if kind == Ambiguous { vec![Metric::Ambiguous] } else { vec![] };
@@ -91,9 +94,9 @@ fn a_failure_of_the_upstream_is_passed_on_as_it_is() {
 #[test]
 fn the_upstreams_outcome_header_decides_and_is_hidden_from_the_client() {
     let (kind, status, answer, _) = failure("hold", upstream_says(200, "retryable"));
-    assert_eq!((kind, status), (FailKind::Retryable, Some(200)));
+    assert_eq!((kind, status), (FailKind::NotDone, Some(200)));
     assert_eq!((answer.status, answer.body.as_slice()), (200, &b"body"[..]));
-    let hint = Hint { should_retry: true, standing: Standing::WaitsForRetry };
+    let hint = Hint { is_pending: false, should_retry: true, standing: Standing::WaitsForRetry };
     assert_eq!(answer.headers, Vec::from_iter(hint.headers()));
     let (kind, ..) = failure("hold", upstream_says(201, "ambiguous"));
     assert_eq!(kind, FailKind::Ambiguous);
@@ -153,6 +156,7 @@ fn the_records_policy_holds_where_it_is_stricter_than_the_rules() {
         sent,
         earlier_may_have_succeeded: false,
         may_meet_open_call: false,
+        earlier_may_have_acted: false,
         repeated: false,
         lease_left_us: LEASE,
         candidate,

@@ -36,6 +36,7 @@ fn a_further_attempt_carries_its_own_number_and_fence() {
     let claimed = Claimed {
         earlier_may_have_succeeded: false,
         may_meet_open_call: false,
+        earlier_may_have_acted: false,
         repeated: false,
         fence: Fence(99),
         attempt: 3,

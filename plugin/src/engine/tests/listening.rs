@@ -96,7 +96,7 @@ fn an_answer_that_comes_while_the_timeout_is_reported_follows_that_report() {
 fn late_failures_are_reported_as_late_and_only_known_ones_are_counted() {
     let broken = CallResult::Ended { status: None, headers: vec![], body: vec![] };
     for (answer, kind, counted) in [
-        (answered(429, b""), FailKind::Retryable, 1),
+        (answered(429, b""), FailKind::NotDone, 1),
         (answered(500, b""), FailKind::Ambiguous, 0),
         (broken, FailKind::Ambiguous, 0),
     ] {

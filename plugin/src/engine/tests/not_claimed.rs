@@ -1,7 +1,7 @@
 //! Claims that the state does not grant.
 
 use latchkey_core::operation::{FailKind, Verdict};
-use latchkey_core::record::{Outcome, Response};
+use latchkey_core::record::{FinalKind, Outcome, Response};
 use latchkey_core::seal::Sealed;
 
 use super::fixture::{Fixture, LEASE, MS, SECOND_CALL, TIMEOUT};
@@ -56,7 +56,7 @@ fn a_forged_outcome_reaches_no_client_and_nothing_is_executed() {
     text[0] ^= 1;
     let forged = [
         Sealed { text, ..good.clone() },
-        Sealed { status: 200, ..good.clone() },
+        Sealed { status: 200, kind: FinalKind::of(200, None), ..good.clone() },
         Sealed { secret: "none".to_owned(), ..good },
     ];
     for sealed in forged {

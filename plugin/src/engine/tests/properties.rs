@@ -119,6 +119,7 @@ fn leave(call: &StateCall, at: usize, lease_left_us: u64) -> Option<wire::Result
     Some(encode_reply(Reply::Claimed(Claimed {
         earlier_may_have_succeeded: false,
         may_meet_open_call: false,
+        earlier_may_have_acted: false,
         repeated: false,
         fence: Fence(FENCE),
         attempt: u32::try_from(lease_left_us % 3).unwrap_or(0),

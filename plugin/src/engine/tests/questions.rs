@@ -69,6 +69,7 @@ fn first_response(
     let claimed = Claimed {
         earlier_may_have_succeeded: false,
         may_meet_open_call: false,
+        earlier_may_have_acted: false,
         repeated: false,
         fence: Fence(FENCE),
         attempt: sent,

@@ -52,6 +52,7 @@ pub(super) fn claimed_at(call: &StateCall, at: usize, lease_left_us: u64) -> wir
     encode_reply(Reply::Claimed(Claimed {
         earlier_may_have_succeeded: false,
         may_meet_open_call: false,
+        earlier_may_have_acted: false,
         repeated: false,
         fence: Fence(FENCE),
         attempt: 1,

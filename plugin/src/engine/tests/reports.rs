@@ -150,7 +150,7 @@ fn a_failure_is_brought_to_the_state_with_the_same_patience() {
     it.upstream(running.execution, answered(429, b"slow down"));
     for _ in 0..4 {
         let call = it.call();
-        assert_eq!(call.fail().kind, FailKind::Retryable);
+        assert_eq!(call.fail().kind, FailKind::NotDone);
         it.end(&call, timed_out());
         it.pass(PATIENCE / 2);
     }

@@ -116,7 +116,7 @@ fn when_an_execution_on_the_same_worker_fails_all_who_wait_get_its_answer() {
     let other = it.submit("k1");
     it.upstream(running.execution, answered(429, b"slow down"));
     let fail = it.call();
-    assert_eq!(fail.fail().kind, FailKind::Retryable);
+    assert_eq!(fail.fail().kind, FailKind::NotDone);
     it.reply(&fail, vec![reported()]);
     assert!(it.nothing_sent(), "none of them executes");
     for stream in [leader, other] {

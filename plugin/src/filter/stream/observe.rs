@@ -3,30 +3,39 @@
 //! The filter copies the body while it passes, and reports the request after its response. It holds
 //! nothing up. If there is no room, or the server is away, a report is dropped and counted.
 
-use latchkey_core::config::Rule;
-use latchkey_core::http::classify::challenge;
+use latchkey_core::config::{Rule, UnkeyedRetries};
+use latchkey_core::fingerprint::Secret;
+use latchkey_core::http::classify::{Meaning, Origin, UpstreamResponse, challenge, meaning};
 use latchkey_core::http::problem::Problem;
 use latchkey_core::http::rpc;
-use latchkey_core::observe::note_outcome;
-use latchkey_core::request::redirect::Delivery;
-use latchkey_core::wire::state_v1::Observation;
+use latchkey_core::key::identity::Identity;
+use latchkey_core::observe::{self, deprecated};
+use latchkey_core::operation::{Claim, Fail, FailKind};
+use latchkey_core::record::journal::{CannotTell, ObservedRun};
+use latchkey_core::record::{FinalKind, Outcome, Sealed};
+use latchkey_core::seal::Lock;
+use latchkey_core::time::StoreTime;
+use latchkey_core::wire::{Message as _, encode_run, state_v1 as wire};
 
 use super::{HostAttributes, Stream, StreamState};
 use crate::engine::CallResult;
 use crate::filter::host::{Buffer, Host, Map, Turn, response};
 use crate::filter::observations::Copied;
 use crate::filter::shared::{Shared, log};
-use crate::metric::Metric;
-use crate::request::{Headers, Plan, rejected, too_large};
+use crate::request::{Headers, Plan, Watched, rejected, too_large};
+use crate::responses::{ResponseFacts, retry_after_us};
 
 /// A request that has passed, and what has come of its response.
 pub(super) struct Observed {
     rule: usize,
-    observation: Observation,
-    delivery: Delivery,
-    has_payment: bool,
+    request: Watched,
+    began_us: u64,
+    /// When the response began. Its client can send the next request before this stream has ended.
+    answered_us: Option<u64>,
+    /// Whether the response's body tells what it means.
+    needs_body: bool,
     headers: Vec<(String, Vec<u8>)>,
-    /// `None` if the body does not tell what the response means.
+    /// `None` if it is not needed, or too large.
     body: Option<Copied>,
 }
 
@@ -34,9 +43,12 @@ impl Observed {
     pub(super) fn note_headers(&mut self, host: &dyn Host) {
         let (status, mut headers) = response(host.map(Map::ResponseHeaders));
         headers.retain(|(name, _)| !name.starts_with("x-latchkey-"));
-        let depends_on_body =
-            |status| challenge::depends_on_body(status) || rpc::depends_on_body(status, &headers);
-        if !status.is_some_and(depends_on_body) {
+        let depends_on_body = |status| {
+            challenge::depends_on_body(status, &headers) || rpc::depends_on_body(status, &headers)
+        };
+        (self.needs_body, self.answered_us) =
+            (status.is_some_and(depends_on_body), Some(host.now_us()));
+        if !self.needs_body {
             self.body = None;
         }
         self.headers = headers;
@@ -74,28 +86,27 @@ impl Stream {
         }
         let part = if size == 0 { Vec::new() } else { self.host.buffer(Buffer::RequestBody, size) };
         if part.len() != size || !body.add(&part) {
-            shared.metrics.count(Metric::Unreported);
+            shared.observations.lose(&shared.metrics, &rule.name);
             return Turn::Continue;
         }
-        self.state = match shared.secrets.first() {
-            Some(secret) if end_of_stream => {
-                let rule_index = plan.rule();
-                let (delivery, has_payment) = (plan.delivery(&body.bytes), plan.has_payment());
-                let mut observation = plan.observe(&shared.config, rule, secret, &body.bytes);
-                if !observation.fingerprint.is_empty() {
-                    observation.content = delivery.signed_content(secret).to_vec();
-                }
-                StreamState::Observed(Box::new(Observed {
-                    rule: rule_index,
-                    observation,
-                    delivery,
-                    has_payment,
-                    headers: Vec::new(),
-                    body: Some(shared.observations.copy()),
-                }))
-            }
-            Some(_) | None => StreamState::Observing { plan, body },
-        };
+        if !end_of_stream {
+            self.state = StreamState::Observing { plan, body };
+            return Turn::Continue;
+        }
+        let (rule, execution) = (plan.rule(), shared.new_execution());
+        if let Some(request) =
+            plan.observe(&shared.config, &shared.secrets, execution, &shared.gateway, &body.bytes)
+        {
+            self.state = StreamState::Observed(Box::new(Observed {
+                rule,
+                request,
+                began_us: self.host.now_us(),
+                answered_us: None,
+                needs_body: false,
+                headers: Vec::new(),
+                body: Some(shared.observations.copy()),
+            }));
+        }
         Turn::Continue
     }
 
@@ -106,26 +117,146 @@ impl Stream {
         shared.observations.put(&shared.metrics, rejected(rule, problem, headers, &attributes));
     }
 
-    /// The request is over: reports it, and whether it ran.
+    /// The request is over: reports it, and what its answer means.
     pub(super) fn report(&self, shared: &Shared, observed: Observed) {
-        let Observed { rule, mut observation, delivery, has_payment, mut headers, body } = observed;
+        let Observed { rule, request, began_us, answered_us, needs_body, mut headers, body } =
+            observed;
         let Some(rule) = shared.config.rules.get(rule) else { return };
         headers.extend(self.who_answered());
         let status = self.host.property(&["response", "code"]);
         let status = status.and_then(|bytes| Some(u64::from_le_bytes(bytes.try_into().ok()?)));
         let status = status.and_then(|status| u16::try_from(status).ok()).filter(|it| *it > 0);
+        // An enforcing gateway asks for a body without an encoding.
+        let encoding = headers
+            .extract_if(.., |(name, _)| name == "content-encoding")
+            .last()
+            .unwrap_or_default()
+            .1;
+        let body = body.and_then(|body| challenge::decoded(&body.bytes, &encoding));
         let has_body = body.is_some();
-        let body = body.map(|body| body.bytes.clone()).unwrap_or_default();
-        let answer = CallResult::Ended { status, headers, body };
-        if let Some(((status, location), secret)) = answer.location().zip(shared.secrets.first()) {
-            let redirect = delivery.redirect(status, location, secret);
-            observation.redirects = redirect.is_some_and(|it| it.from != it.to);
-        }
-        let response =
-            answer.classified_for(&delivery, has_payment).with_ending(answer.rpc_ending(has_body));
+        let (began_at, ended_at) =
+            (StoreTime(began_us), StoreTime(answered_us.unwrap_or_else(|| self.host.now_us())));
+        let retry_after_us = retry_after_us(
+            status.unwrap_or(0),
+            &headers,
+            rule.retry.retry_after_max_s,
+            Some(ended_at),
+        );
+        let answer = CallResult::Ended { status, headers, body: body.unwrap_or_default() };
+        let response = answer
+            .classified_for(&request.delivery, request.has_payment)
+            .with_ending(answer.rpc_ending(has_body));
+        let cannot_tell = observe::cannot_tell(&response, ended_at.since(began_at), rule)
+            .or((needs_body && !has_body).then_some(CannotTell::UnreadableBody));
+
+        let reading = Reading { answer: &answer, response, rule, retry_after_us };
+        let result = request
+            .claim
+            .as_ref()
+            .and_then(|claim| reading.result(claim, &request, &shared.secrets));
+        let Watched { mut observation, claim, .. } = request;
+        reading.note_whether_it_ran(&mut observation);
         // Until it is sent: when it ended, by this gateway's clock.
-        observation.ago_us = self.host.now_us();
-        note_outcome(&mut observation, &response, rule);
+        observation.ago_us = ended_at.0;
+        if let Some((claim, result)) = claim.zip(result) {
+            let after_unknown = UpstreamResponse { follows_unknown: true, ..response };
+            let run = ObservedRun {
+                claim,
+                began_at,
+                ended_at,
+                result,
+                may_mean_running: reading.meaning(&after_unknown) != reading.meaning(&response),
+                wait_ms: rule.on_conflict.wait_ms,
+                is_rejected: !observation.rejected.is_empty(),
+                cannot_tell,
+            };
+            deprecated::describe(&mut observation, &run);
+            observation.run = encode_run(run).encode_to_vec();
+        } else {
+            observation.may_resend =
+                observation.rejected.is_empty() && rule.unkeyed_retries == UnkeyedRetries::Keep;
+        }
         shared.observations.put(&shared.metrics, observation);
+    }
+}
+
+/// The answer to an observed request, under its rule.
+struct Reading<'a> {
+    answer: &'a CallResult,
+    response: UpstreamResponse<'a>,
+    rule: &'a Rule,
+    retry_after_us: u64,
+}
+
+impl Reading<'_> {
+    fn meaning(&self, response: &UpstreamResponse<'_>) -> Meaning {
+        meaning(
+            observe::origin(response),
+            response,
+            self.rule.terms.on_ambiguous,
+            &self.rule.statuses,
+        )
+    }
+
+    /// The status, unless it is Envoy's own.
+    fn status(&self) -> Option<u16> {
+        match observe::origin(&self.response) {
+            Origin::Upstream(status) | Origin::Filter(status) => Some(status),
+            Origin::NeverSent | Origin::Unknown => None,
+        }
+    }
+
+    /// An error may hide a success, but usually the request did not run.
+    fn note_whether_it_ran(&self, observation: &mut wire::Observation) {
+        observation.ran = match self.meaning(&self.response) {
+            Meaning::Final(kind) => kind.may_be_receipt() || kind == FinalKind::Moved,
+            Meaning::Failed(FailKind::Ambiguous) => self.status().is_none(),
+            Meaning::Failed(_) => return,
+        };
+        (observation.failed, observation.resent) =
+            (!observation.ran, observe::is_resent(&self.response));
+    }
+
+    /// What the gateway would have reported after `claim`. Nothing of the response is stored but its status.
+    fn result(
+        &self,
+        claim: &Claim,
+        request: &Watched,
+        secrets: &[Secret],
+    ) -> Option<Result<Sealed, Fail>> {
+        let status = self.status();
+        let kind =
+            match claim.terms.meaning(self.meaning(&self.response), status, &self.rule.statuses) {
+                Meaning::Final(kind) => kind,
+                Meaning::Failed(kind) => {
+                    let is_heeded = status.is_some() && !claim.terms.allows_forged_events();
+                    return Some(Err(Fail::observed(
+                        kind,
+                        status,
+                        if is_heeded { self.retry_after_us } else { 0 },
+                    )));
+                }
+            };
+        let (secret, fingerprint) = (secrets.first()?, &claim.candidates.first()?.fingerprint);
+        let lock = Lock {
+            identity: &Identity::of(&claim.subject),
+            key: claim.subject.lock_key(),
+            fingerprint,
+        };
+        let sealed = lock.seal(
+            secrets,
+            claim.execution.0,
+            Outcome::Tombstone { status: status?, location: None },
+        )?;
+        let redirect = self
+            .answer
+            .location()
+            .and_then(|(status, to)| request.delivery.redirect(status, to, secret));
+        let facts = ResponseFacts {
+            kind,
+            redirect: redirect.map(Box::new),
+            has_sign_of_work: self.response.has_sign_of_work(),
+        };
+        Some(Ok(facts.attach(sealed, &claim.terms, request.recipient.as_ref(), secret)))
     }
 }

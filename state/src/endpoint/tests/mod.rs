@@ -9,7 +9,7 @@ use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{
     Claim, Event, Fail, FailKind, FilterEvent, Operation, Reply, Ticket, Timing, Verdict,
 };
-use latchkey_core::record::{ExecutionId, Fence, OnAmbiguous, Subject, Terms};
+use latchkey_core::record::{ExecutionId, Fence, FinalKind, OnAmbiguous, Subject, Terms};
 use latchkey_core::seal::Sealed;
 use latchkey_core::time::StoreTime;
 use latchkey_core::wire::state_v1::{BatchReply, BatchRequest, Gateway};
@@ -136,6 +136,7 @@ fn terms() -> Terms {
         derives_key: None,
         second_person: false,
         label_repeats: false,
+        outcomes: 0,
     }
 }
 
@@ -179,7 +180,12 @@ fn complete(key: u8, fence: Fence, bytes: usize) -> Operation {
         gateway: "edge-1".into(),
         is_late: false,
     };
-    let outcome = Sealed { status: 201, text: vec![b'x'; bytes], ..Sealed::default() };
+    let outcome = Sealed {
+        status: 201,
+        kind: FinalKind::of(201, None),
+        text: vec![b'x'; bytes],
+        ..Sealed::default()
+    };
     operation(key, FilterEvent::Complete { ticket, outcome })
 }
 

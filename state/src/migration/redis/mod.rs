@@ -137,7 +137,7 @@ impl RedisStore {
     }
 
     async fn keep(&self, entries: Vec<Entry>, writes: bool) -> Result<(), StoreError> {
-        let is_later = |old: &Entry, present: &Value| matches!((decode_record(&old.value.bytes), decode_record(&present.bytes)), (Ok(old), Ok(present)) if replaces(&old, &present));
+        let is_later = |old: &mut Entry, present: &Value| matches!((decode_record(&old.value.bytes), decode_record(&present.bytes)), (Ok(old), Ok(present)) if replaces(&old, &present));
         if writes { put(self, entries, is_later).await.map(drop) } else { Ok(()) }
     }
 

@@ -33,6 +33,7 @@ pub(super) fn read(fields: &Fields) -> Option<FirstRecord> {
         })
     };
     let record = Record {
+        journal: None,
         of_order: None,
         trail: None,
         listening: Vec::new(),
@@ -68,6 +69,7 @@ pub(super) fn read(fields: &Fields) -> Option<FirstRecord> {
 
 fn terms([on_ambiguous, attempts_max, lease, ttl, held_ttl]: [&str; 5]) -> Option<Terms> {
     Some(Terms {
+        outcomes: 0,
         asks: false,
         on_ambiguous: if on_ambiguous == "r" { OnAmbiguous::Reexecute } else { OnAmbiguous::Hold }
             .into(),

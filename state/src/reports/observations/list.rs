@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 
 use latchkey_core::hex;
 use latchkey_core::key::identity::framed_digest;
-use latchkey_core::observe::Finding;
+use latchkey_core::record::Subject;
 use latchkey_core::time::StoreTime;
-use latchkey_core::wire::state_v1::Observation;
+use latchkey_core::transition::observed::Finding;
 use serde::{Deserialize, Serialize};
 
 use crate::statistics::{Statistic, Width};
@@ -27,7 +27,7 @@ pub enum What {
     Prevented,
     /// It ran twice. The rule would have allowed that.
     Allowed,
-    /// It ran after an error. The rule would have returned the error again, or held the key.
+    /// The rule would have refused it, or replayed an error.
     Blocked,
     /// It has a new key or none, and looks like a retry.
     Alike,
@@ -54,7 +54,7 @@ pub struct Listed {
     pub request_id: String,
     /// The id of the other run of this request. Empty if there is none.
     pub other_request_id: String,
-    /// Why the rule would have rejected it, as the access log says it. Empty for the others.
+    /// Why the rule would have rejected it, as the access log says it, or why observing cannot tell.
     pub rejected: String,
     /// Whether Envoy's own retries ran it twice. This is no variant of [`What`], because older servers
     /// could then not read the list.
@@ -62,19 +62,41 @@ pub struct Listed {
     pub resent: bool,
     /// How often it was found.
     pub count: u64,
+    /// How many of these findings a later report has replaced.
+    #[serde(default)]
+    pub(super) withdrawn: u64,
+    /// What the client would have got: an error's code, or `replay`. Empty if it would have run, or that is unknown.
+    #[serde(default)]
+    pub code: String,
     /// When it was found last, in µs.
     pub last_at_us: u64,
 }
 
-/// What has led to a finding.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Cause<'a> {
-    /// The request alone.
-    Request,
-    /// Envoy has sent the request more than once.
-    EnvoysRetry,
-    /// The requests with these ids.
-    TwoRequests { earlier: &'a str, later: &'a str },
+impl Listed {
+    pub(super) fn new(what: What, subject: &Subject, now: StoreTime) -> Self {
+        let Subject { namespace, rule, client, request, request_id, .. } = subject.clone();
+        let [other_request_id, rejected, code] = Default::default();
+        Self {
+            what,
+            namespace,
+            rule,
+            client,
+            request,
+            request_id,
+            other_request_id,
+            rejected,
+            code,
+            resent: false,
+            count: 1,
+            withdrawn: 0,
+            last_at_us: now.0,
+        }
+    }
+
+    /// The entry that takes this one back.
+    pub(super) fn withdrawal(self) -> Self {
+        Self { count: 0, withdrawn: self.count, ..self }
+    }
 }
 
 /// An entry for each request, or for all rejected requests of a client with the same path and reason.
@@ -102,7 +124,6 @@ impl From<Finding> for What {
             Finding::Prevented => Self::Prevented,
             Finding::Allowed => Self::Allowed,
             Finding::Blocked => Self::Blocked,
-            Finding::Alike => Self::Alike,
             Finding::KeyReused => Self::KeyReused,
         }
     }
@@ -111,45 +132,22 @@ impl From<Finding> for What {
 // === impl List ===
 
 impl List {
-    pub(super) fn add(
-        &mut self,
-        now: StoreTime,
-        what: What,
-        namespace: &str,
-        observation: &Observation,
-        cause: Cause<'_>,
-    ) {
-        let Observation { rule, client, request, rejected, name, .. } = observation;
-        let rejected = if what == What::Rejected { rejected.as_str() } else { "" };
-        let name =
-            if rejected.is_empty() { name.clone() } else { (rejected.to_owned() + request).into() };
-        let resent = cause == Cause::EnvoysRetry;
-        let statistic = if resent { Statistic::ObservedResent } else { what.statistic() };
-        let kind = [statistic.position() as u8];
-        let (other_request_id, request_id) = match cause {
-            Cause::Request | Cause::EnvoysRetry => ("", observation.request_id.as_str()),
-            Cause::TwoRequests { earlier, later } => (earlier, later),
-        };
-        let key =
-            framed_digest([&kind, namespace.as_bytes(), rule.as_bytes(), client.as_bytes(), &name]);
-        let listed = Listed {
-            what,
-            namespace: namespace.to_owned(),
-            rule: rule.clone(),
-            client: client.clone(),
-            request: request.clone(),
-            request_id: request_id.to_owned(),
-            other_request_id: other_request_id.to_owned(),
-            rejected: rejected.to_owned(),
-            resent,
-            count: 1,
-            last_at_us: now.0,
-        };
+    /// Adds a finding about the key, order or content with this `name`.
+    pub(super) fn add(&mut self, name: &[u8], listed: Listed) {
+        let Listed { what, namespace, rule, client, request, rejected, code, resent, .. } = &listed;
+        let name = if rejected.is_empty() { name } else { request.as_bytes() };
+        let texts = [namespace, rule, client, rejected, code].map(String::as_bytes);
+        let kind = [what.statistic().position() as u8, u8::from(*resent)];
+        let key = framed_digest([&kind, name].into_iter().chain(texts));
         self.put(hex::encode(&key[..12]), listed);
     }
 
     fn put(&mut self, key: String, mut listed: Listed) {
-        listed.count += self.0.get(&key).map_or(0, |it| it.count);
+        if let Some(known) = self.0.remove(&key) {
+            let (count, withdrawn) =
+                (known.count.saturating_add(listed.count), known.withdrawn + listed.withdrawn);
+            listed = Listed { count, withdrawn, ..if listed.count > 0 { listed } else { known } };
+        }
         self.0.insert(key, listed);
         if self.0.len() > LISTED_MAX {
             // Clients can make up any number of paths, but no duplicates.
@@ -161,6 +159,10 @@ impl List {
 
     pub(super) fn list(self) -> Vec<Listed> {
         let mut list: Vec<_> = self.0.into_values().collect();
+        list.retain_mut(|listed| {
+            listed.count = listed.count.saturating_sub(std::mem::take(&mut listed.withdrawn));
+            listed.count > 0
+        });
         list.sort_by_key(|it| Reverse(it.last_at_us));
         list
     }

@@ -1,11 +1,13 @@
-//! Reports of several gateways that reach the store at the same time.
+//! Reports of several gateways of 0.5.0 that reach the store at the same time.
 
 use futures_util::future::join_all;
+use latchkey_core::time::StoreTime;
 use latchkey_core::wire::state_v1::{ObservedOrder, OrderResult};
 
 use super::*;
 use crate::StoreClock;
 use crate::faulty::{Fault, Faulty};
+use crate::statistics::Statistic;
 
 /// A run of one key's request at `address`.
 fn run(address: u8, redirects: bool) -> Observation {
@@ -29,7 +31,8 @@ async fn findings(first: Observation, at_once: Vec<Observation>) -> BTreeMap<Sta
     let (observations, statistics) = (Observations::default(), Statistics::default());
     let report = |run: Observation| {
         let namespace = "default".to_owned();
-        let reported = Reported { namespace, observations: vec![run], refusals: Vec::new() };
+        let reported =
+            Reported { namespace, observations: vec![(run, None)], ..Reported::default() };
         observations.note(&driver, &statistics, reported)
     };
     report(first).await.unwrap();
@@ -79,8 +82,8 @@ async fn an_order_is_listed_once_with_all_payments_when_their_reports_overlap() 
         Faulty::empty(&StoreClock::manual(StoreTime(1_800_000_000_000_000))).await;
     let (servers, statistics) = (<[Observations; 2]>::default(), Statistics::default());
     let report = |namespace: &str, key: u8| {
-        let (namespace, observations) = (namespace.to_owned(), vec![payment(key)]);
-        let reported = Reported { namespace, observations, refusals: Vec::new() };
+        let (namespace, observations) = (namespace.to_owned(), vec![(payment(key), None)]);
+        let reported = Reported { namespace, observations, ..Reported::default() };
         servers[usize::from(key % 2)].note(&driver, &statistics, reported)
     };
     store.fail_all(Fault::IsSlow);
@@ -95,7 +98,8 @@ async fn an_order_is_listed_once_with_all_payments_when_their_reports_overlap() 
         panic!("not one order");
     };
     assert_eq!((order.order.as_str(), order.payments, order.request_ids.len()), ("1001", 5, 5));
-    assert_eq!(servers[0].list(&driver).await.unwrap(), []);
+    let [stopped] = &servers[0].list(&driver).await.unwrap()[..] else { panic!("not one finding") };
+    assert_eq!((stopped.code.as_str(), stopped.count), ("idempotency-order-completed", 4));
 }
 
 #[tokio::test(start_paused = true)]
@@ -103,5 +107,5 @@ async fn a_success_after_another_keys_unknown_outcome_is_blocked_once() {
     let mut unknown = Observation { status: 0, ago_us: 1, ..payment(1) };
     unknown.order.as_mut().unwrap().set_result(OrderResult::Unknown);
     let found = findings(unknown, vec![payment(2), payment(3)]).await;
-    assert_eq!(found, [(Statistic::ObservedBlocked, 1)].into());
+    assert_eq!(found, [(Statistic::ObservedBlocked, 1), (Statistic::ObservedPrevented, 1)].into());
 }

@@ -7,7 +7,7 @@ use latchkey_core::budget::Budget;
 use latchkey_core::fingerprint::{Candidate, Fingerprint};
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Claim, Event, FilterEvent, Operation, Reply};
-use latchkey_core::record::{ExecutionId, OnAmbiguous, Sealed, Subject, Terms};
+use latchkey_core::record::{ExecutionId, FinalKind, OnAmbiguous, Sealed, Subject, Terms};
 use latchkey_state::Driver;
 use latchkey_state::open::drive;
 use rusqlite::Connection;
@@ -48,6 +48,7 @@ fn new_claim() -> Claim {
             derives_key: None,
             second_person: false,
             label_repeats: false,
+            outcomes: 0,
         },
         subject: Subject {
             namespace: "production".to_owned(),
@@ -81,6 +82,7 @@ async fn pay(driver: &Driver, keys: usize, body_bytes: usize) {
         let Ok(Reply::Claimed(claimed)) = reply else { panic!("not claimed: {reply:?}") };
         let outcome = Sealed {
             status: 201,
+            kind: FinalKind::of(201, None),
             version: 1,
             secret: "1".to_owned(),
             salt: random_bytes(),

@@ -243,6 +243,11 @@ impl Host for Envoy {
             ["request", "total_size"] => {
                 Some(self.stream(|stream| (stream.whole_body.len() as u64).to_le_bytes().to_vec()))
             }
+            ["response", "code"] => self.stream(|stream| {
+                let status: u64 =
+                    std::str::from_utf8(header(&stream.response, ":status")?).ok()?.parse().ok()?;
+                Some(status.to_le_bytes().to_vec())
+            }),
             ["response", "code_details"] => Some(self.stream(|stream| stream.details.clone())),
             ["upstream", "request_attempt_count"] => {
                 Some(self.stream(|stream| stream.attempts.to_le_bytes().to_vec()))

@@ -10,7 +10,7 @@ use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{
     Claim, Event, Fail, FailKind, FilterEvent, Operation, Reply, Ticket, Timing,
 };
-use latchkey_core::record::{ExecutionId, OnAmbiguous, Subject, Terms};
+use latchkey_core::record::{ExecutionId, FinalKind, OnAmbiguous, Subject, Terms};
 use latchkey_core::seal::Sealed;
 use latchkey_core::time::StoreTime;
 use latchkey_core::wire::{
@@ -91,7 +91,7 @@ impl Filler {
 
     /// Claims keys, and lets the upstream reject them, so that they wait for a retry.
     pub(in crate::bench) async fn leave_waiting(&mut self, count: u64) -> anyhow::Result<()> {
-        self.fail(count, FailKind::Retryable, Some(429)).await
+        self.fail(count, FailKind::NotDone, Some(429)).await
     }
 
     async fn fail(
@@ -262,6 +262,7 @@ pub(in crate::bench) fn claim_of(number: u64) -> Claim {
             derives_key: None,
             second_person: false,
             label_repeats: false,
+            outcomes: 0,
         },
         subject: subject(number),
         gateway: "bench".to_owned(),
@@ -279,6 +280,7 @@ pub(in crate::bench) fn outcome(number: u64) -> Sealed {
     let text = number.to_be_bytes().repeat(10);
     Sealed {
         status: 201,
+        kind: FinalKind::of(201, None),
         version: 1,
         secret: "1".to_owned(),
         salt: [0; 16],

@@ -85,6 +85,7 @@ impl Past {
     pub(super) async fn keeps_its_orders(&self, site: &Site<'_>) -> anyhow::Result<()> {
         let observations = get(site, &self.dump.about["operator"], "observations").await?;
         has(&observations["day"], &json!({ "orders_paid_twice": 1 }))?;
+        self.shows_an_observed_order(site)?;
         for (order, cards) in ORDERS {
             for (card, expected) in cards {
                 let response = self.pay(site, "/checkout", order, *card).await?;
@@ -97,6 +98,27 @@ impl Past {
         // A server that has just started waits for one more lease, so the order is running or unknown.
         let running = self.pay(site, "/checkout", "running", NEW_CARD).await?;
         ensure!(running.status == 409 && running.problem().is_some(), "{running}");
+        self.frees_observed_orders(site).await
+    }
+
+    /// No request has touched the order yet, so it is still as the release has stored it.
+    fn shows_an_observed_order(&self, site: &Site<'_>) -> anyhow::Result<()> {
+        let order = self.key("order-observed-pending");
+        let shown = self.latchkey(site, &format!("keys show {order} --client globex"))?;
+        has(&shown, &json!({ "is_pending": true }))
+    }
+
+    async fn frees_observed_orders(&self, site: &Site<'_>) -> anyhow::Result<()> {
+        for (name, command) in
+            [("observed-pending", "reopen"), ("observed-paid", "delete --despite order_paid")]
+        {
+            let order = self.key(&format!("order-{name}"));
+            self.latchkey(
+                site,
+                &format!("keys {command} --client globex {order} --reason refunded --yes"),
+            )?;
+            Runs.check(&self.pay(site, "/checkout", name, NEW_CARD + 1).await?).context(name)?;
+        }
         Ok(())
     }
 

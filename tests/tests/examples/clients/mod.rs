@@ -163,12 +163,14 @@ async fn waits(order: &Order<'_>, service: &Scripted) -> Result<()> {
     service.received(&order.name, answers.len()).map(drop)
 }
 
-fn final_answers() -> [(&'static str, String, Verdict); 9] {
+fn final_answers() -> [(&'static str, String, Verdict); 11] {
     let answer = |status, headers: &[&str]| response(status, headers, "no");
     [
         ("declined", answer(402, &[]), Verdict::NotPaid),
         ("ambiguous-402", answer(402, &["idempotency-outcome: ambiguous"]), Verdict::Unknown),
         ("ambiguous-202", answer(202, &["idempotency-outcome: ambiguous"]), Verdict::Unknown),
+        ("pending-202", answer(202, &[]), Verdict::Pending),
+        ("pending-200", answer(200, &["idempotency-outcome: pending"]), Verdict::Pending),
         ("own-hint", answer(201, &["x-should-retry: false"]), Verdict::Paid),
         ("failed", answer(500, &[]), Verdict::Unknown),
         ("lost", String::new(), Verdict::Unknown),

@@ -24,6 +24,7 @@ static STARTING: Semaphore = Semaphore::const_new(3);
 pub(super) enum Verdict {
     Paid,
     NotPaid,
+    Pending,
     /// Another request has completed the order.
     Completed,
     Unknown,

@@ -238,6 +238,7 @@ impl Program {
                     Some(0) => Verdict::Paid,
                     Some(10) => Verdict::NotPaid,
                     Some(11) => Verdict::Completed,
+                    Some(12) => Verdict::Pending,
                     _ => Verdict::Unknown,
                 };
                 Ok((verdict, log))
@@ -247,6 +248,7 @@ impl Program {
                 let verdict = match text.as_str() {
                     text if text.starts_with("Paid") => Verdict::Paid,
                     text if text.starts_with("Declined") => Verdict::NotPaid,
+                    text if text.contains("pending") => Verdict::Pending,
                     text if text.contains("already completed") => Verdict::Completed,
                     _ => Verdict::Unknown,
                 };

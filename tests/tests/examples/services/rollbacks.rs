@@ -25,12 +25,12 @@ async fn check_shop(name: &str, interpreter: &Path, shop: &str) -> anyhow::Resul
 }
 
 #[tokio::test]
-async fn django_marks_only_a_rolled_back_request_as_retryable() -> anyhow::Result<()> {
+async fn django_marks_only_a_rolled_back_request_as_not_done() -> anyhow::Result<()> {
     check_shop("django_rollbacks", Path::new("python3"), "django_shop.py").await
 }
 
 #[tokio::test]
-async fn express_marks_only_a_rolled_back_request_as_retryable() -> anyhow::Result<()> {
+async fn express_marks_only_a_rolled_back_request_as_not_done() -> anyhow::Result<()> {
     let node = fetched(&[PACKAGES.node])?;
     check_shop("express_rollbacks", &node, "express_shop.js").await
 }

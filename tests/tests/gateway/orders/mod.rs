@@ -2,4 +2,5 @@
 
 mod changes;
 mod crowds;
+mod identity;
 mod tries;

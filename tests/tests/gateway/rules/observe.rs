@@ -137,6 +137,8 @@ async fn a_days_duplicates_are_found_without_a_false_alarm() {
             "rejected": 4,
             "resent": 0,
             "orders_paid_twice": 0,
+        "cannot_tell": 4,
+        "stopped": 20 + 2 + 1 + 1 + 1 + 4,
         });
         ensure!(found["day"] == expected, "{found:#}");
         let list = found["requests"].as_array().context("no list")?;
@@ -278,6 +280,7 @@ async fn orders_that_were_paid_twice_are_listed_and_stay_paid_once_the_rule_enfo
         let expected = json!({
             "requests": 12, "orders_paid_twice": 2, "rejected": 3,
             "prevented": 0, "allowed": 0, "blocked": 0, "alike": 0, "key_reused": 0, "resent": 0,
+            "cannot_tell": 0, "stopped": 3 + 2,
         });
         ensure!(found["day"] == expected, "{found:#}");
         let thrice = listed(&found, "thrice");

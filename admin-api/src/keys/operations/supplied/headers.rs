@@ -6,7 +6,7 @@
 //! For the security headers of browsers, see <https://owasp.org/www-project-secure-headers/>.
 
 use latchkey_api::keys::HeaderLine;
-use latchkey_core::http::classify::OUTCOME_HEADER;
+use latchkey_core::http::classify::{OUTCOME_HEADER, Word};
 use latchkey_core::http::syntax::is_valid;
 use latchkey_core::request::headers::{is_ours_in_responses, stored};
 
@@ -130,9 +130,11 @@ pub(super) fn check(line @ HeaderLine { name, value }: &HeaderLine) -> Result<()
     // Some proxies and frameworks read `_` as `-`.
     let plain_name = name.replace('_', "-");
     if plain_name == OUTCOME_HEADER {
+        if name == OUTCOME_HEADER && Word::read(value.as_bytes()).is_some_and(Word::is_final) {
+            return Ok(());
+        }
         return Err(format!(
-            "{name:?} cannot be supplied, because here only the status says what has happened. Record a decline \
-             with a status such as 402."
+            "{name:?} must be {OUTCOME_HEADER} with `succeeded`, `pending`, `declined` or `final`."
         ));
     }
     if let Some(why) = why_forbidden(&plain_name) {

@@ -4,6 +4,7 @@ use latchkey_api::audit::RecordedResponse;
 use latchkey_api::keys::HeaderLine;
 use latchkey_api::keys::operations::SuppliedResponse;
 use latchkey_core::hex;
+use latchkey_core::http::classify::OUTCOME_HEADER;
 use latchkey_core::record::{Outcome, Response};
 use sha2::{Digest as _, Sha256};
 
@@ -46,6 +47,15 @@ pub(crate) fn outcome(status: u16, response: Option<SuppliedResponse>) -> ApiRes
     let headers = headers.into_iter().map(|line| (line.name, line.value.into_bytes()));
     let headers = headers.chain(sandbox).collect();
     Ok(Outcome::Response(Response::new(status, headers, body.into_bytes())))
+}
+
+/// `outcome` as retries get it. Its meaning is stored next to it, and not among its headers.
+pub(super) fn for_replays(outcome: &Outcome) -> Outcome {
+    let mut outcome = outcome.clone();
+    if let Outcome::Response(response) = &mut outcome {
+        response.headers.retain(|(name, _)| name != OUTCOME_HEADER);
+    }
+    outcome
 }
 
 /// What an operator has to send to get `outcome`.

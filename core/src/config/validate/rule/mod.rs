@@ -94,6 +94,9 @@ pub(super) fn rule(field: &Field<'_>, raw: raw::Rule, mode: RuleMode, namespace:
     if let Execute::Detached { listen_ms, .. } = &mut rule.execute {
         *listen_ms = written_listen_ms.unwrap_or(default_ms);
     }
+    if rule.once_per.is_some() || rule.mode == RuleMode::Observe {
+        rule.terms.outcomes = rule.statuses.checksum();
+    }
     time_to_ask(field, &rule);
     rule
 }
@@ -201,6 +204,7 @@ fn terms(rule: &Field<'_>, raw: &raw::Rule) -> Terms {
         derives_key: Some(raw.key.upstream != UpstreamKey::Client),
         second_person: raw.second_person,
         label_repeats: raw.label_repeats,
+        outcomes: 0,
     }
 }
 
@@ -342,6 +346,7 @@ fn statuses(field: &Field<'_>, raw: &raw::Outcomes) -> Statuses {
     let lists = [
         ("final", &raw.final_, STATUS_MIN),
         ("retryable", &raw.retryable, STATUS_AGAIN_MIN),
+        ("not_done", &raw.not_done, STATUS_AGAIN_MIN),
         ("ambiguous", &raw.ambiguous, STATUS_AGAIN_MIN),
     ];
     let mut seen = std::collections::BTreeSet::new();
@@ -356,6 +361,7 @@ fn statuses(field: &Field<'_>, raw: &raw::Outcomes) -> Statuses {
     }
     Statuses {
         finals: raw.final_.clone(),
+        not_done: raw.not_done.clone(),
         retryable: raw.retryable.clone(),
         ambiguous: raw.ambiguous.clone(),
     }

@@ -7,14 +7,14 @@ use super::{Config, FOLLOWER};
 use crate::budget::Budget;
 use crate::fingerprint::{Candidate, Fingerprint};
 use crate::operation::{Claim, Event, Fail, FailKind, FilterEvent, Ticket, Timing};
-use crate::record::{ExecutionId, OnAmbiguous, Redirect, Sealed, Subject, Terms};
+use crate::record::{ExecutionId, FinalKind, OnAmbiguous, Redirect, Sealed, Subject, Terms};
 use crate::time::StoreTime;
 
 /// The number of the operator who resolves a key.
 pub(super) const OPERATOR: u8 = 7;
 
 pub(super) fn execution_id(execution: u8) -> ExecutionId {
-    ExecutionId([execution; 16])
+    crate::transition::tests::fixture::execution(execution)
 }
 
 pub(super) fn candidate(request: u8) -> Candidate {
@@ -41,9 +41,11 @@ pub(super) fn outcome_by(outcome: &Sealed) -> u8 {
 impl Config {
     /// An outcome that says who reported it.
     pub(super) fn outcome(&self, by: u8, is_success: bool) -> Sealed {
+        let status = if is_success { 201 } else { self.decline.unwrap_or(402) };
         let redirects = by != OPERATOR && self.has_redirects() && self.plan(by.into()).request == 0;
         Sealed {
-            status: if is_success { 201 } else { self.decline.unwrap_or(402) },
+            status,
+            kind: FinalKind::of(status, None),
             version: 1,
             salt: [by; 16],
             redirect: redirects.then(|| Box::new(Redirect { from: [0; 32], to: [FOLLOWER; 32] })),
@@ -62,6 +64,7 @@ impl Config {
             derives_key: None,
             second_person: false,
             label_repeats: false,
+            outcomes: 0,
         }
     }
 
@@ -74,7 +77,7 @@ impl Config {
                 ticket: self.ticket(number, execution),
                 outcome: self.outcome(number, operation == Operation::Complete),
             },
-            Operation::FailRetryable => fail(FailKind::Retryable),
+            Operation::FailRetryable => fail(FailKind::NotDone),
             Operation::FailNeverSent => fail(FailKind::NeverSent),
             Operation::FailAmbiguous => fail(FailKind::Ambiguous),
             Operation::FailTimedOut => FilterEvent::Fail(Fail {

@@ -18,7 +18,7 @@ use crate::operation::{
     Claim, Event, Fail, FailKind, FilterEvent, OperatorEvent, Reply, Seen, Ticket, Verdict,
 };
 use crate::record::key_standing::Standing;
-use crate::record::{OnAmbiguous, Record, Sealed, State};
+use crate::record::{FinalKind, OnAmbiguous, Record, Sealed, State};
 use crate::time::StoreTime;
 use crate::transition::tests::fixture::{
     ASK, HOLD, LEASE, REEXECUTE, START, failure, order_claim, outcome, release,
@@ -147,10 +147,14 @@ impl World {
             FilterEvent::Fail(Fail { status, subject, ..failure(&ticket, kind) })
         };
         let report = match status {
-            429 => fail(FailKind::Retryable),
+            429 => fail(FailKind::NotDone),
             500 => fail(FailKind::Ambiguous),
             _ => FilterEvent::Complete {
-                outcome: Sealed { status, ..outcome(number as u8) },
+                outcome: Sealed {
+                    status,
+                    kind: FinalKind::of(status, None),
+                    ..outcome(number as u8)
+                },
                 ticket,
             },
         };
@@ -173,7 +177,7 @@ impl World {
             return Vec::new();
         };
         let resolve = |status| OperatorEvent::Resolve {
-            outcome: Sealed { status, ..outcome(first as u8) },
+            outcome: Sealed { status, kind: FinalKind::of(status, None), ..outcome(first as u8) },
             force: false,
         };
         let decisions = if own_works.any(|(_, work)| work.charges) == setting.decisions_are_true {

@@ -74,7 +74,7 @@ impl Packed {
             execution: record.execution.0[0],
             fence: PackedFence::pack(record.fence),
             sent: record.sent.saturating_sub(record.closed) as u8,
-            may_have_acted: record.trail.as_ref().map(|trail| trail.may_have_acted),
+            may_have_acted: record.trail.as_ref().map(|trail| trail.is_bound),
             hop: record.hops().first().map(|hop| outcome_by(&hop.outcome)),
             revision: record.revision as u16,
             history: bits(false),
@@ -122,13 +122,15 @@ impl Packed {
             changed_at,
             history: self.unpack_history(&fences),
             state: self.unpack_state(config, changed_at),
-            trail: self
-                .may_have_acted
-                .map(|may_have_acted| Trail { may_have_acted, hops: Vec::from_iter(hop) }),
+            trail: self.may_have_acted.map(|may_have_acted| Trail {
+                is_bound: may_have_acted,
+                hops: Vec::from_iter(hop),
+            }),
             attempts: self.attempts.unpack(&fences),
             kept_until: StoreTime(0),
             closed: 0,
             of_order: None,
+            journal: None,
         }
     }
 

@@ -171,6 +171,11 @@ class Rollbacks(unittest.TestCase):
         self.assertEqual(pay("validated", "1250", "validated").getheader("Idempotent-Replayed"), "true")
         self.assertEqual(count_effects("validated"), 1)
 
+    def test_a_typing_error_that_gets_500_can_be_corrected_under_its_key(self):
+        key, _ = self.fail_once("corrected", TYPING_ERROR)
+        self.assertEqual(pay("corrected", "1250", key).status, 201)
+        self.assertEqual(count_effects("corrected"), 1)
+
     def test_a_retry_pays_once_when_the_cause_is_gone(self):
         database.execute("ALTER TABLE payments ADD CONSTRAINT closed CHECK (name <> 'passing')")
         key, _ = self.fail_once("passing", "1")

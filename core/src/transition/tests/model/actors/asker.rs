@@ -2,6 +2,7 @@
 
 use crate::operation::{Event, OperatorEvent, OperatorReply, Reply, Seen};
 use crate::questions::UnknownOutcome;
+use crate::record::FinalKind;
 use crate::transition::tests::model::Config;
 use crate::transition::tests::model::checks::violation::Violation;
 use crate::transition::tests::model::events::{OPERATOR, execution_id};
@@ -55,7 +56,12 @@ impl Config {
         let seen =
             Seen { fence: record.fences(world)[usize::from(question.execution)], revision: 0 };
         let execution = execution_id(question.execution);
-        let event = OperatorEvent::NoteDone { execution, status: 200, is_order_paid_twice: false };
+        let event = OperatorEvent::NoteDone {
+            execution,
+            status: 200,
+            kind: FinalKind::Succeeded,
+            is_order_paid_twice: false,
+        };
         let step =
             self.decide(world, world.record, &Event::Operator { seen, event }, exact_clock(world));
         world.past.success_known |= step.reply == Reply::Operator(OperatorReply::NotedDone);

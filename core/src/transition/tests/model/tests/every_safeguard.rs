@@ -4,7 +4,7 @@ use super::*;
 
 #[test]
 fn three_executions() {
-    holds(Config { executions: HOLD_3, ..OFF });
+    holds(Config { executions: HOLD_3, ..off_at_full_size() });
     holds(Config { executions: REEXECUTE_3, ..EXACT });
 }
 
@@ -59,7 +59,7 @@ fn a_store_that_loses_the_record() {
 #[test]
 fn operators_who_are_late() {
     holds(Config { executions: HOLD_2, acts: 1, ..OFF });
-    holds(Config { executions: REEXECUTE_2, acts: 1, ..OFF });
+    holds(Config { executions: REEXECUTE_2, acts: 1, ..off_at_full_size() });
     holds(Config { executions: HOLD_2, acts: 1, outages: 1, ..EXACT });
 }
 

@@ -42,6 +42,11 @@ const EXACT: Config = Config {
 /// Servers are wrong about the time, and may have just started. Leases last longer than that.
 const OFF: Config = Config { lease: 3, behind: 1, ahead: 1, restarts: true, ..EXACT };
 
+/// For the largest worlds. Smaller ones have wrong clocks in every run.
+fn off_at_full_size() -> Config {
+    if std::env::var_os("LATCHKEY_FULL_SIZE").is_some() { OFF } else { EXACT }
+}
+
 const fn plan(gateway: u8, hold: bool) -> Plan {
     Plan { gateway, hold, request: 0 }
 }

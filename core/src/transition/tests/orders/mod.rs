@@ -1,10 +1,15 @@
 //! Orders under `once_per`: what the exhaustive model of orders leaves out.
 
+mod duplicates;
+mod meanings;
+mod observed;
+mod restores;
+
 use super::fixture::{
     ASK, HOLD, LEASE, REEXECUTE, SECOND, START, Store, TTL, failure, granted, order_claim, outcome,
     release, replay,
 };
-use crate::data_loss::{Trace, replaces};
+use crate::data_loss::{Trace, joined};
 use crate::doubt::{Case, Decision, Doubt, OtherKeys, doubts};
 use crate::key::identity::Identity;
 use crate::operation::{
@@ -13,7 +18,7 @@ use crate::operation::{
 };
 use crate::record::mark::{Mark, MarkKind, Stored};
 use crate::record::order::TRIES_MAX;
-use crate::record::{Fence, OnAmbiguous, Redirect, Sealed};
+use crate::record::{Fence, FinalKind, OnAmbiguous, Redirect, Sealed};
 use crate::transition::duplicates::{Cause, Finding};
 use crate::transition::names::NameInStore;
 use crate::transition::order::names::obstacle;
@@ -89,7 +94,7 @@ fn a_key_that_has_waited_for_another_runs_after_that_ones_failure() {
         if status == 402 {
             store.answer(&first, status)
         } else {
-            store.fail(&first, FailKind::Retryable)
+            store.fail(&first, FailKind::NotDone)
         };
         store.runs(Claim { waited: true, ..order_claim(2, "b", 1, HOLD) });
     }
@@ -140,14 +145,15 @@ fn a_redirect_keeps_the_order_for_the_request_that_follows_it() {
         let mut store = Store::new();
         let ticket = store.runs(order_claim(1, key, 1, HOLD));
         let redirect = Some(Box::new(Redirect { from: [1; 32], to: [2; 32] }));
-        let outcome = Sealed { status: 307, redirect, ..outcome(1) };
+        let outcome =
+            Sealed { status: 307, kind: FinalKind::of(307, None), redirect, ..outcome(1) };
         store.filter(FilterEvent::Complete { ticket, outcome });
         assert_eq!(store.state(), "completed");
         let held = Verdict::Held { last_status: Some(307) };
         assert_eq!(store.refuses(order_claim(2, "b", 3, HOLD)), held);
 
         let follower = store.runs(order_claim(3, key, 2, HOLD));
-        store.fail(&follower, FailKind::Retryable);
+        store.fail(&follower, FailKind::NotDone);
         assert!(matches!(store.refuses(order_claim(4, "b", 3, HOLD)), Verdict::Held { .. }));
     }
 }
@@ -156,14 +162,14 @@ fn a_redirect_keeps_the_order_for_the_request_that_follows_it() {
 fn a_request_without_a_key_gets_a_new_derived_key_after_a_decline_and_only_then() {
     let mut store = Store::new();
     let first = store.runs(order_claim(1, "", 1, HOLD));
-    store.fail(&first, FailKind::Retryable);
+    store.fail(&first, FailKind::NotDone);
     let other_card = store.runs(order_claim(2, "", 2, HOLD));
     store.fail(&other_card, FailKind::Ambiguous);
     store.release(false);
     let released = store.runs(order_claim(3, "", 2, HOLD));
     store.answer(&released, 402);
     let after_decline = store.runs(order_claim(4, "", 2, HOLD));
-    store.fail(&after_decline, FailKind::Retryable);
+    store.fail(&after_decline, FailKind::NotDone);
     let retry = store.runs(order_claim(5, "", 2, HOLD));
 
     let [first, other_card, released, after_decline, retry] =
@@ -176,7 +182,7 @@ fn a_request_without_a_key_gets_a_new_derived_key_after_a_decline_and_only_then(
 #[test]
 fn a_new_key_does_not_get_around_the_services_retry_after() {
     let (mut store, ticket) = first_try(HOLD);
-    let busy = Fail { retry_after_us: 9 * SECOND, ..failure(&ticket, FailKind::Retryable) };
+    let busy = Fail { retry_after_us: 9 * SECOND, ..failure(&ticket, FailKind::NotDone) };
     store.filter(FilterEvent::Fail(busy));
     assert!(matches!(store.refuses(order_claim(2, "b", 2, HOLD)), Verdict::RetryLater { .. }));
     store.pass(9 * SECOND);
@@ -195,7 +201,12 @@ fn pauses_grow_with_the_declines_and_no_count_ends_them() {
             reply = store.claim(claim.clone());
         }
         let ticket = claim.ticket(granted(reply));
-        let outcome = Sealed { status: 402, text: vec![number; 10_000], ..outcome(number) };
+        let outcome = Sealed {
+            status: 402,
+            kind: FinalKind::of(402, None),
+            text: vec![number; 10_000],
+            ..outcome(number)
+        };
         store.filter(FilterEvent::Complete { ticket, outcome });
     }
     assert!(pauses.len() == 51 && pauses.is_sorted(), "{pauses:?}");
@@ -302,8 +313,10 @@ fn a_late_call_to_reopen_never_undoes_a_newer_attempt_of_the_same_try() {
 
 #[test]
 fn a_decided_try_is_reopened_too_so_that_its_late_answer_does_not_close_the_order() {
-    let failed =
-        OperatorEvent::Resolve { outcome: Sealed { status: 402, ..outcome(1) }, force: false };
+    let failed = OperatorEvent::Resolve {
+        outcome: Sealed { status: 402, kind: FinalKind::of(402, None), ..outcome(1) },
+        force: false,
+    };
     for decision in [release(false), failed] {
         let (mut store, first) = first_try(HOLD);
         store.fail(&first, FailKind::Ambiguous);
@@ -333,7 +346,7 @@ fn an_observed_key_that_would_run_again_respects_its_paid_order() {
 fn a_retryable_status_that_can_hide_a_success_lets_only_its_own_key_run() {
     for (status, lets_other_key_run) in [(429, true), (500, false), (503, false)] {
         let (mut store, first) = first_try(HOLD);
-        let fail = Fail { status: Some(status), ..failure(&first, FailKind::Retryable) };
+        let fail = Fail { status: Some(status), ..failure(&first, FailKind::of_retryable(status)) };
         store.filter(FilterEvent::Fail(fail));
         let other = store.claim(order_claim(2, "b", 2, HOLD));
         assert_eq!(matches!(other, Reply::Claimed(_)), lets_other_key_run, "{status}");
@@ -393,7 +406,8 @@ fn only_a_paid_order_raises_a_doubt_against_its_deletion() {
 fn a_stored_error_runs_again_without_the_orders_earlier_declines() {
     let mut store = answered(402);
     let ticket = store.runs(order_claim(2, "b", 2, HOLD));
-    let outcome = Sealed { status: 404, shows_no_work: true, ..outcome(2) };
+    let outcome =
+        Sealed { status: 404, kind: FinalKind::of(404, None), shows_no_work: true, ..outcome(2) };
     store.filter(FilterEvent::Complete { ticket, outcome });
     store.pass(6 * SECOND);
     let forget = OperatorEvent::ForgetError { location: None };
@@ -409,12 +423,12 @@ fn an_earlier_try_is_no_sign_of_a_loss_and_a_backups_success_replaces_a_free_ord
     let declined = store.the_record().clone();
     let second = store.runs(order_claim(2, "b", 2, HOLD));
     assert_eq!(Trace::of(first.execution, first.fence, store.record.as_ref()), Trace::Kept);
-    assert!(!replaces(&declined, store.the_record()));
+    assert!(joined(&declined, store.the_record()).is_none());
     store.complete(&second);
     let paid = store.the_record().clone();
-    assert!(replaces(&paid, &declined));
+    assert!(joined(&paid, &declined).unwrap().has_stored_success());
     store.reopen("derived-b");
-    assert!(!replaces(&paid, store.the_record()));
+    assert!(joined(&paid, store.the_record()).is_none());
 }
 
 #[test]

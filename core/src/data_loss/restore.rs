@@ -1,0 +1,71 @@
+//! What a restore does if both the backup and the store have a record under one name.
+
+use super::{Trace, did_nothing};
+use crate::record::key_standing::Standing;
+use crate::record::{Past, Record};
+use crate::transition::order::rearrange;
+
+/// Whether a key or an order began again while the store lacked the backup's record, and both may have had an effect.
+#[must_use]
+pub fn ran_twice(backup: &Record, present: &Record) -> bool {
+    let is_lost = |old: &&Record| !present.tries().any(|tried| is_same_try(old, tried));
+    let is_new = |tried: &&Record| !backup.tries().any(|old| is_same_try(old, tried));
+    !backup.tries().filter(is_lost).all(did_nothing)
+        && !present.tries().filter(is_new).all(did_nothing)
+}
+
+/// The record that takes the place of the `present` one. `None` if that stays. An order gets the tries of both.
+#[must_use]
+pub fn joined(backup: &Record, present: &Record) -> Option<Record> {
+    if !backup.is_order() || !present.is_order() {
+        return replaces(backup, present).then(|| backup.clone());
+    }
+    let without_journal = |order: &Record| Some(Record { journal: None, ..order.clone() });
+    let mut old_tries = Vec::new();
+    rearrange(without_journal(backup), |tries| old_tries.append(tries));
+    let mut has_changed = false;
+    let mut order = rearrange(without_journal(present), |tries| {
+        for old in old_tries {
+            match tries.iter_mut().find(|tried| is_same_try(&old, tried)) {
+                Some(tried) if knows_more(&old, tried) => *tried = old,
+                Some(_) => continue,
+                None => tries.insert(0, old),
+            }
+            has_changed = true;
+        }
+    })?;
+    // Whoever saw the order before must look at it again.
+    order.revision = order.revision.saturating_add(1);
+    has_changed.then_some(order)
+}
+
+/// A record that a running execution has restored has another time. And a server that finds a loss adds the lost
+/// execution to another try's history, as a suspected one.
+fn is_same_try(backup: &Record, present: &Record) -> bool {
+    let is_earlier_attempt = |past: &Past| past.fence == backup.fence && !past.suspected;
+    backup.created_at == present.created_at && backup.try_key() == present.try_key()
+        || (backup.execution, backup.fence) == (present.execution, present.fence)
+        || present.history.iter().any(is_earlier_attempt)
+}
+
+/// Whether the backup has the better version of one try. Only a reopening undoes a success.
+fn knows_more(backup: &Record, present: &Record) -> bool {
+    if backup.is_reopened() || present.is_reopened() {
+        return !present.is_reopened() && backup.fence >= present.fence;
+    }
+    let is_later_decision = present.frees_order() && present.changed_at > backup.changed_at;
+    (backup.has_stored_success() || !is_later_decision) && replaces(backup, present)
+}
+
+/// Whether a backup's record of a key replaces the `present` one. A result gives way only to a success.
+#[must_use]
+pub fn replaces(backup: &Record, present: &Record) -> bool {
+    if backup.has_stored_success() && Standing::of(present) == Standing::Declined {
+        return true;
+    }
+    let is_later = backup.changed_at > present.changed_at;
+    let is_lost = Trace::of(backup.execution, backup.fence, Some(present)) == Trace::Missing;
+    // A retry that found the record in progress has changed it since.
+    let is_its_outcome = backup.fence == present.fence && !backup.unresolved();
+    present.unresolved() && (is_later || is_lost || is_its_outcome)
+}

@@ -1,0 +1,257 @@
+//! Gives an answer its meaning. The record keeps that meaning, and nothing else reads a status to learn whether
+//! money has moved.
+//!
+//! [`meaning`] reads what a gateway has got: in time, late, or while it only observed. A service's "done" and an
+//! operator's result are final by nature, so they need only its last step, [`FinalKind::of`].
+
+use super::status::{self, may_follow_work, may_hide_success, only_redirects};
+use super::{Challenge, OUTCOME_HEADER, Origin, UpstreamResponse, advice};
+use crate::http::rpc::{Code, Ending};
+use crate::operation::FailKind;
+use crate::record::key_standing::PENDING_STATUS;
+use crate::record::{FinalKind, OnAmbiguous, Outcome, Response};
+
+/// What an answer means.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Meaning {
+    /// The outcome is final: store it and replay it.
+    Final(FinalKind),
+    /// The execution failed in this way.
+    Failed(FailKind),
+}
+
+/// What a service or a rule can say about an answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Word {
+    /// It is done.
+    Succeeded,
+    /// It may still succeed.
+    Pending,
+    /// It has failed, and no money has moved.
+    Declined,
+    /// It is the key's result, and its status says what was done.
+    Final,
+    /// This attempt did nothing.
+    NotDone,
+    /// The key may go on. With a status such as 503, a part of the work may be done.
+    Retryable,
+    /// The outcome is unknown.
+    Ambiguous,
+}
+
+/// Statuses that do not mean what they usually do.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Statuses {
+    /// [`Word::Final`].
+    pub finals: Vec<u16>,
+    /// [`Word::NotDone`].
+    pub not_done: Vec<u16>,
+    /// [`Word::Retryable`].
+    pub retryable: Vec<u16>,
+    /// [`Word::Ambiguous`].
+    pub ambiguous: Vec<u16>,
+}
+
+/// What `response` of `origin` means under a rule's `on_ambiguous` and `statuses`.
+///
+/// The upstream's header comes first, then the rule's statuses, then the upstream's [`Advice`](super::Advice), then
+/// the usual meaning.
+#[must_use]
+pub fn meaning(
+    origin: Origin,
+    response: &UpstreamResponse<'_>,
+    on_ambiguous: OnAmbiguous,
+    statuses: &Statuses,
+) -> Meaning {
+    let status = match origin {
+        Origin::NeverSent => return Meaning::Failed(FailKind::NeverSent),
+        Origin::Unknown => return Meaning::Failed(FailKind::Ambiguous),
+        Origin::Upstream(status) | Origin::Filter(status) => status,
+    };
+    let said = response.word();
+    let meaning = match said.or_else(|| statuses.word(status)) {
+        // After a redirect, the hop that says so is not the one that got the request.
+        Some(Word::Declined) if response.redirected => Meaning::Final(FinalKind::Unclear),
+        Some(word) => word.meaning(status),
+        None => without_word(origin, status, response, on_ambiguous),
+    };
+    // An answer does not speak for the work that has come before it.
+    match meaning {
+        Meaning::Final(FinalKind::Refused) if response.has_sign_of_work() => {
+            Meaning::Final(FinalKind::Unclear)
+        }
+        Meaning::Final(FinalKind::Redirected)
+            if response.changes_slash && !response.has_sign_of_work() =>
+        {
+            Meaning::Final(FinalKind::Moved)
+        }
+        Meaning::Failed(_)
+            if said.is_none() && (response.redirected || response.has_sent_message()) =>
+        {
+            Meaning::Failed(FailKind::Ambiguous)
+        }
+        Meaning::Failed(FailKind::NotDone | FailKind::NeedsHeader)
+            if response.redirected || response.was_retried() || response.has_receipt =>
+        {
+            Meaning::Failed(FailKind::SendAgain)
+        }
+        Meaning::Final(_) | Meaning::Failed(_) => meaning,
+    }
+}
+
+/// The meaning if neither the service nor the rule has a word for `status`.
+fn without_word(
+    origin: Origin,
+    status: u16,
+    response: &UpstreamResponse<'_>,
+    on_ambiguous: OnAmbiguous,
+) -> Meaning {
+    // After a payment or an earlier hop, the upstream may have done its work before this response.
+    let is_first_contact = !response.follows_payment && !response.redirected;
+    let challenge =
+        response.challenge.filter(|_| is_first_contact && !response.advice.forbids_retry());
+    if challenge == Some(Challenge::BeforeWork)
+        || response.changes_transport && !response.redirected
+    {
+        return Meaning::Failed(FailKind::NotDone);
+    }
+    if let Origin::Filter(500..) = origin {
+        // A filter often says 503 if its own call to the service has timed out.
+        return Meaning::Failed(FailKind::Ambiguous);
+    }
+    if response.ending == Some(Ending::Failed(Code::RESOURCE_EXHAUSTED)) {
+        // Unlike a 429, this can follow the work: gRPC's libraries send it if a response is too large.
+        return status::usual(Code::UNAVAILABLE.status, on_ambiguous);
+    }
+    let usual = status::usual(status, on_ambiguous);
+    let Meaning::Final(kind) = usual else { return usual };
+    // The service may still be working on the earlier attempt. It says so with 409 (the draft, §2.7),
+    // or with 423. That is not the operation's result, whatever its headers advise.
+    let is_still_running = response.follows_unknown && matches!(status, 409 | 423);
+    // After a redirect, a retry would also go to the first hop, which has not asked for it.
+    let asks_again = !response.redirected && response.advice.asks_again(status);
+    let only_needs_header = if asks_again {
+        advice::needs_header(status)
+    } else {
+        challenge.is_some() && kind == FinalKind::Refused
+    };
+    if only_needs_header {
+        Meaning::Failed(FailKind::NeedsHeader)
+    } else if is_still_running || asks_again || challenge.is_some() {
+        Meaning::Failed(FailKind::SendAgain)
+    } else {
+        usual
+    }
+}
+
+impl FinalKind {
+    /// What a final answer with `status` and the service's `word` says about the money.
+    #[must_use]
+    pub fn of(status: u16, word: Option<Word>) -> Self {
+        match (word, status) {
+            (Some(Word::Succeeded), _) => Self::Succeeded,
+            (Some(Word::Pending), _) => Self::Pending,
+            (Some(Word::Declined), _) => Self::Declined,
+            (Some(Word::NotDone | Word::Retryable | Word::Ambiguous), _) => Self::Unclear,
+            (_, PENDING_STATUS) => Self::Pending,
+            (_, 402) => Self::Declined,
+            _ if only_redirects(status) => Self::Redirected,
+            (_, ..400) => Self::Succeeded,
+            (_, 500..) => Self::Unclear,
+            _ if may_hide_success(status) || may_follow_work(status) => Self::Unclear,
+            _ => Self::Refused,
+        }
+    }
+}
+
+impl Outcome {
+    /// The status that operators and labels see. A declined gRPC-Web call has 200, but is no success.
+    #[must_use]
+    pub fn recorded_status(&self) -> u16 {
+        if let Self::Response(Response { status, headers, body, .. }) = self
+            && let Some(Ending::Failed(code) | Ending::FailedAfterMessage(code)) =
+                Ending::of(*status, headers, Some(body))
+        {
+            return code.status;
+        }
+        self.status()
+    }
+
+    /// What it says about the money, if an operator or a service's "done" has supplied it.
+    #[must_use]
+    pub fn kind(&self) -> FinalKind {
+        let headers =
+            if let Self::Response(response) = self { response.headers.as_slice() } else { &[] };
+        let said = headers.iter().find(|(name, _)| name == OUTCOME_HEADER);
+        FinalKind::of(self.recorded_status(), said.and_then(|(_, value)| Word::read(value)))
+    }
+}
+
+impl Word {
+    /// Reads the value of [`OUTCOME_HEADER`].
+    ///
+    /// A word that lets a request run again, or ends a key that would be held, counts only in lower case. To overlook
+    /// one of the others could call a failure a success, or the reverse.
+    #[must_use]
+    pub fn read(value: &[u8]) -> Option<Self> {
+        let value = value.trim_ascii();
+        Some(match value {
+            b"final" => Self::Final,
+            b"not_done" => Self::NotDone,
+            b"retryable" => Self::Retryable,
+            _ if value.eq_ignore_ascii_case(b"succeeded") => Self::Succeeded,
+            _ if value.eq_ignore_ascii_case(b"pending") => Self::Pending,
+            _ if value.eq_ignore_ascii_case(b"declined") => Self::Declined,
+            _ if value.eq_ignore_ascii_case(b"ambiguous") => Self::Ambiguous,
+            _ => return None,
+        })
+    }
+
+    /// Whether an answer with this word is its key's result.
+    #[must_use]
+    pub const fn is_final(self) -> bool {
+        matches!(self, Self::Succeeded | Self::Pending | Self::Declined | Self::Final)
+    }
+
+    fn meaning(self, status: u16) -> Meaning {
+        match self {
+            Self::Succeeded | Self::Pending | Self::Declined | Self::Final => {
+                Meaning::Final(FinalKind::of(status, Some(self)))
+            }
+            Self::NotDone => Meaning::Failed(FailKind::NotDone),
+            Self::Retryable => Meaning::Failed(FailKind::of_retryable(status)),
+            Self::Ambiguous => Meaning::Failed(FailKind::Ambiguous),
+        }
+    }
+}
+
+impl FailKind {
+    /// An inbox answers 503 and `retryable` also after a step that has charged.
+    pub(crate) fn of_retryable(status: u16) -> Self {
+        if may_hide_success(status) { Self::SendAgain } else { Self::NotDone }
+    }
+}
+
+impl Statuses {
+    fn word(&self, status: u16) -> Option<Word> {
+        let lists = [
+            (&self.finals, Word::Final),
+            (&self.not_done, Word::NotDone),
+            (&self.retryable, Word::Retryable),
+            (&self.ambiguous, Word::Ambiguous),
+        ];
+        lists.into_iter().find_map(|(list, word)| list.contains(&status).then_some(word))
+    }
+
+    /// Changes with what the lists say, but not with their order. Records store it, and it is never 0.
+    pub(crate) fn checksum(&self) -> u32 {
+        let mut hash = blake3::Hasher::new();
+        for status in 200..600_u16 {
+            if let Some(word) = self.word(status) {
+                hash.update(&status.to_be_bytes()).update(&[word as u8]);
+            }
+        }
+        let [first, second, third, fourth, ..] = *hash.finalize().as_bytes();
+        u32::from_be_bytes([first, second, third, fourth]).max(1)
+    }
+}

@@ -1,0 +1,104 @@
+//! The reports of filters up to 0.5.0, and what servers of those versions read in today's reports.
+
+use crate::key::identity::Identity;
+use crate::operation::FailKind;
+use crate::record::attempts::Fate;
+use crate::record::journal::{CannotTell, ObservedRun};
+use crate::record::order::OrderDigest;
+use crate::record::{ExecutionId, FinalKind, OnAmbiguous, Redirect, Subject};
+use crate::time::StoreTime;
+use crate::wire::state_v1::{Observation, ObservedOrder, OrderResult};
+
+/// Repeats `run` in the fields that older servers read.
+pub fn describe(observation: &mut Observation, run: &ObservedRun) {
+    let (subject, terms) = (&run.claim.subject, &run.claim.terms);
+    (observation.ttl_us, observation.strangers) = (terms.ttl_us, terms.strangers.map(Into::into));
+    match &run.result {
+        Ok(outcome) => {
+            // They keep only a status, so it has to say what was done.
+            observation.status = match outcome.kind {
+                kind if kind == FinalKind::of(outcome.status, None) => outcome.status.into(),
+                FinalKind::Succeeded => 200,
+                FinalKind::Pending => 202,
+                FinalKind::Declined => 402,
+                FinalKind::Refused
+                | FinalKind::Moved
+                | FinalKind::Redirected
+                | FinalKind::Unclear => outcome.status.into(),
+            };
+            observation.redirects =
+                outcome.redirect.as_ref().is_some_and(|redirect| redirect.from != redirect.to);
+        }
+        Err(fail) if fail.kind == FailKind::Ambiguous => {
+            observation.may_rerun =
+                !terms.on_ambiguous.holds() && run.cannot_tell != Some(CannotTell::HungUp);
+        }
+        Err(_) => return,
+    }
+    observation.ran |= !subject.key.is_empty() && !observation.may_rerun;
+    let result = match run.fate() {
+        _ if observation.redirects => OrderResult::Unspecified,
+        Fate::Succeeded => OrderResult::Paid,
+        Fate::Declined | Fate::NoEffect => OrderResult::Declined,
+        Fate::MayRun | Fate::Partial | Fate::Unknown => OrderResult::Unknown,
+    };
+    observation.order =
+        subject.order.and(run.claim.candidates.first()).map(|candidate| ObservedOrder {
+            identity: Identity::of(subject).0.to_vec(),
+            label: subject.label.clone(),
+            fingerprint: candidate.fingerprint.digest.to_vec(),
+            result: result.into(),
+        });
+}
+
+/// What an older filter has reported at `now`, with the names of the records. It has not sent the client's key, so
+/// the key and its order get a record each. `execution` must be new.
+#[must_use]
+pub fn runs(
+    observation: &Observation,
+    namespace: &str,
+    execution: ExecutionId,
+    now: StoreTime,
+) -> Vec<(Identity, ObservedRun)> {
+    let subject = observation.subject(namespace);
+    let run = |name: &[u8], digest: &[u8], subject| {
+        let (name, digest) = (Identity(name.try_into().ok()?), digest.try_into().ok()?);
+        let status =
+            u16::try_from(observation.status).ok().filter(|status| (200..600).contains(status));
+        let at = StoreTime(now.0.saturating_sub(observation.ago_us));
+        let mut run = ObservedRun::of_digest(subject, digest, status, observation.ttl_us, at);
+        // It does not say where a redirect leads, so the same content may follow it anywhere.
+        let content = observation.content.as_slice().try_into().unwrap_or_default();
+        match &mut run.result {
+            Ok(outcome) if observation.redirects => {
+                outcome.redirect = Some(Box::new(Redirect { from: digest, to: content }))
+            }
+            Err(fail) if observation.failed => fail.status = Some(500),
+            Ok(_) | Err(_) => {}
+        }
+        // Only an unknown outcome shows whether the rule holds, and the strictest terms would count.
+        if observation.may_rerun || status.is_some() {
+            run.claim.terms.on_ambiguous = OnAmbiguous::Reexecute;
+        }
+        (run.claim.execution, run.claim.deliveries) = (execution, vec![content]);
+        run.claim.terms.strangers = observation.strangers.map(Into::into);
+        run.is_rejected = !observation.rejected.is_empty();
+        Some((name, run))
+    };
+    let mut runs = Vec::new();
+    if observation.ran {
+        runs.extend(run(&observation.name, &observation.fingerprint, subject.clone()));
+    }
+    if let Some(order) = &observation.order
+        && matches!(order.result(), OrderResult::Paid | OrderResult::Unknown)
+    {
+        // The first claim supplies the order's digest.
+        let subject = Subject {
+            label: order.label.clone(),
+            order: order.identity.as_slice().try_into().ok().map(OrderDigest),
+            ..subject
+        };
+        runs.extend(run(&order.identity, &order.fingerprint, subject));
+    }
+    runs
+}

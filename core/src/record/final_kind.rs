@@ -1,0 +1,41 @@
+//! What a stored result says about the money. [`crate::http::classify`] reads that from the answer, once.
+
+/// The meaning of a final answer. The same key gets a replay of each kind.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub enum FinalKind {
+    /// The request is done.
+    Succeeded,
+    /// It may still succeed, as after a 202. It counts as a success until its order is reopened.
+    Pending,
+    /// It has failed, and no attempt of the key has moved money.
+    Declined,
+    /// This attempt was refused, as with a 422. That says nothing about earlier attempts.
+    Refused,
+    /// A redirect that only adds or removes a final slash, before any work.
+    Moved,
+    /// Any other redirect. It may lead to the receipt, or to a login.
+    Redirected,
+    /// It does not say what was done. A 409 can mean "paid already".
+    #[default]
+    Unclear,
+}
+
+impl FinalKind {
+    /// Whether it completes an order.
+    #[must_use]
+    pub const fn is_success(self) -> bool {
+        matches!(self, Self::Succeeded | Self::Pending)
+    }
+
+    /// Whether it says that its attempt has failed.
+    #[must_use]
+    pub const fn is_failure(self) -> bool {
+        matches!(self, Self::Declined | Self::Refused)
+    }
+
+    /// Whether a service answers a payment in this way. Such an answer outranks the failures of other attempts.
+    #[must_use]
+    pub const fn may_be_receipt(self) -> bool {
+        matches!(self, Self::Succeeded | Self::Pending | Self::Redirected)
+    }
+}

@@ -1,0 +1,210 @@
+//! Writes an observed request into its record, as an attempt that nothing could refuse.
+//!
+//! Such an attempt never holds its key. After an unknown outcome the key only waits, and the next enforced claim
+//! holds it. So it needs nobody until it stops a request.
+
+use crate::fingerprint::later_derived_key;
+use crate::record::attempts::{Attempt, Call, Fate};
+use crate::record::journal::ObservedRun;
+use crate::record::{
+    CompletedBy, ExecutionId, Fence, FinalKind, Record, Sealed, State, Strangers, Terms,
+};
+use crate::transition::handover::hand_over;
+use crate::transition::order::{is_own, rearrange, with_derived_key_of};
+use crate::transition::{Env, claim, forgery};
+
+/// No pause limits an observed order's tries. Further requests count as attempts of its last try.
+const TRIES_MAX: usize = 64;
+
+/// How firmly a state stops retries. An observed request replaces only a weaker state.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Strength {
+    RetryRuns,
+    Failed,
+    MayHaveActed,
+    Blocked,
+    MayBeReceipt,
+    Pending,
+    Succeeded,
+}
+
+impl Strength {
+    const fn of_result(outcome: &Sealed) -> Self {
+        match outcome.kind {
+            FinalKind::Succeeded => Self::Succeeded,
+            FinalKind::Pending => Self::Pending,
+            FinalKind::Redirected if outcome.may_be_receipt() => Self::MayBeReceipt,
+            FinalKind::Redirected | FinalKind::Unclear => Self::MayHaveActed,
+            FinalKind::Declined | FinalKind::Refused | FinalKind::Moved => Self::Failed,
+        }
+    }
+
+    fn of_record(record: &Record, env: &Env) -> Self {
+        match &record.state {
+            State::Completed { outcome, .. } => Self::of_result(outcome),
+            _ if record.lets_retry_run(env.now) => Self::RetryRuns,
+            State::InProgress { .. } | State::Retryable { .. } | State::Held { .. } => {
+                Self::Blocked
+            }
+        }
+    }
+
+    fn of_run(run: &ObservedRun) -> Self {
+        let of_failure =
+            if run.fate().may_have_acted() { Self::MayHaveActed } else { Self::RetryRuns };
+        run.result.as_ref().map_or(of_failure, Self::of_result)
+    }
+}
+
+impl ObservedRun {
+    /// What the request has done.
+    #[must_use]
+    pub fn fate(&self) -> Fate {
+        match &self.result {
+            Ok(outcome) => Fate::of_result(outcome.kind),
+            Err(fail) => Fate::of_failure(fail.kind, fail.status),
+        }
+    }
+
+    pub(super) fn status(&self) -> Option<u16> {
+        self.result.as_ref().map_or_else(|fail| fail.status, |outcome| Some(outcome.status))
+    }
+}
+
+/// The `record` after `run`.
+pub(super) fn add(record: Option<Record>, run: &ObservedRun, env: &Env) -> Option<Record> {
+    let record = record.filter(|record| !record.has_expired(run.began_at, env.is_clock_in_doubt));
+    // A fence is the time of its claim, and rises over all attempts.
+    let attempts = record.iter().flat_map(Record::tries).flat_map(|tried| tried.attempts.iter());
+    let latest = attempts
+        .map(|attempt| attempt.fence)
+        .chain(record.as_ref().map(Record::latest_fence))
+        .max();
+    let fence = Fence(run.began_at.0.max(latest.unwrap_or_default().0.saturating_add(1)));
+    let env = &Env { now: run.ended_at, ..*env };
+    if run.claim.subject.order.is_none() {
+        return add_to_try(record, run, fence, env);
+    }
+    rearrange(record, |tries| {
+        let own = tries.iter().rposition(|tried| is_own(tried, &run.claim));
+        let is_full = tries.len() >= TRIES_MAX;
+        let tried = match own {
+            Some(place) => Some(tries.remove(place)),
+            None if is_full && !run.fate().may_have_acted() => return,
+            None => tries.pop_if(|_| is_full),
+        };
+        tries.extend(add_to_try(tried, run, fence, env));
+    })
+}
+
+fn add_to_try(tried: Option<Record>, run: &ObservedRun, fence: Fence, env: &Env) -> Option<Record> {
+    let mut tried = match tried {
+        Some(tried) => with_latest_attempt_listed(tried, run, env),
+        None => without_attempts(run, fence)?,
+    };
+    let strength = Strength::of_record(&tried, env);
+    let number = tried
+        .attempts
+        .iter()
+        .map(|attempt| attempt.number)
+        .fold(tried.attempt, u32::max)
+        .saturating_add(1);
+    let (fate, status) = (run.fate(), run.status());
+    tried.attempts.put(Attempt {
+        fate,
+        status,
+        call: Call::Ended,
+        ..Attempt::unreported(fence, number, env.now)
+    });
+    if run.result.as_ref().is_err_and(|fail| fail.kind.binds_key()) {
+        tried.bind_to_request();
+    }
+    if strength == Strength::RetryRuns || strength < Strength::of_run(run) {
+        take_over(&mut tried, run, env);
+        (tried.fence, tried.attempt) = (fence, number);
+    }
+    if tried.may_have_acted() {
+        // The service has got this request without an upstream key, and would answer "not done" although it has paid.
+        tried.leave_to_person();
+    }
+    Some(tried)
+}
+
+/// A record that waits for the request of `run`.
+fn without_attempts(run: &ObservedRun, fence: Fence) -> Option<Record> {
+    let mut record =
+        claim::claim(None, &run.claim, &Env { now: run.began_at, ..Env::default() }).record?;
+    if record.is_order() && record.try_key().is_none() {
+        // Operators name a try by this key, which requests without a key would share.
+        record.candidate.derived_key =
+            later_derived_key(&record.candidate.derived_key, fence.0 as u32);
+    }
+    let state = State::Retryable {
+        last_status: None,
+        not_before: run.began_at,
+        unknown: false,
+        released: false,
+    };
+    Some(Record { execution: ExecutionId::OBSERVED, attempt: 0, sent: 0, state, ..record })
+}
+
+/// Keeps what the result of `tried` has done, because `run` may replace it, or follow its redirect.
+fn with_latest_attempt_listed(mut tried: Record, run: &ObservedRun, env: &Env) -> Record {
+    super::deprecated::complete_record(&mut tried, &run.claim);
+    let State::Completed { outcome, by } = &tried.state else { return tried };
+    if *by != CompletedBy::Operator && tried.attempts.iter().next().is_none() {
+        let (fate, status) = (Fate::of_result(outcome.kind), Some(outcome.status));
+        tried.attempts.put(Attempt {
+            fate,
+            status,
+            call: Call::Ended,
+            ..tried.attempt_with(tried.fence, env)
+        });
+    }
+    let claim = with_derived_key_of(&tried.candidate, &run.claim);
+    let passed_on =
+        forgery::without_refusal(&tried, &claim, env).or_else(|| hand_over(&tried, &claim, env));
+    passed_on.unwrap_or(tried)
+}
+
+/// Makes `run` the request that has the key.
+fn take_over(tried: &mut Record, run: &ObservedRun, env: &Env) {
+    let ObservedRun { claim, result, .. } = run;
+    tried.note_unreported_attempt(env);
+    if !tried.is_observed() {
+        tried.history.remember(tried.execution, tried.fence);
+        tried.bind_to_request();
+    }
+    if let Some(candidate) = claim.candidates.first() {
+        if candidate.fingerprint.secret != tried.candidate.fingerprint.secret {
+            tried.candidate.derived_key.clone_from(&candidate.derived_key);
+        }
+        (tried.candidate.fingerprint, tried.candidate.recipe) =
+            (candidate.fingerprint.clone(), candidate.recipe);
+    }
+    tried.terms = Terms {
+        on_ambiguous: tried.terms.on_ambiguous.max(claim.terms.on_ambiguous),
+        strangers: Strangers::strictest(tried.terms.strangers, claim.terms.strangers),
+        second_person: tried.terms.second_person || claim.terms.second_person,
+        ..claim.terms
+    };
+    (tried.execution, tried.sent, tried.closed) = (ExecutionId::OBSERVED, 0, 0);
+    tried.subject.clone_from(&claim.subject);
+    tried.gateway.clone_from(&claim.gateway);
+    if let Some(facts) = &mut tried.of_order {
+        (facts.own_state, facts.is_reopened) = (None, false);
+    }
+    let state = match result {
+        Ok(outcome) => State::Completed {
+            outcome: outcome.clone(),
+            by: CompletedBy::Execution(ExecutionId::OBSERVED),
+        },
+        Err(fail) => State::Retryable {
+            last_status: fail.status,
+            not_before: env.now,
+            unknown: tried.may_have_succeeded(),
+            released: false,
+        },
+    };
+    tried.enter_as_is(state, env);
+}

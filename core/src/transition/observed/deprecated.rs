@@ -1,0 +1,148 @@
+//! What versions up to 0.5.0 have observed. They kept only a name, a status and the digest of a fingerprint.
+//!
+//! Their marks and reports become ordinary records. The fingerprint of such a record has the version 0, until a
+//! claim with the same digest supplies the rest.
+
+use super::attempt;
+use crate::bounds::{ATTEMPTS_MAX, LEASE_MIN_MS, TTL_MAX_S};
+use crate::budget::Budget;
+use crate::fingerprint::{Candidate, Fingerprint};
+use crate::hex;
+use crate::operation::{Claim, Fail, FailKind};
+use crate::record::attempts::Fate;
+use crate::record::journal::ObservedRun;
+use crate::record::mark::{Mark, MarkKind};
+use crate::record::{
+    CompletedBy, ExecutionId, FinalKind, OnAmbiguous, REST_US, Record, Sealed, State, Subject,
+    Terms,
+};
+use crate::time::StoreTime;
+use crate::transition::Env;
+
+const UNKNOWN_VERSION: u32 = 0;
+
+impl ObservedRun {
+    /// A request of which only the `digest` and the final `status` are known.
+    pub(crate) fn of_digest(
+        subject: Subject,
+        digest: [u8; 32],
+        status: Option<u16>,
+        ttl_us: u64,
+        at: StoreTime,
+    ) -> Self {
+        let fingerprint = Fingerprint { version: UNKNOWN_VERSION, secret: String::new(), digest };
+        let derived_key = format!("observed-{}", hex::encode(digest.get(..12).unwrap_or_default()));
+        let ttl_us = ttl_us.min(TTL_MAX_S * 1_000_000);
+        let terms = Terms {
+            on_ambiguous: OnAmbiguous::Hold,
+            attempts_max: ATTEMPTS_MAX,
+            lease_us: LEASE_MIN_MS * 1_000,
+            ttl_us,
+            held_ttl_us: ttl_us,
+            strangers: None,
+            derives_key: None,
+            second_person: false,
+            label_repeats: false,
+            outcomes: 0,
+        };
+        let claim = Claim {
+            execution: ExecutionId::OBSERVED,
+            candidates: vec![Candidate { fingerprint, derived_key, recipe: 0 }],
+            terms,
+            subject,
+            previous: Vec::new(),
+            gateway: String::new(),
+            budget: Budget::default(),
+            waited: false,
+            heeds_loss: false,
+            deliveries: Vec::new(),
+        };
+        let outcome = status.map(|status| Sealed {
+            status,
+            kind: FinalKind::of(status, None),
+            ..Sealed::default()
+        });
+        Self {
+            claim,
+            began_at: at,
+            ended_at: at,
+            result: outcome.ok_or_else(|| Fail::observed(FailKind::Ambiguous, None, 0)),
+            may_mean_running: false,
+            wait_ms: 0,
+            is_rejected: false,
+            cannot_tell: None,
+        }
+    }
+}
+
+impl Mark {
+    /// The record that this mark of an observed request stands for. It expires when the mark does.
+    #[must_use]
+    pub fn record(&self, subject: Subject, now: StoreTime) -> Option<Record> {
+        let MarkKind::Observed { fingerprint, status, .. } = &self.kind else { return None };
+        if !self.counts(&subject.namespace, now) {
+            return None;
+        }
+        // The mark has no time, but it has rested, so an operator can delete it at once.
+        let at = StoreTime(now.0.saturating_sub(REST_US));
+        let digest = fingerprint.as_slice().try_into().unwrap_or_default();
+        let run = ObservedRun::of_digest(subject, digest, *status, self.until.since(at), at);
+        let mut record = attempt::add(None, &run, &Env::default())?;
+        record.attempts.set_fate(Fate::Unknown, |attempt| attempt.fate == Fate::MayRun);
+        Some(record)
+    }
+
+    /// The same with what a `claim` under the mark's name tells about it.
+    #[must_use]
+    pub fn record_for(&self, claim: &Claim, now: StoreTime) -> Option<Record> {
+        let mut subject = Subject { request_id: String::new(), ..claim.subject.clone() };
+        if subject.order.is_some() {
+            // Another key, path or rule may have paid the order. A refund's rule also looks under a previous name.
+            (subject.key, subject.request) = Default::default();
+            if !claim.previous.is_empty() {
+                subject.rule.clear();
+            }
+        }
+        let mut record = self.record(subject, now)?;
+        record.terms = Terms { ttl_us: record.terms.ttl_us, outcomes: 0, ..claim.terms };
+        record.leave_to_person();
+        Some(record)
+    }
+}
+
+/// Gives a record with only a digest what it needs to be compared with `claim`, and to be resolved.
+pub(super) fn complete_record(record: &mut Record, claim: &Claim) {
+    let stored = &record.candidate.fingerprint;
+    let is_resolved = matches!(record.state, State::Completed { by: CompletedBy::Operator, .. });
+    if stored.version != UNKNOWN_VERSION || is_resolved {
+        return;
+    }
+    let digest = stored.digest;
+    let same = claim.candidates.iter().find(|candidate| candidate.fingerprint.digest == digest);
+    let Some(mut candidate) = same.or(claim.candidates.first()).cloned() else { return };
+    if same.is_none() {
+        (candidate.fingerprint.version, candidate.fingerprint.digest) = (UNKNOWN_VERSION, digest);
+    }
+    if record.is_order() {
+        candidate.derived_key.clone_from(&record.candidate.derived_key);
+    } else if record.subject.label.is_empty() {
+        record.subject.label.clone_from(&claim.subject.label);
+    }
+    record.candidate = candidate;
+    (record.subject.order, record.subject.scope) =
+        (claim.subject.order.or(record.subject.order), claim.subject.scope);
+    record.subject.host.clone_from(&claim.subject.host);
+    record.terms.held_ttl_us = record.terms.held_ttl_us.max(claim.terms.held_ttl_us);
+    record.terms.second_person |= claim.terms.second_person;
+}
+
+/// Lets a `run` with only a digest be compared with its `record`.
+pub(super) fn complete_fingerprint(run: &mut ObservedRun, record: Option<&Record>) {
+    if let ([own], Some(record)) = (run.claim.candidates.as_mut_slice(), record)
+        && own.fingerprint.version == UNKNOWN_VERSION
+    {
+        let digest = own.fingerprint.digest;
+        *own = record.candidate.clone();
+        own.fingerprint.digest = digest;
+    }
+}

@@ -1,0 +1,269 @@
+//! What enforcing would have answered. This plays a journal's requests through [`apply`], as their gateways would have.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::attempt;
+use crate::budget::Budget;
+use crate::http::problem::Kind;
+use crate::operation::{
+    Claim, Claimed, Event, Fail, FailKind, FilterEvent, Reply, Timing, Verdict,
+};
+use crate::record::attempts::{Attempt, Fate};
+use crate::record::journal::{CannotTell, Journal, ObservedRun};
+use crate::record::{ExecutionId, OnAmbiguous, Record, State, Subject};
+use crate::time::StoreTime;
+use crate::transition::order::is_own;
+use crate::transition::{Env, apply};
+
+/// What the client of an observed request would have got.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Answer {
+    /// The service's response, if these budgets had paid for the attempt.
+    Runs(Budget),
+    /// An earlier response.
+    Replay,
+    /// This error.
+    Error(Kind),
+}
+
+/// How statistics count an observed request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Finding {
+    /// It ran twice. The rule would have prevented that.
+    Prevented,
+    /// It ran twice. The rule would have let it, because the first result was unknown.
+    Allowed,
+    /// It is no known duplicate, but the rule would have refused it, or replayed an error in place of its success.
+    Blocked,
+    /// Its key belongs to a different request.
+    KeyReused,
+}
+
+/// What is known about one observed request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Forecast {
+    /// Names the request.
+    pub execution: ExecutionId,
+    /// How operators identify it.
+    pub subject: Subject,
+    /// When it began.
+    pub began_at: StoreTime,
+    /// `None` if its claim would not have reached this record.
+    pub answer: Option<Answer>,
+    /// If this is set, `answer` is only a guess.
+    pub cannot_tell: Option<CannotTell>,
+    /// How statistics count it.
+    pub finding: Option<Finding>,
+    /// Whether it has paid an order that was paid already.
+    pub pays_again: bool,
+    /// The id of the request that had its key or order before. Empty if there is none.
+    pub earlier_request_id: String,
+}
+
+impl Answer {
+    /// What a client gets for `verdict`.
+    #[must_use]
+    pub const fn of(verdict: &Verdict) -> Self {
+        Self::Error(match verdict {
+            Verdict::Completed(_) | Verdict::Observed { .. } => return Self::Replay,
+            Verdict::InProgress { .. } | Verdict::Asking { .. } => Kind::RequestInProgress,
+            Verdict::RetryLater { .. } | Verdict::Spent => Kind::RetryLater,
+            Verdict::Exhausted { .. } => Kind::AttemptsExhausted,
+            Verdict::Held { .. } => Kind::OutcomeUnknown,
+            Verdict::Mismatch => Kind::KeyReused,
+            Verdict::RuleChanged => Kind::RuleChanged,
+            Verdict::OrderCompleted { .. } => Kind::OrderCompleted,
+            Verdict::OverBudget { .. } => Kind::OverBudget,
+        })
+    }
+
+    /// The error's code, or `replay`. `None` if the request would have run.
+    #[must_use]
+    pub const fn code(self) -> Option<&'static str> {
+        match self {
+            Self::Runs(_) => None,
+            Self::Replay => Some("replay"),
+            Self::Error(kind) => Some(kind.slug()),
+        }
+    }
+}
+
+impl Forecast {
+    /// For the `run` with this `answer`. `before` is its record, as it really was.
+    #[must_use]
+    pub fn new(run: &ObservedRun, answer: Option<Answer>, before: Option<&Record>) -> Self {
+        let subject = &run.claim.subject;
+        let mut tries = before.into_iter().flat_map(Record::tries);
+        let same_key = tries.rfind(|tried| {
+            !tried.is_order() || tried.try_key().is_some() && is_own(tried, &run.claim)
+        });
+        // An error may hide a success, but usually the request did not run.
+        let has_run = run
+            .result
+            .as_ref()
+            .map_or(run.fate() == Fate::MayRun && run.status().is_none(), |outcome| {
+                outcome.may_be_receipt()
+            });
+        let has_run_twice = has_run && same_key.is_some_and(has_run_before);
+        let was_paid = before.is_some_and(|order| order.is_order() && order.paid_try().is_some());
+        let pays_again = was_paid && run.fate() == Fate::Succeeded;
+        let finding = match answer {
+            Some(Answer::Error(Kind::KeyReused)) => Some(Finding::KeyReused),
+            Some(Answer::Runs(_)) => has_run_twice.then_some(Finding::Allowed),
+            _ if has_run_twice => Some(Finding::Prevented),
+            Some(Answer::Error(_)) if !pays_again => Some(Finding::Blocked),
+            Some(Answer::Replay) if has_run && !was_paid => Some(Finding::Blocked),
+            Some(Answer::Error(_) | Answer::Replay) | None => None,
+        };
+        Self {
+            execution: run.claim.execution,
+            subject: subject.clone(),
+            began_at: run.began_at,
+            answer,
+            cannot_tell: None,
+            finding,
+            pays_again,
+            earlier_request_id: same_key
+                .or(before)
+                .map(|tried| tried.subject.request_id.clone())
+                .unwrap_or_default(),
+        }
+    }
+}
+
+fn has_run_before(tried: &Record) -> bool {
+    let is_unanswered =
+        |attempt: &Attempt| attempt.counted_fate().may_be_success() && attempt.status.is_none();
+    tried.may_have_stored_receipt()
+        || matches!(tried.state, State::InProgress { .. })
+        || tried.attempts.iter().any(is_unanswered)
+}
+
+/// The record after the requests of `journal`, and the forecast for each of them.
+pub(super) fn replay(journal: &Journal, env: &Env) -> (Option<Record>, Vec<Forecast>) {
+    let answers = Rehearsal { record: journal.base.clone(), cannot_tell: None, env: *env }
+        .play(&journal.runs);
+    let (mut record, mut forecasts) = (journal.base.clone(), Vec::new());
+    for (place, run) in journal.runs.iter().enumerate() {
+        let (answer, cannot_tell) = answers.get(&place).copied().unwrap_or_default();
+        let before = record
+            .as_ref()
+            .filter(|record| !record.has_expired(run.began_at, env.is_clock_in_doubt));
+        forecasts.push(Forecast { cannot_tell, ..Forecast::new(run, answer, before) });
+        record = attempt::add(record, run, env);
+    }
+    (record, forecasts)
+}
+
+/// At the same moment, a report comes before a claim.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Phase {
+    Report,
+    Claim,
+}
+
+/// The record as it would be if its rule had enforced.
+struct Rehearsal {
+    record: Option<Record>,
+    /// Set once the record rests on a guess.
+    cannot_tell: Option<CannotTell>,
+    env: Env,
+}
+
+impl Rehearsal {
+    /// The answer to each of `runs` that has one, by its place.
+    fn play(
+        mut self,
+        runs: &[ObservedRun],
+    ) -> BTreeMap<usize, (Option<Answer>, Option<CannotTell>)> {
+        let claiming = runs.iter().enumerate().filter(|(_, run)| !run.is_rejected);
+        let mut schedule: BTreeSet<_> =
+            claiming.map(|(place, run)| (run.began_at, Phase::Claim, place)).collect();
+        let (mut answers, mut running, mut waiting) =
+            (BTreeMap::new(), BTreeMap::new(), Vec::new());
+        while let Some((now, _, place)) = schedule.pop_first()
+            && let Some(run) = runs.get(place)
+        {
+            self.env.now = now;
+            if let Some(claimed) = running.remove(&place) {
+                self.report(run, claimed);
+                let still_waiting = waiting.drain(..).filter(|(deadline, _)| now < *deadline);
+                schedule.extend(still_waiting.map(|(_, waiter)| (now, Phase::Claim, waiter)));
+                continue;
+            }
+            let answer = match self.claim(run, answers.contains_key(&place)) {
+                (Reply::Claimed(claimed), budget) => {
+                    running.insert(place, claimed);
+                    schedule.insert((
+                        now.plus(run.ended_at.since(run.began_at)),
+                        Phase::Report,
+                        place,
+                    ));
+                    (Some(Answer::Runs(budget)), self.cannot_tell.or(run.cannot_tell))
+                }
+                (Reply::NotClaimed(verdict), _) => {
+                    if matches!(verdict, Verdict::InProgress { .. }) {
+                        waiting.push((run.began_at.plus(u64::from(run.wait_ms) * 1_000), place));
+                    }
+                    (Some(Answer::of(&verdict)), self.cannot_tell)
+                }
+                // Only a gateway can follow a detour, because that needs the request.
+                _ => (None, Some(CannotTell::RuleChanged)),
+            };
+            answers.insert(place, answer);
+        }
+        answers
+    }
+
+    /// The reply to the claim of `run`, and the budgets that had to pay for it.
+    fn claim(&mut self, run: &ObservedRun, waited: bool) -> (Reply, Budget) {
+        let mut claim = Claim { waited, ..run.claim.clone() };
+        // The gateway would have renewed its lease.
+        claim.terms.lease_us =
+            claim.terms.lease_us.saturating_add(run.ended_at.since(run.began_at));
+        if run.cannot_tell == Some(CannotTell::HungUp) {
+            // The request would have gone on, so no retry would have run for lack of its result.
+            claim.terms.on_ambiguous = OnAmbiguous::Hold;
+        }
+        let reply = self.apply(FilterEvent::Claim(claim.clone()));
+        let Reply::Unpaid(budget) = reply else { return (reply, Budget::default()) };
+        (self.apply(FilterEvent::Claim(Claim { budget: Budget::default(), ..claim })), budget)
+    }
+
+    fn report(&mut self, run: &ObservedRun, claimed: Claimed) {
+        self.cannot_tell = self.cannot_tell.or(run.cannot_tell);
+        let earlier_may_have_succeeded = claimed.earlier_may_have_succeeded;
+        let ticket = run.claim.ticket(claimed);
+        let is_still_running =
+            run.may_mean_running && (earlier_may_have_succeeded || ticket.follows_unknown());
+        let (kind, retry_after_us) = match &run.result {
+            Ok(_) if is_still_running => (FailKind::SendAgain, 0),
+            Ok(outcome) => {
+                return drop(
+                    self.apply(FilterEvent::Complete { ticket, outcome: outcome.clone() }),
+                );
+            }
+            Err(fail) => (fail.kind, fail.retry_after_us),
+        };
+        self.apply(FilterEvent::Fail(Fail {
+            execution: ticket.execution,
+            fence: Some(ticket.fence),
+            fingerprint: Some(ticket.candidate.fingerprint),
+            kind,
+            status: run.status(),
+            retry_after_us,
+            subject: ticket.subject,
+            timing: Timing::InTime,
+        }));
+    }
+
+    fn apply(&mut self, event: FilterEvent) -> Reply {
+        let Env { now, resumed_at, .. } = self.env;
+        let step = apply(self.record.take(), &Event::Filter { void_after: now, event }, &self.env);
+        self.record = step.record;
+        if self.record.as_ref().is_some_and(|record| record.is_being_asked_about(now, resumed_at)) {
+            self.cannot_tell.get_or_insert(CannotTell::ServiceDecides);
+        }
+        step.reply
+    }
+}

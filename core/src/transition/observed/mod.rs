@@ -1,0 +1,143 @@
+//! Requests that ran while their rule only observed.
+//!
+//! A gateway reports such a request after its response, with the claim and the result that it would have sent. The
+//! record keeps the latest reports in its [`Journal`], and two things follow from them:
+//!
+//! | file | derives |
+//! |---|---|
+//! | `attempt` | What has really happened. Each request is an ordinary attempt without a response. |
+//! | `forecast` | What enforcing would have answered. It asks the real transitions. |
+//!
+//! A report that comes late changes both, just as if it had come in time.
+
+mod attempt;
+pub mod deprecated;
+mod forecast;
+
+pub use forecast::{Answer, Finding, Forecast};
+
+use super::Env;
+use super::order::rearrange;
+use crate::operation::Claim;
+use crate::record::attempts::Fate;
+use crate::record::journal::{Journal, ObservedRun, RUNS_MAX};
+use crate::record::{CompletedBy, ExecutionId, OnAmbiguous, Record, State};
+use crate::time::StoreTime;
+
+/// What a report has shown about its own request, or about one that was reported before.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct News {
+    /// What is now known.
+    pub forecast: Forecast,
+    /// What was reported about that request until now.
+    pub replaces: Option<Forecast>,
+}
+
+/// Adds `run` to `record`. A repeated report changes nothing.
+pub fn note(record: &mut Option<Record>, mut run: ObservedRun, env: &Env) -> Vec<News> {
+    let is_known = |known: &ObservedRun| known.claim.execution == run.claim.execution;
+    if record
+        .iter()
+        .flat_map(|record| &record.journal)
+        .flat_map(|journal| &journal.runs)
+        .any(is_known)
+    {
+        return Vec::new();
+    }
+    let (fence, revision) =
+        record.as_ref().map(|record| (record.fence, record.revision)).unwrap_or_default();
+    deprecated::complete_fingerprint(&mut run, record.as_ref());
+    let mut journal = journal_for(record.take(), &run.claim, env);
+    let (_, before) = forecast::replay(&journal, env);
+    let place = journal.runs.partition_point(|earlier| earlier.began_at <= run.began_at);
+    journal.runs.insert(place, run);
+    let (noted, after) = forecast::replay(&journal, env);
+
+    *record = noted.map(|mut record| {
+        record.revision = record.revision.max(revision).saturating_add(1);
+        if record.is_observed() && !record.is_order() {
+            record.fence = record.fence.max(fence);
+        }
+        if !record.is_order() {
+            // As in the record itself, a result removes the key that opens it.
+            set_key(&mut journal, &record.subject.key);
+        }
+        Record { journal: Some(Box::new(journal)), ..record }
+    });
+    let with_earlier = |forecast: Forecast| {
+        let replaces =
+            before.iter().find(|earlier| earlier.execution == forecast.execution).cloned();
+        News { forecast, replaces }
+    };
+    after.into_iter().filter(|forecast| !before.contains(forecast)).map(with_earlier).collect()
+}
+
+/// The journal of `record`, with room for the request of `claim`.
+fn journal_for(mut record: Option<Record>, claim: &Claim, env: &Env) -> Journal {
+    // Requests that were read with other `outcomes` are not played again: they are what enforcing would find.
+    let has_same_outcomes = |journal: &Journal| {
+        journal.runs.iter().all(|run| run.claim.terms.outcomes == claim.terms.outcomes)
+    };
+    let stored = record.as_mut().and_then(|record| record.journal.take()).map(|journal| *journal);
+    let mut journal =
+        stored.filter(has_same_outcomes).unwrap_or(Journal { base: record, runs: Vec::new() });
+    if journal.runs.len() >= RUNS_MAX {
+        let oldest = journal.runs.remove(0);
+        journal.base = attempt::add(journal.base, &oldest, env);
+    }
+    if claim.subject.order.is_none() {
+        set_key(&mut journal, &claim.subject.key);
+    }
+    journal
+}
+
+fn set_key(journal: &mut Journal, key: &str) {
+    for run in &mut journal.runs {
+        key.clone_into(&mut run.claim.subject.key);
+    }
+}
+
+/// The `record` as an enforced `claim` finds it, if some of its tries were observed. `None` if nothing of it counts.
+pub(super) fn as_found_by(mut record: Record, claim: &Claim) -> Option<Record> {
+    let namespace = &claim.subject.namespace;
+    if !record.is_order() {
+        if record.unresolved() {
+            record.subject.key.clone_from(&claim.subject.key);
+        }
+        prepare(&mut record, claim);
+        return record.counts_in(namespace).then_some(record);
+    }
+    record.journal = None;
+    rearrange(Some(record), |tries| {
+        tries.retain(|tried| tried.try_counts_in(namespace));
+        for tried in tries.iter_mut().filter(|tried| tried.is_observed()) {
+            doubt_if_outcomes_changed(tried, claim);
+            prepare(tried, claim);
+        }
+    })
+}
+
+fn prepare(observed: &mut Record, claim: &Claim) {
+    deprecated::complete_record(observed, claim);
+    // Only now does the attempt count. Before, a key that is out of attempts would have needed a person.
+    if observed.is_only_observed() && observed.may_have_succeeded() {
+        observed.sent = 1;
+    }
+}
+
+/// A team observes in order to mend its rule. So what the old rule took for a success may have been a decline.
+fn doubt_if_outcomes_changed(tried: &mut Record, claim: &Claim) {
+    let (then, now) = (tried.terms.outcomes, claim.terms.outcomes);
+    let State::Completed { outcome, by: CompletedBy::Execution(ExecutionId::OBSERVED) } =
+        &tried.state
+    else {
+        return;
+    };
+    if then == now || then == 0 || now == 0 || !outcome.is_success() {
+        return;
+    }
+    let (last_status, not_before) = (Some(outcome.status), StoreTime(0));
+    tried.state = State::Retryable { last_status, not_before, unknown: true, released: false };
+    tried.attempts.set_fate(Fate::Unknown, |attempt| attempt.fate == Fate::Succeeded);
+    tried.terms.on_ambiguous = OnAmbiguous::Hold;
+}

@@ -1,0 +1,264 @@
+//! What observed requests leave behind. The simulation compares their forecasts with enforcing.
+
+use super::meanings::{HISTORIES, claims, read, result};
+use super::*;
+use crate::http::classify::Meaning;
+use crate::record::Subject;
+use crate::record::journal::{CannotTell, ObservedRun, RUNS_MAX};
+use crate::transition::apply_marked;
+use crate::transition::observed::{self, Finding, News};
+use crate::transition::tests::fixture::claim;
+use crate::wire::decode_record;
+
+/// Execution 3 begins in second 3, and takes half a second.
+fn run(claim: Claim, answer: &str) -> ObservedRun {
+    let began_at = START.plus(u64::from(claim.execution.0[0]) * SECOND);
+    let result = match read(answer) {
+        (status, Meaning::Final(kind)) => Ok(result(status, kind)),
+        (status, Meaning::Failed(kind)) => {
+            Err(Fail::observed(kind, Some(status).filter(|status| *status > 0), 0))
+        }
+    };
+    let ended_at = began_at.plus(SECOND / 2);
+    ObservedRun {
+        claim,
+        began_at,
+        ended_at,
+        result,
+        may_mean_running: false,
+        wait_ms: 0,
+        is_rejected: false,
+        cannot_tell: None,
+    }
+}
+
+const NO_RESPONSE: &str = "000";
+
+fn key_claim(number: u8, policy: OnAmbiguous) -> Claim {
+    Claim { deliveries: vec![[1; 32]], ..claim(number, policy) }
+}
+
+impl Store {
+    fn observes(&mut self, run: ObservedRun) -> Vec<News> {
+        self.env.now = self.env.now.max(run.ended_at);
+        let before = self.record.as_ref().map(|record| record.revision);
+        let news = observed::note(&mut self.record, run, &self.env);
+        assert!(news.is_empty() || Some(self.seen().revision) > before);
+        assert_eq!(decode_record(&encode_record(self.the_record().clone())).ok(), self.record);
+        news
+    }
+}
+
+#[test]
+fn an_observed_order_stops_what_an_enforced_one_stops_and_needs_nobody_until_then() {
+    for (answers, expected) in HISTORIES {
+        for is_reversed in [false, true] {
+            let (mut store, mut reports) = (Store::new(), claims(answers));
+            if is_reversed {
+                reports.reverse();
+            }
+            for (claim, answer) in reports {
+                store.observes(run(claim.clone(), answer));
+                assert_eq!(store.observes(run(claim, answer)), [], "a copy of a report");
+            }
+            assert!(store.state() != "held" && !store.the_record().is_undecided(), "{answers:?}");
+            assert_eq!(store.other_key(), expected, "{answers:?}");
+            if expected != "runs" {
+                assert_eq!(
+                    store.reopen_up_to("a", Some(store.seen().fence)),
+                    OperatorReply::Reopened
+                );
+                assert_eq!(store.other_key(), "runs", "{answers:?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_key_keeps_the_answer_that_says_most_about_the_money() {
+    let weakest_first = ["429", "402", "500", "302", "202", "201"];
+    for (place, weak) in weakest_first.iter().enumerate() {
+        for strong in &weakest_first[place..] {
+            for [first, second] in [[weak, strong], [strong, weak]] {
+                let mut store = Store::new();
+                store.observes(run(key_claim(1, HOLD), first));
+                store.observes(run(key_claim(2, HOLD), second));
+                let record = store.the_record().clone();
+                assert_eq!(record.last_status(), Some(read(strong).0), "{first} {second}");
+                let has_key = encode_record(record.clone()).windows(2).any(|text| text == b"k1");
+                assert_eq!(has_key, record.unresolved(), "a result removes the key");
+                assert_eq!(
+                    matches!(store.claim(key_claim(3, HOLD)), Reply::Claimed(_)),
+                    *strong == "429"
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn a_retry_counts_by_what_it_would_have_got_and_by_what_has_happened() {
+    let unknown = Some("idempotency-outcome-unknown");
+    for (policy, first, second, code, finding) in [
+        (HOLD, "201", "201", Some("replay"), Some(Finding::Prevented)),
+        (HOLD, "201", NO_RESPONSE, Some("replay"), Some(Finding::Prevented)),
+        (HOLD, "201", "504", Some("replay"), None),
+        (HOLD, "402", "402", Some("replay"), None),
+        (HOLD, "402", "201", Some("replay"), Some(Finding::Blocked)),
+        (HOLD, "500", "201", unknown, Some(Finding::Blocked)),
+        (HOLD, NO_RESPONSE, "201", unknown, Some(Finding::Prevented)),
+        (HOLD, "429", "201", None, None),
+        (REEXECUTE, NO_RESPONSE, "201", None, Some(Finding::Allowed)),
+        (REEXECUTE, "500", "201", None, None),
+    ] {
+        let mut store = Store::new();
+        store.observes(run(key_claim(1, policy), first));
+        let forecast = store.observes(run(key_claim(2, policy), second)).remove(0).forecast;
+        let found = (forecast.answer.unwrap().code(), forecast.finding, forecast.pays_again);
+        assert_eq!(found, (code, finding, false), "{first} {second}");
+    }
+}
+
+#[test]
+fn a_second_success_pays_an_order_again_with_any_key_or_none() {
+    for (first, second) in [("a", "a"), ("a", "b"), ("a", ""), ("", "")] {
+        for (card, answer) in [(1, "201"), (2, "201"), (1, "302"), (2, "402")] {
+            let mut store = Store::new();
+            store.observes(run(order_claim(1, first, 1, HOLD), "201"));
+            let forecast =
+                store.observes(run(order_claim(2, second, card, HOLD), answer)).remove(0).forecast;
+            let finding = match (second, card, answer) {
+                ("a", 1, _) => Some(Finding::Prevented),
+                ("a", ..) => Some(Finding::KeyReused),
+                (.., "402") => Some(Finding::Blocked),
+                _ => None,
+            };
+            assert_eq!(
+                (forecast.pays_again, forecast.finding),
+                (answer == "201", finding),
+                "{second} {card} {answer}"
+            );
+            assert_eq!(store.the_record().payments(), 1 + usize::from(answer == "201"));
+        }
+    }
+}
+
+#[test]
+fn what_follows_a_hang_up_or_a_question_is_only_a_guess() {
+    let hung_up = Some(CannotTell::HungUp);
+    for (policy, cannot_tell, expected) in [
+        (REEXECUTE, hung_up, hung_up),
+        (ASK, None, Some(CannotTell::ServiceDecides)),
+        (HOLD, None, None),
+    ] {
+        let mut store = Store::new();
+        store.observes(ObservedRun { cannot_tell, ..run(key_claim(1, policy), NO_RESPONSE) });
+        assert_ne!(
+            store.the_record().terms.on_ambiguous,
+            ASK,
+            "the service never saw its upstream key"
+        );
+        let forecast = store.observes(run(key_claim(2, policy), "201")).remove(0).forecast;
+        assert_eq!((forecast.cannot_tell, forecast.finding), (expected, Some(Finding::Prevented)));
+    }
+}
+
+#[test]
+fn a_success_that_other_outcomes_have_read_makes_its_order_unknown() {
+    let under = |outcomes, mut claim: Claim| {
+        claim.terms.outcomes = outcomes;
+        claim
+    };
+    for (then, now, answer, is_held) in [
+        (1, 2, "200", true),
+        (1, 1, "200", false),
+        (0, 2, "200", false),
+        (1, 0, "200", false),
+        (1, 2, "402", false),
+    ] {
+        for key in ["a", "b"] {
+            let mut store = Store::new();
+            store.observes(run(under(then, order_claim(1, "a", 1, REEXECUTE)), answer));
+            let next = under(now, order_claim(2, key, 1, REEXECUTE));
+            let foretold =
+                store.clone().observes(run(next.clone(), "200")).remove(0).forecast.answer.unwrap();
+            assert_eq!(foretold.code() == Some("idempotency-outcome-unknown"), is_held);
+            store.claim(next.clone());
+            assert_eq!(store.state() == "held", is_held, "{then} {now} {key}");
+            if is_held {
+                assert!(store.the_record().paid_try().is_none());
+                store.resolve(false);
+                assert_eq!(store.refuses(next), replay(99));
+            }
+        }
+    }
+}
+
+#[test]
+fn an_observed_payment_counts_also_in_an_order_that_was_enforced() {
+    for key in ["a", "b"] {
+        for answer in ["402", "429", "500", "302"] {
+            let (mut store, ticket) = first_try(HOLD);
+            store.gets(&ticket, answer);
+            store.observes(run(order_claim(2, key, 1, HOLD), "201"));
+            assert_eq!(store.other_key(), "paid", "{key} {answer}");
+        }
+        let mut store = answered(201);
+        store.observes(run(order_claim(2, key, 1, HOLD), "201"));
+        assert_eq!(store.the_record().payments(), 2);
+        assert_eq!(store.refuses(order_claim(3, "a", 1, HOLD)), replay(1));
+    }
+}
+
+#[test]
+fn an_order_stays_small_and_keeps_its_payment_however_many_requests_are_observed() {
+    let mut store = Store::new();
+    for number in 1..=90 {
+        store.observes(run(
+            order_claim(number, &number.to_string(), 1, HOLD),
+            if number == 70 { "201" } else { "402" },
+        ));
+    }
+    let order = store.the_record();
+    assert_eq!((order.tries().count(), order.journal.as_ref().unwrap().runs.len()), (64, RUNS_MAX));
+    assert_eq!(store.other_key(), "paid");
+}
+
+#[test]
+fn an_observed_attempt_without_an_effect_leaves_nothing_and_an_unknown_one_counts() {
+    for (answer, attempt, sent) in [("429", 1, 1), ("419", 2, 1), ("500", 2, 2)] {
+        let mut store = Store::new();
+        store.observes(run(key_claim(1, REEXECUTE), answer));
+        let ticket = store.runs(key_claim(2, REEXECUTE));
+        assert_eq!((ticket.attempt, ticket.sent), (attempt, sent), "{answer}");
+    }
+}
+
+#[test]
+fn the_mark_of_an_older_order_becomes_a_record_that_can_be_reopened() {
+    let kind = MarkKind::Observed {
+        namespace: "prod".to_owned(),
+        fingerprint: vec![1; 32],
+        status: Some(202),
+    };
+    let mark = Mark { until: START.plus(TTL), kind };
+    assert_eq!(mark.record(Subject::default(), START), None, "another namespace");
+    for (previous, rule) in [(vec![], "payments"), (vec![Subject::default()], "")] {
+        let event = FilterEvent::Claim(Claim { previous, ..order_claim(1, "b", 2, HOLD) });
+        let step =
+            apply_marked(&mark, &Event::Filter { void_after: START, event }, &Store::new().env);
+        assert_eq!(
+            (step.changed, step.reply),
+            (true, Reply::NotClaimed(Verdict::OrderCompleted { status: 202 }))
+        );
+        let order = step.record.unwrap();
+        assert_eq!(
+            (order.expires_at(), order.subject.rule.as_str(), order.try_key()),
+            (mark.until, rule, None)
+        );
+        let mut store = Store { record: Some(order.clone()), ..Store::new() };
+        assert_eq!(store.refuses(order_claim(2, "c", 1, HOLD)), Verdict::Observed { status: 202 });
+        assert_eq!(store.reopen(order.upstream_key()), OperatorReply::Reopened);
+        assert_eq!(store.other_key(), "runs");
+    }
+}

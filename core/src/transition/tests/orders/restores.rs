@@ -1,0 +1,80 @@
+//! A restore joins the tries of the backup with those that have run since the loss.
+
+use super::*;
+use crate::data_loss::{ran_twice, suspect};
+use crate::transition::tests::fixture::live;
+
+#[test]
+fn a_restored_payment_stays_when_a_newer_try_fails() {
+    for key in ["a", "b"] {
+        for (answer, may_have_paid) in
+            [("202", true), ("500", true), ("402", false), ("429", false)]
+        {
+            let mut store = answered(201);
+            let backup = store.record.take().unwrap();
+            let second = store.runs(order_claim(2, key, 2, HOLD));
+            store.gets(&second, answer);
+            assert_eq!(ran_twice(&backup, store.the_record()), may_have_paid, "{answer}");
+            let seen = store.seen();
+            store.record = joined(&backup, store.the_record());
+            assert!(store.seen().revision > seen.revision);
+            assert_eq!(joined(&backup, store.the_record()), None, "a second restore");
+            assert!(!ran_twice(&backup, store.the_record()));
+            store.release(false);
+            store.reopen_up_to(&second.candidate.derived_key, Some(second.fence));
+            assert_eq!(store.other_key(), "paid", "{key} {answer}");
+        }
+    }
+}
+
+#[test]
+fn a_lost_payment_that_a_server_has_already_suspected_is_restored_and_listed() {
+    let mut store = answered(201);
+    let backup = store.record.take().unwrap();
+    let second = store.runs(order_claim(2, "b", 2, HOLD));
+    store.complete(&second);
+    suspect(store.record.as_mut().unwrap(), backup.execution, backup.fence);
+    assert!(ran_twice(&backup, store.the_record()));
+    assert_eq!(joined(&backup, store.the_record()).unwrap().payments(), 2);
+}
+
+#[test]
+fn of_two_versions_of_one_try_the_later_one_counts() {
+    let (mut store, first) = first_try(HOLD);
+    let mut versions = vec![store.the_record().clone()];
+    store.gets(&first, "500");
+    versions.extend(store.record.clone());
+    store.release(false);
+    versions.extend(store.record.clone());
+    let second = store.runs(order_claim(2, "a", 1, HOLD));
+    versions.extend(store.record.clone());
+    store.gets(&second, "202");
+    versions.extend(store.record.clone());
+    store.reopen_up_to("derived-a", Some(second.fence));
+    versions.extend(store.record.clone());
+    for (old, backup) in versions.iter().enumerate() {
+        for (new, present) in versions.iter().enumerate() {
+            let state = joined(backup, present).map(|order| (order.tries().count(), order.state));
+            assert_eq!(state, (old > new).then(|| (1, backup.state.clone())), "{old} {new}");
+            assert!(!ran_twice(backup, present));
+        }
+    }
+}
+
+#[test]
+fn a_keys_result_gives_way_only_to_a_success() {
+    for (old, new, is_replaced) in
+        [(201, 402, true), (201, 201, false), (402, 201, false), (402, 422, false)]
+    {
+        let (mut store, first) = live(HOLD);
+        store.answer(&first, old);
+        let backup = store.record.take().unwrap();
+        let second = store.claimed(2, HOLD);
+        store.answer(&second, new);
+        assert_eq!(
+            joined(&backup, store.the_record()),
+            is_replaced.then_some(backup),
+            "{old} {new}"
+        );
+    }
+}

@@ -1,0 +1,53 @@
+//! The meaning of a result in messages and records. Results of versions up to 0.5.0 get theirs when they are read.
+
+use super::state_v1 as wire;
+use crate::http::classify::Word;
+use crate::record::{CompletedBy, FinalKind, Subject};
+
+pub(super) const fn encode_kind(kind: FinalKind) -> wire::FinalKind {
+    match kind {
+        FinalKind::Succeeded => wire::FinalKind::Succeeded,
+        FinalKind::Pending => wire::FinalKind::Pending,
+        FinalKind::Declined => wire::FinalKind::Declined,
+        FinalKind::Refused => wire::FinalKind::Refused,
+        FinalKind::Moved => wire::FinalKind::Moved,
+        FinalKind::Redirected => wire::FinalKind::Redirected,
+        FinalKind::Unclear => wire::FinalKind::Unclear,
+    }
+}
+
+pub(super) fn decode_kind(sealed: &wire::Sealed) -> FinalKind {
+    match wire::FinalKind::try_from(sealed.kind) {
+        Ok(wire::FinalKind::Unspecified) => {
+            let status = u16::try_from(sealed.status).unwrap_or(u16::MAX);
+            FinalKind::of(status, sealed.is_said_declined.then_some(Word::Declined))
+        }
+        Ok(wire::FinalKind::Succeeded) => FinalKind::Succeeded,
+        Ok(wire::FinalKind::Pending) => FinalKind::Pending,
+        Ok(wire::FinalKind::Declined) => FinalKind::Declined,
+        Ok(wire::FinalKind::Refused) => FinalKind::Refused,
+        Ok(wire::FinalKind::Moved) => FinalKind::Moved,
+        Ok(wire::FinalKind::Redirected) => FinalKind::Redirected,
+        Ok(wire::FinalKind::Unclear) | Err(_) => FinalKind::Unclear,
+    }
+}
+
+/// Sets the kind of an older result where it depends on who has reported the result, and for what.
+pub(super) fn give_older_result_its_kind(
+    sealed: &mut wire::Sealed,
+    by: CompletedBy,
+    subject: &Subject,
+) {
+    if sealed.kind != i32::from(wire::FinalKind::Unspecified) {
+        return;
+    }
+    // Every filter that knows orders also looks for signs of work.
+    let has_sign_of_work = subject.order.is_some() && !sealed.shows_no_work;
+    match (decode_kind(sealed), by) {
+        (FinalKind::Unclear, CompletedBy::Operator) => sealed.set_kind(wire::FinalKind::Declined),
+        (FinalKind::Refused, CompletedBy::Execution(_)) if has_sign_of_work => {
+            sealed.set_kind(wire::FinalKind::Unclear)
+        }
+        _ => {}
+    }
+}

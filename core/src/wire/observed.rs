@@ -1,0 +1,78 @@
+//! An observed request in a gateway's report, and in a record's journal.
+
+use super::checks::{Decoded, micros};
+use super::convert::{
+    decode_claim, decode_fail, decode_sealed, encode_claim, encode_fail, encode_sealed,
+};
+use super::{TEXT_BYTES_MAX, WireError, state_v1 as wire};
+use crate::record::journal::{CannotTell, ObservedRun};
+use crate::time::StoreTime;
+
+const REASONS: [(CannotTell, wire::CannotTell); 8] = [
+    (CannotTell::HungUp, wire::CannotTell::HungUp),
+    (CannotTell::Timeout, wire::CannotTell::Timeout),
+    (CannotTell::UnreadableBody, wire::CannotTell::UnreadableBody),
+    (CannotTell::EnvoyRetried, wire::CannotTell::EnvoyRetried),
+    (CannotTell::ServiceDecides, wire::CannotTell::ServiceDecides),
+    (CannotTell::RuleChanged, wire::CannotTell::RuleChanged),
+    (CannotTell::RetryBudget, wire::CannotTell::RetryBudget),
+    (CannotTell::ReportLost, wire::CannotTell::ReportLost),
+];
+
+impl wire::CannotTell {
+    /// The value for `reason`.
+    fn of(reason: Option<CannotTell>) -> Self {
+        REASONS
+            .iter()
+            .find(|(known, _)| Some(*known) == reason)
+            .map_or(Self::Unspecified, |(_, value)| *value)
+    }
+
+    /// `None` if the gateway can tell.
+    fn reason(self) -> Option<CannotTell> {
+        REASONS.iter().find(|(_, value)| *value == self).map(|(reason, _)| *reason)
+    }
+}
+
+/// An observed request as a message.
+#[must_use]
+pub fn encode_run(run: ObservedRun) -> wire::ObservedRun {
+    let (outcome, fail) = match run.result {
+        Ok(outcome) => (Some(encode_sealed(outcome)), None),
+        Err(fail) => (None, Some(encode_fail(fail))),
+    };
+    wire::ObservedRun {
+        claim: Some(encode_claim(run.claim)),
+        began_at_us: run.began_at.0,
+        ended_at_us: run.ended_at.0,
+        outcome,
+        fail,
+        may_mean_running: run.may_mean_running,
+        wait_ms: run.wait_ms,
+        is_rejected: run.is_rejected,
+        cannot_tell: wire::CannotTell::of(run.cannot_tell).into(),
+    }
+}
+
+/// A message as an observed request.
+///
+/// # Errors
+/// If it is invalid.
+pub fn decode_run(run: wire::ObservedRun) -> Decoded<ObservedRun> {
+    Ok(ObservedRun {
+        cannot_tell: run.cannot_tell().reason(),
+        claim: decode_claim(run.claim.ok_or(WireError::Missing("claim"))?)?,
+        began_at: StoreTime(run.began_at_us.min(run.ended_at_us)),
+        ended_at: StoreTime(micros(run.ended_at_us, "ended_at_us")?),
+        result: match (run.outcome, run.fail) {
+            (Some(outcome), None) if outcome.text.len() <= TEXT_BYTES_MAX => {
+                Ok(decode_sealed(outcome)?)
+            }
+            (None, Some(fail)) => Err(decode_fail(fail)?),
+            _ => return Err(WireError::OutOfRange("outcome")),
+        },
+        may_mean_running: run.may_mean_running,
+        wait_ms: run.wait_ms,
+        is_rejected: run.is_rejected,
+    })
+}

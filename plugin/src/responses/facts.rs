@@ -1,0 +1,42 @@
+//! What is stored next to an encrypted response. Enforced and observed requests share this.
+
+use latchkey_core::fingerprint::Secret;
+use latchkey_core::record::{FinalKind, Redirect, Sealed, Terms};
+use latchkey_core::request::recipient::Recipient;
+use latchkey_core::transition::stored_error::is_error_or_redirect;
+
+/// What the server has to know about a final response that it cannot open.
+#[derive(Debug, Default)]
+pub(crate) struct ResponseFacts {
+    pub(crate) kind: FinalKind,
+    /// Where the response redirects the request, if the same request may follow it.
+    pub(crate) redirect: Option<Box<Redirect>>,
+    /// Whether the service may have done its work before this response.
+    pub(crate) has_sign_of_work: bool,
+}
+
+impl ResponseFacts {
+    /// See [`Sealed::may_be_receipt`].
+    pub(crate) fn may_be_receipt(&self) -> bool {
+        Sealed { kind: self.kind, redirect: self.redirect.clone(), ..Sealed::default() }
+            .may_be_receipt()
+    }
+
+    /// Adds these facts to the `sealed` response.
+    pub(crate) fn attach(
+        &self,
+        sealed: Sealed,
+        terms: &Terms,
+        recipient: Option<&Recipient>,
+        secret: &Secret,
+    ) -> Sealed {
+        let refused = recipient.filter(|_| terms.refuses_event(sealed.status, self.kind));
+        Sealed {
+            kind: self.kind,
+            only_for: refused.and_then(|recipient| recipient.signed_body(secret)).map(Box::new),
+            redirect: self.redirect.clone(),
+            shows_no_work: is_error_or_redirect(sealed.status) && !self.has_sign_of_work,
+            ..sealed
+        }
+    }
+}

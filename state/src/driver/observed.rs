@@ -1,0 +1,210 @@
+//! Writes observed requests into their records. [`latchkey_core::transition::observed`] decides what they mean.
+
+use std::collections::BTreeMap;
+
+use latchkey_core::key::identity::Identity;
+use latchkey_core::operation::{Detour, Event, FilterEvent, Operation, Reply};
+use latchkey_core::record::journal::{CannotTell, ObservedRun};
+use latchkey_core::record::mark::{MarkKind, Stored};
+use latchkey_core::record::{Record, Subject};
+use latchkey_core::time::StoreTime;
+use latchkey_core::transition::Env;
+use latchkey_core::transition::observed::{self, Answer, Forecast, News};
+
+use super::Driver;
+use super::homes::Way;
+use super::marks::{Marked, Replacement};
+use crate::bookkeeping::KeyNews;
+use crate::labels::LabelNote;
+use crate::search::KeyNames;
+use crate::{Name, StoreError};
+
+/// What the observed requests of one key or order have shown.
+#[derive(Default)]
+pub(crate) struct Noted {
+    pub(crate) news: Vec<News>,
+    /// The record afterwards.
+    pub(crate) record: Option<Record>,
+    /// How often it was paid before.
+    pub(crate) payments_before: usize,
+}
+
+/// The requests for one name, and what is known of them without its record.
+#[derive(Default)]
+struct Pending {
+    runs: Vec<ObservedRun>,
+    news: Vec<News>,
+}
+
+impl Driver {
+    /// Stores `runs`, each of which comes with the name that its gateway prefers.
+    pub(crate) async fn observe(
+        &self,
+        runs: Vec<(Identity, ObservedRun)>,
+    ) -> BTreeMap<Identity, Noted> {
+        let pending = self.group_by_home(runs).await;
+        let names = pending.iter().map(|(name, pending)| (*name, (*name, &pending.runs))).collect();
+        // Another report can change a record at any moment. So only the decision counts whose swap is done.
+        let mut decided = BTreeMap::new();
+        let writing = self.mark(&names, |(name, runs), found, now| {
+            let noted = self.add_runs(found, runs, now);
+            let record = noted.record.clone();
+            decided.insert(*name, noted);
+            record.map(Stored::Record)
+        });
+        let mut written = writing.await;
+        for (name, Pending { runs, news }) in pending {
+            let noted = decided.entry(name).or_default();
+            if let Some(Ok(marked)) = written.remove(&name) {
+                self.keep_books(name, &marked, runs.iter().map(|run| &run.claim.subject));
+            } else {
+                *noted = unknown(&runs, CannotTell::ReportLost);
+            }
+            noted.news.extend(news);
+        }
+        decided
+    }
+
+    /// Turns the marks that versions up to 0.5.0 have left for these `subjects` into records.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn adopt_observed(
+        &self,
+        subjects: &BTreeMap<Identity, Subject>,
+    ) -> Result<Vec<Identity>, StoreError> {
+        let adopting = self.mark(subjects, |subject, found, now| match found? {
+            Stored::Mark(mark) => mark.record(subject.clone(), now).map(Stored::Record),
+            Stored::Record(_) => None,
+        });
+        let mut taken = Vec::new();
+        for (name, marked) in adopting.await {
+            let marked = marked?;
+            self.keep_books(name, &marked, subjects.get(&name).into_iter());
+            taken.extend(marked.current().map(|_| name));
+        }
+        Ok(taken)
+    }
+
+    /// Finds the name of each request as for an enforced claim, and follows a detour as far as a server can.
+    async fn group_by_home(
+        &self,
+        runs: Vec<(Identity, ObservedRun)>,
+    ) -> BTreeMap<Identity, Pending> {
+        let claim = |(identity, run): &(Identity, ObservedRun)| {
+            let event = FilterEvent::Claim(run.claim.clone());
+            Operation {
+                identity: *identity,
+                event: Event::Filter { void_after: run.ended_at, event },
+            }
+        };
+        let mut homes = self.find_homes(&runs.iter().map(claim).collect::<Vec<_>>()).await.by_place;
+        let mut pending = BTreeMap::<Identity, Pending>::new();
+        for (place, (mut name, mut run)) in runs.into_iter().enumerate() {
+            let previous = std::mem::take(&mut run.claim.previous);
+            let mut news = Vec::new();
+            if let Some(Ok(Way::Back(reply, _))) = homes.remove(&place) {
+                if let Some(home) = home_after(&reply, &run.claim.subject, &previous) {
+                    (name, run.claim.subject) = (Identity::of(&home), home);
+                    // The gateway has sealed it for another name.
+                    run.result.iter_mut().for_each(|outcome| outcome.text.clear());
+                } else if let Reply::NotClaimed(verdict) = &*reply {
+                    news.push(News {
+                        forecast: Forecast::new(&run, Some(Answer::of(verdict)), None),
+                        replaces: None,
+                    });
+                    run.is_rejected = true;
+                } else {
+                    run.cannot_tell = Some(CannotTell::RuleChanged);
+                }
+            }
+            let pending = pending.entry(name).or_default();
+            pending.news.append(&mut news);
+            // A rejected request takes no key, unless it may have paid.
+            if !run.is_rejected || run.fate().may_have_acted() {
+                pending.runs.push(run);
+            }
+        }
+        for pending in pending.values_mut() {
+            pending.runs.sort_by_key(|run| run.began_at);
+        }
+        pending
+    }
+
+    /// What `runs` make of the name that holds `found`.
+    fn add_runs(&self, found: Option<&Stored>, runs: &[ObservedRun], now: StoreTime) -> Noted {
+        let Some(ObservedRun { claim, began_at, .. }) = runs.first() else {
+            return Noted::default();
+        };
+        let env = Env { now, without: self.without, ..self.moment().into() };
+        let mut record = match found {
+            None => None,
+            Some(Stored::Mark(mark)) if now > mark.until => None,
+            Some(Stored::Record(record)) if record.has_expired(now, env.is_clock_in_doubt) => None,
+            // An older filter sends only a name, and must not change what another namespace has stored.
+            Some(Stored::Record(record))
+                if record.subject.namespace == claim.subject.namespace
+                    && record.is_order() == claim.subject.order.is_some() =>
+            {
+                Some(record.clone())
+            }
+            Some(Stored::Mark(mark))
+                if matches!(mark.kind, MarkKind::Observed { .. })
+                    && mark.counts(&claim.subject.namespace, now) =>
+            {
+                mark.record_for(claim, *began_at)
+            }
+            Some(_) => return unknown(runs, CannotTell::RuleChanged),
+        };
+        let payments_before = record.as_ref().map_or(0, Record::payments);
+        let news =
+            runs.iter().flat_map(|run| observed::note(&mut record, run.clone(), &env)).collect();
+        Noted { news, record, payments_before }
+    }
+
+    /// Lets operators find the record that was written, also by the names of these `requests`.
+    fn keep_books<'s>(
+        &self,
+        Identity(name): Identity,
+        marked: &Marked,
+        requests: impl Iterator<Item = &'s Subject>,
+    ) {
+        let Some(Replacement { version, stored: Stored::Record(record) }) = &marked.written else {
+            return;
+        };
+        let name = Name(name);
+        let mut news = KeyNews {
+            completed: Some(KeyNames::with_observed(name, record, requests)),
+            ..KeyNews::default()
+        };
+        self.bookkeeping.before_record_is_written(name, *version, record, &mut news);
+        self.bookkeeping.after_replies_are_final(news, Some(marked.now));
+        if let Some(note) = LabelNote::of(name, record) {
+            self.bookkeeping.note_label_later(note);
+        }
+    }
+}
+
+/// The subject under which a gateway would claim again after `reply`. Only a gateway knows whether an order of
+/// another rule is its own, and an order must get its try also if the key has a record from before `once_per`.
+fn home_after(reply: &Reply, own: &Subject, previous: &[Subject]) -> Option<Subject> {
+    let Reply::ClaimAgain(detour) = reply else { return None };
+    match detour {
+        Detour::Name(index) if own.order.is_none() => previous.get(*index).cloned(),
+        Detour::OrderName { index, rule, .. } if *rule == own.rule => previous.get(*index).cloned(),
+        Detour::Order(order @ Some(_)) => Some(Subject { order: *order, ..own.clone() }),
+        Detour::Name(_)
+        | Detour::OrderName { .. }
+        | Detour::Order(None)
+        | Detour::Host(_)
+        | Detour::FirstFraming => None,
+    }
+}
+
+fn unknown(runs: &[ObservedRun], reason: CannotTell) -> Noted {
+    let news = |run| News {
+        forecast: Forecast { cannot_tell: Some(reason), ..Forecast::new(run, None, None) },
+        replaces: None,
+    };
+    Noted { news: runs.iter().map(news).collect(), ..Noted::default() }
+}
