@@ -19,8 +19,9 @@ use crate::wire::state_v1::Observation;
 /// within seconds, and people order the same thing again after minutes.
 pub const ALIKE_US: u64 = 60_000_000;
 
-/// How far a gateway's clock may be from the store's, in µs. That includes the way of its report.
-const CLOCKS_DIFFER_US: u64 = 1_000_000;
+/// How far a gateway's clock may be from the store's, in µs. That includes the way of its report, and the time
+/// since the server has last heard from the store.
+const CLOCKS_DIFFER_US: u64 = 5_000_000;
 
 /// Who has sent a response through Envoy's router.
 #[must_use]

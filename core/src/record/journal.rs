@@ -82,11 +82,18 @@ impl Record {
         self.execution == ExecutionId::OBSERVED
     }
 
-    /// The key by which the service knows this try. An observed request has kept the client's own key. Outside
-    /// of orders, that key opens responses, so it is not passed around.
+    /// The key by which the service knows this try. An observed request has kept the client's own key, which is
+    /// empty once the record no longer has it. A try without a key still needs a name, and has its derived key.
     #[must_use]
     pub fn upstream_key(&self) -> &str {
-        let has_clients_key = self.is_observed() && self.is_order() && !self.subject.key.is_empty();
+        let has_clients_key =
+            self.is_observed() && !(self.is_order() && self.subject.key.is_empty());
         if has_clients_key { &self.subject.key } else { &self.candidate.derived_key }
+    }
+
+    /// The same for logs and lists that outlive the record. Outside of orders, a client's key opens its response.
+    #[must_use]
+    pub fn loggable_upstream_key(&self) -> &str {
+        if self.is_observed() && !self.is_order() { "" } else { self.upstream_key() }
     }
 }

@@ -126,8 +126,12 @@ pub trait Host {
     fn random(&self, bytes: &mut [u8]) -> bool;
     /// A monotonic clock, in µs.
     fn now_us(&self) -> u64;
-    /// The time of day, in s since the Unix epoch. Unlike [`Self::now_us`], it is the same in all VMs.
-    fn unix_s(&self) -> u64;
+    /// The time of day, in µs since the Unix epoch. Unlike [`Self::now_us`], it is the same in all VMs.
+    fn unix_us(&self) -> u64;
+    /// The same in s.
+    fn unix_s(&self) -> u64 {
+        self.unix_us() / 1_000_000
+    }
     /// A value that all VMs with this `vm_id` share, and its version. A missing value is empty.
     fn shared_data(&self, name: &str) -> (Vec<u8>, u32);
     /// Replaces a shared value. Returns false if it no longer has this `version`.

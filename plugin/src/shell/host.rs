@@ -406,8 +406,8 @@ impl Host for Envoy {
         u64::try_from(self.started.elapsed().as_micros()).unwrap_or(u64::MAX)
     }
 
-    fn unix_s(&self) -> u64 {
-        UNIX_EPOCH.elapsed().map_or(0, |since| since.as_secs())
+    fn unix_us(&self) -> u64 {
+        UNIX_EPOCH.elapsed().map_or(0, |since| u64::try_from(since.as_micros()).unwrap_or(u64::MAX))
     }
 
     fn shared_data(&self, name: &str) -> (Vec<u8>, u32) {

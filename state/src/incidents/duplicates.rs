@@ -116,7 +116,7 @@ impl Duplicate {
             rule: subject.rule.clone(),
             client: subject.client.clone(),
             label: subject.label.clone(),
-            upstream_key: record.upstream_key().to_owned(),
+            upstream_key: record.loggable_upstream_key().to_owned(),
             request_id: subject.request_id.clone(),
             created_at_us: record.created_at.0,
             at_us: finding.at.0,

@@ -32,7 +32,13 @@ pub(crate) fn shown(doubt: &doubt::Doubt, record: &Record) -> Doubt {
         doubt::Doubt::OrderPaid => {
             let name =
                 if order.is_empty() { "This order".to_owned() } else { format!("Order {order}") };
-            let fact = format!("{name} is paid. If you delete it, any request can pay it again.");
+            let state = if record.paid_try().is_some_and(Record::is_pending) {
+                "pending, and may be paid by now"
+            } else {
+                "paid"
+            };
+            let fact =
+                format!("{name} is {state}. If you delete it, any request can pay it again.");
             (DoubtKind::OrderPaid, fact, None)
         }
         doubt::Doubt::OtherKeySucceeded(other) => {

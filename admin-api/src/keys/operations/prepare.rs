@@ -77,7 +77,7 @@ pub(super) fn audited_key(record: &Record) -> AuditedKey {
     AuditedKey {
         client: record.subject.client.clone(),
         rule: record.subject.rule.clone(),
-        upstream_key: record.upstream_key().to_owned(),
+        upstream_key: record.loggable_upstream_key().to_owned(),
     }
 }
 

@@ -16,6 +16,7 @@ use latchkey_api::keys::operations::{Operated, OperationOutcome, SeenKey};
 use latchkey_api::keys::orders::{Reopen, UPSTREAM_KEY_MAX};
 use latchkey_core::key::identity::Identity;
 use latchkey_state::endpoint::STORE_TIMEOUT;
+use latchkey_state::reports::observations;
 use tokio::time::{Instant, timeout};
 
 use super::command::late;
@@ -40,7 +41,11 @@ const NO_ANSWER_YET: &str = "This try has no final answer yet. Nothing was chang
 
 const RAN_AGAIN: &str = "This try has had a newer attempt, which may have paid. Nothing was changed. If no \
                          attempt has paid, repeat the call with the latest attempt's `Idempotency-Fence` in \
-                         `fence`.";
+                         `fence`. A request in observe mode had no fence, so an operator must then run \
+                         `latchkey keys reopen`.";
+
+const HAS_UNLISTED_PAYMENTS: &str = "Version 0.5.0 has observed several payments of this order, but has stored only \
+                                     the first. Nothing was changed. If all of them have failed, delete the order.";
 
 /// A try of an order.
 struct FoundTry {
@@ -132,6 +137,18 @@ async fn find_among(
             continue;
         }
         let Some(named) = tries::with_upstream_key(&record, upstream_key) else { continue };
+        if named.is_observed()
+            && named.try_key().is_none()
+            && observations::deprecated::payments(
+                &admin.driver,
+                &record.subject.namespace,
+                identity,
+            )
+            .await?
+                > 1
+        {
+            return Err(ApiError::unprocessable(HAS_UNLISTED_PAYMENTS));
+        }
         let seen = SeenKey { fence: record.fence.0, revision: record.revision };
         let upstream_key = named.upstream_key().to_owned();
         if found.replace(FoundTry { order: Target { identity, seen }, upstream_key }).is_some() {

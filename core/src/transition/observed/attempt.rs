@@ -26,6 +26,8 @@ enum Strength {
     MayBeReceipt,
     Pending,
     Succeeded,
+    /// An enforced request is running, and its client waits for its own response.
+    Running,
 }
 
 impl Strength {
@@ -42,6 +44,7 @@ impl Strength {
     fn of_record(record: &Record, env: &Env) -> Self {
         match &record.state {
             State::Completed { outcome, .. } => Self::of_result(outcome),
+            State::InProgress { lease_until, .. } if env.now <= *lease_until => Self::Running,
             _ if record.lets_retry_run(env.now) => Self::RetryRuns,
             State::InProgress { .. } | State::Retryable { .. } | State::Held { .. } => {
                 Self::Blocked
@@ -102,7 +105,19 @@ fn add_to_try(tried: Option<Record>, run: &ObservedRun, fence: Fence, env: &Env)
         Some(tried) => with_latest_attempt_listed(tried, run, env),
         None => without_attempts(run, fence)?,
     };
-    let strength = Strength::of_record(&tried, env);
+    let mut strength = Strength::of_record(&tried, env);
+    // The decline of one card says nothing about another card that has had the same key.
+    let is_same_request = run
+        .claim
+        .candidates
+        .iter()
+        .any(|candidate| candidate.fingerprint == tried.candidate.fingerprint);
+    if !is_same_request && tried.may_have_acted() {
+        strength = strength.max(Strength::Failed);
+        if run.fate().may_have_acted() {
+            tried.attempts.set_fate(Fate::Unknown, |attempt| attempt.fate == Fate::Partial);
+        }
+    }
     let number = tried
         .attempts
         .iter()

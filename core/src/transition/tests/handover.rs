@@ -10,6 +10,7 @@ use crate::record::mark::{Mark, MarkKind};
 use crate::record::{FinalKind, HISTORY_MAX, HOPS_MAX, Redirect, Sealed};
 use crate::time::StoreTime;
 use crate::transition::apply_marked;
+use crate::transition::handover::hand_over;
 use crate::wire::{decode_operation, encode_operation, state_v1 as wire};
 
 const MISMATCH: Reply = Reply::NotClaimed(Verdict::Mismatch);
@@ -195,4 +196,31 @@ fn a_client_follows_a_redirect_that_two_attempts_have_got() {
         store.filter(FilterEvent::Complete { ticket, outcome });
     }
     granted(store.claim(of(3, 2)));
+}
+
+#[test]
+fn following_a_redirect_does_not_clear_an_earlier_unknown_attempt() {
+    let (mut store, first) = (Store::new(), of(1, 1));
+    let first = run(&mut store, first);
+    store.fail(&first, FailKind::Ambiguous);
+    let second = run(&mut store, of(2, 1));
+    redirect(&mut store, &second, 2);
+    let mut follower = of(3, 2);
+    follower.subject.request = "POST /moved".to_owned();
+    let passed_on = hand_over(store.the_record(), &follower, &store.env).unwrap();
+    assert!(passed_on.may_have_succeeded());
+    assert_eq!(passed_on.subject, follower.subject);
+}
+
+#[test]
+fn the_refusal_of_a_forgery_stays_in_the_timeline_of_the_real_event() {
+    let mut store = Store::new();
+    let ticket = run(&mut store, of(1, 1));
+    let (fence, only_for) = (ticket.fence, Some(Box::new([1; 32])));
+    store.filter(FilterEvent::Complete {
+        ticket,
+        outcome: Sealed { status: 410, kind: FinalKind::Refused, only_for, ..outcome(1) },
+    });
+    run(&mut store, Claim { deliveries: vec![[2; 32]], ..of(2, 1) });
+    assert_eq!(store.the_record().attempts.get(fence).unwrap().status, Some(410));
 }

@@ -195,3 +195,50 @@ fn a_streamed_response_replaces_only_the_tombstone_of_its_own_execution() {
         );
     }
 }
+
+#[test]
+fn a_call_is_open_until_it_ends_or_an_operator_accepts_it() {
+    let (mut store, _) = timed_out(HOLD);
+    let (now, end) = (store.env.now, store.env.now.plus(LISTENS));
+    let may_be_open =
+        |store: &Store| store.the_record().attempts.iter().any(|attempt| attempt.may_be_open(now));
+    assert_eq!([now, end].map(|at| store.the_record().open_call_until(at)), [Some(end), None]);
+    assert!(may_be_open(&store));
+    store.release(false);
+    assert_eq!((may_be_open(&store), store.the_record().open_call_until(now)), (false, None));
+}
+
+#[test]
+fn a_late_answer_leaves_the_attempts_in_their_order() {
+    let (mut store, first) = timed_out(HOLD);
+    store.release(false);
+    let second = store.claimed(2, HOLD);
+    store.fail(&second, FailKind::Ambiguous);
+    late_outcome(&mut store, &first, 402);
+    let fences: Vec<_> = store.the_record().attempts.iter().map(|attempt| attempt.fence).collect();
+    assert_eq!(fences, [first.fence, second.fence]);
+}
+
+#[test]
+fn a_late_decline_that_decides_nothing_is_noted_once_and_keeps_an_operators_view_valid() {
+    let (mut store, first) = timed_out(HOLD);
+    store.release(false);
+    store.claimed(2, HOLD);
+    let seen = store.seen();
+    for is_news in [true, false] {
+        late_outcome(&mut store, &first, 402);
+        assert_eq!((store.changed, store.seen()), (is_news, seen));
+    }
+}
+
+#[test]
+fn a_replaced_attempt_stops_counting_once_it_reports_that_it_did_nothing() {
+    for (kind, reporter, sent) in
+        [(FailKind::NotDone, 1, 1), (FailKind::Ambiguous, 1, 2), (FailKind::NotDone, 9, 2)]
+    {
+        let (mut store, first) = lost(REEXECUTE);
+        store.claimed(2, REEXECUTE);
+        store.fail(&Ticket { execution: execution(reporter), ..first }, kind);
+        assert_eq!(store.the_record().sent, sent, "{kind:?} of execution {reporter}");
+    }
+}

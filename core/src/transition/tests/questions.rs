@@ -417,3 +417,12 @@ fn an_older_filter_reads_asking_as_held() {
     let verdict = state_v1::Verdict { kind: Some(state_v1::verdict::Kind::Held(held)) };
     assert_eq!(message.kind, Some(state_v1::result::Kind::Refused(verdict)));
 }
+
+#[test]
+fn done_contradicts_an_earlier_not_done() {
+    let (mut store, ticket) = live(ASK);
+    store.fail(&ticket, FailKind::Ambiguous);
+    store.close();
+    store.note_done(&ticket);
+    assert!(store.the_record().attempts.get(ticket.fence).unwrap().contradicts_result);
+}

@@ -6,6 +6,7 @@ use crate::operation::{
     Claim, Fail, FailKind, FilterEvent, OperatorEvent, OperatorReply, Reply, Verdict,
 };
 use crate::record::{Fence, HISTORY_MAX, OnAmbiguous};
+use crate::transition::swap;
 use crate::transition::verdict;
 
 fn mismatch() -> Reply {
@@ -345,4 +346,24 @@ fn a_failure_without_a_fingerprint_never_gets_a_response() {
     let (mut store, _) = completed();
     let fenced = Reply::Fenced(Verdict::Mismatch);
     assert_eq!(store.filter(FilterEvent::Fail(unheard(2))), fenced);
+}
+
+#[test]
+fn a_held_key_needs_a_second_person_once_any_claim_has_asked_for_one() {
+    let (mut store, _) = held();
+    for (number, second_person) in [(2, true), (3, false)] {
+        let mut retry = claim(number, HOLD);
+        retry.terms.second_person = second_person;
+        store.claim(retry);
+        assert!(store.the_record().terms.second_person);
+    }
+}
+
+#[test]
+fn a_slow_write_shortens_the_lease_that_the_gateway_hears() {
+    let (mut store, ticket) = live(HOLD);
+    let mut reply = store.renew(&ticket);
+    store.pass(SECOND);
+    swap::grant_lease(&mut reply, store.the_record(), &store.env);
+    assert_eq!(reply, Reply::Renewed { lease_left_us: LEASE - SECOND });
 }

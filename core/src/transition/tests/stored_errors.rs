@@ -3,6 +3,7 @@
 use super::fixture::{HOLD, Store, claim, granted, outcome, ticket};
 use crate::operation::{Claim, FailKind, FilterEvent, OperatorEvent, OperatorReply, Ticket};
 use crate::record::{FinalKind, LocationDigest, REST_US, Sealed};
+use crate::transition::stored_error::{Selection, is_error_or_redirect, is_other_error};
 
 const LOGIN: LocationDigest = LocationDigest([1; 32]);
 const RECEIPT: LocationDigest = LocationDigest([2; 32]);
@@ -83,4 +84,48 @@ fn an_error_without_a_trail_stays() {
     let ticket = store.claimed(1, HOLD);
     store.filter(FilterEvent::Complete { ticket, outcome: with_status(404) });
     assert!(!is_deleted(store, None));
+}
+
+#[test]
+fn a_redirect_that_the_service_calls_a_success_never_runs_again() {
+    for (status, runs_again) in [(302, false), (303, true)] {
+        let outcome = Sealed {
+            kind: FinalKind::Succeeded,
+            location: Some(Box::new(LOGIN)),
+            ..with_status(status)
+        };
+        assert_eq!(is_deleted(stored(outcome), Some(LOGIN)), runs_again, "{status}");
+    }
+}
+
+#[test]
+fn a_selection_has_a_key_only_if_all_its_parts_fit() {
+    let record = stored(with_status(405)).record.unwrap();
+    let at = record.changed_at;
+    let fitting = || Selection {
+        namespace: None,
+        rule: record.subject.rule.clone(),
+        status: 405,
+        from: at,
+        until: at,
+    };
+    assert!(fitting().has(&record));
+    for other in [
+        Selection { namespace: Some("other".to_owned()), ..fitting() },
+        Selection { rule: "other".to_owned(), ..fitting() },
+        Selection { status: 404, ..fitting() },
+        Selection { from: at.plus(1), ..fitting() },
+    ] {
+        assert!(!other.has(&record), "{other:?}");
+    }
+}
+
+#[test]
+fn successes_are_no_errors_and_declines_point_to_no_fault() {
+    let statuses = [201, 302, 402, 405];
+    assert_eq!(statuses.map(is_error_or_redirect), [false, true, true, true]);
+    assert_eq!(
+        statuses.map(|status| is_other_error(&with_status(status))),
+        [false, false, false, true]
+    );
 }

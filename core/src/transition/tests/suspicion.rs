@@ -1,6 +1,10 @@
 //! A suspected duplicate execution is counted, once.
 
 use super::fixture::*;
+use crate::operation::{Event, FailKind, FilterEvent};
+use crate::record::Strangers;
+use crate::transition::apply;
+use crate::transition::duplicates::{Cause, Finding};
 
 #[test]
 fn an_execution_is_suspected_once_however_often_it_shows() {
@@ -39,4 +43,32 @@ fn each_suspected_execution_is_counted() {
         store.complete(ticket);
     }
     assert_eq!(store.counts.suspected_duplicates, 2);
+}
+
+#[test]
+fn a_retry_is_listed_with_its_cause_and_again_by_a_copy_of_its_claim() {
+    let (mut unknown, first) = live(REEXECUTE);
+    unknown.fail(&first, FailKind::Ambiguous);
+    for (Store { record, env, .. }, cause) in
+        [(unknown, Cause::UnknownOutcome), (lost(REEXECUTE).0, Cause::GatewayLost)]
+    {
+        let retry =
+            Event::Filter { void_after: env.now, event: FilterEvent::Claim(claim(2, REEXECUTE)) };
+        let step = apply(record, &retry, &env);
+        let finding = Finding { cause, fence: step.record.as_ref().unwrap().fence, at: env.now };
+        assert_eq!(Finding::in_step(&retry, None, &step, env.now), Some(finding));
+        let copy = apply(step.record, &retry, &env);
+        assert_eq!(
+            Finding::in_step(&retry, None, &copy, env.now),
+            Some(Finding { cause: Cause::UnknownOutcome, ..finding })
+        );
+    }
+}
+
+#[test]
+fn only_what_a_stranger_can_cause_alone_has_a_daily_limit() {
+    let mut record = completed().0.record.unwrap();
+    record.terms.strangers = Some(Strangers { keys_max: 1, is_certain: true, are_events: true });
+    let limit = |cause| Finding::of_latest_attempt(&record, cause, START).daily_limit(&record);
+    assert_eq!([Cause::UnknownOutcome, Cause::OrderPaidTwice].map(limit), [Some(1), None]);
 }

@@ -27,6 +27,9 @@ pub(super) fn with_tries(detail: &KeyDetail, tries_max: usize) -> String {
         output += &format!("\n{meaning} The other lines are about its current try.\n");
         let shown = orders::latest(&detail.tries, tries_max);
         output += &try_table(&shown);
+        if shown.iter().any(|tried| tried.is_observed) {
+            output += "An observed try reached your service with the client's own key, or with none. So also search for the order. Its response is not stored.\n";
+        }
         if shown.len() < detail.tries.len() {
             let (shown, all) = (shown.len(), detail.tries.len());
             output +=
@@ -161,13 +164,17 @@ fn meaning(key: &KeySummary) -> &'static str {
 fn try_table(tries: &[&OrderTry]) -> String {
     let mut table = Table::new(&["TRY", "BEGAN", "UPSTREAM KEY", "STANDING", "STATUS", "NOTE"]);
     for order_try in tries {
-        let notes = [(order_try.is_current, "current"), (order_try.is_reopened, "reopened")];
+        let notes = [
+            (order_try.is_current, "current"),
+            (order_try.is_reopened, "reopened"),
+            (order_try.is_observed, "observed"),
+        ];
         let notes: Vec<_> = notes.iter().filter(|(holds, _)| *holds).map(|(_, it)| *it).collect();
         table.add([
             order_try.number.to_string(),
             text::time(order_try.created_at_us),
             order_try.upstream_key.clone(),
-            order_try.standing.clone(),
+            if order_try.is_pending { "pending".to_owned() } else { order_try.standing.clone() },
             order_try.status.map(|status| status.to_string()).unwrap_or_default(),
             notes.join(", "),
         ]);

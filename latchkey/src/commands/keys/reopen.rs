@@ -47,6 +47,7 @@ pub(super) fn run(arguments: &ReopenArguments) -> Result<(), Failure> {
 }
 
 /// The upstream key of the only try that stops the order with this `name`, if that try was observed.
+/// After a reopening there is none, because the operator may be late, and mean the try that is reopened already.
 fn observed_try<'d>(detail: &'d KeyDetail, name: &str) -> Option<&'d str> {
     let (label, identity) = (&detail.summary.label, &detail.summary.identity);
     let names_order = name == label || name == identity || name.ends_with(&format!(":{label}"));
@@ -55,7 +56,8 @@ fn observed_try<'d>(detail: &'d KeyDetail, name: &str) -> Option<&'d str> {
         .iter()
         .filter(|tried| !matches!(&*tried.standing, "declined" | "waits_for_retry"));
     let only = stopping.next().filter(|tried| tried.is_observed && stopping.next().is_none())?;
-    (names_order && orders::with_upstream_key(&detail.tries, name).is_none())
+    let was_reopened = detail.tries.iter().any(|tried| tried.is_reopened);
+    (names_order && !was_reopened && orders::with_upstream_key(&detail.tries, name).is_none())
         .then_some(&only.upstream_key)
 }
 
@@ -68,7 +70,7 @@ pub(super) fn confirm_and_send(
 ) -> Result<(), Failure> {
     let Some(named) = orders::with_upstream_key(&detail.tries, upstream_key) else {
         return Err(Failure::NotDone(format!(
-            "{} is not the upstream key of an order's try. Nothing was changed.",
+            "{} is not the upstream key of an order's try. Nothing was changed. Name the try that has failed by its upstream key.",
             text::shown(upstream_key)
         )));
     };

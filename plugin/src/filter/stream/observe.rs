@@ -29,6 +29,7 @@ use crate::responses::{ResponseFacts, retry_after_us};
 pub(super) struct Observed {
     rule: usize,
     request: Watched,
+    /// The time of day, so that the requests of all workers and gateways can be put in order.
     began_us: u64,
     /// When the response began. Its client can send the next request before this stream has ended.
     answered_us: Option<u64>,
@@ -47,7 +48,7 @@ impl Observed {
             challenge::depends_on_body(status, &headers) || rpc::depends_on_body(status, &headers)
         };
         (self.needs_body, self.answered_us) =
-            (status.is_some_and(depends_on_body), Some(host.now_us()));
+            (status.is_some_and(depends_on_body), Some(host.unix_us()));
         if !self.needs_body {
             self.body = None;
         }
@@ -100,7 +101,7 @@ impl Stream {
             self.state = StreamState::Observed(Box::new(Observed {
                 rule,
                 request,
-                began_us: self.host.now_us(),
+                began_us: self.host.unix_us(),
                 answered_us: None,
                 needs_body: false,
                 headers: Vec::new(),
@@ -135,7 +136,7 @@ impl Stream {
         let body = body.and_then(|body| challenge::decoded(&body.bytes, &encoding));
         let has_body = body.is_some();
         let (began_at, ended_at) =
-            (StoreTime(began_us), StoreTime(answered_us.unwrap_or_else(|| self.host.now_us())));
+            (StoreTime(began_us), StoreTime(answered_us.unwrap_or_else(|| self.host.unix_us())));
         let retry_after_us = retry_after_us(
             status.unwrap_or(0),
             &headers,
@@ -156,8 +157,9 @@ impl Stream {
             .and_then(|claim| reading.result(claim, &request, &shared.secrets));
         let Watched { mut observation, claim, .. } = request;
         reading.note_whether_it_ran(&mut observation);
-        // Until it is sent: when it ended, by this gateway's clock.
-        observation.ago_us = ended_at.0;
+        // Until it is sent: when it ended, by this VM's own clock.
+        let ago_us = self.host.unix_us().saturating_sub(ended_at.0);
+        observation.ago_us = self.host.now_us().saturating_sub(ago_us);
         if let Some((claim, result)) = claim.zip(result) {
             let after_unknown = UpstreamResponse { follows_unknown: true, ..response };
             let run = ObservedRun {

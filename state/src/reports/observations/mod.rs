@@ -4,6 +4,7 @@
 //! over all gateways and servers. This module counts what that shows, and lists the latest findings.
 
 mod alike;
+pub mod deprecated;
 mod list;
 mod orders;
 mod tally;
@@ -13,7 +14,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 
 use latchkey_core::key::identity::Identity;
-use latchkey_core::observe::deprecated;
+use latchkey_core::observe;
 use latchkey_core::record::ExecutionId;
 use latchkey_core::record::journal::ObservedRun;
 use latchkey_core::wire::state_v1::Observation;
@@ -112,7 +113,7 @@ impl Observations {
                 run.move_to_store_clock(now, observation.ago_us);
                 vec![(Identity::of(&run.claim.subject), run)]
             } else {
-                deprecated::runs(&observation, namespace, execution, now)
+                observe::deprecated::runs(&observation, namespace, execution, now)
             };
             tally.add_observation(
                 &observation,

@@ -450,8 +450,8 @@ impl Host for Envoy {
         self.now_us.get()
     }
 
-    fn unix_s(&self) -> u64 {
-        self.now_us.get() / 1_000_000
+    fn unix_us(&self) -> u64 {
+        self.now_us.get()
     }
 
     fn shared_data(&self, name: &str) -> (Vec<u8>, u32) {

@@ -211,7 +211,8 @@ async fn each_collection_is_read_from_postgres() {
         for release in past::releases() {
             let past = Past::of(&release, "postgres.sql");
             let postgres = PostgresServer::start_with_variables(&past.clock.variables);
-            postgres.run(&past.dump.text).await;
+            // Postgres 15 does not know this setting of newer dumps.
+            postgres.run(&past.dump.text.replace("SET transaction_timeout = 0;", "")).await;
             past.opens_whole(site, &postgres_url(&postgres)).await.context(release)?;
         }
         Ok(())

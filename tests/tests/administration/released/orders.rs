@@ -109,6 +109,10 @@ impl Past {
     }
 
     async fn frees_observed_orders(&self, site: &Site<'_>) -> anyhow::Result<()> {
+        let twice = self.key("order-observed-paid-twice");
+        let refused = self
+            .latchkey(site, &format!("keys reopen --client globex {twice} --reason failed --yes"));
+        ensure!(format!("{refused:?}").contains("several payments"), "{refused:?}");
         for (name, command) in
             [("observed-pending", "reopen"), ("observed-paid", "delete --despite order_paid")]
         {

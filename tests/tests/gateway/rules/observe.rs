@@ -58,6 +58,16 @@ impl<'a> Day<'a> {
         })
         .await
     }
+
+    /// The same with these sums for the `day`. The server counts requests before it compares them.
+    async fn findings_with(&self, day: &Value) -> anyhow::Result<Value> {
+        until("all requests are compared", async || {
+            let found = self.findings(day["requests"].as_u64().unwrap_or_default()).await?;
+            ensure!(found["day"] == *day, "{found:#}");
+            Ok(Some(found))
+        })
+        .await
+    }
 }
 
 /// Sends what happens in a day. Returns how many requests there were.
@@ -126,7 +136,6 @@ async fn a_days_duplicates_are_found_without_a_false_alarm() {
         page.fill("form input[name=token]", &day.token).await?;
         page.click_named("button", "Sign in").await?;
         let requests = a_day(&day).await?;
-        let found = day.findings(requests).await?;
         let expected = json!({
             "requests": requests,
             "prevented": 20 + 2 + 2 + 1,
@@ -137,10 +146,10 @@ async fn a_days_duplicates_are_found_without_a_false_alarm() {
             "rejected": 4,
             "resent": 0,
             "orders_paid_twice": 0,
-        "cannot_tell": 4,
-        "stopped": 20 + 2 + 1 + 1 + 1 + 4,
+            "cannot_tell": 4,
+            "stopped": 20 + 2 + 1 + 1 + 1 + 4,
         });
-        ensure!(found["day"] == expected, "{found:#}");
+        let found = day.findings_with(&expected).await?;
         let list = found["requests"].as_array().context("no list")?;
         let duplicate = list.iter().find(|it| it["observed_as"] == "prevented");
         let duplicate = duplicate.context("no duplicate is listed")?;
@@ -151,7 +160,7 @@ async fn a_days_duplicates_are_found_without_a_false_alarm() {
         let advises =
             "document.querySelector('#observed').innerText.includes('a new key after each final')";
         page.until("it says when to make a key", advises).await?;
-        ensure!(page.count(".verdict").await? == 0, "it says that all is clear");
+        ensure!(page.count(".verdict.good").await? == 0, "it says that all is clear");
         page.click("#observed summary").await?;
         page.sees_named("#observed th", "prevented this duplicate").await?;
         let fits = "document.documentElement.scrollWidth <= innerWidth";
@@ -268,7 +277,7 @@ async fn orders_that_were_paid_twice_are_listed_and_stay_paid_once_the_rule_enfo
             let order = orders.and_then(|it| it.iter().find(|it| it["order"] == order));
             order.cloned().unwrap_or_default()
         };
-        let found = until("the payments are compared", async || {
+        until("the payments are compared", async || {
             let found = day.findings(12).await?;
             let payments =
                 ["thrice", "refunded-twice"].map(|it| listed(&found, it)["payments"].as_u64());
@@ -282,7 +291,7 @@ async fn orders_that_were_paid_twice_are_listed_and_stay_paid_once_the_rule_enfo
             "prevented": 0, "allowed": 0, "blocked": 0, "alike": 0, "key_reused": 0, "resent": 0,
             "cannot_tell": 0, "stopped": 3 + 2,
         });
-        ensure!(found["day"] == expected, "{found:#}");
+        let found = day.findings_with(&expected).await?;
         let thrice = listed(&found, "thrice");
         let ids = thrice["request_ids"].as_array().map(Vec::len);
         ensure!(thrice["client"] == "acme" && ids == Some(3), "{thrice:#}");

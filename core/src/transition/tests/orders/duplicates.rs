@@ -4,7 +4,7 @@ use super::*;
 use crate::label::LabelledKey;
 use crate::label::second_success::{are_two_steps, second_successes};
 use crate::record::Record;
-use crate::record::order::OrderDigest;
+use crate::record::order::{OrderDigest, is_uuid};
 use crate::transition::tests::fixture::completed;
 
 /// The places of the second successes. The first record has expired unless `has_first`.
@@ -61,5 +61,20 @@ fn two_orders_are_one_only_if_they_spell_one_uuid() {
         (second.label, second.rule) = (other_label, rule.to_owned());
         second.lower_case_order = lower_case.map(|byte| Box::new(OrderDigest([byte; 32])));
         assert_eq!(alarms(&orders, true) == [1], is_listed, "{label} {rule}");
+    }
+}
+
+#[test]
+fn a_uuid_has_32_digits_in_any_usual_notation() {
+    let uuid = "9f3a1c52-7b1e-4c0a-8d55-0a1b2c3d4e5f";
+    for (text, expected) in [
+        (uuid.replace('-', ""), true),
+        (format!("{{{uuid}}}"), true),
+        (format!("URN:uuid:{uuid}"), true),
+        (format!("order-no:{uuid}"), false),
+        (format!("{uuid}0"), false),
+        (uuid.replace('f', "g"), false),
+    ] {
+        assert_eq!(is_uuid(text.as_bytes()), expected, "{text}");
     }
 }

@@ -236,3 +236,21 @@ fn orders_of_the_last_release_get_their_meaning_when_they_are_read() {
         assert_eq!(store.other_key(), expected, "{answers:?}");
     }
 }
+
+#[test]
+fn a_resolution_must_decide_an_order_and_a_persons_error_declines_a_key() {
+    use FinalKind::{Declined, Redirected, Refused, Succeeded, Unclear};
+    let (order, key) = (answered(409), crate::transition::tests::fixture::completed().0);
+    for (kind, is_answer, of_order, of_key) in [
+        (Succeeded, false, Some(Succeeded), Succeeded),
+        (Refused, false, Some(Refused), Refused),
+        (Redirected, false, None, Redirected),
+        (Redirected, true, Some(Redirected), Redirected),
+        (Unclear, false, None, Declined),
+        (Unclear, true, None, Unclear),
+    ] {
+        let stored =
+            [&order, &key].map(|store| store.the_record().kind_of_resolution(kind, is_answer));
+        assert_eq!(stored, [of_order, Some(of_key)], "{kind:?} {is_answer}");
+    }
+}

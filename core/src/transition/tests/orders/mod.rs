@@ -2,6 +2,7 @@
 
 mod duplicates;
 mod meanings;
+mod names;
 mod observed;
 mod restores;
 
@@ -16,12 +17,14 @@ use crate::operation::{
     Claim, Event, Fail, FailKind, FilterEvent, Operation, OperatorEvent, OperatorReply, Reply,
     Ticket, Verdict,
 };
+use crate::record::key_standing::Standing;
 use crate::record::mark::{Mark, MarkKind, Stored};
 use crate::record::order::TRIES_MAX;
 use crate::record::{Fence, FinalKind, OnAmbiguous, Redirect, Sealed};
 use crate::transition::duplicates::{Cause, Finding};
 use crate::transition::names::NameInStore;
 use crate::transition::order::names::obstacle;
+use crate::transition::order::{standing_for, standing_of_key};
 use crate::wire::{decode_operation, encode_operation, encode_record, is_refusal_of_orders};
 
 impl Store {
@@ -447,4 +450,30 @@ fn an_older_server_finds_no_operation_and_no_record_that_it_knows() {
         2,
         "older servers read only 1"
     );
+}
+
+#[test]
+fn a_clients_key_locks_its_response_except_in_an_order() {
+    assert_eq!(super::fixture::claim(1, HOLD).subject.lock_key(), "k1");
+    assert_eq!(order_claim(1, "a", 1, HOLD).subject.lock_key(), "");
+}
+
+#[test]
+fn a_key_hears_its_own_standing_and_none_if_it_is_only_turned_away() {
+    for (is_declined, expected) in [(true, Some(Standing::Declined)), (false, None)] {
+        let (mut store, first) = first_try(HOLD);
+        if is_declined {
+            store.answer(&first, 402)
+        } else {
+            store.fail(&first, FailKind::NotDone)
+        };
+        let second = store.runs(order_claim(2, "b", 2, HOLD));
+        let retry = order_claim(3, "a", 1, HOLD);
+        let verdict = store.refuses(retry.clone());
+        let heard = standing_for(store.the_record(), &FilterEvent::Claim(retry), &verdict);
+        assert_eq!(heard.map(|key| key.standing), expected);
+        let running =
+            standing_of_key(store.the_record(), Identity::of_key(&second.subject).unwrap());
+        assert_eq!(running.map(|key| key.standing), Some(Standing::Running));
+    }
 }

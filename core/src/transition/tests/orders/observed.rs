@@ -262,3 +262,42 @@ fn the_mark_of_an_older_order_becomes_a_record_that_can_be_reopened() {
         assert_eq!(store.other_key(), "runs");
     }
 }
+
+#[test]
+fn the_decline_of_another_card_with_the_same_key_erases_no_charge() {
+    for later in [&["402"][..], &["429", "402"], &["503 retryable", "402"]] {
+        for (card, is_free) in [(1, true), (2, false)] {
+            let mut store = Store::new();
+            store.observes(run(order_claim(1, "a", 1, HOLD), "503 retryable"));
+            for (answer, number) in later.iter().zip(2..) {
+                store.observes(run(order_claim(number, "a", card, HOLD), answer));
+            }
+            assert_eq!(store.other_key() == "runs", is_free, "{later:?}, card {card}");
+        }
+    }
+}
+
+#[test]
+fn a_running_request_keeps_its_response_and_an_observed_success_outranks_its_decline() {
+    for claim in [|number| key_claim(number, HOLD), |number| order_claim(number, "a", 1, HOLD)] {
+        for status in [201, 402] {
+            let mut store = Store::new();
+            let running = store.runs(claim(1));
+            store.observes(run(claim(2), "201"));
+            assert_eq!(store.answer(&running, status) == Reply::Reported, status == 201);
+            assert!(store.the_record().paid_try().is_some(), "{status}");
+        }
+    }
+}
+
+#[test]
+fn an_observed_key_has_its_clients_key_as_upstream_key_but_not_in_logs() {
+    for (claim, shown, logged) in
+        [(key_claim(1, HOLD), "k1", ""), (order_claim(1, "a", 1, HOLD), "a", "a")]
+    {
+        let mut store = Store::new();
+        store.observes(run(claim, "500"));
+        let record = store.the_record();
+        assert_eq!((record.upstream_key(), record.loggable_upstream_key()), (shown, logged));
+    }
+}

@@ -53,6 +53,7 @@ pub(super) fn tries(page: Page) -> AnyView {
 
 fn row(order_try: &OrderTry) -> AnyView {
     let tone = match order_try.standing.as_str() {
+        _ if order_try.is_pending => Tone::Busy,
         "succeeded" => Tone::Good,
         "running" => Tone::Busy,
         "unknown" => Tone::Warn,

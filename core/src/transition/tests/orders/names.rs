@@ -1,0 +1,39 @@
+//! Under which name an order belongs while its rule changes.
+
+use super::*;
+use crate::transition::names::{Home, locate, reserve};
+
+const NEW: Identity = Identity([1; 32]);
+const OLD: Identity = Identity([2; 32]);
+
+fn home(under_new: &Stored, under_old: &Stored) -> Home {
+    locate(
+        &[(NEW, under_new), (OLD, under_old)]
+            .map(|(name, stored)| NameInStore { name, stored: Some(stored) }),
+    )
+}
+
+#[test]
+fn an_order_that_may_be_paid_wins_over_a_declined_one() {
+    let [declined, held] =
+        [402, 409].map(|status| Stored::Record(answered(status).record.unwrap()));
+    assert_eq!(home(&declined, &held), Home::Previous(0));
+    assert_eq!(home(&held, &declined), Home::Here { void_mark: None });
+}
+
+#[test]
+fn of_two_names_that_point_at_each_other_the_lower_one_wins() {
+    let moved = |to| Stored::Mark(Mark { until: START, kind: MarkKind::Moved(to) });
+    assert_eq!(home(&moved(OLD), &moved(NEW)), Home::Here { void_mark: Some(OLD) });
+}
+
+#[test]
+fn a_mark_is_extended_only_if_it_would_end_before_its_record() {
+    let digest = order_claim(1, "a", 1, HOLD).subject.order.unwrap();
+    for kind in [MarkKind::Moved(OLD), MarkKind::Order { digest, identity: OLD }] {
+        let short = Stored::Mark(Mark { until: START.plus(TTL), kind: kind.clone() });
+        let extended = reserve(Some(&short), NEW, TTL, START).unwrap();
+        assert_eq!(extended.kind, kind);
+        assert_eq!(reserve(Some(&Stored::Mark(extended)), NEW, TTL, START), None);
+    }
+}

@@ -1,0 +1,28 @@
+//! What servers of 0.5.0 have noted about an observed order. Its mark has only the first success.
+
+use latchkey_core::key::identity::Identity;
+use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
+
+use crate::tables::Table;
+use crate::{Collection, Driver, Name, StoreError};
+
+#[derive(Serialize, Deserialize)]
+struct PastOrder {
+    payments: u64,
+}
+
+/// How many successes of this `order` they have observed.
+///
+/// # Errors
+/// If the store cannot be reached.
+pub async fn payments(
+    driver: &Driver,
+    namespace: &str,
+    order: Identity,
+) -> Result<u64, StoreError> {
+    let name =
+        Sha256::new().chain_update(Sha256::digest(namespace)).chain_update(order.0).finalize();
+    let table = Table::<PastOrder>::new(driver.side_data(), Collection::Observed);
+    Ok(table.get(Name(name.into())).await?.map_or(0, |order| order.payments))
+}
