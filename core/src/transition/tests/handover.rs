@@ -4,10 +4,11 @@ use super::fixture::*;
 use crate::budget::{Budget, Limits};
 use crate::key::identity::Identity;
 use crate::operation::{
-    Claim, Event, Fail, FailKind, FilterEvent, Operation, Reply, Ticket, Verdict,
+    Claim, Detour, Event, Fail, FailKind, FilterEvent, Operation, Reply, Ticket, Verdict,
 };
+use crate::record::attempts::{Call, Fate};
 use crate::record::mark::{Mark, MarkKind};
-use crate::record::{FinalKind, HISTORY_MAX, HOPS_MAX, Redirect, Sealed};
+use crate::record::{FinalKind, HISTORY_MAX, HOPS_MAX, Redirect, Sealed, Strangers};
 use crate::time::StoreTime;
 use crate::transition::apply_marked;
 use crate::transition::handover::hand_over;
@@ -222,5 +223,68 @@ fn the_refusal_of_a_forgery_stays_in_the_timeline_of_the_real_event() {
         outcome: Sealed { status: 410, kind: FinalKind::Refused, only_for, ..outcome(1) },
     });
     run(&mut store, Claim { deliveries: vec![[2; 32]], ..of(2, 1) });
-    assert_eq!(store.the_record().attempts.get(fence).unwrap().status, Some(410));
+    let refused = store.the_record().attempts.get(fence).unwrap();
+    assert_eq!(
+        (refused.fate, refused.status, refused.call),
+        (Fate::NoEffect, Some(410), Call::Ended)
+    );
+}
+
+fn event(mut claim: Claim) -> Claim {
+    claim.terms.strangers = Some(Strangers { keys_max: 9, is_certain: true, are_events: true });
+    claim
+}
+
+#[test]
+fn an_event_costs_no_budget_after_a_refused_forgery() {
+    for (status, is_free) in [(400, true), (503, false)] {
+        let mut store = Store::new();
+        reject(&mut store, event(of(1, 1)), status);
+        assert_eq!(
+            matches!(store.claim(priced(event(of(2, 1)))), Reply::Claimed(_)),
+            is_free,
+            "{status}"
+        );
+    }
+}
+
+#[test]
+fn an_event_waits_for_a_running_forgery_and_is_held_only_after_its_lease() {
+    let delivery = |number| event(Claim { terms: terms(HOLD), ..of(number, number) });
+    let mut store = Store::new();
+    run(&mut store, delivery(1));
+    assert!(matches!(store.claim(delivery(2)), Reply::NotClaimed(Verdict::InProgress { .. })));
+    store.pass(LEASE + 1);
+    assert!(matches!(store.claim(delivery(2)), Reply::NotClaimed(Verdict::Held { .. })));
+}
+
+#[test]
+fn a_request_for_another_host_is_compared_again_unless_its_filter_cannot_do_that() {
+    for (recipe, reply) in [(7, Reply::ClaimAgain(Detour::Host(subject().host))), (0, MISMATCH)] {
+        let (mut store, mut first, mut second) = (Store::new(), of(1, 1), of(2, 2));
+        (first.candidates[0].recipe, second.candidates[0].recipe) = (recipe, recipe);
+        second.subject.host = "other.example".to_owned();
+        run(&mut store, first);
+        assert_eq!(store.claim(second), reply);
+    }
+}
+
+#[test]
+fn a_followed_redirect_is_an_attempt_that_has_ended_and_counts_towards_no_limit() {
+    let mut store = Store::new();
+    let ticket = run(&mut store, of(1, 1));
+    redirect(&mut store, &ticket, 2);
+    store.record.as_mut().unwrap().closed = 1;
+    let passed_on = hand_over(store.the_record(), &of(2, 2), &store.env).unwrap();
+    let first = passed_on.attempts.get(ticket.fence).unwrap();
+    assert_eq!((first.fate, first.status, first.call), (Fate::Partial, Some(307), Call::Ended));
+    assert_eq!((passed_on.sent, passed_on.closed), (0, 0));
+}
+
+#[test]
+fn a_key_is_no_strangers_once_a_known_client_has_claimed_it() {
+    let mut store = Store::new();
+    run(&mut store, event(of(1, 1)));
+    store.claim(of(2, 1));
+    assert_eq!(store.the_record().terms.strangers, None);
 }

@@ -367,3 +367,17 @@ fn a_slow_write_shortens_the_lease_that_the_gateway_hears() {
     swap::grant_lease(&mut reply, store.the_record(), &store.env);
     assert_eq!(reply, Reply::Renewed { lease_left_us: LEASE - SECOND });
 }
+
+#[test]
+fn a_loss_suspends_only_the_new_keys_of_rules_that_heed_it() {
+    for (heeds_loss, has_loss, is_suspended) in
+        [(true, true, true), (true, false, false), (false, true, false)]
+    {
+        let mut store = Store::new();
+        store.env.has_loss = has_loss;
+        assert_eq!(
+            store.claim(Claim { heeds_loss, ..claim(1, HOLD) }) == Reply::Suspended,
+            is_suspended
+        );
+    }
+}

@@ -48,6 +48,8 @@ impl Config {
             kind: FinalKind::of(status, None),
             version: 1,
             salt: [by; 16],
+            // An outcome without a text is not replayed.
+            text: "x".into(),
             redirect: redirects.then(|| Box::new(Redirect { from: [0; 32], to: [FOLLOWER; 32] })),
             ..Sealed::default()
         }

@@ -4,6 +4,7 @@ use super::*;
 use crate::http::classify::{Challenge, Meaning, Origin, Statuses, UpstreamResponse, meaning};
 use crate::http::hint::Hint;
 use crate::record::key_standing::{KeyStanding, Standing};
+use crate::record::{Outcome, Response};
 use crate::wire::{Message as _, decode_record, record_v1};
 
 fn means(response: UpstreamResponse<'_>, status: u16) -> Meaning {
@@ -252,5 +253,16 @@ fn a_resolution_must_decide_an_order_and_a_persons_error_declines_a_key() {
         let stored =
             [&order, &key].map(|store| store.the_record().kind_of_resolution(kind, is_answer));
         assert_eq!(stored, [of_order, Some(of_key)], "{kind:?} {is_answer}");
+    }
+}
+
+#[test]
+fn a_supplied_response_means_what_a_direct_one_means() {
+    for answer in ["201", "202", "302", "422", "200 declined", "200 pending", "302 succeeded"] {
+        let (status, direct) = read(answer);
+        let headers = vec![("idempotency-outcome".to_owned(), answer.as_bytes()[3..].to_vec())];
+        let supplied =
+            Outcome::Response(Response { status, headers, body: Vec::new(), made_for: None });
+        assert_eq!(Meaning::Final(supplied.kind()), direct, "{answer}");
     }
 }

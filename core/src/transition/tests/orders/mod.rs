@@ -5,6 +5,7 @@ mod meanings;
 mod names;
 mod observed;
 mod restores;
+mod tries;
 
 use super::fixture::{
     ASK, HOLD, LEASE, REEXECUTE, SECOND, START, Store, TTL, failure, granted, order_claim, outcome,

@@ -1,7 +1,8 @@
 //! Under which name an order belongs while its rule changes.
 
 use super::*;
-use crate::transition::names::{Home, locate, reserve};
+use crate::transition::names::{Home, locate, reserve, reserve_for_stranger};
+use crate::transition::{Env, apply_marked};
 
 const NEW: Identity = Identity([1; 32]);
 const OLD: Identity = Identity([2; 32]);
@@ -36,4 +37,23 @@ fn a_mark_is_extended_only_if_it_would_end_before_its_record() {
         assert_eq!(extended.kind, kind);
         assert_eq!(reserve(Some(&Stored::Mark(extended)), NEW, TTL, START), None);
     }
+}
+
+#[test]
+fn nothing_runs_under_a_name_that_has_moved_unless_its_mark_is_void() {
+    let mark = Mark { until: START.plus(TTL), kind: MarkKind::Moved(OLD) };
+    let event = Event::Filter {
+        void_after: START,
+        event: FilterEvent::Claim(order_claim(1, "a", 1, HOLD)),
+    };
+    for (void_mark, runs) in [(None, false), (Some(NEW), false), (Some(OLD), true)] {
+        let step = apply_marked(&mark, &event, &Env { void_mark, ..Store::new().env });
+        assert_eq!(matches!(step.reply, Reply::Claimed(_)), runs, "{void_mark:?}");
+    }
+}
+
+#[test]
+fn a_strangers_mark_is_written_again_after_a_second() {
+    let mark = reserve_for_stranger(None, NEW, TTL, START).map(Stored::Mark);
+    assert!(reserve_for_stranger(mark.as_ref(), NEW, TTL, START.plus(SECOND + 1)).is_some());
 }

@@ -2,11 +2,13 @@
 
 use super::meanings::{HISTORIES, claims, read, result};
 use super::*;
+use crate::budget::{Budget, Limits};
 use crate::http::classify::Meaning;
-use crate::record::Subject;
+use crate::record::attempts::{Call, Fate};
 use crate::record::journal::{CannotTell, ObservedRun, RUNS_MAX};
+use crate::record::{Strangers, Subject};
 use crate::transition::apply_marked;
-use crate::transition::observed::{self, Finding, News};
+use crate::transition::observed::{self, Answer, Finding, News};
 use crate::transition::tests::fixture::claim;
 use crate::wire::decode_record;
 
@@ -243,6 +245,10 @@ fn the_mark_of_an_older_order_becomes_a_record_that_can_be_reopened() {
     };
     let mark = Mark { until: START.plus(TTL), kind };
     assert_eq!(mark.record(Subject::default(), START), None, "another namespace");
+    let mut later = order_claim(1, "b", 2, HOLD);
+    (later.subject.request_id, later.terms.outcomes) = ("later".to_owned(), 7);
+    let adopted = mark.record_for(&later, START).unwrap();
+    assert_eq!((adopted.subject.request_id.as_str(), adopted.terms.outcomes), ("", 0));
     for (previous, rule) in [(vec![], "payments"), (vec![Subject::default()], "")] {
         let event = FilterEvent::Claim(Claim { previous, ..order_claim(1, "b", 2, HOLD) });
         let step =
@@ -300,4 +306,80 @@ fn an_observed_key_has_its_clients_key_as_upstream_key_but_not_in_logs() {
         let record = store.the_record();
         assert_eq!((record.upstream_key(), record.loggable_upstream_key()), (shown, logged));
     }
+}
+
+#[test]
+fn an_observed_key_keeps_its_first_time_and_its_strictest_terms() {
+    let (mut store, mut first) = (Store::new(), run(key_claim(1, HOLD), "500"));
+    first.claim.terms.second_person = true;
+    store.observes(first.clone());
+    let mut laxer = key_claim(2, REEXECUTE);
+    laxer.terms.strangers = Some(Strangers { keys_max: 1, is_certain: true, are_events: false });
+    store.observes(run(laxer, "201"));
+    let record = store.the_record();
+    assert_eq!((record.terms.on_ambiguous, record.terms.strangers), (HOLD, None));
+    assert_eq!((record.created_at, record.terms.second_person), (first.began_at, true));
+}
+
+#[test]
+fn a_duplicate_would_have_waited_for_a_result_but_not_have_run_after_an_unknown_one() {
+    for (answer, wait_ms, code) in [
+        ("201", 1_001, "replay"),
+        ("201", 1_000, "idempotency-request-in-progress"),
+        ("500", 1_001, "idempotency-retry-later"),
+    ] {
+        let mut store = Store::new();
+        store.observes(ObservedRun {
+            ended_at: START.plus(3 * SECOND),
+            ..run(key_claim(1, REEXECUTE), answer)
+        });
+        let news = store.observes(ObservedRun { wait_ms, ..run(key_claim(2, REEXECUTE), "201") });
+        assert_eq!(news[0].forecast.answer.unwrap().code(), Some(code));
+    }
+}
+
+#[test]
+fn a_restored_payment_outlasts_the_next_observed_request() {
+    let (mut backup, mut store) = (Store::new(), Store::new());
+    backup.observes(run(order_claim(1, "a", 1, HOLD), "201"));
+    store.observes(run(order_claim(2, "b", 2, HOLD), "202"));
+    store.record = joined(backup.the_record(), store.the_record());
+    store.observes(run(order_claim(3, "c", 3, HOLD), "402"));
+    assert_eq!(store.the_record().payments(), 2);
+}
+
+#[test]
+fn an_enforced_attempt_and_its_observed_retry_are_both_listed_as_ended() {
+    let mut store = answered(402);
+    store.observes(run(order_claim(2, "a", 1, HOLD), "201"));
+    let listed: Vec<_> = store
+        .the_record()
+        .attempts
+        .iter()
+        .map(|attempt| (attempt.fate, attempt.status, attempt.call))
+        .collect();
+    assert_eq!(
+        listed,
+        [(Fate::Declined, Some(402), Call::Ended), (Fate::Succeeded, Some(201), Call::Ended)]
+    );
+}
+
+#[test]
+fn a_rule_with_one_attempt_keeps_an_observed_decline() {
+    let (mut store, mut only) = (Store::new(), key_claim(1, HOLD));
+    only.terms.attempts_max = 1;
+    store.observes(run(only, "402"));
+    assert_eq!(store.standing(), Standing::Declined);
+}
+
+#[test]
+fn the_forecast_of_a_retry_names_the_budgets_that_would_have_paid() {
+    let budget = Budget {
+        rule: Some(Limits { ratio_permille: 0, min_per_s: 1, window_s: 10 }),
+        client: None,
+    };
+    let mut store = Store::new();
+    store.observes(run(key_claim(1, HOLD), "429"));
+    let news = store.observes(run(Claim { budget, ..key_claim(2, HOLD) }, "201"));
+    assert_eq!(news[0].forecast.answer, Some(Answer::Runs(budget)));
 }

@@ -34,7 +34,7 @@ fn a_client_follows_a_redirect_while_it_retries() {
 fn messages_that_arrive_twice() {
     holds(Config { executions: HOLD_3, copies: 1, ..EXACT });
     holds(Config { executions: HOLD_2, timeout: 1, copies: 1, ..OFF });
-    holds(Config { executions: REEXECUTE_2, copies: 1, ..OFF });
+    holds(Config { executions: REEXECUTE_2, copies: 1, ..off_at_full_size() });
 }
 
 #[test]

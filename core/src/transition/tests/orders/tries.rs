@@ -1,0 +1,80 @@
+//! What an order keeps of each try, and what that try's own key finds.
+
+use super::*;
+use crate::record::attempts::{Call, Fate};
+use crate::time::StoreTime;
+
+#[test]
+fn a_key_without_an_effect_hears_of_the_payment_whatever_card_it_brings() {
+    let (mut store, first) = first_try(HOLD);
+    store.fail(&first, FailKind::NeedsHeader);
+    let second = store.runs(order_claim(2, "b", 2, HOLD));
+    store.answer(&second, 201);
+    assert_eq!(
+        store.refuses(order_claim(3, "a", 3, HOLD)),
+        Verdict::OrderCompleted { status: 201 }
+    );
+}
+
+#[test]
+fn a_waiting_retry_does_not_follow_the_failure_of_its_own_try() {
+    let (mut store, first) = first_try(HOLD);
+    store.fail(&first, FailKind::NotDone);
+    let verdict = store.refuses(Claim { waited: true, ..order_claim(2, "a", 1, HOLD) });
+    assert!(matches!(verdict, Verdict::RetryLater { .. }), "{verdict:?}");
+}
+
+#[test]
+fn a_second_card_needs_no_pause_also_if_the_clock_has_gone_back() {
+    let mut store = answered(402);
+    store.env.now = StoreTime(START.0 - SECOND);
+    store.runs(order_claim(2, "b", 2, HOLD));
+}
+
+#[test]
+fn a_held_order_lists_its_unclear_answer_as_an_unknown_attempt() {
+    let order = answered(409).record.unwrap();
+    let attempts: Vec<_> =
+        order.attempts.iter().map(|attempt| (attempt.fate, attempt.status, attempt.call)).collect();
+    assert_eq!(attempts, [(Fate::Unknown, Some(409), Call::Ended)]);
+}
+
+#[test]
+fn a_key_that_was_asked_to_come_again_still_hears_that_while_its_order_is_held() {
+    let (mut store, first) = first_try(HOLD);
+    store.fail(&first, FailKind::SendAgain);
+    store.refuses(order_claim(2, "b", 2, HOLD));
+    let own =
+        standing_of_key(store.the_record(), Identity::of_key(&first.subject).unwrap()).unwrap();
+    assert_eq!((store.state(), own.standing), ("held", Standing::WaitsForRetry));
+}
+
+#[test]
+fn an_earlier_decline_keeps_a_response_of_up_to_64_kib() {
+    for (bytes, is_kept) in [(64 * 1024, true), (64 * 1024 + 1, false)] {
+        let (mut store, ticket) = first_try(HOLD);
+        let outcome = Sealed {
+            status: 402,
+            kind: FinalKind::Declined,
+            text: "x".repeat(bytes).into(),
+            ..outcome(1)
+        };
+        store.filter(FilterEvent::Complete { ticket, outcome: outcome.clone() });
+        store.runs(order_claim(2, "b", 2, HOLD));
+        assert_eq!(
+            store.refuses(order_claim(3, "a", 1, HOLD)) == Verdict::Completed(outcome),
+            is_kept
+        );
+    }
+}
+
+#[test]
+fn an_order_drops_its_oldest_declines_at_the_limit_of_tries() {
+    let (mut store, ticket) = first_try(HOLD);
+    let mut declined = answered(402).record.unwrap();
+    (declined.execution, declined.fence) =
+        (crate::transition::tests::fixture::execution(9), Fence(1));
+    store.record.as_mut().unwrap().of_order.as_mut().unwrap().earlier = vec![declined; TRIES_MAX];
+    store.answer(&ticket, 402);
+    assert_eq!(store.the_record().tries().count(), TRIES_MAX);
+}
