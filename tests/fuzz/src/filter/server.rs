@@ -42,7 +42,7 @@ impl Server {
             let taken = wire::Observations::decode(&call.body[..]).expect("valid observations");
             let events = taken.refusals.len() + taken.differing_events.len();
             let reports = taken.observations.len() + taken.waited.len() + events;
-            assert!(reports > 0, "a call without reports");
+            assert!(reports + taken.lost.len() > 0, "a call without reports");
             let reply = wire::ObservationsReply { knows_orders: true };
             return Upstream::answer(200, &reply.encode_to_vec());
         }
