@@ -44,8 +44,6 @@ pub(crate) const WAIT_MAX_MS: u32 = 5 * 60 * 1_000;
 
 /// Lower statuses are not final.
 pub(crate) const STATUS_MIN: u16 = 200;
-/// A success must never run again.
-pub(crate) const STATUS_AGAIN_MIN: u16 = 300;
 pub(crate) const STATUS_MAX: u16 = 599;
 /// Statuses for a reused key: the draft's (§2.7), and those that providers use.
 pub(crate) const MISMATCH_STATUSES: [u16; 3] = [422, 409, 400];
@@ -76,3 +74,12 @@ pub const CLAIM_CANDIDATES_MAX: usize = 4 * CANDIDATES_MAX;
 
 /// The most other names that a claim may carry.
 pub const PREVIOUS_MAX: usize = 7;
+
+/// The choices of one part in a condition. Providers have up to a hundred codes for declines.
+pub(crate) const CHOICES_MAX: usize = 256;
+
+/// The conditions in a rule's `outcomes`. Each is tried on every response.
+pub(crate) const CONDITIONS_MAX: usize = 64;
+
+/// A rule's `outcomes` as JSON. Each claim carries them.
+pub(crate) const OUTCOMES_BYTES_MAX: usize = 8 * 1024;

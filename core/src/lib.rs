@@ -10,7 +10,7 @@
 //! | [`time`], [`hex`], `bounds`, [`network`] | Basics: the store's clock, digests as text, the ranges of settings, and the timeouts that fit a round trip. |
 //! | [`key`], [`fingerprint`] | What a key may be, and its name in the store. Whether two requests are the same. |
 //! | [`budget`], [`record`], [`operation`] | How many retries a budget allows. What the store has for a key or an order, and what can be asked of a record. |
-//! | [`http`] | What a response means, and the errors and hints that clients get. |
+//! | [`http`] | Parts of messages and conditions on them, what a response means, and the errors and hints that clients get. |
 //! | [`standing`] | The rule for what a key's attempts mean. |
 //! | [`retention`] | When a record expires, and what requests without authentication may leave in the store. |
 //! | [`questions`] | When a server asks the service about a held key. |

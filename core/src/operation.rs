@@ -77,6 +77,8 @@ pub struct Claim {
     /// Whether its client has waited for another execution. If that one failed, its client gets
     /// a failure too: the next attempt is for the client to start.
     pub waited: bool,
+    /// For a session: how long ago the request has arrived at its gateway, in µs.
+    pub age_us: u64,
     /// Whether it must not run while the store has a loss that is not acknowledged.
     pub heeds_loss: bool,
     /// The request's [delivery](crate::request::redirect::Delivery) under each secret, without and with its scheme and port.
@@ -85,6 +87,11 @@ pub struct Claim {
 }
 
 impl Claim {
+    /// See [`Subject::apply_mask`].
+    pub fn apply_masks(&mut self) {
+        self.previous.iter_mut().chain([&mut self.subject]).for_each(Subject::apply_mask);
+    }
+
     /// Whether `stored` was made of the same request.
     ///
     /// If the claim knows the recipe of `stored`, that one decides alone. A recipe that ignores a
@@ -218,6 +225,16 @@ pub enum Timing {
 }
 
 impl FilterEvent {
+    /// See [`Subject::apply_mask`].
+    pub(crate) fn apply_masks(&mut self) {
+        match self {
+            Self::Claim(claim) => claim.apply_masks(),
+            Self::Renew(Ticket { subject, .. })
+            | Self::Complete { ticket: Ticket { subject, .. }, .. }
+            | Self::Fail(Fail { subject, .. }) => subject.apply_mask(),
+        }
+    }
+
     /// Which key it is about.
     #[must_use]
     pub const fn subject(&self) -> &Subject {

@@ -12,7 +12,7 @@ use latchkey_api::keys::operations::SuppliedResponse;
 use latchkey_api::questions::Answer;
 use latchkey_api::text::is_unseen;
 use latchkey_core::http::classify::{OUTCOME_HEADER, Word, is_usually_final};
-use latchkey_core::record::{Fence, FinalKind, Record};
+use latchkey_core::record::{Fence, FinalKind, Record, Subject};
 use serde::de::{IgnoredAny, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer as _};
 use serde_json::Value;
@@ -60,12 +60,17 @@ pub struct InvalidResult {
     /// The status that the service seems to mean, if it has named exactly one.
     status: Option<u16>,
     word: Option<Word>,
+    /// Whether it may be a decline under the rule's `outcomes`.
+    is_unclear: bool,
 }
 
 /// What a "done" with this `result` says about the money.
 #[must_use]
 pub fn kind_of(result: &Result<DoneResult, InvalidResult>) -> FinalKind {
     let word = result.as_ref().map_or_else(|invalid| invalid.word, |result| result.word);
+    if result.as_ref().is_err_and(|invalid| invalid.is_unclear) {
+        return FinalKind::Unclear;
+    }
     // Without a final result, only the word "done" counts.
     let status = status_of(result).filter(|status| is_final(*status, word));
     status.map_or(FinalKind::Succeeded, |status| FinalKind::of(status, word))
@@ -92,6 +97,7 @@ pub struct DoneResult {
 }
 
 /// The headers and the body of a response.
+#[derive(Default)]
 pub struct Content {
     pub(crate) headers: Vec<HeaderLine>,
     /// Decoded, if the service has sent Base64.
@@ -174,10 +180,16 @@ enum RawHeader {
 impl ServiceReply {
     /// Reads the response to a question about the latest attempt of `record`.
     pub(crate) fn read(status: u16, body: &[u8], record: &Record) -> Self {
-        Self::read_about(status, body, &record.candidate.derived_key, record.fence)
+        Self::read_about(status, body, &record.candidate.derived_key, record.fence, &record.subject)
     }
 
-    pub(super) fn read_about(status: u16, body: &[u8], key: &str, fence: Fence) -> Self {
+    pub(super) fn read_about(
+        status: u16,
+        body: &[u8],
+        key: &str,
+        fence: Fence,
+        subject: &Subject,
+    ) -> Self {
         if status != 200 {
             return Self::none(&format!("The status is {status}. Only 200 counts as an answer."));
         }
@@ -198,7 +210,7 @@ impl ServiceReply {
             );
         }
         let statement = match (raw.answer.as_str(), raw.response) {
-            ("done", response) => Statement::Done(read_done(response, others)),
+            ("done", response) => Statement::Done(read_done(response, others, subject)),
             ("not_done", None) => Statement::NotDone,
             ("not_done", Some(_)) => {
                 return Self::none(
@@ -242,12 +254,18 @@ pub fn printable(text: &str) -> String {
 fn read_done(
     response: Option<&RawValue>,
     others: OtherMembers,
+    subject: &Subject,
 ) -> Result<DoneResult, InvalidResult> {
     if response.is_some_and(|it| count_values(it.get().as_bytes()) > RESPONSE_VALUES_MAX) {
         let why = format!(
             "response: has over {RESPONSE_VALUES_MAX} JSON values. Send its body as a text."
         );
-        return Err(InvalidResult { why, status: None, word: None });
+        return Err(InvalidResult {
+            why,
+            status: None,
+            word: None,
+            is_unclear: subject.outcomes.is_some(),
+        });
     }
     let response = response.map(|it| serde_json::from_str::<Value>(it.get()).unwrap_or_default());
     let inside = response.as_ref().and_then(|it| u16::try_from(it.get("status")?.as_u64()?).ok());
@@ -259,9 +277,16 @@ fn read_done(
         let name = printable(&name);
         Err(format!("`{name}`: is unknown here. Status, headers and body belong in `response`."))
     } else {
-        response.map_or(Ok(DoneResult { status: 200, content: None, word }), read_response)
+        response.map_or(Ok(DoneResult { status: 200, content: None, word }), |response| {
+            read_response(response, subject)
+        })
     };
-    result.map_err(|why| InvalidResult { why, status, word })
+    result.map_err(|why| InvalidResult {
+        why,
+        status,
+        word,
+        is_unclear: word.is_none() && subject.outcomes.is_some(),
+    })
 }
 
 /// What the headers of `response` say about its meaning.
@@ -271,7 +296,42 @@ fn word_in(response: &Value) -> Option<Word> {
     Word::read(value.get(0).unwrap_or(value).as_str()?.as_bytes())
 }
 
-fn read_response(response: Value) -> Result<DoneResult, String> {
+fn read_response(response: Value, subject: &Subject) -> Result<DoneResult, String> {
+    let mut result = parse_response(response)?;
+    if result.word.is_none() {
+        add_word_of_rule(&mut result, subject)?;
+    }
+    // With 503 or 429, the client would hear both that the request is done and that it should come back.
+    if !is_final(result.status, result.word) {
+        return Err(format!(
+            "response.status: {} is not a final result. Use a status such as 201 or 402.",
+            result.status
+        ));
+    }
+    Ok(result)
+}
+
+/// From here on, the rule's word counts like the service's own header. So a second person sees it in the proposal.
+fn add_word_of_rule(result: &mut DoneResult, subject: &Subject) -> Result<(), String> {
+    let lines = result.content.iter().flat_map(|content| &content.headers);
+    let headers: Vec<_> =
+        lines.map(|line| (line.name.clone(), line.value.clone().into_bytes())).collect();
+    let body = result.content.as_ref().map(|content| content.body.as_slice());
+    let Some(word) = subject.word_for(result.status, &headers, body) else { return Ok(()) };
+    if !word.is_final() {
+        return Err(
+            "response: is neither a success nor a decline by the rule's `outcomes`.".to_owned()
+        );
+    }
+    result.word = Some(word);
+    if FinalKind::of(result.status, Some(word)) != FinalKind::of(result.status, None) {
+        let header = HeaderLine { name: OUTCOME_HEADER.to_owned(), value: word.name().to_owned() };
+        result.content.get_or_insert_default().headers.push(header);
+    }
+    Ok(())
+}
+
+fn parse_response(response: Value) -> Result<DoneResult, String> {
     let (is_object, word) = (response.is_object(), word_in(&response));
     let Some(raw) = serde_json::from_value::<RawResponse>(response).ok().filter(|_| is_object)
     else {
@@ -280,13 +340,6 @@ fn read_response(response: Value) -> Result<DoneResult, String> {
     if let Some(name) = raw.unknown.keys().next() {
         return Err(format!(
             "response.{name}: is unknown. Use `status`, `headers`, and `body` or `body_base64`."
-        ));
-    }
-    // With 503 or 429, the client would hear both that the request is done and that it should come back.
-    if !is_final(raw.status, word) {
-        return Err(format!(
-            "response.status: {} is not a final result. Use a status such as 201 or 402.",
-            raw.status
         ));
     }
     let body = match (raw.body, raw.body_base64) {

@@ -104,6 +104,15 @@ impl Questioner {
         let response = self.0.post(url.expose(), &id, question.body(now)).await;
         let response = response.map_err(|error| error.to_string())?;
         let Question { key, fence, .. } = *question;
-        Ok((response.status, ServiceReply::read_about(response.status, &response.body, key, fence)))
+        Ok((
+            response.status,
+            ServiceReply::read_about(
+                response.status,
+                &response.body,
+                key,
+                fence,
+                &Subject::default(),
+            ),
+        ))
     }
 }

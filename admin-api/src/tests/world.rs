@@ -331,11 +331,12 @@ pub(super) fn claim(name: &str, on_ambiguous: OnAmbiguous, execution: u8) -> Cla
             host: String::new(),
             label: format!("label-of-{name}"),
             order: None,
-            lower_case_order: None,
+            ..Subject::default()
         },
         gateway: "gateway-1".to_owned(),
         budget: Budget::default(),
         waited: false,
+        age_us: 0,
         heeds_loss: false,
         deliveries: Vec::new(),
         previous: Vec::new(),

@@ -1,12 +1,16 @@
-//! Fills in what a rule inherits from its profile and source.
+//! Fills in what a rule inherits from its profile and source, and the defaults of orders and sessions.
 
 use serde_json::{Value, json};
 
 use super::profile::merge;
 use super::{OnStateFailure, Source, raw};
+use crate::bounds::{EXECUTE_TIMEOUT_DEFAULT_MS, WAIT_MAX_MS};
 
 /// A customer can come back to an old checkout page weeks later.
 const ORDER_TTL_S: u64 = 30 * 24 * 60 * 60;
+
+/// A waiter on another worker learns of a response up to a second after it was stored.
+const SESSION_WAIT_MARGIN_MS: u32 = 2_000;
 
 /// Adds the defaults of `rules` to `config`. Fields that it already has stay.
 pub(super) fn add_defaults(rules: &[raw::Rule], config: &mut Value) {
@@ -20,7 +24,8 @@ pub(super) fn add_defaults(rules: &[raw::Rule], config: &mut Value) {
         }
         let profile = rule.profile.map(|it| it.defaults(rule.source));
         let source = rule.source.map(Source::defaults);
-        for mut defaults in [profile, source].into_iter().flatten() {
+        let session = rule.one_at_a_time.as_ref().map(|_| session_defaults(rule));
+        for mut defaults in [profile, source, session].into_iter().flatten() {
             keep_own_statuses(written, &mut defaults);
             keep_own_key(written.get("key"), &mut defaults, rule.source);
             require_own_key(rule, &mut defaults);
@@ -34,6 +39,22 @@ pub(super) fn add_defaults(rules: &[raw::Rule], config: &mut Value) {
             merge(written, defaults);
         }
     }
+}
+
+fn session_defaults(rule: &raw::Rule) -> Value {
+    let timeout_ms = rule.execute.timeout_ms.unwrap_or(EXECUTE_TIMEOUT_DEFAULT_MS);
+    let wait_ms = timeout_ms.saturating_add(SESSION_WAIT_MARGIN_MS).min(WAIT_MAX_MS);
+    let mut defaults = json!({
+        "key": { "required": false },
+        "on_conflict": { "wait": { "timeout_ms": wait_ms } },
+        "store": { "set_cookie": true },
+        // A browser chooses another boundary for the second click.
+        "fingerprint": { "normalize": ["multipart"] },
+    });
+    if rule.client.is_none() {
+        merge(&mut defaults, json!({ "client": { "fixed": "sessions" } }));
+    }
+    defaults
 }
 
 /// Gives an entry of `previous` the fields that have not changed, and its own defaults.

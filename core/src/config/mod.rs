@@ -25,12 +25,13 @@ pub use matching::{
 pub use profile::Profile;
 pub use rule::{
     AnswerWhen, ClientName, ClientRule, Execute, ExecuteTo, KeyRule, KeyScope, MissingClient,
-    NoStore, OnConflict, OnStateFailure, OnStoreLoss, OncePer, Part, Previous, ResponseRule,
-    RetryRule, Rule, RuleMode, StoreRule, UnkeyedRetries, UpstreamKey,
+    NoStore, OnConflict, OnStateFailure, OnStoreLoss, OncePer, Previous, ResponseRule, RetryRule,
+    Rule, RuleMode, StoreRule, UnkeyedRetries, UpstreamKey,
 };
 pub use senders::{Sender, Source};
 
 pub use crate::bounds::{EXECUTE_TIMEOUT_DEFAULT_MS, EXECUTE_TIMEOUT_MAX_MS};
+pub use crate::http::part::Part;
 
 /// What a route's metadata say to have no rule: `{"latchkey": {"rule": "off"}}`.
 pub const NO_RULE: &str = "off";
@@ -130,6 +131,7 @@ impl Config {
             it.profile.is_some()
                 || it.source.is_some()
                 || it.once_per.is_some()
+                || it.one_at_a_time.is_some()
                 || !it.previous.is_empty()
         };
         if rules.iter().any(inherits) {
@@ -158,7 +160,7 @@ impl Config {
         schemars::schema_for!(raw::Config).to_value()
     }
 
-    /// The rule that guards a request to this target, and its index.
+    /// The rule that guards a request to this target if its `match.when` fits, and its index.
     #[must_use]
     pub fn rule_for(&self, target: &Target<'_>) -> Option<(usize, &Rule)> {
         let rules = self.rules.iter().enumerate();
@@ -168,7 +170,22 @@ impl Config {
         }
         // `/comments/../payments` matches two rules. A lenient rule for comments must not let the
         // payment pass, so the first of the strictest rules wins.
-        matching.min_by_key(|(_, rule)| (rule.mode != RuleMode::Enforce, !rule.key.required))
+        matching.min_by_key(|(_, rule)| leniency(rule))
+    }
+
+    /// All rules for this target, in the order in which their `match.when` is tried.
+    #[must_use]
+    pub fn rules_for(&self, target: &Target<'_>) -> Vec<(usize, &Rule)> {
+        let mut rules: Vec<_> = self
+            .rules
+            .iter()
+            .enumerate()
+            .filter(|(_, rule)| rule.matches.matches(target))
+            .collect();
+        if target.has_parent_segment() {
+            rules.sort_unstable_by_key(|(index, rule)| (leniency(rule), *index));
+        }
+        rules
     }
 
     /// Whether a stored order that `rule` finds under a previous name belongs to a rule with other orders. The
@@ -190,11 +207,11 @@ impl Config {
         let has_path =
             |rule: &&Rule| target.as_ref().is_some_and(|target| rule.matches.has_endpoint(target));
 
-        // The host is not stored, so each rule counts, up to the first one that takes all hosts.
+        // The host is not stored, so each rule counts, up to the first one that takes all requests.
         let mut owners = Vec::new();
         for owner in self.rules.iter().filter(has_path) {
             owners.extend(orders_of(owner));
-            if owner.matches.hosts.is_empty() {
+            if owner.matches.hosts.is_empty() && owner.matches.when.is_none() {
                 break;
             }
         }
@@ -212,6 +229,10 @@ impl Config {
     pub fn rule_named(&self, name: &[u8]) -> Option<(usize, &Rule)> {
         self.rules.iter().enumerate().find(|(_, rule)| rule.name.as_bytes() == name)
     }
+}
+
+fn leniency(rule: &Rule) -> (bool, bool) {
+    (rule.mode != RuleMode::Enforce, !rule.key.required && !rule.key.is_session)
 }
 
 #[cfg(test)]

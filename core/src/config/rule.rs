@@ -6,11 +6,16 @@ use super::matching::Match;
 use super::senders::Source;
 use crate::budget::Budget;
 use crate::fingerprint::Recipe;
-use crate::http::classify::Statuses;
+use crate::http::classify::{Meaning, Origin, Statuses, UpstreamResponse, meaning};
+use crate::http::part::Part;
 use crate::http::problem::{ErrorFormat, Kind};
 use crate::http::retry_after::Backoff;
 use crate::key::KeySyntax;
 use crate::record::Terms;
+use crate::transition::session;
+
+/// Conditions must also work if the rule stores no bodies. This is Envoy's default for its own buffer.
+const CONDITION_BUFFER_BYTES: u32 = 1024 * 1024;
 
 /// How matching requests are guarded.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,6 +34,8 @@ pub struct Rule {
     pub once_per: Option<OncePer>,
     /// Where the key's label can be. The first part with a value counts.
     pub label: Vec<Part>,
+    /// Whether the label has a credential, which is stored only as a keyed digest.
+    pub is_label_credential: bool,
     /// How the client is named.
     pub client: ClientRule,
     /// Whether anyone can send its requests. `None` if [`Self::terms_for`] judges by `client`.
@@ -57,7 +64,7 @@ pub struct Rule {
     pub on_state_failure: OnStateFailure,
     /// Whether no request runs while the store has a loss that is not acknowledged.
     pub heeds_loss: bool,
-    /// Statuses with a special meaning.
+    /// Its `outcomes`.
     pub statuses: Statuses,
     /// The largest request body, in bytes.
     pub request_body_max_bytes: u32,
@@ -130,19 +137,10 @@ pub struct KeyRule {
     pub length_max: usize,
     /// What the upstream gets.
     pub upstream: UpstreamKey,
-}
-
-/// A part of a key.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Part {
-    /// A header, in lower case.
-    Header(String),
-    /// A parameter of the query, by its name without escapes.
-    Query(String),
-    /// The body's field at this path.
-    Field(Vec<String>),
-    /// The whole body.
-    Body,
+    /// Under `one_at_a_time`, the only part in `forms` names a session instead of a key.
+    pub is_session: bool,
+    /// Whether the key can be a credential, which is stored only as a keyed digest.
+    pub is_credential: bool,
 }
 
 /// What a key belongs to.
@@ -194,6 +192,8 @@ pub struct ClientRule {
     pub realm: Option<String>,
     /// The realms of the configuration, unless it has its own. Its clients must not name themselves into one.
     pub other_realms: Vec<String>,
+    /// Whether the name is a credential, which is stored only as a keyed digest.
+    pub is_credential: bool,
 }
 
 /// Where a client's name is.
@@ -363,19 +363,42 @@ impl KeyRule {
     }
 }
 
-// === impl Part ===
-
-impl Part {
-    /// The path, if it is a field.
-    #[must_use]
-    pub fn path(&self) -> Option<&[String]> {
-        if let Self::Field(path) = self { Some(path) } else { None }
-    }
-}
-
 // === impl Rule ===
 
 impl Rule {
+    /// The part that names a session, if the rule has `one_at_a_time`.
+    #[must_use]
+    pub fn one_at_a_time(&self) -> Option<&Part> {
+        self.key.forms.first()?.first().filter(|_| self.key.is_session)
+    }
+
+    /// What a `response` of `origin` means for a key or a session with these `terms`.
+    #[must_use]
+    pub fn meaning_under(
+        &self,
+        terms: &Terms,
+        origin: Origin,
+        response: &UpstreamResponse<'_>,
+    ) -> Meaning {
+        let for_key = meaning(origin, response, terms.on_ambiguous, &self.statuses);
+        if self.key.is_session {
+            let is_answered = matches!(origin, Origin::Upstream(_) | Origin::Filter(_));
+            return session::meaning(for_key, response.status.filter(|_| is_answered));
+        }
+        terms.meaning(
+            for_key,
+            response.status,
+            terms.allows_forged_events() && self.statuses.calls_final(response),
+        )
+    }
+
+    /// How much of a response that Envoy's router carries is kept to be read or stored, in bytes.
+    #[must_use]
+    pub fn response_buffer_bytes(&self) -> u32 {
+        let for_conditions = if self.statuses.reads_bodies() { CONDITION_BUFFER_BYTES } else { 0 };
+        self.store.response_body_max_bytes.max(for_conditions)
+    }
+
     /// How it reads keys: the current way, then previous ones.
     pub fn keys(&self) -> impl Iterator<Item = &KeyRule> {
         [&self.key].into_iter().chain(self.previous.iter().map(|it| &it.key))

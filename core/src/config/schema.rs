@@ -5,7 +5,9 @@
 use schemars::JsonSchema;
 use serde_json::{Map, Value, json};
 
-use crate::bounds::{NAME_BYTES_MAX, PARTS_MAX, PATH_BYTES_MAX, PATTERN_BYTES_MAX};
+use crate::bounds::{
+    NAME_BYTES_MAX, PARTS_MAX, PATH_BYTES_MAX, PATTERN_BYTES_MAX, STATUS_MAX, STATUS_MIN,
+};
 
 /// Printable ASCII without spaces.
 #[derive(JsonSchema)]
@@ -32,6 +34,33 @@ pub(super) struct Header(
     )]
     String,
 );
+
+/// The name of a header, `header:NAME` or `cookie:NAME`.
+#[derive(JsonSchema)]
+#[schemars(inline)]
+pub(super) struct HeaderOrCookie(
+    #[schemars(regex(
+        pattern = "^((header:)?[0-9A-Za-z!#$%&'*+.^_`|~-]{1,128}|cookie:[!-~]{1,128})$"
+    ))]
+    String,
+);
+
+/// An object of parts, all of which must fit.
+#[derive(JsonSchema)]
+#[schemars(inline, extend(
+    "minProperties" = 1,
+    "maxProperties" = PARTS_MAX,
+    "propertyNames" = { "pattern": "^(status|(header|cookie|query|path|body):[!-~]+)$" }
+))]
+pub(super) struct Condition(Map<String, Value>);
+
+/// A status, or a condition on a response.
+#[derive(JsonSchema)]
+#[schemars(inline, untagged)]
+pub(super) enum StatusOrCondition {
+    Status(#[schemars(range(min = STATUS_MIN, max = STATUS_MAX))] u16),
+    Condition(Condition),
+}
 
 /// A method in capitals.
 #[derive(JsonSchema)]

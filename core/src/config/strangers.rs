@@ -11,6 +11,10 @@ impl Rule {
     }
 
     fn strangers(&self, client: &str) -> Option<Strangers> {
+        // A session frees itself and expires, and no flood may drop it earlier.
+        if self.key.is_session {
+            return None;
+        }
         let are_events = self.is_for_events();
         let is_fixed = matches!(self.client.name, ClientName::Fixed(_));
         // Senders name their account in a header that anyone can set.

@@ -10,12 +10,14 @@
 //! A rule has several [`Recipe`]s. New keys use the first. The others are recognised, so that a
 //! rule can change while its keys are in use.
 
+mod cookie;
 mod first;
 mod format;
 mod json;
 pub(crate) mod multipart;
 mod query;
 
+pub(crate) use cookie::cookie_values;
 pub use format::Format;
 pub(crate) use json::steps_in;
 pub use query::without as query_without;
@@ -128,7 +130,7 @@ pub enum HostMode {
 pub struct Recipe {
     /// How the body counts.
     pub body: BodyMode,
-    /// Headers that count, in lower case.
+    /// Headers that count, in lower case. `cookie:NAME` stands for one cookie.
     pub headers: Vec<String>,
     /// Query parameters that can differ.
     pub query_exclude: Vec<String>,
@@ -395,11 +397,21 @@ impl Recipe {
             let (version, host) = (VERSION_IGNORE, self.host);
             return Framed { version, bytes: Vec::new(), host, host_at: None, body_at: 0 };
         };
-        let chosen: Vec<_> = self
-            .headers
-            .iter()
-            .flat_map(|wanted| request.headers.iter().filter(move |(name, _)| name == wanted))
-            .collect();
+        let mut chosen = Vec::new();
+        for wanted in &self.headers {
+            let cookie = wanted.strip_prefix("cookie:");
+            let header = if cookie.is_some() { "cookie" } else { wanted };
+            let lines = request
+                .headers
+                .iter()
+                .filter(|(name, _)| name == header)
+                .map(|(_, value)| value.as_bytes());
+            let values = match cookie {
+                Some(name) => cookie_values(lines, name),
+                None => lines.collect(),
+            };
+            chosen.extend(values.into_iter().map(|value| (wanted, value)));
+        }
         let mut bytes = Vec::with_capacity(body.len() + 256);
         bytes.push(version as u8);
         let mut framed = |part: &[u8]| {
@@ -415,7 +427,7 @@ impl Recipe {
         framed(&(chosen.len() as u64).to_be_bytes());
         for (name, value) in chosen {
             framed(name.as_bytes());
-            framed(value.as_bytes());
+            framed(value);
         }
         let body_at = framed(body) - body.len() - size_of::<u64>();
         Framed { version, bytes, host: self.host, host_at, body_at }
@@ -463,6 +475,13 @@ impl Secret {
     #[must_use]
     pub fn derived_key(&self, identity: &Identity) -> String {
         uuid(self.keyed(b"derived key", &identity.0))
+    }
+
+    /// What is stored and shown in place of a `credential`.
+    #[must_use]
+    pub fn mask(&self, credential: &[u8]) -> String {
+        let digest = self.keyed(b"credential", credential);
+        format!("hidden-{}", hex::encode(digest.get(..12).unwrap_or_default()))
     }
 
     /// Signs a text of the admin plane.

@@ -1,9 +1,12 @@
-//! What responses mean, and how Latchkey's own are written. None of it needs a rule.
+//! How the parts of a message are read, what responses mean, and how Latchkey's own are written. None of it needs a rule.
 
+pub(crate) mod body_fields;
 pub mod classify;
+pub mod condition;
 pub mod hint;
 pub(crate) mod inflate;
 pub mod page;
+pub mod part;
 pub mod problem;
 pub mod retry_after;
 pub mod rpc;

@@ -110,6 +110,9 @@ pub enum FieldError {
     /// Servers could read either of them.
     #[error("the query has this parameter more than once. Send it once")]
     TwiceInQuery,
+    /// Servers could read either of them.
+    #[error("the request has this cookie with several values. Send one")]
+    TwiceInCookies,
     /// The body is not what its content type says, so it may have a key that only the service finds.
     #[error("the body is not valid JSON, a valid form or valid multipart. Correct the body")]
     Malformed,

@@ -13,6 +13,11 @@ use crate::wire::state_v1::{Observation, ObservedOrder, OrderResult};
 pub fn describe(observation: &mut Observation, run: &ObservedRun) {
     let (subject, terms) = (&run.claim.subject, &run.claim.terms);
     (observation.ttl_us, observation.strangers) = (terms.ttl_us, terms.strangers.map(Into::into));
+    if subject.is_session {
+        // They would take the session for a key, and its next purchase for a duplicate.
+        (observation.ran, observation.failed) = (false, false);
+        return;
+    }
     match &run.result {
         Ok(outcome) => {
             // They keep only a status, so it has to say what was done.
@@ -21,6 +26,7 @@ pub fn describe(observation: &mut Observation, run: &ObservedRun) {
                 FinalKind::Succeeded => 200,
                 FinalKind::Pending => 202,
                 FinalKind::Declined => 402,
+                FinalKind::Unclear if FinalKind::of(outcome.status, None).is_success() => 0,
                 FinalKind::Refused
                 | FinalKind::Moved
                 | FinalKind::Redirected

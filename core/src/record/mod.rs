@@ -19,7 +19,9 @@ mod final_kind;
 pub mod journal;
 pub mod key_standing;
 pub mod mark;
+pub mod mask;
 pub mod order;
+pub mod session;
 pub mod success;
 
 use crate::fingerprint::{Candidate, Secret};
@@ -169,6 +171,13 @@ pub struct Subject {
     pub order: Option<OrderDigest>,
     /// If the order has a UUID with capitals: its digest with that UUID in lower case.
     pub lower_case_order: Option<Box<OrderDigest>>,
+    /// Under `one_at_a_time`, `key` stands for a [session].
+    pub is_session: bool,
+    /// Set if `client` or `key` is a credential.
+    pub mask: Option<Box<mask::Mask>>,
+    /// The rule's `outcomes` as JSON, if a status alone does not tell a success. A record with a clear result no
+    /// longer needs them, and has an empty text.
+    pub outcomes: Option<Box<str>>,
 }
 
 /// An HTTP response, as it was stored and will be replayed.
@@ -372,6 +381,8 @@ pub struct Trail {
     pub is_bound: bool,
     /// The redirects that the client has followed, at most [`HOPS_MAX`].
     pub hops: Vec<Hop>,
+    /// For a session: its last responses, oldest first.
+    pub answered: Vec<session::Answered>,
 }
 
 /// A request that had the key until the client followed its redirect.
@@ -486,10 +497,13 @@ impl Record {
     /// When the current lease ends. `None` without a lease.
     ///
     /// `resumed_at` is the end of the store's last outage, or 0. After an outage, the owner has one
-    /// whole lease to come back.
+    /// whole lease to come back. Nobody takes a session over, so its lease lasts until it expires.
     #[must_use]
     pub fn lease_until(&self, resumed_at: StoreTime) -> Option<StoreTime> {
         match &self.state {
+            State::InProgress { .. } if self.subject.is_session => {
+                Some(self.session_expires_at().plus(1))
+            }
             State::InProgress { lease_until, .. } => {
                 Some((*lease_until).max(resumed_at.plus(self.terms.lease_us)))
             }
@@ -500,6 +514,11 @@ impl Record {
     /// How long the owner's lease has left at `now`, in µs. Outages do not extend it.
     #[must_use]
     pub fn lease_left_us(&self, now: StoreTime) -> u64 {
+        if let State::InProgress { lease_until, .. } = self.state
+            && self.subject.is_session
+        {
+            return lease_until.since(now);
+        }
         self.lease_until(StoreTime(0)).map_or(0, |until| until.since(now))
     }
 

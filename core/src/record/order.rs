@@ -68,7 +68,12 @@ impl Identity {
     pub fn of(subject: &Subject) -> Self {
         let Some(OrderDigest(order)) = &subject.order else { return Self::of_plain_key(subject) };
         // No key is empty, so no key has this name.
-        Self(framed_digest([subject.namespace.as_bytes(), subject.client.as_bytes(), b"", order]))
+        subject.unmasked(Self(framed_digest([
+            subject.namespace.as_bytes(),
+            subject.client.as_bytes(),
+            b"",
+            order,
+        ])))
     }
 
     /// The name of the client's key, also if it is a try of an order. `None` for a request without a key.
@@ -80,11 +85,23 @@ impl Identity {
     fn of_plain_key(subject: &Subject) -> Self {
         let Subject { namespace, client, key, scope, .. } = subject;
         let parts = [namespace, client, key].map(|part| part.as_bytes());
-        Self(framed_digest(parts.into_iter().chain(scope.iter().map(<[u8; 32]>::as_slice))))
+        // A scope has 32 bytes, so no key has the name of a session.
+        let scope = if subject.is_session {
+            Some(&b"session"[..])
+        } else {
+            scope.as_ref().map(<[u8; 32]>::as_slice)
+        };
+        subject.unmasked(Self(framed_digest(parts.into_iter().chain(scope))))
     }
 }
 
 impl Subject {
+    /// Whether a server of 0.5.0 would misread its operations and its record. They get forms that it refuses.
+    #[must_use]
+    pub const fn needs_newer_server(&self) -> bool {
+        self.is_session || self.outcomes.is_some()
+    }
+
     /// The key that encrypts outcomes. An order has none, because its success is replayed to other keys too.
     #[must_use]
     pub fn lock_key(&self) -> &str {

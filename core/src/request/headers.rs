@@ -376,6 +376,8 @@ mod tests {
 
     fn key(header: &str, upstream: UpstreamKey) -> KeyRule {
         KeyRule {
+            is_credential: false,
+            is_session: false,
             headers: vec![header.to_owned()],
             body: None,
             forms: Vec::new(),

@@ -1,7 +1,6 @@
 //! What a rule reads from a request, and does to the request and its response.
 
 pub mod age;
-pub mod body_fields;
 pub mod cors;
 pub mod find_key;
 pub mod headers;

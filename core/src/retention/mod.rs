@@ -34,6 +34,9 @@ impl Record {
     }
 
     fn try_expires_at(&self) -> StoreTime {
+        if self.subject.is_session {
+            return self.session_expires_at();
+        }
         if let Some(early) = self.refusal_expires_at() {
             return early.min(self.changed_at.plus(self.terms.ttl_us));
         }
@@ -70,7 +73,7 @@ impl Record {
     /// The expiry of such a key is counted and reported.
     #[must_use]
     pub fn is_undecided(&self) -> bool {
-        if self.is_only_observed() {
+        if self.is_only_observed() || self.subject.is_session {
             return false;
         }
         // Otherwise anyone could fill the audit log with forged events.

@@ -10,8 +10,8 @@
 //!
 //! A success, and whatever an operator has decided or kept, is never a leftover.
 
+use crate::http::classify::Meaning;
 use crate::http::classify::status::may_hide_success;
-use crate::http::classify::{Meaning, Statuses};
 use crate::operation::FailKind;
 use crate::record::{CompletedBy, FinalKind, REST_US, Record, State, Strangers, Terms};
 use crate::time::StoreTime;
@@ -84,12 +84,12 @@ impl Terms {
     }
 
     /// What a response with `status` means under these terms. A refusal may answer a forgery, so it is an event's
-    /// outcome only if the rule lists its status among the `stated` ones. Even then, only the same body gets it.
+    /// outcome only if that `is_stated` by the rule. Even then, only the same body gets it.
     #[must_use]
-    pub fn meaning(&self, meaning: Meaning, status: Option<u16>, stated: &Statuses) -> Meaning {
+    pub fn meaning(&self, meaning: Meaning, status: Option<u16>, is_stated: bool) -> Meaning {
         if let (Meaning::Final(kind), Some(status)) = (meaning, status)
             && self.refuses_event(status, kind)
-            && !stated.finals.contains(&status)
+            && !is_stated
         {
             return Meaning::Failed(FailKind::NotDone);
         }

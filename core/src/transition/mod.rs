@@ -12,6 +12,7 @@
 //! | `operator` | What an operator's release, resolve, delete or keep does, and the service's answer to a question. |
 //! | `handover`, `forgery` | When a key passes to a different request. |
 //! | [`order`] | Which try of an order an event belongs to, and whether that try may run. |
+//! | [`session`] | When the next request of a session may run. |
 //! | [`observed`] | What a request that was only observed does to its record, and what enforcing would have answered. |
 //! | [`names`] | Which name has the record, if a key has several names. |
 //!
@@ -66,6 +67,7 @@ pub mod observed;
 mod operator;
 pub mod order;
 mod report;
+pub mod session;
 pub mod stored_error;
 pub mod swap;
 #[cfg(test)]
@@ -76,7 +78,7 @@ use crate::operation::{Detour, Event, FilterEvent, Reply, Verdict};
 use crate::record::counter::{Counter, Counts};
 use crate::record::key_standing::KeyStanding;
 use crate::record::mark::{Mark, MarkKind};
-use crate::record::{OnAmbiguous, Record, State};
+use crate::record::{FinalKind, OnAmbiguous, Record, State};
 use crate::time::StoreTime;
 
 /// What a transition needs to know of the store.
@@ -237,6 +239,7 @@ fn apply_to_key(record: Option<Record>, event: &Event, env: &Env) -> Step {
         Event::Operator { seen, event } => return operator::apply(record, *seen, event, env),
     };
     match event {
+        _ if event.subject().is_session => session::apply(record, event, env),
         FilterEvent::Claim(claim) => claim::claim(record, claim, env),
         FilterEvent::Renew(ticket) => report::renew(record, ticket, env),
         FilterEvent::Complete { ticket, outcome } => report::complete(record, ticket, outcome, env),
@@ -268,7 +271,7 @@ pub fn apply_marked(mark: &Mark, event: &Event, env: &Env) -> Step {
 /// Where the key of `event` stands after `step`. `None` unless the step has a record, and its reply a verdict.
 #[must_use]
 pub fn standing_after(event: &Event, step: &Step) -> Option<KeyStanding> {
-    let record = step.record.as_ref()?;
+    let record = step.record.as_ref().filter(|record| !record.subject.is_session)?;
     match (&step.reply, event) {
         (Reply::NotClaimed(verdict) | Reply::Fenced(verdict), Event::Filter { event, .. })
             if record.is_order() =>
@@ -377,8 +380,13 @@ impl Record {
 
     /// The same without a note about the attempt that was in progress.
     fn enter_as_is(&mut self, state: State, env: &Env) {
-        if let State::Completed { by, .. } = state {
-            self.protect_result(by);
+        if let State::Completed { by, outcome } = &state {
+            self.protect_result(*by);
+            if let Some(outcomes) = &mut self.subject.outcomes
+                && (outcome.is_success() || outcome.kind == FinalKind::Declined)
+            {
+                *outcomes = Box::default();
+            }
             // The key decrypts the outcome, and is no longer needed. Only an observed try is known by it.
             if !(self.is_order() && self.is_observed()) {
                 self.subject.key = String::new();

@@ -5,12 +5,13 @@ use prost::Message as _;
 use super::budgets::{decode_budget, decode_over_budget, encode_budget, encode_over_budget};
 use super::checks::{Decoded, execution, fence, fixed, micros, optional_status, status, text};
 use super::final_kind::{decode_kind, encode_kind, give_older_result_its_kind};
+use super::mask::{decode_mask, encode_mask};
 use super::{
     CANDIDATES_MAX, OperationResult, PREVIOUS_MAX, WireError, deprecated, state_v1 as wire,
 };
 use crate::bounds::{
     ATTEMPTS_MAX, CLAIM_CANDIDATES_MAX, LEASE_MAX_MS, LEASE_MIN_MS, LISTEN_MAX_MS,
-    RETRY_AFTER_MAX_S, TTL_MAX_S,
+    OUTCOMES_BYTES_MAX, RETRY_AFTER_MAX_S, TTL_MAX_S,
 };
 use crate::budget::Budget;
 use crate::fingerprint::{Candidate, Fingerprint};
@@ -35,6 +36,7 @@ use crate::time::StoreTime;
 pub fn encode_operation(operation: Operation) -> Option<wire::Operation> {
     let Event::Filter { void_after, event } = operation.event else { return None };
     let is_on_order = event.subject().order.is_some();
+    let needs_newer_server = event.subject().needs_newer_server();
     let kind = match event {
         FilterEvent::Claim(claim) => wire::operation::Kind::Claim(encode_claim(claim)),
         FilterEvent::Renew(ticket) => {
@@ -50,6 +52,12 @@ pub fn encode_operation(operation: Operation) -> Option<wire::Operation> {
     };
     let message =
         wire::Operation { void_after_us: void_after.0, kind: Some(kind), ..Default::default() };
+    if needs_newer_server {
+        return Some(wire::Operation {
+            for_newer_server: message.encode_to_vec(),
+            ..Default::default()
+        });
+    }
     if is_on_order {
         return Some(wire::Operation { on_order: message.encode_to_vec(), ..Default::default() });
     }
@@ -61,14 +69,16 @@ pub fn encode_operation(operation: Operation) -> Option<wire::Operation> {
 /// # Errors
 /// If it is invalid.
 pub fn decode_operation(mut message: wire::Operation) -> Decoded<Operation> {
-    if !message.on_order.is_empty() {
-        message = wire::Operation::decode(message.on_order.as_slice())
+    let inner =
+        if message.on_order.is_empty() { &message.for_newer_server } else { &message.on_order };
+    if !inner.is_empty() {
+        message = wire::Operation::decode(inner.as_slice())
             .map_err(|error| WireError::Undecodable(error.to_string()))?;
     }
     if !message.identity.is_empty() {
         return Err(WireError::OldFilter);
     }
-    let event = match message.kind.ok_or(WireError::Missing("kind"))? {
+    let mut event = match message.kind.ok_or(WireError::Missing("kind"))? {
         wire::operation::Kind::Claim(claim) => FilterEvent::Claim(decode_claim(claim)?),
         wire::operation::Kind::Renew(renew) => FilterEvent::Renew(decode_ticket(renew.ticket)?),
         wire::operation::Kind::Complete(complete) => {
@@ -84,6 +94,7 @@ pub fn decode_operation(mut message: wire::Operation) -> Decoded<Operation> {
         wire::operation::Kind::Fail(fail) => FilterEvent::Fail(decode_fail(fail)?),
     };
     let void_after = StoreTime(message.void_after_us);
+    event.apply_masks();
     let identity = Identity::of(event.subject());
     Ok(Operation { identity, event: Event::Filter { void_after, event } })
 }
@@ -98,6 +109,7 @@ pub(super) fn encode_claim(claim: Claim) -> wire::Claim {
         gateway: claim.gateway,
         budget: encode_budget(claim.budget),
         waited: claim.waited,
+        age_us: claim.age_us,
         heeds_loss: claim.heeds_loss,
         deliveries: claim.deliveries.into_iter().map(Vec::from).collect(),
     }
@@ -127,6 +139,7 @@ pub(super) fn decode_claim(claim: wire::Claim) -> Decoded<Claim> {
         gateway: text(claim.gateway, "gateway")?,
         budget: decode_budget(claim.budget)?,
         waited: claim.waited,
+        age_us: claim.age_us,
         heeds_loss: claim.heeds_loss,
         deliveries: deliveries.collect::<Decoded<_>>()?,
     })
@@ -356,6 +369,9 @@ pub(super) fn encode_subject(subject: Subject) -> wire::Subject {
         request: subject.request,
         request_id: subject.request_id,
         label: subject.label,
+        is_session: subject.is_session,
+        mask: subject.mask.map(|mask| encode_mask(*mask)).unwrap_or_default(),
+        outcomes: subject.outcomes.map(Into::into),
         scope: subject.scope.map(Vec::from).unwrap_or_default(),
         order: subject.order.map(|order| order.0.to_vec()).unwrap_or_default(),
         lower_case_order: subject
@@ -379,6 +395,14 @@ pub(super) fn decode_subject(subject: Option<wire::Subject>) -> Decoded<Subject>
         scope: match subject.scope.as_slice() {
             [] => None,
             scope => Some(fixed(scope, "scope")?),
+        },
+        is_session: subject.is_session && subject.order.is_empty(),
+        mask: decode_mask(&subject.mask)?,
+        outcomes: match subject.outcomes {
+            Some(json) if json.len() > OUTCOMES_BYTES_MAX => {
+                return Err(WireError::OutOfRange("outcomes"));
+            }
+            outcomes => outcomes.map(Into::into),
         },
         order: decode_order(&subject.order)?,
         lower_case_order: decode_order(&subject.lower_case_order)?.map(Box::new),

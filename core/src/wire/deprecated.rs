@@ -6,8 +6,8 @@ use super::state_v1::{Failed, FailureCode, WaitResult, Waited};
 pub(super) const RULE_FULL: &str =
     "the rule has `stranger_keys_max` held events. Decide some of them";
 
-/// How a server of 0.4.0 refuses an operation on an order.
-const ORDERS_UNKNOWN: &str = "`kind` is missing";
+/// How a server of 0.4.0 refuses an operation on an order, and one of 0.5.0 an operation for a newer server.
+const FORM_UNKNOWN: &str = "`kind` is missing";
 
 /// What stands for each result in 0.5.0.
 const WAIT_METRICS: [(WaitResult, &str); 10] = [
@@ -23,10 +23,10 @@ const WAIT_METRICS: [(WaitResult, &str); 10] = [
     (WaitResult::OverBudget, "latchkey_over_budget"),
 ];
 
-/// Whether an operation on an order has failed for the reason `why` because the server does not know orders.
+/// Whether an operation has failed for the reason `why` because the server does not know its form.
 #[must_use]
-pub fn is_refusal_of_orders(why: &str) -> bool {
-    why.ends_with(ORDERS_UNKNOWN)
+pub fn is_refusal_of_form(why: &str) -> bool {
+    why.ends_with(FORM_UNKNOWN)
 }
 
 impl Failed {

@@ -11,6 +11,7 @@ mod deprecated;
 mod final_kind;
 mod first_format;
 mod key_standing;
+mod mask;
 mod observed;
 mod record_message;
 pub mod seal;
@@ -33,7 +34,7 @@ pub mod record_v1;
 pub mod state_v1;
 
 pub use convert::{decode_operation, decode_result, encode_operation, encode_reply};
-pub use deprecated::is_refusal_of_orders;
+pub use deprecated::is_refusal_of_form;
 pub use first_format::FirstRecord;
 pub use key_standing::with_key_standing;
 pub use observed::{decode_run, encode_run};

@@ -17,6 +17,7 @@ use crate::key::identity::Identity;
 use crate::record::attempts::Attempts;
 use crate::record::journal::{Journal, RUNS_MAX};
 use crate::record::order::Try;
+use crate::record::session::Answered;
 use crate::record::{CompletedBy, Fence, History, Hop, Past, Record, State, Subject, Trail};
 use crate::time::StoreTime;
 
@@ -119,20 +120,37 @@ fn gateway(gateway: String, state: Option<&wire::record::State>) -> String {
     }
 }
 
-fn encode_trail(Trail { is_bound, hops }: Trail) -> wire::Trail {
+fn encode_trail(Trail { is_bound, hops, answered }: Trail) -> wire::Trail {
     let hop = |hop: Hop| wire::Hop {
         candidate: Some(encode_candidate(hop.candidate)),
         outcome: Some(encode_sealed(hop.outcome)),
     };
-    wire::Trail { is_bound, hops: hops.into_iter().map(hop).collect() }
+    let earlier = |Answered { candidate, outcome, at }| wire::Answered {
+        candidate: Some(encode_candidate(candidate)),
+        outcome: Some(encode_sealed(outcome)),
+        at_us: at.0,
+    };
+    wire::Trail {
+        is_bound,
+        answered: answered.into_iter().map(earlier).collect(),
+        hops: hops.into_iter().map(hop).collect(),
+    }
 }
 
-fn decode_trail(wire::Trail { is_bound, hops }: wire::Trail) -> Result<Trail, WireError> {
+fn decode_trail(wire::Trail { is_bound, hops, answered }: wire::Trail) -> Result<Trail, WireError> {
     let hop = |hop: wire::Hop| {
         let outcome = decode_sealed(hop.outcome.ok_or(WireError::Missing("outcome"))?)?;
         Ok(Hop { candidate: decode_candidate(hop.candidate)?, outcome })
     };
-    Ok(Trail { is_bound, hops: hops.into_iter().map(hop).collect::<Result<_, WireError>>()? })
+    let earlier = |wire::Answered { candidate, outcome, at_us }| {
+        let Hop { candidate, outcome } = hop(wire::Hop { candidate, outcome })?;
+        Ok(Answered { candidate, outcome, at: StoreTime(at_us) })
+    };
+    Ok(Trail {
+        is_bound,
+        answered: answered.into_iter().map(earlier).collect::<Decoded<_>>()?,
+        hops: hops.into_iter().map(hop).collect::<Result<_, WireError>>()?,
+    })
 }
 
 fn encode_state(state: State) -> wire::record::State {

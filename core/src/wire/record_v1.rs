@@ -164,6 +164,18 @@ pub struct Trail {
     pub is_bound: bool,
     #[prost(message, repeated, tag = "2")]
     pub hops: ::prost::alloc::vec::Vec<Hop>,
+    #[prost(message, repeated, tag = "3")]
+    pub answered: ::prost::alloc::vec::Vec<Answered>,
+}
+/// An earlier request of a session.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Answered {
+    #[prost(message, optional, tag = "1")]
+    pub candidate: ::core::option::Option<super::state_v1::Candidate>,
+    #[prost(message, optional, tag = "2")]
+    pub outcome: ::core::option::Option<super::state_v1::Sealed>,
+    #[prost(uint64, tag = "3")]
+    pub at_us: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Hop {

@@ -225,6 +225,9 @@ pub struct Operation {
     /// For a claim: its client waits already. Unless the claim is granted, `Observations` tells what it gets.
     #[prost(bool, tag = "9")]
     pub waits: bool,
+    /// Like `on_order`, for a subject with `is_session` or `outcomes`, which a server of 0.5.0 would misread.
+    #[prost(bytes = "vec", tag = "10")]
+    pub for_newer_server: ::prost::alloc::vec::Vec<u8>,
     #[prost(oneof = "operation::Kind", tags = "3, 4, 5, 6")]
     pub kind: ::core::option::Option<operation::Kind>,
 }
@@ -270,6 +273,9 @@ pub struct Claim {
     /// Keyed digests of its method, URL and body, one for each secret. Older filters send none.
     #[prost(bytes = "vec", repeated, tag = "10")]
     pub deliveries: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    /// For a session: how long ago the request has arrived at its gateway.
+    #[prost(uint64, tag = "11")]
+    pub age_us: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Budget {
@@ -437,6 +443,27 @@ pub struct Subject {
     /// If the order has a UUID with capitals: its digest with that UUID in lower case.
     #[prost(bytes = "vec", tag = "11")]
     pub lower_case_order: ::prost::alloc::vec::Vec<u8>,
+    /// Under `one_at_a_time`, `key` stands for a session.
+    #[prost(bool, tag = "12")]
+    pub is_session: bool,
+    /// An encoded `Mask`, if `client` or `key` is a credential. Older servers ignore it, and store the credential.
+    #[prost(bytes = "vec", tag = "13")]
+    pub mask: ::prost::alloc::vec::Vec<u8>,
+    /// The rule's `outcomes` as JSON, if a status alone does not tell a success.
+    #[prost(string, optional, tag = "14")]
+    pub outcomes: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// What is stored in place of credentials.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Mask {
+    /// From a gateway: the keyed digests that replace these fields of the subject, unless they are empty.
+    #[prost(string, tag = "1")]
+    pub client: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub key: ::prost::alloc::string::String,
+    /// In a record: pairs of identities. The first follows from the masked fields, and the second is the real one.
+    #[prost(bytes = "vec", tag = "3")]
+    pub identities: ::prost::alloc::vec::Vec<u8>,
 }
 /// What an execution holds; enough to restore its record after the store has lost it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

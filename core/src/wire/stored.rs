@@ -17,6 +17,9 @@ const FORMAT: u8 = 1;
 /// The first byte of an order. An older server would drop its tries.
 const ORDER_FORMAT: u8 = 2;
 
+/// The first byte of a session, or of a record with `outcomes`. A server of 0.5.0 would take its decline for a payment.
+const NEWER_FORMAT: u8 = 3;
+
 /// The first byte of a mark. So older servers run nothing under its name either.
 const MARK: u8 = b'm';
 
@@ -63,7 +66,13 @@ pub fn decode_stored(bytes: &[u8]) -> Result<Stored, WireError> {
 /// The record as bytes.
 #[must_use]
 pub fn encode_record(record: Record) -> Vec<u8> {
-    let format = if record.is_order() { ORDER_FORMAT } else { FORMAT };
+    let format = if record.tries().any(|tried| tried.subject.needs_newer_server()) {
+        NEWER_FORMAT
+    } else if record.is_order() {
+        ORDER_FORMAT
+    } else {
+        FORMAT
+    };
     let message = to_message(record);
     let mut bytes = Vec::with_capacity(1 + message.encoded_len());
     bytes.push(format);
@@ -79,7 +88,7 @@ pub fn encode_record(record: Record) -> Vec<u8> {
 /// must never look like one whose lease is lost.
 pub fn decode_record(bytes: &[u8]) -> Result<Record, WireError> {
     let message = match bytes {
-        [FORMAT | ORDER_FORMAT, message @ ..] => message,
+        [FORMAT | ORDER_FORMAT | NEWER_FORMAT, message @ ..] => message,
         [format, ..] => return Err(WireError::Format(*format)),
         [] => return Err(WireError::Missing("format")),
     };

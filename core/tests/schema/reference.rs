@@ -9,7 +9,9 @@ use super::{generated, resolved};
 const NOT_EXPANDED: [&str; 3] = ["rules", "previous", "fingerprint.previous"];
 
 /// The guide that explains a field, by the field's path.
-const GUIDES: [(&str, &str); 21] = [
+const GUIDES: [(&str, &str); 23] = [
+    ("one_at_a_time", "[carts in sessions](sessions.md)"),
+    ("match.when", "[conditions](rules.md#conditions)"),
     ("client", "[Identify clients](identify.md)"),
     ("client.realm", "[Several issuers](identify.md#several-issuers)"),
     ("execute", "[Detached or attached](modes.md)"),

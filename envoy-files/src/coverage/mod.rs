@@ -49,7 +49,8 @@ pub(crate) fn check<'a>(
 /// Whether the request has this one of the rule's paths.
 fn has_path(rule: &Rule, path: &PathMatch, request: &Request<'_>) -> bool {
     let (methods, ignore_case) = (vec![request.method.to_owned()], rule.matches.ignore_case);
-    let only = Match { methods, hosts: Vec::new(), paths: vec![path.clone()], ignore_case };
+    let only =
+        Match { methods, hosts: Vec::new(), paths: vec![path.clone()], ignore_case, when: None };
     only.matches(&request.target())
 }
 

@@ -215,11 +215,12 @@ fn claim(key: &str) -> Claim {
             host: String::new(),
             label: String::new(),
             order: None,
-            lower_case_order: None,
+            ..Subject::default()
         },
         gateway: "edge-1".to_owned(),
         budget: Budget::default(),
         waited: false,
+        age_us: 0,
         heeds_loss: false,
         deliveries: Vec::new(),
         previous: Vec::new(),

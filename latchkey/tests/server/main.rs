@@ -54,6 +54,7 @@ fn claim(execution: u8) -> Vec<u8> {
         gateway: "edge-1".into(),
         budget: Budget::default(),
         waited: false,
+        age_us: 0,
         heeds_loss: false,
         deliveries: Vec::new(),
         previous: Vec::new(),

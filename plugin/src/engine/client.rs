@@ -102,7 +102,7 @@ impl Execution {
             out.push(Command::Count(Metric::Unstored));
         }
         let Some(fresh) = answer.take() else { return };
-        let is_refusal = !self.response.may_be_receipt();
+        let is_refusal = !self.response.may_be_receipt() && !self.claim.subject.is_session;
         let is_unstored_refusal = unstored && is_refusal && matches!(report, Report::Complete(_));
         let unstored_hint = is_unstored_refusal.then_some(Hint::UNSTORED_FAILURE);
         match fresh {

@@ -53,6 +53,8 @@ pub(super) struct Execution {
     pub(super) has_payment: bool,
     /// The claim that the execution sends to the state.
     pub(super) claim: Claim,
+    /// When its request was whole, on our clock.
+    pub(super) arrived_us: u64,
     /// The client in its first claim, if the claim has changed since.
     pub(super) first_client: Option<String>,
     /// `None` until the state has granted the claim.
@@ -211,6 +213,7 @@ impl Execution {
         guarded: Guarded,
         bytes: u64,
         cluster: String,
+        arrived_us: u64,
         give_up_us: u64,
     ) -> Self {
         let Guarded {
@@ -246,6 +249,7 @@ impl Execution {
             key_echo: None,
             has_payment,
             claim,
+            arrived_us,
             first_client: None,
             ticket: None,
             lease_until_us: 0,

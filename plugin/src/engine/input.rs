@@ -2,8 +2,8 @@
 
 use latchkey_core::http::classify::challenge::has_receipt;
 use latchkey_core::http::classify::{
-    ATTEMPTS_HEADER, Advice, Challenge, DETAILS_HEADER, OUTCOME_HEADER, REDIRECTED_HEADER,
-    SERVICE_TIME_HEADER, UpstreamResponse,
+    ATTEMPTS_HEADER, Advice, Challenge, DETAILS_HEADER, Described, OUTCOME_HEADER,
+    REDIRECTED_HEADER, SERVICE_TIME_HEADER, UpstreamResponse,
 };
 use latchkey_core::http::rpc::Ending;
 use latchkey_core::request::redirect::Delivery;
@@ -156,6 +156,7 @@ impl CallResult {
                     redirected: first(REDIRECTED_HEADER).is_some(),
                     service_time: first(SERVICE_TIME_HEADER).is_some(),
                     outcome: first(OUTCOME_HEADER),
+                    described: Described::Nothing,
                     challenge: status.and_then(|status| Challenge::of(status, headers, body)),
                     follows_payment: false,
                     has_receipt: has_receipt(headers),

@@ -265,7 +265,7 @@ impl Engine {
         let joins_waiters = rule.on_conflict.wait_ms > 0 && self.can_join_waiters(&request, now_us);
         let id = self.fresh_id();
         let give_up_us = now_us.saturating_add(self.patience_us());
-        let execution = Execution::new(stream, request, bytes, cluster, give_up_us);
+        let execution = Execution::new(stream, request, bytes, cluster, now_us, give_up_us);
         self.executions.insert(id, Box::new(execution));
         if joins_waiters {
             // The execution sends no claim, because an equal request has just been told to wait.

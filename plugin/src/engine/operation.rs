@@ -1,7 +1,7 @@
 //! Which operation an execution sends to the state next, and what the operation contains.
 
 use latchkey_core::fingerprint::Secret;
-use latchkey_core::operation::{Fail, FailKind, FilterEvent, Ticket, Timing};
+use latchkey_core::operation::{Claim, Fail, FailKind, FilterEvent, Ticket, Timing};
 use latchkey_core::record::Outcome;
 use latchkey_core::seal::Lock;
 
@@ -38,6 +38,10 @@ impl Execution {
     /// The operation for `need`.
     pub(super) fn event(&self, need: Need, secrets: &[Secret], now_us: u64) -> Option<FilterEvent> {
         match need {
+            Need::Claim if self.claim.subject.is_session => Some(FilterEvent::Claim(Claim {
+                age_us: now_us.saturating_sub(self.arrived_us),
+                ..self.claim.clone()
+            })),
             Need::Claim => Some(FilterEvent::Claim(self.claim.clone())),
             Need::Renew => self.ticket().cloned().map(FilterEvent::Renew),
             Need::Report => self.report_event(secrets, now_us),

@@ -5,7 +5,7 @@ use latchkey_core::fingerprint::{Candidate, Secret};
 use latchkey_core::operation::{Claim, Claimed, Detour, Reply, Verdict};
 use latchkey_core::record::Outcome;
 use latchkey_core::record::key_standing::{KeyStanding, Standing};
-use latchkey_core::wire::{OperationResult, is_refusal_of_orders};
+use latchkey_core::wire::{OperationResult, is_refusal_of_form};
 
 use super::client::Stored;
 use super::execution::{Execution, Need, OperationState, Stage};
@@ -34,7 +34,9 @@ impl Engine {
                 return self.enqueue(id, Some(group), now_us);
             }
             OperationResult::Failed(mut why) => {
-                if execution.claim.subject.order.is_some() && is_refusal_of_orders(&why) {
+                if execution.claim.subject.needs_newer_server() && is_refusal_of_form(&why) {
+                    "the server is too old for one_at_a_time, or for this rule's outcomes. Upgrade all servers".clone_into(&mut why);
+                } else if execution.claim.subject.order.is_some() && is_refusal_of_form(&why) {
                     "the server is too old for a rule with once_per. Upgrade all servers"
                         .clone_into(&mut why);
                 }
@@ -334,7 +336,15 @@ impl Execution {
     /// The verdict with its outcome opened, if it is the outcome of this request.
     fn opened(&self, verdict: Verdict, secrets: &[Secret]) -> Option<Verdict<Outcome>> {
         let Claim { subject, candidates, .. } = &self.claim;
-        verdict.open(|sealed| sealed.open(secrets, &self.identity, subject.lock_key(), candidates))
+        verdict.open(|sealed| {
+            let open = |key: &str| sealed.open(secrets, &self.identity, key, candidates);
+            // If the key is a credential, the server has only its mask with which to seal an operator's result.
+            let mut masks = secrets
+                .iter()
+                .filter(|_| subject.mask.is_some())
+                .map(|secret| secret.mask(subject.key.as_bytes()));
+            open(subject.lock_key()).or_else(|| masks.find_map(|mask| open(&mask)))
+        })
     }
 
     /// Whether its client still waits for an outcome.

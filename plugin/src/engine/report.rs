@@ -2,13 +2,13 @@
 
 use latchkey_core::config::{AnswerWhen, Execute, ExecuteTo, Rule};
 use latchkey_core::fingerprint::Secret;
-use latchkey_core::http::classify::{Meaning, Origin, Route, UpstreamResponse, meaning, origin};
+use latchkey_core::http::classify::{Meaning, Origin, Route, UpstreamResponse, origin};
 use latchkey_core::http::hint::Hint;
 use latchkey_core::http::retry_after::RetryAfter;
 use latchkey_core::operation::{FailKind, Ticket};
 use latchkey_core::record::attempts::Fate;
 use latchkey_core::record::key_standing::{KeyStanding, Standing};
-use latchkey_core::record::{OnAmbiguous, Outcome, Redirect};
+use latchkey_core::record::{OnAmbiguous, Outcome, Redirect, Terms};
 use latchkey_core::time::StoreTime;
 
 use super::client::Stored;
@@ -111,7 +111,7 @@ impl Execution {
         out: &mut Vec<Command>,
     ) {
         let (Ending { report, response }, key) = self.interpret(rule, answer, arrival);
-        self.key_standing = Some(key);
+        self.key_standing = key;
         if report.is_unknown() {
             out.push(Command::Count(Metric::Ambiguous));
         }
@@ -128,13 +128,13 @@ impl Execution {
         }
     }
 
-    /// What the state and the client get for the upstream's `answer`, and where the key then stands.
+    /// What the state and the client get for the upstream's `answer`, and where the key then stands. A session has no standing.
     pub(super) fn interpret(
         &mut self,
         rule: &Rule,
         answer: CallResult,
         arrival: Arrival,
-    ) -> (Ending, KeyStanding) {
+    ) -> (Ending, Option<KeyStanding>) {
         // The record's policy counts, which may be stricter than the rule's.
         let on_ambiguous =
             self.ticket().map_or(rule.terms.on_ambiguous, |ticket| ticket.terms.on_ambiguous);
@@ -178,6 +178,18 @@ impl Execution {
             ending.record_status(meant);
         }
 
+        if rule.key.is_session {
+            // A double click cannot get this response, so it runs afterwards like any other request.
+            if let Report::Complete(Outcome::Tombstone { status, .. }) = ending.report {
+                ending.report = Report::Fail {
+                    kind: FailKind::SendAgain,
+                    status: Some(status),
+                    retry_after_us: 0,
+                    has_timed_out: false,
+                };
+            }
+            return (ending, None);
+        }
         ending.response = match ending.response {
             FreshResponse::FromFilter { answer, is_body_in_outcome } => {
                 let answer = if answer.is_problem {
@@ -189,7 +201,7 @@ impl Execution {
             }
             FreshResponse::PausedInEnvoy { .. } => FreshResponse::PausedInEnvoy { hint },
         };
-        (ending, key)
+        (ending, Some(key))
     }
 
     /// Who has sent `answer`, and what it means for the key. The execution keeps that for its report.
@@ -200,12 +212,12 @@ impl Execution {
         arrival: Arrival,
         on_ambiguous: OnAmbiguous,
     ) -> Classified {
-        let response = self.upstream_response(answer, arrival.is_whole);
+        let response = self.upstream_response(rule, answer, arrival.is_whole);
         let was_never_sent = matches!(answer, CallResult::NotDispatched) && !self.redirected;
         let origin =
             if was_never_sent { Origin::NeverSent } else { origin(route(rule), &response) };
-        let meaning_by_rule = meaning(origin, &response, on_ambiguous, &rule.statuses);
-        let meaning = self.claim.terms.meaning(meaning_by_rule, response.status, &rule.statuses);
+        let meaning =
+            rule.meaning_under(&Terms { on_ambiguous, ..self.claim.terms }, origin, &response);
 
         let status = match origin {
             Origin::Upstream(status) | Origin::Filter(status) => Some(status),
@@ -237,12 +249,16 @@ impl Execution {
     /// What tells the meaning of `answer` for this execution.
     fn upstream_response<'a>(
         &self,
+        rule: &Rule,
         answer: &'a CallResult,
         is_whole: bool,
     ) -> UpstreamResponse<'a> {
         let ending = answer.rpc_ending(is_whole);
         let mut response =
             answer.classified_for(&self.delivery, self.has_payment).with_ending(ending);
+        if let (CallResult::Ended { headers, body, .. }, Some(status)) = (answer, response.status) {
+            response.described = rule.statuses.describe(status, headers, is_whole.then_some(body));
+        }
         response.redirected |= self.redirected;
         // A ticket does not count a 503, behind which the service may still be working too.
         response.follows_unknown =
@@ -339,6 +355,7 @@ impl Ending {
     ) -> Self {
         let is_504 = envoys_status == Some(504);
         let problem = match on_ambiguous {
+            _ if rule.key.is_session => responses::unknown_in_session(is_504),
             OnAmbiguous::Reexecute => responses::unknown(is_504, Some(next_attempt)),
             OnAmbiguous::Ask => responses::unknown_until_asked(is_504, rule),
             OnAmbiguous::Hold => responses::unknown(is_504, None),

@@ -47,7 +47,7 @@ impl Execution {
         let line = request.client_key.iter().find(|(name, _)| is_read(name));
         let sent = match line.or(request.client_key.first()) {
             Some((_, key)) => value::bytes(key).to_vec(),
-            None if self.claim.subject.key.is_empty() => {
+            None if self.claim.subject.key.is_empty() || rule.key.is_credential => {
                 self.ticket()?.candidate.derived_key.clone().into_bytes()
             }
             None => self.claim.subject.key.clone().into_bytes(),
@@ -62,11 +62,13 @@ impl Execution {
     /// The command that sends the client's request, with our headers.
     fn command_to_send(&self, mut request: Request, rule: &Rule, id: u64) -> Option<Command> {
         let ticket = self.ticket()?;
-        let mut our_headers = vec![
-            (ours::ATTEMPT.to_owned(), ticket.attempt.to_string()),
-            (ours::FENCE.to_owned(), ticket.fence.0.to_string()),
-        ];
-        set_key_headers(&mut request, &mut our_headers, ticket, rule);
+        let mut our_headers = Vec::with_capacity(8);
+        // A service that removes duplicates by our key would take a session's next purchase for one.
+        if !rule.key.is_session {
+            our_headers.push((ours::ATTEMPT.to_owned(), ticket.attempt.to_string()));
+            our_headers.push((ours::FENCE.to_owned(), ticket.fence.0.to_string()));
+            set_key_headers(&mut request, &mut our_headers, ticket, rule);
+        }
         our_headers.push((NOT_ENCODED.0.to_owned(), NOT_ENCODED.1.to_owned()));
         // No router may retry the request: neither the one behind the filter, nor that of the call.
         our_headers.push((SENT_ONCE.0.to_owned(), SENT_ONCE.1.to_owned()));
@@ -89,7 +91,7 @@ impl Execution {
                     set: our_headers,
                     attempt: ticket.attempt,
                     key_echo: self.key_echo.clone()?,
-                    response_body_max_bytes: rule.store.response_body_max_bytes,
+                    response_body_max_bytes: rule.response_buffer_bytes(),
                 };
                 Some(Command::Forward { stream: self.stream?, execution: id, forward })
             }

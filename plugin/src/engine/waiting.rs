@@ -20,8 +20,10 @@
 //! Events that anyone can forge are the exception to both rules. A failure may be a forgery's, so the
 //! leader claims the key and runs. And deliveries with different fingerprints wait in one line, but
 //! each gets only the response for its own fingerprint.
+//!
+//! Each request of a session waits alone, because only the store knows with which requests it has overlapped.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use latchkey_core::config::Rule;
 use latchkey_core::fingerprint::Fingerprint;
@@ -44,6 +46,9 @@ const PAUSE_MIN_US: u64 = 50_000;
 
 /// The longest pause. A waiter sees an outcome from another worker at most this late.
 const PAUSE_MAX_US: u64 = 1_000_000;
+
+/// How many waiters of a session ask at once when it becomes free. The others ask after their pauses.
+const WOKEN_MAX: usize = 16;
 
 /// All waiters of this worker.
 #[derive(Debug, Default)]
@@ -245,7 +250,8 @@ impl Engine {
                 // The state gives no standing to a key that waits for another try of its order.
                 let is_own =
                     execution.claim.subject.order.is_none() || execution.key_standing.is_some();
-                let key = is_own.then_some(KeyStanding { standing, status: None });
+                let key = (is_own && !rule.key.is_session)
+                    .then_some(KeyStanding { standing, status: None });
                 let (answer, metric) = HttpResponse::verdict(verdict, rule);
                 out.push(Command::Count(metric));
                 execution.report_waited(metric, answer.status, out);
@@ -259,6 +265,9 @@ impl Engine {
     /// If they cannot, their leader asks the state at once.
     pub(super) fn wake_waiters(&mut self, id: u64, now_us: u64, out: &mut Vec<Command>) {
         let Some(finished) = self.executions.get(&id) else { return };
+        if finished.claim.subject.is_session {
+            return self.wake_session(finished.identity, now_us);
+        }
         let Some(wait) = self.waits.by_key.get(&finished.line()) else { return };
         let Some(leader_id) = wait.members.front().copied() else { return };
         let Some(leader) = self.executions.get(&leader_id) else { return };
@@ -271,6 +280,23 @@ impl Engine {
             self.answer_waiters(leader_id, answer, metric, now_us, out);
         } else if let OperationState::Paused { .. } = leader.operation {
             self.enqueue(leader_id, None, now_us);
+        }
+    }
+
+    fn wake_session(&mut self, session: Identity, now_us: u64) {
+        let lines =
+            self.waits.by_key.range(line_in(session, [0; 16])..=line_in(session, [u8::MAX; 16]));
+        // In the order of their arrival.
+        let waiters: BTreeSet<u64> =
+            lines.take(WOKEN_MAX).filter_map(|(_, wait)| wait.members.front().copied()).collect();
+        for id in waiters {
+            if self
+                .executions
+                .get(&id)
+                .is_some_and(|waiter| matches!(waiter.operation, OperationState::Paused { .. }))
+            {
+                self.enqueue(id, None, now_us);
+            }
         }
     }
 
@@ -335,6 +361,9 @@ impl Engine {
 ///
 /// Each request for an order has its own line. So a second tab never gets the decline of the first one's key.
 fn line_of(identity: Identity, claim: &Claim) -> Identity {
+    if claim.subject.is_session {
+        return line_in(identity, claim.execution.0);
+    }
     if claim.subject.order.is_none() {
         return identity;
     }
@@ -344,6 +373,14 @@ fn line_of(identity: Identity, claim: &Claim) -> Identity {
         claim.subject.key.as_bytes(),
         &request.unwrap_or_default(),
     ]))
+}
+
+/// The line of one `execution`. All lines of a `session` begin alike.
+fn line_in(mut session: Identity, execution: [u8; 16]) -> Identity {
+    if let Some(end) = session.0.last_chunk_mut() {
+        *end = execution;
+    }
+    session
 }
 
 impl Execution {

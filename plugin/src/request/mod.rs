@@ -2,21 +2,23 @@
 //!
 //! A guarded route rejects gRPC instead of passing it, because any client can claim to speak gRPC.
 
+mod choice;
 mod client;
 mod description;
 mod digests;
+mod masks;
 mod names;
 mod observe;
 pub(crate) mod value;
 
+pub use choice::{BodySoFar, Undecided};
 pub use digests::Digests;
 pub(crate) use observe::Watched;
 pub use observe::rejected;
 pub(crate) use observe::seen;
 
 use latchkey_core::config::{
-    Config, Execute, KeyRule, NO_RULE, OnUnmatched, Part, Rule, RuleMode, Target, UnkeyedRetries,
-    UpstreamKey, overrides_method,
+    Config, Execute, KeyRule, Part, Rule, RuleMode, UnkeyedRetries, UpstreamKey, overrides_method,
 };
 use latchkey_core::fingerprint::{Parts, Recipe, Secret};
 use latchkey_core::http::classify::challenge::is_payment;
@@ -26,7 +28,7 @@ use latchkey_core::key;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::Claim;
 use latchkey_core::record::{ExecutionId, Subject};
-use latchkey_core::request::find_key::{self, OrderError};
+use latchkey_core::request::find_key::{self, Arrived, OrderError};
 use latchkey_core::request::headers::{forwarded, is_lookalike, kept_attached, ours};
 use latchkey_core::request::recipient::Recipient;
 use latchkey_core::request::redirect::Delivery;
@@ -70,6 +72,8 @@ pub enum Decision {
     Bypass,
     /// Answer with this.
     Reject(Problem),
+    /// Decide again with its body.
+    ReadBody(Box<Undecided>),
     /// Buffer its body, then guard it.
     Guard(Box<Plan>),
     /// Let it pass unchanged, and report what the rule would have done.
@@ -149,6 +153,17 @@ impl Headers {
 /// Decides on a request by its headers and attributes.
 #[must_use]
 pub fn admit(config: &Config, headers: Headers, attributes: &dyn Attributes) -> Admission {
+    admit_with(config, headers, attributes, BodySoFar { arrived: Arrived::Headers, bytes: &[] })
+}
+
+/// The same with what has come of its `body`, which `match.when` may need.
+#[must_use]
+pub fn admit_with(
+    config: &Config,
+    headers: Headers,
+    attributes: &dyn Attributes,
+    body: BodySoFar<'_>,
+) -> Admission {
     let (method, path) = (headers.first(":method"), headers.first(":path"));
     let (Some(method), Some(path)) = (method, path) else {
         // Only CONNECT has no path. What cannot be read must not go unguarded.
@@ -156,7 +171,7 @@ pub fn admit(config: &Config, headers: Headers, attributes: &dyn Attributes) -> 
         let decision = if connect { Decision::Pass } else { Decision::Reject(unreadable()) };
         return Admission { rule: None, decision };
     };
-    match rule(config, &headers, method, path, attributes) {
+    match choice::rule(config, &headers, [method, path], attributes, body) {
         Ok((index, rule)) => {
             let key = has_key(rule, &headers);
             let decision = match rule.mode {
@@ -168,43 +183,9 @@ pub fn admit(config: &Config, headers: Headers, attributes: &dyn Attributes) -> 
             };
             Admission { rule: Some(index), decision }
         }
-        Err(decision) => Admission { rule: None, decision },
+        Err(admission) => admission,
     }
 }
-
-/// The rule that the route names in its metadata, or the first that matches. Without a rule, what
-/// to do instead.
-fn rule<'a>(
-    config: &'a Config,
-    headers: &Headers,
-    method: &[u8],
-    path: &[u8],
-    attributes: &dyn Attributes,
-) -> Result<(usize, &'a Rule), Decision> {
-    let named = attributes.get(&ROUTE_RULE).filter(|name| !name.is_empty());
-    if named.as_deref() == Some(NO_RULE.as_bytes()) {
-        return Err(Decision::Pass);
-    }
-    let overrides = headers.0.iter().filter(|(name, _)| overrides_method(name));
-    let methods = [method].into_iter().chain(overrides.map(|(_, value)| value.as_slice()));
-    let authority = headers.first(":authority").unwrap_or_default();
-    let target = Target::new(methods.collect(), authority, path);
-    let rule = match named {
-        Some(name) => {
-            let rule = config.rule_named(&name).ok_or_else(|| Decision::Reject(rule_unknown()))?;
-            Some(rule).filter(|(_, rule)| rule.matches.has_method(&target))
-        }
-        None => config.rule_for(&target),
-    };
-    rule.ok_or_else(|| match config.on_unmatched {
-        _ if !target.is_unsafe() => Decision::Pass,
-        OnUnmatched::Pass => Decision::Unmatched,
-        OnUnmatched::Reject => Decision::Reject(unmatched()),
-    })
-}
-
-/// Where a route names its rule: `metadata: {filter_metadata: {latchkey: {rule: payments}}}`.
-const ROUTE_RULE: [&str; 5] = ["xds", "route_metadata", "filter_metadata", "latchkey", "rule"];
 
 fn decide(
     index: usize,
@@ -230,7 +211,7 @@ fn decide(
 
 /// Whether the headers alone have a key, also where the rule had it before a change.
 fn has_key(rule: &Rule, headers: &Headers) -> Result<bool, Problem> {
-    let request = find_key::Request { headers: &headers.0, body: &[] };
+    let request = find_key::Request { headers: &headers.0, body: &[], matches: &rule.matches };
     let mut found = rule.keys().map(|it| Ok(!it.reads_body() && request.key(it)?.is_some()));
     let own = found.next().unwrap_or(Ok(false));
     let found = if own == Ok(true) || found.any(|it| it == Ok(true)) { Ok(true) } else { own };
@@ -264,7 +245,7 @@ fn plan(
 
 /// A request without a client passes unguarded, unless its key looks like a [`key::template`].
 fn bypass(rule: &Rule, headers: &Headers) -> Result<Decision, Problem> {
-    let request = find_key::Request { headers: &headers.0, body: &[] };
+    let request = find_key::Request { headers: &headers.0, body: &[], matches: &rule.matches };
     if !rule.key.reads_body()
         && let Ok(Some(found)) = request.key(&rule.key)
         && let Some(shape) = key::template(found.key.as_str())
@@ -391,6 +372,8 @@ fn field_name(path: &[String]) -> String {
 fn part_name(part: &Part) -> String {
     match part {
         Part::Header(name) => format!("the header `{name}`"),
+        Part::Cookie(name) => format!("the cookie `{name}`"),
+        Part::Path(name) => format!("`{{{name}}}` in the path"),
         Part::Query(name) => format!("`{name}` in the query"),
         Part::Field(path) => field_name(path),
         Part::Body => "a body".to_owned(),
@@ -468,7 +451,7 @@ impl Plan {
         body: Vec<u8>,
     ) -> Result<Option<Guarded>, Problem> {
         let rule = config.rules.get(self.rule).ok_or_else(rule_unknown)?;
-        let names = self.names(config, rule, &body)?;
+        let names = self.names(config, rule, &body, secrets)?;
         Ok(self.guarded(rule, names, secrets, execution, gateway, body))
     }
 
@@ -505,6 +488,7 @@ impl Plan {
             gateway: gateway.to_owned(),
             budget: rule.retry.budget,
             waited: false,
+            age_us: 0,
             heeds_loss: rule.heeds_loss,
         };
         let cross_origin = self.headers.iter().any(|(name, _)| name == "origin");

@@ -2,15 +2,15 @@
 //!
 //! A rule whose orders have a name also looks among the unnamed orders, as under a previous name.
 
-use latchkey_core::config::{Config, KeyScope, OncePer, Rule, Target, plain_host};
-use latchkey_core::fingerprint::{Recipe, query_without};
+use latchkey_core::config::{ClientRule, Config, KeyScope, OncePer, Rule, Target, plain_host};
+use latchkey_core::fingerprint::{Recipe, Secret, query_without};
 use latchkey_core::http::problem::Problem;
 use latchkey_core::record::Subject;
 use latchkey_core::record::order::OrderDigest;
 use latchkey_core::request::find_key::{self, Found, Order};
 use latchkey_core::wire::PREVIOUS_MAX;
 
-use super::{Plan, description, key_invalid, key_missing, order_missing};
+use super::{Plan, description, key_invalid, key_missing, masks, order_missing};
 
 /// The longest name in DNS, with a port.
 const HOST_BYTES_MAX: usize = 260;
@@ -21,6 +21,7 @@ struct Naming<'a, 'r> {
     key: Option<Found>,
     namespace: &'a str,
     client: Option<&'a str>,
+    named_by: &'a ClientRule,
     scope: KeyScope,
     /// The parameters of the query that are no part of the scope.
     query_exclude: &'r [String],
@@ -69,8 +70,9 @@ impl Plan {
         config: &Config,
         rule: &'r Rule,
         body: &[u8],
+        secrets: &[Secret],
     ) -> Result<Vec<(Subject, Vec<&'r Recipe>)>, Problem> {
-        let request = find_key::Request { headers: &self.headers, body };
+        let request = find_key::Request { headers: &self.headers, body, matches: &rule.matches };
         let own = request.key(&rule.key);
         let old: Vec<_> =
             rule.previous.iter().map(|it| request.key(&it.key).ok().flatten()).collect();
@@ -89,6 +91,7 @@ impl Plan {
             key: key.cloned(),
             namespace: &config.namespace,
             client: client.as_deref(),
+            named_by: &rule.client,
             scope: rule.key.scope,
             query_exclude: first_exclusions(&rule.fingerprints),
             orders: digests(order.as_ref(), once_per),
@@ -102,6 +105,7 @@ impl Plan {
                 key: old.as_ref().or(key).cloned(),
                 namespace: &it.namespace,
                 client: client.as_deref(),
+                named_by: &it.client,
                 scope: it.key.scope,
                 query_exclude: first_exclusions(&it.fingerprints),
                 orders: old_order.map_or(present.orders, |old| digests(Some(&old), old_rule)),
@@ -128,20 +132,26 @@ impl Plan {
             }
         }
 
-        let label = match &order {
-            Some(order) if rule.label.is_empty() => order.label(),
-            Some(_) | None => request.label(&rule.label),
+        let label = match (
+            order.zip(once_per).filter(|_| rule.label.is_empty()),
+            secrets.first().filter(|_| rule.is_label_credential),
+        ) {
+            (Some((order, once_per)), Some(secret)) => order.masked_label(&once_per.parts, secret),
+            (Some((order, _)), None) => order.label(),
+            (None, Some(secret)) => request.label_as(&rule.label, |value| secret.mask(value)),
+            (None, None) => request.label(&rule.label),
         };
         let mut names = Vec::<(Subject, Vec<&Recipe>)>::new();
-        for Naming { key, namespace, client, scope, query_exclude, orders, recipes } in
+        for Naming { key, namespace, client, named_by, scope, query_exclude, orders, recipes } in
             namings.into_iter().chain(others)
         {
             let Some(client) = client else { continue };
             let other_parts = key.as_ref().map_or("", |key| &key.other_parts);
+            let text = key.as_ref().map_or("", |key| key.key.as_str());
             let subject = Subject {
                 namespace: namespace.to_owned(),
                 rule: rule.name.clone(),
-                key: key.as_ref().map_or("", |key| key.key.as_str()).to_owned(),
+                key: text.to_owned(),
                 scope: key
                     .as_ref()
                     .and_then(|key| key.scope(self.scope(scope, query_exclude).as_deref())),
@@ -152,6 +162,10 @@ impl Plan {
                 client: client.to_owned(),
                 order: orders.own,
                 lower_case_order: orders.lower_case.map(Box::new),
+                is_session: rule.key.is_session,
+                mask: masks::of_subject(rule, named_by, client, text, secrets),
+                outcomes: (!rule.statuses.json.is_empty())
+                    .then(|| rule.statuses.json.as_str().into()),
             };
             match names.iter_mut().find(|(it, _)| *it == subject) {
                 Some((_, known)) => known.extend(recipes),

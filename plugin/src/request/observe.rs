@@ -15,7 +15,7 @@ use latchkey_core::wire::state_v1::Observation;
 
 use super::{
     Attributes, Decision, Guarded, Headers, Plan, client, description, is_guardable, key_missing,
-    plan, text,
+    masks, plan, text,
 };
 
 /// What to do under a rule that only observes. Returns the problem that the client would have got.
@@ -30,6 +30,7 @@ pub(super) fn decide(
         // A request with a missing or an invalid key pays its order too.
         plan(index, rule, has_key.unwrap_or(false), headers, attributes)?
     } else if matches!(has_key, Ok(false))
+        && !rule.key.is_session
         && !rule.keys().any(KeyRule::reads_body)
         && is_guardable(&headers)
     {
@@ -53,15 +54,27 @@ pub fn rejected(
     problem: &Problem,
     headers: Headers,
     attributes: &dyn Attributes,
+    secrets: &[Secret],
 ) -> Observation {
-    Observation { rejected: problem.kind.outcome().to_owned(), ..seen(rule, headers, attributes) }
+    Observation {
+        rejected: problem.kind.outcome().to_owned(),
+        ..seen(rule, headers, attributes, secrets)
+    }
 }
 
 /// What operators see of a request, by its headers.
-pub(crate) fn seen(rule: &Rule, headers: Headers, attributes: &dyn Attributes) -> Observation {
+pub(crate) fn seen(
+    rule: &Rule,
+    headers: Headers,
+    attributes: &dyn Attributes,
+    secrets: &[Secret],
+) -> Observation {
     let client = client::name(&rule.client, &headers, attributes).ok().flatten();
     let headers = text(headers).unwrap_or_default();
-    Observation { client: client.unwrap_or_default(), ..about(rule, &headers) }
+    Observation {
+        client: masks::shown_client(&rule.client, &client.unwrap_or_default(), secrets),
+        ..about(rule, &headers)
+    }
 }
 
 /// What operators see of a request.
@@ -97,11 +110,18 @@ impl Plan {
     ) -> Option<Watched> {
         let (rule, secret) = (config.rules.get(self.rule)?, secrets.first()?);
         let mut observation = about(rule, &self.headers);
-        self.client().clone_into(&mut observation.client);
+        let names = [self.client.as_ref().ok().and_then(Option::as_ref)]
+            .into_iter()
+            .chain(self.previous_clients.iter().map(Option::as_ref));
+        let shown = rule
+            .clients()
+            .zip(names)
+            .find_map(|(named_by, name)| Some(masks::shown_client(named_by, name?, secrets)));
+        observation.client = shown.unwrap_or_default();
         observation.strangers = rule.terms_for(self.client()).strangers.map(Into::into);
         let (client, relaxed) = (self.client.clone(), OnceCell::new());
         let mut is_unkeyed = client.is_ok();
-        let names = self.names(config, rule, body).unwrap_or_else(|problem| {
+        let names = self.names(config, rule, body, secrets).unwrap_or_else(|problem| {
             problem.kind.outcome().clone_into(&mut observation.rejected);
             is_unkeyed &= problem.kind == Kind::KeyMissing;
             // A request that the rule would have rejected has run all the same, under the name that it has.
@@ -110,10 +130,13 @@ impl Plan {
                 .once_per
                 .as_ref()
                 .map(|_| relaxed.get_or_init(|| accepting(rule, problem.kind)));
-            relaxed.and_then(|rule| self.names(config, rule, body).ok()).unwrap_or_default()
+            relaxed
+                .and_then(|rule| self.names(config, rule, body, secrets).ok())
+                .unwrap_or_default()
         });
-        // Equal content only suggests a retry. A rule with `once_per` compares orders instead.
-        let client = rule.once_per.is_none().then(|| identity(config, &observation.client));
+        // Equal content only suggests a retry. Other rules compare orders or sessions instead.
+        let client = (rule.once_per.is_none() && !rule.key.is_session)
+            .then(|| identity(config, &observation.client));
         if names.is_empty() {
             if let Some(client) = client.filter(|_| is_unkeyed) {
                 // Byte for byte: two orders that differ in anything are two orders.
@@ -187,7 +210,7 @@ mod tests {
         let sent = Headers(headers.0.clone());
         let decision = admit(&config, headers, &()).decision;
         if let Decision::ObserveRefused(problem) = &decision {
-            return rejected(rule, problem, sent, &());
+            return rejected(rule, problem, sent, &(), &[]);
         }
         let Decision::Observe(plan) = decision else { panic!("not observed: {decision:?}") };
         let secrets = [Secret::new("1".to_owned(), b"secret")];

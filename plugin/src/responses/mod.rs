@@ -144,6 +144,14 @@ impl HttpResponse {
         if libraries_retry(status) { answer.without_retry() } else { answer }
     }
 
+    /// What a double click in a session gets. Its client has no key, and so no use for our headers.
+    fn of_twin(response: Response, rule: &ResponseRule) -> Self {
+        Self {
+            outcome: REPLAYED,
+            ..Self::fresh(response.status, &response.headers, response.body, rule)
+        }
+    }
+
     /// Adds `Idempotent-Replayed: false` if this is the response of an execution.
     pub fn mark_first(&mut self) {
         if self.outcome == EXECUTED {
@@ -255,7 +263,8 @@ impl HttpResponse {
     pub fn verdict(verdict: Verdict<Outcome>, rule: &Rule) -> (Self, Metric) {
         let (problem, metric) = match verdict {
             Verdict::Completed(Outcome::Response(response)) => {
-                return (Self::replay(response, &rule.responses), Metric::Replays);
+                let replay = if rule.key.is_session { Self::of_twin } else { Self::replay };
+                return (replay(response, &rule.responses), Metric::Replays);
             }
             Verdict::Completed(Outcome::Tombstone { status, location }) => {
                 return (Self::tombstone(status, location, &rule.responses), Metric::Replays);
@@ -430,6 +439,14 @@ pub fn unknown_until_asked(timed_out: bool, rule: &Rule) -> Problem {
     .retry_after(while_asking(rule))
 }
 
+/// The outcome of a session's request is unknown.
+#[must_use]
+pub fn unknown_in_session(timed_out: bool) -> Problem {
+    let detail = "The service did not send a complete response, so we could not confirm the result. Check whether \
+                  the operation completed before you send it again.";
+    Problem::new(Kind::OutcomeUnknown, if timed_out { 504 } else { 502 }, detail)
+}
+
 /// Nothing reached the upstream.
 #[must_use]
 pub fn unreachable(again: RetryAfter) -> Problem {
@@ -479,7 +496,9 @@ pub fn too_many_held(backoff: Backoff) -> Problem {
 /// Another request with this key is being executed.
 fn in_progress(rule: &Rule) -> Problem {
     let seconds = rule.on_conflict.retry_after_s;
-    let detail = if rule.once_per.is_some() {
+    let detail = if rule.key.is_session {
+        "This request was not sent, because an earlier request of this session may still be running. Try again later."
+    } else if rule.once_per.is_some() {
         "A request for this order is still running. Send this request again unchanged to learn how it ends."
     } else {
         "A request with this key is still running. Retry with the same key to get its response."

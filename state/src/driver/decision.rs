@@ -112,7 +112,8 @@ impl Question<'_> {
             replies.push(step.reply);
         }
 
-        if let Some(record) = &record {
+        // A session has no label, and is gone before anybody searches for it.
+        if let Some(record) = record.as_ref().filter(|record| !record.subject.is_session) {
             // A renewal is no news for the label. A repeated claim or report may be, although it changes
             // nothing: its first try can have failed to write the note.
             if has_changed && progress_before != Some(Progress::of(record))

@@ -192,10 +192,13 @@ fn home_after(reply: &Reply, own: &Subject, previous: &[Subject]) -> Option<Subj
     match detour {
         Detour::Name(index) if own.order.is_none() => previous.get(*index).cloned(),
         Detour::OrderName { index, rule, .. } if *rule == own.rule => previous.get(*index).cloned(),
-        Detour::Order(order @ Some(_)) => Some(Subject { order: *order, ..own.clone() }),
+        // Only a gateway has the credential from which the other name follows.
+        Detour::Order(order @ Some(_)) if own.mask.is_none() => {
+            Some(Subject { order: *order, ..own.clone() })
+        }
         Detour::Name(_)
         | Detour::OrderName { .. }
-        | Detour::Order(None)
+        | Detour::Order(_)
         | Detour::Host(_)
         | Detour::FirstFraming => None,
     }

@@ -77,6 +77,10 @@ impl Written {
         record: &Record,
         replies: &[Reply],
     ) -> Option<Self> {
+        if record.subject.is_session {
+            // Its next request replaces the last one, which would look like a loss.
+            return None;
+        }
         // A record is open again when the client follows its redirect, or when the real event follows the refusal
         // of a forgery. That is no loss.
         let stays_completed = matches!(&record.state, State::Completed { outcome, .. }

@@ -65,7 +65,9 @@ fn with_run(mut observation: Observation) -> Result<(Observation, Option<Observe
     if encoded.len() > RUN_BYTES_MAX {
         return Err(invalid("an observed request is too long"));
     }
-    let run = decode_run(Message::decode(encoded.as_slice()).map_err(invalid)?).map_err(invalid)?;
+    let mut run =
+        decode_run(Message::decode(encoded.as_slice()).map_err(invalid)?).map_err(invalid)?;
+    run.claim.apply_masks();
     Ok((observation, Some(run)))
 }
 

@@ -86,8 +86,10 @@ impl CountedOperation {
                     })
                 }
                 FilterEvent::Complete { ticket, outcome } => {
-                    // A service rightly refuses any number of forged events.
-                    let is_error = is_other_error(outcome) && !ticket.terms.allows_forged_events();
+                    // A service rightly refuses any number of forged events, and a session replays no error to a retry.
+                    let is_error = is_other_error(outcome)
+                        && !ticket.terms.allows_forged_events()
+                        && !ticket.subject.is_session;
                     let error_status = is_error.then_some(outcome.status);
                     let who = Who { error_status, ..Who::of(operation.identity, &ticket.subject) };
                     Self::Complete(who, upstream_error(Some(outcome.status)))

@@ -87,6 +87,7 @@ fn claim(rule: &str, client: &str) -> Operation {
         gateway: "edge-1".into(),
         budget: Budget::default(),
         waited: false,
+        age_us: 0,
         heeds_loss: false,
         deliveries: Vec::new(),
         previous: Vec::new(),

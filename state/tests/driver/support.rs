@@ -222,7 +222,7 @@ pub(crate) fn subject() -> Subject {
         label: String::new(),
         scope: Some([5; 32]),
         order: None,
-        lower_case_order: None,
+        ..Subject::default()
     }
 }
 
@@ -240,6 +240,7 @@ pub(crate) fn claim_under(n: u8, on_ambiguous: OnAmbiguous) -> Claim {
         gateway: format!("gateway {n}"),
         budget: Budget::default(),
         waited: false,
+        age_us: 0,
         heeds_loss: false,
         deliveries: Vec::new(),
         previous: Vec::new(),

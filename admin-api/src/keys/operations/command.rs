@@ -4,7 +4,7 @@ use latchkey_api::audit::Action;
 use latchkey_api::keys::operations::SeenKey;
 use latchkey_core::doubt::Decision;
 use latchkey_core::key::identity::Identity;
-use latchkey_core::record::Outcome;
+use latchkey_core::record::{Outcome, Subject};
 use latchkey_state::StoreError;
 use latchkey_state::endpoint::STORE_TIMEOUT;
 
@@ -74,8 +74,10 @@ impl What {
     }
 
     /// Deleting a key without a result lets its request run again, as a release does.
-    pub(super) fn decision(&self) -> Decision {
-        self.outcome().map_or(Decision::Release, |outcome| Decision::Resolve(outcome.kind()))
+    pub(super) fn decision(&self, subject: &Subject) -> Decision {
+        self.outcome().map_or(Decision::Release, |outcome| {
+            Decision::Resolve(subject.kind_of_supplied(outcome).unwrap_or_default())
+        })
     }
 }
 

@@ -160,7 +160,12 @@ pub(crate) async fn prepare_with(
         What::Keep { days } => OperatorEvent::Keep { for_us: u64::from(*days) * DAY_US },
         What::Resolve { outcome, grounds, .. } => {
             let is_answer = matches!(grounds, Grounds::Answer);
-            let Some(kind) = record.kind_of_resolution(outcome.kind(), is_answer) else {
+            let kind = subject.kind_of_supplied(outcome).ok_or_else(|| ApiError::unprocessable(format!(
+                "The rule's `outcomes` give this response the opposite meaning of its status {}. Nothing was \
+                 changed. Add the header `idempotency-outcome` with `succeeded` or `declined`.",
+                outcome.status()
+            )))?;
+            let Some(kind) = record.kind_of_resolution(kind, is_answer) else {
                 return Err(ApiError::unprocessable(format!(
                     "The status {} does not say whether this order is paid. Nothing was changed. Record a payment \
                      with a status such as 201 or 303, and a failure with one such as 402, or add the header \
@@ -204,7 +209,7 @@ pub(crate) async fn prepare_with(
                 found.into_iter().next().unwrap_or_default()
             }
         };
-        let decision = what.decision();
+        let decision = what.decision(subject);
         let case =
             Case { record: &record, decision, evidence: grounds.evidence(), others: &others };
         let weighed = if is_answer {

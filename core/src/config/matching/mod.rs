@@ -12,6 +12,8 @@ use regex_lite::Regex;
 pub use spelling::normalized_path;
 pub use target::{Target, overrides_method, plain_host};
 
+use crate::http::condition::Condition;
+
 /// Which requests a rule guards. All parts must match.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Match {
@@ -24,6 +26,8 @@ pub struct Match {
     pub paths: Vec<PathMatch>,
     /// Whether `/Payments` is `/payments`.
     pub ignore_case: bool,
+    /// What else the request must have. [`Self::matches`] does not look at it.
+    pub when: Option<Condition>,
 }
 
 /// A host, in lower case, without a port and a final dot.
@@ -42,7 +46,7 @@ pub enum PathMatch {
     Prefix(String),
     /// It is this, as Envoy's `path`.
     Exact(String),
-    /// All of it fits, as Envoy's `safe_regex`.
+    /// All of it fits, as Envoy's `safe_regex`. An entry of `paths` with `{name}` becomes this too.
     Regex(PathRegex),
 }
 
@@ -50,12 +54,40 @@ pub enum PathMatch {
 #[derive(Clone, Debug)]
 pub struct PathRegex {
     pattern: String,
+    template: Option<String>,
     regex: Regex,
 }
 
 // === impl Match ===
 
 impl Match {
+    /// Matches no request.
+    pub const NONE: &Self = &Self {
+        methods: Vec::new(),
+        hosts: Vec::new(),
+        paths: Vec::new(),
+        ignore_case: true,
+        when: None,
+    };
+
+    /// The piece of the target's path with this `name`, without escapes. It keeps its case, as ids do.
+    #[must_use]
+    pub fn path_value(&self, target: &Target<'_>, name: &str) -> Option<Vec<u8>> {
+        for path in target.paths_by_normality() {
+            let path = String::from_utf8_lossy(&path);
+            for listed in &self.paths {
+                if let PathMatch::Regex(pattern) = listed
+                    && let Some(groups) = pattern.regex.captures(&path)
+                {
+                    return Some(
+                        percent_encoding::percent_decode_str(groups.name(name)?.as_str()).collect(),
+                    );
+                }
+            }
+        }
+        None
+    }
+
     /// Whether the target has one of the methods.
     #[must_use]
     pub fn has_method(&self, target: &Target<'_>) -> bool {
@@ -133,10 +165,44 @@ impl PathRegex {
         compile(pattern)?;
         let flag = if ignore_case { "i" } else { "" };
         let regex = compile(&format!("^(?{flag}:{pattern})$"))?;
-        Ok(Self { pattern: pattern.to_owned(), regex })
+        Ok(Self { pattern: pattern.to_owned(), template: None, regex })
     }
 
-    /// As it was written.
+    /// Compiles a template such as `/carts/{cart}/complete`. A name stands for text without a slash.
+    ///
+    /// # Errors
+    /// What is wrong with it.
+    pub fn from_template(template: &str, ignore_case: bool) -> Result<Self, String> {
+        const INVALID: &str = "has an invalid `{name}`. Use letters, digits and `_`, and each name once, as in `/carts/{cart}/complete`";
+        let mut pieces = template.strip_suffix('/').unwrap_or(template).split('{');
+        let mut pattern = regex_lite::escape(pieces.next().unwrap_or_default());
+        for piece in pieces {
+            let (name, text) = piece.split_once('}').ok_or(INVALID)?;
+            if !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_') {
+                return Err(INVALID.to_owned());
+            }
+            pattern += &format!("(?P<{name}>[^/]+){}", regex_lite::escape(text));
+        }
+        if pattern.contains('}') || template.contains("}{") {
+            return Err(INVALID.to_owned());
+        }
+        let compiled = Self::new(&(pattern + "/?"), ignore_case).map_err(|_| INVALID)?;
+        Ok(Self { template: Some(template.to_owned()), ..compiled })
+    }
+
+    /// The entry of `paths` from which it was made.
+    #[must_use]
+    pub fn template(&self) -> Option<&str> {
+        self.template.as_deref()
+    }
+
+    /// Whether it has a group with this `name`.
+    #[must_use]
+    pub fn has_group(&self, name: &str) -> bool {
+        self.regex.capture_names().any(|group| group == Some(name))
+    }
+
+    /// As a regular expression.
     #[must_use]
     pub fn pattern(&self) -> &str {
         &self.pattern

@@ -61,11 +61,21 @@ pub fn normalized_path(path: &[u8]) -> Option<Vec<u8>> {
     if !path.windows(2).any(is_special) {
         return None;
     }
-    // The unreserved characters of RFC 3986.
-    let is_decoded = |byte: &u8| byte.is_ascii_alphanumeric() || b"-._~".contains(byte);
-    let decoded = decode_if(path, is_decoded, true);
+    let decoded = decode_if(path, is_unreserved, true);
     let normal = resolve(&resolve(&decoded, Removes::Nothing), Removes::EmptySegments);
     (normal != path).then_some(normal)
+}
+
+/// The readings of `path` that leave least of its spelling. The first one takes `%2F` and `%3B` for a part of a name.
+pub(super) fn normal_readings(path: &[u8]) -> [Vec<u8>; 3] {
+    let with = |encoded| decode(path, Slashes { encoded, backslash: true });
+    [decode_if(path, is_unreserved, true), with(false), with(true)]
+        .map(|decoded| resolved(&decoded))
+}
+
+/// As in RFC 3986 §2.3.
+fn is_unreserved(byte: &u8) -> bool {
+    byte.is_ascii_alphanumeric() || b"-._~".contains(byte)
 }
 
 /// Whether a segment is `..`, perhaps with parameters.

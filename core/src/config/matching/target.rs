@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use super::spelling::{is_parent, readings, resolved};
+use super::spelling::{is_parent, normal_readings, readings, resolved};
 use crate::fingerprint::decoded;
 
 /// Headers that override a request's method in some frameworks.
@@ -75,6 +75,18 @@ impl<'a> Target<'a> {
         let read = [self.resolved.as_slice()].into_iter().chain(others);
         let without_slash = read.clone().filter_map(|path| path.strip_suffix(b"/"));
         [self.path].into_iter().chain(read).chain(without_slash)
+    }
+
+    /// The same, the most normal one first. So `/orders/7;a/pay` names the order `7`, and not `7;a`.
+    pub(super) fn paths_by_normality(&self) -> Vec<Vec<u8>> {
+        let mut paths = Vec::new();
+        for path in normal_readings(self.path) {
+            paths.extend(path.strip_suffix(b"/").map(<[u8]>::to_vec));
+            paths.push(path);
+        }
+        paths.extend(self.paths().map(<[u8]>::to_vec));
+        paths.dedup();
+        paths
     }
 
     /// Whether a server may find `..` in the path, which can lead from one rule's paths to another's.

@@ -3,6 +3,7 @@
 //!
 //! The published schema and the fields in `docs/filter.md` are made from these comments.
 
+mod outcomes;
 mod parts;
 mod retry;
 mod rule;
@@ -15,11 +16,11 @@ use super::{OnUnmatched, RuleMode};
 #[cfg(feature = "schema")]
 use crate::bounds::*;
 
+pub(super) use outcomes::Outcomes;
 pub(super) use parts::Parts;
 pub(super) use retry::{Backoff, Retry, RetryBudget};
 pub(super) use rule::{
-    Client, Execute, Fingerprint, Key, Match, Mode, OnConflict, Outcomes, Previous, Recipe, Rule,
-    Store,
+    Client, Execute, Fingerprint, Key, Match, Mode, OnConflict, Previous, Recipe, Rule, Store,
 };
 
 /// The configuration of Latchkey's filter.

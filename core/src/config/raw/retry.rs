@@ -9,7 +9,7 @@ use crate::budget::{MIN_PER_S_MAX, RATIO_MAX, WINDOW_MAX_S};
 use crate::http::retry_after;
 
 /// How often and when a request can run again.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub(in crate::config) struct Retry {
@@ -41,7 +41,7 @@ pub(in crate::config) struct Retry {
 }
 
 /// A random `Retry-After` from 1 to `base_s` × 2^attempt seconds, at most `cap_s` ("full jitter").
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub(in crate::config) struct Backoff {
@@ -55,7 +55,7 @@ pub(in crate::config) struct Backoff {
 
 /// A limit for later attempts: within a window, `ratio` × first attempts + `min_per_s` ×
 /// `window_s`.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub(in crate::config) struct RetryBudget {

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Parts, Retry};
+use super::{Outcomes, Parts, Retry};
 #[cfg(feature = "schema")]
 use crate::bounds::*;
 use crate::config::{
@@ -30,10 +30,10 @@ pub(in crate::config) struct Rule {
     pub(in crate::config) name: Option<String>,
     /// The rule guards each request whose path starts with one of these 1 to 256 prefixes. Write the path
     /// as the client sends it, before a route rewrites it. `/payments` also matches `/payments/7` and
-    /// `/payments-old`. There are no wildcards: for a pattern, use `match.path_regex` instead of `paths`.
+    /// `/payments-old`. An entry with `{name}` matches only a whole path, and gives you the part `path:name`.
     ///
     /// ```json
-    /// "paths": ["/v1/payments", "/v1/refunds"]
+    /// "paths": ["/v1/payments", "/carts/{cart}/complete"]
     /// ```
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(with = "Option<Vec<Path>>", length(min = 1, max = PATHS_MAX)))]
@@ -88,9 +88,19 @@ pub(in crate::config) struct Rule {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
     pub(in crate::config) orders: Option<String>,
+    /// Keeps the requests of one session from overlapping, for a shop whose cart lives in that session. Name the
+    /// session with one part, which must be secret. The rule then needs no key, `client` or `outcomes`. By default,
+    /// a request waits for 2 s longer than `execute.timeout_ms`. A request without the part passes.
+    ///
+    /// ```json
+    /// "one_at_a_time": "cookie:sessionid"
+    /// ```
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
+    pub(in crate::config) one_at_a_time: Option<String>,
     /// Where your own number for the operation is, such as an order number. Operators can find a key by its
     /// label. `reference` means the header of that name, or else that field of the body.
-    /// `body:order.id` means only the field, and `query:order` a query parameter. Latchkey stores the first
+    /// A part such as `body:order.id` or `path:order` means only that place. Latchkey stores the first
     /// 128 bytes, unencrypted.
     ///
     /// ```json
@@ -106,7 +116,7 @@ pub(in crate::config) struct Rule {
     /// Where the caller's name is. Each client has its own keys. Use exactly one of `header`, `jwt_claim`,
     /// `uri_san` and `fixed`. A name has up to 512 bytes of UTF-8, without control characters.
     ///
-    /// Required, unless the rule has a `source`. That implies one client with the source's name, such as
+    /// Required, unless the rule has `one_at_a_time` or a `source`. A source implies one client with the source's name, such as
     /// `{ "fixed": "stripe-events" }`.
     ///
     /// ```json
@@ -187,11 +197,12 @@ pub(in crate::config) struct Rule {
     /// each guarded request one more round trip to the store, also while nothing is lost.
     #[serde(default)]
     pub(in crate::config) on_store_loss: OnStoreLoss,
-    /// Changes what a status of your service means. Each list takes statuses up to 599. The lists do not
+    /// Says what the responses of your service mean. Each list takes statuses from 200 to 599, and conditions on
+    /// `status`, `header:NAME` and `body:FIELD`. A condition outranks a bare status. The lists do not
     /// apply to Envoy's own responses.
     ///
     /// ```json
-    /// "outcomes": { "retryable": [409], "final": [500] }
+    /// "outcomes": { "succeeded": [{ "body:result": "Paid" }], "declined": [{ "body:result": "Refused" }], "not_done": [503] }
     /// ```
     #[serde(default)]
     pub(in crate::config) outcomes: Outcomes,
@@ -263,7 +274,7 @@ pub(in crate::config) struct Match {
     #[cfg_attr(feature = "schema", schemars(with = "Option<Path>"))]
     pub(in crate::config) path_exact: Option<String>,
     /// The whole path, without its query, matches this regular expression. It can have 1,024 bytes, and no
-    /// look-around or back-references.
+    /// look-around or back-references. A group such as `(?P<id>[^/]+)` gives you the part `path:id`.
     ///
     /// ```json
     /// "match": { "path_regex": "/orders/[^/]+/pay" }
@@ -272,10 +283,20 @@ pub(in crate::config) struct Match {
     pub(in crate::config) path_regex: Option<String>,
     /// Whether `/Payments` counts as `/payments`. Many frameworks treat both as one path.
     pub(in crate::config) ignore_case: bool,
+    /// A condition on the request, for a path that several operations share. A request that does not fit goes to
+    /// the next rule that matches, or else passes.
+    ///
+    /// ```json
+    /// "paths": ["/graphql"],
+    /// "match": { "when": { "body:operationName": "Pay" } }
+    /// ```
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<Condition>"))]
+    pub(in crate::config) when: Option<serde_json::Value>,
 }
 
 /// How the key is read.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub(in crate::config) struct Key {
@@ -308,8 +329,8 @@ pub(in crate::config) struct Key {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
     pub(in crate::config) query: Option<String>,
-    /// Builds the key from up to 8 values, instead of one header. A part is the name of a header, a query
-    /// parameter such as `query:requestid`, a field such as `body:event.id`, or `body` for the whole body.
+    /// Builds the key from up to 8 values, instead of one header. A part is `header:NAME`, `cookie:NAME`,
+    /// `query:NAME`, `path:NAME` or `body:FIELD`. `body` is the whole body, and any other bare word is a header.
     /// Put the id that operators search for last. A request that lacks a part has no key.
     ///
     /// ```json
@@ -397,12 +418,12 @@ pub(in crate::config) struct Fingerprint {
     /// `+json`, and it has at most 1 MiB, 100,000 values and 64 levels. It must have no content encoding,
     /// duplicate names or lone surrogates.
     pub(in crate::config) body: BodyMode,
-    /// Up to 32 headers that a retry must repeat with the same values.
+    /// Up to 32 headers that a retry must repeat with the same values. `cookie:NAME` is one cookie.
     ///
     /// ```json
     /// "fingerprint": { "headers": ["x-api-version"] }
     /// ```
-    #[cfg_attr(feature = "schema", schemars(with = "Vec<Header>", length(max = HEADERS_MAX)))]
+    #[cfg_attr(feature = "schema", schemars(with = "Vec<HeaderOrCookie>", length(max = HEADERS_MAX)))]
     pub(in crate::config) headers: Vec<String>,
     /// Up to 32 query parameters that can differ in a retry, such as signatures and timestamps. Do not
     /// escape their names.
@@ -450,7 +471,7 @@ pub(in crate::config) struct Recipe {
     /// As `body` above.
     pub(in crate::config) body: BodyMode,
     /// As `headers` above.
-    #[cfg_attr(feature = "schema", schemars(with = "Vec<Header>", length(max = HEADERS_MAX)))]
+    #[cfg_attr(feature = "schema", schemars(with = "Vec<HeaderOrCookie>", length(max = HEADERS_MAX)))]
     pub(in crate::config) headers: Vec<String>,
     /// As `host` above.
     pub(in crate::config) host: HostMode,
@@ -570,27 +591,6 @@ pub(in crate::config) struct OnMismatch {
     pub(in crate::config) status: u16,
 }
 
-/// Statuses, 200 to 599, with a special meaning.
-#[derive(Debug, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[serde(deny_unknown_fields, default)]
-pub(in crate::config) struct Outcomes {
-    /// Latchkey stores responses with these statuses, from 200 on, and replays them.
-    #[serde(rename = "final")]
-    #[cfg_attr(feature = "schema", schemars(inner(range(min = STATUS_MIN, max = STATUS_MAX))))]
-    pub(in crate::config) final_: Vec<u16>,
-    /// These statuses, from 300 on, mean that your service did nothing. A retry runs, and so does another key of the order.
-    #[cfg_attr(feature = "schema", schemars(inner(range(min = STATUS_AGAIN_MIN, max = STATUS_MAX))))]
-    pub(in crate::config) not_done: Vec<u16>,
-    /// After these statuses, from 300 on, a retry runs. If the status can hide a success, as 503 can, no other request
-    /// gets the key or its order.
-    #[cfg_attr(feature = "schema", schemars(inner(range(min = STATUS_AGAIN_MIN, max = STATUS_MAX))))]
-    pub(in crate::config) retryable: Vec<u16>,
-    /// These statuses, from 300 on, mean that the outcome is unknown. `on_ambiguous` decides about a retry.
-    #[cfg_attr(feature = "schema", schemars(inner(range(min = STATUS_AGAIN_MIN, max = STATUS_MAX))))]
-    pub(in crate::config) ambiguous: Vec<u16>,
-}
-
 /// What the gateway's own responses look like.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -652,12 +652,12 @@ impl Rule {
     }
 
     /// A day, as at most providers.
-    fn ttl_s() -> u64 {
+    pub(in crate::config) fn ttl_s() -> u64 {
         24 * 60 * 60
     }
 
     /// 30 days, so that an operator can still decide at the end of the month.
-    fn held_ttl_s() -> u64 {
+    pub(in crate::config) fn held_ttl_s() -> u64 {
         30 * 24 * 60 * 60
     }
 
@@ -677,6 +677,7 @@ impl Default for Match {
             path_exact: None,
             path_regex: None,
             ignore_case: true,
+            when: None,
         }
     }
 }

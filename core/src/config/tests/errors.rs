@@ -43,7 +43,7 @@ rules[0].lease_ms: -1 is invalid. Use a whole number in the field's range, witho
 rules[0].lease_ms: 15000 ms is longer than ttl_s (3 s). Decrease lease_ms or increase ttl_s
 rules[0].lease_ms: 15000 ms is too short, because one timeout of the state would end the lease. Use at least 18000 ms, six times state.timeout_ms
 rules[0].held_ttl_s: 60 s is less than ttl_s (86400 s). Held keys must not expire before others
-rules[0].leese_ms: unknown field. Use one of `name`, `paths`, `profile`, `source`, `mode`, `match`, `key`, `once_per`, `orders`, `label`, `label_repeats`, `client`, `open_to_strangers`, `stranger_keys_max`, `fingerprint`, `previous`, `execute`, `lease_ms`, `ttl_s`, `held_ttl_s`, `on_conflict`, `on_mismatch`, `on_ambiguous`, `second_person`, `on_state_failure`, `on_store_loss`, `outcomes`, `request_body_max_bytes`, `responses`, `store`, `retry`, `unkeyed_retries`
+rules[0].leese_ms: unknown field. Use one of `name`, `paths`, `profile`, `source`, `mode`, `match`, `key`, `once_per`, `orders`, `one_at_a_time`, `label`, `label_repeats`, `client`, `open_to_strangers`, `stranger_keys_max`, `fingerprint`, `previous`, `execute`, `lease_ms`, `ttl_s`, `held_ttl_s`, `on_conflict`, `on_mismatch`, `on_ambiguous`, `second_person`, `on_state_failure`, `on_store_loss`, `outcomes`, `request_body_max_bytes`, `responses`, `store`, `retry`, `unkeyed_retries`
 rules[0].on_ambiguous: "guess" is invalid. Use one of `reexecute`, `ask`, `hold`
 rules[0].execute: set either `direct: true`, if no other filter follows and the route rewrites nothing, or the `cluster` of an internal listener
 rules[0].execute: set either `direct: true`, if no other filter follows and the route rewrites nothing, or the `cluster` of an internal listener
@@ -91,8 +91,8 @@ rules[0].match: use at most one of `path_prefix`, `path_exact` and `path_regex`
 rules[0].match: hosts need a path. Use `"paths": ["/"]` for all paths
 rules[0].match.path_prefix: a path begins with `/`
 rules[0].match.path_prefix: a path begins with `/`
-rules[0].match.path_prefix: paths cannot have a query. Remove everything from `?`
-rules[0].match.path_exact: paths cannot have a query. Remove everything from `?`
+rules[0].match.path_prefix: paths cannot have a query. Move it into `match.when`, as in { "query:action": "pay" }
+rules[0].match.path_exact: paths cannot have a query. Move it into `match.when`, as in { "query:action": "pay" }
 rules[0].match.path_exact: is longer than 8192 bytes
 rules[0].match.path_regex: is not a regular expression: found open group without closing ')'
 rules[0].match.path_regex: is not a regular expression: look-around is not supported
@@ -274,8 +274,8 @@ fn invalid_failure_settings() {
         each(
             "outcomes",
             [
-                json!({"retryable": [200]}),
-                json!({"ambiguous": [409, 299]}),
+                json!({"retryable": [100]}),
+                json!({"ambiguous": [409, "500"]}),
                 json!({"final": [199]}),
                 json!({"final": [600]}),
                 json!({"final": [409], "retryable": [503, 409]}),
@@ -298,8 +298,8 @@ rules[0].on_mismatch.status: 200 is not one of 422, 409 and 400
 rules[0].on_mismatch.status: 404 is not one of 422, 409 and 400
 rules[0].on_state_failure: `pass` lets requests through unguarded, but this rule requires a key. Use `reject`, or set key.required to false
 rules[0].on_state_failure: "ignore" is invalid. Use `reject` or `pass`
-rules[0].outcomes.retryable[0]: 200 is out of range; it must be from 300 to 599
-rules[0].outcomes.ambiguous[1]: 299 is out of range; it must be from 300 to 599
+rules[0].outcomes.retryable[0]: 100 is out of range; it must be from 200 to 599
+rules[0].outcomes.ambiguous[1]: is not a status. Use a whole number, without quotes
 rules[0].outcomes.final[0]: 199 is out of range; it must be from 200 to 599
 rules[0].outcomes.final[0]: 600 is out of range; it must be from 200 to 599
 rules[0].outcomes.retryable[1]: 409 is a duplicate
@@ -388,7 +388,7 @@ fn all_errors_come_at_once_each_with_its_place_and_choices() {
 rules[0].client: "sub" is invalid. Use an object with fields such as `header`, `jwt_claim`, `jwt_payload`, `uri_san`, `fixed`, `realm`, `missing`
 rules[0].on_ambiguous: "retry" is invalid. Use one of `reexecute`, `ask`, `hold`
 rules[0].paths: "/payments" is invalid. Use a list in `[` and `]`
-rules[1]: 7 is invalid. Use an object with fields such as `name`, `paths`, `profile`, `source`, `mode`, `match`, `key`, `once_per`, `orders`, `label`, `label_repeats`, `client`, `open_to_strangers`, `stranger_keys_max`, `fingerprint`, `previous`, `execute`, `lease_ms`, `ttl_s`, `held_ttl_s`, `on_conflict`, `on_mismatch`, `on_ambiguous`, `second_person`, `on_state_failure`, `on_store_loss`, `outcomes`, `request_body_max_bytes`, `responses`, `store`, `retry`, `unkeyed_retries`
+rules[1]: 7 is invalid. Use an object with fields such as `name`, `paths`, `profile`, `source`, `mode`, `match`, `key`, `once_per`, `orders`, `one_at_a_time`, `label`, `label_repeats`, `client`, `open_to_strangers`, `stranger_keys_max`, `fingerprint`, `previous`, `execute`, `lease_ms`, `ttl_s`, `held_ttl_s`, `on_conflict`, `on_mismatch`, `on_ambiguous`, `second_person`, `on_state_failure`, `on_store_loss`, `outcomes`, `request_body_max_bytes`, `responses`, `store`, `retry`, `unkeyed_retries`
 rules[2].key.required: "yes" is invalid. Use `true` or `false`, without quotes
 rules[2].paths[0]: 1 is invalid. Use a string in quotes
 rules[2].paths[2]: true is invalid. Use a string in quotes

@@ -74,6 +74,7 @@ fn a_minimal_configuration_gets_defaults() {
     assert_eq!(
         rule.client,
         ClientRule {
+            is_credential: false,
             name: ClientName::Header("x-client-id".to_owned()),
             missing: MissingClient::Reject,
             realm: None,

@@ -85,7 +85,7 @@ fn mistakes_in_the_parts_of_a_key_name_their_field() {
         (json!({ "parts": ["body:$.id"] }), "parts[0]: write names"),
         (json!({ "parts": ["body:/event/id"] }), "parts[0]: write names"),
         (json!({ "parts": ["body:events[0].id"] }), "parts[0]: write names"),
-        (json!({ "parts": ["a", "cookie:id"] }), "parts[1]: is not a header"),
+        (json!({ "parts": ["a", "form:id"] }), "parts[1]: is not a part"),
         (json!({ "query": "id", "header": "b" }), "query: does not work"),
         (json!({ "parts": ["a"], "fallback": [["b", "a"]] }), "fallback[0]: has no effect"),
     ] {

@@ -58,7 +58,19 @@ fn only_one_rule_can_have_the_default_name() {
 
 #[test]
 fn paths_that_would_guard_nothing_are_refused() {
-    let patterns = ["/pay/*", "/orders/{id}/pay", "/orders/:id", "/orders/<id>", "/(a|b)", "/a$"];
+    let patterns = [
+        "/pay/*",
+        "/orders/{id/pay",
+        "/{}",
+        "/{a}/{a}",
+        "/{a}{b}",
+        "/{a-b}",
+        "/{a}}",
+        "/orders/:id",
+        "/orders/<id>",
+        "/(a|b)",
+        "/a$",
+    ];
     for path in patterns.into_iter().chain(["pay", "/a,/b", "/a ", "/a?b", "/café"]) {
         assert_eq!(only_error(&short(&["/fine", path]).to_string()).path, "rules[0].paths[1]");
     }

@@ -7,9 +7,10 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::fmt::Display;
 
-use crate::bounds::NAME_BYTES_MAX;
 use crate::config::ConfigError;
 use crate::config::errors::ERRORS_MAX;
+use crate::http::condition::Mistake;
+use crate::http::part::{check_name, is_header_name};
 
 pub(super) struct Field<'a> {
     path: String,
@@ -74,22 +75,22 @@ impl<'a> Field<'a> {
     }
 
     pub(super) fn name(&self, name: &str) -> bool {
-        let reason = if name.is_empty() {
-            "is empty".to_owned()
-        } else if name.len() > NAME_BYTES_MAX {
-            format!("has {} bytes; at most {NAME_BYTES_MAX} are allowed", name.len())
-        } else if !name.bytes().all(|byte| byte.is_ascii_graphic()) {
-            "must be printable ASCII without spaces".to_owned()
-        } else {
-            return true;
+        self.valid(check_name(name)).is_some()
+    }
+
+    /// The value of `result`. Otherwise notes its error.
+    pub(super) fn valid<T>(&self, result: Result<T, impl Into<Mistake>>) -> Option<T> {
+        let note = |Mistake { member, reason }| match member {
+            Some(member) => self.at(&member).error(reason),
+            None => self.error(reason),
         };
-        self.error(reason);
-        false
+        result.map_err(|mistake| note(mistake.into())).ok()
     }
 
     /// Returns the header's name in lower case.
     pub(super) fn header(&self, header: &str) -> String {
-        if self.name(header) && !is_header(header) {
+        let header = header.strip_prefix("header:").unwrap_or(header);
+        if self.name(header) && !is_header_name(header) {
             self.error("is not a header's name (RFC 9110 §5.1)");
         }
         header.to_ascii_lowercase()
@@ -99,8 +100,4 @@ impl<'a> Field<'a> {
     pub(super) fn unique(&self, name: &str, taken: &mut BTreeSet<String>) {
         self.require(taken.insert(name.to_owned()), || format!("`{name}` is a duplicate"));
     }
-}
-
-pub(super) fn is_header(name: &str) -> bool {
-    name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte))
 }

@@ -5,7 +5,7 @@
 //! operator's result are final by nature, so they need only its last step, [`FinalKind::of`].
 
 use super::status::{self, may_follow_work, may_hide_success, only_redirects};
-use super::{Challenge, OUTCOME_HEADER, Origin, UpstreamResponse, advice};
+use super::{Challenge, OUTCOME_HEADER, Origin, Statuses, UpstreamResponse, advice};
 use crate::http::rpc::{Code, Ending};
 use crate::operation::FailKind;
 use crate::record::key_standing::PENDING_STATUS;
@@ -39,22 +39,9 @@ pub enum Word {
     Ambiguous,
 }
 
-/// Statuses that do not mean what they usually do.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Statuses {
-    /// [`Word::Final`].
-    pub finals: Vec<u16>,
-    /// [`Word::NotDone`].
-    pub not_done: Vec<u16>,
-    /// [`Word::Retryable`].
-    pub retryable: Vec<u16>,
-    /// [`Word::Ambiguous`].
-    pub ambiguous: Vec<u16>,
-}
-
 /// What `response` of `origin` means under a rule's `on_ambiguous` and `statuses`.
 ///
-/// The upstream's header comes first, then the rule's statuses, then the upstream's [`Advice`](super::Advice), then
+/// The upstream's header comes first, then the rule's conditions and statuses, then the upstream's [`Advice`](super::Advice), then
 /// the usual meaning.
 #[must_use]
 pub fn meaning(
@@ -69,11 +56,17 @@ pub fn meaning(
         Origin::Upstream(status) | Origin::Filter(status) => status,
     };
     let said = response.word();
-    let meaning = match said.or_else(|| statuses.word(status)) {
+    let meaning = match said.or_else(|| statuses.word_for(status, response.described)) {
         // After a redirect, the hop that says so is not the one that got the request.
         Some(Word::Declined) if response.redirected => Meaning::Final(FinalKind::Unclear),
         Some(word) => word.meaning(status),
-        None => without_word(origin, status, response, on_ambiguous),
+        None if response.described.is_unclear() => Meaning::Final(FinalKind::Unclear),
+        None => match without_word(origin, status, response, on_ambiguous) {
+            Meaning::Final(kind) if statuses.leaves_unclear(response.described, kind) => {
+                Meaning::Final(FinalKind::Unclear)
+            }
+            usual @ (Meaning::Final(_) | Meaning::Failed(_)) => usual,
+        },
     };
     // An answer does not speak for the work that has come before it.
     match meaning {
@@ -195,16 +188,37 @@ impl Word {
     #[must_use]
     pub fn read(value: &[u8]) -> Option<Self> {
         let value = value.trim_ascii();
-        Some(match value {
-            b"final" => Self::Final,
-            b"not_done" => Self::NotDone,
-            b"retryable" => Self::Retryable,
-            _ if value.eq_ignore_ascii_case(b"succeeded") => Self::Succeeded,
-            _ if value.eq_ignore_ascii_case(b"pending") => Self::Pending,
-            _ if value.eq_ignore_ascii_case(b"declined") => Self::Declined,
-            _ if value.eq_ignore_ascii_case(b"ambiguous") => Self::Ambiguous,
-            _ => return None,
+        Self::ALL.into_iter().find(|word| match word {
+            Self::Final | Self::NotDone | Self::Retryable => value == word.name().as_bytes(),
+            Self::Succeeded | Self::Pending | Self::Declined | Self::Ambiguous => {
+                value.eq_ignore_ascii_case(word.name().as_bytes())
+            }
         })
+    }
+
+    /// All words, which are also the lists of `outcomes`.
+    pub const ALL: [Self; 7] = [
+        Self::Succeeded,
+        Self::Pending,
+        Self::Declined,
+        Self::Final,
+        Self::Retryable,
+        Self::NotDone,
+        Self::Ambiguous,
+    ];
+
+    /// How it is written.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Succeeded => "succeeded",
+            Self::Pending => "pending",
+            Self::Declined => "declined",
+            Self::Final => "final",
+            Self::NotDone => "not_done",
+            Self::Retryable => "retryable",
+            Self::Ambiguous => "ambiguous",
+        }
     }
 
     /// Whether an answer with this word is its key's result.
@@ -229,29 +243,5 @@ impl FailKind {
     /// An inbox answers 503 and `retryable` also after a step that has charged.
     pub(crate) fn of_retryable(status: u16) -> Self {
         if may_hide_success(status) { Self::SendAgain } else { Self::NotDone }
-    }
-}
-
-impl Statuses {
-    fn word(&self, status: u16) -> Option<Word> {
-        let lists = [
-            (&self.finals, Word::Final),
-            (&self.not_done, Word::NotDone),
-            (&self.retryable, Word::Retryable),
-            (&self.ambiguous, Word::Ambiguous),
-        ];
-        lists.into_iter().find_map(|(list, word)| list.contains(&status).then_some(word))
-    }
-
-    /// Changes with what the lists say, but not with their order. Records store it, and it is never 0.
-    pub(crate) fn checksum(&self) -> u32 {
-        let mut hash = blake3::Hasher::new();
-        for status in 200..600_u16 {
-            if let Some(word) = self.word(status) {
-                hash.update(&status.to_be_bytes()).update(&[word as u8]);
-            }
-        }
-        let [first, second, third, fourth, ..] = *hash.finalize().as_bytes();
-        u32::from_be_bytes([first, second, third, fourth]).max(1)
     }
 }

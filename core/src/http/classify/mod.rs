@@ -10,12 +10,15 @@ mod advice;
 pub mod challenge;
 mod local;
 mod meaning;
+mod outcomes;
 pub(crate) mod status;
+mod supplied;
 
 pub use advice::Advice;
 pub use challenge::Challenge;
 pub use local::is_ended_by_client;
-pub use meaning::{Meaning, Statuses, Word, meaning};
+pub use meaning::{Meaning, Word, meaning};
+pub use outcomes::{Described, Statuses};
 pub use status::is_usually_final;
 
 use super::rpc::Ending;
@@ -62,6 +65,8 @@ pub struct UpstreamResponse<'a> {
     pub service_time: bool,
     /// [`OUTCOME_HEADER`].
     pub outcome: Option<&'a [u8]>,
+    /// What the rule's conditions say about it.
+    pub described: Described,
     /// Whether it asks for credentials or a payment first.
     pub challenge: Option<Challenge>,
     /// Whether the request had a payment: see [`challenge::is_payment`].
@@ -438,6 +443,7 @@ mod tests {
             retryable: vec![404, 409],
             ambiguous: vec![422],
             not_done: vec![503],
+            ..Statuses::default()
         };
         let means = |status, outcome: Option<&[u8]>| {
             meaning(Origin::Upstream(status), &saying(outcome), OnAmbiguous::Hold, &statuses)

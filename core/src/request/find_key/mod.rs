@@ -1,17 +1,20 @@
 //! Finds a request's key: in a header, in its query, in a field of its body, or in several parts.
 
 mod order;
+mod session;
+mod when;
 
 pub use order::{Order, OrderError};
+pub use when::{Arrived, Selection};
 
 use std::borrow::Cow;
 
 use sha2::{Digest as _, Sha256};
 
-use super::body_fields::{Body, Field, Fields, Reading, pairs};
 use super::headers::ours;
-use crate::config::{KeyRule, Part};
-use crate::fingerprint::decoded;
+use crate::config::{KeyRule, Match, Part, Target};
+use crate::fingerprint::{cookie_values, decoded};
+use crate::http::body_fields::{Body, Field, Fields, Reading, pairs};
 use crate::key::identity::framed_digest;
 use crate::key::{FieldError, Key, KeyError, checked, parse, printable};
 
@@ -25,6 +28,8 @@ pub struct Request<'a, T> {
     pub headers: &'a [(T, T)],
     /// Empty if it has not arrived.
     pub body: &'a [u8],
+    /// Its rule's paths, which give names to the pieces of its own path.
+    pub matches: &'a Match,
 }
 
 /// A request's key.
@@ -78,6 +83,9 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
     /// # Errors
     /// If it has an invalid one, one that servers could read differently, or a body that may hide one.
     pub fn key(&self, rule: &KeyRule) -> Result<Option<Found>, KeyError> {
+        if rule.is_session {
+            return self.session(rule);
+        }
         if !rule.forms.is_empty() {
             // If the headers name the request, a large body is not read.
             let in_headers =
@@ -109,6 +117,9 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
     /// The id that its sender shows, also if it is invalid or the body is cut short.
     #[must_use]
     pub fn shown_id(&self, rule: &KeyRule) -> Option<String> {
+        if rule.is_credential {
+            return None;
+        }
         let plain = rule.headers.iter().cloned().map(Part::Header);
         let last = rule.forms.iter().filter_map(|form| form.last().cloned());
         let ids: Vec<_> = plain.chain(rule.body.clone().map(Part::Field)).chain(last).collect();
@@ -116,10 +127,12 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         let mut fields = self.with_body(|body| body.read(&paths).values).into_iter();
         ids.iter().find_map(|id| match id {
             Part::Header(name) => self.lines(name).next().map(escaped),
-            Part::Query(name) => self.parameters(name).next().as_deref().map(escaped),
+            Part::Cookie(_) | Part::Query(_) | Part::Path(_) => {
+                self.head_values(id).first().map(|value| escaped(value))
+            }
             Part::Field(_) => match fields.next()? {
                 Field::Text(text) => Some(escaped(text.as_bytes())),
-                Field::Missing | Field::Flag(_) | Field::Unread(_) => None,
+                Field::Missing | Field::Nested | Field::Flag(_) | Field::Unread(_) => None,
             },
             Part::Body => None,
         })
@@ -128,11 +141,16 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
     /// The first of `parts` that has a value, as one line. A label never makes a request invalid.
     #[must_use]
     pub fn label(&self, parts: &[Part]) -> String {
+        self.label_as(parts, one_line)
+    }
+
+    /// The same, where `show` makes the line of the whole value.
+    pub fn label_as(&self, parts: &[Part], show: impl Fn(&[u8]) -> String) -> String {
         let value = |part: &Part| {
             let field = self.with_body(|body| body.read(part.path().as_slice()).values.pop());
             let field = field.unwrap_or_default();
             let value = self.value(part, &field, self.body)?.ok()?;
-            Some(one_line(&value)).filter(|it| !it.is_empty())
+            Some(show(&value)).filter(|it| !it.is_empty())
         };
         parts.iter().find_map(value).unwrap_or_default()
     }
@@ -207,20 +225,50 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
                 0 | 1 => self.parameters(name).next()?.into(),
                 _ => return Some(Err(FieldError::TwiceInQuery.into())),
             },
+            (Part::Cookie(_) | Part::Path(_), _) => match self.head_values(part) {
+                values if values.len() > 1 => return Some(Err(FieldError::TwiceInCookies.into())),
+                mut values => values.pop()?.into(),
+            },
             (Part::Body, _) => body.into(),
             (Part::Field(_), Field::Text(text)) => text.as_bytes().into(),
             (Part::Field(_), Field::Flag(flag)) => flag.to_string().into_bytes().into(),
-            (Part::Field(_), Field::Missing | Field::Unread(FieldError::Invalid)) => return None,
+            (
+                Part::Field(_),
+                Field::Missing | Field::Nested | Field::Unread(FieldError::Invalid),
+            ) => return None,
             (Part::Field(_), Field::Unread(error)) => return Some(Err((*error).into())),
         };
         (!value.is_empty()).then_some(Ok(value))
+    }
+
+    /// All values of a part outside the body.
+    fn head_values(&self, part: &Part) -> Vec<Vec<u8>> {
+        match part {
+            Part::Header(name) => {
+                let name = if name == "host" { ":authority" } else { name };
+                self.lines(name).map(|line| line.trim_ascii().to_vec()).collect()
+            }
+            Part::Cookie(name) => {
+                cookie_values(self.lines("cookie"), name).into_iter().map(<[u8]>::to_vec).collect()
+            }
+            Part::Query(name) => self.parameters(name).collect(),
+            Part::Path(name) => {
+                let target =
+                    Target::new(Vec::new(), b"", self.lines(":path").next().unwrap_or_default());
+                self.matches.path_value(&target, name).into_iter().collect()
+            }
+            Part::Field(_) | Part::Body => Vec::new(),
+        }
     }
 
     /// A client that sends `?requestid=` has failed to make its key, and must not pass unguarded.
     fn has_empty_parameter(&self, rule: &KeyRule) -> bool {
         rule.forms.iter().any(|form| match form.last() {
             Some(Part::Query(name)) => self.parameters(name).any(|value| value.is_empty()),
-            Some(Part::Header(_) | Part::Field(_) | Part::Body) | None => false,
+            Some(
+                Part::Header(_) | Part::Cookie(_) | Part::Path(_) | Part::Field(_) | Part::Body,
+            )
+            | None => false,
         })
     }
 
@@ -256,7 +304,8 @@ fn one_line(value: &[u8]) -> String {
 /// The key of a request that has these `values` for all parts of `form`.
 fn found(rule: &KeyRule, form: &[Part], values: &[&[u8]]) -> Result<Option<Found>, KeyError> {
     let Some((id, others)) = values.split_last() else { return Ok(None) };
-    let shown = others.iter().zip(form).filter(|(_, part)| **part != Part::Body);
+    let shown =
+        others.iter().zip(form).filter(|(_, part)| **part != Part::Body && !part.is_credential());
     let other_parts = shown.map(|(value, _)| escaped(value)).collect::<Vec<_>>().join(" ");
     let mut others = others.to_vec();
     let key = if let Some(Part::Header(_)) = form.last() {

@@ -2,7 +2,7 @@
 
 use super::{Field, Reading, Request, one_line};
 use crate::config::{KeyRule, OncePer, Part};
-use crate::fingerprint::{BodyMode, Format, Recipe};
+use crate::fingerprint::{BodyMode, Format, Recipe, Secret};
 use crate::key::{FieldError, KeyError, placeholder};
 use crate::record::order::{OrderDigest, is_uuid};
 
@@ -59,6 +59,15 @@ impl Order {
     pub fn label(&self) -> String {
         let values: Vec<_> = self.0.iter().map(|value| one_line(value)).collect();
         one_line(values.join(" ").as_bytes())
+    }
+
+    /// The same with a keyed digest for each of its `parts` that is a credential.
+    #[must_use]
+    pub fn masked_label(&self, parts: &[Part], secret: &Secret) -> String {
+        let shown = |(value, part): (&Vec<u8>, &Part)| {
+            if part.is_credential() { secret.mask(value).into_bytes() } else { value.clone() }
+        };
+        Self(self.0.iter().zip(parts).map(shown).collect()).label()
     }
 }
 
@@ -130,7 +139,7 @@ impl KeyRule {
                         without.body = BodyMode::Json;
                     }
                 }
-                Part::Query(_) | Part::Field(_) | Part::Body => {}
+                Part::Cookie(_) | Part::Path(_) | Part::Query(_) | Part::Field(_) | Part::Body => {}
             }
         }
         without.body_exclude.sort_unstable();

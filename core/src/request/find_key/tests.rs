@@ -24,14 +24,15 @@ fn whole_rule(mut rule: Value) -> Option<crate::config::Rule> {
 }
 
 fn find(key: &Value, headers: &[(&str, &str)], body: &str) -> Result<Option<Found>, KeyError> {
-    Request { headers, body: body.as_bytes() }.key(&rule(json!({ "key": key })))
+    Request { headers, body: body.as_bytes(), matches: Match::NONE }
+        .key(&rule(json!({ "key": key })))
 }
 
 #[test]
 fn a_label_is_a_header_or_a_field_and_never_an_error() {
     let label = |name: &str, headers: &[(&str, &str)], body: &str| {
         let parts = whole_rule(json!({ "label": name })).unwrap().label;
-        Request { headers, body: body.as_bytes() }.label(&parts)
+        Request { headers, body: body.as_bytes(), matches: Match::NONE }.label(&parts)
     };
     let (header, form) =
         ([("ref", " h ")], [("content-type", "application/x-www-form-urlencoded")]);
@@ -110,7 +111,11 @@ fn batches_that_begin_alike_are_different_requests() {
 #[test]
 fn only_events_that_the_last_release_read_have_its_name_too() {
     let old = |rule: &KeyRule, headers: &[(&str, &str)], body: &str| {
-        Request { headers, body: body.as_bytes() }.key(rule).unwrap().unwrap().with_one_part()
+        Request { headers, body: body.as_bytes(), matches: Match::NONE }
+            .key(rule)
+            .unwrap()
+            .unwrap()
+            .with_one_part()
     };
     let (events, binary) =
         (rule(json!({ "source": "cloud-events" })), [("ce-source", "/a"), ("ce-id", "1")]);
@@ -126,7 +131,7 @@ fn only_events_that_the_last_release_read_have_its_name_too() {
 fn operators_see_the_id_of_a_body_that_is_cut_short() {
     let rule = rule(json!({ "key": { "parts": ["x-id"], "fallback": [["body:a", "body:id"]] } }));
     let shown = |headers: &[(&str, &str)], body: &str| {
-        Request { headers, body: body.as_bytes() }.shown_id(&rule)
+        Request { headers, body: body.as_bytes(), matches: Match::NONE }.shown_id(&rule)
     };
     assert_eq!(shown(&[], r#"{"id": "evt_1", "data": "aaa"#).as_deref(), Some("evt_1"));
     assert_eq!(shown(&[("x-id", "é")], "").as_deref(), Some("%C3%A9"));
@@ -156,7 +161,11 @@ fn a_parameter_can_be_a_part_or_a_label() {
     let of = |path| find(&key, &[(":path", path)], r#"{"id": 1}"#).unwrap().unwrap();
     assert_ne!(of("/?shop=a"), of("/?shop=b"));
     let label = whole_rule(json!({ "label": "query:order" })).unwrap().label;
-    assert_eq!(Request { headers: &[(":path", "/?order=A%201")], body: b"" }.label(&label), "A 1");
+    assert_eq!(
+        Request { headers: &[(":path", "/?order=A%201")], body: b"", matches: Match::NONE }
+            .label(&label),
+        "A 1"
+    );
     let own = rule(json!({ "source": "slack", "key": { "query": "id" } }));
     assert_eq!((own.forms, own.required), (vec![vec![Part::Query("id".to_owned())]], true));
     for key in

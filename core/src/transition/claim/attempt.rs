@@ -157,6 +157,7 @@ fn change_owner(record: &mut Record, claim: &Claim, env: &Env) {
     record.execution = claim.execution;
     record.gateway.clone_from(&claim.gateway);
     record.subject.request_id.clone_from(&claim.subject.request_id);
+    record.take_outcomes_of(claim);
     if record.subject.label.is_empty() {
         record.subject.label.clone_from(&claim.subject.label);
     }

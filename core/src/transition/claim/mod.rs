@@ -29,9 +29,22 @@ pub(super) fn claim(record: Option<Record>, claim: &Claim, env: &Env) -> Step {
         return other_request::claim(record, claim, env);
     }
     let are_terms_stricter = tighten_terms(&mut record, &claim.terms, env);
+    if are_terms_stricter {
+        // The service may be asked from now on.
+        record.take_outcomes_of(claim);
+    }
     let mut step = decide(record, claim, env);
     step.changed |= are_terms_stricter;
     step
+}
+
+impl Record {
+    /// While a rule changes, a gateway without `outcomes` must not take them from the record.
+    fn take_outcomes_of(&mut self, claim: &Claim) {
+        if claim.subject.outcomes.is_some() {
+            self.subject.outcomes.clone_from(&claim.subject.outcomes);
+        }
+    }
 }
 
 /// Decides a claim of the request that has the key.

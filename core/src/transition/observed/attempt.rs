@@ -85,6 +85,13 @@ pub(super) fn add(record: Option<Record>, run: &ObservedRun, env: &Env) -> Optio
         .max();
     let fence = Fence(run.began_at.0.max(latest.unwrap_or_default().0.saturating_add(1)));
     let env = &Env { now: run.ended_at, ..*env };
+    if run.claim.subject.is_session {
+        // A session knows only the request that ends last.
+        let ends_later = |session: &Record| {
+            session.changed_at > run.ended_at || matches!(session.state, State::InProgress { .. })
+        };
+        return record.filter(ends_later).or_else(|| add_to_try(None, run, fence, env));
+    }
     if run.claim.subject.order.is_none() {
         return add_to_try(record, run, fence, env);
     }

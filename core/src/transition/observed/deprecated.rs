@@ -54,6 +54,7 @@ impl ObservedRun {
             gateway: String::new(),
             budget: Budget::default(),
             waited: false,
+            age_us: 0,
             heeds_loss: false,
             deliveries: Vec::new(),
         };

@@ -107,7 +107,11 @@ impl Forecast {
         let has_run_twice = has_run && same_key.is_some_and(has_run_before);
         let was_paid = before.is_some_and(|order| order.is_order() && order.paid_try().is_some());
         let pays_again = was_paid && run.fate() == Fate::Succeeded;
+        let has_overlapped = before.is_some_and(|session| session.changed_at > run.began_at);
         let finding = match answer {
+            // The next request of a session is no duplicate, unless it has overlapped with the last one.
+            Some(Answer::Error(_)) if subject.is_session => Some(Finding::Blocked),
+            _ if subject.is_session => has_overlapped.then_some(Finding::Prevented),
             Some(Answer::Error(Kind::KeyReused)) => Some(Finding::KeyReused),
             Some(Answer::Runs(_)) => has_run_twice.then_some(Finding::Allowed),
             _ if has_run_twice => Some(Finding::Prevented),
@@ -217,7 +221,8 @@ impl Rehearsal {
 
     /// The reply to the claim of `run`, and the budgets that had to pay for it.
     fn claim(&mut self, run: &ObservedRun, waited: bool) -> (Reply, Budget) {
-        let mut claim = Claim { waited, ..run.claim.clone() };
+        let mut claim =
+            Claim { waited, age_us: self.env.now.since(run.began_at), ..run.claim.clone() };
         // The gateway would have renewed its lease.
         claim.terms.lease_us =
             claim.terms.lease_us.saturating_add(run.ended_at.since(run.began_at));

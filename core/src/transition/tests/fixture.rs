@@ -80,7 +80,7 @@ pub(super) fn subject() -> Subject {
         scope: None,
         host: String::new(),
         order: None,
-        lower_case_order: None,
+        ..Subject::default()
     }
 }
 
@@ -108,6 +108,7 @@ pub(super) fn claim(number: u8, on_ambiguous: OnAmbiguous) -> Claim {
         gateway: format!("gateway-{number}"),
         budget: Budget::default(),
         waited: false,
+        age_us: 0,
         heeds_loss: false,
         deliveries: Vec::new(),
         previous: Vec::new(),

@@ -22,10 +22,11 @@ pub(super) struct Event {
 
 impl Stream {
     /// The headers of an event are here.
-    pub(super) fn expect_event(&mut self, index: usize, rule: &Rule) {
+    pub(super) fn expect_event(&mut self, shared: &Shared, index: usize, rule: &Rule) {
         let headers = Headers(self.host.map(Map::RequestHeaders));
-        let id = find_key::Request { headers: &headers.0, body: &[] }.shown_id(&rule.key);
-        let report = seen(rule, headers, &HostAttributes(self.host.as_ref()));
+        let id = find_key::Request { headers: &headers.0, body: &[], matches: &rule.matches }
+            .shown_id(&rule.key);
+        let report = seen(rule, headers, &HostAttributes(self.host.as_ref()), &shared.secrets);
         self.event = Some(Box::new(Event { rule: index, report }));
         self.name_event(id.as_deref());
     }
@@ -36,7 +37,8 @@ impl Stream {
             let headers = self.host.map(Map::RequestHeaders);
             let size = size.min(rule.request_body_max_bytes as usize);
             let body = self.host.buffer(Buffer::RequestBody, size);
-            let id = find_key::Request { headers: &headers, body: &body }.shown_id(&rule.key);
+            let id = find_key::Request { headers: &headers, body: &body, matches: &rule.matches }
+                .shown_id(&rule.key);
             self.name_event(id.as_deref());
         }
     }

@@ -5,6 +5,7 @@
 //! callback until the root context has decided, since one Continue would send the request upstream.
 //! The stream finds the decision in [`Shared`] at its next callback.
 
+mod choosing;
 mod copy;
 mod events;
 mod observe;
@@ -17,6 +18,7 @@ use latchkey_core::http::problem::Problem;
 use latchkey_core::http::retry_after::Backoff;
 use latchkey_core::http::rpc::{self, LAST_FRAME_MAX_BYTES};
 use latchkey_core::request::age;
+use latchkey_core::request::find_key::Arrived;
 use latchkey_core::request::headers::{
     EXPOSE, is_clients_lookalike, is_forged, is_ours_in_responses, ours,
 };
@@ -29,7 +31,7 @@ use super::reply;
 use super::shared::{PASS_STATE, RequestState, Sent, Shared, log, send_once};
 use crate::engine::{CallResult, Input};
 use crate::metric::Metric;
-use crate::request::{self, Admission, Attributes, Decision, Headers, Plan};
+use crate::request::{self, Admission, Attributes, BodySoFar, Decision, Headers, Plan};
 use crate::responses::{self, HttpResponse, Reader};
 
 /// The state of a stream.
@@ -40,6 +42,8 @@ enum StreamState {
     Passed,
     /// It passes without protection although it has a key. The response has to say so.
     Bypassed,
+    /// Its body decides about its rule.
+    Choosing(choosing::Choosing),
     /// Its request passes unchanged, and the filter reads along.
     Observing { plan: Box<Plan>, body: Copied },
     /// Its request has passed unchanged, and the outcome is still open.
@@ -56,6 +60,15 @@ enum StreamState {
     ResponsePaused,
     /// The client has a response. The status is set if the stream sent it, and not the root.
     Answered(Option<u16>),
+}
+
+/// What has come of a request's body when its rule is known.
+struct Progress {
+    /// The size of the body in Envoy's buffer.
+    buffered: usize,
+    /// The copy of what has passed already.
+    passed: Option<Copied>,
+    is_whole: bool,
 }
 
 /// A response with its headers.
@@ -130,15 +143,39 @@ impl Stream {
             });
         }
         let attributes = HostAttributes(self.host.as_ref());
-        let Admission { rule, decision } = request::admit(&shared.config, headers, &attributes);
+        let arrived = if end_of_stream { Arrived::Whole } else { Arrived::Headers };
+        let admission = request::admit_with(
+            &shared.config,
+            headers,
+            &attributes,
+            BodySoFar { arrived, bytes: &[] },
+        );
+        self.follow(
+            &shared,
+            admission,
+            Progress { buffered: 0, passed: None, is_whole: end_of_stream },
+        )
+    }
+
+    fn follow(
+        &mut self,
+        shared: &Shared,
+        Admission { rule, decision }: Admission,
+        progress: Progress,
+    ) -> Turn {
         let (index, rule) = (rule, rule.and_then(|index| shared.config.rules.get(index)));
-        if let Some((index, rule)) = index.zip(rule) {
+        if let Some((index, rule)) = index.zip(rule)
+            && !matches!(decision, Decision::ReadBody(_))
+        {
             self.host.set_property(log::RULE, rule.name.as_bytes());
             if rule.is_for_events() && rule.mode == RuleMode::Enforce {
-                self.expect_event(index, rule);
+                self.expect_event(shared, index, rule);
             }
         }
         match (decision, rule) {
+            (Decision::ReadBody(request), _) => {
+                self.expect_body(shared, request, index.unwrap_or_default())
+            }
             (Decision::Pass, _) => self.pass(),
             (Decision::Unmatched, _) => {
                 shared.metrics.count(Metric::Unmatched);
@@ -154,21 +191,29 @@ impl Stream {
             }
             (Decision::Reject(_), None) if !shared.guards => self.pass(),
             (Decision::Reject(problem), rule) => self.reject(&problem, rule),
-            (Decision::Observe(plan), _) => self.observe(plan, end_of_stream),
+            (Decision::Observe(plan), _) => self.observe(plan, progress),
             (Decision::ObserveRefused(problem), rule) => {
                 if let Some(rule) = rule {
-                    self.report_refused(&shared, rule, &problem);
+                    self.report_refused(shared, rule, &problem);
                 }
                 self.pass()
             }
             (Decision::Guard(_), None) => {
                 self.reject(&responses::overloaded(Backoff::default()), None)
             }
-            (Decision::Guard(plan), Some(rule)) => self.guard(plan, rule, end_of_stream),
+            (Decision::Guard(plan), Some(rule)) => {
+                self.guard(plan, rule, progress.buffered, progress.is_whole)
+            }
         }
     }
 
-    fn guard(&mut self, plan: Box<Plan>, rule: &Rule, end_of_stream: bool) -> Turn {
+    fn guard(
+        &mut self,
+        plan: Box<Plan>,
+        rule: &Rule,
+        buffered: usize,
+        end_of_stream: bool,
+    ) -> Turn {
         let direct = match &rule.execute {
             Execute::Detached { to: ExecuteTo::Direct, .. } => true,
             Execute::Detached { to: ExecuteTo::Cluster(_), .. } | Execute::Attached => false,
@@ -191,7 +236,13 @@ impl Stream {
             reply::keep_reader(self.host.as_ref());
         }
         self.state = StreamState::Buffering { plan, cluster, size: 0 };
-        if end_of_stream { self.submit() } else { Turn::Pause }
+        if buffered > 0 {
+            self.request_body(buffered, end_of_stream)
+        } else if end_of_stream {
+            self.submit()
+        } else {
+            Turn::Pause
+        }
     }
 
     /// Removes the `headers` of `map` that only the gateway may set.
@@ -243,6 +294,7 @@ impl Stream {
                 Turn::Continue
             }
             (StreamState::Observing { .. }, _) => self.read_along(size, end_of_stream),
+            (StreamState::Choosing(_), _) => self.choose(size, end_of_stream),
             (StreamState::Buffering { plan, size: seen, .. }, Some(shared)) => {
                 *seen = size;
                 let shared = Rc::clone(shared);
@@ -279,10 +331,13 @@ impl Stream {
     }
 
     fn uncount_body(&mut self) {
-        if let (StreamState::Buffering { plan, .. }, Some(shared), Some(bytes)) =
-            (&self.state, &self.shared, self.arrived.take())
-        {
-            shared.arriving.remove(plan.client(), bytes);
+        if let (Some(shared), Some(bytes)) = (&self.shared, self.arrived.take()) {
+            let client = if let StreamState::Buffering { plan, .. } = &self.state {
+                plan.client()
+            } else {
+                choosing::UNKNOWN_CLIENT
+            };
+            shared.arriving.remove(client, bytes);
         }
     }
 
@@ -294,6 +349,7 @@ impl Stream {
                 Turn::Continue
             }
             (StreamState::Observing { .. }, _) => self.read_along(0, true),
+            (StreamState::Choosing(choosing), _) => self.choose(choosing.buffered, true),
             (StreamState::Buffering { .. }, shared) => {
                 if let Some(shared) = shared {
                     shared.bodies.came();
@@ -350,22 +406,17 @@ impl Stream {
         let Some(rule) = shared.config.rules.get(plan.rule()) else {
             return self.reject(&responses::overloaded(Backoff::default()), None);
         };
-        let overloaded = responses::overloaded(rule.retry.backoff);
-        if !shared.make_room(plan.client(), size) {
-            shared.mailbox.put(self.host.as_ref(), Input::Overloaded);
-            return self.reject(&overloaded, Some(rule));
-        }
-        let body = if size == 0 { Vec::new() } else { self.host.buffer(Buffer::RequestBody, size) };
-        if body.len() != size {
-            // A part of the body would be another request.
-            return self.reject(&overloaded, Some(rule));
-        }
+        let has_room = shared.make_room(plan.client(), size);
+        // A part of the body would be another request.
+        let Some(body) = has_room.then(|| self.body_start(size)).flatten() else {
+            return self.reject_overloaded(&shared, rule);
+        };
         let execution = shared.new_execution();
         let guarded =
             plan.complete(&shared.config, &shared.secrets, execution, &shared.gateway, body);
         match guarded {
             Ok(Some(request)) => {
-                self.name_event(Some(&request.claim.subject.key));
+                self.name_event((!rule.key.is_credential).then_some(&request.claim.subject.key));
                 shared.set_request_state(self.id, RequestState::Waiting);
                 if let Some(recipient) = &request.recipient {
                     shared.keep_recipient(self.id, recipient.clone(), request.rule);
@@ -400,8 +451,8 @@ impl Stream {
                 }
             }
         }
-        if let StreamState::Observed(observed) = &mut self.state {
-            observed.note_headers(self.host.as_ref());
+        if let (StreamState::Observed(observed), Some(shared)) = (&mut self.state, &self.shared) {
+            observed.note_headers(self.host.as_ref(), shared);
         }
         if let (Some(_), Some(shared)) = (self.reader, self.shared.clone()) {
             self.mend_type(&shared);
@@ -512,6 +563,7 @@ impl Stream {
                 StreamState::New
                 | StreamState::Passed
                 | StreamState::Bypassed
+                | StreamState::Choosing(_)
                 | StreamState::Observing { .. }
                 | StreamState::Buffering { .. }
                 | StreamState::Submitted
@@ -531,6 +583,7 @@ impl Stream {
             StreamState::New
             | StreamState::Passed
             | StreamState::Bypassed
+            | StreamState::Choosing(_)
             | StreamState::Observing { .. }
             | StreamState::Observed { .. }
             | StreamState::Buffering { .. }
@@ -612,6 +665,7 @@ impl Stream {
                 StreamState::New
                 | StreamState::Passed
                 | StreamState::Bypassed
+                | StreamState::Choosing(_)
                 | StreamState::Observing { .. }
                 | StreamState::Observed { .. }
                 | StreamState::Buffering { .. }

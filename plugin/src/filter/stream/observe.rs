@@ -5,7 +5,9 @@
 
 use latchkey_core::config::{Rule, UnkeyedRetries};
 use latchkey_core::fingerprint::Secret;
-use latchkey_core::http::classify::{Meaning, Origin, UpstreamResponse, challenge, meaning};
+use latchkey_core::http::classify::{
+    Described, Meaning, Origin, UpstreamResponse, challenge, meaning,
+};
 use latchkey_core::http::problem::Problem;
 use latchkey_core::http::rpc;
 use latchkey_core::key::identity::Identity;
@@ -17,7 +19,7 @@ use latchkey_core::seal::Lock;
 use latchkey_core::time::StoreTime;
 use latchkey_core::wire::{Message as _, encode_run, state_v1 as wire};
 
-use super::{HostAttributes, Stream, StreamState};
+use super::{HostAttributes, Progress, Stream, StreamState};
 use crate::engine::CallResult;
 use crate::filter::host::{Buffer, Host, Map, Turn, response};
 use crate::filter::observations::Copied;
@@ -33,15 +35,17 @@ pub(super) struct Observed {
     began_us: u64,
     /// When the response began. Its client can send the next request before this stream has ended.
     answered_us: Option<u64>,
-    /// Whether the response's body tells what it means.
+    /// Whether the response's protocol tells in the body what it means.
     needs_body: bool,
+    /// How much of that body is read.
+    body_bytes_max: usize,
     headers: Vec<(String, Vec<u8>)>,
     /// `None` if it is not needed, or too large.
     body: Option<Copied>,
 }
 
 impl Observed {
-    pub(super) fn note_headers(&mut self, host: &dyn Host) {
+    pub(super) fn note_headers(&mut self, host: &dyn Host, shared: &Shared) {
         let (status, mut headers) = response(host.map(Map::ResponseHeaders));
         headers.retain(|(name, _)| !name.starts_with("x-latchkey-"));
         let depends_on_body = |status| {
@@ -49,7 +53,11 @@ impl Observed {
         };
         (self.needs_body, self.answered_us) =
             (status.is_some_and(depends_on_body), Some(host.unix_us()));
-        if !self.needs_body {
+        if let Some((status, rule)) = status.zip(shared.config.rules.get(self.rule))
+            && rule.statuses.needs_body(status, &headers)
+        {
+            self.body_bytes_max = rule.response_buffer_bytes() as usize;
+        } else if !self.needs_body {
             self.body = None;
         }
         self.headers = headers;
@@ -58,7 +66,7 @@ impl Observed {
     /// The next `size` bytes of the response's body pass.
     pub(super) fn note_body(&mut self, host: &dyn Host, size: usize) {
         let Some(body) = self.body.as_mut().filter(|_| size > 0) else { return };
-        let fits = body.bytes.len().saturating_add(size) <= challenge::BODY_BYTES_MAX;
+        let fits = body.bytes.len().saturating_add(size) <= self.body_bytes_max;
         if !fits || !body.add(&host.buffer(Buffer::ResponseBody, size)) {
             self.body = None;
         }
@@ -66,11 +74,12 @@ impl Observed {
 }
 
 impl Stream {
-    pub(super) fn observe(&mut self, plan: Box<Plan>, end_of_stream: bool) -> Turn {
+    pub(super) fn observe(&mut self, plan: Box<Plan>, progress: Progress) -> Turn {
         let Some(shared) = &self.shared else { return Turn::Continue };
         log::answered(self.host.as_ref(), "observed", None);
-        self.state = StreamState::Observing { plan, body: shared.observations.copy() };
-        if end_of_stream { self.read_along(0, true) } else { Turn::Continue }
+        let body = progress.passed.unwrap_or_else(|| shared.observations.copy());
+        self.state = StreamState::Observing { plan, body };
+        self.read_along(progress.buffered, progress.is_whole)
     }
 
     /// The next `size` bytes of the request's body pass.
@@ -85,8 +94,7 @@ impl Stream {
             self.report_refused(shared, rule, &too_large(rule));
             return Turn::Continue;
         }
-        let part = if size == 0 { Vec::new() } else { self.host.buffer(Buffer::RequestBody, size) };
-        if part.len() != size || !body.add(&part) {
+        if !self.body_start(size).is_some_and(|piece| body.add(&piece)) {
             shared.observations.lose(&shared.metrics, &rule.name);
             return Turn::Continue;
         }
@@ -104,6 +112,7 @@ impl Stream {
                 began_us: self.host.unix_us(),
                 answered_us: None,
                 needs_body: false,
+                body_bytes_max: challenge::BODY_BYTES_MAX,
                 headers: Vec::new(),
                 body: Some(shared.observations.copy()),
             }));
@@ -115,18 +124,26 @@ impl Stream {
     pub(super) fn report_refused(&self, shared: &Shared, rule: &Rule, problem: &Problem) {
         let headers = Headers(self.host.map(Map::RequestHeaders));
         let attributes = HostAttributes(self.host.as_ref());
-        shared.observations.put(&shared.metrics, rejected(rule, problem, headers, &attributes));
+        shared
+            .observations
+            .put(&shared.metrics, rejected(rule, problem, headers, &attributes, &shared.secrets));
     }
 
     /// The request is over: reports it, and what its answer means.
     pub(super) fn report(&self, shared: &Shared, observed: Observed) {
-        let Observed { rule, request, began_us, answered_us, needs_body, mut headers, body } =
-            observed;
+        let Observed {
+            rule, request, began_us, answered_us, needs_body, mut headers, body, ..
+        } = observed;
         let Some(rule) = shared.config.rules.get(rule) else { return };
         headers.extend(self.who_answered());
         let status = self.host.property(&["response", "code"]);
         let status = status.and_then(|bytes| Some(u64::from_le_bytes(bytes.try_into().ok()?)));
         let status = status.and_then(|status| u16::try_from(status).ok()).filter(|it| *it > 0);
+        let described = rule.statuses.describe(
+            status.unwrap_or(0),
+            &headers,
+            body.as_ref().map(|body| &body.bytes[..]),
+        );
         // An enforcing gateway asks for a body without an encoding.
         let encoding = headers
             .extract_if(.., |(name, _)| name == "content-encoding")
@@ -147,6 +164,9 @@ impl Stream {
         let response = answer
             .classified_for(&request.delivery, request.has_payment)
             .with_ending(answer.rpc_ending(has_body));
+        let response = UpstreamResponse { described, ..response };
+        let needs_body =
+            needs_body || described == Described::Unreadable && response.word().is_none();
         let cannot_tell = observe::cannot_tell(&response, ended_at.since(began_at), rule)
             .or((needs_body && !has_body).then_some(CannotTell::UnreadableBody));
 
@@ -227,18 +247,21 @@ impl Reading<'_> {
         secrets: &[Secret],
     ) -> Option<Result<Sealed, Fail>> {
         let status = self.status();
-        let kind =
-            match claim.terms.meaning(self.meaning(&self.response), status, &self.rule.statuses) {
-                Meaning::Final(kind) => kind,
-                Meaning::Failed(kind) => {
-                    let is_heeded = status.is_some() && !claim.terms.allows_forged_events();
-                    return Some(Err(Fail::observed(
-                        kind,
-                        status,
-                        if is_heeded { self.retry_after_us } else { 0 },
-                    )));
-                }
-            };
+        let kind = match self.rule.meaning_under(
+            &claim.terms,
+            observe::origin(&self.response),
+            &self.response,
+        ) {
+            Meaning::Final(kind) => kind,
+            Meaning::Failed(kind) => {
+                let is_heeded = status.is_some() && !claim.terms.allows_forged_events();
+                return Some(Err(Fail::observed(
+                    kind,
+                    status,
+                    if is_heeded { self.retry_after_us } else { 0 },
+                )));
+            }
+        };
         let (secret, fingerprint) = (secrets.first()?, &claim.candidates.first()?.fingerprint);
         let lock = Lock {
             identity: &Identity::of(&claim.subject),

@@ -65,6 +65,7 @@ fn admitted_with(
     attributes: &dyn Attributes,
 ) -> Result<bool, (u16, Kind)> {
     match admit(config, headers.clone(), attributes).decision {
+        Decision::ReadBody(_) => panic!("the rule has `match.when`"),
         Decision::Pass
         | Decision::Unmatched
         | Decision::Unkeyed

@@ -161,6 +161,7 @@ fn claim(key: u8, execution: u8) -> Operation {
             gateway: "edge-1".into(),
             budget: Budget::default(),
             waited: false,
+            age_us: 0,
             heeds_loss: false,
             deliveries: Vec::new(),
             previous: Vec::new(),

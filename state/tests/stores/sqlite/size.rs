@@ -62,6 +62,7 @@ fn new_claim() -> Claim {
         gateway: "gateway-7d9f8b6c5-x2x4k".to_owned(),
         budget: Budget::default(),
         waited: false,
+        age_us: 0,
         heeds_loss: false,
         deliveries: vec![random_bytes()],
         previous: Vec::new(),

@@ -268,6 +268,7 @@ pub(in crate::bench) fn claim_of(number: u64) -> Claim {
         gateway: "bench".to_owned(),
         budget: Budget::default(),
         waited: false,
+        age_us: 0,
         heeds_loss: false,
         // Without a delivery, the server takes the claim for that of an older filter.
         deliveries: vec![[1; 32]],

@@ -1,9 +1,9 @@
 //! Checks how a rule reads keys.
 
-use super::super::field::is_header;
 use super::Field;
 use crate::bounds::{HEADERS_MAX, PARTS_MAX};
 use crate::config::{KeyRule, Part, Source, raw};
+use crate::http::part::{FORMS, is_credential_name, is_header_name};
 use crate::key::{KEY_HEADER, KEY_LENGTH_MAX_BYTES};
 
 pub(super) fn key(rule: &Field<'_>, raw: &raw::Key, source: Option<Source>) -> KeyRule {
@@ -27,13 +27,18 @@ pub(super) fn key(rule: &Field<'_>, raw: &raw::Key, source: Option<Source>) -> K
                           places, use `parts` and `fallback`, with a part such as `query:requestid`";
             field.at("query").error(reason);
         }
-        forms = vec![vec![parameter(&field.at("query"), query)]];
+        forms = vec![vec![part(&field.at("query"), &format!("query:{query}"))]];
     }
     if !forms.is_empty() || raw.body.is_some() {
         headers.clear();
     }
     let first_id = source.and_then(|it| it.sender().first_id).filter(|_| !forms.is_empty());
+    // A header for keys often has a name such as `client-token`, so only the sure names count there.
+    let is_credential = headers.iter().chain(&raw.body).any(|name| is_credential_name(name))
+        || forms.iter().filter_map(|form| form.last()).any(Part::is_credential);
     KeyRule {
+        is_session: false,
+        is_credential,
         headers,
         body: raw.body.as_deref().map(steps),
         forms,
@@ -51,10 +56,11 @@ pub(super) fn label(field: &Field<'_>, text: &str) -> Vec<Part> {
     if ["authorization", "proxy-authorization", "cookie"].contains(&lower.as_str()) {
         field.error("is a secret, and all operators see labels. Use an order number");
     }
-    if text.starts_with("body:") || text.starts_with("query:") {
+    // Any other text with a colon is the name of a field, such as `dc:identifier`.
+    if let Some(("header" | "cookie" | "query" | "path" | "body", _)) = text.split_once(':') {
         return vec![part(field, text)];
     }
-    let header = is_header(text).then_some(Part::Header(lower));
+    let header = is_header_name(text).then_some(Part::Header(lower));
     header.into_iter().chain([part(field, &format!("body:{text}"))]).collect()
 }
 
@@ -102,31 +108,17 @@ pub(super) fn part(field: &Field<'_>, text: &str) -> Part {
     if text == "body" {
         return Part::Body;
     }
-    if let Some(name) = text.strip_prefix("query:") {
-        return parameter(field, name);
+    if text.contains(':') {
+        return field.valid(text.parse()).unwrap_or_else(|| Part::Header(text.to_owned()));
     }
-    // Headers and fields can have the names that are refused here, but most likely they are another
-    // notation.
-    let Some(in_body) = text.strip_prefix("body:") else {
-        if text.contains('.') {
-            let in_body = text.strip_prefix("body.").unwrap_or(text);
-            field.error(format!("write `body:{in_body}` for a field of the body"));
-        }
-        return Part::Header(field.header(text));
-    };
-    if in_body.starts_with("$.") || in_body.starts_with('/') || in_body.contains("].") {
-        field.error("write names and indexes with dots between them, such as `body:events.0.id`");
+    // A header can have a dot in its name, but most likely this is another notation.
+    if text.contains('.') {
+        let in_body = text.strip_prefix("body.").unwrap_or(text);
+        field.error(format!("write `body:{in_body}` for a field of the body"));
+    } else if field.name(text) && !is_header_name(text) {
+        field.error(format!("is not a header's name. Write {FORMS}"));
     }
-    field.name(in_body);
-    Part::Field(steps(in_body))
-}
-
-fn parameter(field: &Field<'_>, name: &str) -> Part {
-    field.name(name);
-    if name.contains(['?', '&', '=']) {
-        field.error("write only the parameter's name, such as `requestid`");
-    }
-    Part::Query(name.to_owned())
+    Part::Header(text.to_ascii_lowercase())
 }
 
 fn steps(field: &str) -> Vec<String> {

@@ -2,7 +2,8 @@
 
 use super::Field;
 use crate::bounds::{HOSTS_MAX, METHODS_MAX, PATH_BYTES_MAX, PATHS_MAX, PATTERN_BYTES_MAX};
-use crate::config::{Host, Match, PathMatch, PathRegex, raw};
+use crate::config::{Host, Match, Part, PathMatch, PathRegex, Rule, raw};
+use crate::http::condition::Condition;
 
 /// `prefixes` are the rule's `paths`.
 pub(super) fn matches(rule: &Field<'_>, raw: raw::Match, prefixes: Option<Vec<String>>) -> Match {
@@ -27,7 +28,14 @@ pub(super) fn matches(rule: &Field<'_>, raw: raw::Match, prefixes: Option<Vec<St
         for (item, prefix) in rule.at("paths").some_items(prefixes, PATHS_MAX) {
             path(&item, &prefix);
             plain_prefix(&item, &prefix);
-            paths.push(PathMatch::Prefix(folded(prefix)));
+            if prefix.contains('{') {
+                paths.extend(
+                    item.valid(PathRegex::from_template(&prefix, raw.ignore_case))
+                        .map(PathMatch::Regex),
+                );
+            } else {
+                paths.push(PathMatch::Prefix(folded(prefix)));
+            }
         }
     }
     if let Some(prefix) = raw.path_prefix {
@@ -41,7 +49,43 @@ pub(super) fn matches(rule: &Field<'_>, raw: raw::Match, prefixes: Option<Vec<St
     if let Some(pattern) = raw.path_regex {
         paths.extend(regex(&field.at("path_regex"), &pattern, raw.ignore_case));
     }
-    Match { methods: raw.methods, hosts, paths, ignore_case: raw.ignore_case }
+    let when = raw.when.and_then(|when| field.at("when").valid(Condition::on_request(&when)));
+    Match { methods: raw.methods, hosts, paths, ignore_case: raw.ignore_case, when }
+}
+
+/// Each of the rule's paths must have every `path:NAME` that the rule reads.
+pub(super) fn has_path_parts(field: &Field<'_>, rule: &Rule) {
+    let key = if rule.key.is_session { "one_at_a_time" } else { "key.parts" };
+    let of_previous = rule
+        .previous
+        .iter()
+        .flat_map(|old| old.key.forms.iter().chain(old.once_per.iter().map(|order| &order.parts)));
+    let uses: [(&str, Vec<&Part>); 5] = [
+        (key, rule.key.forms.iter().flatten().collect()),
+        ("once_per", rule.once_per.iter().flat_map(|order| &order.parts).collect()),
+        ("label", rule.label.iter().collect()),
+        (
+            "match.when",
+            rule.matches.when.iter().flat_map(|when| &when.parts).map(|(part, _)| part).collect(),
+        ),
+        ("previous", of_previous.flatten().collect()),
+    ];
+    for (place, parts) in uses {
+        for part in parts {
+            let Part::Path(name) = part else { continue };
+            let has_it = |path: &&PathMatch| matches!(path, PathMatch::Regex(pattern) if pattern.has_group(name));
+            let count = rule.matches.paths.iter().filter(has_it).count();
+            // A request can do without a label, an earlier name, or one of several lists of parts.
+            let is_optional =
+                matches!(place, "label" | "previous") || place == key && rule.key.forms.len() > 1;
+            if count == 0 || count < rule.matches.paths.len() && !is_optional {
+                field.at(place).error(format!(
+                    "reads `{part}`, but a path of the rule lacks that name. Write `{{{name}}}` in each entry of \
+                     `paths`, or `(?P<{name}>[^/]+)` in `match.path_regex`"
+                ));
+            }
+        }
+    }
 }
 
 fn methods(field: &Field<'_>, methods: &[String]) {
@@ -77,20 +121,20 @@ fn path(field: &Field<'_>, written: &str) {
     } else if !written.starts_with('/') {
         field.error("a path begins with `/`");
     } else if written.contains(['?', '#']) {
-        field.error("paths cannot have a query. Remove everything from `?`");
+        field.error("paths cannot have a query. Move it into `match.when`, as in { \"query:action\": \"pay\" }");
     }
 }
 
-/// As a prefix, `/orders/{id}/pay` would match no request, and each retry would pay again.
+/// As a prefix, `/orders/*/pay` would match no request, and each retry would pay again.
 fn plain_prefix(field: &Field<'_>, prefix: &str) {
-    let is_pattern = prefix.contains(['*', '{', '<', '[', '\\', '|'])
+    let is_pattern = prefix.contains(['*', '<', '[', '\\', '|'])
         || prefix.contains("/:")
         || prefix.contains(".+")
         || prefix.ends_with('$');
     if is_pattern {
         field.error(
-            "looks like a pattern, but `paths` are plain prefixes. Write only the start of the path, such \
-             as `/orders/`, or use `match.path_regex`",
+            "looks like a pattern, but `paths` are plain prefixes, or whole paths with names. Write a path such \
+             as `/orders/{id}/pay`, or use `match.path_regex`",
         );
     } else if prefix.contains(",/") || prefix.contains(char::is_whitespace) {
         field.error("has a space or several paths. Write each path as its own string");

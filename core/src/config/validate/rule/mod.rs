@@ -4,13 +4,14 @@ mod key;
 mod matching;
 pub(super) mod orders;
 mod retry;
+mod sessions;
 
 use super::field::Field;
 use crate::bounds::{
     ATTEMPTS_MAX, EXECUTE_TIMEOUT_DEFAULT_MS, EXECUTE_TIMEOUT_MAX_MS, HEADERS_MAX,
     LEASE_ACCEPTED_MIN_MS, LEASE_MAX_MS, LEASE_MIN_MS, LISTEN_DEFAULT_MS, LISTEN_MAX_MS,
-    MISMATCH_STATUSES, PREVIOUS_MAX, REQUEST_BODY_MAX_BYTES, RESPONSE_BODY_MAX_BYTES,
-    RETRY_AFTER_MAX_S, STATUS_AGAIN_MIN, STATUS_MAX, STATUS_MIN, TTL_MAX_S, WAIT_MAX_MS,
+    MISMATCH_STATUSES, OUTCOMES_BYTES_MAX, PREVIOUS_MAX, REQUEST_BODY_MAX_BYTES,
+    RESPONSE_BODY_MAX_BYTES, RETRY_AFTER_MAX_S, TTL_MAX_S, WAIT_MAX_MS,
 };
 use crate::config::{
     ClientName, ClientRule, DEFAULT_RULE, Execute, ExecuteTo, KeyRule, KeyScope, OnConflict,
@@ -18,7 +19,8 @@ use crate::config::{
     StoreRule, UpstreamKey, raw,
 };
 use crate::fingerprint::{BodyMode, Format, HostMode, Recipe};
-use crate::http::classify::Statuses;
+use crate::http::classify::{Statuses, Word};
+use crate::http::part::{Part, is_credential_header};
 use crate::questions::PATIENCE_US;
 use crate::record::{OnAmbiguous, Terms};
 use crate::retention::strangers::{KEYS_MAX_DEFAULT, KEYS_MAX_LIMIT};
@@ -39,6 +41,7 @@ pub(super) fn rule(field: &Field<'_>, raw: raw::Rule, mode: RuleMode, namespace:
     let name = name(field, &raw);
     let terms = terms(field, &raw);
     on_failures(field, &raw);
+    let session = sessions::part(field, &raw);
     field.at("request_body_max_bytes").range(raw.request_body_max_bytes, 0, REQUEST_BODY_MAX_BYTES);
     let mismatch_status = raw.on_mismatch.status;
     if !MISMATCH_STATUSES.contains(&mismatch_status) {
@@ -67,6 +70,7 @@ pub(super) fn rule(field: &Field<'_>, raw: raw::Rule, mode: RuleMode, namespace:
         once_per: once_per(field, raw.once_per, raw.orders),
         label: raw.label.map(|it| label(&field.at("label"), &it)).unwrap_or_default(),
         client: client(&field.at("client"), raw.client, raw.source),
+        is_label_credential: false,
         open_to_strangers: raw.open_to_strangers,
         stranger_keys_max,
         fingerprints,
@@ -97,8 +101,19 @@ pub(super) fn rule(field: &Field<'_>, raw: raw::Rule, mode: RuleMode, namespace:
     if rule.once_per.is_some() || rule.mode == RuleMode::Observe {
         rule.terms.outcomes = rule.statuses.checksum();
     }
+    if let Some(part) = session {
+        sessions::apply(&mut rule, part);
+    }
+    rule.is_label_credential = has_credential_in_label(&rule);
+    matching::has_path_parts(field, &rule);
     time_to_ask(field, &rule);
     rule
+}
+
+fn has_credential_in_label(rule: &Rule) -> bool {
+    let orders = rule.once_per.iter().chain(rule.previous.iter().flat_map(|old| &old.once_per));
+    let of_orders = orders.filter(|_| rule.label.is_empty()).flat_map(|order| &order.parts);
+    rule.label.iter().chain(of_orders).any(Part::is_credential)
 }
 
 /// Under `reexecute`, a service may rely on the hang-up at the timeout to roll back. Rules for events
@@ -248,7 +263,8 @@ fn client(field: &Field<'_>, raw: Option<raw::Client>, source: Option<Source>) -
         }
     }
     let missing = raw.missing.unwrap_or_default();
-    ClientRule { name, missing, realm: raw.realm, other_realms: Vec::new() }
+    let is_credential = matches!(&name, ClientName::Header(header) if is_credential_header(header));
+    ClientRule { name, is_credential, missing, realm: raw.realm, other_realms: Vec::new() }
 }
 
 fn fingerprints(field: &Field<'_>, raw: raw::Fingerprint, key: &KeyRule) -> Vec<Recipe> {
@@ -273,7 +289,8 @@ fn fingerprints(field: &Field<'_>, raw: raw::Fingerprint, key: &KeyRule) -> Vec<
 
 fn recipe(field: &Field<'_>, raw: raw::Recipe) -> Recipe {
     let raw::Recipe { body, headers, query_exclude, host, mut body_exclude, mut normalize } = raw;
-    let headers = self::headers(&field.at("headers"), headers);
+    let headers = field.at("headers").items(headers, HEADERS_MAX);
+    let headers = headers.iter().map(|(item, text)| header_or_cookie(item, text)).collect();
     for (list, names) in [("query_exclude", &query_exclude), ("body_exclude", &body_exclude)] {
         for (item, excluded) in field.at(list).items(names.clone(), HEADERS_MAX) {
             item.name(&excluded);
@@ -343,27 +360,30 @@ fn on_conflict(field: &Field<'_>, raw: &raw::OnConflict) -> OnConflict {
 }
 
 fn statuses(field: &Field<'_>, raw: &raw::Outcomes) -> Statuses {
-    let lists = [
-        ("final", &raw.final_, STATUS_MIN),
-        ("retryable", &raw.retryable, STATUS_AGAIN_MIN),
-        ("not_done", &raw.not_done, STATUS_AGAIN_MIN),
-        ("ambiguous", &raw.ambiguous, STATUS_AGAIN_MIN),
-    ];
-    let mut seen = std::collections::BTreeSet::new();
-    for (name, list, least) in lists {
-        for (index, status) in list.iter().enumerate() {
-            let item = field.at(name).item(index);
-            item.range(*status, least, STATUS_MAX);
-            if !seen.insert(*status) {
-                item.error(format!("{status} is a duplicate"));
-            }
+    let (mut statuses, mut lists) = (Statuses::default(), serde_json::Map::new());
+    for word in Word::ALL.into_iter().filter(|word| !raw.list(*word).is_empty()) {
+        for (index, entry) in raw.list(word).iter().enumerate() {
+            field.at(word.name()).item(index).valid(statuses.add(word, entry));
         }
+        lists.insert(word.name().to_owned(), raw.list(word).into());
     }
-    Statuses {
-        finals: raw.final_.clone(),
-        not_done: raw.not_done.clone(),
-        retryable: raw.retryable.clone(),
-        ambiguous: raw.ambiguous.clone(),
+    if statuses.redefines_success() {
+        statuses.json = serde_json::Value::Object(lists).to_string();
+    }
+    if statuses.json.len() > OUTCOMES_BYTES_MAX {
+        field.error(format!(
+            "has more than {OUTCOMES_BYTES_MAX} bytes without spaces. Use `prefix` for long lists"
+        ));
+    }
+    statuses
+}
+
+/// A header that a retry must repeat, or `cookie:NAME`.
+fn header_or_cookie(field: &Field<'_>, text: &str) -> String {
+    if text.starts_with("cookie:") {
+        key::part(field, text).to_string()
+    } else {
+        field.header(text)
     }
 }
 

@@ -100,6 +100,7 @@ impl Config {
             gateway: String::new(),
             budget: Budget::default(),
             waited: false,
+            age_us: 0,
             heeds_loss: false,
             deliveries: self.has_requests().then_some([plan.request; 32]).into_iter().collect(),
             previous: Vec::new(),

@@ -123,6 +123,7 @@ impl Packed {
             history: self.unpack_history(&fences),
             state: self.unpack_state(config, changed_at),
             trail: self.may_have_acted.map(|may_have_acted| Trail {
+                answered: Vec::new(),
                 is_bound: may_have_acted,
                 hops: Vec::from_iter(hop),
             }),

@@ -26,7 +26,7 @@ use crate::transition::duplicates::{Cause, Finding};
 use crate::transition::names::NameInStore;
 use crate::transition::order::names::obstacle;
 use crate::transition::order::{standing_for, standing_of_key};
-use crate::wire::{decode_operation, encode_operation, encode_record, is_refusal_of_orders};
+use crate::wire::{decode_operation, encode_operation, encode_record, is_refusal_of_form};
 
 impl Store {
     #[track_caller]
@@ -445,7 +445,7 @@ fn an_older_server_finds_no_operation_and_no_record_that_it_knows() {
     assert_eq!(decode_operation(message.clone()), Ok(operation));
 
     message.on_order.clear();
-    assert!(is_refusal_of_orders(&decode_operation(message).unwrap_err().to_string()));
+    assert!(is_refusal_of_form(&decode_operation(message).unwrap_err().to_string()));
     assert_eq!(
         encode_record(answered(201).the_record().clone())[0],
         2,

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::fmt;
 
-use serde::Deserialize as _;
+use serde::Deserialize;
 use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
 
@@ -17,6 +17,8 @@ pub(super) struct Found {
     pub(super) nested: Vec<Field>,
     /// Through a member whose name has dots, and so takes several steps: `_meta.com.example/key`.
     dotted: Vec<Field>,
+    /// The paths that lead through such a member to an object or an array. Keys ignore them.
+    pub(super) dotted_objects: Vec<usize>,
     pub(super) is_valid: bool,
 }
 
@@ -25,7 +27,9 @@ impl Found {
     pub(super) fn fields(self) -> (Vec<Field>, bool) {
         let (mut fields, mut is_nested) = (self.nested, true);
         for (field, dotted) in fields.iter_mut().zip(self.dotted) {
-            if dotted != Field::Missing && matches!(*field, Field::Missing | INVALID) {
+            if dotted != Field::Missing
+                && matches!(*field, Field::Missing | Field::Nested | INVALID)
+            {
                 (*field, is_nested) = (dotted, false);
             }
         }
@@ -35,7 +39,12 @@ impl Found {
 
 pub(super) fn read(json: &[u8], paths: &[&[String]]) -> Found {
     let missing = vec![Field::Missing; paths.len()];
-    let mut found = Found { nested: missing.clone(), dotted: missing, is_valid: false };
+    let mut found = Found {
+        nested: missing.clone(),
+        dotted: missing,
+        dotted_objects: Vec::new(),
+        is_valid: false,
+    };
     let wanted = paths.iter().enumerate().map(|(at, rest)| Wanted { at, rest, is_dotted: false });
     found.is_valid = Value { wanted: wanted.collect(), found: &mut found }.read(json);
     found
@@ -58,6 +67,17 @@ pub(super) fn is_likely(text: &[u8]) -> bool {
     let text = text.trim_ascii_start();
     text.strip_prefix(b"[").unwrap_or(text).trim_ascii_start().starts_with(b"{")
 }
+
+/// Whether `text` begins like an array that is not empty.
+pub(super) fn has_items(text: &[u8]) -> bool {
+    text.trim_ascii_start()
+        .strip_prefix(b"[")
+        .is_some_and(|items| !items.trim_ascii_start().starts_with(b"]"))
+}
+
+/// A member's name. A bare `Cow` would always allocate.
+#[derive(Deserialize)]
+struct Name<'a>(#[serde(borrow)] Cow<'a, str>);
 
 /// A path that has led to a value.
 #[derive(Clone, Copy)]
@@ -101,6 +121,8 @@ impl Value<'_> {
         for Wanted { at, is_dotted, .. } in &self.wanted {
             if !is_dotted && let Some(field) = self.found.nested.get_mut(*at) {
                 field.clone_from(value);
+            } else if *value == Field::Nested {
+                self.found.dotted_objects.push(*at);
             } else if *value != INVALID
                 && let Some(field) = self.found.dotted.get_mut(*at)
             {
@@ -124,11 +146,14 @@ impl<'de> DeserializeSeed<'de> for Value<'_> {
         let json = <&RawValue>::deserialize(reader)?.get();
         let deeper: Vec<_> = self.wanted.extract_if(.., |it| !it.rest.is_empty()).collect();
         self.set(&match json.as_bytes().first() {
-            Some(b'"') => serde_json::from_slice(json.as_bytes()).map_or(INVALID, Field::Text),
+            Some(b'"') => {
+                serde_json::from_slice(json.as_bytes()).map_or(Field::Nested, Field::Text)
+            }
             Some(b'-' | b'0'..=b'9') => Field::Text(json.to_owned()),
             Some(b't' | b'f') => Field::Flag(json == "true"),
             Some(b'n') => Field::Missing,
-            Some(_) | None => INVALID,
+            Some(b'[') if !has_items(json.as_bytes()) => INVALID,
+            Some(_) | None => Field::Nested,
         });
         if !deeper.is_empty() {
             Value { wanted: deeper, ..self }.read(json.as_bytes());
@@ -158,7 +183,7 @@ impl<'de> Visitor<'de> for Value<'_> {
 
     fn visit_map<A: MapAccess<'de>>(mut self, mut members: A) -> Result<(), A::Error> {
         let mut seen = Vec::new();
-        while let Some(name) = members.next_key::<Cow<'_, str>>()? {
+        while let Some(Name(name)) = members.next_key()? {
             let mut member = self.inner(|path| steps_in(name.as_bytes(), path));
             if seen.contains(&name) {
                 member.set(&TWICE);

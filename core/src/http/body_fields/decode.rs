@@ -9,7 +9,7 @@ use crate::http::inflate::{InflateError, inflate};
 use crate::key::FieldError;
 
 /// A few kilobytes can expand to this much, and the worker's other requests wait meanwhile.
-const INFLATED_BYTES_MAX: usize = 4 * 1024 * 1024;
+pub(super) const INFLATED_BYTES_MAX: usize = 4 * 1024 * 1024;
 
 /// The most codings of one body.
 const CODINGS_MAX: usize = 2;

@@ -14,6 +14,8 @@ pub(crate) enum Field {
     Text(String),
     /// It can tell two operations apart, but cannot name one.
     Flag(bool),
+    /// An object, or an array with items. It is present, but has no text.
+    Nested,
     Unread(FieldError),
 }
 

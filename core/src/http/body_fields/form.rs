@@ -7,7 +7,7 @@ use crate::fingerprint::{decoded, in_brackets};
 use crate::key::FieldError;
 
 /// The names and values of a URL-encoded form or a query. The names are without escapes.
-pub(in crate::request) fn pairs(form: &[u8]) -> impl Iterator<Item = (Vec<u8>, &[u8])> {
+pub(crate) fn pairs(form: &[u8]) -> impl Iterator<Item = (Vec<u8>, &[u8])> {
     form.split(|byte| *byte == b'&').filter(|pair| !pair.is_empty()).map(|pair| {
         let mut halves = pair.splitn(2, |byte| *byte == b'=');
         (decoded(halves.next().unwrap_or_default()), halves.next().unwrap_or_default())

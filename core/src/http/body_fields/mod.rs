@@ -7,6 +7,7 @@
 //!
 //! If that fails, the body is unreadable, which is never the same as a body without the field.
 
+mod conditions;
 mod decode;
 mod field;
 mod form;
@@ -16,13 +17,13 @@ mod lenient;
 use std::borrow::Cow;
 
 pub(crate) use field::Field;
-pub(super) use form::pairs;
+pub(crate) use form::pairs;
 
 use crate::fingerprint::multipart::HeaderValue;
 use crate::http::syntax::is_media_type;
 use crate::key::FieldError;
 
-const FORM: &str = "application/x-www-form-urlencoded";
+pub(crate) const FORM: &str = "application/x-www-form-urlencoded";
 
 /// How the media types of a series of JSON documents end.
 const JSON_SERIES: [&str; 6] =
@@ -198,6 +199,7 @@ impl Fields<'_> {
     pub(crate) fn text(&self) -> Result<Option<String>, FieldError> {
         match (self.values.first().unwrap_or(&Field::Missing), self.reading) {
             (Field::Unread(error), _) => Err(*error),
+            (Field::Nested, _) => Err(FieldError::Invalid),
             (_, Reading::Unreadable(error)) => Err(error),
             (Field::Missing, Reading::Complete) => Ok(None),
             (Field::Text(text), Reading::Complete) => Ok(Some(text.clone())),

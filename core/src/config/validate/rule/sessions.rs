@@ -1,0 +1,54 @@
+//! Checks `one_at_a_time`, and rejects each setting that has no meaning for a session.
+
+use super::Field;
+use crate::budget::Budget;
+use crate::config::{AnswerWhen, KeyRule, Part, Rule, UpstreamKey, raw};
+use crate::http::problem::ErrorFormat;
+use crate::record::OnAmbiguous;
+use crate::record::session::KEPT_US;
+
+/// The part that names a session, if the rule has one.
+pub(super) fn part(rule: &Field<'_>, raw: &raw::Rule) -> Option<Part> {
+    let text = raw.one_at_a_time.as_ref()?;
+    let unwanted = [
+        ("key", raw.key != raw::Key { required: false, ..raw::Key::default() }),
+        ("once_per", raw.once_per.is_some()),
+        ("profile", raw.profile.is_some()),
+        ("source", raw.source.is_some()),
+        ("label", raw.label.is_some()),
+        ("previous", !raw.previous.is_empty()),
+        ("retry", raw.retry != raw::Retry::default()),
+        ("ttl_s", raw.ttl_s != raw::Rule::ttl_s()),
+        ("held_ttl_s", raw.held_ttl_s != raw::Rule::held_ttl_s()),
+        ("on_ambiguous", raw.on_ambiguous != OnAmbiguous::Hold),
+        ("stranger_keys_max", raw.stranger_keys_max.is_some()),
+        ("responses.errors", raw.responses.errors == ErrorFormat::Events),
+        // The next purchase could overtake the report, and get the last one's receipt.
+        ("store.answer", raw.store.answer == AnswerWhen::AtOnce),
+    ];
+    for (name, _) in unwanted.into_iter().filter(|(_, is_set)| *is_set) {
+        rule.at(name).error("does not work with `one_at_a_time`, which remembers no key or order. Remove one of them");
+    }
+    let field = rule.at("one_at_a_time");
+    let part = field.valid(text.parse())?;
+    if matches!(&part, Part::Header(name) if name == "cookie") {
+        field.error("has all cookies, and any of them can change between two tabs. Name one, such as `cookie:sessionid`");
+    }
+    Some(part)
+}
+
+/// Makes the session the rule's key. The client's own `Idempotency-Key` passes unchanged.
+pub(super) fn apply(rule: &mut Rule, part: Part) {
+    rule.key = KeyRule {
+        headers: Vec::new(),
+        forms: vec![vec![part]],
+        upstream: UpstreamKey::Client,
+        is_session: true,
+        is_credential: true,
+        ..rule.key.clone()
+    };
+    rule.retry.budget = Budget::default();
+    rule.terms.ttl_us = KEPT_US.max(rule.terms.lease_us);
+    rule.terms.held_ttl_us = rule.terms.ttl_us;
+    rule.terms.derives_key = Some(false);
+}

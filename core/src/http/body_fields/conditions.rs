@@ -1,0 +1,60 @@
+//! Reads bodies for conditions: the JSON of a response, and the members of a batch of requests.
+
+use serde_json::value::RawValue;
+
+use super::field::{Field, INVALID};
+use super::{Body, Fields, decode, json};
+
+/// The worker's other requests wait while the members of a batch are read.
+const BATCH_MAX: usize = 10_000;
+
+impl Body<'_> {
+    /// The fields of a response. `None` unless it is one whole JSON document, whatever its content type says.
+    pub(crate) fn read_json(self, paths: &[&[String]]) -> Option<Vec<Field>> {
+        let content = decode::decompress(self.codings, self.bytes).ok()?;
+        if content.len() > decode::INFLATED_BYTES_MAX {
+            return None;
+        }
+        let text = decode::text(&content);
+        let mut found = json::read(text.as_bytes(), paths);
+        if !found.is_valid || is_batch(text.as_bytes(), paths) {
+            return None;
+        }
+        let dotted_objects = std::mem::take(&mut found.dotted_objects);
+        let (mut fields, _) = found.fields();
+        for at in dotted_objects {
+            if let Some(field) =
+                fields.get_mut(at).filter(|field| matches!(**field, Field::Missing | INVALID))
+            {
+                *field = Field::Nested;
+            }
+        }
+        Some(fields)
+    }
+
+    /// Whether it begins like JSON. Many servers read that whatever the content type says.
+    pub(crate) fn looks_like_json(self) -> bool {
+        json::is_likely(self.bytes)
+    }
+}
+
+impl Fields<'_> {
+    /// Whether the body is an array, although `paths` name the members of an object.
+    pub(crate) fn is_batch(&self, paths: &[&[String]]) -> bool {
+        is_batch(decode::text(&self.content).as_bytes(), paths)
+    }
+
+    /// The fields of each member of a batch. `None` if it is invalid or too long.
+    pub(crate) fn of_members(&self, paths: &[&[String]]) -> Option<Vec<Vec<Field>>> {
+        let text = decode::text(&self.content);
+        let members: Vec<&RawValue> = serde_json::from_slice(text.as_bytes()).ok()?;
+        let read = |member: &&RawValue| json::read(member.get().as_bytes(), paths).fields().0;
+        (members.len() <= BATCH_MAX).then(|| members.iter().map(read).collect())
+    }
+}
+
+fn is_batch(text: &[u8], paths: &[&[String]]) -> bool {
+    let starts_with_index =
+        |path: &&[String]| path.first().is_some_and(|step| step.parse::<usize>().is_ok());
+    json::has_items(text) && !paths.iter().any(starts_with_index)
+}

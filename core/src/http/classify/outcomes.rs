@@ -1,0 +1,280 @@
+//! A rule's `outcomes`: the word that the rule has for a response, by its status or by a condition.
+
+use serde_json::Value;
+
+use super::{UpstreamResponse, Word};
+use crate::bounds::CONDITIONS_MAX;
+use crate::http::body_fields::Body;
+use crate::http::condition::{self, Choice, Condition, Fit, Mistake};
+use crate::http::part::Part;
+use crate::record::FinalKind;
+
+/// The statuses and conditions for each word.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Statuses {
+    /// [`Word::Succeeded`].
+    pub succeeded: Vec<u16>,
+    /// [`Word::Pending`].
+    pub pending: Vec<u16>,
+    /// [`Word::Declined`].
+    pub declined: Vec<u16>,
+    /// [`Word::Final`].
+    pub finals: Vec<u16>,
+    /// [`Word::NotDone`].
+    pub not_done: Vec<u16>,
+    /// [`Word::Retryable`].
+    pub retryable: Vec<u16>,
+    /// [`Word::Ambiguous`].
+    pub ambiguous: Vec<u16>,
+    /// These outrank the statuses.
+    pub conditions: Vec<(Word, Condition)>,
+    /// All of this as JSON, for servers, which have no rules. Empty unless it [redefines success](Self::redefines_success).
+    pub json: String,
+}
+
+/// What a rule's conditions say about a response.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Described {
+    /// None fits.
+    #[default]
+    Nothing,
+    /// All that fit have this word.
+    As(Word),
+    /// Conditions with different words fit.
+    Contradiction,
+    /// A condition needs the body, and cannot read it.
+    Unreadable,
+}
+
+impl Described {
+    /// Whether the response is neither a success nor a failure, whatever its status is.
+    #[must_use]
+    pub const fn is_unclear(self) -> bool {
+        matches!(self, Self::Contradiction | Self::Unreadable)
+    }
+}
+
+impl Statuses {
+    /// Reads [`Self::json`]. `None` if it is invalid, or has a notation of a later version.
+    #[must_use]
+    pub fn from_json(json: &str) -> Option<Self> {
+        let mut statuses = Self { json: json.to_owned(), ..Self::default() };
+        for (name, list) in serde_json::from_str::<Value>(json).ok()?.as_object()? {
+            for entry in list.as_array()? {
+                statuses.add(Word::read(name.as_bytes())?, entry).ok()?;
+            }
+        }
+        Some(statuses)
+    }
+
+    /// Adds a status or a condition to the list of `word`, or says what is wrong with it.
+    pub(crate) fn add(&mut self, word: Word, entry: &Value) -> Result<(), Mistake> {
+        if entry.is_object() {
+            let condition = Condition::on_response(entry)?;
+            if self.conditions.len() >= CONDITIONS_MAX {
+                return Err(format!(
+                    "is one of more than {CONDITIONS_MAX} conditions. Join some with lists of choices").into());
+            }
+            if self.conditions.iter().any(|(_, known)| *known == condition) {
+                return Err("is a duplicate".to_owned().into());
+            }
+            self.conditions.push((word, condition));
+            return Ok(());
+        }
+        let status = condition::status(entry)?;
+        if self.word(status).is_some() {
+            return Err(format!("{status} is a duplicate").into());
+        }
+        let list = match word {
+            Word::Succeeded => &mut self.succeeded,
+            Word::Pending => &mut self.pending,
+            Word::Declined => &mut self.declined,
+            Word::Final => &mut self.finals,
+            Word::NotDone => &mut self.not_done,
+            Word::Retryable => &mut self.retryable,
+            Word::Ambiguous => &mut self.ambiguous,
+        };
+        list.push(status);
+        Ok(())
+    }
+
+    /// The word for a bare `status`.
+    #[must_use]
+    pub fn word(&self, status: u16) -> Option<Word> {
+        let lists = [
+            (&self.succeeded, Word::Succeeded),
+            (&self.pending, Word::Pending),
+            (&self.declined, Word::Declined),
+            (&self.finals, Word::Final),
+            (&self.not_done, Word::NotDone),
+            (&self.retryable, Word::Retryable),
+            (&self.ambiguous, Word::Ambiguous),
+        ];
+        lists.into_iter().find_map(|(list, word)| list.contains(&status).then_some(word))
+    }
+
+    /// The word for a response with `status`, which the conditions have `described`.
+    #[must_use]
+    pub fn word_for(&self, status: u16, described: Described) -> Option<Word> {
+        match described {
+            Described::Nothing => self.word(status),
+            Described::As(word) => Some(word),
+            Described::Contradiction | Described::Unreadable => None,
+        }
+    }
+
+    /// Whether the rule itself makes `response` its key's result.
+    #[must_use]
+    pub fn calls_final(&self, response: &UpstreamResponse<'_>) -> bool {
+        response
+            .status
+            .and_then(|status| self.word_for(status, response.described))
+            .is_some_and(Word::is_final)
+    }
+
+    /// Whether the rule has `succeeded`. No other response is then a success.
+    #[must_use]
+    pub fn names_success(&self) -> bool {
+        !self.succeeded.is_empty()
+            || self.conditions.iter().any(|(word, _)| *word == Word::Succeeded)
+    }
+
+    /// Whether a response for which the rule has no word loses its `usual` meaning.
+    pub(super) fn leaves_unclear(&self, described: Described, usual: FinalKind) -> bool {
+        described.is_unclear() || usual.is_success() && self.names_success()
+    }
+
+    /// Whether a reader without the rule could take a failure for a success, or the reverse.
+    #[must_use]
+    pub fn redefines_success(&self) -> bool {
+        let mut failures = self.not_done.iter().chain(&self.retryable).chain(&self.ambiguous);
+        !self.conditions.is_empty()
+            || [&self.succeeded, &self.pending, &self.declined].iter().any(|list| !list.is_empty())
+            || failures.any(|status| *status < 300)
+    }
+
+    /// Whether a condition needs the body of a response with this `status` and these `headers`.
+    #[must_use]
+    pub fn needs_body(&self, status: u16, headers: &[(String, Vec<u8>)]) -> bool {
+        self.conditions
+            .iter()
+            .any(|(_, condition)| reads_body(condition) && fits_head(condition, status, headers))
+    }
+
+    /// Whether a condition reads the body of any response.
+    #[must_use]
+    pub fn reads_bodies(&self) -> bool {
+        self.conditions.iter().any(|(_, condition)| reads_body(condition))
+    }
+
+    /// What the conditions say about a response. `body` is `None` if the caller does not have all of it.
+    #[must_use]
+    pub fn describe(
+        &self,
+        status: u16,
+        headers: &[(String, Vec<u8>)],
+        body: Option<&[u8]>,
+    ) -> Described {
+        let candidates: Vec<_> = self
+            .conditions
+            .iter()
+            .filter(|(_, condition)| fits_head(condition, status, headers))
+            .collect();
+        let mut paths = Vec::new();
+        for path in candidates.iter().flat_map(|(_, condition)| condition.fields()) {
+            if !paths.contains(&path) {
+                paths.push(path);
+            }
+        }
+        let fields = body.filter(|_| !paths.is_empty()).and_then(|bytes| {
+            let codings = values(headers, "content-encoding").join(&b',');
+            Body { content_type: b"", codings: &codings, bytes }.read_json(&paths)
+        });
+        let (mut fitting, mut unreadable) = (None, Vec::new());
+        for (word, condition) in candidates {
+            match condition.fits_body(&paths, fields.as_deref().unwrap_or_default()) {
+                Fit::Yes if fitting.is_some_and(|other| other != *word) => {
+                    return Described::Contradiction;
+                }
+                Fit::Yes => fitting = Some(*word),
+                Fit::Unreadable => unreadable.push(*word),
+                Fit::No => {}
+            }
+        }
+        if unreadable.into_iter().any(|word| Some(word) != fitting) {
+            return Described::Unreadable;
+        }
+        fitting.map_or(Described::Nothing, Described::As)
+    }
+
+    /// Changes with what the lists say, but not with their order. Records store it, and it is never 0.
+    #[must_use]
+    pub fn checksum(&self) -> u32 {
+        let mut hash = blake3::Hasher::new();
+        for status in 200..600_u16 {
+            if let Some(word) = self.word(status) {
+                hash.update(&status.to_be_bytes()).update(&[word as u8]);
+            }
+        }
+        let conditions =
+            self.conditions.iter().map(|(word, condition)| canonical(*word, condition));
+        hash.update(sorted(conditions).as_bytes());
+        let [first, second, third, fourth, ..] = *hash.finalize().as_bytes();
+        u32::from_be_bytes([first, second, third, fourth]).max(1)
+    }
+}
+
+fn reads_body(condition: &Condition) -> bool {
+    condition.fields().next().is_some()
+}
+
+fn fits_head(condition: &Condition, status: u16, headers: &[(String, Vec<u8>)]) -> bool {
+    let fits_status = if condition.statuses.is_empty() {
+        // An error page must not fit by accident. 204 and 205 never have a body (RFC 9110 §15.3.5, §15.3.6).
+        !reads_body(condition) || matches!(status, 200..=203 | 206..300)
+    } else {
+        condition.statuses.contains(&status)
+    };
+    fits_status
+        && condition.fits_head(|part| {
+            let Part::Header(name) = part else { return Vec::new() };
+            let mut values = values(headers, name);
+            if matches!(name.as_str(), "location" | "content-location") {
+                values.extend(values.first().and_then(|url| without_origin(url)));
+            }
+            values
+        })
+}
+
+fn values<'a>(headers: &'a [(String, Vec<u8>)], wanted: &str) -> Vec<&'a [u8]> {
+    headers.iter().filter(|(name, _)| name == wanted).map(|(_, value)| value.trim_ascii()).collect()
+}
+
+/// `/thanks?id=7` for `https://shop.example/thanks?id=7`. `None` if `url` has no host, or no path.
+fn without_origin(url: &[u8]) -> Option<&[u8]> {
+    let rest = ["https://", "http://", "//"].into_iter().find_map(|scheme| {
+        let (start, rest) = url.split_at_checked(scheme.len())?;
+        start.eq_ignore_ascii_case(scheme.as_bytes()).then_some(rest)
+    })?;
+    rest.get(rest.iter().position(|byte| b"/?#".contains(byte))?..)
+        .filter(|path| path.starts_with(b"/"))
+}
+
+/// A text that is the same for each order of parts and choices.
+fn canonical(word: Word, condition: &Condition) -> String {
+    let statuses = condition.statuses.iter().map(u16::to_string);
+    let choices = condition.parts.iter().flat_map(|(part, choices)| {
+        choices.iter().map(move |choice| match choice {
+            Choice::Text(text) | Choice::Number(text) => format!("{part} = {text}"),
+            Choice::Prefix(prefix) => format!("{part} ^ {prefix}"),
+            Choice::Present(is_present) => format!("{part} ? {is_present}"),
+        })
+    });
+    format!("{} {}", word.name(), sorted(statuses.chain(choices)))
+}
+
+fn sorted(lines: impl Iterator<Item = String>) -> String {
+    let mut lines: Vec<_> = lines.collect();
+    lines.sort_unstable();
+    lines.join("\n")
+}

@@ -1,0 +1,47 @@
+//! What a rule's `outcomes` say about a response that no gateway has seen: a service's "done", or an operator's result.
+
+use super::{OUTCOME_HEADER, Statuses, Word};
+use crate::record::{FinalKind, Outcome, Subject};
+
+impl Subject {
+    /// The word for the response in a "done" that has no word of its own. The response means what it would have meant
+    /// at the gateway, and [`Word::Ambiguous`] stands for one that is unclear there. `None` if its status decides.
+    #[must_use]
+    pub fn word_for(
+        &self,
+        status: u16,
+        headers: &[(String, Vec<u8>)],
+        body: Option<&[u8]>,
+    ) -> Option<Word> {
+        let json = self.outcomes.as_deref().filter(|json| !json.is_empty())?;
+        let Some(statuses) = Statuses::from_json(json) else { return Some(Word::Ambiguous) };
+        let described = statuses.describe(status, headers, body);
+        let is_unclear = statuses.leaves_unclear(described, FinalKind::of(status, None));
+        statuses.word_for(status, described).or(is_unclear.then_some(Word::Ambiguous))
+    }
+
+    /// What an operator's `outcome` says about the money. `None` if its status and the rule say the opposite.
+    ///
+    /// The operator may not know the rule. Whoever records a bare 200 means "paid", also if the shop declines with 200.
+    #[must_use]
+    pub fn kind_of_supplied(&self, outcome: &Outcome) -> Option<FinalKind> {
+        let (status, usual) = (outcome.recorded_status(), outcome.kind());
+        let word = match outcome {
+            Outcome::Response(response)
+                if response.headers.iter().any(|(name, _)| name == OUTCOME_HEADER) =>
+            {
+                None
+            }
+            Outcome::Response(response) => {
+                self.word_for(status, &response.headers, Some(&response.body))
+            }
+            Outcome::Tombstone { .. } if usual.is_success() || usual.is_failure() => None,
+            Outcome::Tombstone { .. } => self.word_for(status, &[], None),
+        };
+        let Some(word) = word.filter(|word| word.is_final()) else { return Some(usual) };
+        let by_rule = FinalKind::of(status, Some(word));
+        let is_opposite = usual.is_success() && by_rule.is_failure()
+            || usual.is_failure() && by_rule.is_success();
+        (!is_opposite).then_some(by_rule)
+    }
+}

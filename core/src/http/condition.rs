@@ -1,0 +1,217 @@
+//! A condition on a request or a response: an object of parts, all of which must fit.
+//!
+//! Values are compared as text, because headers, queries and forms have no types. So `7` fits `"7"`.
+
+use serde_json::Value;
+
+use super::body_fields::Field;
+use super::part::{FORMS, Part};
+use crate::bounds::{CHOICES_MAX, PARTS_MAX, STATUS_MAX, STATUS_MIN};
+use crate::key::FieldError;
+
+const VALUES: &str = "is invalid. Use a text, a number, `true` or `false`, a list of these, {\"prefix\": \"…\"} or {\"present\": true}";
+
+const DOTS: &str = "write names and indexes with dots between them, such as `body:errors.0.code`";
+
+/// What is wrong with a value in a rule.
+#[derive(Debug)]
+pub(crate) struct Mistake {
+    /// Set if the value is a condition, and the mistake is in this member.
+    pub(crate) member: Option<String>,
+    pub(crate) reason: String,
+}
+
+impl From<String> for Mistake {
+    fn from(reason: String) -> Self {
+        Self { member: None, reason }
+    }
+}
+
+/// What a message must have.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Condition {
+    /// A response has one of these statuses. Empty if the condition names none.
+    pub statuses: Vec<u16>,
+    /// Each part fits one of its choices.
+    pub parts: Vec<(Part, Vec<Choice>)>,
+}
+
+/// What a part may be.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Choice {
+    /// This text. A boolean is `true` or `false`.
+    Text(String),
+    /// This number, also with zeros at the end of its fraction.
+    Number(String),
+    /// A text that starts with this.
+    Prefix(String),
+    /// Any value, or none. Null and an empty array are none.
+    Present(bool),
+}
+
+/// Whether a body fits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Fit {
+    No,
+    /// Parsers could read a field differently.
+    Unreadable,
+    Yes,
+}
+
+impl Condition {
+    /// Reads a condition on a request.
+    pub(crate) fn on_request(written: &Value) -> Result<Self, Mistake> {
+        Self::parse(written, |part| part.is_none().then_some("is a part of a response. Remove it"))
+    }
+
+    /// Reads a condition on a response.
+    pub(crate) fn on_response(written: &Value) -> Result<Self, Mistake> {
+        Self::parse(written, |part| match part? {
+            // Such a field would always be missing, which `present: false` would take for a result.
+            Part::Field(path) if path.iter().any(|step| step.ends_with(']')) => Some(DOTS),
+            Part::Header(_) | Part::Field(_) => None,
+            Part::Cookie(_) | Part::Query(_) | Part::Path(_) | Part::Body => Some(
+                "is a part of a request. A response has `status`, `header:NAME` and `body:FIELD`",
+            ),
+        })
+    }
+
+    /// `objection` says why the message has no such part. It gets `None` for `status`.
+    fn parse(
+        written: &Value,
+        objection: fn(Option<&Part>) -> Option<&'static str>,
+    ) -> Result<Self, Mistake> {
+        let members =
+            written.as_object().filter(|members| (1..=PARTS_MAX).contains(&members.len()));
+        let members = members.ok_or_else(|| format!("must be an object with 1 to {PARTS_MAX} parts, such as {{ \"body:type\": \"order\" }}"))?;
+        let mut condition = Self::default();
+        for (name, value) in members {
+            let mistake =
+                |reason| Mistake { member: Some(name.escape_debug().to_string()), reason };
+            let part = match name.as_str() {
+                "status" => None,
+                _ if name.contains(':') => Some(name.parse::<Part>().map_err(mistake)?),
+                _ => return Err(mistake(format!("unknown field. Use a part: {FORMS}"))),
+            };
+            let has_wildcard = part
+                .iter()
+                .filter_map(Part::path)
+                .flatten()
+                .any(|step| matches!(step.as_str(), "" | "*"));
+            if let Some(reason) = objection(part.as_ref()).or(has_wildcard.then_some(DOTS)) {
+                return Err(mistake(reason.to_owned()));
+            }
+            condition.add(part, value).map_err(mistake)?;
+        }
+        Ok(condition)
+    }
+
+    fn add(&mut self, part: Option<Part>, value: &Value) -> Result<(), String> {
+        let choices = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
+        if !(1..=CHOICES_MAX).contains(&choices.len()) {
+            return Err(format!(
+                "has {} choices. Use 1 to {CHOICES_MAX}, or {{\"present\": false}} for an empty array",
+                choices.len()
+            ));
+        }
+        if let Some(part) = part {
+            let choices: Option<_> = choices.iter().map(Choice::parse).collect();
+            self.parts.push((part, choices.ok_or(VALUES)?));
+        } else {
+            self.statuses = choices.iter().map(status).collect::<Result<_, _>>()?;
+        }
+        Ok(())
+    }
+
+    /// The paths of the fields that it reads.
+    pub fn fields(&self) -> impl Iterator<Item = &[String]> {
+        self.parts.iter().filter_map(|(part, _)| part.path())
+    }
+
+    /// Whether all parts outside the body fit. If a part has several `values`, one of them is enough.
+    pub(crate) fn fits_head<V: AsRef<[u8]>>(&self, values: impl Fn(&Part) -> Vec<V>) -> bool {
+        self.parts.iter().filter(|(part, _)| part.path().is_none()).all(|(part, choices)| {
+            let values = values(part);
+            if values.is_empty() {
+                return choices.contains(&Choice::Present(false));
+            }
+            values.iter().any(|value| accept(choices, value.as_ref()))
+        })
+    }
+
+    /// Whether the body fits. It has `fields` at `paths`, which include [`Self::fields`].
+    pub(crate) fn fits_body(&self, paths: &[&[String]], fields: &[Field]) -> Fit {
+        let mut fit = Fit::Yes;
+        for (part, choices) in &self.parts {
+            let Some(path) = part.path() else { continue };
+            let fits =
+                match paths.iter().position(|read| *read == path).and_then(|at| fields.get(at)) {
+                    Some(Field::Text(text)) => accept(choices, text.as_bytes()),
+                    Some(Field::Flag(flag)) => {
+                        accept(choices, if *flag { b"true" } else { b"false" })
+                    }
+                    Some(Field::Nested) => choices.contains(&Choice::Present(true)),
+                    Some(Field::Missing | Field::Unread(FieldError::Invalid)) => {
+                        choices.contains(&Choice::Present(false))
+                    }
+                    Some(Field::Unread(_)) | None => {
+                        fit = Fit::Unreadable;
+                        continue;
+                    }
+                };
+            if !fits {
+                return Fit::No;
+            }
+        }
+        fit
+    }
+}
+
+/// Reads a status in a rule.
+pub(crate) fn status(written: &Value) -> Result<u16, String> {
+    let number = written.as_u64().ok_or("is not a status. Use a whole number, without quotes")?;
+    let status =
+        u16::try_from(number).ok().filter(|status| (STATUS_MIN..=STATUS_MAX).contains(status));
+    status.ok_or_else(|| {
+        format!("{number} is out of range; it must be from {STATUS_MIN} to {STATUS_MAX}")
+    })
+}
+
+fn accept(choices: &[Choice], value: &[u8]) -> bool {
+    choices.iter().any(|choice| match choice {
+        Choice::Text(text) => value == text.as_bytes(),
+        Choice::Number(number) => {
+            std::str::from_utf8(value).is_ok_and(|text| without_final_zeros(text) == number)
+        }
+        Choice::Prefix(prefix) => value.starts_with(prefix.as_bytes()),
+        Choice::Present(is_present) => *is_present,
+    })
+}
+
+/// `1.50` is `1.5`, and `0.0` is `0`. Parsing would round long numbers.
+fn without_final_zeros(number: &str) -> &str {
+    if !number.contains('.') || number.contains(['e', 'E']) {
+        return number;
+    }
+    let digits = number.trim_end_matches('0');
+    digits.strip_suffix('.').unwrap_or(digits)
+}
+
+impl Choice {
+    fn parse(written: &Value) -> Option<Self> {
+        Some(match written {
+            Value::String(text) => Self::Text(text.clone()),
+            Value::Bool(flag) => Self::Text(flag.to_string()),
+            Value::Number(number) => {
+                Self::Number(without_final_zeros(&number.to_string()).to_owned())
+            }
+            Value::Object(members) if members.len() == 1 => match members.get("prefix") {
+                Some(prefix) => {
+                    Self::Prefix(prefix.as_str().filter(|prefix| !prefix.is_empty())?.to_owned())
+                }
+                None => Self::Present(members.get("present")?.as_bool()?),
+            },
+            Value::Object(_) | Value::Array(_) | Value::Null => return None,
+        })
+    }
+}

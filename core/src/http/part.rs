@@ -1,0 +1,149 @@
+//! The notation for a part of a request or a response, such as `cookie:sessionid`.
+
+use std::fmt;
+use std::str::FromStr;
+
+use crate::bounds::NAME_BYTES_MAX;
+
+/// The valid forms, for errors.
+pub(crate) const FORMS: &str =
+    "`header:NAME`, `cookie:NAME`, `query:NAME`, `path:NAME` or `body:FIELD`";
+
+/// How the names of credentials end, in lower case and without punctuation.
+const CREDENTIALS: [&str; 12] = [
+    "authorization",
+    "cookie",
+    "apikey",
+    "accesskey",
+    "authkey",
+    "subscriptionkey",
+    "secret",
+    "password",
+    "accesstoken",
+    "authtoken",
+    "refreshtoken",
+    "sessiontoken",
+];
+
+/// The same for headers only. In a body, `token` or `session_id` often names a checkout.
+const CREDENTIAL_HEADERS: [&str; 4] = ["token", "jwt", "session", "sessionid"];
+
+/// A part of a message.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Part {
+    /// A header, in lower case.
+    Header(String),
+    /// A cookie. The case of its name counts.
+    Cookie(String),
+    /// A parameter of the query, by its name without escapes.
+    Query(String),
+    /// The piece of the path that has this name in the rule's pattern.
+    Path(String),
+    /// The body's field at this path.
+    Field(Vec<String>),
+    /// The whole body.
+    Body,
+}
+
+impl Part {
+    /// The path, if it is a field.
+    #[must_use]
+    pub fn path(&self) -> Option<&[String]> {
+        if let Self::Field(path) = self { Some(path) } else { None }
+    }
+
+    /// Whether its value may let somebody act as the client. Such a value is stored only as a keyed digest.
+    #[must_use]
+    pub fn is_credential(&self) -> bool {
+        match self {
+            Self::Cookie(_) => true,
+            Self::Header(name) => is_credential_header(name),
+            Self::Query(name) | Self::Path(name) => is_credential_name(name),
+            Self::Field(path) => path.last().is_some_and(|name| is_credential_name(name)),
+            Self::Body => false,
+        }
+    }
+}
+
+/// Whether `name` is that of a credential, wherever it stands.
+pub(crate) fn is_credential_name(name: &str) -> bool {
+    ends_with_any(name, &CREDENTIALS)
+}
+
+/// Whether the header `name` usually has a credential.
+#[must_use]
+pub fn is_credential_header(name: &str) -> bool {
+    is_credential_name(name)
+        || ends_with_any(name, &CREDENTIAL_HEADERS) && !name.contains("idempoten")
+}
+
+fn ends_with_any(name: &str, ends: &[&str]) -> bool {
+    ends.iter().any(|end| {
+        let mut letters = name.bytes().rev().filter(u8::is_ascii_alphanumeric);
+        end.bytes().rev().all(|wanted| {
+            letters.next().is_some_and(|letter| letter.to_ascii_lowercase() == wanted)
+        })
+    })
+}
+
+/// Whether `name` has only the characters of a header's name (RFC 9110 §5.1).
+pub(crate) fn is_header_name(name: &str) -> bool {
+    name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte))
+}
+
+/// Says what is wrong with a name in a rule.
+pub(crate) fn check_name(name: &str) -> Result<(), String> {
+    if name.is_empty() {
+        Err("is empty".to_owned())
+    } else if name.len() > NAME_BYTES_MAX {
+        Err(format!("has {} bytes; at most {NAME_BYTES_MAX} are allowed", name.len()))
+    } else if !name.bytes().all(|byte| byte.is_ascii_graphic()) {
+        Err("must be printable ASCII without spaces".to_owned())
+    } else {
+        Ok(())
+    }
+}
+
+/// Reads `PLACE:NAME`. What a bare word means depends on the rule's field, so it is an error here.
+impl FromStr for Part {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let unknown = || format!("is not a part. Write {FORMS}");
+        let (place, name) = text.split_once(':').ok_or_else(unknown)?;
+        let part = match place {
+            "header" if is_header_name(name) => Ok(Self::Header(name.to_ascii_lowercase())),
+            "header" => Err("is not a header's name (RFC 9110 §5.1)"),
+            "cookie" if name.contains(['=', ';', '*']) => {
+                Err("write only the cookie's whole name, such as `cookie:sessionid`")
+            }
+            "cookie" => Ok(Self::Cookie(name.to_owned())),
+            "query" if name.contains(['?', '&', '=']) => {
+                Err("write only the parameter's name, such as `requestid`")
+            }
+            "query" => Ok(Self::Query(name.to_owned())),
+            "path" => Ok(Self::Path(name.to_owned())),
+            // A field can have such a name, but most likely it is another notation.
+            "body" if name.starts_with("$.") || name.starts_with('/') || name.contains("].") => {
+                Err("write names and indexes with dots between them, such as `body:events.0.id`")
+            }
+            "body" => Ok(Self::Field(name.split('.').map(str::to_owned).collect())),
+            _ => return Err(unknown()),
+        };
+        check_name(name)?;
+        part.map_err(str::to_owned)
+    }
+}
+
+impl fmt::Display for Part {
+    fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Header(name) => write!(to, "header:{name}"),
+            Self::Cookie(name) => write!(to, "cookie:{name}"),
+            Self::Query(name) => write!(to, "query:{name}"),
+            Self::Path(name) => write!(to, "path:{name}"),
+            Self::Field(path) => write!(to, "body:{}", path.join(".")),
+            Self::Body => to.write_str("body"),
+        }
+    }
+}

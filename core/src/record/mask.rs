@@ -1,0 +1,43 @@
+//! Keeps a credential that names a client or a key out of the store.
+//!
+//! A record's identity is made of the client's name and its key, and must never change. A server computes it itself,
+//! so that no gateway can write into another namespace. So a gateway sends both the credential and its keyed digest.
+//! The server notes the identities, and replaces the credential as soon as it has decoded the message.
+
+use super::Subject;
+use crate::key::identity::Identity;
+
+/// What stands in place of a subject's credentials.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Mask {
+    /// From a gateway: the text for the client. Empty if its name is no credential.
+    pub client: String,
+    /// The same for the key.
+    pub key: String,
+    /// In a server: the identities that follow from the masked texts, each with the real one.
+    pub identities: Vec<[Identity; 2]>,
+}
+
+impl Subject {
+    /// Replaces its credentials. It keeps its identities, and ignores any that a gateway has supplied.
+    pub fn apply_mask(&mut self) {
+        let Some(mask) = self.mask.take() else { return };
+        let names = |subject: &Self| {
+            [Identity::of(subject)].into_iter().chain(subject.order.and(Identity::of_key(subject)))
+        };
+        let real = names(self);
+        for (text, masked) in [(&mut self.client, mask.client), (&mut self.key, mask.key)] {
+            if !masked.is_empty() && !text.is_empty() {
+                *text = masked;
+            }
+        }
+        let identities = names(self).zip(real).map(Into::into).collect();
+        self.mask = Some(Box::new(Mask { identities, ..Mask::default() }));
+    }
+
+    /// The real identity for one that was computed from this subject's texts.
+    pub(super) fn unmasked(&self, computed: Identity) -> Identity {
+        let mut pairs = self.mask.iter().flat_map(|mask| &mask.identities);
+        pairs.find(|[masked, _]| *masked == computed).map_or(computed, |[_, real]| *real)
+    }
+}

@@ -1,0 +1,34 @@
+//! What is stored for a session, under a rule with `one_at_a_time`. `transition::session` has the rules.
+
+use super::attempts::SERVICE_WORKS_US;
+use super::{Record, Sealed, State};
+use crate::fingerprint::Candidate;
+use crate::time::StoreTime;
+
+/// How long a free session is kept, in µs. Only requests that already wait still need its response.
+pub const KEPT_US: u64 = 60_000_000;
+
+/// An earlier request of a session. Its double click may not have asked for the response yet.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Answered {
+    /// Its fingerprint.
+    pub candidate: Candidate,
+    /// Its response.
+    pub outcome: Sealed,
+    /// When the response was stored.
+    pub at: StoreTime,
+}
+
+impl Record {
+    /// When a session expires. That also frees it if nobody has seen the end of its request.
+    pub(crate) fn session_expires_at(&self) -> StoreTime {
+        match self.state {
+            State::InProgress { lease_until, .. } => lease_until.plus(SERVICE_WORKS_US),
+            // An observed request. Enforcing would still stop the next one.
+            State::Retryable { unknown: true, .. } => self.changed_at.plus(SERVICE_WORKS_US),
+            State::Completed { .. } | State::Retryable { .. } | State::Held { .. } => {
+                self.changed_at.plus(KEPT_US)
+            }
+        }
+    }
+}

@@ -1,0 +1,29 @@
+//! Converts the mask of a subject.
+
+use prost::Message as _;
+
+use super::checks::{Decoded, text};
+use super::{WireError, state_v1 as wire};
+use crate::key::identity::Identity;
+use crate::record::mask::Mask;
+
+pub(super) fn encode_mask(Mask { client, key, identities }: Mask) -> Vec<u8> {
+    let identities = identities.into_iter().flatten().flat_map(|identity| identity.0).collect();
+    wire::Mask { client, key, identities }.encode_to_vec()
+}
+
+pub(super) fn decode_mask(bytes: &[u8]) -> Decoded<Option<Box<Mask>>> {
+    if bytes.is_empty() {
+        return Ok(None);
+    }
+    let mask =
+        wire::Mask::decode(bytes).map_err(|error| WireError::Undecodable(error.to_string()))?;
+    let (pairs, _) = mask.identities.as_chunks::<32>().0.as_chunks::<2>();
+    // One for the record, and one for the key of an order's try.
+    let identities = pairs.iter().take(2).map(|pair| pair.map(Identity)).collect();
+    Ok(Some(Box::new(Mask {
+        client: text(mask.client, "client")?,
+        key: text(mask.key, "key")?,
+        identities,
+    })))
+}

@@ -1,0 +1,139 @@
+//! Chooses a request's rule: by its route, its target, and `match.when`.
+
+use latchkey_core::config::{
+    Config, NO_RULE, OnUnmatched, Rule, RuleMode, Target, overrides_method,
+};
+use latchkey_core::http::problem::{Kind, Problem};
+use latchkey_core::request::find_key::{Arrived, Request, Selection};
+
+use super::{
+    Admission, Attributes, Decision, Headers, is_guardable, rule_unknown, too_large, unmatched,
+};
+
+/// Where a route names its rule: `metadata: {filter_metadata: {latchkey: {rule: payments}}}`.
+const ROUTE_RULE: [&str; 5] = ["xds", "route_metadata", "filter_metadata", "latchkey", "rule"];
+
+/// What the filter has of a request's body.
+#[derive(Clone, Copy, Debug)]
+pub struct BodySoFar<'a> {
+    /// How much that is.
+    pub arrived: Arrived,
+    /// Its bytes.
+    pub bytes: &'a [u8],
+}
+
+/// A request whose body decides about its rule.
+#[derive(Debug)]
+pub struct Undecided {
+    /// As the client has sent them.
+    pub headers: Headers,
+    /// Whether a rule that may apply enforces. Otherwise the request must not be delayed.
+    pub must_wait: bool,
+    /// The largest body that one of these rules takes.
+    pub bytes_max: usize,
+}
+
+/// The rule that the route names in its metadata, or the first that matches. Otherwise what to do instead.
+pub(super) fn rule<'a>(
+    config: &'a Config,
+    headers: &Headers,
+    [method, path]: [&[u8]; 2],
+    attributes: &dyn Attributes,
+    body: BodySoFar<'_>,
+) -> Result<(usize, &'a Rule), Admission> {
+    let without_rule = |decision| Admission { rule: None, decision };
+    let named = attributes.get(&ROUTE_RULE).filter(|name| !name.is_empty());
+    if named.as_deref() == Some(NO_RULE.as_bytes()) {
+        return Err(without_rule(Decision::Pass));
+    }
+    let overrides = headers.0.iter().filter(|(name, _)| overrides_method(name));
+    let methods = [method].into_iter().chain(overrides.map(|(_, value)| value.as_slice()));
+    let authority = headers.first(":authority").unwrap_or_default();
+    let target = Target::new(methods.collect(), authority, path);
+    let first = match named {
+        Some(name) => {
+            let rule = config
+                .rule_named(&name)
+                .ok_or_else(|| without_rule(Decision::Reject(rule_unknown())))?;
+            Some(rule).filter(|(_, rule)| rule.matches.has_method(&target))
+        }
+        None => config.rule_for(&target),
+    };
+    let Some((index, rule)) = first else {
+        return Err(without_rule(match config.on_unmatched {
+            _ if !target.is_unsafe() => Decision::Pass,
+            OnUnmatched::Pass => Decision::Unmatched,
+            OnUnmatched::Reject => Decision::Reject(unmatched()),
+        }));
+    };
+    if rule.matches.when.is_none() {
+        return Ok((index, rule));
+    }
+    let mut candidates = config.rules_for(&target);
+    candidates.retain(|(other, _)| *other != index);
+    candidates.insert(0, (index, rule));
+    by_condition(candidates, headers, body)
+}
+
+/// The first of the `candidates` whose `match.when` fits.
+fn by_condition<'a>(
+    candidates: Vec<(usize, &'a Rule)>,
+    headers: &Headers,
+    body: BodySoFar<'_>,
+) -> Result<(usize, &'a Rule), Admission> {
+    let mut possible = Vec::new();
+    let mut observed_refusal = None;
+    for (index, rule) in candidates {
+        let request = Request { headers: &headers.0, body: body.bytes, matches: &rule.matches };
+        let problem = match request.selection(body.arrived) {
+            Selection::Other => continue,
+            // The body of an upgrade never ends, so the rule gets such a request at once.
+            Selection::NeedsBody if is_guardable(headers) => {
+                possible.push((index, rule));
+                continue;
+            }
+            Selection::Fits | Selection::NeedsBody if possible.is_empty() => {
+                return Ok((index, rule));
+            }
+            Selection::Fits | Selection::NeedsBody => {
+                possible.push((index, rule));
+                break;
+            }
+            Selection::TooLarge => too_large(rule),
+            Selection::Unreadable(error) => {
+                not_guardable(&format!("the gateway cannot tell which operation it is: {error}"))
+            }
+            Selection::Batch => not_guardable(
+                "it is a batch that may have a guarded operation. Send that operation alone",
+            ),
+        };
+        if rule.mode == RuleMode::Enforce {
+            return Err(Admission { rule: Some(index), decision: Decision::Reject(problem) });
+        }
+        // A rule that only observes must not let the request past a later one that enforces.
+        observed_refusal.get_or_insert(Admission {
+            rule: Some(index),
+            decision: Decision::ObserveRefused(problem),
+        });
+    }
+    let Some((index, _)) = possible.first() else {
+        // The path has a rule, so `on_unmatched` does not reject its other operations.
+        return Err(
+            observed_refusal.unwrap_or(Admission { rule: None, decision: Decision::Unmatched })
+        );
+    };
+    let undecided = Undecided {
+        headers: headers.clone(),
+        must_wait: possible.iter().any(|(_, rule)| rule.mode == RuleMode::Enforce),
+        bytes_max: possible
+            .iter()
+            .map(|(_, rule)| rule.request_body_max_bytes as usize)
+            .max()
+            .unwrap_or(0),
+    };
+    Err(Admission { rule: Some(*index), decision: Decision::ReadBody(Box::new(undecided)) })
+}
+
+fn not_guardable(why: &str) -> Problem {
+    Problem::new(Kind::NotGuardable, 400, format!("This request was not sent, because {why}."))
+}

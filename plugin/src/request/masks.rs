@@ -1,0 +1,39 @@
+//! Puts keyed digests in the place of credentials, wherever operators would see them.
+
+use latchkey_core::config::{ClientRule, Rule};
+use latchkey_core::fingerprint::Secret;
+use latchkey_core::record::mask::Mask;
+
+/// What operators see of a `client`.
+pub(super) fn shown_client(rule: &ClientRule, client: &str, secrets: &[Secret]) -> String {
+    client_mask(rule, client, secrets).unwrap_or_else(|| client.to_owned())
+}
+
+/// What the server stores in place of `client` and `key`. `None` if neither is a credential.
+pub(super) fn of_subject(
+    rule: &Rule,
+    named_by: &ClientRule,
+    client: &str,
+    key: &str,
+    secrets: &[Secret],
+) -> Option<Box<Mask>> {
+    // While a rule changes, each of its names can have the key from any of its places.
+    let has_secret_key = !key.is_empty() && rule.keys().any(|key| key.is_credential);
+    let key = secrets.first().filter(|_| has_secret_key).map(|secret| secret.mask(key.as_bytes()));
+    let client = client_mask(named_by, client, secrets);
+    (client.is_some() || key.is_some()).then(|| {
+        Box::new(Mask {
+            client: client.unwrap_or_default(),
+            key: key.unwrap_or_default(),
+            identities: Vec::new(),
+        })
+    })
+}
+
+/// The realm stays readable, and so does the empty name of anonymous clients.
+fn client_mask(rule: &ClientRule, client: &str, secrets: &[Secret]) -> Option<String> {
+    let secret = secrets.first().filter(|_| rule.is_credential)?;
+    let (realm, name) = client
+        .split_at_checked(rule.realm.as_ref().map_or(0, |realm| realm.len().saturating_add(1)))?;
+    (!name.is_empty()).then(|| format!("{realm}{}", secret.mask(name.as_bytes())))
+}
