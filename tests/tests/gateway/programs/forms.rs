@@ -52,7 +52,7 @@ impl Shop {
         } else if head.method != Method::POST {
             page.header("set-cookie", "session=old").body(form)
         } else if body.collect().await.unwrap().to_bytes().ends_with(b"email=") {
-            page.header("idempotency-outcome", "retryable").body(format!("<h1>No email</h1>{form}"))
+            page.header("idempotency-outcome", "not_done").body(format!("<h1>No email</h1>{form}"))
         } else {
             self.payments.send_modify(|it| *it += 1);
             self.may_finish.subscribe().wait_for(|it| *it).await.unwrap();
@@ -85,8 +85,8 @@ async fn a_corrected_form_pays_once_after_a_double_click_and_keeps_the_session()
         Arc::new(Shop { payments: watch::Sender::new(0), may_finish: watch::Sender::new(false) });
     tokio::spawn(Arc::clone(&shop).serve(listener));
     let change = |setup: &mut Setup| {
-        let mut rule: Value = serde_json::from_str(block("json"))?;
-        rule.as_object_mut().context("no rule")?.remove("paths");
+        let mut rule: Value = serde_json::from_str(&block("json").replace("/thanks", "thanks"))?;
+        rule.as_object_mut().context("no rule")?.remove("match");
         orders(rule)(setup)?;
         setup.rule("orders")["execute"]["timeout_ms"] = 30_000.into();
         setup.ingress.replace("{ header: x-api-key }", "{ query: key }")?;
