@@ -19,7 +19,15 @@ KEPT = Path(__file__).with_name("filter.json")
 GROWTH_MAX = 0.02
 REQUESTS = 64
 
-RULES: dict[str, dict[str, str]] = {"plain": {}, "label": {"label": "x-order"}, "once_per": {"once_per": "x-order"}}
+CONDITION_COST_MAX = 0.15
+
+OUTCOMES = {"succeeded": [{"body:result": "Authorised"}], "declined": [{"body:result": ["Refused", "Cancelled"]}]}
+RULES: dict[str, dict[str, Any]] = {
+    "plain": {}, "label": {"label": "x-order"}, "once_per": {"once_per": "x-order"},
+    "1kB": {}, "1kB-condition": {"outcomes": OUTCOMES},
+}
+# Many short members cost most, and the condition's field comes last.
+RECEIPT_OF_1KB = json.dumps({f"member_{number}": "some text 123" for number in range(34)} | {"result": "Authorised"}).encode()
 BODY = b'{"amount":1200,"note":"' + b"x" * 75 + b'"}'
 
 Counts = dict[str, dict[str, float]]
@@ -41,6 +49,8 @@ def request(number: int) -> tuple[Pairs, bytes]:
 
 
 def measure(host: Host, name: str) -> Counts:
+    if name.startswith("1kB"):
+        host.receipt = RECEIPT_OF_1KB
     # The first requests open the streams to the server.
     for number in range(4):
         host.send([request(number)], b"executed")
@@ -72,6 +82,10 @@ def main() -> None:
         counts |= measure(Host(engine, module, configuration(name), options.server), name)
     lines = "{\n" + ",\n".join(f"  {json.dumps(case)}: {json.dumps(it)}" for case, it in counts.items()) + "\n}\n"
     print(lines)
+    for case in [case for case in counts if "-condition" in case]:
+        cost = counts[case]["instructions"] / counts[case.replace("-condition", "")]["instructions"] - 1
+        if cost > CONDITION_COST_MAX:
+            sys.exit(f"{case}: the condition costs {cost:.1%} more instructions")
     if os.environ.get("LATCHKEY_UPDATE"):
         KEPT.write_text(lines)
     kept: Counts = json.loads(KEPT.read_text())

@@ -41,6 +41,7 @@ class Host:
     """One worker. Its methods with the names of imports are these imports, and all other imports do nothing."""
 
     def __init__(self, engine: wasmtime.Engine, module: wasmtime.Module, configuration: bytes, server: str) -> None:
+        self.receipt = PAID
         self.store = wasmtime.Store(engine)
         self.store.set_fuel(FUEL)
         self.server = http.client.HTTPConnection(server, timeout=60)
@@ -85,7 +86,7 @@ class Host:
                     raise SystemExit(f"a request got {answer!r}")
                 waiting.remove(stream)
                 self.enter("proxy_on_response_headers", stream, 1, 0)
-                self.enter("proxy_on_response_body", stream, len(PAID), 1)
+                self.enter("proxy_on_response_body", stream, len(self.receipt), 1)
                 for callback in ("proxy_on_done", "proxy_on_log", "proxy_on_delete"):
                     self.enter(callback, stream)
 
@@ -213,7 +214,7 @@ class Host:
         cluster, batch, token = self.read(name, name_size), self.read(body, size), self.new_token(more[-1])
 
         def finish() -> None:
-            reply = PAID if cluster == b"payments" else self.ask_server(batch)
+            reply = self.receipt if cluster == b"payments" else self.ask_server(batch)
             self.call_headers = PAID_HEADERS if cluster == b"payments" else [(b":status", b"200"), SERVICE_TIME]
             self.buffers[CALL_BODY] = reply
             self.enter("proxy_on_http_call_response", ROOT, token, len(self.call_headers), len(reply), 0)

@@ -272,6 +272,7 @@ fn shown(response: &ClientResponse) -> Shown {
     }
     match response.status {
         200..=299 if !has_hint || standing == Some(b"succeeded") => Shown::Paid,
+        200 if standing == Some(b"declined") => Shown::Declined,
         400 | 402 | 422 if !has_hint => Shown::Declined,
         _ => Shown::Unknown,
     }

@@ -70,6 +70,10 @@ pub(crate) struct Plan {
     pub(crate) steps: bool,
     /// Whether the service sends its receipts as event streams, which can break off.
     pub(crate) event_streams: bool,
+    /// Whether the service declines in the body of a 200, and the rule has conditions.
+    pub(crate) conditions: bool,
+    /// Whether the rule has `one_at_a_time` in place of keys.
+    pub(crate) sessions: bool,
     pub(crate) duplicates: Duplicates,
     pub(crate) manner: Manner,
     /// `None` leaves the rule's default.
@@ -105,6 +109,8 @@ impl Plan {
             // A service that forgets duplicates could not tell which of a key's payments has failed.
             pending: seed % 10 >= 8 && duplicates != Duplicates::RolledBack,
             steps: seed % 5 == 3 && policy.holds(),
+            conditions: seed % 4 == 1,
+            sessions: false,
             event_streams: seed % 3 == 2,
             duplicates,
             manner: one_of(random, [Manner::Direct, Manner::Cluster, Manner::Attached]),
@@ -148,7 +154,14 @@ impl Plan {
 
     pub(crate) const fn with_deliveries(self) -> Self {
         let faults = Faults { maintenance: false, silence_us: 0, ..self.faults };
-        Self { deliveries: true, policy: OnAmbiguous::Reexecute, once_per: false, faults, ..self }
+        Self {
+            deliveries: true,
+            policy: OnAmbiguous::Reexecute,
+            once_per: false,
+            conditions: false,
+            faults,
+            ..self
+        }
     }
 
     pub(crate) fn gateway_setup(&self) -> Setup {
@@ -186,6 +199,14 @@ impl Plan {
             rule.insert("once_per".to_owned(), json!("body:order"));
             rule.insert("key".to_owned(), json!({"required": !self.keyless}));
             rule.insert("fingerprint".to_owned(), json!({"body": "json", "body_exclude": ["key"]}));
+        }
+        if self.conditions {
+            json["rules"][0]["match"]["when"] = json!({"body:order": {"present": true}});
+            let result = |result| json!({"status": 200, "body:result": result});
+            json["rules"][0]["outcomes"] = json!({"succeeded": [201, result("Paid")], "pending": [202, result("Redirect")], "declined": [result("Refused")]});
+        }
+        if self.sessions {
+            json["rules"] = json!([{"paths": ["/payments"], "one_at_a_time": "cookie:sessionid", "execute": execute}]);
         }
         if self.deliveries {
             json["rules"] = crate::deliveries::rules(&json["rules"][0]);

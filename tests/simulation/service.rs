@@ -16,6 +16,8 @@ const WORK_MAX_US: u64 = 295 * SECOND;
 
 pub(crate) const PENDING: &str = "pending";
 
+const REFUSED: &str = r#"{"result": "Refused"}"#;
+
 pub(crate) enum ServiceEvent {
     /// The service ends its work on an attempt.
     Finish {
@@ -192,6 +194,7 @@ impl World {
         }
         let response = match self.random.u8(..6) {
             0 => says(422, "invalid card"),
+            1..=3 if self.plan.conditions => says(200, REFUSED),
             1 => says(400, "declined").with("idempotency-outcome", b"declined"),
             _ => says(402, "declined"),
         };
@@ -350,8 +353,11 @@ impl World {
         key.closed_up_to = key.closed_up_to.max(fence);
         if is_declined {
             answer["answer"] = json!("done");
-            answer["response"] =
-                json!({"status": 402, "body": "declined, as the service has answered"});
+            answer["response"] = if self.plan.conditions {
+                json!({"status": 200, "body": REFUSED})
+            } else {
+                json!({"status": 402, "body": "declined, as the service has answered"})
+            };
         }
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! Each module has one `run`, which reads an input's bytes as it needs them and panics where a
 //! property does not hold: [`key`] reads a request's key, [`fingerprint`] compares requests,
-//! [`config`] reads configurations, and [`filter`] drives the filter through a model of Envoy,
+//! [`parts`] tries paths and conditions, [`config`] reads configurations, and [`filter`] drives the filter through a model of Envoy,
 //! whose rules it must never break.
 //!
 //! `cargo xtask fuzz` searches for inputs with coverage as its guide and keeps what reaches new
@@ -14,12 +14,14 @@ pub mod envoy;
 pub mod filter;
 pub mod fingerprint;
 pub mod key;
+pub mod parts;
 
 /// A property that takes any bytes.
 pub type Target = fn(&[u8]);
 
 /// All of them, by name.
-pub const TARGETS: [(&str, Target); 4] = [
+pub const TARGETS: [(&str, Target); 5] = [
+    ("parts", parts::run),
     ("key", key::run),
     ("fingerprint", fingerprint::run),
     ("config", config::run),

@@ -73,3 +73,8 @@ fn config() {
 fn filter() {
     run("filter", size(1_500, 6_000));
 }
+
+#[test]
+fn parts() {
+    run("parts", size(5_000, 50_000));
+}

@@ -15,7 +15,9 @@ use crate::plan::{MS, Plan, one_of};
 const STEP_US: u64 = 170 * MS;
 const ORDERS: usize = 20;
 
-const CLOSING: [&str; 9] = [
+const CLOSING: [&str; 11] = [
+    "200 Paid",
+    "200 Error",
     "201",
     "202",
     "200 pending",
@@ -26,7 +28,8 @@ const CLOSING: [&str; 9] = [
     "reset",
     "hang-up",
 ];
-const OPEN: [&str; 13] = [
+const OPEN: [&str; 14] = [
+    "200 Refused",
     "402",
     "422",
     "200 declined",

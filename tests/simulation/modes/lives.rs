@@ -24,7 +24,11 @@ enum Effect {
 }
 
 /// The service's answers to one key, and what `docs/orders.md` says that they mean.
-const TRIES: [(&[&str], Effect); 20] = [
+const TRIES: [(&[&str], Effect); 24] = [
+    (&["200 Paid"], Paid),
+    (&["200 Redirect"], Pending),
+    (&["200 Refused"], Nothing),
+    (&["200 Error"], MayHavePaid),
     (&["201"], Paid),
     (&["302 succeeded"], Paid),
     (&["307 /payments/7", "201"], Paid),
@@ -221,6 +225,7 @@ async fn a_new_key_runs_exactly_if_no_earlier_key_may_have_paid() {
             policy: OnAmbiguous::Hold,
             once_per: true,
             waits: false,
+            conditions: true,
             ..Plan::draw(&mut random)
         };
         let mut shop = Shop::open(plan).await;

@@ -1,9 +1,11 @@
 //! Observing and enforcing, without faults. So a test can say what each request must get.
 //!
 //! `forecasts` plays one history in both modes. `lives` switches between them, and has operators and restores.
+//! `sessions` has tabs under `one_at_a_time`.
 
 mod forecasts;
 mod lives;
+mod sessions;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -52,9 +54,13 @@ struct Sent {
     /// Set once the service has the request.
     upstream_key: Option<String>,
     response: Option<ClientResponse>,
+    sent_us: u64,
+    /// When the service has got it.
+    began_us: Option<u64>,
 }
 
 struct Shop {
+    has_sessions: bool,
     clock: StoreClock,
     store: Arc<MemoryStore>,
     server: Server,
@@ -68,7 +74,8 @@ struct Shop {
     reports: Vec<(u64, Observations)>,
 }
 
-/// `reset`, or a status with a word, a location, or seconds to wait: `503 retryable`, `307 /payments/` or `429 2`.
+/// `reset`, or a status with a word, a result in the body, a location, or seconds to wait: `503 retryable`,
+/// `200 Refused`, `307 /payments/` or `429 2`.
 fn upstream(answer: &'static str) -> Upstream {
     let (status, more) = answer.split_once(' ').unwrap_or((answer, ""));
     let Ok(status) = status.parse() else { return Upstream::terminated() };
@@ -76,6 +83,9 @@ fn upstream(answer: &'static str) -> Upstream {
     match more.as_bytes() {
         [] => response,
         [b'/', ..] => response.with("location", more.as_bytes()),
+        [b'A'..=b'Z', ..] => {
+            Upstream::answer(status, json!({"result": more}).to_string().as_bytes())
+        }
         [b'1'..=b'9'] => response.with("retry-after", more.as_bytes()),
         word => response.with("idempotency-outcome", word),
     }
@@ -111,6 +121,7 @@ impl Shop {
         let (endpoint, token) = (server.endpoint.router(), server.create_operator().await);
         let (sent, working, reports) = Default::default();
         Self {
+            has_sessions: plan.sessions,
             gateways: (0..4).map(gateway).collect(),
             clock,
             store,
@@ -131,11 +142,25 @@ impl Shop {
         request.request.push(pair("x-request-id", number.to_string().as_bytes()));
         request.request.push(pair("x-client", payment.order.as_bytes()));
         request.request.push(pair("content-type", b"application/json"));
+        if self.has_sessions {
+            request.request.push(pair(
+                "cookie",
+                format!("sessionid={}; visits={number}", payment.order).as_bytes(),
+            ));
+        }
         let body = json!({"order": payment.order, "card": payment.card}).to_string();
         let stream = self.gateways[gateway].open(request, false);
         self.gateways[gateway].request_piece(stream, body.as_bytes(), true);
         let key = payment.key.clone().unwrap_or_default();
-        self.sent.push(Sent { payment, gateway, stream, upstream_key: None, response: None });
+        self.sent.push(Sent {
+            payment,
+            gateway,
+            stream,
+            upstream_key: None,
+            response: None,
+            sent_us: self.clock.now().0,
+            began_us: None,
+        });
         if is_observed {
             self.begin_work(number, stream, key);
         }
@@ -143,6 +168,7 @@ impl Shop {
     }
 
     fn begin_work(&mut self, number: usize, call: u32, upstream_key: String) {
+        self.sent[number].began_us = Some(self.clock.now().0);
         self.sent[number].upstream_key = Some(upstream_key);
         self.working
             .insert((self.clock.now().0 + self.sent[number].payment.duration_us, number), call);
@@ -165,7 +191,11 @@ impl Shop {
                 self.gateways[gateway].gone(stream, b"downstream_remote_disconnect");
                 self.gateways[gateway].end_call(call, &upstream("402"));
             } else {
-                self.gateways[gateway].upstream_answers(call, &upstream(payment.answer), 0);
+                let mut response = upstream(payment.answer);
+                if self.has_sessions {
+                    response = response.with("set-cookie", number.to_string().as_bytes());
+                }
+                self.gateways[gateway].upstream_answers(call, &response, 0);
             }
         }
         self.gateways.iter_mut().for_each(Gateway::tick);

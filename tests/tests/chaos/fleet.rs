@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use latchkey_tests::carts::Carts;
 use latchkey_tests::stage::{Options, Setup, Side, Stage, StoreKind, counted};
 use latchkey_tests::wait::until;
 use latchkey_tests::{questions, second_tab};
@@ -15,6 +16,7 @@ use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::sleep;
 
 use crate::history::History;
+use crate::shoppers::Shoppers;
 
 /// A new payment begins this often, also while others hang.
 const PACE: Duration = Duration::from_millis(40);
@@ -52,6 +54,7 @@ pub(crate) struct Fleet {
     pub(crate) server_died: Option<Instant>,
     stop: Option<oneshot::Sender<()>>,
     clients: JoinHandle<Vec<History>>,
+    shoppers: Option<Shoppers>,
 }
 
 /// The payments service, and a store if `kind` has a process.
@@ -74,6 +77,7 @@ impl Fleet {
         let flags = Vec::from_iter(
             asks.then(|| questions::ask_flag("transfers", stage.payments.address())),
         );
+        let (has_orders, carts) = (books.contains(&second_tab::BOOK), Carts::start().await?);
         let change = |setup: &mut Setup| {
             for rule in ["payments", "orders", "direct"] {
                 setup.rule(rule)["execute"]["timeout_ms"] = TIMEOUT_MS.into();
@@ -81,7 +85,8 @@ impl Fleet {
             if asks {
                 questions::add_rule(setup);
             }
-            if books.contains(&second_tab::BOOK) {
+            if has_orders {
+                carts.stand_behind(setup)?;
                 second_tab::add_rule(setup);
             }
             change(setup);
@@ -100,7 +105,17 @@ impl Fleet {
             async || Ok((stage.all_executions().await?.len() > 10).then_some(())),
         )
         .await?;
-        Ok(Self { sides, stage, lossy: Vec::new(), server_died: None, stop: Some(stop), clients })
+        let shoppers =
+            if has_orders { Some(Shoppers::start(carts, gateways).await?) } else { None };
+        Ok(Self {
+            shoppers,
+            sides,
+            stage,
+            lossy: Vec::new(),
+            server_died: None,
+            stop: Some(stop),
+            clients,
+        })
     }
 
     /// Retries and checks every payment on both sides. Returns the number of duplicates.
@@ -111,6 +126,9 @@ impl Fleet {
 
     async fn check(&mut self) -> anyhow::Result<u64> {
         self.stop = None;
+        if let Some(shoppers) = self.shoppers.take() {
+            shoppers.verdict(!self.lossy.is_empty()).await?;
+        }
         let mut histories = (&mut self.clients).await?;
         let gateways = self.sides.each_mut().map(|it| it.gateway().address());
         let retry = async |history: &mut History| {

@@ -8,5 +8,6 @@ mod links;
 mod moves;
 mod partitions;
 mod sentinels;
+mod shoppers;
 mod split;
 mod upgrades;

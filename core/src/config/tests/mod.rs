@@ -1,7 +1,9 @@
 //! Valid configurations, and the errors for invalid ones.
 
+mod conditions;
 mod errors;
 mod orders;
+mod parts;
 mod profiles;
 mod properties;
 mod rules;
@@ -32,6 +34,12 @@ fn example() -> Value {
 
 fn read(value: &Value) -> Result<Config, String> {
     Config::from_json(value.to_string().as_bytes()).map_err(|error| error.to_string())
+}
+
+/// The only rule of a file, with these `fields`.
+fn rule_with(mut fields: Value) -> Result<Rule, String> {
+    profile::merge(&mut fields, json!({ "name": "a", "client": { "header": "x-client" } }));
+    read(&json!({ "rules": [fields] })).map(|mut config| config.rules.remove(0))
 }
 
 fn only_error(text: &str) -> ConfigError {

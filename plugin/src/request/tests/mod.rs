@@ -3,6 +3,7 @@
 mod admission;
 mod clients;
 mod completion;
+mod credentials;
 mod properties;
 
 use latchkey_core::config::Config;

@@ -122,6 +122,13 @@ impl Envoy {
     }
 
     fn execute(&self, id: u32, headers: &Pairs) {
+        if header(headers, "cookie").is_some_and(|cookies| cookies.starts_with(b"sessionid=")) {
+            return assert_eq!(
+                header(headers, "idempotency-fence"),
+                None,
+                "a session adds no header"
+            );
+        }
         let value = |name| header(headers, name).expect("an execution has a key and a fence");
         let fence = String::from_utf8_lossy(value("idempotency-fence")).parse().expect("a number");
         assert!(self.granted.borrow().contains(&fence), "sent before its claim was granted");

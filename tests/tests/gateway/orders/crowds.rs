@@ -1,4 +1,4 @@
-//! Many keys pay each order at the same moment, through two gateways with a server each.
+//! Many keys pay each order at the same moment, and many tabs each cart, through two gateways with a server each.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -8,6 +8,7 @@ use futures_util::future::try_join_all;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use latchkey_harness::redis::Cluster;
 use latchkey_harness::sizes::size;
+use latchkey_tests::carts::{Carts, check_out};
 use latchkey_tests::client::Request;
 use latchkey_tests::scenario::IN_PROGRESS;
 use latchkey_tests::stage::{Options, Setup, Side, Stage, StoreKind};
@@ -43,13 +44,37 @@ async fn pay_with_all_keys(order: usize, gateways: [SocketAddr; 2]) -> anyhow::R
     Ok(())
 }
 
+/// Of the five tabs of each session, two are double clicks.
+async fn check_out_in_five_tabs(carts: &Carts, gateways: [SocketAddr; 2]) -> anyhow::Result<()> {
+    let open_tab = async |cart, tab: usize, to| {
+        let response = check_out(cart, tab % 3).send(to).await?;
+        ensure!(
+            response.json()["request"] == json!({ "cart": cart, "card": tab % 3 }),
+            "cart {cart} got {response}"
+        );
+        Ok(())
+    };
+    let session = async |cart| {
+        try_join_all((0..5).map(|tab| open_tab(cart, tab, gateways[tab % 2]))).await.map(drop)
+    };
+    stream::iter(0..100).map(Ok).try_for_each_concurrent(25, &session).await?;
+    let all = carts.all().await;
+    ensure!(
+        all.len() == 100 && all.values().all(|cart| (cart.overlaps, cart.charges) == (0, 1)),
+        "{all:?}"
+    );
+    Ok(())
+}
+
 /// `url` makes the store's address of the process that the stage has started, if any.
 async fn each_order_is_charged_once(kind: StoreKind, url: impl FnOnce(String) -> String) {
     let options = Options { gateways: 0, durable: false, ..Options::on(kind) };
     Stage::prove(options, async |stage| {
         stage.server.kill();
         let url = url(stage.store().map(|store| store.address().to_string()).unwrap_or_default());
+        let carts = Carts::start().await?;
         let once = |setup: &mut Setup| {
+            carts.stand_behind(setup)?;
             setup.rule("direct")["once_per"] = json!("body:reference");
             setup.be_patient()
         };
@@ -67,29 +92,29 @@ async fn each_order_is_charged_once(kind: StoreKind, url: impl FnOnce(String) ->
             charges.len() == order_count() && charges.values().all(|count| *count == 1),
             "{charges:?}"
         );
-        Ok(())
+        check_out_in_five_tabs(&carts, gateways).await
     })
     .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn ten_keys_at_once_charge_each_order_once_on_sqlite() {
+async fn crowds_charge_each_order_and_each_cart_once_on_sqlite() {
     each_order_is_charged_once(StoreKind::Sqlite, |_| "sqlite:shared.sqlite".to_owned()).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn ten_keys_at_once_charge_each_order_once_on_postgres() {
+async fn crowds_charge_each_order_and_each_cart_once_on_postgres() {
     let url = |address| format!("postgres://postgres@{address}/postgres?sslmode=disable");
     each_order_is_charged_once(StoreKind::Postgres, url).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn ten_keys_at_once_charge_each_order_once_on_redis() {
+async fn crowds_charge_each_order_and_each_cart_once_on_redis() {
     each_order_is_charged_once(StoreKind::Redis, |address| format!("redis://{address}")).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn ten_keys_at_once_charge_each_order_once_on_a_redis_cluster() {
+async fn crowds_charge_each_order_and_each_cart_once_on_a_redis_cluster() {
     let cluster = Cluster::start(0).await;
     each_order_is_charged_once(StoreKind::Sqlite, |_| cluster.url()).await;
 }

@@ -1,0 +1,234 @@
+//! What conditions say about responses and requests.
+
+use std::io::Write as _;
+
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use proptest::prelude::*;
+use proptest::test_runner::RngSeed;
+use serde_json::{Value, json};
+
+use super::rule_with;
+use crate::http::classify::Meaning::{self, Failed, Final};
+use crate::http::classify::{Origin, Statuses, UpstreamResponse};
+use crate::key::FieldError;
+use crate::operation::FailKind;
+use crate::record::FinalKind::{Declined, Pending, Redirected, Refused, Succeeded, Unclear};
+use crate::request::find_key::{Arrived, Request, Selection};
+
+fn meaning(outcomes: &Value, status: u16, header: &str, body: impl AsRef<[u8]>) -> Meaning {
+    let rule = rule_with(json!({ "outcomes": outcomes, "on_ambiguous": "reexecute" })).unwrap();
+    assert_eq!(
+        Statuses::from_json(&rule.statuses.json).map(|read| read.checksum()),
+        Some(rule.statuses.checksum())
+    );
+    let headers = Vec::from_iter(
+        header.split_once(": ").map(|(name, value)| (name.to_owned(), value.into())),
+    );
+    let response = UpstreamResponse {
+        status: Some(status),
+        outcome: header.strip_prefix("idempotency-outcome: ").map(str::as_bytes),
+        described: rule.statuses.describe(status, &headers, Some(body.as_ref())),
+        ..UpstreamResponse::default()
+    };
+    rule.meaning_under(&rule.terms, Origin::Upstream(status), &response)
+}
+
+fn fits(condition: &Value, body: &str) -> bool {
+    meaning(&json!({ "declined": [condition] }), 200, "", body) == Final(Declined)
+}
+
+#[test]
+fn the_header_outranks_a_condition_and_a_condition_a_status() {
+    let outcomes = json!({
+        "succeeded": [204, { "body:result": "Paid" }, { "status": 302, "header:Location": { "prefix": "/thanks" } }],
+        "pending": [202],
+        "declined": [{ "body:result": ["Refused", "Cancelled"] }, { "header:x-result": "no" }],
+        "not_done": [503, { "status": [400, 422], "body:errors.0.code": 7 }],
+    });
+    let (paid, refused) = (r#"{"result": "Paid"}"#, r#"{"result": "Cancelled"}"#);
+    for (status, header, body, expected) in [
+        (200, "", paid, Final(Succeeded)),
+        (201, "", refused, Final(Declined)),
+        (200, "idempotency-outcome: succeeded", refused, Final(Succeeded)),
+        (200, "idempotency-outcome: declined", "<p>", Final(Declined)),
+        (202, "", refused, Final(Declined)),
+        (202, "", "{}", Final(Pending)),
+        (204, "", "", Final(Succeeded)),
+        (302, "location: /thanks/7", "", Final(Succeeded)),
+        (302, "location: HTTPS://shop.example:8443/thanks?id=7", "", Final(Succeeded)),
+        (302, "location: https://shop.example?next=/thanks", "", Final(Redirected)),
+        (302, "location: /login?next=http://shop.example/thanks", "", Final(Redirected)),
+        (422, "", r#"{"errors": [{"code": 7}]}"#, Failed(FailKind::NotDone)),
+        (422, "", paid, Final(Refused)),
+        (500, "", refused, Failed(FailKind::Ambiguous)),
+        (503, "", "<p>", Failed(FailKind::NotDone)),
+        // These fit no list, fit two lists, or cannot be read.
+        (200, "", r#"{"result": "Error"}"#, Final(Unclear)),
+        (303, "location: /basket", "", Final(Unclear)),
+        (200, "x-result: no", paid, Final(Unclear)),
+        (200, "x-result: no", "<p>", Final(Unclear)),
+        (200, "", r#"{"result": "Refused", "#, Final(Unclear)),
+        (202, "", r#"{"result": "Paid", "result": "Refused"}"#, Final(Unclear)),
+        (422, "", "<p>", Final(Unclear)),
+    ] {
+        assert_eq!(meaning(&outcomes, status, header, body), expected, "{status} {header} {body}");
+    }
+    assert_eq!(meaning(&json!({ "declined": [{ "body:a": 1 }] }), 200, "", "{}"), Final(Succeeded));
+}
+
+#[test]
+fn null_and_an_empty_array_are_not_present() {
+    let is = |present: bool, body| fits(&json!({ "body:a.b": { "present": present } }), body);
+    for body in [
+        "{}",
+        "[]",
+        r#"{"a": null}"#,
+        r#"{"a": 7}"#,
+        r#"{"a": {"b": null}}"#,
+        r#"{"a": {"b": [ ]}}"#,
+    ] {
+        assert!(is(false, body) && !is(true, body), "{body}");
+    }
+    for body in
+        [r#"{"a": {"b": ""}}"#, r#"{"a": {"b": false}}"#, r#"{"a": {"b": {}}}"#, r#"{"a.b": [1]}"#]
+    {
+        assert!(is(true, body) && !is(false, body), "{body}");
+    }
+    for body in ["", "<p>", r#"[{"a": {"b": 1}}]"#] {
+        assert!(!is(true, body) && !is(false, body), "{body}");
+    }
+}
+
+#[test]
+fn numbers_count_by_their_digits() {
+    let is =
+        |choice: Value, value| fits(&json!({ "body:a": choice }), &format!(r#"{{"a": {value}}}"#));
+    assert!(is(json!(10), "10.00") && is(json!(0), "0.0") && is(json!(7), "\"7\""));
+    assert!(
+        !is(json!(1), "10")
+            && !is(json!(5), "\"05\"")
+            && !is(json!(1_u64 << 53), "9007199254740993")
+    );
+}
+
+#[test]
+fn a_compressed_response_is_read_up_to_a_limit() {
+    for (spaces, expected) in [(1 << 20, Declined), (4 << 20, Unclear)] {
+        let mut gzip = GzEncoder::new(Vec::new(), Compression::fast());
+        write!(gzip, "\u{feff}{}{{\"ok\": false}}", " ".repeat(spaces)).unwrap();
+        let outcomes = json!({ "declined": [{ "body:ok": false }] });
+        assert_eq!(
+            meaning(&outcomes, 200, "content-encoding: gzip", gzip.finish().unwrap()),
+            Final(expected)
+        );
+    }
+}
+
+#[test]
+fn a_condition_that_could_never_fit_is_an_error() {
+    for (condition, error) in [
+        (json!({}), ": must be an object"),
+        (json!({ "result": "a" }), ".result: unknown field"),
+        (json!({ "status": "2xx" }), ".status: is not a status"),
+        (json!({ "cookie:a": "b" }), ".cookie:a: is a part of a request"),
+        (json!({ "body:errors[0]": "b" }), ".body:errors[0]: write names"),
+        (json!({ "body:a.*.b": "b" }), ".body:a.*.b: write names"),
+        (json!({ "body:a": null }), ".body:a: is invalid"),
+        (json!({ "body:a": [] }), ".body:a: has 0 choices"),
+        (json!({ "body:a": { "prefix": "a", "present": true } }), ".body:a: is invalid"),
+    ] {
+        let found = rule_with(json!({ "outcomes": { "declined": [condition] } })).unwrap_err();
+        assert!(found.starts_with(&format!("rules[0].outcomes.declined[0]{error}")), "{found}");
+    }
+    assert!(rule_with(json!({ "match": { "when": { "status": 200 } } })).is_err());
+}
+
+#[test]
+fn the_checksum_changes_with_a_condition_but_not_with_its_order() {
+    let sum = |choices: [&str; 2]| {
+        rule_with(json!({ "outcomes": { "declined": [{ "body:a": choices }] } }))
+            .unwrap()
+            .statuses
+            .checksum()
+    };
+    assert_eq!(sum(["a", "b"]), sum(["b", "a"]));
+    assert_ne!(sum(["a", "b"]), sum(["a", "c"]));
+}
+
+#[test]
+fn a_request_is_selected_by_its_head_before_its_body_is_read() {
+    use Arrived::{Headers, TooMuch, Whole};
+    let rule =
+        rule_with(json!({ "match": { "when": { "query:v": 2, "body:op": "Pay" } } })).unwrap();
+    let (json, form, upload) = (
+        "application/json",
+        "application/x-www-form-urlencoded",
+        "multipart/form-data; boundary=b",
+    );
+    for (path, kind, length, arrived, body, expected) in [
+        ("/?v=1", json, "", Headers, "", Selection::Other),
+        ("/?v=1&v=%32", json, "", Headers, "", Selection::NeedsBody),
+        ("/?v=2", upload, "70000", Headers, "", Selection::Other),
+        ("/?v=2", upload, "", Headers, "", Selection::Other),
+        (
+            "/?v=2",
+            upload,
+            "70",
+            Whole,
+            "--b\r\ncontent-disposition: form-data; name=op\r\n\r\nPay\r\n--b--\r\n",
+            Selection::Fits,
+        ),
+        ("/?v=2", json, "", Whole, r#"{"op": "P\u0061y"}"#, Selection::Fits),
+        ("/?v=2", "text/plain", "", Whole, r#"{"op": "Pay"}"#, Selection::Fits),
+        ("/?v=2", form, "", Whole, "a=1&op=Pay", Selection::Fits),
+        ("/?v=2", json, "", Whole, r#"{"op": null}"#, Selection::Other),
+        ("/?v=2", json, "", Whole, "", Selection::Other),
+        ("/?v=2", json, "", Whole, r#"[{"op": "Cart"}, {}]"#, Selection::Other),
+        ("/?v=2", json, "", Whole, r#"[{"op": "Cart"}, {"op": "Pay"}]"#, Selection::Batch),
+        (
+            "/?v=2",
+            json,
+            "",
+            Whole,
+            r#"{"op": "Cart", "op": "Pay"}"#,
+            Selection::Unreadable(FieldError::Twice),
+        ),
+        ("/?v=2", json, "", TooMuch, r#"{"op": "Cart", "#, Selection::TooLarge),
+        ("/?v=2", "text/plain", "", TooMuch, "a long text", Selection::Other),
+    ] {
+        let headers = [(":path", path), ("content-type", kind), ("content-length", length)];
+        let request = Request { headers: &headers, body: body.as_bytes(), matches: &rule.matches };
+        assert_eq!(request.selection(arrived), expected, "{headers:?} {body}");
+    }
+}
+
+fn scalar() -> impl Strategy<Value = Value> {
+    prop_oneof![
+        any::<bool>().prop_map(Value::from),
+        (0..3).prop_map(Value::from),
+        "[x\"é]{0,2}".prop_map(Value::from)
+    ]
+}
+
+fn document() -> impl Strategy<Value = Value> {
+    prop_oneof![Just(Value::Null), scalar()].prop_recursive(3, 16, 3, |inner| {
+        prop_oneof![
+            prop::collection::vec(inner.clone(), 0..3).prop_map(Value::from),
+            prop::collection::btree_map("[a0]", inner, 0..3).prop_map(|members| json!(members)),
+        ]
+    })
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::with_cases(2000) })]
+
+    #[test]
+    fn a_condition_finds_what_a_json_pointer_finds(data in document(), path in "data(\\.[a01]){0,2}", choice in scalar()) {
+        let (body, part) = (json!({ "data": data }), format!("body:{path}"));
+        let found = body.pointer(&format!("/{}", path.replace('.', "/")));
+        let is_present = found.is_some_and(|value| !value.is_null() && *value != json!([]));
+        prop_assert_eq!(fits(&json!({ &part: { "present": true } }), &body.to_string()), is_present);
+        prop_assert_eq!(fits(&json!({ &part: choice }), &format!("{body:#}")), found == Some(&choice));
+    }
+}

@@ -1,0 +1,102 @@
+//! The notation for parts, and what it finds in paths and cookies.
+
+use proptest::prelude::*;
+use proptest::test_runner::RngSeed;
+use serde_json::json;
+
+use super::{Part, Rule, Target, rule_with};
+use crate::request::find_key::Request;
+
+fn order(rule: &Rule, headers: &[(&str, &str)]) -> Option<String> {
+    let request = Request { headers, body: b"", matches: &rule.matches };
+    request.order(rule.once_per.as_ref()?).ok().map(|order| order.label())
+}
+
+fn matches(rule: &Rule, path: &str) -> bool {
+    rule.matches.matches(&Target::new(vec![b"POST"], b"", path.as_bytes()))
+}
+
+#[test]
+fn a_path_with_a_name_matches_only_whole_paths() {
+    let rule = rule_with(
+        json!({ "paths": ["/v1.0/{Id}/pay/", "/o/{Id}:capture"], "once_per": "path:Id" }),
+    )
+    .unwrap();
+    for (path, id) in
+        [("/v1.0/A+b/pay", "A+b"), ("/v1.0/a%2Fb/pay/", "a/b"), ("/o/%2537%3Acapture", "%37")]
+    {
+        assert!(matches(&rule, path), "{path}");
+        assert_eq!(order(&rule, &[(":path", path)]).as_deref(), Some(id));
+    }
+    for path in
+        ["/v1.0/7/pay/confirm", "/v1.0/7/payout", "/v1x0/7/pay", "/v1.0/7/8/pay", "/v1.0//pay"]
+    {
+        assert!(!matches(&rule, path), "{path}");
+    }
+    let error =
+        rule_with(json!({ "paths": ["/a/{id}", "/b"], "once_per": "path:id" })).unwrap_err();
+    assert!(error.starts_with("rules[0].once_per: reads `path:id`"), "{error}");
+}
+
+#[test]
+fn a_session_is_one_cookie_of_any_length_and_never_a_placeholder() {
+    let rule = rule_with(json!({ "one_at_a_time": "cookie:sid" })).unwrap();
+    let session = |line: &str| {
+        Request { headers: &[("cookie", line)], body: b"", matches: &rule.matches }
+            .key(&rule.key)
+            .unwrap()
+    };
+    for line in ["", "sid=", "sid=\"\"", "sid=undefined", "SID=a", "xsid=a", "sid2=a", "a=sid=b"] {
+        assert_eq!(session(line), None, "{line}");
+    }
+    assert!(session(&format!("sid={}", "é".repeat(2000))).is_some());
+    assert_ne!(session("sid=a"), session("sid=b"));
+    assert_eq!(session("sid=a; sid=b").unwrap(), session("sid=b; n=2; sid=a").unwrap());
+}
+
+#[test]
+fn a_session_waits_as_long_as_a_request_may_take_and_has_no_key() {
+    let rule =
+        rule_with(json!({ "one_at_a_time": "cookie:a", "execute": { "timeout_ms": 60_000 } }))
+            .unwrap();
+    assert_eq!((rule.on_conflict.wait_ms, rule.retry.budget.rule), (62_000, None));
+    for (field, value) in [
+        ("once_per", json!("body:id")),
+        ("key", json!({ "required": true })),
+        ("on_ambiguous", json!("ask")),
+        ("one_at_a_time", json!("sid")),
+        ("one_at_a_time", json!("header:cookie")),
+    ] {
+        let error = rule_with(json!({ "one_at_a_time": "cookie:a", field: value })).unwrap_err();
+        assert!(error.starts_with(&format!("rules[0].{field}: ")), "{error}");
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::with_cases(1000) })]
+
+    #[test]
+    fn a_part_is_read_as_it_is_printed(text in "(header|cookie|query|path|body):[a-z0-9_.-]{1,9}") {
+        prop_assert_eq!(text.parse::<Part>().unwrap().to_string(), text);
+    }
+
+    #[test]
+    fn each_spelling_of_a_path_names_the_same_order(
+        path in r"(/|//|/\./|/x/\.\./|/x/%2e%2E/)(carts|CARTS|c%61rts)(;v=1)?(/|//|\\|%2F|/8/\.\./)(A|%41)(7|%37)(;v=1)?(/|//|%2f)(pay|Pay|p%61y)/?(\?id=8)?",
+    ) {
+        for paths in [json!({ "paths": ["/carts/{id}/pay"] }), json!({ "match": { "path_regex": "/carts/(?P<id>.+)/pay" } })] {
+            let mut fields = paths;
+            fields["once_per"] = json!("path:id");
+            let rule = rule_with(fields).unwrap();
+            prop_assert!(matches(&rule, &path));
+            prop_assert_eq!(order(&rule, &[(":path", &path)]), Some("A7".to_owned()));
+        }
+    }
+
+    #[test]
+    fn other_cookies_do_not_change_a_cookie(value in "[0-9A-F%=.]{1,9}", before in "([a-z]{1,3}=[ -:<-~]{0,5}; ?){0,3}", other in "[a-z]{1,3}=é?") {
+        let rule = rule_with(json!({ "once_per": "cookie:cart" })).unwrap();
+        let line = format!("{before}cart=x{value}");
+        prop_assert_eq!(order(&rule, &[("cookie", &other), ("cookie", &line)]), Some(format!("x{value}")));
+    }
+}

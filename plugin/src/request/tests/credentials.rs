@@ -1,0 +1,108 @@
+//! What a server stores of a request with a credential, and what an older server can read.
+
+use latchkey_core::key::identity::Identity;
+use latchkey_core::operation::{Claim, Event, FilterEvent, Operation};
+use latchkey_core::record::Subject;
+use latchkey_core::time::StoreTime;
+use latchkey_core::transition::{Env, apply};
+use latchkey_core::wire::{
+    decode_operation, decode_record, encode_operation, encode_record, state_v1,
+};
+use serde_json::{Value, json};
+
+use super::{complete, config, request};
+
+fn claim(fields: &Value, cookies: &str) -> Claim {
+    let lines = [
+        ("authorization", "Bearer s3cr3t"),
+        ("x-order-token", "s3cr3t"),
+        ("cookie", cookies),
+        (":path", "/payments?api_key=s3cr3t"),
+    ];
+    let mut fields = fields.clone();
+    fields["open_to_strangers"] = json!(false);
+    complete(
+        &config(&fields),
+        &request(&lines.map(|(name, value)| (name, value.as_bytes()))),
+        br#"{"id": 7}"#,
+    )
+    .claim
+}
+
+fn message(claim: Claim) -> state_v1::Operation {
+    let identity = Identity::of(&claim.subject);
+    encode_operation(Operation {
+        identity,
+        event: Event::Filter { void_after: StoreTime(1), event: FilterEvent::Claim(claim) },
+    })
+    .unwrap()
+}
+
+fn stored(message: state_v1::Operation) -> Vec<u8> {
+    encode_record(
+        apply(None, &decode_operation(message).unwrap().event, &Env::default()).record.unwrap(),
+    )
+}
+
+#[test]
+fn no_field_stores_a_credential_and_all_identities_stay() {
+    for fields in [
+        json!({ "client": { "header": "authorization" } }),
+        json!({ "client": { "header": "x-order-token", "realm": "shop" }, "once_per": "body:id" }),
+        json!({ "once_per": "cookie" }),
+        json!({ "once_per": ["cookie:sid", "body:id"] }),
+        json!({ "once_per": "x-order-token" }),
+        json!({ "label": "header:authorization" }),
+        json!({ "label": "query:api_key" }),
+        json!({ "key": { "header": "authorization" } }),
+        json!({ "key": { "parts": ["cookie:sid"] } }),
+        json!({ "key": { "parts": ["authorization", "body:id"] }, "profile": "events" }),
+        json!({ "one_at_a_time": "cookie:sid" }),
+    ] {
+        let claim = claim(&fields, "sid=s3cr3t");
+        let plain = Subject { mask: None, ..claim.subject.clone() };
+        let bytes = stored(message(claim));
+        assert!(!String::from_utf8_lossy(&bytes).contains("s3cr3t"), "{fields}");
+        let subject = decode_record(&bytes).unwrap().subject;
+        assert_eq!(
+            (Identity::of(&subject), Identity::of_key(&subject)),
+            (Identity::of(&plain), Identity::of_key(&plain)),
+            "{fields}"
+        );
+    }
+}
+
+#[test]
+fn a_gateway_cannot_choose_an_identity_through_its_mask() {
+    let mut claim = claim(&json!({ "client": { "header": "authorization" } }), "");
+    let identity = Identity::of(&claim.subject);
+    claim.subject.mask.as_mut().unwrap().identities = vec![[identity, Identity([7; 32])]];
+    assert_eq!(decode_operation(message(claim)).unwrap().identity, identity);
+}
+
+#[test]
+fn only_the_named_cookie_counts_in_a_fingerprint() {
+    let of = |cookies| {
+        claim(&json!({ "fingerprint": { "headers": ["cookie:Sid"] } }), cookies).candidates
+    };
+    assert_eq!(of("Sid=a; visits=1"), of("visits=2; Sid=a"));
+    assert_ne!(of("Sid=a"), of("Sid=b"));
+    assert_ne!(of("Sid=a"), of(""));
+}
+
+#[test]
+fn only_what_0_5_0_would_misread_gets_forms_that_it_refuses() {
+    for (fields, is_newer) in [
+        (json!({ "outcomes": { "declined": [200] }, "once_per": "body:id" }), true),
+        (json!({ "outcomes": { "not_done": [204] } }), true),
+        (json!({ "one_at_a_time": "cookie:sid" }), true),
+        (
+            json!({ "outcomes": { "final": [500], "retryable": [409] }, "client": { "header": "authorization" } }),
+            false,
+        ),
+    ] {
+        let message = message(claim(&fields, "sid=a"));
+        assert_eq!(message.kind.is_none() && message.on_order.is_empty(), is_newer, "{fields}");
+        assert_eq!(stored(message).first() > Some(&2), is_newer, "{fields}");
+    }
+}

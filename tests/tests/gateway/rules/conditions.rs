@@ -1,0 +1,119 @@
+//! Conditions on requests and responses, and credentials as names, in each mode of execution.
+
+use std::time::Duration;
+
+use anyhow::ensure;
+use latchkey_tests::client::Request;
+use latchkey_tests::scenario::{
+    EVERY_MODE, OUTCOME_UNKNOWN, any_mode, check_problem, check_replay, check_status, play_scripted,
+};
+use latchkey_tests::scripted::{path, response};
+use latchkey_tests::second_tab::ORDER_COMPLETED;
+use latchkey_tests::stage::Setup;
+use serde_json::{Value, json};
+
+/// Two operations share each path. The rule for payments stores no bodies, and still has to read them.
+fn pay_and_refund(setup: &mut Setup) -> anyhow::Result<()> {
+    for (name, operation) in [("payments", "Pay"), ("orders", "Refund")] {
+        let rule = setup.rule(name);
+        (rule["paths"], rule["request_body_max_bytes"]) =
+            (json!([path("payments", "{cart}")]), json!(1000));
+        rule["match"] = json!({ "when": { "body:op": operation } });
+    }
+    let rule = setup.rule("payments");
+    (rule["once_per"], rule["store"]) =
+        (json!("path:cart"), json!({ "response_body_max_bytes": 0 }));
+    rule["outcomes"] =
+        json!({ "succeeded": [{ "body:ok": true }], "declined": [{ "body:ok": false }] });
+    setup.filter["on_unmatched"] = json!("reject");
+    setup.be_patient()
+}
+
+/// Its body comes in two pieces.
+fn call(cart: &str, key: &str, body: &Value) -> Request {
+    let mut start = body.to_string();
+    let end = start.split_off(4);
+    Request::post(&path("payments", cart))
+        .key(key)
+        .header("content-type", "application/json")
+        .chunks(vec![start.into(), end.into()], Duration::from_millis(5))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_body_chooses_the_rule_and_a_response_says_whether_the_order_is_paid() {
+    play_scripted(&EVERY_MODE, pay_and_refund, async |act, service, _| {
+        let gateway = act.stage.gateway();
+        let pay = async |cart, card| {
+            call(cart, card, &json!({ "op": "Pay", "card": card })).send(gateway).await
+        };
+        service.respond_with(
+            "7",
+            &[r#"{"ok": false}"#, r#"{"ok": true}"#].map(|body| response(200, &[], body)),
+        );
+        ensure!(
+            pay("7", "bad").await?.json()["ok"] == false
+                && pay("7", "good").await?.json()["ok"] == true
+        );
+        check_problem(&pay("%37/", "third").await?, 409, ORDER_COMPLETED)?;
+        service.respond_with("8", &[response(200, &[], "<p>Sorry")]);
+        check_status(&pay("8", "first").await?, 200)?;
+        check_problem(&pay("8", "second").await?, 409, OUTCOME_UNKNOWN)?;
+
+        let refund = call("7", "refund", &json!({ "op": "Refund" }));
+        check_replay(&refund.send(gateway).await?, &refund.send(gateway).await?)?;
+        for (body, status) in [
+            (json!([{ "op": "Cart" }, { "op": "Refund" }]), 400),
+            (json!({ "a": "a".repeat(1000) }), 413),
+            (json!({ "op": "Cart" }), 200),
+        ] {
+            check_status(&call("7", "other", &body).send(gateway).await?, status)?;
+        }
+        for kind in ["image/png", "text/plain"] {
+            let upload = Request::post(&path("payments", "7"))
+                .header("content-type", kind)
+                .bytes(vec![b'a'; 3 << 20]);
+            check_status(&upload.send(gateway).await?, 200)?;
+        }
+        let passed: Vec<_> =
+            service.received("7", 6)?.iter().skip(3).map(|request| request.body.len()).collect();
+        ensure!(passed == [13, 3 << 20, 3 << 20], "{passed:?}");
+        Ok(())
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_operator_resolves_a_key_without_seeing_its_credentials() {
+    let change = |setup: &mut Setup| {
+        setup.rule("payments")["client"] = json!({ "header": "x-shop-token" });
+        setup.rule("payments")["key"] = json!({ "parts": ["cookie:checkout"] });
+        setup.be_patient()
+    };
+    play_scripted(any_mode(), change, async |act, service, _| {
+        let (gateway, admin) = (act.stage.gateway(), act.stage.admin());
+        service.respond_with("a", &[response(500, &[], "")]);
+        let pay = Request::post(&path("payments", "a"))
+            .header("x-shop-token", "s3cr3t")
+            .header("cookie", "checkout=s3cr3t");
+        check_status(&pay.send(gateway).await?, 500)?;
+        let token = format!("Bearer {}", act.stage.token("operator")?);
+        let api = |method, path: &str| {
+            Request::new(method, path)
+                .header("host", admin.to_string())
+                .header("authorization", &token)
+        };
+        let key =
+            api(hyper::Method::GET, "/api/v1/keys").send(admin).await?.json()["keys"][0].take();
+        ensure!(!key.to_string().contains("s3cr3t"), "{key}");
+        let result = json!({
+            "seen": { "fence": key["fence"], "revision": key["revision"] }, "reason": "checked",
+            "status": 201, "response": { "headers": [], "body": "paid" },
+        });
+        let resolve =
+            format!("/api/v1/keys/{}/resolve", key["identity"].as_str().unwrap_or_default());
+        check_status(&api(hyper::Method::POST, &resolve).json(&result).send(admin).await?, 200)?;
+        check_status(&pay.send(gateway).await?, 201)?;
+        service.received("a", 1).map(drop)
+    })
+    .await;
+}
