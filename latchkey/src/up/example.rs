@@ -14,7 +14,8 @@ pub(super) fn curl(address: &str, key: &str, api_key: Option<&str>, order: &[Par
             Part::Header(name) => headers.push(format!("{name}: {key}")),
             Part::Query(name) => parameters.push(format!("{name}={key}")),
             Part::Field(path) => set(&mut body, path, key),
-            Part::Body => {}
+            Part::Cookie(name) => headers.push(format!("cookie: {name}={key}")),
+            Part::Path(_) | Part::Body => {}
         }
     }
     let mut command = format!("curl -i http://{address}/payments");
