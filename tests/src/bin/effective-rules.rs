@@ -102,9 +102,9 @@ fn key(key: &KeyRule) -> Value {
 fn parts(parts: &[Part]) -> Vec<String> {
     let name = |part: &Part| match part {
         Part::Header(name) => name.clone(),
-        Part::Query(name) => format!("query:{name}"),
-        Part::Field(path) => format!("body:{}", path.join(".")),
-        Part::Body => "body".to_owned(),
+        Part::Cookie(_) | Part::Query(_) | Part::Path(_) | Part::Field(_) | Part::Body => {
+            part.to_string()
+        }
     };
     parts.iter().map(name).collect()
 }
