@@ -2,6 +2,7 @@
 
 mod clients;
 mod command_line;
+mod recipes;
 mod services;
 #[path = "../gateway/programs/client_libraries/tools.rs"]
 #[expect(dead_code, reason = "other tests need the rest")]

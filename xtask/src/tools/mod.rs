@@ -48,7 +48,7 @@ const TOOLS: &[(&str, Fetch)] = &[
     ("envoy", envoy),
     ("go", go),
     ("grafana-sdk", grafana_sdk),
-    ("grpc", grpc),
+    ("grpc", || node_modules("grpc")),
     ("gunicorn", || python::modules("gunicorn")),
     ("helm", helm),
     ("java", java),
@@ -68,10 +68,12 @@ const TOOLS: &[(&str, Fetch)] = &[
     ("ruff", ruff),
     ("services", || packages("services")),
     ("shellcheck", shellcheck),
+    ("shops", || python::modules("shops")),
     ("site", site),
     ("skopeo", || any_version("skopeo")),
     ("sqlite3", || any_version("sqlite3")),
     ("valkey", valkey),
+    ("vendure", || node_modules("vendure")),
     ("wasmtime", || python::modules("wasmtime")),
 ];
 
@@ -146,10 +148,10 @@ fn packages(name: &str) -> Outcome<PathBuf> {
     })
 }
 
-/// A folder with gRPC's server and its clients for browsers, all for Node.js.
-fn grpc() -> Outcome<PathBuf> {
-    folder::filled("grpc", npm::SOURCE, &npm::lock("grpc")?, |folder| {
-        npm::install("grpc", folder).map(drop)
+/// A folder with libraries for Node.js only.
+fn node_modules(name: &str) -> Outcome<PathBuf> {
+    folder::filled(name, npm::SOURCE, &npm::lock(name)?, |folder| {
+        npm::install(name, folder).map(drop)
     })
 }
 
