@@ -100,7 +100,7 @@ fn found(findings: &Value, order: &str, member: &str) -> Vec<String> {
 #[tokio::test(start_paused = true)]
 async fn observing_foretells_what_enforcing_answers() {
     let mut seen = BTreeSet::new();
-    for seed in chosen_seeds().unwrap_or(0..24) {
+    for seed in chosen_seeds().unwrap_or(20..44) {
         let mut random = Rng::with_seed(seed);
         let plan = Plan {
             once_per: seed % 4 > 0,

@@ -226,10 +226,6 @@ impl Rehearsal {
         // The gateway would have renewed its lease.
         claim.terms.lease_us =
             claim.terms.lease_us.saturating_add(run.ended_at.since(run.began_at));
-        if run.cannot_tell == Some(CannotTell::HungUp) {
-            // The request would have gone on, so no retry would have run for lack of its result.
-            claim.terms.on_ambiguous = OnAmbiguous::Hold;
-        }
         let reply = self.apply(FilterEvent::Claim(claim.clone()));
         let Reply::Unpaid(budget) = reply else { return (reply, Budget::default()) };
         (self.apply(FilterEvent::Claim(Claim { budget: Budget::default(), ..claim })), budget)
@@ -237,6 +233,10 @@ impl Rehearsal {
 
     fn report(&mut self, run: &ObservedRun, claimed: Claimed) {
         self.cannot_tell = self.cannot_tell.or(run.cannot_tell);
+        if let (Some(CannotTell::HungUp), Some(record)) = (run.cannot_tell, &mut self.record) {
+            // The request would have gone on, so no retry would have run for lack of its result.
+            record.terms.on_ambiguous = OnAmbiguous::Hold;
+        }
         let earlier_may_have_succeeded = claimed.earlier_may_have_succeeded;
         let ticket = run.claim.ticket(claimed);
         let is_still_running =
