@@ -68,7 +68,10 @@ impl Carts {
     /// # Errors
     /// When `setup` lacks the text that this replaces.
     pub fn stand_behind(&self, setup: &mut Setup) -> anyhow::Result<()> {
-        let sessions = json!({ "name": "sessions", "paths": ["/sessions"], "one_at_a_time": "cookie:sessionid" });
+        let sessions = json!({
+            "name": "sessions", "paths": ["/sessions"], "one_at_a_time": "cookie:sessionid",
+            "on_conflict": { "wait": { "timeout_ms": 120_000 } },
+        });
         let api = json!({
             "name": "carts", "paths": [path("carts", "{cart}")], "match": { "when": { "body:via": "api" } },
             "client": { "header": "x-client-id" }, "once_per": "path:cart",
@@ -76,6 +79,9 @@ impl Carts {
         });
         if let Some(rules) = setup.filter["rules"].as_array_mut() {
             rules.extend([sessions, api]);
+            for rule in rules.iter_mut().filter(|rule| rule.get("once_per").is_some()) {
+                rule["orders"] = rule["name"].clone();
+            }
         }
         lead_to(self.address, setup)
     }

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::profile::merge;
-use super::{OnStateFailure, Source, raw};
+use super::{OnStateFailure, Part, Source, raw};
 use crate::bounds::{EXECUTE_TIMEOUT_DEFAULT_MS, WAIT_MAX_MS};
 
 /// A customer can come back to an old checkout page weeks later.
@@ -24,7 +24,7 @@ pub(super) fn add_defaults(rules: &[raw::Rule], config: &mut Value) {
         }
         let profile = rule.profile.map(|it| it.defaults(rule.source));
         let source = rule.source.map(Source::defaults);
-        let session = rule.one_at_a_time.as_ref().map(|_| session_defaults(rule));
+        let session = rule.one_at_a_time.as_ref().map(|part| session_defaults(rule, part));
         for mut defaults in [profile, source, session].into_iter().flatten() {
             keep_own_statuses(written, &mut defaults);
             keep_own_key(written.get("key"), &mut defaults, rule.source);
@@ -41,7 +41,11 @@ pub(super) fn add_defaults(rules: &[raw::Rule], config: &mut Value) {
     }
 }
 
-fn session_defaults(rule: &raw::Rule) -> Value {
+fn session_defaults(rule: &raw::Rule, part: &str) -> Value {
+    // A double click gets the first one's cookies. Whoever only knows a cart's id must not get those.
+    let is_secret = part.parse().is_ok_and(|part: Part| part.is_credential());
+    let credentials: &[&str] =
+        if is_secret { &["authorization"] } else { &["authorization", "cookie"] };
     let timeout_ms = rule.execute.timeout_ms.unwrap_or(EXECUTE_TIMEOUT_DEFAULT_MS);
     let wait_ms = timeout_ms.saturating_add(SESSION_WAIT_MARGIN_MS).min(WAIT_MAX_MS);
     let mut defaults = json!({
@@ -49,7 +53,7 @@ fn session_defaults(rule: &raw::Rule) -> Value {
         "on_conflict": { "wait": { "timeout_ms": wait_ms } },
         "store": { "set_cookie": true },
         // A browser chooses another boundary for the second click.
-        "fingerprint": { "normalize": ["multipart"] },
+        "fingerprint": { "normalize": ["multipart"], "headers": credentials },
     });
     if rule.client.is_none() {
         merge(&mut defaults, json!({ "client": { "fixed": "sessions" } }));

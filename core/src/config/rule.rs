@@ -6,12 +6,14 @@ use super::matching::Match;
 use super::senders::Source;
 use crate::budget::Budget;
 use crate::fingerprint::Recipe;
+use crate::http::classify::status::may_hide_success;
 use crate::http::classify::{Meaning, Origin, Statuses, UpstreamResponse, meaning};
 use crate::http::part::Part;
 use crate::http::problem::{ErrorFormat, Kind};
 use crate::http::retry_after::Backoff;
 use crate::key::KeySyntax;
-use crate::record::Terms;
+use crate::operation::FailKind;
+use crate::record::{FinalKind, Terms};
 use crate::transition::session;
 
 /// Conditions must also work if the rule stores no bodies. This is Envoy's default for its own buffer.
@@ -380,7 +382,16 @@ impl Rule {
         origin: Origin,
         response: &UpstreamResponse<'_>,
     ) -> Meaning {
-        let for_key = meaning(origin, response, terms.on_ambiguous, &self.statuses);
+        let mut for_key = meaning(origin, response, terms.on_ambiguous, &self.statuses);
+        // A proxy's error page must neither free a session, nor become the answer to all deliveries of an event.
+        let is_error_page =
+            response.described.is_unclear() && response.status.is_some_and(may_hide_success);
+        if is_error_page
+            && for_key == Meaning::Final(FinalKind::Unclear)
+            && (self.key.is_session || self.is_for_events())
+        {
+            for_key = Meaning::Failed(FailKind::Ambiguous);
+        }
         if self.key.is_session {
             let is_answered = matches!(origin, Origin::Upstream(_) | Origin::Filter(_));
             return session::meaning(for_key, response.status.filter(|_| is_answered));

@@ -177,7 +177,8 @@ pub(crate) fn status(written: &Value) -> Result<u16, String> {
     })
 }
 
-fn accept(choices: &[Choice], value: &[u8]) -> bool {
+/// Whether `value` is one of the `choices`.
+pub(crate) fn accept(choices: &[Choice], value: &[u8]) -> bool {
     choices.iter().any(|choice| match choice {
         Choice::Text(text) => value == text.as_bytes(),
         Choice::Number(number) => {

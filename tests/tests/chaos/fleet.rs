@@ -86,8 +86,8 @@ impl Fleet {
                 questions::add_rule(setup);
             }
             if has_orders {
-                carts.stand_behind(setup)?;
                 second_tab::add_rule(setup);
+                carts.stand_behind(setup)?;
             }
             change(setup);
             Ok(())

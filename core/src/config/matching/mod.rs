@@ -186,7 +186,12 @@ impl PathRegex {
         if pattern.contains('}') || template.contains("}{") {
             return Err(INVALID.to_owned());
         }
-        let compiled = Self::new(&(pattern + "/?"), ignore_case).map_err(|_| INVALID)?;
+        // Rails and Django REST framework take `/pay/7.json` for `/pay/7`.
+        if let Some(start) = pattern.strip_suffix("]+)") {
+            pattern = format!("{start}]+?)");
+        }
+        let compiled =
+            Self::new(&(pattern + r"(?:\.json|\.xml)?/?"), ignore_case).map_err(|_| INVALID)?;
         Ok(Self { template: Some(template.to_owned()), ..compiled })
     }
 

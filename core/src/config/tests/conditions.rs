@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::rule_with;
 use crate::http::classify::Meaning::{self, Failed, Final};
-use crate::http::classify::{Origin, Statuses, UpstreamResponse};
+use crate::http::classify::{Described, Origin, Statuses, UpstreamResponse};
 use crate::key::FieldError;
 use crate::operation::FailKind;
 use crate::record::FinalKind::{Declined, Pending, Redirected, Refused, Succeeded, Unclear};
@@ -44,7 +44,7 @@ fn the_header_outranks_a_condition_and_a_condition_a_status() {
         "succeeded": [204, { "body:result": "Paid" }, { "status": 302, "header:Location": { "prefix": "/thanks" } }],
         "pending": [202],
         "declined": [{ "body:result": ["Refused", "Cancelled"] }, { "header:x-result": "no" }],
-        "not_done": [503, { "status": [400, 422], "body:errors.0.code": 7 }],
+        "not_done": [503, { "status": [422, 503], "body:errors.0.code": 7 }],
     });
     let (paid, refused) = (r#"{"result": "Paid"}"#, r#"{"result": "Cancelled"}"#);
     for (status, header, body, expected) in [
@@ -75,6 +75,22 @@ fn the_header_outranks_a_condition_and_a_condition_a_status() {
         assert_eq!(meaning(&outcomes, status, header, body), expected, "{status} {header} {body}");
     }
     assert_eq!(meaning(&json!({ "declined": [{ "body:a": 1 }] }), 200, "", "{}"), Final(Succeeded));
+}
+
+#[test]
+fn an_unreadable_error_page_ends_neither_a_session_nor_an_event() {
+    for fields in [json!({ "one_at_a_time": "cookie:a" }), json!({ "source": "stripe-events" })] {
+        let rule = rule_with(fields).unwrap();
+        let page = UpstreamResponse {
+            status: Some(504),
+            described: Described::Unreadable,
+            ..UpstreamResponse::default()
+        };
+        assert_eq!(
+            rule.meaning_under(&rule.terms, Origin::Upstream(504), &page),
+            Failed(FailKind::Ambiguous)
+        );
+    }
 }
 
 #[test]
@@ -181,7 +197,8 @@ fn a_request_is_selected_by_its_head_before_its_body_is_read() {
         ),
         ("/?v=2", json, "", Whole, r#"{"op": "P\u0061y"}"#, Selection::Fits),
         ("/?v=2", "text/plain", "", Whole, r#"{"op": "Pay"}"#, Selection::Fits),
-        ("/?v=2", form, "", Whole, "a=1&op=Pay", Selection::Fits),
+        ("/?v=2", form, "", Whole, "a=1&op=Pay&op=Save", Selection::Fits),
+        ("/?v=2", form, "", Whole, "op=Back&op=Save", Selection::Other),
         ("/?v=2", json, "", Whole, r#"{"op": null}"#, Selection::Other),
         ("/?v=2", json, "", Whole, "", Selection::Other),
         ("/?v=2", json, "", Whole, r#"[{"op": "Cart"}, {}]"#, Selection::Other),

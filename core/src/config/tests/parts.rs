@@ -19,12 +19,15 @@ fn matches(rule: &Rule, path: &str) -> bool {
 #[test]
 fn a_path_with_a_name_matches_only_whole_paths() {
     let rule = rule_with(
-        json!({ "paths": ["/v1.0/{Id}/pay/", "/o/{Id}:capture"], "once_per": "path:Id" }),
+        json!({ "paths": ["/v1.0/{Id}/pay/", "/o/{Id}:capture", "/pay/{Id}"], "once_per": "path:Id" }),
     )
     .unwrap();
-    for (path, id) in
-        [("/v1.0/A+b/pay", "A+b"), ("/v1.0/a%2Fb/pay/", "a/b"), ("/o/%2537%3Acapture", "%37")]
-    {
+    for (path, id) in [
+        ("/v1.0/A+b/pay.json", "A+b"),
+        ("/pay/7.1.json/", "7.1"),
+        ("/v1.0/a%2Fb/pay/", "a/b"),
+        ("/o/%2537%3Acapture", "%37"),
+    ] {
         assert!(matches(&rule, path), "{path}");
         assert_eq!(order(&rule, &[(":path", path)]).as_deref(), Some(id));
     }
@@ -46,10 +49,21 @@ fn a_session_is_one_cookie_of_any_length_and_never_a_placeholder() {
             .key(&rule.key)
             .unwrap()
     };
-    for line in ["", "sid=", "sid=\"\"", "sid=undefined", "SID=a", "xsid=a", "sid2=a", "a=sid=b"] {
+    for line in [
+        "",
+        "sid=",
+        "sid=\"\"",
+        "sid=undefined",
+        "sid=deleted",
+        "SID=a",
+        "xsid=a",
+        "sid2=a",
+        "a=sid=b",
+    ] {
         assert_eq!(session(line), None, "{line}");
     }
     assert!(session(&format!("sid={}", "é".repeat(2000))).is_some());
+    assert_eq!(session("sid=s:a"), session("sid=s%3Aa"));
     assert_ne!(session("sid=a"), session("sid=b"));
     assert_eq!(session("sid=a; sid=b").unwrap(), session("sid=b; n=2; sid=a").unwrap());
 }
@@ -60,6 +74,12 @@ fn a_session_waits_as_long_as_a_request_may_take_and_has_no_key() {
         rule_with(json!({ "one_at_a_time": "cookie:a", "execute": { "timeout_ms": 60_000 } }))
             .unwrap();
     assert_eq!((rule.on_conflict.wait_ms, rule.retry.budget.rule), (62_000, None));
+    let by_cart = rule_with(json!({ "one_at_a_time": "body:cart" })).unwrap();
+    assert_eq!(
+        by_cart.fingerprints[0].headers,
+        ["authorization", "cookie"],
+        "a cart's id must not yield a login"
+    );
     for (field, value) in [
         ("once_per", json!("body:id")),
         ("key", json!({ "required": true })),

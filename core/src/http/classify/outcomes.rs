@@ -201,7 +201,8 @@ impl Statuses {
                 Fit::No => {}
             }
         }
-        if unreadable.into_iter().any(|word| Some(word) != fitting) {
+        // A condition that cannot change the word needs no body.
+        if unreadable.into_iter().any(|word| Some(word) != fitting.or_else(|| self.word(status))) {
             return Described::Unreadable;
         }
         fitting.map_or(Described::Nothing, Described::As)

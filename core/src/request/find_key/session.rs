@@ -1,7 +1,7 @@
 //! Finds a request's session, under a rule with `one_at_a_time`.
 
 use super::{Field, Found, Reading, Request};
-use crate::config::KeyRule;
+use crate::config::{KeyRule, Part};
 use crate::hex;
 use crate::key::{KEY_LENGTH_MAX_BYTES, KeyError, checked, placeholder};
 use crate::record::order::OrderDigest;
@@ -11,6 +11,12 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
     pub(super) fn session(&self, rule: &KeyRule) -> Result<Option<Found>, KeyError> {
         let Some(part) = rule.forms.iter().flatten().next() else { return Ok(None) };
         let mut values = self.head_values(part);
+        if let Part::Cookie(_) = part {
+            // Express and PHP decode cookies.
+            for value in &mut values {
+                *value = percent_encoding::percent_decode(value).collect();
+            }
+        }
         if let Some(path) = part.path() {
             let (field, reading) = self.with_body(|body| {
                 let mut fields = body.read(&[path]);
@@ -21,11 +27,11 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
             }
             values.extend(self.value(part, &field, self.body).transpose()?.map(Vec::from));
         }
-        // All visitors who send `undefined` or `Bearer null` would share one session, and get each other's cookies.
+        // All visitors who send `Bearer null`, or PHP's `deleted`, would share one session, and get each other's cookies.
         values.retain(|value| {
             let text = String::from_utf8_lossy(value);
             let token = text.strip_prefix("Bearer").unwrap_or(&text).trim();
-            !token.is_empty() && placeholder(token).is_none()
+            !matches!(token, "" | "deleted") && placeholder(token).is_none()
         });
         if values.is_empty() {
             return Ok(None);

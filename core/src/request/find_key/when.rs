@@ -2,8 +2,10 @@
 
 use super::{Field, Reading, Request};
 use crate::fingerprint::multipart::HeaderValue;
-use crate::http::body_fields::FORM;
-use crate::http::condition::{Condition, Fit};
+use crate::fingerprint::{decoded, in_brackets};
+use crate::http::body_fields::{FORM, pairs};
+use crate::http::condition::{Condition, Fit, accept};
+use crate::http::syntax::is_media_type;
 use crate::key::FieldError;
 
 /// Up to this `Content-Length`, a body of any type is read. Browsers send ordinary forms as multipart too.
@@ -79,7 +81,10 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         declares_fields: bool,
     ) -> Selection {
         self.with_body(|body| {
-            let fields = body.read(paths);
+            let mut fields = body.read(paths);
+            if is_media_type(body.content_type, FORM) {
+                choose_among_repeated(when, &fields.content, &mut fields.values);
+            }
             match fields.reading {
                 Reading::Unreadable(FieldError::TooLarge) => Selection::TooLarge,
                 Reading::Unreadable(error) if declares_fields => Selection::Unreadable(error),
@@ -98,6 +103,23 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
                 }
             }
         })
+    }
+}
+
+/// A `form` often has a hidden field and a button with one name. As in a query, one value that fits is enough.
+fn choose_among_repeated(when: &Condition, form: &[u8], fields: &mut [Field]) {
+    let wanted = when.parts.iter().filter_map(|(part, choices)| Some((part.path()?, choices)));
+    for ((path, choices), field) in
+        wanted.zip(fields).filter(|(_, field)| **field == Field::Unread(FieldError::Twice))
+    {
+        let names = [in_brackets(&path.join(".")), Some(path.join("."))];
+        let named = pairs(form)
+            .filter(|(name, _)| names.iter().flatten().any(|wanted| wanted.as_bytes() == name));
+        if let Some(value) =
+            named.map(|(_, value)| decoded(value)).max_by_key(|value| accept(choices, value))
+        {
+            *field = Field::Text(String::from_utf8_lossy(&value).into_owned());
+        }
     }
 }
 

@@ -179,6 +179,9 @@ impl Model {
         if self.fate == Fate::Answered || !self.is_claimed() {
             assert_eq!(turn, Turn::Continue, "the response would stay paused");
             self.reply = Reply::Delivered;
+            if self.fate == Fate::Forwarded {
+                self.streamed.append(&mut self.response_body);
+            }
             return;
         }
         match (turn, self.reply) {

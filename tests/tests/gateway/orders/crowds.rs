@@ -74,8 +74,8 @@ async fn each_order_is_charged_once(kind: StoreKind, url: impl FnOnce(String) ->
         let url = url(stage.store().map(|store| store.address().to_string()).unwrap_or_default());
         let carts = Carts::start().await?;
         let once = |setup: &mut Setup| {
-            carts.stand_behind(setup)?;
             setup.rule("direct")["once_per"] = json!("body:reference");
+            carts.stand_behind(setup)?;
             setup.be_patient()
         };
         let mut a = Side::start(stage, "a", &url, once).await?;

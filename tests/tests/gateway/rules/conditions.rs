@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::ensure;
 use latchkey_tests::client::Request;
 use latchkey_tests::scenario::{
-    EVERY_MODE, OUTCOME_UNKNOWN, any_mode, check_problem, check_replay, check_status, play_scripted,
+    EVERY_MODE, OUTCOME_UNKNOWN, any_mode, check_problem, check_status, play_scripted,
 };
 use latchkey_tests::scripted::{path, response};
 use latchkey_tests::second_tab::ORDER_COMPLETED;
@@ -60,7 +60,9 @@ async fn a_body_chooses_the_rule_and_a_response_says_whether_the_order_is_paid()
         check_problem(&pay("8", "second").await?, 409, OUTCOME_UNKNOWN)?;
 
         let refund = call("7", "refund", &json!({ "op": "Refund" }));
-        check_replay(&refund.send(gateway).await?, &refund.send(gateway).await?)?;
+        ensure!(
+            !refund.send(gateway).await?.is_replayed() && refund.send(gateway).await?.is_replayed()
+        );
         for (body, status) in [
             (json!([{ "op": "Cart" }, { "op": "Refund" }]), 400),
             (json!({ "a": "a".repeat(1000) }), 413),
