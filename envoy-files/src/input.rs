@@ -185,6 +185,7 @@ fn flag(field: &str) -> String {
         Some((_, name)) => format!("--client-{}", name.replace('_', "-")),
         None if field.contains(".path") => "--path".to_owned(),
         None if field.contains(".once_per") => "--once-per".to_owned(),
+        None if field.contains(".one_at_a_time") => "--one-at-a-time".to_owned(),
         None if field.contains(".label") => "--label".to_owned(),
         None => String::new(),
     }

@@ -11,7 +11,7 @@
 //! | `lint`, `node`, `yaml`, `endpoint`, `route_list` | The kinds of findings, reading values, YAML with its lines, addresses, and the list of routes. |
 //! | `finding`, `input`, `output` | Findings, reading files, and printing. |
 //! | `edit`, `read`, `rules` | Change a text and keep its layout, understand Envoy's configuration, and check the filter's rules. |
-//! | `source`, `execution`, `network`, `order_flags` | The files of one Envoy, what a detached execution lacks, slow links, and `--once-per` and `--label`. |
+//! | `source`, `execution`, `network`, `order_flags` | The files of one Envoy, what a detached execution lacks, slow links, and flags such as `--once-per`. |
 //! | `checks` | What `latchkey check` finds around each filter. |
 //! | `change`, `removal` | Compare two configurations, and take Latchkey out of one. |
 //! | `coverage`, `write` | List which routes are guarded, and print our files from templates. |
@@ -56,7 +56,7 @@ pub use output::{Output, human, json, report};
 pub use source::read_resources;
 pub use write::{
     IMAGE, Local, Manifests, Platform, PlatformError, RouteName, RouteNameError, STATE_SERVICE,
-    Stage, StageError, Target, TargetError, Values, default_rules, envoy_config,
+    Stage, StageError, Target, TargetError, UpstreamTls, Values, default_rules, envoy_config,
     envoy_config_without_authentication, has_only_senders, local, manifests, needs_api_key,
     prints_api_keys, variables,
 };

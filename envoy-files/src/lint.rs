@@ -79,7 +79,9 @@ lints! {
         "Keys belong to a client. A renewed credential, a new request id or another address looks \
          like a new client, so a retry with it runs again."
         => "Name clients by something stable: `client.jwt_claim`, or a header that your authentication \
-         filter sets. You can ignore this finding if the value never changes.";
+         filter sets. If only your service can check the credential, [put it into the \
+         fingerprint](identify.md#your-service-checks-logins). Do so also for a permanent credential: \
+         versions up to 0.5.0 store and show a client's name as plain text.";
     ClientsAnonymous = ("clients-anonymous", Warning):
         "All clients without a name share their keys. A client that guesses or reuses another's key \
          gets the other's response."
@@ -87,7 +89,8 @@ lints! {
     ClientsAreOne = ("clients-are-one", Note):
         "All callers share keys and responses. This is right if there is only one client or \
          partner."
-        => "If you have several clients, use `client.header` or `client.jwt_claim`.";
+        => "If you have several clients, use `client.header` or `client.jwt_claim`. If only your service \
+         knows them, [put their credential into the fingerprint](identify.md#your-service-checks-logins).";
     ClientNamesShared = ("client-names-shared", Warning):
         "Clients with the same name share their keys, also across rules. One can block the keys of the other."
         => "Give the newer rule a `client.realm`, unless both rules have the same clients. If that rule \
@@ -114,8 +117,31 @@ lints! {
     OrderNumbersGuessable = ("order-numbers-guessable", Warning):
         "An order belongs to a client name. If shoppers share that name, one of them can send another's \
          order number first, and the real payment is then rejected."
-        => "Let your service make order numbers that nobody can guess, such as random UUIDs. You can then \
-         ignore this finding. Or name each shopper with `client.jwt_claim` or `client.header`.";
+        => "Let your service make order numbers that nobody can guess, such as random UUIDs. If it checks \
+         logins itself, also [put the credential into the fingerprint](identify.md#your-service-checks-logins), \
+         so that a stranger gets no replay. You can then ignore this finding. \
+         Or name each shopper with `client.jwt_claim` or `client.header`.";
+    OrderIsSession = ("order-is-session", Warning):
+        "A session can outlast its order, and the next purchase then gets the last one's receipt. It can also \
+         be renewed, and the same order is then paid again."
+        => "Name the order's own number. If the request has none, use [`one_at_a_time`](sessions.md).";
+    SessionGuessable = ("session-guessable", Note):
+        "Whoever sends the same request with the same value at the same time gets its response and its cookies."
+        => "You do not need to change anything if the value is random and secret. Otherwise name the \
+         session's cookie, or add the credential to `fingerprint.headers`.";
+    SessionAttached = ("session-attached", Warning):
+        "A second click cancels the browser's first request. In attached mode nobody then sees its end, so \
+         the session stays taken for five minutes."
+        => "Use [a detached mode](modes.md), unless your clients never hang up.";
+    SuccessRunsAgain = ("success-runs-again", Warning):
+        "If a response with this status can follow a charge, the next attempt charges again. Many shops \
+         answer 200 both for a declined card and for an error after the payment."
+        => "Name the failure by [a condition](rules.md#conditions). Or list only `succeeded`, which leaves \
+         other 2xx and 3xx unknown.";
+    BareWord = ("bare-word", Note):
+        "The word does not say where the value is. If you meant another place, the rule finds no value."
+        => "Write [the part](rules.md#parts) with its place. `header:NAME` finds the same keys and orders \
+         as a bare `NAME`, but needs a filter after 0.5.0.";
     OrdersNeedStorage = ("orders-need-storage", Note):
         "With `once_per`, the default of `ttl_s` is 30 days instead of 24 hours. So the store holds about \
          30 times as many responses."
@@ -301,7 +327,8 @@ lints! {
     AuthenticationMissing = ("authentication-missing", Warning):
         "Every caller reaches your service, and can get the stored response of another by its key."
         => "Add an authentication filter before Latchkey, or require client certificates. You can ignore \
-         this finding if only trusted callers can connect.";
+         this finding if only trusted callers can connect. If your service checks logins itself, [put the \
+         credential into the fingerprint](identify.md#your-service-checks-logins).";
     ClientForgeable = ("client-forgeable", Error):
         "Keys belong to a client. A client that can choose its name can get another's responses."
         => "Let a filter before Latchkey overwrite the header, for example jwt_authn with \
@@ -521,6 +548,12 @@ lints! {
          an earlier order again."
         => "Upgrade all servers first, because older ones reject the rule's requests. Then change all \
          gateways soon after each other. Keep your service's own check for earlier orders.";
+    SessionsOverlap = ("sessions-overlap", Warning):
+        "Requests only wait for each other under `one_at_a_time`, with the same namespace, client and value."
+        => "Keep `one_at_a_time`, unless the new rule has `once_per`. Change all gateways quickly, at a quiet time.";
+    ServersFirst = ("servers-first", Note):
+        "Servers of 0.5.0 know neither sessions nor these `outcomes`, so the rule's requests get 503."
+        => "[Upgrade](upgrading.md) all servers, then the filter, and then change the rules.";
     PreviousRemoved = ("previous-removed", Warning):
         "This is only safe after the retention has passed since a gateway or client last used the \
          earlier value."

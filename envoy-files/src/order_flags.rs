@@ -1,6 +1,6 @@
-//! `--once-per` and `--label`, which say where a request has its order's number.
+//! The flags that describe one operation: its whole path, and where it has its order, session or credential.
 
-use latchkey_core::config::{Config, Rule};
+use latchkey_core::config::{ClientName, Config, Part, PathMatch, Rule};
 use serde_json::{Value, json};
 
 use crate::edit::{self, Change};
@@ -10,20 +10,38 @@ use crate::rules::has_shared_client;
 /// How many rules a suggestion names.
 const NAMES_MAX: usize = 3;
 
-/// The values of the two flags.
+/// The values of the flags.
 #[derive(Clone, Debug, Default)]
 pub struct OrderFlags {
     /// The parts of `once_per`.
     pub once_per: Vec<String>,
     /// The rule's `label`.
     pub label: Option<String>,
+    /// The rule's `one_at_a_time`.
+    pub one_at_a_time: Option<String>,
+    /// The headers and cookies by which the service itself checks logins.
+    pub credentials: Vec<String>,
+    /// These replace the rule's paths, and are no prefixes.
+    pub whole_paths: Vec<String>,
 }
 
 impl OrderFlags {
-    /// Whether neither flag is given.
+    /// The name of all callers under `--credential`, unless the rule has a fixed name already.
+    pub const SHARED_CLIENT: &str = "shop";
+
+    /// Whether no flag is given.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
-        self.once_per.is_empty() && self.label.is_none()
+        self.once_per.is_empty()
+            && self.label.is_none()
+            && self.whole_paths.is_empty()
+            && !self.replace_client()
+    }
+
+    /// Whether they take the place of a flag for the client.
+    #[must_use]
+    pub const fn replace_client(&self) -> bool {
+        self.one_at_a_time.is_some() || !self.credentials.is_empty()
     }
 
     /// Returns `rules` with these values in the rule at index `at`. The rest of the text stays.
@@ -34,24 +52,36 @@ impl OrderFlags {
         if self.is_empty() {
             return Ok(rules.clone());
         }
-        self.validate()?;
         let config = rules.config()?;
         let rule = &config.rules[at];
-        let mut fields = self.fields();
+        let file: Value = serde_json::from_str(&rules.text).unwrap_or_default();
+        let written = &file["rules"][at];
+        self.validate(written)?;
+        let mut fields = self.path_fields(written);
+        fields.extend(self.client_fields(rule, written)?);
+        fields.extend(self.fields());
         if !self.once_per.is_empty() {
             if let Some(reason) = unclear_group(&config, rule) {
                 return Err(InputError::whole(&rules.name, reason));
             }
             // The filter demands this field. The finding `order-numbers-guessable` then warns the user.
-            if has_shared_client(rule) && rule.open_to_strangers.is_none() {
+            let is_shared = has_shared_client(rule) || !self.credentials.is_empty();
+            if is_shared && rule.open_to_strangers.is_none() {
                 fields.push(("open_to_strangers", false.into()));
             }
         }
-        let set = |(field, value)| Change::set(format!("rules[{at}].{field}"), value);
-        let changes: Vec<Change> = fields.into_iter().map(set).collect();
+        let mut changes = Vec::new();
+        for (field, value) in fields {
+            let path = format!("rules[{at}].{field}");
+            if !value.is_null() {
+                changes.push(Change::set(path, value));
+            } else if written.get(field).is_some() {
+                changes.push(Change::remove(path));
+            }
+        }
         let text = edit::apply(rules, &changes)?;
         if let Err(errors) = Config::from_json(text.as_bytes()) {
-            let reason = format!("--once-per does not fit the rule `{}`: {errors}", rule.name);
+            let reason = format!("the flags do not fit the rule `{}`: {errors}", rule.name);
             return Err(InputError::whole(&rules.name, reason));
         }
         Ok(Document { name: rules.name.clone(), text })
@@ -65,23 +95,94 @@ impl OrderFlags {
             parts => fields.push(("once_per", json!(parts))),
         }
         fields.extend(self.label.as_ref().map(|label| ("label", json!(label))));
+        fields.extend(self.one_at_a_time.as_ref().map(|part| ("one_at_a_time", json!(part))));
         fields
     }
 
-    /// Lets the filter's own code judge the values, in a rule that has no other mistake.
-    fn validate(&self) -> Result<(), InputError> {
+    /// Null removes a field. An entry of `paths` is a whole path only if it has a `{name}`.
+    fn path_fields(&self, written: &Value) -> Vec<(&'static str, Value)> {
+        let mut matches = written["match"].clone();
+        match &self.whole_paths[..] {
+            [] => return Vec::new(),
+            paths if paths.iter().all(|path| path.contains('{')) => {
+                return vec![("paths", json!(paths))];
+            }
+            [path] => matches["path_exact"] = json!(path),
+            paths => {
+                let patterns: Vec<_> = paths.iter().map(|path| pattern(path)).collect();
+                matches["path_regex"] = patterns.join("|").into();
+            }
+        }
+        vec![("paths", Value::Null), ("match", matches)]
+    }
+
+    /// Null removes a field.
+    fn client_fields(
+        &self,
+        rule: &Rule,
+        written: &Value,
+    ) -> Result<Vec<(&'static str, Value)>, InputError> {
+        let mut fields = Vec::new();
+        if self.one_at_a_time.is_some() && !rule.key.is_session {
+            fields.extend(["key", "client", "on_conflict"].map(|field| (field, Value::Null)));
+        }
+        if self.credentials.is_empty() {
+            return Ok(fields);
+        }
+        if !matches!(rule.client.name, ClientName::Fixed(_)) {
+            fields.push(("client", json!({ "fixed": Self::SHARED_CLIENT })));
+        }
+        let mut headers = rule.fingerprints[0].headers.clone();
+        for credential in &self.credentials {
+            let name = match credential.parse() {
+                Ok(Part::Header(name)) => name,
+                Ok(cookie @ Part::Cookie(_)) => cookie.to_string(),
+                Ok(_) | Err(_) => {
+                    let reason = "--credential: name one header or cookie, such as `header:authorization` or `cookie:sessionid`";
+                    return Err(InputError::whole(Document::COMMAND_LINE, reason.to_owned()));
+                }
+            };
+            if !headers.contains(&name) {
+                headers.push(name);
+            }
+        }
+        let mut fingerprint = written["fingerprint"].clone();
+        fingerprint["headers"] = headers.into();
+        fields.push(("fingerprint", fingerprint));
+        Ok(fields)
+    }
+
+    /// Lets the filter's own code judge the values, in a rule that has only the paths of the `written` one.
+    fn validate(&self, written: &Value) -> Result<(), InputError> {
         // The filter would take `body:a,body:b` for one field, and reject every request.
         if self.once_per.iter().any(|part| part.contains(',')) {
             let reason = "--once-per: has a comma. Repeat the flag for each part".to_owned();
             return Err(InputError::whole(Document::COMMAND_LINE, reason));
         }
-        let mut rule = json!({ "paths": ["/"], "client": { "jwt_claim": "sub" } });
+        let mut rule = json!({ "paths": written["paths"], "client": { "jwt_claim": "sub" } });
+        if !self.whole_paths.is_empty() {
+            rule["paths"] = json!(self.whole_paths);
+        } else if let Some(matches) = written.get("match") {
+            rule["match"] = matches.clone();
+        }
         for (field, value) in self.fields() {
             rule[field] = value;
         }
         let text = json!({ "rules": [rule] }).to_string();
         Document { name: Document::COMMAND_LINE.to_owned(), text }.config().map(drop)
     }
+}
+
+/// A regular expression for a whole path. It has no groups, because two paths can have the same `{name}`.
+fn pattern(path: &str) -> String {
+    let texts: Vec<_> = path.split(['{', '}']).step_by(2).map(regex_lite::escape).collect();
+    texts.join("[^/]+")
+}
+
+/// Whether the rule also takes the requests next to an operation, such as `/charges/7/capture` for `/charges`.
+pub(crate) fn has_prefix(rule: &Rule) -> bool {
+    rule.matches.when.is_none()
+        && rule.matches.paths.iter().any(|path| matches!(path, PathMatch::Prefix(_)))
 }
 
 /// Only the user knows whether a second rule is another way to pay the same orders, or a refund.
@@ -102,12 +203,21 @@ fn unclear_group(config: &Config, rule: &Rule) -> Option<String> {
 }
 
 /// A note for rules that do not know their orders. `takes_flags` is false if they have their own file.
+/// `path_flags` are those with which the command takes a whole path.
 #[must_use]
-pub fn suggest_order(rules: &Document, takes_flags: bool) -> Option<String> {
+pub fn suggest_order(
+    rules: &Document,
+    takes_flags: bool,
+    path_flags: Option<&str>,
+) -> Option<String> {
     let config = rules.config().ok()?;
-    // Events are not orders, and cannot have `once_per`.
-    let lacks_order =
-        |rule: &&Rule| rule.once_per.is_none() && rule.label.is_empty() && !rule.is_for_events();
+    // Events and sessions are not orders, and cannot have `once_per`.
+    let lacks_order = |rule: &&Rule| {
+        rule.once_per.is_none()
+            && rule.label.is_empty()
+            && !rule.is_for_events()
+            && !rule.key.is_session
+    };
     let mut names: Vec<String> =
         config.rules.iter().filter(lacks_order).map(|rule| format!("`{}`", rule.name)).collect();
     if names.len() > NAMES_MAX {
@@ -119,14 +229,27 @@ pub fn suggest_order(rules: &Document, takes_flags: bool) -> Option<String> {
         1 => "rule",
         _ => "rules",
     };
-    let [once_per, label] = if takes_flags && config.rules.len() == 1 {
+    let takes_flags = takes_flags && config.rules.len() == 1;
+    let [whole_path, session] = match path_flags.filter(|_| takes_flags) {
+        Some(flags) => [flags, "--one-at-a-time cookie:NAME"],
+        None => ["match.path_exact", "one_at_a_time"],
+    };
+    let narrower = if config.rules.iter().filter(lacks_order).any(has_prefix) {
+        format!(
+            " Requests without that number then get 400, so name only the payment's path, with `{whole_path}`."
+        )
+    } else {
+        String::new()
+    };
+    let [once_per, label] = if takes_flags {
         ["--once-per body:order.id", "--label body:order.id"]
     } else {
         [r#""once_per": "body:order.id""#, r#""label": "body:order.id""#]
     };
     Some(format!(
         "under the {noun} {}, a new key can pay an order again. To prevent that, say where the order's \
-         number is, as in `{once_per}`. To only find keys by that number, use `{label}`",
+         number is, as in `{once_per}`.{narrower} For a cart in a session, use `{session}`. \
+         To only find keys by their order, use `{label}`",
         names.join(", ")
     ))
 }

@@ -54,6 +54,9 @@ pub(crate) struct ListedRule {
     pub(crate) only_paths: Vec<String>,
     /// Empty if the rule has all hosts of the route.
     pub(crate) only_hosts: Vec<String>,
+    /// The parts in its `match.when`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) depends_on: Vec<String>,
 }
 
 /// How much of a route has a rule. The most important come first.
@@ -152,6 +155,9 @@ impl fmt::Display for ListedRule {
         }
         if !self.only_hosts.is_empty() {
             write!(f, " at {}", some_of(&self.only_hosts))?;
+        }
+        if !self.depends_on.is_empty() {
+            write!(f, ", depending on {}", some_of(&self.depends_on))?;
         }
         Ok(())
     }

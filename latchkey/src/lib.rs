@@ -6,7 +6,7 @@
 //! |---|---|
 //! | `embedded`, [`manual`], `environment`, `output`, `text` | The embedded filter and dashboard, the packaged manual, the file `latchkey.env`, printing, and texts for people. |
 //! | [`config`] | The server's settings. |
-//! | [`store`], [`logs`], `api_keys`, `data_loss`, `running_up`, `order_arguments` | What the server and several commands share. |
+//! | [`store`], [`logs`], `api_keys`, `data_loss`, `running_up`, `order_arguments`, `upstream` | What the server and several commands share. |
 //! | [`serve`] | The server: the state endpoint for filters, health, metrics, the admin API and the background tasks. |
 //! | `up` | Runs the server and Envoy on one machine. |
 //! | `commands` | One module for each command, with its arguments and output. |
@@ -37,6 +37,7 @@ pub mod serve;
 pub mod store;
 mod text;
 mod up;
+mod upstream;
 
 /// Runs this process's command.
 #[must_use]

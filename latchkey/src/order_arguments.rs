@@ -1,13 +1,13 @@
-//! `--once-per` and `--label`, for the commands that write a rule.
+//! The flags that name parts of a request, for the commands that write a rule.
 
 use clap::Args;
 use latchkey_envoy_files::OrderFlags;
 
-/// Where a request has its order's number. A file of rules has its own fields for that.
+/// Where a request has its order, session or credential. A file of rules has its own fields for that.
 #[derive(Args, Debug)]
 pub struct OrderArguments {
     /// Pay each order once, even with a new key. PART has the order's number: body:order.id,
-    /// query:order or a header. Repeat it if several parts name an order together
+    /// path:cart, query:order or header:x-order. Repeat it if several parts name an order together
     #[arg(long, value_name = "PART", conflicts_with = "config")]
     once_per: Vec<String>,
 
@@ -15,10 +15,27 @@ pub struct OrderArguments {
     /// of --once-per]
     #[arg(long, value_name = "PART", conflicts_with = "config")]
     label: Option<String>,
+
+    /// Let the requests of one session run one after the other. PART has the session, such as
+    /// cookie:sessionid. It needs --path, and no key or client
+    #[arg(long, value_name = "PART", group = "client", requires = "path")]
+    #[arg(conflicts_with_all = ["config", "once_per", "label"])]
+    one_at_a_time: Option<String>,
+
+    /// Your service checks logins itself, by this header or cookie: header:authorization or
+    /// cookie:sessionid. Only a caller with the same value gets a replay. Repeatable
+    #[arg(long, value_name = "PART", group = "client", conflicts_with = "config")]
+    credential: Vec<String>,
 }
 
 impl OrderArguments {
-    pub(crate) fn flags(&self) -> OrderFlags {
-        OrderFlags { once_per: self.once_per.clone(), label: self.label.clone() }
+    pub(crate) fn flags(&self, whole_paths: &[String]) -> OrderFlags {
+        OrderFlags {
+            once_per: self.once_per.clone(),
+            label: self.label.clone(),
+            one_at_a_time: self.one_at_a_time.clone(),
+            credentials: self.credential.clone(),
+            whole_paths: whole_paths.to_vec(),
+        }
     }
 }

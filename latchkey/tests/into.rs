@@ -210,6 +210,34 @@ fn a_rule_without_an_order_gets_a_suggestion_and_takes_it_later() {
 }
 
 #[test]
+fn a_service_that_checks_logins_itself_is_led_to_its_flag() {
+    let folder = Folder::new();
+    let add = "--into envoy.yaml --path /carts/{cart}/pay --once-per path:cart";
+    for client in ["jwt-claim sub", "header authorization", "header x-client-id", "fixed shop"] {
+        let notes = folder.run(&format!("{add} --client-{client}")).stderr;
+        assert!(notes.contains("--credential"), "{notes}");
+        assert_eq!(notes.contains("A stranger who"), client == "fixed shop", "{notes}");
+    }
+    let add = format!("{add} --credential header:authorization --credential cookie:id --write");
+    let notes = folder.succeed(&add).stderr;
+    assert!(!notes.contains("--credential") && !notes.contains("A stranger who"), "{notes}");
+    let text = folder.read("envoy.yaml").replace(char::is_whitespace, "");
+    assert!(text.contains(r#""headers":["authorization","cookie:id"]"#), "{text}");
+    assert!(folder.succeed(&add).stderr.contains("up to date"));
+}
+
+#[test]
+fn a_session_needs_no_client_and_has_no_finding() {
+    let folder = Folder::new();
+    let add = "--into envoy.yaml --path /checkout --one-at-a-time cookie:id --write";
+    let notes = folder.succeed(add).stderr;
+    assert!(!notes.contains("docs/check.md") && !notes.contains("--once-per"), "{notes}");
+    let text = folder.read("envoy.yaml");
+    assert!(text.contains(r#""one_at_a_time": "cookie:id""#) && !text.contains(r#""client""#));
+    assert!(folder.succeed(add).stderr.contains("up to date"));
+}
+
+#[test]
 fn an_invalid_order_or_label_names_its_flag_and_writes_nothing() {
     let folder = Folder::new();
     for command in [&format!("{ADD} --write"), "--files .", "--for istio-sidecar"] {
@@ -217,6 +245,7 @@ fn an_invalid_order_or_label_names_its_flag_and_writes_nothing() {
             ("--once-per", "order.id"),
             ("--once-per", "body:a,body:b"),
             ("--label", "authorization"),
+            ("--once-per", "path:cart"),
         ] {
             let failed = folder.run(&format!("{command} {flag} {value}"));
             assert_eq!((failed.code, failed.stdout.as_str()), (Some(2), ""), "{command}");
@@ -240,6 +269,11 @@ fn flags_that_would_be_ignored_are_errors() {
         "--into envoy.yaml --diff --write",
         "--into envoy.yaml --config rules.json --once-per body:order",
         "--config rules.json --label order",
+        "--into envoy.yaml --exact",
+        "--into envoy.yaml --one-at-a-time cookie:id",
+        "--into envoy.yaml --path /v1 --one-at-a-time cookie:id --once-per body:id",
+        "--into envoy.yaml --path /v1 --credential cookie:id --client-uri-san",
+        "--into envoy.yaml --upstream-ca ca.crt",
         "--remove",
         "--into envoy.yaml --remove --observe",
         "--into envoy.yaml --remove --config rules.json",

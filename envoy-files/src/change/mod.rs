@@ -2,10 +2,12 @@
 
 mod naming;
 mod orders;
+mod parts;
 mod remedy;
 mod report;
 mod requests;
 mod rule;
+mod sessions;
 mod settings;
 mod version;
 
@@ -88,6 +90,7 @@ pub(crate) fn compare(
             let remedies = &mut remedies[if filter.is_some() { 0 } else { at }];
             let mut report = Report { old, new: &news[at], found, remedies };
             settings::check(&mut report);
+            rule::servers_first(&mut report);
             let Moves { of_rules, newly_guarded } = requests::moves(&mut report);
             for moved in of_rules {
                 rule::check(&moved, &mut report);

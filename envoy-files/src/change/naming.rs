@@ -7,6 +7,7 @@ use latchkey_core::fingerprint::Recipe;
 use latchkey_core::key::{self, Key, KeySyntax};
 
 use super::Lint;
+use super::requests::Move;
 
 /// A finding about stored keys: its lint, the rule's field, and what happens.
 pub(super) type Loss = (Lint, &'static str, String);
@@ -23,6 +24,22 @@ pub(super) fn all(config: &Config, rule: &Rule) -> Vec<Previous> {
             entry.once_per.clone_from(&rule.once_per);
         }
         namings.push(entry);
+    }
+    namings
+}
+
+/// [`all`] for the old rule of `moved`, with the names that the pieces of its path have in the new rule.
+pub(super) fn before(config: &Config, moved: &Move) -> Vec<Previous> {
+    let mut namings = all(config, &config.rules[moved.from]);
+    for Previous { key, once_per, .. } in &mut namings {
+        let of_order = once_per.iter_mut().map(|order| &mut order.parts);
+        for part in key.forms.iter_mut().chain(of_order).flatten() {
+            if let Part::Path(name) = part
+                && let Some(new) = moved.renamed.get(name)
+            {
+                name.clone_from(new);
+            }
+        }
     }
     namings
 }

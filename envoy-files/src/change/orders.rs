@@ -13,7 +13,7 @@ pub(super) fn check(moved: &Move, to: usize, report: &mut Report<'_>) {
     if new.mode == RuleMode::Observe {
         return;
     }
-    let olds = naming::all(&report.old.config, old);
+    let olds = naming::before(&report.old.config, moved);
     let news = naming::all(&report.new.config, new);
     if old.mode == RuleMode::Observe {
         if old.once_per.is_none() || !finds(&news, &olds[0]) {
@@ -41,7 +41,7 @@ pub(super) fn check(moved: &Move, to: usize, report: &mut Report<'_>) {
         }
         (Some(_), Some(_)) => {
             if !finds(&news, &olds[0]) {
-                reopened(&changes(&olds[0], &news[0]), keys, moved.from, to, report);
+                reopened(&changes(&olds[0], &news[0]), keys, moved, to, report);
             } else if olds.iter().any(|it| it.once_per.is_some() && !finds(&news, it)) {
                 let what = "orders with an earlier name are no longer found".to_owned();
                 let instead = "keep `previous` and `previous_namespace` until their orders expire. If you \
@@ -68,7 +68,7 @@ pub(super) fn not_covered(to: usize, example: &str, report: &mut Report<'_>) {
     report.add(Lint::OrdersNotCovered, &format!("rules[{to}].once_per"), what, instead);
 }
 
-fn reopened(fields: &[&str], keys: String, from: usize, to: usize, report: &mut Report<'_>) {
+fn reopened(fields: &[&str], keys: String, moved: &Move, to: usize, report: &mut Report<'_>) {
     let unless = match fields {
         ["client"] => ", unless each client keeps its name",
         ["once_per"] => ", unless the new parts have the same values",
@@ -84,7 +84,7 @@ fn reopened(fields: &[&str], keys: String, from: usize, to: usize, report: &mut 
     };
     let mut finding = report.finding(Lint::OrdersReopened, &field, what, "");
     finding.keys = Some(keys);
-    report.remedies.add(finding, report.old, from, to);
+    report.remedies.add(finding, report.old, moved, to);
 }
 
 /// Whether one of the namings in `new` finds the orders that `old` has named.

@@ -3,6 +3,7 @@
 use latchkey_core::config::Config;
 use serde_json::{Map, Value};
 
+use super::requests::Move;
 use super::{Findings, Version};
 use crate::finding::{Finding, Fix};
 
@@ -19,17 +20,32 @@ pub(super) struct Remedies {
     fixed: Value,
     /// Each with its rule, or `None` for `previous_namespace`.
     findings: Vec<(Finding, Option<usize>)>,
+    /// No `previous` helps against these.
+    without_fix: Vec<Finding>,
 }
 
 impl Remedies {
     pub(super) fn new(new: &Version<'_>) -> Self {
-        Self { written: new.written.clone(), fixed: new.written.clone(), findings: Vec::new() }
+        Self {
+            written: new.written.clone(),
+            fixed: new.written.clone(),
+            findings: Vec::new(),
+            without_fix: Vec::new(),
+        }
     }
 
-    /// Makes the new rule `to` find the keys of the old rule `from`. The fix goes in front of the
+    /// Makes the new rule `to` find the keys of the old rule of `moved`. The fix goes in front of the
     /// finding's `instead`.
-    pub(super) fn add(&mut self, finding: Finding, old: &Version<'_>, from: usize, to: usize) {
-        let (before, after) = (&old.written["rules"][from], &self.fixed["rules"][to]);
+    pub(super) fn add(&mut self, finding: Finding, old: &Version<'_>, moved: &Move, to: usize) {
+        // An entry of `previous` has no paths, so it would read the new pieces.
+        let old_text = old.written["rules"][moved.from].to_string();
+        if let Some(name) =
+            moved.renamed.keys().find(|it| old_text.contains(&format!("\"path:{it}\"")))
+        {
+            let instead = format!("keep the name `{name}` for the same piece of the path");
+            return self.without_fix.push(Finding { instead, ..finding });
+        }
+        let (before, after) = (&old.written["rules"][moved.from], &self.fixed["rules"][to]);
         let has_orders = !before["once_per"].is_null() && !after["once_per"].is_null();
         let fields = FIELDS.into_iter().chain(ORDER_FIELDS.into_iter().filter(|_| has_orders));
         let changed = fields.filter(|it| before[it] != after[it]);
@@ -56,6 +72,7 @@ impl Remedies {
     }
 
     pub(super) fn finish(self, found: &mut Findings) {
+        self.without_fix.into_iter().for_each(|finding| found.push(finding));
         let error = Config::from_json(self.fixed.to_string().as_bytes()).err();
         for (mut finding, rule) in self.findings {
             let (pointer, parent, field) = match rule {

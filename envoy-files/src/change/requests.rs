@@ -5,8 +5,9 @@ use std::fmt;
 
 use latchkey_core::config::{Config, Host, Rule, Target};
 
+use super::parts::{self, Renamed};
 use super::{Lint, Report};
-use crate::read::{Choice, Handling, Routing, examples, handling};
+use crate::read::{Choice, Handling, Routing, examples, handling, handlings};
 
 /// Stands for the hosts that no rule and no route names.
 const OTHER_HOST: &str = "";
@@ -25,6 +26,7 @@ pub(super) struct Move {
     pub(super) from: usize,
     pub(super) to: Handling,
     pub(super) example: String,
+    pub(super) renamed: Renamed,
 }
 
 /// Where the requests of both configurations have gone.
@@ -35,8 +37,8 @@ pub(super) struct Moves {
     pub(super) newly_guarded: Vec<(usize, String)>,
 }
 
-/// An example for each pair of old and new handling.
-type Examples = BTreeMap<[Handling; 2], String>;
+/// An example for each pair of old and new handling, and each way to rename the path's pieces.
+type Examples = BTreeMap<([Handling; 2], Renamed), String>;
 
 pub(super) fn moves(report: &mut Report<'_>) -> Moves {
     let (old, new) = (report.old, report.new);
@@ -50,13 +52,14 @@ pub(super) fn moves(report: &mut Report<'_>) -> Moves {
     let examples = by_request(configs, routings);
     let is_decided = examples.is_some();
     if !is_decided {
-        let what = "the patterns of paths are too complex, so rules are only compared by name";
-        let instead = "check that each request keeps its rule, or simplify `path_regex`";
+        let what = "the paths or conditions are too complex, so rules are only compared by name";
+        let instead =
+            "check that each request keeps its rule, or simplify `path_regex` and `match.when`";
         report.add(Lint::ChangeNotJudged, "rules", what, instead);
     }
     let mut examples = examples.unwrap_or_default();
     for (at, rule) in old.config.rules.iter().enumerate() {
-        let is_reached = examples.keys().any(|[from, _]| *from == Handling::Rule(at));
+        let is_reached = examples.keys().any(|([from, _], _)| *from == Handling::Rule(at));
         if !is_decided || (before.is_none() && rule.matches.paths.is_empty() && !is_reached) {
             by_name(configs, rule, &mut examples);
             if is_decided && after.is_some() {
@@ -68,9 +71,9 @@ pub(super) fn moves(report: &mut Report<'_>) -> Moves {
         }
     }
     let mut moves = Moves::default();
-    for ([from, to], example) in examples {
+    for (([from, to], renamed), example) in examples {
         if let Handling::Rule(from) = from {
-            moves.of_rules.push(Move { from, to, example });
+            moves.of_rules.push(Move { from, to, example, renamed });
         } else if let (Handling::Pass, Handling::Rule(to)) = (from, to) {
             moves.newly_guarded.push((to, example));
         }
@@ -89,7 +92,9 @@ fn by_name(configs: [&Config; 2], rule: &Rule, examples: &mut Examples) {
     for method in post_first(&rule.matches.methods) {
         let target = Target::new(vec![method.as_bytes()], b"", b"/");
         let pair = configs.map(|it| handling(it, Some(&rule.name), &target));
-        examples.entry(pair).or_insert_with(|| format!("`{method}` on a route of this rule"));
+        examples
+            .entry((pair, Renamed::new()))
+            .or_insert_with(|| format!("`{method}` on a route of this rule"));
     }
 }
 
@@ -121,8 +126,7 @@ fn by_request(configs: [&Config; 2], routings: [Option<&Routing<'_>>; 2]) -> Opt
             for condition in conditions.collect::<BTreeSet<_>>().union(&[None].into()).copied() {
                 for method in &methods {
                     let request = Request { method, host, path, condition };
-                    let pair = [0, 1].map(|side| request.handling(configs[side], &routes[side]));
-                    examples.entry(pair).or_insert_with(|| request.to_string());
+                    request.add_to(&mut examples, configs, &routes)?;
                 }
             }
         }
@@ -131,11 +135,42 @@ fn by_request(configs: [&Config; 2], routings: [Option<&Routing<'_>>; 2]) -> Opt
 }
 
 impl Request<'_> {
-    fn handling(&self, config: &Config, routes: &[&Choice<'_>]) -> Handling {
+    /// Adds it with each kind of values that `match.when` tells apart. `None` if there are too many.
+    fn add_to(
+        &self,
+        examples: &mut Examples,
+        configs: [&Config; 2],
+        routes: &[Vec<&Choice<'_>>; 2],
+    ) -> Option<()> {
+        let sides =
+            [0, 1].map(|side| (configs[side], self.handlings(configs[side], &routes[side])));
+        let conditions =
+            sides.iter().flat_map(|(config, all)| all.iter().filter_map(|it| it.when(config)));
+        let mut pairs = BTreeMap::new();
+        for values in parts::examples(&conditions.collect::<Vec<_>>())? {
+            let [from, to] = sides.each_ref().map(|(config, all)| {
+                all.iter().find(|it| it.when(config).is_none_or(|when| parts::fit(&values, when)))
+            });
+            pairs.entry([*from?, *to?]).or_insert(values);
+        }
+        for ([from, to], values) in pairs {
+            let rules = from.rule(configs[0]).zip(to.rule(configs[1]));
+            let renamed =
+                rules.map(|(old, new)| parts::renamed(&old.matches, &new.matches, self.path));
+            examples.entry(([from, to], renamed.unwrap_or_default())).or_insert_with(|| {
+                let values =
+                    values.iter().map(|(part, value)| format!(" with `{part}` = `{value}`"));
+                format!("{self}{}", values.collect::<Vec<_>>().join(" and"))
+            });
+        }
+        Some(())
+    }
+
+    fn handlings(&self, config: &Config, routes: &[&Choice<'_>]) -> Vec<Handling> {
         let named =
             routes.iter().find(|it| it.takes(self.method, self.condition)).and_then(|it| it.rule);
         let [method, host, path] = [self.method, self.host, self.path].map(str::as_bytes);
-        handling(config, named, &Target::new(vec![method], host, path))
+        handlings(config, named, &Target::new(vec![method], host, path))
     }
 }
 

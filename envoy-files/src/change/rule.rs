@@ -1,11 +1,11 @@
 //! What happens to the keys of requests that move from an old rule to a new one, or to none.
 
-use latchkey_core::config::{MissingClient, Rule, RuleMode};
+use latchkey_core::config::{Config, MissingClient, Rule, RuleMode};
 use latchkey_core::record::OnAmbiguous;
 
 use super::report::retention;
 use super::requests::Move;
-use super::{Lint, Report, naming, orders};
+use super::{Lint, Report, naming, orders, sessions};
 use crate::read::Handling;
 
 const ROLLOUT: &str = ". During the rollout, retries of new keys get 503 at old gateways, which lack the new fingerprint";
@@ -23,14 +23,22 @@ pub(super) fn check(moved: &Move, report: &mut Report<'_>) {
         moved.example,
         retention(&[old])
     );
-    let mut change = RuleChange { old, from: moved.from, keys, report };
+    let mut change = RuleChange { old, moved, keys, report };
     let keep = "keep a rule for these requests until their keys expire";
     match moved.to {
         Handling::Rule(to) => {
-            change.compare(to);
+            if old.key.is_session || change.report.new.config.rules[to].key.is_session {
+                sessions::check(moved, to, &change.keys, change.report);
+            } else {
+                change.compare(to);
+            }
             orders::check(moved, to, report);
         }
         _ if old.mode == RuleMode::Observe => {}
+        Handling::Pass if old.key.is_session => {
+            let what = "requests of one session can overlap. No rule guards them now";
+            change.add(Lint::UnguardedNow, "rules", what, "keep a rule for these requests");
+        }
         Handling::Pass => {
             change.add(
                 Lint::UnguardedNow,
@@ -51,9 +59,20 @@ pub(super) fn check(moved: &Move, report: &mut Report<'_>) {
     }
 }
 
+/// Notes the first rule that servers of 0.5.0 refuse, unless the old rules needed newer servers too.
+pub(super) fn servers_first(report: &mut Report<'_>) {
+    let is_newer = |rule: &Rule| rule.key.is_session || rule.statuses.redefines_success();
+    let first = |config: &Config| config.rules.iter().position(is_newer);
+    if let (None, Some(at)) = (first(&report.old.config), first(&report.new.config)) {
+        let what =
+            format!("the rule `{}` needs servers after 0.5.0", report.new.config.rules[at].name);
+        report.add(Lint::ServersFirst, &format!("rules[{at}]"), what, "upgrade all servers first");
+    }
+}
+
 struct RuleChange<'a, 'r> {
     old: &'a Rule,
-    from: usize,
+    moved: &'r Move,
     /// Which keys, in words.
     keys: String,
     report: &'r mut Report<'a>,
@@ -86,7 +105,7 @@ impl RuleChange<'_, '_> {
     }
 
     fn names(&mut self, new: &Rule, to: usize) {
-        let mut olds = naming::all(&self.report.old.config, self.old);
+        let mut olds = naming::before(&self.report.old.config, self.moved);
         let news = naming::all(&self.report.new.config, new);
         if new.client.missing == MissingClient::Reject {
             if self.old.client.missing == MissingClient::Anonymous {
@@ -122,7 +141,7 @@ impl RuleChange<'_, '_> {
             let remark = if new.fingerprints.first().is_none_or(is_known) { "" } else { ROLLOUT };
             let mut finding = self.report.finding(lint, &field, what, remark);
             finding.keys = Some(self.keys.clone());
-            self.report.remedies.add(finding, self.report.old, self.from, to);
+            self.report.remedies.add(finding, self.report.old, self.moved, to);
         }
         if let Some((_, field, _)) = losses.flatten().next() {
             let what = format!("keys with an earlier `{field}` are no longer recognised");
@@ -143,6 +162,15 @@ impl RuleChange<'_, '_> {
                 &what,
                 instead,
             );
+        }
+        let outcomes = [&self.old.statuses, &new.statuses];
+        if outcomes.iter().any(|it| it.redefines_success())
+            && outcomes[0].checksum() != outcomes[1].checksum()
+        {
+            let what = "stored responses keep the meaning that the old `outcomes` gave them";
+            let instead =
+                "no change. If the old rule took a decline for a payment, reopen that order";
+            self.add(Lint::KeysKeepOldTerms, &format!("rules[{to}].outcomes"), what, instead);
         }
         let (before, after) = (self.old.terms, new.terms);
         let terms = [

@@ -6,6 +6,7 @@ use super::identity::{KNOWN, Proof, Uncovered, has_payload, jwt_required, uncove
 use super::order::is_authentication;
 use super::{Case, Findings, Lint, certificate};
 use crate::read::{Filter, RULE, Route};
+use crate::rules::{OWN_LOGINS, leaves_logins_to_service};
 
 const INSTEAD: &str = "an authentication filter before Latchkey, as `latchkey envoy-config` prints it, or \
                        client certificates. No change if only trusted callers can connect";
@@ -17,14 +18,17 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     let (senders, others): (Vec<&Rule>, Vec<&Rule>) =
         case.config.rules.iter().partition(|it| it.is_for_events());
     let filters = case.guard.manager.node.path_of("http_filters");
-    for rule in others.iter().filter(|it| !is_judged_elsewhere(case, it)) {
+    for rule in
+        others.iter().filter(|it| !is_judged_elsewhere(case, it) && !leaves_logins_to_service(it))
+    {
         let Some(path) = open_place(case, rule, &filters) else { continue };
         let uncovered = uncovered(case, rule, |_| true).filter(|_| path == filters);
         if let Some(Uncovered { path, what, instead }) = uncovered {
             found.add(Lint::AuthenticationMissing, case.place(&path), what, instead);
         } else {
             let what = format!("nothing authenticates the callers of the rule `{}`", rule.name);
-            found.add(Lint::AuthenticationMissing, case.place(&path), what, INSTEAD);
+            let instead = format!("{INSTEAD}. {OWN_LOGINS}");
+            found.add(Lint::AuthenticationMissing, case.place(&path), what, instead);
         }
     }
     // With other rules, a gateway without any authentication has its finding already.

@@ -10,7 +10,7 @@ use crate::change::Version;
 use crate::node::Node;
 use crate::read::{
     Choice, Filter, Gateway, Guard, Handling, Manager, RULE, Route, VirtualHosts, examples,
-    handling,
+    handling, handlings,
 };
 
 /// Examples of the methods that neither rules nor routes name.
@@ -194,6 +194,11 @@ impl<'a> Listener<'a> {
                     let request = Request { method, host: name.clone(), path: path.to_owned() };
                     let verdict = self.verdict(route, &request);
                     if !self.differs_only_in_case(route, &request, verdict) {
+                        if verdict.rule().is_some_and(|rule| rule.matches.when.is_some()) {
+                            for rule in self.rules(route, &request).into_iter().skip(1) {
+                                route.taken.push((request.clone(), Verdict::Rule(rule)));
+                            }
+                        }
                         route.taken.push((request, verdict));
                     }
                 }
@@ -217,7 +222,17 @@ impl<'a> Listener<'a> {
                 == self.verdict(route, &lower).rule().map(|it| &it.name)
     }
 
-    /// What the filters do with a request on this route.
+    /// The rules among which `match.when` chooses.
+    fn rules(&self, route: &Probed<'a>, request: &Request<'_>) -> Vec<&'a Rule> {
+        let mut rules = Vec::new();
+        for &(guard, Version { config, .. }) in &self.filters {
+            let all = handlings(config, route.route.rule_for(guard.filter()), &request.target());
+            rules.extend(all.into_iter().filter_map(|it| it.rule(config)));
+        }
+        rules
+    }
+
+    /// What the filters do with a request on this route, if it fits each `match.when`.
     pub(super) fn verdict(&self, route: &Probed<'a>, request: &Request<'_>) -> Verdict<'a> {
         let target = request.target();
         let mut is_off = self.has_filter() || route.route.node.text(RULE) == Some(NO_RULE);

@@ -44,7 +44,10 @@ pub(super) fn coverage(route: &Probed<'_>) -> Coverage {
     let (enforcing, observing): (Vec<&Rule>, Vec<&Rule>) =
         rules.iter().partition(|it| it.mode == RuleMode::Enforce);
     let counted = if enforcing.is_empty() { &observing } else { &enforcing };
-    match (enforcing.is_empty(), left_out(route, counted).is_empty()) {
+    let certain: Vec<&Rule> =
+        counted.iter().copied().filter(|it| it.matches.when.is_none()).collect();
+    let is_whole = !certain.is_empty() && left_out(route, &certain).is_empty();
+    match (enforcing.is_empty(), is_whole) {
         _ if rules.is_empty() => Coverage::Unguarded,
         // The check cannot tell which paths an unknown matcher takes.
         (_, false) if route.choice.path.is_none() => Coverage::NotJudged,
@@ -83,6 +86,7 @@ fn listed_rule(route: &Probed<'_>, rule: &Rule) -> ListedRule {
     if left_out.iter().any(|it| !guarded_hosts.contains(&it.host)) {
         only_hosts.extend(rule.matches.hosts.iter().map(host_text));
     }
+    let when = rule.matches.when.iter().flat_map(|when| &when.parts);
     ListedRule {
         name: rule.name.clone(),
         mode: match rule.mode {
@@ -97,6 +101,7 @@ fn listed_rule(route: &Probed<'_>, rule: &Rule) -> ListedRule {
         methods: methods.cloned().collect(),
         only_paths,
         only_hosts,
+        depends_on: when.map(|(part, _)| part.to_string()).collect(),
     }
 }
 

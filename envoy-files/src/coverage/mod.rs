@@ -59,7 +59,9 @@ fn path_text(path: &PathMatch) -> String {
     match path {
         PathMatch::Prefix(prefix) => format!("{prefix}*"),
         PathMatch::Exact(path) => path.clone(),
-        PathMatch::Regex(regex) => format!("~{}", regex.pattern()),
+        PathMatch::Regex(regex) => {
+            regex.template().map_or_else(|| format!("~{}", regex.pattern()), str::to_owned)
+        }
     }
 }
 

@@ -162,7 +162,9 @@ fn rewritten<'r>(
             let Some(example) = route.passed().find(has_method) else { continue };
             let mut sources = match path {
                 PathMatch::Prefix(path) | PathMatch::Exact(path) => rewrite.sources(route, path),
-                PathMatch::Regex(_) => Vec::new(),
+                PathMatch::Regex(regex) => {
+                    regex.template().map(|it| rewrite.sources(route, it)).unwrap_or_default()
+                }
             };
             sources.push(example.path.clone());
             for from in sources {

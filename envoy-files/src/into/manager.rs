@@ -40,6 +40,7 @@ pub(super) fn plan(
         plan.explain(reason.to_owned());
     }
     if request.is_from_flags && (request.rules.is_some() || !request.order.once_per.is_empty()) {
+        rules::wide_orders(&target.config).for_each(|reason| plan.explain(reason));
         rules::shared_orders(&target.config).for_each(|reason| plan.explain(reason));
     }
     for reason in target.guard.iter().flat_map(|it| rules::changed_paths(it, &target.config)) {
@@ -266,6 +267,7 @@ fn fit_timeout(
 fn reason(target: &Target<'_>, rule: &Rule, mode: &Mode, inner: &str) -> String {
     let subject = format!("In {}, the rule `{}`", target.listener(), rule.name);
     match mode {
+        Mode::Attached if rule.key.is_session => format!("{subject} runs attached, as you asked."),
         Mode::Attached => format!(
             "{subject} runs attached, as you asked. If a client hangs up during a payment, its key gets stuck."
         ),

@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::request::IntoRequest;
 use crate::edit::{self, Change};
 use crate::input::{Document, InputError};
-use crate::order_flags::OrderFlags;
+use crate::order_flags::{OrderFlags, has_prefix};
 use crate::read::Guard;
 use crate::rules::execute_cluster;
 use crate::write::TOKEN;
@@ -36,9 +36,9 @@ pub(super) fn for_manager(
                       `--path /v1/payments --client-jwt-claim sub`, or pass `--config`";
         let existing = existing.ok_or_else(|| InputError::whole(&envoy.name, reason.to_owned()))?;
         if !request.order.is_empty() && existing.config()?.rules.len() > 1 {
-            let reason = "it has several rules, so `--once-per` and `--label` do not tell which one to \
-                          change. Write `once_per` or `label` into the rule, or name it with its `--path` \
-                          and its client";
+            let reason = "it has several rules, so the flags do not tell which one to change. \
+                          Write a field such as `once_per` into the rule, or name it with its \
+                          `--path` and its client";
             return Err(InputError::whole(&envoy.name, reason.to_owned()));
         }
         return request.order.add_to(&without_removed(&existing, request)?, 0);
@@ -96,7 +96,7 @@ fn places_of(rule: &Rule, path: &str) -> Vec<usize> {
     let is_meant = |at: &usize| match &rule.matches.paths[*at] {
         PathMatch::Prefix(own) => is_same(own) || is_same(&format!("{own}*")),
         PathMatch::Exact(own) => is_same(own),
-        PathMatch::Regex(regex) => regex.pattern() == path,
+        PathMatch::Regex(regex) => regex.pattern() == path || regex.template().is_some_and(is_same),
     };
     (0..rule.matches.paths.len()).filter(is_meant).collect()
 }
@@ -150,7 +150,7 @@ fn paths_of(rule: &Rule) -> String {
     let text = |path: &PathMatch| match path {
         PathMatch::Prefix(path) => format!("`{path}*`"),
         PathMatch::Exact(path) => format!("`{path}`"),
-        PathMatch::Regex(regex) => format!("`{}`", regex.pattern()),
+        PathMatch::Regex(regex) => format!("`{}`", regex.template().unwrap_or(regex.pattern())),
     };
     let paths: Vec<String> = rule.matches.paths.iter().map(text).collect();
     if paths.is_empty() { "the routes that name it".to_owned() } else { paths.join(" and ") }
@@ -166,7 +166,7 @@ fn with_flags(
     flags: &Value,
     order: &OrderFlags,
 ) -> Result<Document, InputError> {
-    let Some(at) = rule_for_flags(&existing.config()?, flags) else {
+    let Some(at) = rule_for_flags(&existing.config()?, flags, order) else {
         let reason = "it has several rules, and `--path` does not tell which one to change. Edit the \
                       rules in the file and leave out `--path`, or pass `--config`";
         return Err(InputError::whole(&existing.name, reason.to_owned()));
@@ -182,17 +182,22 @@ fn with_flags(
         !NAME_FIELDS.contains(&field.as_str()) && (has_claim || field != "jwt_payload")
     });
     client.extend(flags["client"].as_object().cloned().unwrap_or_default());
-    rule["client"] = client.into();
+    if !order.replace_client() {
+        rule["client"] = client.into();
+    }
     order.add_to(&changed(existing, &[Change::set(format!("rules[{at}]"), rule)])?, at)
 }
 
 /// The index of the rule that flags mean: the one with their paths. If all paths are new, it is the
 /// only rule, or the one that flags once made.
-fn rule_for_flags(config: &Config, flags: &Value) -> Option<usize> {
+fn rule_for_flags(config: &Config, flags: &Value, order: &OrderFlags) -> Option<usize> {
     let paths: Vec<&str> =
         flags["paths"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
-    let is_named =
-        |path: &PathMatch| matches!(path, PathMatch::Prefix(it) if paths.contains(&it.as_str()));
+    let is_named = |path: &PathMatch| match path {
+        PathMatch::Prefix(own) => paths.contains(&own.as_str()),
+        PathMatch::Exact(own) => order.whole_paths.iter().any(|it| it.eq_ignore_ascii_case(own)),
+        PathMatch::Regex(own) => own.template().is_some_and(|it| paths.contains(&it)),
+    };
     let rules = &config.rules;
     let with_path: Vec<usize> =
         (0..rules.len()).filter(|at| rules[*at].matches.paths.iter().any(is_named)).collect();
@@ -245,6 +250,17 @@ pub(super) fn shared_orders(config: &Config) -> impl Iterator<Item = String> {
     })
 }
 
+/// A reason for each rule that asks the requests next to its payment for an order too.
+pub(super) fn wide_orders(config: &Config) -> impl Iterator<Item = String> {
+    config.rules.iter().filter(|it| it.once_per.is_some() && has_prefix(it)).map(|rule| {
+        format!(
+            "Each request for {} needs an order, also a capture or a refund below that path. To guard \
+             only the payment, use `--path` with `--exact`.",
+            paths_of(rule)
+        )
+    })
+}
+
 /// The paths of all rules, for a message.
 pub(super) fn paths(config: &Config) -> String {
     let mut names = Vec::new();
@@ -252,7 +268,9 @@ pub(super) fn paths(config: &Config) -> String {
         for path in &rule.matches.paths {
             names.push(match path {
                 PathMatch::Prefix(path) | PathMatch::Exact(path) => format!("`{path}`"),
-                PathMatch::Regex(regex) => format!("`{}`", regex.pattern()),
+                PathMatch::Regex(regex) => {
+                    format!("`{}`", regex.template().unwrap_or(regex.pattern()))
+                }
             });
         }
         if rule.matches.paths.is_empty() {

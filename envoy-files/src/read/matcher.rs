@@ -163,7 +163,7 @@ impl<'a> Matcher<'a> {
         }
         let respelled = |text: &str| format!("{own}{}", text.get(own.len()..).unwrap_or_default());
         match (path, self.paths) {
-            (PathMatch::Regex(_), _) => None,
+            (PathMatch::Regex(it), _) => self.respell(&fixed_start(it.template()?)),
             (PathMatch::Exact(it), _) | (PathMatch::Prefix(it), Paths::Exact(_)) => {
                 Some(PathMatch::Exact(respelled(it)))
             }
@@ -178,7 +178,12 @@ impl<'a> Matcher<'a> {
             (_, Paths::Prefix("" | "/")) => return Overlap::All,
             (Some(PathMatch::Prefix(it)), _) => (it.as_str(), true),
             (Some(PathMatch::Exact(it)), _) => (it.as_str(), false),
-            (Some(PathMatch::Regex(_)) | None, _) => return Overlap::Some,
+            (Some(PathMatch::Regex(regex)), _) => {
+                let template = regex.template();
+                return template
+                    .map_or(Overlap::Some, |it| self.by_template(it, rule_ignores_case));
+            }
+            (None, _) => return Overlap::Some,
         };
         let compare = |ignores_case: bool| {
             let fold =
@@ -195,6 +200,28 @@ impl<'a> Matcher<'a> {
         };
         compare(self.ignores_case).max(compare(rule_ignores_case).min(Overlap::Some))
     }
+
+    /// For a rule's path such as `/carts/{cart}/pay`. The route `/carts/7` takes some of it, as
+    /// `/carts/7/pay` shows: each name gets the route's own segment.
+    fn by_template(&self, template: &str, rule_ignores_case: bool) -> Overlap {
+        let overlap = |path| self.by_path(Some(&path), rule_ignores_case);
+        let own = self.start().split('/').chain(std::iter::repeat(""));
+        let segments = template.trim_end_matches('/').split('/').zip(own);
+        let filled =
+            segments.map(|(segment, own)| if segment.contains('{') { own } else { segment });
+        let nearest = filled.collect::<Vec<_>>().join("/");
+        let spellings =
+            [format!("{nearest}/"), nearest].map(|path| overlap(PathMatch::Exact(path)));
+        Overlap::new(
+            overlap(fixed_start(template)) == Overlap::All,
+            spellings != [Overlap::None; 2],
+        )
+    }
+}
+
+/// What all paths of a rule's template begin with.
+fn fixed_start(template: &str) -> PathMatch {
+    PathMatch::Prefix(template.split('{').next().unwrap_or_default().to_owned())
 }
 
 impl<'a> Paths<'a> {

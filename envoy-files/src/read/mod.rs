@@ -30,7 +30,7 @@ pub(crate) use manager::{Manager, is_set};
 pub(crate) use matcher::{ANY_METHOD, Matcher, Overlap, overlap};
 use resources::Resources;
 pub(crate) use routes::{RULE, Route, Traffic};
-pub(crate) use routing::{Choice, Handling, Routing, handling};
+pub(crate) use routing::{Choice, Handling, Routing, handling, handlings};
 
 /// A document with Envoy's configuration.
 pub(crate) struct Gateway<'a> {

@@ -1,6 +1,7 @@
 //! Which rule Envoy's routes name for a request.
 
-use latchkey_core::config::{Config, NO_RULE, OnUnmatched, Target};
+use latchkey_core::config::{Config, NO_RULE, OnUnmatched, Rule, Target};
+use latchkey_core::http::condition::Condition;
 use regex_lite::Regex;
 
 use super::{Gateway, Guard, Matcher, Route, VirtualHosts};
@@ -73,7 +74,38 @@ pub(crate) enum Handling {
     UnknownRule,
 }
 
-/// The filter's choice, if the route has `named` a rule or not.
+impl Handling {
+    pub(crate) fn rule(self, config: &Config) -> Option<&Rule> {
+        if let Self::Rule(at) = self { config.rules.get(at) } else { None }
+    }
+
+    pub(crate) fn when(self, config: &Config) -> Option<&Condition> {
+        self.rule(config)?.matches.when.as_ref()
+    }
+}
+
+/// The filter's choices in their order. A request gets the first one whose `match.when` it fits, and the
+/// last one has no condition.
+pub(crate) fn handlings(
+    config: &Config,
+    named: Option<&str>,
+    target: &Target<'_>,
+) -> Vec<Handling> {
+    let first = handling(config, named, target);
+    let mut all = vec![first];
+    if first.when(config).is_some() {
+        let rules = config.rules_for(target).into_iter().map(|(at, _)| Handling::Rule(at));
+        for other in rules.filter(|other| *other != first).chain([Handling::Pass]) {
+            all.push(other);
+            if other.when(config).is_none() {
+                break;
+            }
+        }
+    }
+    all
+}
+
+/// The filter's first choice, if the route has `named` a rule or not.
 pub(crate) fn handling(config: &Config, named: Option<&str>, target: &Target<'_>) -> Handling {
     let rule = match named {
         Some(NO_RULE) => return Handling::Pass,

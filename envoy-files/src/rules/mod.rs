@@ -1,14 +1,16 @@
 //! Mistakes in a rule's client, key, fingerprint or cluster, and rules that an earlier rule covers.
 
 mod effect;
+mod logins;
 mod losses;
 mod orders;
+mod parts;
 mod proxies;
 mod questions;
 
 use latchkey_core::config::{
     ClientName, ClientRule, Config, Execute, ExecuteTo, Host, KeyScope, Match, MissingClient,
-    OnStateFailure, PathMatch, Rule,
+    OnStateFailure, PathMatch, Rule, Target,
 };
 use latchkey_core::fingerprint::{BodyMode, HostMode};
 use latchkey_core::record::OnAmbiguous;
@@ -16,9 +18,11 @@ use serde_json::Value;
 
 use crate::finding::{Findings, Place};
 use crate::lint::Lint;
+pub(crate) use logins::{OWN_LOGINS, leaves_logins_to_service};
 pub(crate) use orders::has_shared_client;
 
 /// How the names of headers with credentials end, without `-` and `_`. Clients renew credentials.
+/// The filter hides more names, but a new warning would fail `--strict` for files that passed.
 const CREDENTIALS: [&str; 9] = [
     "authorization",
     "cookie",
@@ -51,12 +55,17 @@ pub(crate) fn check(
                 client(rule, &old.client, &|it| place(&format!(".previous[{at}]{it}")), found);
             }
         }
-        shared_names(&config.rules[..at], rule, &place, found);
-        fingerprint(rule, &place, found);
-        effect::check(config, rule, &written["rules"][at], &place, found);
-        losses::check(rule, &written["rules"][at], &place, found);
-        orders::check(rule, &written["rules"][at], &place, found);
-        if passes_without_key(rule) && written["rules"][at]["key"]["required"].is_null() {
+        let written = &written["rules"][at];
+        let has_keys = !rule.key.is_session;
+        if has_keys {
+            shared_names(&config.rules[..at], rule, &place, found);
+            fingerprint(rule, &place, found);
+            losses::check(rule, written, &place, found);
+        }
+        effect::check(config, rule, written, &place, found);
+        orders::check(rule, written, &place, found);
+        parts::check(rule, written, &place, found);
+        if has_keys && passes_without_key(rule) && written["key"]["required"].is_null() {
             let what = format!("the rule `{}` does not say whether it requires a key", rule.name);
             let instead = r#"`"required": true` to reject requests without a key, or `false` to let them pass"#;
             found.add(Lint::KeyOptionalByDefault, place(".key"), what, instead);
@@ -95,7 +104,7 @@ fn shared_names(
         let own = |it: &ClientRule| {
             rule.clients().filter(is_sent).any(|own| own.realm == it.realm && own.name != it.name)
         };
-        other.clients().filter(is_sent).any(own)
+        !other.key.is_session && other.clients().filter(is_sent).any(own)
     };
     if let Some(other) = earlier.iter().find(shares) {
         let what = format!(
@@ -174,21 +183,25 @@ fn client(rule: &Rule, client: &ClientRule, place: &dyn Fn(&str) -> Place, found
         && let Some(change) = how_it_changes(header)
     {
         let what = format!("`{header}` names the clients, and {change}");
-        let instead = "a stable name: a header that the authentication filter sets, or `jwt_claim`";
+        let instead = format!(
+            "a stable name: a header that the authentication filter sets, or `jwt_claim`. {OWN_LOGINS}"
+        );
         found.add(Lint::ClientIsCredential, place(".client.header"), what, instead);
     }
     // One sender for each rule is how events are meant to be set up.
     if let ClientName::Fixed(name) = &client.name
         && !rule.is_for_events()
+        && !leaves_logins_to_service(rule)
         // `order-numbers-guessable` says more.
         && (rule.once_per.is_none() || *client != rule.client)
     {
         let what = format!("all clients of the rule `{}` are `{name}`", rule.name);
-        let instead =
-            "no change if there is one client, otherwise `client.header` or `client.jwt_claim`";
+        let instead = format!(
+            "no change if there is one client, otherwise `client.header` or `client.jwt_claim`. {OWN_LOGINS}"
+        );
         found.add(Lint::ClientsAreOne, place(".client.fixed"), what, instead);
     }
-    if client.missing == MissingClient::Anonymous {
+    if client.missing == MissingClient::Anonymous && !rule.key.is_session {
         let what = "all clients without a name count as one client";
         let instead = if rule.once_per.is_some() {
             r#"`"missing": "reject"`, unless guests must be able to pay"#
@@ -230,9 +243,18 @@ pub(crate) fn covers(outer: &Match, inner: &Match) -> bool {
             && inner.hosts.iter().all(|it| outer.hosts.iter().any(|by| covers_host(by, it))));
     inner.methods.iter().all(|method| outer.methods.contains(method))
         && hosts
+        && covers_condition(outer, inner)
         && (outer.ignore_case || !inner.ignore_case)
         && !inner.paths.is_empty()
         && inner.paths.iter().all(is_covered)
+}
+
+/// Whether `inner` asks for each part that `outer` asks for, with no other choices.
+fn covers_condition(outer: &Match, inner: &Match) -> bool {
+    outer.when.iter().flat_map(|when| &when.parts).all(|(part, allowed)| {
+        let mut asked = inner.when.iter().flat_map(|when| &when.parts);
+        asked.any(|(own, choices)| own == part && choices.iter().all(|it| allowed.contains(it)))
+    })
 }
 
 fn covers_host(outer: &Host, inner: &Host) -> bool {
@@ -248,14 +270,30 @@ fn covers_path(outer: &PathMatch, inner: &PathMatch, ignore_case: bool) -> bool 
     // If case does not matter, the outer path is in lower case.
     let folded =
         |inner: &str| if ignore_case { inner.to_ascii_lowercase() } else { inner.to_owned() };
+    // A template is its own example, because `{cart}` fits any name, and no fixed text.
+    let has = |path: &str| {
+        let only = Match {
+            methods: vec!["POST".to_owned()],
+            paths: vec![outer.clone()],
+            ..Match::NONE.clone()
+        };
+        only.matches(&Target::new(vec![b"POST"], b"", path.as_bytes()))
+    };
     match (outer, inner) {
         (PathMatch::Prefix(outer), PathMatch::Prefix(inner) | PathMatch::Exact(inner)) => {
             folded(inner).starts_with(outer)
         }
-        (PathMatch::Prefix(outer), PathMatch::Regex(_)) => outer == "/",
+        (PathMatch::Prefix(outer), PathMatch::Regex(inner)) => {
+            folded(inner.template().unwrap_or("/")).starts_with(outer)
+        }
         (PathMatch::Exact(outer), PathMatch::Exact(inner)) => *outer == folded(inner),
-        (PathMatch::Regex(outer), PathMatch::Regex(inner)) => outer == inner,
+        (PathMatch::Regex(outer), PathMatch::Exact(inner)) => {
+            outer.template().is_some() && has(inner)
+        }
+        (PathMatch::Regex(outer), PathMatch::Regex(inner)) => {
+            outer == inner || outer.template().and(inner.template()).is_some_and(has)
+        }
         (PathMatch::Exact(_), PathMatch::Prefix(_) | PathMatch::Regex(_))
-        | (PathMatch::Regex(_), PathMatch::Prefix(_) | PathMatch::Exact(_)) => false,
+        | (PathMatch::Regex(_), PathMatch::Prefix(_)) => false,
     }
 }

@@ -3,6 +3,7 @@
 use latchkey_core::config::{ClientName, MissingClient, Rule};
 use serde_json::Value;
 
+use super::logins::{OWN_LOGINS, compares_credential};
 use crate::finding::{Findings, Place};
 use crate::lint::Lint;
 
@@ -20,12 +21,17 @@ pub(super) fn check(
     }
     let name = &rule.name;
     if has_shared_client(rule) {
-        let what = format!(
+        let mut what = format!(
             "callers of the rule `{name}` share one client name, so whoever guesses an order's number can \
              block that order"
         );
-        let instead =
-            "random order numbers that your service makes, or a client name for each shopper";
+        let mut instead =
+            "random order numbers that your service makes, or a client name for each shopper"
+                .to_owned();
+        if !compares_credential(rule) {
+            what += ". A stranger who repeats its request gets the stored response, without a key or your service's login";
+            instead += &format!(". {OWN_LOGINS}");
+        }
         found.add(Lint::OrderNumbersGuessable, place(".once_per"), what, instead);
     }
     // Whoever writes `ttl_s` has thought about it.

@@ -14,7 +14,7 @@ pub(super) fn check(rule: &Rule, place: &dyn Fn(&str) -> Place, found: &mut Find
         return;
     }
     let requests = if is_in_other_headers(&rule.key) {
-        "requests that have their key in another header"
+        "requests that have their key in another place"
     } else if guards_without_key_and_body(rule) {
         "requests that have an order, but no key"
     } else {
@@ -27,7 +27,7 @@ pub(super) fn check(rule: &Rule, place: &dyn Fn(&str) -> Place, found: &mut Find
 }
 
 fn guards_without_key_and_body(rule: &Rule) -> bool {
-    let is_outside_body = |part: &Part| matches!(part, Part::Header(_) | Part::Query(_));
+    let is_outside_body = |part: &Part| !matches!(part, Part::Field(_) | Part::Body);
     !rule.key.required
         && rule.once_per.as_ref().is_some_and(|order| order.parts.iter().all(is_outside_body))
 }
@@ -35,6 +35,9 @@ fn guards_without_key_and_body(rule: &Rule) -> bool {
 /// Whether a request can have a key without a body, and without a header that Go knows.
 fn is_in_other_headers(key: &KeyRule) -> bool {
     let is_other = |name: &String| !REPEATED_BY_GO.contains(&name.as_str());
-    let is_other_part = |part: &Part| matches!(part, Part::Header(name) if is_other(name));
+    let is_other_part = |part: &Part| {
+        matches!(part, Part::Cookie(_) | Part::Path(_))
+            || matches!(part, Part::Header(name) if is_other(name))
+    };
     key.headers.iter().any(is_other) || key.forms.iter().any(|form| form.iter().all(is_other_part))
 }

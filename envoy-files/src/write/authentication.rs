@@ -3,6 +3,8 @@
 use latchkey_core::config::{ClientName, Config, Rule};
 use serde::Serialize;
 
+use crate::rules::leaves_logins_to_service;
+
 /// Envoy writes the client's certificate to this header.
 pub(super) const CERTIFICATE_HEADER: &str = "x-forwarded-client-cert";
 
@@ -56,7 +58,7 @@ impl<'a> Authentication<'a> {
     }
 
     /// What the user has to do before the gateway lets these clients in.
-    pub(super) fn next_steps(&self) -> Vec<&'static str> {
+    pub(super) fn next_steps(&self, config: &Config) -> Vec<&'static str> {
         let mut steps = Vec::new();
         if !self.jwt_payloads.is_empty() {
             steps.push(
@@ -68,6 +70,18 @@ impl<'a> Authentication<'a> {
             steps.push(
                 "Envoy needs tls.crt and tls.key, and your clients' authority in clients-ca.crt. It \
                  does not start without these files",
+            );
+        }
+        if self.has_api_keys && config.rules.iter().any(leaves_logins_to_service) {
+            steps.push(
+                "this gateway asks callers for an API key. If your service checks all logins itself, add \
+                 --no-authentication",
+            );
+        }
+        if config.rules.iter().any(|rule| is_open(rule) && rule.matches.when.is_some()) {
+            steps.push(
+                "routes do not read `match.when`, so the first rule for a path decides about authentication. \
+                 A sender's route lets all requests for its path in, and your service must check them",
             );
         }
         steps

@@ -11,7 +11,7 @@ use super::routes::Routing;
 use super::state::{TOKEN, with_state};
 use super::surroundings::Surroundings;
 use super::template;
-use super::tls::StateTls;
+use super::tls::{StateTls, UpstreamTls};
 use crate::endpoint::{Endpoint, is_local};
 use crate::input::{Document, InputError};
 
@@ -22,6 +22,8 @@ pub struct Values {
     pub listen: SocketAddr,
     /// The service behind the gateway.
     pub upstream: Endpoint,
+    /// Set if the service has `https://`.
+    pub upstream_tls: Option<UpstreamTls>,
     /// The state endpoint of `latchkey serve`.
     pub state: Endpoint,
     /// The directory with Envoy's certificates for the state endpoint, if it uses TLS.
@@ -53,6 +55,7 @@ impl Variant {
 struct TemplateValues<'a> {
     listen: Address,
     upstream: Address,
+    upstream_tls: Option<serde_json::Value>,
     state: Address,
     tls: Option<StateTls<'a>>,
     admin_port: u16,
@@ -94,7 +97,7 @@ pub(super) fn render(
     file: Option<&Document>,
     variant: Variant,
 ) -> Result<String, InputError> {
-    let Values { listen, upstream, state, state_tls, filter, api_keys } = values;
+    let Values { listen, upstream, upstream_tls, state, state_tls, filter, api_keys } = values;
     let default = default_rules(None)?;
     let document = file.unwrap_or(&default);
     let mut config = document.config()?;
@@ -109,6 +112,7 @@ pub(super) fn render(
     let template_values = TemplateValues {
         listen: Address::from(&Endpoint { host: listen.ip().to_string(), port: listen.port() }),
         upstream: Address::from(upstream),
+        upstream_tls: upstream_tls.as_ref().map(UpstreamTls::for_template),
         state: Address::from(state),
         tls: state_tls.as_deref().map(|directory| StateTls::new(state, directory)),
         admin_port: variant.admin_port,

@@ -32,6 +32,7 @@ pub use platform::{
     Platform, PlatformError, RouteName, RouteNameError, Stage, StageError, Target, TargetError,
 };
 pub(crate) use state::TOKEN;
+pub use tls::UpstreamTls;
 
 /// Returns what `latchkey envoy-config` prints: the configuration, and what `latchkey check` finds
 /// in it. `config` is the filter's configuration.
@@ -41,7 +42,8 @@ pub fn envoy_config(values: &Values, config: Option<&Document>) -> Output {
     let mut output = printed(|| {
         let text = bootstrap::render(values, config, Variant::USUAL)?;
         if let Some(document) = config {
-            next_steps = Authentication::new(&document.config()?).next_steps();
+            let config = document.config()?;
+            next_steps = Authentication::new(&config).next_steps(&config);
         }
         checked(text)
     });

@@ -18,6 +18,8 @@ pub(super) struct Routing<'a> {
     routes: Vec<Route<'a>>,
     /// Whether a path such as `/hooks/../payments` could take a route that is meant for other requests.
     needs_plain_paths: bool,
+    /// Whether a route stands for a path with a `{name}`.
+    has_templates: bool,
     /// Whether an `Upgrade` header could hide a key, because the filter cannot read such a body.
     has_optional_key_in_body: bool,
 }
@@ -47,6 +49,7 @@ impl<'a> Routing<'a> {
         let mut routing = Self {
             routes: Vec::new(),
             needs_plain_paths: false,
+            has_templates: false,
             has_optional_key_in_body: config.rules.iter().any(has_optional_key_in_body),
         };
         for (at, rule) in config.rules.iter().enumerate() {
@@ -70,6 +73,9 @@ impl<'a> Routing<'a> {
                 if headers.is_empty() { path } else { format!("{path}, headers: [ {headers} ]") };
             self.routes.push(Route { conditions, purpose });
         }
+        let is_template =
+            |path: &PathMatch| matches!(path, PathMatch::Regex(it) if it.template().is_some());
+        self.has_templates |= rule.matches.paths.iter().any(is_template);
         let is_wide = rule.matches.paths.iter().any(|path| !matches!(path, PathMatch::Exact(_)));
         self.needs_plain_paths |= is_wide && purpose.rule.is_some();
     }

@@ -21,6 +21,7 @@ fn values() -> Values {
         api_keys: vec![("acme".to_owned(), "a-key-of-their-own".to_owned())],
         listen: "127.0.0.1:10000".parse().unwrap(),
         upstream: endpoint("127.0.0.1:8080"),
+        upstream_tls: None,
         state: endpoint("127.0.0.1:7070"),
         state_tls: None,
         filter: "latchkey_plugin.wasm".to_owned(),
@@ -84,6 +85,7 @@ fn fills_in_values() {
         listen: "[::]:8443".parse().unwrap(),
         // The default of another field.
         upstream: "127.0.0.1:7070".parse().unwrap(),
+        upstream_tls: None,
         state: "latchkey.internal:7071".parse().unwrap(),
         state_tls: None,
         filter: r#"/etc/envoy/latch "key".wasm"#.to_owned(),

@@ -1,6 +1,9 @@
-//! Mutual TLS between Envoy and the state endpoint.
+//! TLS from Envoy to the service, and mutual TLS to the state endpoint.
+
+use std::path::PathBuf;
 
 use serde::Serialize;
+use serde_json::{Value, json};
 
 use crate::endpoint::Endpoint;
 
@@ -22,5 +25,34 @@ impl<'a> StateTls<'a> {
             server_name: &state.host,
             name_type: if state.is_name() { "DNS" } else { "IP_ADDRESS" },
         }
+    }
+}
+
+/// How Envoy verifies a service with `https://`.
+#[derive(Clone, Debug)]
+pub struct UpstreamTls {
+    /// As in the URL. The certificate must have this host.
+    pub server: Endpoint,
+    /// The PEM file with the authorities to trust, on Envoy's machine.
+    pub authorities: PathBuf,
+}
+
+impl UpstreamTls {
+    /// What the service expects in `Host`.
+    #[must_use]
+    pub fn host_header(&self) -> String {
+        let Endpoint { host, port } = &self.server;
+        let host = if host.contains(':') { format!("[{host}]") } else { host.clone() };
+        if *port == 443 { host } else { format!("{host}:{port}") }
+    }
+
+    /// What the template knows as `upstream_tls`.
+    pub(super) fn for_template(&self) -> Value {
+        json!({
+            "name": self.server.host.trim_end_matches('.').to_ascii_lowercase(),
+            "is_dns": self.server.is_name(),
+            "host_header": self.host_header(),
+            "authorities": self.authorities.to_string_lossy(),
+        })
     }
 }

@@ -56,6 +56,12 @@ const CASES: &[Case] = &[
         (rule["once_per"], rule["ttl_s"]) = (json!("body:order"), json!(86_400));
         (rule["client"], rule["open_to_strangers"]) = (json!({ "fixed": "shop" }), json!(false));
     })),
+    ("order-is-session", |it| it.rule(|rule| (rule["once_per"], rule["ttl_s"]) = (json!("cookie:id"), json!(86_400)))),
+    ("session-guessable", |it| it.rule(|rule| {
+        (rule["one_at_a_time"], rule["key"], rule["client"]) = (json!("body:cart"), json!({}), json!({ "fixed": "shop" }));
+    })),
+    ("success-runs-again", |it| it.rule(|rule| rule["outcomes"] = json!({ "declined": [200] }))),
+    ("bare-word", |it| it.rule(|rule| rule["label"] = json!("order"))),
     ("orders-need-storage", |it| it.rule(|rule| rule["once_per"] = json!("body:order"))),
     ("proxy-repeats", |it| it.rule(|rule| {
         (rule["once_per"], rule["ttl_s"]) = (json!("query:order"), json!(86_400));

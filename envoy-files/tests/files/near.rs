@@ -25,7 +25,7 @@ fn a_rule_may_add_no_header_that_makes_a_proxy_repeat_a_payment() {
         json!({ "header": "paypal-request-id", "upstream": "operation" }),
         json!({ "header": "paypal-request-id", "upstream": "client" }),
         json!({ "header": "x-idempotency-key" }),
-        json!({ "parts": ["x-shop", "body:id"] }),
+        json!({ "parts": ["header:x-shop", "body:id"] }),
     ] {
         clean(|it| it.rule(|rule| rule["key"] = key.clone()));
     }

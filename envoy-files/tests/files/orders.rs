@@ -1,16 +1,21 @@
-//! Rules with `once_per`: their findings, their changes, and the flags that write them.
+//! Rules with orders, sessions and conditions: their findings, their changes, and the flags that write them.
 
-use latchkey_envoy_files::{IntoError, IntoRequest, OrderFlags, check, human, suggest_order};
+use latchkey_envoy_files::{
+    IntoError, IntoRequest, OrderFlags, check, human, report, suggest_order,
+};
 use serde_json::{Value, json};
 
 use crate::bootstrap::{document, ids};
 use crate::changes::{compare, config, fixed};
-use crate::into::{envoy, fitted, run, with_rules};
+use crate::into::{envoy, fitted, rules, run, with_rules};
 
 const REOPENED: &str = "orders-reopened";
 const UNGUARDED: &str = "orders-unguarded";
 const NOT_COVERED: &str = "orders-not-covered";
-pub(crate) const LINTS: [&str; 3] = [REOPENED, UNGUARDED, NOT_COVERED];
+const ATTACHED: &str = "session-attached";
+const OVERLAP: &str = "sessions-overlap";
+const SERVERS: &str = "servers-first";
+pub(crate) const LINTS: [&str; 6] = [ATTACHED, REOPENED, UNGUARDED, NOT_COVERED, OVERLAP, SERVERS];
 
 const FORGOTTEN: &str = "keys-forgotten";
 const REMOVED: &str = "previous-removed";
@@ -18,7 +23,7 @@ const REMOVED: &str = "previous-removed";
 /// Without the findings that a rule with `once_per` has anyway, or gets for its longer retention.
 fn changes(old: &Value, new: &Value) -> Vec<&'static str> {
     let mut found = ids(&compare(old, new));
-    found.retain(|it| !["orders-need-storage", "keys-keep-old-terms"].contains(it));
+    found.retain(|it| !["bare-word", "orders-need-storage", "keys-keep-old-terms"].contains(it));
     found
 }
 
@@ -49,6 +54,18 @@ const CHANGES: &[(&str, &str, &[&str])] = &[
     ("once_per: x-id", "once_per: x-id, namespace: b", &[FORGOTTEN, REOPENED]),
     ("once_per: x-id", "once_per: x-id, key: {scope: endpoint}", &[FORGOTTEN]),
     ("once_per: x-no, previous: [{once_per: x-id}]", "once_per: x-no", &[REMOVED]),
+    ("once_per: x-id", "once_per: 'header:X-Id'", &[]),
+    ("once_per: 'path:a', match: {}, paths: ['/{a}/pay']", "once_per: 'path:b', match: {path_regex: '/(?P<b>[^/]+)/pay/?'}", &[]),
+    ("once_per: 'path:a', match: {}, paths: ['/{a}/{b}']", "once_per: 'path:a', match: {}, paths: ['/{b}/{a}']", &[REOPENED]),
+    ("once_per: 'path:a', match: {}, paths: ['/{a}/{b}']", "once_per: 'path:b', match: {}, paths: ['/{a}/{b}']", &[REOPENED]),
+    ("", "outcomes: {succeeded: [201]}", &[SERVERS]),
+    ("one_at_a_time: 'cookie:a'", "one_at_a_time: 'cookie:a', name: b, fingerprint: {host: ignore}", &[]),
+    ("one_at_a_time: 'cookie:a'", "one_at_a_time: 'cookie:b'", &[OVERLAP]),
+    ("one_at_a_time: 'cookie:a'", "one_at_a_time: 'cookie:a', namespace: b", &[OVERLAP]),
+    ("one_at_a_time: 'cookie:a'", "one_at_a_time: 'cookie:a', mode: observe", &[OVERLAP]),
+    ("one_at_a_time: 'cookie:a'", "one_at_a_time: 'cookie:a', match: {path_exact: /pay}", &["unguarded-now"]),
+    ("one_at_a_time: 'cookie:a'", "once_per: x-id", &[OVERLAP, NOT_COVERED]),
+    ("once_per: x-id", "one_at_a_time: 'cookie:a'", &["unguarded-now", UNGUARDED, SERVERS]),
 ];
 
 #[test]
@@ -113,7 +130,7 @@ fn once_per(paths: &[&str]) -> IntoRequest {
     IntoRequest {
         rules: (!paths.is_empty()).then(|| document("flags", &rules.to_string())),
         is_from_flags: true,
-        order: OrderFlags { once_per: vec!["body:id".to_owned()], label: None },
+        order: OrderFlags { once_per: vec!["body:id".to_owned()], ..OrderFlags::default() },
         ..IntoRequest::default()
     }
 }
@@ -147,8 +164,79 @@ fn a_flag_does_not_override_a_setting_that_would_break_the_promise() {
 #[test]
 fn only_rules_that_could_name_an_order_get_a_suggestion() {
     let suggested =
-        |rules| suggest_order(&document("rules.json", &config(rules).to_string()), false);
+        |rules| suggest_order(&document("rules.json", &config(rules).to_string()), false, None);
     assert_eq!(suggested("label: id | once_per: x-id | source: stripe-events"), None);
     let suggestion = suggested("label: id | ").unwrap();
     assert!(suggestion.contains("the rule `r1`,") && suggestion.contains(r#""once_per""#));
+}
+
+#[rustfmt::skip]
+const FINDINGS: &[(&str, &[&str])] = &[
+    ("once_per: path, ttl_s: 86400", &["bare-word"]),
+    ("key: {parts: [body, 'body:id'], fallback: [[x-a, 'body:no']]}", &["bare-word"]),
+    ("once_per: cookie, ttl_s: 86400", &["order-is-session", "bare-word"]),
+    ("once_per: 'body:session_id', ttl_s: 86400", &[]),
+    ("one_at_a_time: 'cookie:a', client: {fixed: a}, match: {path_exact: /rpc, hosts: ['*.localhost']}", &[]),
+    ("one_at_a_time: 'cookie:a', execute: {mode: attached}", &[ATTACHED]),
+    ("match: {path_prefix: /pay, when: {'body:a': 1}} | ", &[]),
+    ("match: {path_prefix: /pay, when: {'body:a': [1, 2]}} | match: {path_prefix: /pay, when: {'body:a': 2}}", &["rule-shadowed"]),
+    (" | match: {}, paths: ['/pay/{id}']", &["rule-shadowed"]),
+    ("match: {}, paths: ['/{a}/{b}'] | match: {}, paths: ['/pay/{id}']", &["rule-shadowed"]),
+    ("match: {}, paths: ['/pay/{id}'] | match: {}, paths: ['/{a}/{b}']", &[]),
+];
+
+#[test]
+fn findings_know_parts_sessions_and_conditions() {
+    for (rules, expected) in FINDINGS {
+        let found = check(Some(&document("rules.json", &config(rules).to_string())), None).unwrap();
+        assert_eq!(ids(&found), *expected, "{rules}");
+    }
+}
+
+#[test]
+fn a_template_takes_only_the_routes_that_can_have_its_paths() {
+    let mut request = once_per(&["/carts/{cart}/pay"]);
+    request.order.once_per = vec!["path:cart".to_owned()];
+    for (field, path, is_taken) in [
+        ("prefix", "/search", false),
+        ("prefix", "/carts/7/items", false),
+        ("path", "/carts/7", false),
+        ("prefix", "/car", true),
+        ("prefix", "/Carts/7", true),
+        ("prefix", "/carts/7/p", true),
+        ("path", "/carts/7/pay/", true),
+        ("path_separated_prefix", "/carts/7", true),
+    ] {
+        let mirrors = json!({ "cluster": "payments", "request_mirror_policies": [{ "cluster": "payments" }] });
+        let mut old = envoy();
+        let routes = old.manager(0, "route_config.virtual_hosts.0.routes").as_array_mut().unwrap();
+        routes.insert(0, json!({ "match": { field: path }, "route": mirrors }));
+        assert_eq!(run(&old, &request).is_err(), is_taken, "{field}: {path}");
+    }
+}
+
+#[test]
+fn each_rule_with_a_condition_is_reached_and_guards_a_part_of_its_route() {
+    let rule = |name: &str| json!({ "name": name, "paths": ["/"], "match": { "when": { "body:op": name } }, "one_at_a_time": "cookie:id" });
+    let request = with_rules(&json!({ "rules": [rule("a"), rule("b")] }).to_string());
+    let found = run(&envoy(), &request).unwrap().findings;
+    let text = report(&found);
+    assert_eq!(ids(&found), [""; 0]);
+    assert!(
+        text.contains("partly guarded") && text.contains("depending on body:op; b ("),
+        "{text}"
+    );
+}
+
+#[test]
+fn whole_paths_leave_out_their_neighbours() {
+    for (paths, field, expected) in [
+        (&["/pay"][..], "match", json!({ "path_exact": "/pay" })),
+        (&["/{a}/pay"], "paths", json!(["/{a}/pay"])),
+        (&["/pay.php", "/{a}/pay"], "match", json!({ "path_regex": r"/pay\.php|/[^/]+/pay" })),
+    ] {
+        let mut request = once_per(paths);
+        request.order.whole_paths = paths.iter().map(ToString::to_string).collect();
+        assert_eq!(rules(&mut fitted(&envoy(), &request))["rules"][0][field], expected);
+    }
 }

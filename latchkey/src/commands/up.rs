@@ -11,7 +11,9 @@ pub(crate) const HELP: &str = "\
 Examples:
   latchkey up
   latchkey up --upstream 127.0.0.1:8080
-  latchkey up --upstream 127.0.0.1:8080 --once-per body:order.id
+  latchkey up --upstream 127.0.0.1:8080 --path /payments --once-per body:order.id
+  latchkey up --upstream 127.0.0.1:8080 --path '/carts/{cart}/pay' --once-per path:cart --credential header:authorization
+  latchkey up --upstream 127.0.0.1:8080 --path /checkout/place-order --one-at-a-time cookie:sessionid
   latchkey up --upstream 127.0.0.1:8080 --config filter.json";
 
 pub(crate) fn run(arguments: &UpArguments) -> ExitCode {

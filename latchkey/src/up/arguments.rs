@@ -4,16 +4,20 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::Args;
-use latchkey_envoy_files::Endpoint;
 
 use crate::order_arguments::OrderArguments;
+use crate::upstream::Upstream;
 
 /// The arguments of `up`.
 #[derive(Args, Debug)]
 pub struct UpArguments {
-    /// Host and port of your service [default: a sample payment service]
+    /// Host and port of your service, or its address with https:// [default: a sample payment service]
     #[arg(long, value_name = "HOST:PORT", value_parser = upstream)]
-    pub upstream: Option<Endpoint>,
+    pub(super) upstream: Option<Upstream>,
+
+    /// For https://: the authorities to trust, a PEM file [default: `SSL_CERT_FILE`, or this system's]
+    #[arg(long, value_name = "FILE", requires = "upstream")]
+    pub upstream_ca: Option<PathBuf>,
 
     /// IP address and port for clients [default: 127.0.0.1:10000, or a free port]
     #[arg(long, value_name = "ADDRESS")]
@@ -26,6 +30,10 @@ pub struct UpArguments {
     /// The filter's configuration with your own rules, JSON
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
+
+    /// Guard only this whole path, such as /payments or /carts/{cart}/complete. Repeatable [default: all paths]
+    #[arg(long, value_name = "PATH", conflicts_with = "config")]
+    pub path: Vec<String>,
 
     /// For the built-in rule.
     #[command(flatten)]
@@ -61,15 +69,12 @@ pub struct UpArguments {
 }
 
 /// Also reads what a development server prints: its URL, or only its port.
-fn upstream(text: &str) -> Result<Endpoint, String> {
+fn upstream(text: &str) -> Result<Upstream, &'static str> {
     let host = text.strip_prefix("http://").unwrap_or(text).trim_end_matches('/');
-    let endpoint = match host.trim_start_matches(':').parse::<u16>() {
+    match host.trim_start_matches(':').parse::<u16>() {
         Ok(port) => format!("localhost:{port}").parse(),
         Err(_) => host.parse(),
-    };
-    endpoint.map_err(|_| {
-        "write a host and a port with plain HTTP, without a path, as 127.0.0.1:8080".to_owned()
-    })
+    }
 }
 
 #[cfg(test)]
@@ -79,6 +84,6 @@ mod tests {
         for text in ["localhost:3000", "http://localhost:3000/", "3000", ":3000"] {
             assert_eq!(super::upstream(text).ok(), "localhost:3000".parse().ok(), "{text}");
         }
-        assert!(super::upstream("https://localhost:3000").is_err());
+        assert!(super::upstream("http://localhost:3000/pay").is_err());
     }
 }

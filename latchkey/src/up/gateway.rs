@@ -3,16 +3,18 @@
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, Result, ensure};
-use latchkey_core::config::{Config, Part};
+use anyhow::{Context as _, Result, bail, ensure};
+use latchkey_core::config::Config;
 use latchkey_envoy_files::{
-    Document, Endpoint, Findings, Lint, Values, human, local, needs_api_key, suggest_order,
-    variables,
+    Document, Endpoint, Findings, Lint, UpstreamTls, Values, human, local, needs_api_key,
+    suggest_order, variables,
 };
+use latchkey_state::stores::tls::certificates;
 
 use super::addresses::{chosen, free, reachable, service};
 use super::arguments::UpArguments;
 use super::child::log;
+use super::example::Example;
 use super::{questions, sample};
 use crate::embedded::{FILTER, FILTER_FILE};
 use crate::{api_keys, environment};
@@ -25,7 +27,8 @@ const RULES: &str = include_str!("rules.json");
 pub(super) struct Gateway {
     pub(super) folder: PathBuf,
     pub(super) listen: SocketAddr,
-    pub(super) upstream: SocketAddr,
+    /// The service's address, or its URL if that has `https://`.
+    pub(super) upstream: String,
     pub(super) state: SocketAddr,
     pub(super) dashboard: SocketAddr,
     pub(super) envoy_admin: SocketAddr,
@@ -33,8 +36,7 @@ pub(super) struct Gateway {
     pub(super) variables: Vec<(String, String)>,
     /// If a rule wants the client's name.
     pub(super) api_key: Option<String>,
-    /// The parts of `once_per` in the first rule that has it.
-    pub(super) order: Vec<Part>,
+    pub(super) example: Example,
 }
 
 impl Gateway {
@@ -42,16 +44,16 @@ impl Gateway {
     pub(super) async fn prepare(
         arguments: &UpArguments,
         rules: Document,
+        upstream_tls: Option<UpstreamTls>,
         folder: PathBuf,
     ) -> Result<Self> {
         let names = variables(Some(&rules))?;
         let config = Config::from_json(rules.text.as_bytes())?;
         questions::check(&arguments.ask, &arguments.ask_trial, &config)?;
-        let order = config.rules.into_iter().find_map(|rule| rule.once_per);
-        let order = order.map(|once_per| once_per.parts).unwrap_or_default();
+        let example = Example::new(&config, &arguments.path);
         let upstream = match &arguments.upstream {
-            Some(upstream) => service(upstream)?,
-            None => sample::start().await?,
+            Some(upstream) => service(&upstream.endpoint)?,
+            None => sample::start(&example.path).await?,
         };
         let reserved_ports = [
             chosen("--listen", arguments.listen, 10000)?,
@@ -78,22 +80,27 @@ impl Gateway {
         let api_keys = api_keys.map_err(anyhow::Error::msg)?.unwrap_or_default();
         let api_key =
             needs_key.then(|| api_keys.first().map_or("acme-demo-key", |it| &it.1).to_owned());
+        // A provider's addresses change, so Envoy resolves its name.
+        let provider = upstream_tls.as_ref().filter(|_| !upstream.ip().is_loopback());
+        let url = upstream_tls.as_ref().map(|tls| format!("https://{}", tls.host_header()));
         let values = Values {
             api_keys,
             listen,
-            upstream: endpoint(upstream),
+            upstream: provider.map_or_else(|| endpoint(upstream), |tls| tls.server.clone()),
+            upstream_tls,
             state: endpoint(state),
             state_tls: None,
             filter,
         };
         let envoy = local(&values, &rules, envoy_admin.port())?;
-        let example = built_in_rules(arguments, "local")?;
+        let upstream = url.unwrap_or_else(|| upstream.to_string());
+        let example_rules = built_in_rules(arguments, "local")?;
         let write = || {
             std::fs::write(folder.join(FILTER_FILE), FILTER)?;
             std::fs::write(folder.join(ENVOY_FILE), &envoy.text)?;
-            std::fs::write(folder.join("example-rules.json"), &example.text)?;
+            std::fs::write(folder.join("example-rules.json"), &example_rules.text)?;
             if arguments.upstream.is_some() {
-                remember(&folder.join("upstream"), &upstream.to_string())?;
+                remember(&folder.join("upstream"), &upstream)?;
             }
             environment::keep(&folder.join(environment::FILE), &names)
         };
@@ -103,7 +110,9 @@ impl Gateway {
             envoy.findings.exit_code(false) == 0,
             "these rules do not work here. Correct them, or adapt the output of `latchkey envoy-config`"
         );
-        if let Some(suggestion) = suggest_order(&rules, arguments.config.is_none()) {
+        if let Some(suggestion) =
+            suggest_order(&rules, arguments.config.is_none(), Some("--path PATH"))
+        {
             log("up", &suggestion);
         }
         let variables = names.into_iter().zip(secrets).collect();
@@ -116,9 +125,26 @@ impl Gateway {
             envoy_admin,
             variables,
             api_key,
-            order,
+            example,
         })
     }
+}
+
+pub(super) fn upstream_tls(arguments: &UpArguments) -> Result<Option<UpstreamTls>> {
+    let Some(upstream) = &arguments.upstream else { return Ok(None) };
+    let mut tls = upstream.tls(arguments.upstream_ca.as_deref()).map_err(anyhow::Error::msg)?;
+    if let Some(UpstreamTls { authorities, .. }) = &mut tls {
+        let pem = std::fs::read(&authorities).map_err(|error| error.to_string());
+        if let Err(why) = pem.and_then(|pem| certificates(&pem)) {
+            bail!(
+                "cannot use {}: {why}. Pass a PEM file with --upstream-ca",
+                authorities.display()
+            );
+        }
+        // Envoy starts in the data directory.
+        *authorities = std::path::absolute(&authorities)?;
+    }
+    Ok(tls)
 }
 
 pub(super) fn rules(arguments: &UpArguments) -> Result<Document> {
@@ -132,13 +158,20 @@ pub(super) fn rules(arguments: &UpArguments) -> Result<Document> {
 
 fn built_in_rules(arguments: &UpArguments, namespace: &str) -> Result<Document> {
     let text = RULES.replacen("local", namespace, 1);
-    Ok(arguments.order.flags().add_to(&Document { name: "rules.json".to_owned(), text }, 0)?)
+    let rules = Document { name: "rules.json".to_owned(), text };
+    Ok(arguments.order.flags(&arguments.path).add_to(&rules, 0)?)
 }
 
-/// The built-in rule has findings that do no harm on one machine, so only that about orders is shown.
+/// The built-in rule has findings that do no harm on one machine, so only those about its flags are shown.
 fn print_findings(arguments: &UpArguments, findings: &Findings) {
     if arguments.config.is_none() {
-        for finding in findings.all().iter().filter(|it| it.lint == Lint::OrderNumbersGuessable) {
+        let shown = [
+            Lint::OrderNumbersGuessable,
+            Lint::OrderIsSession,
+            Lint::SessionGuessable,
+            Lint::BareWord,
+        ];
+        for finding in findings.all().iter().filter(|it| shown.contains(&it.lint)) {
             log("up", &format!("{}. Use {}", finding.what, finding.instead));
         }
     } else if !findings.all().is_empty() {

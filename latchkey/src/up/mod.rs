@@ -27,9 +27,10 @@ use gateway::Gateway;
 pub(crate) async fn run(arguments: &UpArguments) -> Result<()> {
     // First, so that a mistake in a flag writes and downloads nothing.
     let rules = gateway::rules(arguments)?;
+    let upstream_tls = gateway::upstream_tls(arguments)?;
     let (folder, _lock) = folder(arguments)?;
     let program = envoy::find(arguments.envoy.as_deref(), &folder)?;
-    let gateway = Gateway::prepare(arguments, rules, folder).await?;
+    let gateway = Gateway::prepare(arguments, rules, upstream_tls, folder).await?;
     let (mut interrupt, mut terminate) =
         (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
     let mut signalled =
@@ -105,31 +106,39 @@ fn token_command(gateway: &Gateway, is_registered: bool) -> String {
 fn invitation(arguments: &UpArguments, gateway: &Gateway, dashboard: &str, token: &str) -> String {
     let address = addresses::reachable(gateway.listen);
     let service = match arguments.upstream {
-        Some(_) => gateway.upstream.to_string(),
-        None => "a sample payment service".to_owned(),
+        Some(_) => &gateway.upstream,
+        None => "a sample payment service",
     };
     let hint = hint(arguments, gateway);
     let folder = gateway.folder.display();
-    let unknown_outcome = if arguments.ask.is_empty() {
+    let has_sessions = gateway.example.session.is_some();
+    let task = if has_sessions {
+        "Send this twice. If the requests overlap, only one runs, and both get its response."
+    } else {
+        "Send this twice. The second response is a replay."
+    };
+    let failure = if has_sessions { "a timeout" } else { "a 500 or a timeout" };
+    let unknown_outcome = if has_sessions {
+        "the session stays taken for up to five minutes"
+    } else if arguments.ask.is_empty() {
         "a key waits there for your decision, and retries get 409"
     } else {
         "Latchkey asks your service. The key's page shows the answers"
     };
     // Keys are kept, so each start needs its own.
     let key = format!("order-{}", getrandom::u32().unwrap_or_default());
-    let curl =
-        example::curl(&address.to_string(), &key, gateway.api_key.as_deref(), &gateway.order);
+    let curl = gateway.example.curl(&address.to_string(), &key, gateway.api_key.as_deref());
     format!(
         "
 Latchkey is ready at http://{address}, in front of {service}.
 
-Send this twice. The second response is a replay.
+{task}
   {curl}
 
 {hint}
 
 Dashboard  {dashboard}
-           After a 500 or a timeout, {unknown_outcome}.
+           After {failure}, {unknown_outcome}.
 Data       {folder}
 Own rules  Copy example-rules.json from there, and pass it with --config.
 Token      {token}
@@ -144,21 +153,33 @@ Ctrl-C stops everything.
 /// What else to try, after the first two requests.
 fn hint(arguments: &UpArguments, gateway: &Gateway) -> String {
     let mut lines = Vec::new();
-    if !gateway.order.is_empty() {
+    let example = &gateway.example;
+    if example.session.is_some() {
+        lines.push(
+            "A request that comes later runs again, so your service must refuse that itself."
+                .to_owned(),
+        );
+    }
+    if !example.order.is_empty() {
         lines.push("Then change only the key. The order is not paid again.".to_owned());
-        if arguments.config.is_none() {
-            let line = "Each POST and PATCH without an order gets 400. To guard only some paths, use --config.";
+        if arguments.config.is_none() && arguments.path.is_empty() {
+            let line = "Each POST and PATCH without an order gets 400. To guard only the payment, add --path.";
             lines.push(line.to_owned());
+        } else if arguments.path.len() > 1 {
+            lines.push(
+                "All paths share their orders. A refund needs its own rule, in --config."
+                    .to_owned(),
+            );
         }
     }
     // The sample's page sends its order only in this field.
     let page_has_order =
-        gateway.order.iter().all(|part| part.path().is_some_and(|it| it == ["reference"]));
+        example.order.iter().all(|part| part.path().is_some_and(|it| it == ["reference"]));
     if arguments.upstream.is_some() {
         lines.push(
             "Use a path and a body that your service knows, and that a rule matches.".to_owned(),
         );
-    } else if page_has_order {
+    } else if page_has_order && example.session.is_none() && example.path == sample::PATH {
         lines.push(format!(
             "Or press Pay twice at http://{}/",
             addresses::reachable(gateway.listen)

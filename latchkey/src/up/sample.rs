@@ -9,13 +9,15 @@ use axum::response::{Html, IntoResponse};
 use axum::routing::{get, post};
 use axum::{Json, Router};
 
-/// Starts it on a free port.
-pub(super) async fn start() -> std::io::Result<SocketAddr> {
+pub(super) const PATH: &str = "/payments";
+
+/// Starts it on a free port. If the example has another `path`, it takes payments at any path.
+pub(super) async fn start(path: &str) -> std::io::Result<SocketAddr> {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
     let address = listener.local_addr()?;
-    let routes = Router::new()
-        .route("/", get(Html(include_str!("shop.html"))))
-        .route("/payments", post(pay));
+    let routes =
+        Router::new().route("/", get(Html(include_str!("shop.html")))).route(PATH, post(pay));
+    let routes = if path == PATH { routes } else { routes.fallback(post(pay)) };
     tokio::spawn(axum::serve(listener, routes).into_future());
     Ok(address)
 }

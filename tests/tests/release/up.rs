@@ -10,6 +10,7 @@ use anyhow::{Context as _, Result};
 use axum::extract::DefaultBodyLimit;
 use axum::routing::post;
 use latchkey_tests::browser::Browser;
+use latchkey_tests::certificates::{Authority, dns};
 use latchkey_tests::client::Request;
 use latchkey_tests::ports;
 use latchkey_tests::processes::{Process, Watchdog};
@@ -143,6 +144,46 @@ async fn with_once_per_the_printed_request_pays_once_with_any_key() -> Result<()
     let pay = |command| output(home.command("sh").args(["-c", command]));
     let replayed = [pay(first)?, pay(&second)?].map(|it| it.contains("idempotent-replayed: true"));
     assert_eq!((replayed, service.payments()), ([false, true], 1), "{}", up.log()?);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn flags_guard_one_operation_of_a_provider_with_a_verified_certificate() -> Result<()> {
+    let (home, authority, port) = (Home::new()?, Authority::new()?, ports::free()?.port());
+    let certify = |authority: &Authority, name: &str| {
+        let issued = authority.issue(name, vec![dns(name)?])?;
+        anyhow::Ok(std::fs::write(
+            home.folder.join("provider.pem"),
+            issued.certificate + &issued.key,
+        )?)
+    };
+    std::fs::write(home.folder.join("ca.crt"), authority.pem())?;
+    let script = ["-c", include_str!("provider.py"), &port.to_string()];
+    let mut provider = home.start("provider", home.command("python3").args(script))?;
+    logs(&mut provider, "listening").await?;
+    let flags = format!(
+        "--upstream https://localhost:{port} --upstream-ca ca.crt --path /orders/{{id}}/pay \
+         --once-per path:id --credential cookie:login"
+    );
+    let (_up, gateway) =
+        home.up(&Tools::find()?.latchkey, &Vec::from_iter(flags.split(' '))).await?;
+    let post = async |path: &str, cookie: &str| {
+        Request::post(path).header("cookie", cookie).send(gateway).await
+    };
+
+    for (issuer, name) in [(&authority, "other.localhost"), (&Authority::new()?, "localhost")] {
+        certify(issuer, name)?;
+        assert_eq!(post("/orders/7/pay", "login=ada").await?.status, 503, "{name}");
+    }
+    certify(&authority, "localhost")?;
+    let names = format!("localhost localhost:{port}");
+    for path in ["/orders/7/pay", "/orders/7/pay/refund"] {
+        let response = post(path, "login=ada").await?;
+        assert_eq!((response.header("x-names"), response.is_replayed()), (Some(&*names), false));
+    }
+    assert!(post("/orders/7/pay", "theme=dark; login=ada").await?.is_replayed());
+    assert_eq!(post("/orders/7/pay", "login=eve").await?.status, 409);
+    assert_eq!(provider.log()?.matches("POST /orders/7/pay ").count(), 1);
     Ok(())
 }
 

@@ -19,6 +19,7 @@ use super::{Case, Findings, Lint, certificate};
 use crate::endpoint::is_local;
 use crate::node::Node;
 use crate::read::{Filter, Overlap, Route, overlap};
+use crate::rules::OWN_LOGINS;
 
 /// Envoy writes the client's certificate to this header.
 const CERTIFICATE_HEADER: &str = "x-forwarded-client-cert";
@@ -136,7 +137,12 @@ fn header(case: &Case<'_>, rule: &Rule, name: &str, found: &mut Findings) {
             "`{name}` names the clients of the rule `{rule}`, and no filter before Latchkey sets it"
         );
         let about_proxy = proxy::advice(case.guard.manager, name);
-        found.add(Lint::ClientForgeable, place, what, format!("{instead}. {about_proxy}"));
+        found.add(
+            Lint::ClientForgeable,
+            place,
+            what,
+            format!("{instead}. {about_proxy}. {OWN_LOGINS}"),
+        );
     }
 }
 
@@ -263,7 +269,7 @@ pub(super) fn uncovered(
         let open = paths.find(|it| jwt_required_at(&config, rule, Some(it)) == Proof::None)?;
         let prefix = match open {
             PathMatch::Prefix(path) | PathMatch::Exact(path) => path.as_str(),
-            PathMatch::Regex(_) => "/",
+            PathMatch::Regex(regex) => regex.template().and_then(|it| it.split('{').next()).unwrap_or("/"),
         };
         Some(Uncovered {
             path: config.path_of("rules"),
@@ -302,6 +308,10 @@ fn jwt(case: &Case<'_>, at: usize, rule: &Rule, payload: &str, found: &mut Findi
         "rules[{at}] reads a claim from `{payload}`, and no jwt_authn provider before Latchkey \
          stores its payload there"
     );
-    let instead = format!("payload_in_metadata: {payload}");
+    let instead = if case.guard.manager.filters.iter().any(|it| it.kind == "JwtAuthentication") {
+        format!("payload_in_metadata: {payload}")
+    } else {
+        format!("jwt_authn before Latchkey, with `payload_in_metadata: {payload}`. {OWN_LOGINS}")
+    };
     found.add(Lint::JwtPayloadMissing, place, what, instead);
 }

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use clap::Args;
 use latchkey_envoy_files::{
-    Document, Fitted, IntoError, IntoRequest, Output, human, read_resources, suggest_order,
-    variables,
+    Document, Fitted, IntoError, IntoRequest, OrderFlags, Output, human, read_resources,
+    suggest_order, variables,
 };
 use serde_json::{Value, json};
 use similar::TextDiff;
@@ -24,7 +24,8 @@ const EXIT_REFUSED: u8 = 1;
 const DIFF_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The flags that give rules.
-const NEW_RULES: [&str; 4] = ["path", "config", "once_per", "label"];
+const NEW_RULES: [&str; 7] =
+    ["path", "exact", "config", "once_per", "label", "one_at_a_time", "credential"];
 
 /// The other flags that need a filter to stay.
 const SETTINGS: [&str; 9] = [
@@ -56,9 +57,14 @@ pub(super) struct IntoArguments {
     #[arg(long, value_name = "FILE")]
     pub(super) into: Option<PathBuf>,
 
-    /// Guard requests whose path starts with this. Repeat it for more paths
+    /// Guard requests whose path starts with this. With a name, as in /carts/{cart}/complete, it is a
+    /// whole path. Repeat it for more paths
     #[arg(long, value_name = "PREFIX", requires = "client", conflicts_with = "config")]
     path: Vec<String>,
+
+    /// Each --path is a whole path, so that the requests below it pass
+    #[arg(long, requires = "path", conflicts_with = "config")]
+    exact: bool,
 
     /// The client is this claim of the token that Envoy has verified, such as sub
     #[arg(long, value_name = "CLAIM")]
@@ -123,7 +129,11 @@ pub(super) struct IntoArguments {
 impl IntoArguments {
     /// The filter's configuration that --path and a client's flag stand for.
     fn rules(&self) -> Option<Document> {
-        let client = self.client()?;
+        if self.path.is_empty() {
+            return None;
+        }
+        // --credential keeps this client, and --one-at-a-time removes it.
+        let client = self.client().unwrap_or_else(|| json!({ "fixed": OrderFlags::SHARED_CLIENT }));
         let rules = json!({ "rules": [{ "paths": self.path, "client": client }] });
         Some(Document { name: Document::COMMAND_LINE.to_owned(), text: format!("{rules:#}\n") })
     }
@@ -182,7 +192,11 @@ pub(super) fn run(file: &Path, arguments: &EnvoyConfigArguments) -> Result<Outpu
     let files = users_files(&new.text, &new.resources);
     ensure_printable(&files, flags)?;
     let mut notes = new.reasons.clone();
-    notes.extend(suggest_order(&new.rules, arguments.config.is_none()));
+    notes.extend(suggest_order(
+        &new.rules,
+        arguments.config.is_none(),
+        Some("--path PATH --exact"),
+    ));
     // These come first, because Envoy cannot start from the new configuration without them.
     notes.extend(write_files(&files, arguments, &new, replacement)?);
     let mut output = finish(&files, flags, notes, "start `latchkey serve`, and restart Envoy")?;
@@ -201,7 +215,7 @@ fn request(
     Ok(IntoRequest {
         rules: config.map_err(|error| error.to_string())?.or_else(|| flags.rules()),
         is_from_flags: arguments.config.is_none(),
-        order: arguments.order.flags(),
+        order: arguments.order.flags(if flags.exact { &flags.path } else { &[] }),
         observe: flags.observe,
         attached: flags.attached,
         client_header_set_by: arguments.client_header_set_by.clone(),

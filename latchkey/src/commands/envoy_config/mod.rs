@@ -20,6 +20,7 @@ use latchkey_envoy_files::{
 
 use crate::api_keys;
 use crate::order_arguments::OrderArguments;
+use crate::upstream::Upstream;
 
 /// The exit code if a file cannot be read or written.
 const EXIT_UNUSABLE: u8 = 2;
@@ -35,7 +36,8 @@ takes the public keys of the manual, and any other gets a random key in latchkey
 Examples:
   latchkey envoy-config --into envoy.yaml --path /v1/payments --client-jwt-claim sub --diff
   latchkey envoy-config --into envoy.yaml --config rules.json --write
-  latchkey envoy-config --into envoy.yaml --once-per body:order.id --write
+  latchkey envoy-config --into envoy.yaml --path /v1/charges --exact --credential header:authorization --once-per body:order.id
+  latchkey envoy-config --into envoy.yaml --path /checkout/place-order --one-at-a-time cookie:sessionid
   latchkey envoy-config --into envoy.yaml --remove --diff
   latchkey envoy-config > new-envoy.yaml
   latchkey envoy-config --upstream payments.internal:8080 --state latchkey.internal:7070
@@ -61,9 +63,13 @@ pub struct EnvoyConfigArguments {
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:10000")]
     pub listen: SocketAddr,
 
-    /// Host and port of your service
+    /// Host and port of your service, or its address with https://
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:8080")]
-    pub upstream: Endpoint,
+    upstream: Upstream,
+
+    /// For https://: the authorities to trust, a PEM file on Envoy's machine [default: `SSL_CERT_FILE`, or this system's]
+    #[arg(long, value_name = "FILE", conflicts_with = "setup")]
+    upstream_ca: Option<PathBuf>,
 
     /// Host and port of `latchkey serve`. With --for, its Service is the default
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:7070")]
@@ -124,7 +130,7 @@ pub(crate) fn run(arguments: EnvoyConfigArguments) -> Output {
         Ok(rules) => rules,
         Err(error) => return unusable(&error.to_string()),
     };
-    let suggestion = suggest_order(&rules, arguments.config.is_none());
+    let suggestion = suggest_order(&rules, arguments.config.is_none(), None);
     let mut output = print(arguments, &rules);
     if !output.stdout.is_empty() {
         output.stderr += &as_lines(suggestion.as_slice());
@@ -132,11 +138,11 @@ pub(crate) fn run(arguments: EnvoyConfigArguments) -> Output {
     output
 }
 
-/// The rules of --config, or else the default rule with --once-per and --label.
+/// The rules of --config, or else the default rule with flags such as --once-per.
 fn rules(arguments: &EnvoyConfigArguments) -> Result<Document, InputError> {
     match &arguments.config {
         Some(file) => Document::read(file),
-        None => arguments.order.flags().add_to(&default_rules(arguments.platform)?, 0),
+        None => arguments.order.flags(&[]).add_to(&default_rules(arguments.platform)?, 0),
     }
 }
 
@@ -169,6 +175,10 @@ fn print(arguments: EnvoyConfigArguments, rules: &Document) -> Output {
         };
         return manifests(&values, Some(rules));
     }
+    let (upstream_tls, upstream) = match upstream.tls(arguments.upstream_ca.as_deref()) {
+        Ok(tls) => (tls, upstream.endpoint),
+        Err(why) => return unusable(why),
+    };
     let folder = arguments.files.or_else(files::folder_of_output);
     let replacement = folder
         .as_ref()
@@ -193,8 +203,8 @@ fn print(arguments: EnvoyConfigArguments, rules: &Document) -> Output {
     } else {
         envoy_config
     };
-    let mut output =
-        render(&Values { listen, upstream, state, state_tls, filter, api_keys }, Some(rules));
+    let values = Values { listen, upstream, upstream_tls, state, state_tls, filter, api_keys };
+    let mut output = render(&values, Some(rules));
     if has_keys {
         output.stderr += "latchkey: the configuration contains API keys, so keep it private\n";
     }

@@ -10,6 +10,7 @@ use std::fs::File;
 use std::io::Read as _;
 use std::path::Path;
 
+use latchkey_core::config::{Config, PathMatch, Rule};
 use latchkey_core::hex;
 use latchkey_envoy_files::Document;
 use serde_json::Value;
@@ -19,6 +20,9 @@ use crate::embedded::{FILTER, FILTER_FILE};
 
 /// Every filter since 0.4.0 has this field, and no earlier release.
 const FIELD_OF_0_4: &str = "listening_max";
+
+/// Every filter that knows conditions, `{name}` and all parts has this field.
+const FIELD_OF_0_6: &str = "one_at_a_time";
 
 /// Many times the size of a filter.
 const BYTES_MAX: u64 = 64 << 20;
@@ -69,6 +73,7 @@ pub(super) fn replacement(
 }
 
 fn why_too_old(filter: &[u8], rules: &Document, pairing: Pairing) -> Option<String> {
+    let config = Config::from_json(rules.text.as_bytes()).ok();
     let rules: Value = serde_json::from_str(&rules.text).unwrap_or_default();
     let mut fields = Vec::new();
     collect_names(&rules, &mut fields);
@@ -78,7 +83,33 @@ fn why_too_old(filter: &[u8], rules: &Document, pairing: Pairing) -> Option<Stri
     if pairing != Pairing::Existing && lacks(&FIELD_OF_0_4) {
         return Some("is not a filter of version 0.4.0 or later".to_owned());
     }
+    let needs_0_6 =
+        has_words_of_0_6(&rules) || config.iter().flat_map(|it| &it.rules).any(has_values_of_0_6);
+    if needs_0_6 && lacks(&FIELD_OF_0_6) {
+        return Some("is too old for the parts or conditions in the rules".to_owned());
+    }
     fields.into_iter().find(lacks).map(|field| format!("is too old for `{field}` in the rules"))
+}
+
+/// Older filters have these words in other texts, so a search for them would prove nothing.
+fn has_words_of_0_6(value: &Value) -> bool {
+    match value {
+        Value::Object(fields) => fields.iter().any(|(name, field)| {
+            matches!(name.as_str(), "when" | "succeeded" | "pending" | "declined")
+                || has_words_of_0_6(field)
+        }),
+        Value::Array(items) => items.iter().any(has_words_of_0_6),
+        Value::String(text) => {
+            matches!(text.split_once(':'), Some(("header" | "cookie" | "path", _)))
+        }
+        Value::Null | Value::Bool(_) | Value::Number(_) => false,
+    }
+}
+
+fn has_values_of_0_6(rule: &Rule) -> bool {
+    let is_template =
+        |path: &PathMatch| matches!(path, PathMatch::Regex(it) if it.template().is_some());
+    rule.statuses.redefines_success() || rule.matches.paths.iter().any(is_template)
 }
 
 /// Whether this program writes its filter under the name `filter`.
@@ -120,4 +151,36 @@ fn collect_names<'a>(value: &'a Value, names: &mut Vec<&'a str>) {
         collect_names(field, names);
     }
     value.as_array().into_iter().flatten().for_each(|item| collect_names(item, names));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn new_values_in_old_fields_need_a_new_filter() {
+        let older = String::from_utf8_lossy(FILTER).replace(FIELD_OF_0_6, "");
+        let is_too_old = |fields: &str| {
+            let mut rule: Value =
+                serde_json::from_str(&format!(r#"{{"paths": ["/"], {fields}}}"#)).unwrap();
+            rule["client"]["jwt_claim"] = "sub".into();
+            let text = format!(r#"{{"rules": [{rule}]}}"#);
+            Config::from_json(text.as_bytes()).unwrap();
+            let rules = Document { name: String::new(), text };
+            why_too_old(older.as_bytes(), &rules, Pairing::Existing).is_some()
+        };
+        assert!(!is_too_old(r#""once_per": "query:id", "outcomes": {"not_done": [302, 503]}"#));
+        for fields in [
+            r#""paths": ["/carts/{cart}"]"#,
+            r#""match": {"when": {"query:a": "b"}}"#,
+            r#""label": "header:x-order""#,
+            r#""fingerprint": {"headers": ["cookie:id"]}"#,
+            r#""outcomes": {"declined": []}"#,
+            r#""outcomes": {"retryable": [204]}"#,
+            r#""outcomes": {"not_done": [{"status": 503}]}"#,
+            r#""one_at_a_time": "body:cart""#,
+        ] {
+            assert!(is_too_old(fields), "{fields}");
+        }
+    }
 }

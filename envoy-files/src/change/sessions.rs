@@ -1,0 +1,35 @@
+//! Changes from or to `one_at_a_time`. A session stores nothing that a later request needs.
+
+use latchkey_core::config::RuleMode;
+
+use super::requests::Move;
+use super::{Lint, Report, naming};
+
+/// Compares the old rule of `moved` with the new rule `to`. At least one of them has sessions.
+pub(super) fn check(moved: &Move, to: usize, keys: &str, report: &mut Report<'_>) {
+    let (old, new) = (&report.old.config.rules[moved.from], &report.new.config.rules[to]);
+    let field = format!("rules[{to}]");
+    if old.mode == RuleMode::Observe {
+        return;
+    }
+    if !old.key.is_session {
+        let what = "retries run again. `one_at_a_time` remembers no key".to_owned();
+        let instead = "keep the old rule, unless your service itself refuses a later repeat";
+        return report.add_for(keys, Lint::UnguardedNow, &field, what, instead);
+    }
+    let before = &naming::before(&report.old.config, moved)[0];
+    let after = &naming::all(&report.new.config, new)[0];
+    let (when, instead) =
+        if new.mode == RuleMode::Observe || (!new.key.is_session && new.once_per.is_none()) {
+            ("from now on", "keep `one_at_a_time`, in a rule that enforces")
+        } else if !new.key.is_session
+            || before.key.forms != after.key.forms
+            || !naming::owner_changes(before, after).is_empty()
+        {
+            ("during the rollout", "change all gateways quickly, at a quiet time")
+        } else {
+            return;
+        };
+    let what = format!("requests of one session can overlap {when}, such as {}", moved.example);
+    report.add(Lint::SessionsOverlap, &field, what, instead);
+}
