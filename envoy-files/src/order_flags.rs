@@ -173,10 +173,12 @@ impl OrderFlags {
     }
 }
 
-/// A regular expression for a whole path. It has no groups, because two paths can have the same `{name}`.
+/// A regular expression for a whole path. It has no names, because two paths can have the same `{name}`.
 fn pattern(path: &str) -> String {
     let texts: Vec<_> = path.split(['{', '}']).step_by(2).map(regex_lite::escape).collect();
-    texts.join("[^/]+")
+    // As for an entry of `paths`.
+    let format = if texts.len() > 1 { r"(\.json|\.xml)?" } else { "" };
+    texts.join("[^/]+") + format
 }
 
 /// Whether the rule also takes the requests next to an operation, such as `/charges/7/capture` for `/charges`.

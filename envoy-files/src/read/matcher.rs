@@ -210,11 +210,11 @@ impl<'a> Matcher<'a> {
         let filled =
             segments.map(|(segment, own)| if segment.contains('{') { own } else { segment });
         let nearest = filled.collect::<Vec<_>>().join("/");
-        let spellings =
-            [format!("{nearest}/"), nearest].map(|path| overlap(PathMatch::Exact(path)));
+        let ends = ["", "/", ".json", ".json/", ".xml", ".xml/"];
+        let spellings = ends.map(|end| overlap(PathMatch::Exact(format!("{nearest}{end}"))));
         Overlap::new(
             overlap(fixed_start(template)) == Overlap::All,
-            spellings != [Overlap::None; 2],
+            spellings.iter().any(|it| *it != Overlap::None),
         )
     }
 }

@@ -58,6 +58,7 @@ const CASES: &[Case] = &[
     })),
     ("order-is-session", |it| it.rule(|rule| (rule["once_per"], rule["ttl_s"]) = (json!("cookie:id"), json!(86_400)))),
     ("session-guessable", |it| it.rule(|rule| {
+        rule["fingerprint"] = json!({ "headers": [] });
         (rule["one_at_a_time"], rule["key"], rule["client"]) = (json!("body:cart"), json!({}), json!({ "fixed": "shop" }));
     })),
     ("success-runs-again", |it| it.rule(|rule| rule["outcomes"] = json!({ "declined": [200] }))),

@@ -55,7 +55,7 @@ const CHANGES: &[(&str, &str, &[&str])] = &[
     ("once_per: x-id", "once_per: x-id, key: {scope: endpoint}", &[FORGOTTEN]),
     ("once_per: x-no, previous: [{once_per: x-id}]", "once_per: x-no", &[REMOVED]),
     ("once_per: x-id", "once_per: 'header:X-Id'", &[]),
-    ("once_per: 'path:a', match: {}, paths: ['/{a}/pay']", "once_per: 'path:b', match: {path_regex: '/(?P<b>[^/]+)/pay/?'}", &[]),
+    ("once_per: 'path:a', match: {}, paths: ['/{a}/pay']", "once_per: 'path:b', match: {path_regex: '/(?P<b>[^/]+)/pay(?:[.]json|[.]xml)?/?'}", &[]),
     ("once_per: 'path:a', match: {}, paths: ['/{a}/{b}']", "once_per: 'path:a', match: {}, paths: ['/{b}/{a}']", &[REOPENED]),
     ("once_per: 'path:a', match: {}, paths: ['/{a}/{b}']", "once_per: 'path:b', match: {}, paths: ['/{a}/{b}']", &[REOPENED]),
     ("", "outcomes: {succeeded: [201]}", &[SERVERS]),
@@ -205,6 +205,7 @@ fn a_template_takes_only_the_routes_that_can_have_its_paths() {
         ("prefix", "/Carts/7", true),
         ("prefix", "/carts/7/p", true),
         ("path", "/carts/7/pay/", true),
+        ("path", "/carts/7/pay.json", true),
         ("path_separated_prefix", "/carts/7", true),
     ] {
         let mirrors = json!({ "cluster": "payments", "request_mirror_policies": [{ "cluster": "payments" }] });
@@ -233,7 +234,11 @@ fn whole_paths_leave_out_their_neighbours() {
     for (paths, field, expected) in [
         (&["/pay"][..], "match", json!({ "path_exact": "/pay" })),
         (&["/{a}/pay"], "paths", json!(["/{a}/pay"])),
-        (&["/pay.php", "/{a}/pay"], "match", json!({ "path_regex": r"/pay\.php|/[^/]+/pay" })),
+        (
+            &["/pay.php", "/{a}/pay"],
+            "match",
+            json!({ "path_regex": r"/pay\.php|/[^/]+/pay(\.json|\.xml)?" }),
+        ),
     ] {
         let mut request = once_per(paths);
         request.order.whole_paths = paths.iter().map(ToString::to_string).collect();

@@ -165,12 +165,7 @@ fn built_in_rules(arguments: &UpArguments, namespace: &str) -> Result<Document> 
 /// The built-in rule has findings that do no harm on one machine, so only those about its flags are shown.
 fn print_findings(arguments: &UpArguments, findings: &Findings) {
     if arguments.config.is_none() {
-        let shown = [
-            Lint::OrderNumbersGuessable,
-            Lint::OrderIsSession,
-            Lint::SessionGuessable,
-            Lint::BareWord,
-        ];
+        let shown = [Lint::OrderNumbersGuessable, Lint::OrderIsSession, Lint::BareWord];
         for finding in findings.all().iter().filter(|it| shown.contains(&it.lint)) {
             log("up", &format!("{}. Use {}", finding.what, finding.instead));
         }
