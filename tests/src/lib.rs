@@ -3,7 +3,6 @@
 
 pub mod bench;
 pub mod browser;
-pub mod carts;
 pub mod certificates;
 pub mod chaos;
 pub mod client;

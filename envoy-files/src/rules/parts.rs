@@ -1,6 +1,6 @@
 //! Parts and outcomes that may not mean what their author thinks.
 
-use latchkey_core::config::{Execute, Part, Rule};
+use latchkey_core::config::{Execute, Part, PathMatch, Rule};
 use latchkey_core::http::classify::Word;
 use serde_json::Value;
 
@@ -18,6 +18,15 @@ pub(super) fn check(
 ) {
     bare_words(rule, written, place, found);
     let name = &rule.name;
+    for path in &rule.matches.paths {
+        if let PathMatch::Exact(path) | PathMatch::Prefix(path) = path
+            && path.contains("/{")
+        {
+            let what = format!("the rule `{name}` reads the braces in `{path}` as plain text");
+            let instead = "`paths`, where a `{name}` stands for a piece of the path";
+            found.add(Lint::RuleUnreached, place(".match"), what, instead);
+        }
+    }
     if let Some(part) = rule.once_per.iter().flat_map(|it| &it.parts).find(|it| is_session(it)) {
         let what =
             format!("the rule `{name}` names its orders by `{part}`, which seems to be a session");

@@ -172,6 +172,7 @@ fn only_rules_that_could_name_an_order_get_a_suggestion() {
 
 #[rustfmt::skip]
 const FINDINGS: &[(&str, &[&str])] = &[
+    ("match: {path_exact: '/orders/{id}/pay'}", &["rule-unreached"]),
     ("once_per: path, ttl_s: 86400", &["bare-word"]),
     ("key: {parts: [body, 'body:id'], fallback: [[x-a, 'body:no']]}", &["bare-word"]),
     ("once_per: cookie, ttl_s: 86400", &["order-is-session", "bare-word"]),

@@ -31,6 +31,7 @@
 //! queue or a database: that is what makes unguarded retries dangerous.
 
 mod approvals;
+pub mod carts;
 mod control;
 mod gate;
 mod ledger;

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use latchkey_tests::carts::Carts;
+use latchkey_tests::payments::carts::Carts;
 use latchkey_tests::stage::{Options, Setup, Side, Stage, StoreKind, counted};
 use latchkey_tests::wait::until;
 use latchkey_tests::{questions, second_tab};

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::ensure;
-use latchkey_tests::carts::{Carts, check_out, complete};
+use latchkey_tests::payments::carts::{Carts, check_out, complete};
 use latchkey_tests::second_tab::ORDER_COMPLETED;
 use latchkey_tests::wait::until;
 use tokio::sync::oneshot;
