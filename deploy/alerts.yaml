@@ -30,6 +30,26 @@ groups:
     expr: vector(1)
     labels: { url: "" }
 
+# The server's own answer to "must I act?", as in `latchkey status`, the dashboard and notifications.
+# If you take only one alert, take this one. The others name single causes, or see what no server can.
+- name: latchkey-status
+  rules:
+  # After a start, no gateway has called yet, and during a rollout gateways differ. Both end within minutes.
+  - alert: LatchkeyMustAct
+    expr: max by (job, namespace) (latchkey_must_act) == 1
+    for: 2m
+    labels: { severity: page }
+    annotations:
+      summary: The status of Latchkey needs a person
+      description: >-
+        The status of {{ $labels.job }} has a finding, or cannot be read. Why: guarded requests get
+        errors or pass unguarded, a key waits for a decision, or the store may lose keys. What to do:
+        run `latchkey status`, or open the dashboard. Both name each finding with its remedy.
+      runbook: docs/status.md#findings
+      runbook_url: >-
+        {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/status.md#findings
+        {{- else }}{{ $externalURL }}{{ tableLink "ALERTS{alertname='LatchkeyMustAct'}" }}{{ end }}
+
 # Whether payments are still guarded. These faults can happen while every part looks healthy.
 - name: latchkey-protection
   rules:

@@ -112,6 +112,7 @@ use http::slots::Slots;
 use keys::open::LastOpen;
 use middleware::access_log::AccessLog;
 use monitoring::live_updates::Events;
+use monitoring::status::Facts;
 
 use statistics::StatisticsReader;
 
@@ -257,6 +258,12 @@ impl AdminPlane {
     #[must_use]
     pub fn settlement_worker(&self) -> Option<SettlementWorker> {
         (!self.0.settings.read_only).then(|| SettlementWorker::new(Arc::clone(&self.0)))
+    }
+
+    /// Whether the status of all namespaces has a finding. A status that cannot be read needs a person too.
+    pub async fn must_act(&self) -> bool {
+        let facts = Facts::read(&self.0, &Actor::without_token("server", "")).await;
+        facts.map_or(true, |facts| facts.status().must_act)
     }
 
     /// What sends notifications, if the server has an address for them.

@@ -23,7 +23,12 @@ pub(crate) fn print(text: &str) {
 
 /// A person at a terminal reads the manual's word. A pipe gets the word that scripts look for.
 pub(crate) fn word(for_people: &'static str, for_scripts: &'static str) -> &'static str {
-    if std::io::stdout().is_terminal() { for_people } else { for_scripts }
+    if is_for_people() { for_people } else { for_scripts }
+}
+
+/// Whether the output goes to a terminal, and not to a script.
+pub(crate) fn is_for_people() -> bool {
+    std::io::stdout().is_terminal()
 }
 
 /// The result of a change, in one word.

@@ -14,6 +14,9 @@ const DAY_US: u64 = 24 * 60 * MINUTE_US;
 /// How long statistics are shown after the end of their minute.
 pub const STATISTICS_KEPT_US: u64 = DAY_US;
 
+/// How long the sums of an hour are shown.
+pub const HOURS_KEPT_US: u64 = 30 * DAY_US;
+
 /// How often the store learns that a budget is still in use.
 pub const BUDGET_REWRITTEN_US: u64 = 30 * MINUTE_US;
 
@@ -71,7 +74,8 @@ collections! {
     /// Retry budgets.
     Accounts: "accounts", OwnLayout, StoreDrops;
 
-    /// One for each server and minute.
+    /// One for each server and minute. The store drops the unlisted entries: the sums of each hour, and the
+    /// receipts for gateways' reports.
     Statistics: "statistics", OwnLayout, SweptByName { after_us: MINUTE_US + STATISTICS_KEPT_US };
 
     /// What operators did. The audit log records each deletion in its chain, which can take minutes.

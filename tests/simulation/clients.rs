@@ -162,6 +162,7 @@ impl World {
         // The service's ledger knows a request by the member `key`.
         let body = json!({"order": number, "card": card, "key": name}).to_string();
         let stream = self.gateways[gateway].gateway.open(request, false);
+        self.counts.note_request(gateway, stream, client);
         self.ledger.tabs[tab].request = Some((gateway, stream));
         self.gateways[gateway].gateway.request_piece(stream, body.as_bytes(), true);
 
@@ -252,7 +253,7 @@ impl World {
     }
 }
 
-fn problem_code(response: &ClientResponse) -> Option<String> {
+pub(crate) fn problem_code(response: &ClientResponse) -> Option<String> {
     let body: Value = serde_json::from_slice(&response.body).ok()?;
     Some(body["code"].as_str()?.to_owned())
 }

@@ -59,6 +59,7 @@ impl World {
             }
             Fault::Crash(at) => {
                 self.gateways[at].crash(self.now_us);
+                self.counts.has_deaths = true;
                 format!("Gateway {at} dies, and starts again.")
             }
             Fault::Server(at, _) if !self.servers[at].link.is_reliable() => return,
@@ -82,6 +83,7 @@ impl World {
         self.servers[at].link.recover();
         if self.servers[at].link.condition() == Condition::Dead {
             self.servers[at] = self.start_server(at).await;
+            self.counts.has_deaths = true;
             for order in &mut self.ledger.orders {
                 let handled_at_us = order.handled_at_us[at];
                 order.has_lost_server |=

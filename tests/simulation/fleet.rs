@@ -29,6 +29,12 @@ pub(crate) enum FleetEvent {
         token: u32,
         reply: Upstream,
     },
+    /// No lease depends on this call, so its failure is no trouble.
+    ReplyToReports {
+        gateway: usize,
+        token: u32,
+        reply: Upstream,
+    },
 }
 
 pub(crate) struct GatewayProcess {
@@ -94,6 +100,7 @@ impl World {
             gateway.wake();
             let envoy = Rc::clone(&gateway.envoy);
             for (stream, response) in std::mem::take(&mut gateway.responses) {
+                self.counts.note_end(at, stream, response.as_ref());
                 if self.plan.deliveries {
                     self.delivery_ended(at, stream, response.as_ref());
                 } else {
@@ -120,8 +127,9 @@ impl World {
             |token| Event::Fleet(FleetEvent::Arrival { gateway, call: Rc::clone(call), token });
         let reply = |reply| Event::Fleet(FleetEvent::Reply { gateway, token, reply });
         if call.headers.iter().any(|(_, value)| value == OBSERVATIONS_PATH.as_bytes()) {
-            // Counts for the statistics decide nothing.
-            return self.after(MS, reply(Upstream::answer(200, &[])));
+            let reply = self.carry_reports(gateway, call);
+            return self
+                .after(MS, Event::Fleet(FleetEvent::ReplyToReports { gateway, token, reply }));
         }
         // This has no effect if the call ends earlier.
         self.after(STATE_TIMEOUT_US, reply(Upstream::timeout()));
@@ -160,6 +168,12 @@ impl World {
                     self.note_trouble(gateway);
                 }
                 self.gateways[gateway].gateway.end_call(token, &reply);
+            }
+            FleetEvent::ReplyToReports { gateway, token, ref reply } => {
+                match self.frozen_for_us(gateway) {
+                    Some(us) => self.after(us, Event::Fleet(event)),
+                    None => self.gateways[gateway].gateway.end_call(token, reply),
+                }
             }
         }
     }

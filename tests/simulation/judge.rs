@@ -47,6 +47,8 @@ pub(crate) enum Promise {
     ForgerReadsNothing,
     /// A JSON-RPC response has the `id` of the call that gets it.
     ResponseHasItsId,
+    /// The admin API counts each request once, by what its client got. A process that dies can lose counts.
+    CountsAreTrue,
 }
 
 /// What the guarantees exclude.
@@ -138,6 +140,7 @@ impl World {
             }
         }
         self.judge_end().await;
+        self.judge_counts().await;
     }
 
     fn judge_charges(&mut self, key: usize) {

@@ -4,16 +4,19 @@
 //! the memory store (`server`). Around it are a `service`, `clients`, an `operator` and `faults`. None of them
 //! knows a rule of Latchkey. `judge` compares the `ledger` with what they have seen. Other runs have `deliveries`
 //! of webhooks and JSON-RPC calls in place of payments. `modes` has no faults, and so can predict each answer.
+//! `monitoring` compares the counts and the status with what clients get.
 //!
 //! CONTRIBUTING.md says how to search longer, and how to repeat a seed.
 
 mod clients;
+mod counts;
 mod deliveries;
 mod faults;
 mod fleet;
 mod judge;
 mod ledger;
 mod modes;
+mod monitoring;
 mod operator;
 mod pending;
 mod plan;

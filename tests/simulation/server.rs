@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::body::{Body, to_bytes};
-use axum::http::Request;
+use axum::http::{Request, StatusCode};
 use latchkey_admin_api::{
     AdminPlane, AdminSettings, Dashboard, GatewaySecrets, ManualFiles, Peer, Rights,
     WebhookSettings, create_token,
@@ -16,7 +16,8 @@ use latchkey_api::access::Role;
 use latchkey_core::operation::{Event, FilterEvent, Operation, Reply};
 use latchkey_core::record::OnAmbiguous;
 use latchkey_core::wire::{
-    Message as _, decode_operation, encode_reply, state_v1 as wire, with_key_standing,
+    Message as _, OBSERVATIONS_PATH, decode_operation, encode_reply, state_v1 as wire,
+    with_key_standing,
 };
 use latchkey_fuzz::envoy::upstream::Upstream;
 use latchkey_state::endpoint::{Endpoint, Tokens};
@@ -60,6 +61,7 @@ pub(crate) struct Server {
     pub(crate) plane: AdminPlane,
     pub(crate) driver: Arc<Driver>,
     pub(crate) endpoint: Endpoint,
+    gateway_routes: Router,
     output: Sender<Output>,
     /// Building the routes takes much longer than a request.
     routes: OnceCell<Router>,
@@ -88,7 +90,16 @@ impl Server {
         let plane = AdminPlane::new(driver.clone(), endpoint.clone(), settings(plan.policy))
             .simulated(network);
         let (routes, tasks) = (OnceCell::new(), JoinSet::new());
-        Self { link, plane, driver, endpoint, output, routes, tasks }
+        Self {
+            link,
+            plane,
+            driver,
+            gateway_routes: endpoint.router(),
+            endpoint,
+            output,
+            routes,
+            tasks,
+        }
     }
 
     /// As in the program, a task that fails tries again in its next run.
@@ -101,6 +112,7 @@ impl Server {
                 assert_eq!(driver.last_loss(), None, "the store has lost nothing");
                 let _tried_again = endpoint.budgets().flush().await;
                 let _tried_again = driver.bookkeeping().flush().await;
+                let _tried_again = endpoint.flush_statistics(false).await;
                 sleep(PERIOD).await;
             }
         });
@@ -147,6 +159,21 @@ impl Server {
         });
     }
 
+    /// Begins to take a gateway's reports.
+    pub(crate) fn take_reports(&mut self, reports: &wire::Observations) {
+        let (routes, body) = (self.gateway_routes.clone(), reports.encode_to_vec());
+        self.tasks.spawn(async move {
+            let _reply_is_played = post(routes, OBSERVATIONS_PATH, body).await;
+        });
+    }
+
+    /// A gateway's call, which must succeed. Returns the reply.
+    pub(crate) async fn call(&self, path: &str, body: Vec<u8>) -> Vec<u8> {
+        let (status, body) = post(self.gateway_routes.clone(), path, body).await;
+        assert_eq!(status, 200, "{body:?}");
+        body
+    }
+
     pub(crate) async fn create_operator(&self) -> String {
         let signer = GatewaySecrets::Text(SECRET.to_owned()).signer().await;
         let rights = Rights::everywhere(Role::Operator, true);
@@ -174,6 +201,14 @@ impl Server {
         assert!(is_expected, "{path} gets {status}: {json}");
         json
     }
+}
+
+async fn post(routes: Router, path: &str, body: Vec<u8>) -> (StatusCode, Vec<u8>) {
+    let request = Request::post(path)
+        .header("content-type", "application/x-protobuf")
+        .header("content-length", body.len());
+    let response = routes.oneshot(request.body(Body::from(body)).unwrap()).await.unwrap();
+    (response.status(), to_bytes(response.into_body(), usize::MAX).await.unwrap().to_vec())
 }
 
 pub(crate) fn operations_in(body: &[u8]) -> Vec<Operation> {

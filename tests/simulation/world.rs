@@ -13,6 +13,7 @@ use latchkey_state::StoreClock;
 use latchkey_state::stores::memory::MemoryStore;
 
 use crate::clients::ClientEvent;
+use crate::counts::Counts;
 use crate::deliveries::{Deliveries, DeliveryEvent};
 use crate::faults::Fault;
 use crate::fleet::{FleetEvent, GatewayProcess};
@@ -55,6 +56,7 @@ pub(crate) struct World {
     pub(crate) servers: Vec<Server>,
     pub(crate) operator_token: String,
     pub(crate) ledger: Ledger,
+    pub(crate) counts: Counts,
     pub(crate) deliveries: Deliveries,
     pub(crate) story: Story,
     pub(crate) judgement: Judgement,
@@ -66,6 +68,7 @@ impl World {
         let clock = StoreClock::manual(StoreTime(EPOCH_US));
         let mut world = Self {
             plan,
+            counts: Counts::new(random.get_seed()),
             random,
             now_us: 0,
             events: BTreeMap::new(),
@@ -104,8 +107,8 @@ impl World {
             world.pay_all_orders_again();
             world.run_until_at_rest().await;
         }
-        // The servers write what they have buffered.
-        let end_us = world.now_us + 3 * SECOND;
+        // The gateways report their counts, and the servers write what they have buffered.
+        let end_us = world.now_us + 15 * SECOND;
         while world.now_us < end_us {
             world.step().await;
         }

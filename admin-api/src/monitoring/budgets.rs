@@ -1,7 +1,7 @@
 //! The handlers that list retry budgets and raise them, with the limits for a raise.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use axum::Json;
@@ -9,16 +9,20 @@ use axum::extract::State;
 use futures_util::future::try_join_all;
 use latchkey_api::audit::Action;
 use latchkey_api::budgets::{BudgetList, BudgetQuery, BudgetRaise, BudgetView, RaiseBudget};
-use latchkey_api::statistics::By;
+use latchkey_api::statistics::Sums;
 use latchkey_core::budget::{Account, AccountId, Limits};
+use latchkey_state::StoreError;
 use latchkey_state::budgets::{KNOWN_MAX, Raise};
+use latchkey_state::statistics::{Counted, each};
 
 use crate::Admin;
 use crate::audit::audited::{About, audited};
 use crate::auth::extract::{Operator, Viewer};
+use crate::auth::scope::Scope;
 use crate::http::json::Body;
 use crate::http::problem::{ApiError, ApiResult};
 use crate::http::query::{QueryParams, within};
+use crate::statistics::add_counted;
 
 /// The most budgets on a page.
 const LIMIT_MAX: usize = 1024;
@@ -39,30 +43,38 @@ pub(crate) async fn list(
     Viewer(actor): Viewer,
     QueryParams(query): QueryParams<BudgetQuery>,
 ) -> ApiResult<Json<BudgetList>> {
+    Ok(Json(read(&admin, &actor.sees(), &query).await?.0))
+}
+
+/// The list, and the rule of each budget that rejects retries.
+pub(super) async fn read(
+    admin: &Admin,
+    scope: &Scope,
+    query: &BudgetQuery,
+) -> ApiResult<(BudgetList, Vec<String>)> {
     let limit = within("limit", query.limit.unwrap_or(LIMIT_MAX), LIMIT_MAX)?;
     let page = within("page", query.page.unwrap_or(1), KNOWN_MAX)?;
-    let scope = actor.sees();
-    let minute = admin.statistics.wholes(&scope, By::Client, 1).await?;
-    let mut rejected = HashMap::<_, u64>::new();
-    for whole in &minute {
-        for client in [None, Some(whole.client.as_str())] {
-            *rejected.entry((whole.rule.as_str(), client)).or_default() += whole.sums.over_budget;
-        }
-    }
-    let shed =
-        |id: &AccountId| rejected.get(&(&*id.rule, id.client.as_deref())).copied().unwrap_or(0);
     let budgets = admin.endpoint.budgets();
-    let mut known: Vec<_> =
-        budgets.known().await?.into_iter().filter(|(id, _)| scope.has(&id.namespace)).collect();
+    let (rejected, known, raises) =
+        tokio::try_join!(rejections(admin), budgets.known(), budgets.raises())?;
+    let shed = |id: &AccountId| {
+        rejected
+            .get(&(id.namespace.clone(), id.rule.clone(), id.client.clone()))
+            .copied()
+            .unwrap_or(0)
+    };
+    let mut known: Vec<_> = known.into_iter().filter(|(id, _)| scope.has(&id.namespace)).collect();
     known.sort_by_cached_key(|(id, _)| {
         let urgency = query.limit.map(|_| Reverse(shed(id)));
         (urgency, id.client.is_some(), id.rule.clone(), id.client.clone())
     });
-    let (total, rejecting) = (known.len(), known.iter().filter(|(id, _)| shed(id) > 0).count());
+    let rejecting = known.iter().filter(|(id, _)| shed(id) > 0);
+    let rejecting_rules: Vec<_> = rejecting.map(|(id, _)| id.rule.clone()).collect();
+    let total = known.len();
     let known: Vec<_> = known.into_iter().skip((page - 1) * limit).take(limit).collect();
     let ids: Vec<_> = known.iter().map(|(id, _)| id.clone()).collect();
     let accounts = budgets.accounts().read(&ids).await?;
-    let (raises, now) = (budgets.raises().await?, admin.driver.moment().now);
+    let now = admin.driver.moment().now;
     let view = |((id, limits), account): ((AccountId, Limits), Account)| {
         let (first_executions, spent) = account.sums(&limits, now);
         let quota = raises.applied(&id, limits, now).quota(first_executions);
@@ -82,7 +94,33 @@ pub(crate) async fn list(
         }
     };
     let budgets = known.into_iter().zip(accounts).map(view).collect();
-    Ok(Json(BudgetList { budgets, total, rejecting }))
+    Ok((BudgetList { budgets, total, rejecting: rejecting_rules.len() }, rejecting_rules))
+}
+
+/// A budget's namespace, rule and client. The rule's own budget has no client.
+type Owner = (String, String, Option<String>);
+
+/// How many retries each budget has rejected in the last minute. A rejection counts for one budget only.
+async fn rejections(admin: &Admin) -> Result<BTreeMap<Owner, u64>, StoreError> {
+    let mut rejected = BTreeMap::new();
+    let add = |counted: Counted<'_>| {
+        let mut sums = Sums::default();
+        add_counted(&mut sums, &counted);
+        let by_client = sums.over_budget.saturating_sub(sums.over_rule_budget);
+        for (client, retries) in [(None, sums.over_rule_budget), (Some(counted.client), by_client)]
+        {
+            if retries > 0 {
+                let owner = (
+                    counted.namespace.to_owned(),
+                    counted.rule.to_owned(),
+                    client.map(str::to_owned),
+                );
+                *rejected.entry(owner).or_default() += retries;
+            }
+        }
+    };
+    each(&admin.driver, admin.statistics.window(1).1, add).await?;
+    Ok(rejected)
 }
 
 /// Raise a rule's retry budgets for a while

@@ -1,15 +1,16 @@
 //! The gateways that have called this server. Needs no store.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Instant;
 
 use axum::Json;
 use axum::extract::State;
-use latchkey_api::gateways::{GatewayList, GatewayWorker};
+use latchkey_api::gateways::{GatewayList, GatewayRule, GatewayWorker};
 use latchkey_state::endpoint::{GATEWAY_LIVE, GatewaySeen};
 
 use crate::Admin;
 use crate::auth::extract::Viewer;
+use crate::auth::scope::Scope;
 use crate::http::problem::ApiError;
 
 /// List the gateways that have called this server in the last day
@@ -21,19 +22,48 @@ pub(crate) async fn list(
     State(admin): State<Arc<Admin>>,
     Viewer(actor): Viewer,
 ) -> Json<GatewayList> {
-    let now = Instant::now();
-    let worker = |seen: GatewaySeen| {
-        let silent = now.saturating_duration_since(seen.last_seen);
-        GatewayWorker {
-            node: seen.node,
-            worker: seen.worker,
-            filter_version: seen.filter_version,
-            configuration_hash: seen.configuration_hash,
-            executions_in_flight: seen.executions_in_flight,
-            silent_s: silent.as_secs(),
-            live: silent <= GATEWAY_LIVE,
-        }
+    Json(describe(seen(&admin, &actor.sees())))
+}
+
+pub(super) fn seen(admin: &Admin, scope: &Scope) -> Vec<GatewaySeen> {
+    let mut workers = admin.endpoint.gateways().list();
+    workers.retain(|worker| scope.has(&worker.namespace));
+    workers
+}
+
+pub(super) fn is_live(worker: &GatewaySeen) -> bool {
+    worker.last_seen.elapsed() <= GATEWAY_LIVE
+}
+
+pub(super) fn describe(seen: Vec<GatewaySeen>) -> GatewayList {
+    let rules = rules(&seen);
+    let worker = |seen: GatewaySeen| GatewayWorker {
+        live: is_live(&seen),
+        silent_s: seen.last_seen.elapsed().as_secs(),
+        node: seen.node,
+        worker: seen.worker,
+        filter_version: seen.filter_version,
+        configuration_hash: seen.configuration_hash,
+        executions_in_flight: seen.executions_in_flight,
     };
-    let (all, scope) = (admin.endpoint.gateways().list().into_iter(), actor.sees());
-    Json(GatewayList { workers: all.filter(|it| scope.has(&it.namespace)).map(worker).collect() })
+    GatewayList { workers: seen.into_iter().map(worker).collect(), rules }
+}
+
+fn rules(seen: &[GatewaySeen]) -> Vec<GatewayRule> {
+    let mut workers = BTreeMap::<(&str, bool), usize>::new();
+    for modes in
+        seen.iter().filter(|worker| is_live(worker)).filter_map(|worker| worker.rules.as_deref())
+    {
+        for (names, observes) in [(&modes.enforcing, false), (&modes.observing, true)] {
+            for name in names {
+                *workers.entry((name, observes)).or_default() += 1;
+            }
+        }
+    }
+    let rule = |((rule, observes), workers): ((&str, bool), usize)| GatewayRule {
+        rule: rule.to_owned(),
+        observes,
+        workers,
+    };
+    workers.into_iter().map(rule).collect()
 }

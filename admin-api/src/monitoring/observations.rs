@@ -5,12 +5,14 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::State;
+use futures_util::TryFutureExt as _;
 use latchkey_api::observations::{
     ObservationList, Observed, ObservedAs, ObservedClient, ObservedRequest, OrderPaidTwice,
     UnclearRequest,
 };
 use latchkey_api::statistics::{By, Whole};
 use latchkey_state::reports::observations::{Listed, ListedOrder, What};
+use tokio::try_join;
 
 use crate::Admin;
 use crate::auth::extract::Viewer;
@@ -31,34 +33,35 @@ pub(crate) async fn list(
     State(admin): State<Arc<Admin>>,
     Viewer(actor): Viewer,
 ) -> ApiResult<Json<ObservationList>> {
-    let (mut listed, scope) =
-        (admin.endpoint.observations().list(&admin.driver).await?, actor.sees());
+    let (scope, observations) = (actor.sees(), admin.endpoint.observations());
+    let (mut listed, mut orders, mut unclear, mut day) = try_join!(
+        observations.list(&admin.driver).err_into(),
+        observations.orders_paid_twice(&admin.driver).err_into(),
+        observations.cannot_tell(&admin.driver).err_into(),
+        admin.statistics.wholes(&scope, By::Total, MINUTES_MAX),
+    )?;
     listed.retain(|it| scope.has(&it.namespace));
-    let day = admin
-        .statistics
-        .wholes(&scope, By::Total, MINUTES_MAX)
-        .await?
-        .pop()
-        .map(|it| it.sums.observed);
+    let day = day.pop().map(|it| it.sums.observed);
     let (day, requests) = (day.unwrap_or_default(), listed.into_iter().map(request).collect());
     let mut list = ObservationList { day, requests, ..ObservationList::default() };
-    let mut orders = admin.endpoint.observations().orders_paid_twice(&admin.driver).await?;
     orders.retain(|it| scope.has(&it.namespace));
     list.orders_paid_twice = orders.into_iter().map(order).collect();
-    let mut unclear = admin.endpoint.observations().cannot_tell(&admin.driver).await?;
     unclear.retain(|listed| scope.has(&listed.namespace));
     list.cannot_tell = unclear.into_iter().map(unclear_request).collect();
     let found = |it: &Observed| {
         (it.orders_paid_twice, it.ran_twice() + it.would_reject() + it.blocked + it.cannot_tell)
     };
     if found(&day) != (0, 0) {
-        let mut clients = admin.statistics.wholes(&scope, By::Client, MINUTES_MAX).await?;
+        let (mut clients, hours) = try_join!(
+            admin.statistics.wholes(&scope, By::Client, MINUTES_MAX),
+            admin.statistics.hours(&scope, |span| span.sums.observed.ran_twice()),
+        )?;
         clients.retain(|it| found(&it.sums.observed) != (0, 0));
         clients.sort_by_key(|it| Reverse(found(&it.sums.observed)));
         let client =
             |it: Whole| ObservedClient { rule: it.rule, client: it.client, day: it.sums.observed };
         list.clients = clients.into_iter().take(CLIENTS_MAX).map(client).collect();
-        list.hours = admin.statistics.hours(&scope, |span| span.sums.observed.ran_twice()).await?;
+        list.hours = hours;
     }
     Ok(Json(list))
 }

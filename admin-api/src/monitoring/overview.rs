@@ -15,6 +15,7 @@ use crate::Admin;
 use crate::auth::extract::Viewer;
 use crate::http::problem::{ApiError, ApiResult};
 use crate::http::query::QueryParams;
+use crate::statistics::MINUTES_MAX;
 
 const OBSERVED_MAX: usize = 50;
 
@@ -30,8 +31,17 @@ pub(crate) async fn show(
 ) -> ApiResult<Json<Overview>> {
     let (state, viewer) = (|| admin.clone(), || Viewer(actor.clone()));
     let longer_window = query.0.minutes.filter(|minutes| *minutes > OUTAGE_MINUTES);
-    let statistics = statistics::show(state(), viewer(), query).await?.0;
-    let facts = Facts::read(&admin, &actor).await?;
+    let longer_outages = async {
+        let Some(minutes) = longer_window else { return Ok(None) };
+        let window = QueryParams(OutageQuery { minutes: Some(minutes.min(MINUTES_MAX)) });
+        outages::list(state(), viewer(), window).await.map(|outages| Some(outages.0))
+    };
+    let (Json(statistics), facts, Json(savings), longer_outages) = tokio::try_join!(
+        statistics::show(state(), viewer(), query),
+        Facts::read(&admin, &actor),
+        statistics::savings(state(), viewer()),
+        longer_outages,
+    )?;
     let mut overview = Overview {
         status: facts.status(),
         statistics,
@@ -41,14 +51,10 @@ pub(crate) async fn show(
         duplicates: facts.duplicates,
         refused: facts.refused,
         replayed_errors: facts.stored_errors,
-        outages: facts.outages,
-        savings: statistics::savings(state(), viewer()).await?.0,
+        outages: longer_outages.unwrap_or(facts.outages),
+        savings,
         rules_without_address: facts.rules_without_address,
     };
-    if longer_window.is_some() {
-        let window = QueryParams(OutageQuery { minutes: longer_window });
-        overview.outages = outages::list(state(), viewer(), window).await?.0;
-    }
     overview.observations.requests.truncate(OBSERVED_MAX);
     overview.observations.orders_paid_twice.truncate(OBSERVED_MAX);
     Ok(Json(overview))

@@ -4,9 +4,11 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::State;
+use futures_util::TryFutureExt as _;
 use latchkey_api::problem::Code;
 use latchkey_api::statistics::{
-    By, ConflictList, ConflictQuery, Ever, KeyConflicts, Savings, Span, Statistics, StatisticsQuery,
+    By, ConflictList, ConflictQuery, Ever, HISTORY_MINUTES, KeyConflicts, Savings, Span,
+    Statistics, StatisticsQuery,
 };
 use latchkey_core::record::counter::Counts;
 use latchkey_state::reports::conflicts::{CLASHES_MAX, Clash};
@@ -37,7 +39,11 @@ pub(crate) async fn show(
     QueryParams(query): QueryParams<StatisticsQuery>,
 ) -> ApiResult<Json<Statistics>> {
     let StatisticsQuery { by, rule, client, spans_from_s, .. } = query;
-    let (width, range) = admin.statistics.window(minutes(query.minutes.unwrap_or(MINUTES))?);
+    let (width, range) = admin.statistics.window(within(
+        "minutes",
+        query.minutes.unwrap_or(MINUTES),
+        HISTORY_MINUTES,
+    )?);
     let has_spans = query.spans.unwrap_or(true);
     let by = by.unwrap_or(By::Rule);
     let question =
@@ -56,15 +62,19 @@ pub(crate) async fn show(
         }
         Ok(())
     };
-    admin.statistics.spans(&question, range.clone(), take).await?;
+    let ((), open, counts) = tokio::try_join!(
+        admin.statistics.spans(&question, range.clone(), take),
+        count_open_keys(&admin, &question.scope),
+        admin.driver.counts().err_into(),
+    )?;
     Ok(Json(Statistics {
         width_s: width.seconds(),
         from_s: range.start,
         to_s: range.end,
         wholes: wholes.list(),
         spans,
-        open: count_open_keys(&admin, &question.scope).await?,
-        ever: ever(&admin.driver.counts().await?),
+        open,
+        ever: ever(&counts),
         now_us: admin.driver.moment().now.0,
     }))
 }
@@ -121,7 +131,7 @@ pub(crate) async fn conflicts(
     Ok(Json(ConflictList { keys: keys.collect(), is_cut }))
 }
 
-/// `minutes`, if the statistics have that many.
+/// `minutes`, if they are within the last day.
 pub(crate) fn minutes(minutes: u64) -> ApiResult<u64> {
     within("minutes", minutes, MINUTES_MAX)
 }

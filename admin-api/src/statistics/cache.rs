@@ -1,12 +1,20 @@
 //! Remembers sums of the past. Pages ask for a whole day every few seconds, and only its end changes.
+//!
+//! What is missing is read as one range, so a longer window costs no more round trips to the store.
 
 use std::collections::HashMap;
 use std::hash::Hash;
 use std::ops::Range;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use latchkey_state::Driver;
+use latchkey_state::statistics::{Counted, each};
+use tokio::sync::Semaphore;
 
 use crate::http::problem::ApiResult;
 
-/// A period is remembered once it has been over for this long. Servers write every second.
+/// A period is remembered once it has been over for this long. Servers write every second, and gateways report
+/// their results up to 90 s late.
 const FINAL_AFTER_S: u64 = 120;
 
 /// It is read again after this, for what a server wrote after an outage of the store.
@@ -15,54 +23,151 @@ const FRESH_S: u64 = 10 * 60;
 /// The most items of all periods, and so the most periods.
 const ITEMS_MAX: usize = 60_000;
 
-/// The items of each question, by the start of their period.
-type Known<K, T> = HashMap<(K, u64), Remembered<T>>;
+/// The most requests that read at once. Each can hold a page of the store's entries in memory.
+const READERS_MAX: usize = 4;
+
+/// How the statistics of one period become items.
+pub(crate) trait Summary {
+    /// What the statistics are added to.
+    type Sums: Default;
+    type Item;
+
+    /// The length of a period, in s. It must be whole minutes, because the store's entries are in that order.
+    fn period_s(&self) -> u64;
+
+    /// `from_s` is where the period begins, or the window if that begins later.
+    fn add(&self, sums: &mut Self::Sums, from_s: u64, counted: Counted<'_>);
+
+    fn items(&self, sums: Self::Sums) -> Vec<Self::Item>;
+}
 
 struct Remembered<T> {
     read_at_s: u64,
-    items: Vec<T>,
+    items: Arc<[T]>,
 }
 
-/// Items `T` that answer questions `K`, by periods of time. One request reads at a time.
-pub(crate) struct PeriodCache<K, T>(tokio::sync::Mutex<Known<K, T>>);
+type Items<Q> = Arc<[<Q as Summary>::Item]>;
 
-impl<K, T> Default for PeriodCache<K, T> {
+/// The items of each question, by the start of their period.
+type Known<Q> = HashMap<(Q, u64), Remembered<<Q as Summary>::Item>>;
+
+/// The items that answer questions `Q`, by periods of time.
+pub(crate) struct PeriodCache<Q: Summary> {
+    known: Mutex<Known<Q>>,
+    readers: Semaphore,
+}
+
+impl<Q: Summary> Default for PeriodCache<Q> {
     fn default() -> Self {
-        Self(tokio::sync::Mutex::default())
+        Self { known: Mutex::default(), readers: Semaphore::new(READERS_MAX) }
     }
 }
 
-impl<K: Clone + Eq + Hash, T> PeriodCache<K, T> {
-    /// Calls `take` with what `read` returns for each period within `range`. Times are in s.
-    pub(crate) async fn each<F: Future<Output = ApiResult<Vec<T>>>>(
+impl<Q: Summary + Clone + Eq + Hash> PeriodCache<Q> {
+    /// Calls `take` with the items of each period within `range`, in their order. Times are in s.
+    pub(crate) async fn each(
         &self,
-        question: &K,
-        period_s: u64,
+        driver: &Driver,
+        question: &Q,
         range: Range<u64>,
-        now_s: u64,
-        read: impl Fn(Range<u64>) -> F,
-        mut take: impl FnMut(&[T]) -> ApiResult<()>,
+        mut take: impl FnMut(&[Q::Item]) -> ApiResult<()>,
     ) -> ApiResult<()> {
-        let mut known = self.0.lock().await;
-        known.retain(|_, period| now_s.abs_diff(period.read_at_s) < FRESH_S);
-        let mut size: usize = known.values().map(|period| period.items.len() + 1).sum();
-        let mut from_s = range.start;
-        while from_s < range.end {
-            let to_s = (from_s - from_s % period_s + period_s).min(range.end);
-            let is_final = to_s - from_s == period_s && to_s + FINAL_AFTER_S <= now_s;
-            let name = (question.clone(), from_s);
-            if let Some(Remembered { items, .. }) = known.get(&name).filter(|_| is_final) {
-                take(items)?;
-            } else {
-                let items = read(from_s..to_s).await?;
-                take(&items)?;
-                if is_final && size + items.len() < ITEMS_MAX {
-                    size += items.len() + 1;
-                    known.insert(name, Remembered { read_at_s: now_s, items });
-                }
-            }
-            from_s = to_s;
-        }
-        Ok(())
+        let _reader = self.readers.acquire().await;
+        let now_s = driver.moment().now.0 / 1_000_000;
+        let (remembered_range, remembered) = self.longest_run(question, &range, now_s);
+        self.read(driver, question, range.start..remembered_range.start, &mut take).await?;
+        remembered.iter().try_for_each(|items| take(items))?;
+        self.read(driver, question, remembered_range.end..range.end, &mut take).await
     }
+
+    /// The most periods in a row that are remembered. So at most two ranges are left to read.
+    fn longest_run(
+        &self,
+        question: &Q,
+        range: &Range<u64>,
+        now_s: u64,
+    ) -> (Range<u64>, Vec<Items<Q>>) {
+        let mut known = self.lock();
+        known.retain(|_, period| now_s.abs_diff(period.read_at_s) < FRESH_S);
+        let (mut longest, mut run) = ((range.start..range.start, Vec::new()), Vec::new());
+        for period in periods(range.clone(), question.period_s()) {
+            match known
+                .get(&(question.clone(), period.start))
+                .filter(|_| is_final(question, &period, now_s))
+            {
+                Some(Remembered { items, .. }) => run.push(Arc::clone(items)),
+                None => run.clear(),
+            }
+            if run.len() > longest.1.len() {
+                longest =
+                    (period.end - run.len() as u64 * question.period_s()..period.end, run.clone());
+            }
+        }
+        longest
+    }
+
+    /// Only one period's sums are in memory at a time, so `take` can stop a window that is too large.
+    async fn read(
+        &self,
+        driver: &Driver,
+        question: &Q,
+        range: Range<u64>,
+        take: &mut impl FnMut(&[Q::Item]) -> ApiResult<()>,
+    ) -> ApiResult<()> {
+        if range.is_empty() {
+            return Ok(());
+        }
+        let now_s = driver.moment().now.0 / 1_000_000;
+        let mut finish = |period: Range<u64>, sums| {
+            let items = question.items(sums);
+            take(&items)?;
+            if is_final(question, &period, now_s) {
+                self.remember(
+                    question,
+                    period.start,
+                    Remembered { read_at_s: now_s, items: items.into() },
+                );
+            }
+            ApiResult::Ok(())
+        };
+        let mut periods = periods(range.clone(), question.period_s()).peekable();
+        let (mut sums, mut taken) = (Q::Sums::default(), Ok(()));
+        let visit = |counted: Counted<'_>| {
+            while taken.is_ok()
+                && let Some(period) = periods.next_if(|period| period.end <= counted.at_s)
+            {
+                taken = finish(period, std::mem::take(&mut sums));
+            }
+            if let Some(period) = periods.peek().filter(|_| taken.is_ok()) {
+                question.add(&mut sums, period.start, counted);
+            }
+        };
+        each(driver, range, visit).await?;
+        taken?;
+        periods.try_for_each(|period| finish(period, std::mem::take(&mut sums)))
+    }
+
+    fn remember(&self, question: &Q, start_s: u64, period: Remembered<Q::Item>) {
+        let mut known = self.lock();
+        let size: usize = known.values().map(|period| period.items.len() + 1).sum();
+        if size + period.items.len() < ITEMS_MAX {
+            known.insert((question.clone(), start_s), period);
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Known<Q>> {
+        // Periods are independent, so a poisoned lock is safe to use.
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// `range`, cut where each period begins. The first and the last piece can be shorter than a period.
+fn periods(range: Range<u64>, period_s: u64) -> impl Iterator<Item = Range<u64>> {
+    let piece = move |from_s: u64| from_s..(from_s - from_s % period_s + period_s).min(range.end);
+    std::iter::successors(Some(piece(range.start)), move |last| Some(piece(last.end)))
+        .take_while(|piece| !piece.is_empty())
+}
+
+fn is_final(question: &impl Summary, period: &Range<u64>, now_s: u64) -> bool {
+    period.end - period.start == question.period_s() && period.end + FINAL_AFTER_S <= now_s
 }

@@ -11,13 +11,13 @@ use std::sync::Arc;
 use latchkey_api::latency::{BOUNDS_MS, BUCKETS, percentile};
 use latchkey_api::statistics::{By, Span, Sums, Whole};
 use latchkey_state::Driver;
-use latchkey_state::statistics::{Counted, Width, each};
+use latchkey_state::statistics::{Counted, Width, each, each_hour};
 
 use crate::auth::scope::Scope;
 use crate::http::problem::ApiResult;
-use cache::PeriodCache;
+use cache::{PeriodCache, Summary};
 
-/// Statistics are kept for a day.
+/// Minutes are kept for a day. Longer windows have spans of an hour.
 pub(crate) const MINUTES_MAX: u64 = 1440;
 
 /// Windows up to this length have spans of ten seconds.
@@ -46,7 +46,7 @@ pub(super) struct Wholes(BTreeMap<(String, String), Sums>);
 /// Reads the statistics of one store.
 pub(crate) struct StatisticsReader {
     driver: Arc<Driver>,
-    spans: PeriodCache<Question, Span>,
+    spans: PeriodCache<Question>,
 }
 
 impl StatisticsReader {
@@ -61,9 +61,13 @@ impl StatisticsReader {
 
     /// The last `minutes` in whole spans, in s.
     pub(crate) fn window(&self, minutes: u64) -> (Width, Range<u64>) {
-        let width = if minutes <= FINE_MINUTES { Width::TenSeconds } else { Width::Minute };
+        let width = match minutes {
+            ..=FINE_MINUTES => Width::TenSeconds,
+            _ if minutes <= MINUTES_MAX => Width::Minute,
+            _ => Width::Hour,
+        };
         let to_s = width.start(self.now_s()) + width.seconds();
-        (width, to_s.saturating_sub(minutes * 60)..to_s)
+        (width, width.start(to_s.saturating_sub(minutes * 60))..to_s)
     }
 
     /// Calls `take` with the spans within `range`, in their order.
@@ -73,18 +77,23 @@ impl StatisticsReader {
         range: Range<u64>,
         mut take: impl FnMut(&[Span]) -> ApiResult<()>,
     ) -> ApiResult<()> {
-        if question
+        let has_long_name = question
             .rule
             .iter()
             .chain(&question.client)
-            .any(|name| name.len() > REMEMBERED_BYTES_MAX)
-        {
-            return take(&self.add_up(question, range).await?);
+            .any(|name| name.len() > REMEMBERED_BYTES_MAX);
+        let is_in_hours = range.end - range.start > MINUTES_MAX * 60;
+        if !has_long_name && !is_in_hours {
+            return self.spans.each(&self.driver, question, range, take).await;
         }
-        // A period has a span for each client.
-        let period_s = if question.by == By::Client { HOUR_S } else { HOUR_S / 6 };
-        let read = |range| self.add_up(question, range);
-        self.spans.each(question, period_s, range, self.now_s(), read, take).await
+        let (mut sums, from_s) = (BTreeMap::new(), range.start);
+        let add = |counted: Counted<'_>| question.add(&mut sums, from_s, counted);
+        if is_in_hours {
+            each_hour(&self.driver, range, add).await?;
+        } else {
+            each(&self.driver, range, add).await?;
+        }
+        take(&question.items(sums))
     }
 
     /// The numbers of the last `minutes`.
@@ -104,59 +113,88 @@ impl StatisticsReader {
         Ok(wholes.list())
     }
 
+    /// Calls `visit` with the sums of all rules for each minute of the last day. Returns when that day begins, in s.
+    pub(crate) async fn minutes_of_the_day(
+        &self,
+        scope: &Scope,
+        mut visit: impl FnMut(&Span),
+    ) -> ApiResult<u64> {
+        let (width, range) = self.window(MINUTES_MAX);
+        let question = Question {
+            scope: scope.clone(),
+            by: By::Total,
+            rule: None,
+            client: None,
+            width: Some(width),
+        };
+        let take = |spans: &[Span]| {
+            spans.iter().for_each(&mut visit);
+            Ok(())
+        };
+        self.spans(&question, range.clone(), take).await?;
+        Ok(range.start)
+    }
+
     /// A number of all rules for each of the last 24 hours, the latest at the end.
     pub(crate) async fn hours(
         &self,
         scope: &Scope,
         number: fn(&Span) -> u64,
     ) -> ApiResult<Vec<u64>> {
-        let ((width, range), mut hours) = (self.window(MINUTES_MAX), vec![0; 24]);
-        let (from_s, question) = (
-            range.start,
-            Question {
-                scope: scope.clone(),
-                by: By::Total,
-                rule: None,
-                client: None,
-                width: Some(width),
-            },
-        );
-        let add = |spans: &[Span]| {
-            for span in spans {
-                let hour = hours.get_mut(((span.start_s - from_s) / 3_600) as usize);
-                hour.into_iter().for_each(|sum| *sum += number(span));
+        let (mut minutes, mut hours) = (Vec::new(), vec![0; 24]);
+        let from_s = self
+            .minutes_of_the_day(scope, |span| minutes.push((span.start_s, number(span))))
+            .await?;
+        for (start_s, number) in minutes {
+            if let Some(sum) = hours.get_mut(((start_s - from_s) / HOUR_S) as usize) {
+                *sum += number;
             }
-            Ok(())
-        };
-        self.spans(&question, range, add).await?;
+        }
         Ok(hours)
     }
+}
 
-    async fn add_up(&self, question: &Question, range: Range<u64>) -> ApiResult<Vec<Span>> {
-        let Question { scope, by, rule, client, width } = question;
-        let (mut all, from_s) = (BTreeMap::new(), range.start);
-        let add = |it: Counted<'_>| {
-            if !scope.has(it.namespace)
-                || rule.as_ref().is_some_and(|rule| it.rule != rule)
-                || client.as_ref().is_some_and(|client| it.client != client)
-            {
-                return;
-            }
-            let (rule, client) = match by {
-                By::Total => ("", ""),
-                By::Rule => (it.rule, ""),
-                By::Client => (it.rule, it.client),
-            };
-            let start_s = width.map_or(from_s, |width| width.start(it.at_s));
-            let sums =
-                all.entry((start_s, rule.to_owned(), client.to_owned())).or_insert_with(none);
-            for (what, n) in it.numbers() {
-                sums.get_mut(what).into_iter().for_each(|count| *count += n);
-            }
+impl Summary for Question {
+    /// By the span's start, rule and client.
+    type Sums = BTreeMap<(u64, String, String), Sums>;
+    type Item = Span;
+
+    fn period_s(&self) -> u64 {
+        // A period has a span for each client.
+        if self.by == By::Client { HOUR_S } else { HOUR_S / 6 }
+    }
+
+    fn add(&self, all: &mut Self::Sums, from_s: u64, counted: Counted<'_>) {
+        let Self { scope, by, rule, client, width } = self;
+        if !scope.has(counted.namespace)
+            || rule.as_ref().is_some_and(|rule| counted.rule != rule)
+            || client.as_ref().is_some_and(|client| counted.client != client)
+        {
+            return;
+        }
+        let (rule, client) = match by {
+            By::Total => ("", ""),
+            By::Rule => (counted.rule, ""),
+            By::Client => (counted.rule, counted.client),
         };
-        each(&self.driver, range, add).await?;
+        let start_s = width.map_or(from_s, |width| width.start(counted.at_s));
+        add_counted(
+            all.entry((start_s, rule.to_owned(), client.to_owned())).or_insert_with(none),
+            &counted,
+        );
+    }
+
+    fn items(&self, all: Self::Sums) -> Vec<Span> {
         let span = |((start_s, rule, client), sums)| Span { start_s, rule, client, sums };
-        Ok(all.into_iter().map(span).collect())
+        all.into_iter().map(span).collect()
+    }
+}
+
+pub(crate) fn add_counted(sums: &mut Sums, counted: &Counted<'_>) {
+    for (what, number) in counted.numbers() {
+        if let Some(sum) = sums.get_mut(what) {
+            *sum += number;
+        }
     }
 }
 

@@ -31,6 +31,21 @@ pub struct GatewayWorker {
 pub struct GatewayList {
     /// The workers, sorted by node and worker.
     pub workers: Vec<GatewayWorker>,
+    /// The rules of the live workers, sorted by name.
+    #[serde(default)]
+    pub rules: Vec<GatewayRule>,
+}
+
+/// A rule in one mode. During a rollout, a rule can be listed with both modes. Filters up to 0.5.0 name no rules.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct GatewayRule {
+    /// The rule's name.
+    pub rule: String,
+    /// Whether it only observes, and so protects nothing.
+    pub observes: bool,
+    /// How many live workers have it in this mode.
+    pub workers: usize,
 }
 
 /// Sums of the gateways that have called.
@@ -49,6 +64,9 @@ pub struct Fleet {
     pub configurations: usize,
     /// Versions of the filter, likewise.
     pub versions: usize,
+    /// The rules of the live workers.
+    #[serde(default)]
+    pub rules: Vec<GatewayRule>,
 }
 
 /// The sums of these gateways.
@@ -62,5 +80,6 @@ pub fn fleet(list: &GatewayList) -> Fleet {
         executions: live().map(|worker| u64::from(worker.executions_in_flight)).sum(),
         configurations: live().map(|it| &it.configuration_hash).collect::<BTreeSet<_>>().len(),
         versions: live().map(|worker| &worker.filter_version).collect::<BTreeSet<_>>().len(),
+        rules: list.rules.clone(),
     }
 }

@@ -23,6 +23,7 @@ pub mod overview;
 pub mod problem;
 pub mod questions;
 pub mod refused_events;
+pub mod results;
 pub mod selections;
 pub mod settlements;
 pub mod statistics;

@@ -7,6 +7,9 @@ pub use latchkey_statistics::{Statistic, Sums};
 
 use crate::text::count;
 
+/// How far statistics reach back: 30 days.
+pub const HISTORY_MINUTES: u64 = 30 * 24 * 60;
+
 /// How requests are grouped.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, IntoStaticStr, EnumIter,
@@ -20,6 +23,7 @@ pub enum By {
     /// By rule.
     Rule,
     /// By rule and client. Each minute, the first 448 are counted by name, and 512 more with rejections.
+    /// Windows of over a day name 100 in each hour: first those with errors, then the busiest.
     Client,
 }
 
@@ -29,10 +33,10 @@ pub enum By {
 #[cfg_attr(feature = "openapi", into_params(parameter_in = Query))]
 #[serde(deny_unknown_fields)]
 pub struct StatisticsQuery {
-    /// The last minutes to include, 1 to 1440; 15 by default. Spans are 10 s long for up to 60
-    /// minutes, and a minute long for more.
+    /// The last minutes to include, 1 to 43200 (30 days); 15 by default. Spans are 10 s long for up to 60
+    /// minutes, a minute long for up to a day, and an hour long for more. Hours can lack the last minute.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[cfg_attr(feature = "openapi", param(minimum = 1, maximum = 1440))]
+    #[cfg_attr(feature = "openapi", param(minimum = 1, maximum = 43200))]
     pub minutes: Option<u64>,
     /// How requests are grouped.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -220,7 +224,7 @@ pub struct Ever {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Statistics {
-    /// The length of a span, in s: 10 or 60.
+    /// The length of a span, in s: 10, 60 or 3600.
     pub width_s: u64,
     /// When the first span begins, in s since the Unix epoch.
     pub from_s: u64,

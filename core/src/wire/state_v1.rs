@@ -56,6 +56,14 @@ pub struct Gateway {
     /// Its `state.timeout_ms`.
     #[prost(uint32, tag = "10")]
     pub timeout_ms: u32,
+    /// Whether it sends `ResultReport`s. For an older filter, the server counts what it knows.
+    #[prost(bool, tag = "11")]
+    pub reports_results: bool,
+    /// The names of its rules, by mode. Only some calls have them.
+    #[prost(string, repeated, tag = "12")]
+    pub enforcing_rules: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "13")]
+    pub observing_rules: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// What a gateway has observed. It has its own call, so that no claim waits for it.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -76,6 +84,38 @@ pub struct Observations {
     /// For each rule: how many of its observations were lost since the last call that arrived.
     #[prost(btree_map = "string, uint64", tag = "6")]
     pub lost: ::prost::alloc::collections::BTreeMap<::prost::alloc::string::String, u64>,
+    /// What clients have got.
+    #[prost(message, repeated, tag = "7")]
+    pub results: ::prost::alloc::vec::Vec<ResultReport>,
+    /// As in `Gateway`.
+    #[prost(bool, tag = "8")]
+    pub reports_results: bool,
+}
+/// What a worker's clients have got within some seconds. It is sent until a server has taken it.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ResultReport {
+    /// The same in each copy, so that the fleet counts the report once.
+    #[prost(bytes = "vec", tag = "1")]
+    pub id: ::prost::alloc::vec::Vec<u8>,
+    /// How long ago its first request ended.
+    #[prost(uint64, tag = "2")]
+    pub ago_us: u64,
+    #[prost(message, repeated, tag = "3")]
+    pub counts: ::prost::alloc::vec::Vec<ResultCount>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ResultCount {
+    /// Empty if no rule has matched.
+    #[prost(string, tag = "1")]
+    pub rule: ::prost::alloc::string::String,
+    /// Empty if it is unknown, and for the clients that have found no room in the report.
+    #[prost(string, tag = "2")]
+    pub client: ::prost::alloc::string::String,
+    /// An error's code, or a word such as `executed` or `replayed`.
+    #[prost(string, tag = "3")]
+    pub result: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "4")]
+    pub requests: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Waited {

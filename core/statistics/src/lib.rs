@@ -1,12 +1,17 @@
-//! The table of all statistics. To add one, add a row with the next free position.
+//! The table of all statistics. To add one, add a row with the next position that is free here and in `results.rs`.
 
 pub mod latency;
 mod observed;
+mod results;
+
+use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use strum::EnumString;
 
 use crate::latency::{BOUNDS_MS, BUCKETS};
+
+pub use results::RequestResult;
 
 /// Defines [`Sums`], [`Observed`] and [`Statistic`] from rows of `field: Variant = position`.
 macro_rules! statistics {
@@ -19,6 +24,11 @@ macro_rules! statistics {
         #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
         pub struct Sums {
             $($(#[$meta])* pub $field: u64,)*
+            /// Requests by what their clients got: `executed`, `replayed`, an error's code, `envoy-error`, or
+            /// `abandoned` if the client hung up. `unkeyed`, `bypassed` and `unmatched` passed unguarded. Each
+            /// request counts once. Results without a request are left out, and later versions can add names.
+            #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+            pub results: BTreeMap<String, u64>,
             /// Requests that rules only observed.
             #[serde(default)]
             pub observed: Observed,
@@ -48,11 +58,14 @@ macro_rules! statistics {
             /// A bucket of [`Sums::complete_ms`].
             #[strum(disabled)]
             CompleteTime(usize),
+            /// An entry of [`Sums::results`].
+            #[strum(disabled)]
+            Result(RequestResult),
         }
 
         impl Statistic {
             /// The number of positions.
-            pub const COUNT: usize = [$($at,)* $($o_at,)*].len() + 2 * BUCKETS;
+            pub const COUNT: usize = [$($at,)* $($o_at,)*].len() + 2 * BUCKETS + RequestResult::ALL.len();
 
             /// Its position in stores.
             #[must_use]
@@ -62,6 +75,7 @@ macro_rules! statistics {
                     $(Self::$o_name => $o_at,)*
                     Self::ClaimTime(bucket) => CLAIM_TIMES + bucket,
                     Self::CompleteTime(bucket) => COMPLETE_TIMES + bucket,
+                    Self::Result(result) => result.position(),
                 }
             }
 
@@ -73,7 +87,10 @@ macro_rules! statistics {
                     COMPLETE_TIMES..TIMES_END => Self::CompleteTime(position - COMPLETE_TIMES),
                     $($at => Self::$name,)*
                     $($o_at => Self::$o_name,)*
-                    _ => return None,
+                    _ => match RequestResult::at(position) {
+                        Some(result) => Self::Result(result),
+                        None => return None,
+                    },
                 })
             }
         }
@@ -86,6 +103,7 @@ macro_rules! statistics {
                     $(Statistic::$o_name => Some(&mut self.observed.$o_field),)*
                     Statistic::ClaimTime(bucket) => self.claim_ms.get_mut(bucket),
                     Statistic::CompleteTime(bucket) => self.complete_ms.get_mut(bucket),
+                    Statistic::Result(result) => Some(self.results.entry(result.name().to_owned()).or_default()),
                 }
             }
 
@@ -93,6 +111,9 @@ macro_rules! statistics {
             pub fn join(&mut self, other: &Self) {
                 $(self.$field += other.$field;)*
                 $(self.observed.$o_field += other.observed.$o_field;)*
+                for (name, requests) in &other.results {
+                    *self.results.entry(name.clone()).or_default() += requests;
+                }
                 join_all(&mut self.claim_ms, &other.claim_ms);
                 join_all(&mut self.complete_ms, &other.complete_ms);
             }
@@ -158,6 +179,15 @@ statistics! {
         /// such a body is another event, that event is lost.
         #[serde(default)]
         differing_events: DifferingEvents = 50,
+        /// Requests that did not run, because another request had completed their order.
+        #[serde(default)]
+        order_completed: OrderCompleted = 53,
+        /// The part of `over_budget` that the rule's own budget rejected, and not a client's.
+        #[serde(default)]
+        over_rule_budget: OverRuleBudget = 54,
+        /// Calls of gateways that servers rejected for their token or certificate. They are not counted by rule.
+        #[serde(default)]
+        rejected_calls: RejectedCalls = 55,
     }
     Observed {
         /// All of them.
@@ -197,14 +227,22 @@ statistics! {
 
 impl Statistic {
     /// The reasons for which a request with a key is rejected.
-    pub const REJECTIONS: [Self; 6] = [
+    pub const REJECTIONS: [Self; 7] = [
         Self::Conflicts,
         Self::Mismatches,
         Self::Held,
         Self::Exhausted,
         Self::RetryLater,
         Self::OverBudget,
+        Self::OrderCompleted,
     ];
+
+    /// Whether a client has got an error from the gateway.
+    #[must_use]
+    pub fn is_rejection(self) -> bool {
+        Self::REJECTIONS.contains(&self)
+            || matches!(self, Self::Result(result) if result.is_error())
+    }
 
     /// Reads a name such as `replays` or `claim_ms_le_5`. The stores' first format has them.
     #[must_use]
@@ -245,7 +283,20 @@ impl Sums {
     /// Retries that were rejected for another reason than a conflict or a mismatch.
     #[must_use]
     pub const fn refused(&self) -> u64 {
-        self.retry_later + self.held + self.exhausted + self.over_budget
+        self.retry_later + self.held + self.exhausted + self.over_budget + self.order_completed
+    }
+
+    /// How many requests have got one of the `wanted` results.
+    #[must_use]
+    pub fn count_results(&self, wanted: impl Fn(RequestResult) -> bool) -> u64 {
+        let counts = self.results.iter().filter(|(name, _)| wanted(RequestResult::named(name)));
+        counts.map(|(_, requests)| requests).sum()
+    }
+
+    /// Requests that have got an error from the gateway.
+    #[must_use]
+    pub fn errors(&self) -> u64 {
+        self.count_results(RequestResult::is_error)
     }
 }
 

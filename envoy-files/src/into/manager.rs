@@ -33,11 +33,17 @@ pub(super) fn plan(
     plan: &mut Plan,
 ) -> Result<(), InputError> {
     let written = rules::json(&target.rules);
-    let mut changes = if request.observe { rules::observing(&written) } else { Vec::new() };
+    let mut changes = request.mode().map(|mode| rules::in_mode(&written, mode)).unwrap_or_default();
     let observes = target.config.rules.iter().any(|it| it.mode == RuleMode::Observe);
-    if observes && request.is_from_flags && request.rules.is_some() && !request.observe {
-        let reason = "The rules in the file still only observe. To enforce them, change their `mode` to `enforce`.";
+    if observes && request.is_from_flags && request.rules.is_some() && request.mode().is_none() {
+        let reason = "The rules in the file still only observe. To enforce them, add --enforce.";
         plan.explain(reason.to_owned());
+    }
+    if let Some(guard) = target.guard.filter(|_| !request.is_from_flags && request.mode().is_none())
+    {
+        rules::switched_modes(guard, &target.config)
+            .into_iter()
+            .for_each(|reason| plan.explain(reason));
     }
     if request.is_from_flags && (request.rules.is_some() || !request.order.once_per.is_empty()) {
         rules::wide_orders(&target.config).for_each(|reason| plan.explain(reason));

@@ -17,6 +17,8 @@ pub struct IntoRequest {
     pub order: OrderFlags,
     /// Whether all rules only observe.
     pub observe: bool,
+    /// Whether all rules enforce. Without this and `observe`, each rule has the mode that it is written with.
+    pub enforce: bool,
     /// Whether all rules execute attached.
     pub attached: bool,
     /// The name of a proxy in front of Envoy that overwrites the header that names clients.
@@ -42,6 +44,15 @@ pub struct IntoRequest {
 }
 
 impl IntoRequest {
+    /// The `mode` that a flag gives all rules.
+    pub(super) const fn mode(&self) -> Option<&'static str> {
+        match (self.observe, self.enforce) {
+            (true, _) => Some("observe"),
+            (false, true) => Some("enforce"),
+            (false, false) => None,
+        }
+    }
+
     pub(super) const fn stops_guarding(&self) -> bool {
         self.may_stop_guarding || !self.removed_paths.is_empty() || !self.removed_rules.is_empty()
     }

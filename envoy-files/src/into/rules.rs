@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use latchkey_core::config::{Config, DEFAULT_RULE, PathMatch, Rule};
+use latchkey_core::config::{Config, DEFAULT_RULE, PathMatch, Rule, RuleMode};
 use serde_json::Value;
 
 use super::request::IntoRequest;
@@ -218,12 +218,30 @@ pub(super) fn json(rules: &Document) -> Value {
     serde_json::from_str(&rules.text).unwrap_or_default()
 }
 
-/// The changes that make every rule observe.
-pub(super) fn observing(written: &Value) -> Vec<Change> {
-    let mut changes = vec![Change::set("mode", "observe")];
+/// Says which rules `new` switches to another mode than they have in `guard`.
+pub(super) fn switched_modes(guard: &Guard<'_>, new: &Config) -> Vec<String> {
+    let old_rules = config_of(guard).map(|config| config.rules).unwrap_or_default();
+    let switch = |rule: &Rule| {
+        old_rules.iter().find(|old| old.name == rule.name && old.mode != rule.mode)?;
+        let (before, after, flag) = match rule.mode {
+            RuleMode::Enforce => ("only observes", "enforce", "--observe"),
+            RuleMode::Observe => ("enforces", "only observe", "--enforce"),
+        };
+        Some(format!(
+            "THE MODE CHANGES: the rule `{}` {before} now, and will {after}, as the file of --config says. \
+             To keep its mode, add {flag}.",
+            rule.name
+        ))
+    };
+    new.rules.iter().filter_map(switch).collect()
+}
+
+/// The changes that give every rule this `mode`.
+pub(super) fn in_mode(written: &Value, mode: &str) -> Vec<Change> {
+    let mut changes = vec![Change::set("mode", mode)];
     for (at, rule) in written["rules"].as_array().into_iter().flatten().enumerate() {
         if rule.get("mode").is_some() {
-            changes.push(Change::set(format!("rules[{at}].mode"), "observe"));
+            changes.push(Change::set(format!("rules[{at}].mode"), mode));
         }
     }
     changes

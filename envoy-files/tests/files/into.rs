@@ -266,6 +266,20 @@ fn a_gateway_that_enforces_can_go_back_to_observing() {
 }
 
 #[test]
+fn a_mode_changes_by_a_flag_or_else_with_a_clear_word() {
+    let observing = fitted(&envoy(), &IntoRequest { observe: true, ..with_rules(RULES) });
+    let switch = |request: IntoRequest| {
+        let new = run(&observing, &request).unwrap();
+        let is_announced =
+            new.reasons.iter().any(|reason| reason.contains("To keep its mode, add --observe"));
+        (new.rules.text.contains("observe"), is_announced)
+    };
+    assert_eq!(switch(IntoRequest::default()), (true, false));
+    assert_eq!(switch(IntoRequest { enforce: true, ..IntoRequest::default() }), (false, false));
+    assert_eq!(switch(with_rules(RULES)), (false, true));
+}
+
+#[test]
 fn mappers_of_local_replies_do_not_get_the_responses_of_the_service() {
     let mut old = envoy();
     let own = json!({ "filter": { "status_code_filter": {} }, "status_code": 503 });

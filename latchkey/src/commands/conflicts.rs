@@ -1,7 +1,9 @@
 //! `latchkey conflicts`.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
+use latchkey_api::results::{ErrorRow, error_rows, remedy};
 use latchkey_api::statistics::{
     By, ConflictList, ConflictQuery, Statistics, StatisticsQuery, Whole,
 };
@@ -11,7 +13,7 @@ use super::shared::arguments::WindowArguments;
 use super::shared::failure::Failure;
 use super::shared::http::Client;
 use super::shared::table::{NO_RULE, Table};
-use crate::output::{print, print_aside, print_json};
+use crate::output::{is_for_people, print, print_aside, print_json};
 use crate::text;
 use crate::text::short;
 
@@ -32,6 +34,7 @@ pub(crate) fn run(
         ..StatisticsQuery::default()
     };
     let mut clients = client.get::<Statistics>("/statistics", &query)?.body.wholes;
+    let errors = error_rows(&clients);
     clients.retain(|it| it.sums.rejected() + it.sums.state_failures > 0);
     clients.sort_by_key(|it| Reverse(it.sums.rejected()));
     let ConflictList { keys, is_cut } =
@@ -40,10 +43,19 @@ pub(crate) fn run(
         print_aside(CUT);
     }
     if watched.server.json {
-        print_json(&json!({ "clients": clients, "keys": keys, "is_cut": is_cut }).to_string());
+        print_json(
+            &json!({ "errors": errors, "clients": clients, "keys": keys, "is_cut": is_cut })
+                .to_string(),
+        );
         return Ok(());
     }
-    by_client(&clients).print("No rejected requests.\n");
+    // Scripts read the table by client, and a server up to 0.5.0 has nothing else.
+    let begins_with_errors = !errors.is_empty() && (is_for_people() || clients.is_empty());
+    if begins_with_errors {
+        print(&by_code(&errors));
+    } else {
+        by_client(&clients).print("No rejected requests.\n");
+    }
     let mut table =
         Table::new(&["IDENTITY", "LABEL", "TWICE", "RUNNING", "REUSED", "RULE", "CLIENT", "LAST"]);
     for key in keys.iter().take(KEYS_MAX).cloned() {
@@ -58,7 +70,27 @@ pub(crate) fn run(
         let rest = if is_cut { "the others that the server has kept" } else { "all" };
         print_aside(&format!("{KEYS_MAX} of {} keys. --json has {rest}.\n", keys.len()));
     }
+    if !begins_with_errors && !errors.is_empty() {
+        print(&format!("\n{}", by_code(&errors)));
+    }
     Ok(())
+}
+
+/// The table of errors, and the remedy for each of its codes.
+fn by_code(errors: &[ErrorRow]) -> String {
+    let mut table = Table::new(&["RULE", "CLIENT", "CODE", "COUNT"]);
+    for ErrorRow { rule, client, code, count } in errors.iter().cloned() {
+        table.add([
+            if rule.is_empty() { NO_RULE.to_owned() } else { rule },
+            client,
+            code,
+            count.to_string(),
+        ]);
+    }
+    let codes: BTreeSet<&str> = errors.iter().map(|row| row.code.as_str()).collect();
+    let remedies =
+        codes.into_iter().map(|code| format!("{}: {}\n", text::shown(code), remedy(code)));
+    format!("{}\n{}", table.lines(), remedies.collect::<String>())
 }
 
 fn by_client(clients: &[Whole]) -> Table {

@@ -1,18 +1,19 @@
 //! `latchkey gateways`.
 
-use latchkey_api::gateways::GatewayList;
+use latchkey_api::gateways::{GatewayList, GatewayRule};
 
 use super::shared::arguments::ServerArguments;
 use super::shared::failure::Failure;
 use super::shared::http::Client;
 use super::shared::table::Table;
+use crate::output::print_aside;
 use crate::text;
 use crate::text::short;
 
 const MICROSECONDS: u64 = 1_000_000;
 
 pub(crate) fn run(server: &ServerArguments) -> Result<(), Failure> {
-    Client::new(server)?.show("/gateways", &(), |GatewayList { workers }| {
+    Client::new(server)?.show("/gateways", &(), |GatewayList { workers, rules }| {
         let head = ["NODE", "WORKER", "FILTER", "CONFIGURATION", "RUNNING", "SEEN", "LIVE"];
         let mut table = Table::new(&head);
         for worker in workers {
@@ -27,5 +28,21 @@ pub(crate) fn run(server: &ServerArguments) -> Result<(), Failure> {
             ]);
         }
         table.print("No gateways since this server started, or for over a day.\n");
+        // Scripts count the lines of the table of workers.
+        if !rules.is_empty() {
+            print_aside(&format!("\n{}", modes(rules).lines()));
+        }
     })
+}
+
+fn modes(rules: Vec<GatewayRule>) -> Table {
+    let mut table = Table::new(&["RULE", "MODE", "WORKERS"]);
+    for GatewayRule { rule, observes, workers } in rules {
+        table.add([
+            rule,
+            if observes { "observe" } else { "enforce" }.to_owned(),
+            workers.to_string(),
+        ]);
+    }
+    table
 }

@@ -2,7 +2,9 @@
 
 use clap::Args;
 use latchkey_api::keys::{APPROVAL_LABEL, ASKING_LABEL, KeyState};
-use latchkey_api::statistics::{By, Savings, Statistics, StatisticsQuery, Sums, Whole};
+use latchkey_api::statistics::{
+    By, HISTORY_MINUTES, Savings, Statistics, StatisticsQuery, Sums, Whole,
+};
 
 use super::shared::arguments::{Watched, named};
 use super::shared::failure::Failure;
@@ -14,13 +16,13 @@ use crate::output::{print, word};
 /// The arguments of `stats`.
 #[derive(Args, Debug)]
 pub struct StatsArguments {
-    /// Time range in minutes, 1 to 1440
+    /// Time range in minutes, 1 to 43200 (30 days)
     #[arg(long, value_name = "N", default_value_t = 15,
-        value_parser = clap::value_parser!(u64).range(1..=1440))]
+        value_parser = clap::value_parser!(u64).range(1..=HISTORY_MINUTES))]
     pub minutes: u64,
 
-    /// Or since this time or age within the last day, such as 2026-05-04T14:00:00Z or 2h
-    #[arg(long, value_name = "TIME", conflicts_with = "minutes", value_parser = since::minutes)]
+    /// Or since this time or age within the last 30 days, such as 2026-05-04T14:00:00Z or 7d
+    #[arg(long, value_name = "TIME", conflicts_with = "minutes", value_parser = since::history_minutes)]
     pub since: Option<u64>,
 
     /// Group by

@@ -229,7 +229,7 @@ table! {
         name: "statistics",
         kind: Kind::Boolean,
         default: "true",
-        help: "Keep statistics by rule and client for a day",
+        help: "Keep statistics by rule and client for 30 days",
         example: "",
     };
     STORE = Row {

@@ -299,9 +299,11 @@ fn each_range_of_time_can_begin_with_since() {
         let none = world.run(&[command, &["--since", "2h"]].concat()).ok();
         assert!(none.err.contains("in the last 120 minutes"), "{none:?}");
     }
-    for command in ["stats", "conflicts", "outages"] {
+    for (command, limit) in
+        [("stats", "30 days"), ("conflicts", "24 hours"), ("outages", "24 hours")]
+    {
         let told = world.run(&[command, "--since", "2020-01-01T00:00:00Z"]).code(2);
-        assert!(told.err.contains("within the last 24 hours"), "{told:?}");
+        assert!(told.err.contains(&format!("within the last {limit}")), "{told:?}");
     }
     assert!(world.run(&["audit", "--since", "1h"]).ok().out.contains("token"));
     assert!(!world.run(&["audit", "--since", "2100-01-01T00:00:00Z"]).ok().out.contains("token"));

@@ -20,9 +20,9 @@ pub(crate) fn added_values(released: &Facts, today: &Facts) -> Facts {
     for fact in today.difference(released) {
         let Some((place, _value)) = fact.split_once(" = ") else { continue };
         let member = place.split(' ').nth(2).unwrap_or_default();
-        // Errors have no status here. `docs/api.md` tells programs to expect new codes and new findings.
-        let is_closed =
-            member.starts_with(char::is_numeric) && !member.ends_with("findings[].kind");
+        // Errors have no status here. `docs/api.md` tells programs to expect new codes, findings and notes.
+        let is_finding = member.ends_with("findings[].kind") || member.ends_with("notes[].kind");
+        let is_closed = member.starts_with(char::is_numeric) && !is_finding;
         if is_closed && released.contains(place) {
             added.insert(fact.clone());
         }

@@ -1,5 +1,6 @@
 //! Calls to the state: how large a batch is, its timeout, the heartbeat, and reading the replies.
 
+use latchkey_core::config::RuleMode;
 use latchkey_core::operation::{Event, Operation};
 use latchkey_core::time::StoreTime;
 use latchkey_core::wire::{Message, RawReply, encode_operation, read_result, state_v1 as wire};
@@ -124,7 +125,15 @@ impl Engine {
         self.gateway.timeout_ms = self.config.state.timeout_ms;
         self.gateway.unkeyed = reported.unkeyed;
         self.gateway.state_failures = reported.state_failures;
+        // Each server learns the rules from time to time, and most calls stay short.
+        if operations.is_empty() || batch.sent_us >= self.next_rule_list_us {
+            self.next_rule_list_us = batch.sent_us.saturating_add(HEARTBEAT_US);
+            self.gateway.enforcing_rules = self.rules_in(RuleMode::Enforce);
+            self.gateway.observing_rules = self.rules_in(RuleMode::Observe);
+        }
         let body = encode_request(&mut self.gateway, operations);
+        self.gateway.enforcing_rules.clear();
+        self.gateway.observing_rules.clear();
         let id = self.fresh_id();
         out.push(Command::CallState {
             batch: id,
@@ -133,6 +142,11 @@ impl Engine {
         });
         self.last_call_us = Some(batch.sent_us);
         self.batches.insert(id, Batch { reported, ..batch });
+    }
+
+    fn rules_in(&self, mode: RuleMode) -> Vec<String> {
+        let rules = self.config.rules.iter().filter(|rule| rule.mode == mode);
+        rules.map(|rule| rule.name.clone()).collect()
     }
 
     /// A call to the state has ended.

@@ -103,6 +103,8 @@ pub struct Engine {
     paused_ends: Vec<streaming::PausedEnd>,
     next_id: u64,
     last_call_us: Option<u64>,
+    /// When a call next names the rules.
+    next_rule_list_us: u64,
     last_warning_us: Option<u64>,
     unreported: Unguarded,
     draining: bool,
@@ -131,6 +133,7 @@ impl Engine {
             paused_ends: Vec::new(),
             next_id: 0,
             last_call_us: None,
+            next_rule_list_us: 0,
             last_warning_us: None,
             unreported: Unguarded::default(),
             draining: false,

@@ -66,6 +66,10 @@ pub trait Host {
     fn warn(&self, message: &str);
     /// Logs something that needs no action.
     fn info(&self, message: &str);
+    /// Logs a detail about one request.
+    fn debug(&self, message: &str);
+    /// Whether Envoy's log takes such details.
+    fn is_debugging(&self) -> bool;
     /// Asks for ticks.
     fn set_tick_period_ms(&self, period: u32);
     /// Up to `max` bytes of a buffer. A buffer that is not there is empty.

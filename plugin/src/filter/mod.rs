@@ -10,6 +10,7 @@ mod mailbox;
 mod metrics;
 mod observations;
 mod reply;
+mod results;
 mod root;
 mod shared;
 mod stream;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use latchkey_core::wire::Message as _;
-use latchkey_core::wire::state_v1::{self as wire, Observation, Waited};
+use latchkey_core::wire::state_v1::{self as wire, Observation, ResultReport, Waited};
 
 use super::metrics::Metrics;
 use crate::metric::Metric;
@@ -55,6 +55,7 @@ pub(super) struct Taken {
     /// Those that are sent only once.
     observations: usize,
     refused_events: usize,
+    pub(super) result_reports: usize,
     has_orders: bool,
     /// Its key in [`Observations::under_way`].
     call: u64,
@@ -103,8 +104,14 @@ impl Observations {
     }
 
     /// The next call. `None` if it is not time.
-    pub(super) fn take(&self, now_us: u64, namespace: &str) -> Option<(Taken, Vec<u8>)> {
-        if self.is_empty() && self.lost.try_borrow().ok()?.is_empty() {
+    pub(super) fn take(
+        &self,
+        now_us: u64,
+        namespace: &str,
+        results: impl FnOnce() -> Vec<ResultReport>,
+        has_results: bool,
+    ) -> Option<(Taken, Vec<u8>)> {
+        if !has_results && self.is_empty() && self.lost.try_borrow().ok()?.is_empty() {
             return None;
         }
         let (mut waiting, refused_events) =
@@ -142,8 +149,14 @@ impl Observations {
         let call = under_way.last_key_value().map_or(0, |(last, _)| last.saturating_add(1));
         under_way.insert(call, by_rule);
         let has_orders = observations.iter().any(|it| it.order.is_some());
-        let taken =
-            Taken { observations: count, refused_events: refused_events.len(), has_orders, call };
+        let results = results();
+        let taken = Taken {
+            observations: count,
+            refused_events: refused_events.len(),
+            result_reports: results.len(),
+            has_orders,
+            call,
+        };
         let message = wire::Observations {
             namespace: namespace.to_owned(),
             observations,
@@ -151,6 +164,8 @@ impl Observations {
             waited,
             differing_events,
             lost,
+            results,
+            reports_results: true,
         };
         Some((taken, message.encode_to_vec()))
     }
@@ -241,7 +256,7 @@ mod tests {
         let call = |order: Option<wire::ObservedOrder>, reply: &[u8], now_s: u64| {
             observations.waiting.borrow_mut().push(Observation { order, ..Observation::default() });
             let now_us = now_s.saturating_mul(1_000_000);
-            let (taken, _) = observations.take(now_us, "shop").unwrap();
+            let (taken, _) = observations.take(now_us, "shop", Vec::new, false).unwrap();
             observations.warning(taken, reply, now_us)
         };
         let order = || Some(wire::ObservedOrder::default());

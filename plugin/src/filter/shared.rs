@@ -17,6 +17,7 @@ use super::host::{Host, Map};
 use super::mailbox::Mailbox;
 use super::metrics::Metrics;
 use super::observations::Observations;
+use super::results::Results;
 use super::timings::Timings;
 use crate::engine::{Ledger, Usage};
 use crate::responses::{HttpResponse, REPLAYED, Reader};
@@ -60,6 +61,7 @@ pub(super) struct Shared {
     pub(super) mailbox: Mailbox,
     pub(super) metrics: Metrics,
     pub(super) observations: Observations,
+    pub(super) results: Results,
     pub(super) bodies: Bodies,
     pub(super) arriving: Arriving,
     pub(super) timings: Timings,
@@ -106,6 +108,7 @@ impl Shared {
         let mailbox = Mailbox::default();
         mailbox.set_queue(queue);
         let (requests, types, memory) = Default::default();
+        let results = Results::new(Rc::clone(&host), &config, worker);
         let metrics = Metrics::define(host);
         // Each worker begins elsewhere.
         let (seed, _) = u128::from_be_bytes(worker).overflowing_shr(u64::BITS);
@@ -117,6 +120,7 @@ impl Shared {
             mailbox,
             metrics,
             observations: Observations::default(),
+            results,
             bodies: Bodies::default(),
             arriving: Arriving::default(),
             timings: Timings::default(),

@@ -255,6 +255,17 @@ fn bypass(rule: &Rule, headers: &Headers) -> Result<Decision, Problem> {
     Ok(Decision::Bypass)
 }
 
+/// What operators see of the client of a request with these `headers`. Empty if it is unknown.
+pub(crate) fn shown_client(
+    rule: &Rule,
+    headers: &Headers,
+    attributes: &dyn Attributes,
+    secrets: &[Secret],
+) -> String {
+    let client = client::name(&rule.client, headers, attributes).ok().flatten();
+    masks::shown_client(&rule.client, &client.unwrap_or_default(), secrets)
+}
+
 /// Whether the response can be replayed.
 fn is_guardable(headers: &Headers) -> bool {
     !is_grpc(headers) && !is_upgrade(headers)
@@ -436,6 +447,12 @@ impl Plan {
     #[must_use]
     pub fn client(&self) -> &str {
         self.client.iter().chain(&self.previous_clients).flatten().next().map_or("", String::as_str)
+    }
+
+    /// What operators see of the client. Empty if `rule` knows no name for it.
+    pub(crate) fn shown_client(&self, rule: &Rule, secrets: &[Secret]) -> String {
+        let client = self.client.iter().flatten().next().map_or("", String::as_str);
+        masks::shown_client(&rule.client, client, secrets)
     }
 
     /// The request, now that its `body` is here. `None` if it has no key and needs none.

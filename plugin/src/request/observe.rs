@@ -14,8 +14,8 @@ use latchkey_core::request::redirect::Delivery;
 use latchkey_core::wire::state_v1::Observation;
 
 use super::{
-    Attributes, Decision, Guarded, Headers, Plan, client, description, is_guardable, key_missing,
-    masks, plan, text,
+    Attributes, Decision, Guarded, Headers, Plan, description, is_guardable, key_missing, masks,
+    plan, text,
 };
 
 /// What to do under a rule that only observes. Returns the problem that the client would have got.
@@ -69,12 +69,8 @@ pub(crate) fn seen(
     attributes: &dyn Attributes,
     secrets: &[Secret],
 ) -> Observation {
-    let client = client::name(&rule.client, &headers, attributes).ok().flatten();
-    let headers = text(headers).unwrap_or_default();
-    Observation {
-        client: masks::shown_client(&rule.client, &client.unwrap_or_default(), secrets),
-        ..about(rule, &headers)
-    }
+    let client = super::shown_client(rule, &headers, attributes, secrets);
+    Observation { client, ..about(rule, &text(headers).unwrap_or_default()) }
 }
 
 /// What operators see of a request.

@@ -79,7 +79,23 @@ pub const EXECUTED: &str = "executed";
 /// The outcome of a replay, for the access log.
 pub const REPLAYED: &str = "replayed";
 
+/// The outcome of a request that has passed unguarded although it has a key, for the access log.
+pub const BYPASSED: &str = "bypassed";
+
 impl HttpResponse {
+    /// What its client gets, for the statistics: an error's code, [`EXECUTED`] or [`REPLAYED`].
+    #[must_use]
+    pub fn result(&self) -> &'static str {
+        if !self.is_problem {
+            // A duplicate that has waited gets the response of another request, also if that one has failed.
+            return if self.outcome == EXECUTED { EXECUTED } else { REPLAYED };
+        }
+        // The error for an event keeps only its name.
+        let by_name = || Kind::ALL.into_iter().find(|kind| kind.outcome() == self.outcome);
+        let kind = self.problem.as_ref().map(|problem| problem.kind).or_else(by_name);
+        kind.map_or(self.outcome, Kind::slug)
+    }
+
     /// A problem, in the format of its rule.
     #[must_use]
     pub fn problem(problem: &Problem, rule: &ResponseRule) -> Self {

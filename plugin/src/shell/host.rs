@@ -38,6 +38,7 @@ const NOT_GRPC: i32 = -1;
 #[link(wasm_import_module = "env")]
 unsafe extern "C" {
     fn proxy_log(level: u32, message: *const u8, size: usize) -> u32;
+    fn proxy_get_log_level(level: *mut u32) -> u32;
     fn proxy_set_tick_period_milliseconds(period: u32) -> u32;
     fn proxy_get_buffer_bytes(
         buffer: u32,
@@ -199,6 +200,18 @@ impl Host for Envoy {
     fn info(&self, message: &str) {
         // SAFETY: as above.
         unsafe { proxy_log(LogLevel::Info as u32, message.as_ptr(), message.len()) };
+    }
+
+    fn debug(&self, message: &str) {
+        // SAFETY: as above.
+        unsafe { proxy_log(LogLevel::Debug as u32, message.as_ptr(), message.len()) };
+    }
+
+    fn is_debugging(&self) -> bool {
+        let mut level = LogLevel::Info as u32;
+        // SAFETY: as above.
+        unsafe { proxy_get_log_level(&raw mut level) };
+        level <= LogLevel::Debug as u32
     }
 
     fn set_tick_period_ms(&self, period: u32) {

@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::Driver;
+use crate::stores::StoreRisk;
 use crate::{Collection, Kept, Name, Space, StoreError};
 
 /// Larger than a claim, but below the 2 kB from which Postgres moves a value to another table
@@ -33,6 +34,12 @@ impl Driver {
             self.proven.doubt();
         }
         Ok(space)
+    }
+
+    /// Why the store may lose keys, or may soon be out of reach. The worst comes first.
+    #[must_use]
+    pub fn store_risks(&self) -> Vec<StoreRisk> {
+        self.store.risks()
     }
 
     /// Lets the next [probe](Self::probe) try the store, even if it seems healthy.

@@ -3,12 +3,14 @@
 //! Each worker introduces itself with every batch. The list is in memory and only for operators.
 
 use std::collections::{BTreeSet, HashMap};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use latchkey_core::hex;
 use latchkey_core::wire::TEXT_BYTES_MAX;
 use latchkey_core::wire::state_v1::Gateway;
+
+use super::rule_modes::{Configurations, RuleModes};
 
 /// The most workers that are remembered; the one that was silent for longest is dropped for a
 /// new one. More than any fleet has on one server, and under 4 MiB.
@@ -29,7 +31,10 @@ const REPLACED_AFTER: Duration = Duration::from_secs(10 * 60);
 
 /// The workers that have called.
 #[derive(Debug, Default)]
-pub struct Gateways(Mutex<HashMap<WorkerId, Worker>>);
+pub struct Gateways {
+    workers: Mutex<HashMap<WorkerId, Worker>>,
+    configurations: Mutex<Configurations>,
+}
 
 type WorkerId = (String, Vec<u8>);
 
@@ -40,6 +45,7 @@ struct Worker {
     namespace: String,
     executions_in_flight: u32,
     timeout_ms: u32,
+    reports_results: bool,
     last_seen: Instant,
 }
 
@@ -56,6 +62,10 @@ pub struct GatewaySeen {
     pub configuration_hash: String,
     /// The namespace of its keys.
     pub namespace: String,
+    /// Its rules. `None` until a worker with its configuration has named them.
+    pub rules: Option<Arc<RuleModes>>,
+    /// Whether it reports what its clients get. Filters up to 0.5.0 do not.
+    pub reports_results: bool,
     /// How many executions it had in flight when it last called.
     pub executions_in_flight: u32,
     /// When it last called.
@@ -87,6 +97,9 @@ impl Gateways {
             state_failures: _,
             sighting: _,
             timeout_ms,
+            reports_results,
+            enforcing_rules: enforcing,
+            observing_rules: observing,
         } = gateway;
         let texts = [node.len(), filter_version.len(), namespace.len()];
         let ids = [worker.len(), configuration_hash.len()];
@@ -94,6 +107,13 @@ impl Gateways {
             || ids.iter().any(|len| *len > ID_BYTES_MAX)
         {
             return;
+        }
+        if !enforcing.is_empty() || !observing.is_empty() {
+            self.configurations().note(
+                &namespace,
+                &configuration_hash,
+                RuleModes { enforcing, observing },
+            );
         }
         let id = (node, worker);
         let mut workers = self.workers();
@@ -108,6 +128,7 @@ impl Gateways {
                 namespace,
                 executions_in_flight,
                 timeout_ms,
+                reports_results,
                 last_seen: now,
             },
         );
@@ -143,6 +164,8 @@ impl Gateways {
             filter_version: worker.filter_version.clone(),
             configuration_hash: hex::encode(&worker.configuration_hash),
             namespace: worker.namespace.clone(),
+            rules: self.configurations().get(&worker.namespace, &worker.configuration_hash),
+            reports_results: worker.reports_results,
             executions_in_flight: worker.executions_in_flight,
             last_seen: worker.last_seen,
         };
@@ -167,7 +190,11 @@ impl Gateways {
 
     fn workers(&self) -> MutexGuard<'_, HashMap<WorkerId, Worker>> {
         // Each change is one insert or remove, so a poisoned lock is safe to use.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.workers.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn configurations(&self) -> MutexGuard<'_, Configurations> {
+        self.configurations.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -38,19 +38,21 @@ use crate::reports::conflicts::Conflicts;
 use crate::reports::observations::Observations;
 use crate::reports::refused_events::Refusals;
 use crate::reports::replayed_errors::ReplayedErrors;
-use crate::statistics::{Note, Statistics};
+use crate::statistics::{Note, ResultReports, Statistics};
 use crate::tables::dropped::Dropped;
 use crate::{Driver, Incident, StoreError};
 
 mod batch;
 mod body;
 mod caller;
+mod counting;
 mod error;
 mod gateways;
 mod last_ping;
 mod meters;
 mod problem;
 mod reports;
+mod rule_modes;
 mod stream;
 #[cfg(test)]
 mod tests;
@@ -61,6 +63,7 @@ pub use caller::Caller;
 pub use gateways::{GATEWAY_LIVE, GATEWAYS_MAX, GatewaySeen, Gateways, LiveGateways};
 pub use meters::{BatchResult, Meters, OperationKind, ResultKind, STORE_BOUNDS_MS};
 pub use problem::problem;
+pub use rule_modes::RuleModes;
 pub use stream::IsCrowded;
 pub use tokens::{TOKEN_BYTES_MIN, TOKENS_MAX, TokenError, Tokens, bearer};
 
@@ -120,6 +123,7 @@ struct Inner {
     gateways: Gateways,
     meters: Meters,
     statistics: Statistics,
+    result_reports: ResultReports,
     /// Whether statistics are stored. Metrics do not depend on it.
     notes: bool,
     bodies: BodyReader,
@@ -152,6 +156,7 @@ impl Endpoint {
             gateways: Gateways::default(),
             meters: Meters::default(),
             statistics: Statistics::default(),
+            result_reports: ResultReports::default(),
             notes,
             bodies: BodyReader::new(BODIES_BYTES_MAX, REQUEST_TIMEOUT),
             last_ping: LastPing::default(),
@@ -260,11 +265,10 @@ impl Endpoint {
     /// # Errors
     /// If the store cannot be reached. The next call writes the rest.
     pub async fn flush(&self, is_last: bool) -> Result<(), StoreError> {
-        let Inner { driver, statistics, conflicts, client_reports, observations, budgets, .. } =
-            &*self.0;
+        let Inner { driver, conflicts, client_reports, observations, budgets, .. } = &*self.0;
         let flushed = tokio::join!(
             driver.bookkeeping().flush(),
-            statistics.flush(driver),
+            self.flush_statistics(is_last),
             conflicts.flush(driver, is_last),
             client_reports.flush(driver, is_last),
             self.0.replayed_errors.flush(driver, is_last),
@@ -285,7 +289,12 @@ impl Endpoint {
             conflicts.dropped_retries(),
             self.0.replayed_errors.dropped(),
         ];
-        dropped.extend([statistics.dropped(), observations.dropped(), budgets.dropped()]);
+        dropped.extend(statistics.dropped());
+        dropped.extend([
+            self.0.result_reports.dropped(),
+            observations.dropped(),
+            budgets.dropped(),
+        ]);
         dropped.extend(driver.bookkeeping().dropped());
         dropped
     }
@@ -305,7 +314,12 @@ impl Endpoint {
         tokens: &'a Tokens,
     ) -> Result<(Option<&'a Access>, (Bytes, Room)), CallError> {
         let (head, body) = request.into_parts();
-        let access = check(&head, tokens, PROTOBUF)?;
+        let access = check(&head, tokens, PROTOBUF);
+        let is_gateway = head.headers.get(CONTENT_TYPE).is_some_and(|value| value == PROTOBUF);
+        if is_gateway && matches!(access, Err(CallError::Unauthorised)) {
+            self.count_rejected_call();
+        }
+        let access = access?;
         let request = Request::from_parts(head, body);
         Ok((
             access,
@@ -329,7 +343,7 @@ impl Endpoint {
         let Inner { driver, statistics, observations, .. } = &*self.0;
         let (namespace, refusals) =
             (reported.namespace.clone(), std::mem::take(&mut reported.refusals));
-        self.count_reports(&namespace, &counted);
+        self.count_reports(&namespace, counted);
         let noted = async {
             observations.note(driver, statistics, reported).await?;
             // Last, because the gateway sends them again after any error.
@@ -340,24 +354,6 @@ impl Endpoint {
             Ok(Err(error)) => Err(CallError::Unavailable(error.to_string())),
             Err(_) => Err(CallError::Unavailable("the store did not respond in time".to_owned())),
         }
-    }
-
-    fn count_reports(&self, namespace: &str, counted: &reports::Counted) {
-        if !self.0.notes {
-            return;
-        }
-        let now = self.0.driver.side_data().moment().now;
-        self.0.statistics.note_waits(now, &counted.waited);
-        self.note_for_reports(now, &counted.waited);
-        for event in &counted.differing_events {
-            self.0.statistics.note_differing_event(now, [namespace, &event.rule, &event.client]);
-        }
-    }
-
-    fn note_for_reports(&self, now: StoreTime, notes: &[Note]) {
-        self.0.conflicts.note(now, notes);
-        self.0.client_reports.note(now, notes);
-        self.0.replayed_errors.note(now, notes);
     }
 
     /// What `gateway` should remember about the store.
@@ -389,6 +385,7 @@ impl Endpoint {
             batch.check(access)?;
         }
         let unguarded = gateway.as_ref().map_or((0, 0), |it| (it.unkeyed, it.state_failures));
+        let reports_results = gateway.as_ref().is_some_and(|gateway| gateway.reports_results);
         let namespace = gateway.as_ref().map(|it| it.namespace.clone());
         let namespace = namespace.filter(|it| {
             it.len() <= TEXT_BYTES_MAX && access.is_none_or(|access| access.allows(it))
@@ -416,14 +413,16 @@ impl Endpoint {
                 let now = applied.now;
                 let incidents = std::mem::take(&mut applied.incidents);
                 let (reply, notes) = pending.encode(applied, sighting, &self.0.meters);
+                notes.iter().for_each(Note::log);
                 if self.0.notes {
+                    let namespace = namespace.unwrap_or_default();
                     self.0.statistics.note(now, took, &notes);
                     self.note_for_reports(now, &notes);
-                    self.0.statistics.note_unguarded(
-                        now,
-                        &namespace.unwrap_or_default(),
-                        unguarded,
-                    );
+                    self.0.statistics.note_unguarded(now, &namespace, unguarded);
+                    if !reports_results {
+                        self.0.statistics.infer_results(now, &notes);
+                        self.0.statistics.infer_results_without_claim(now, &namespace, unguarded);
+                    }
                     self.note_incidents(now, &incidents);
                 } else {
                     self.0.statistics.count_for_metrics(&notes, &incidents);

@@ -1,19 +1,24 @@
-//! Decodes a gateway's reports of observed requests, events and waits.
+//! Decodes a gateway's reports of observed requests, events, waits and results.
 
 use std::collections::BTreeMap;
 
 use axum::body::Bytes;
 use latchkey_core::record::journal::ObservedRun;
-use latchkey_core::wire::state_v1::{Observation, ObservationsReply, ObservedOrder, Waited};
+use latchkey_core::wire::state_v1::{
+    self as wire, Observation, ObservationsReply, ObservedOrder, Waited,
+};
 use latchkey_core::wire::{Message, TEXT_BYTES_MAX, decode_run};
 
 use super::batch::decode_one;
 use super::error::CallError;
 use crate::reports::observations::Reported;
-use crate::statistics::Note;
+use crate::statistics::{Note, RequestResult, ResultCount};
 
 /// The most reports in a call: more than a filter sends.
 const REPORTS_MAX: usize = 4096;
+
+/// The most counts of results in a call: more than a filter sends.
+const RESULT_COUNTS_MAX: usize = 32_768;
 
 /// The longest claim and result of an observed request, in bytes: more than a filter sends.
 const RUN_BYTES_MAX: usize = 128 << 10;
@@ -33,20 +38,56 @@ struct Envelope {
     differing_events: Vec<Bytes>,
     #[prost(btree_map = "string, uint64", tag = "6")]
     lost: BTreeMap<String, u64>,
+    #[prost(bytes = "bytes", repeated, tag = "7")]
+    results: Vec<Bytes>,
+    #[prost(bool, tag = "8")]
+    reports_results: bool,
+}
+
+/// A `ResultReport`, likewise.
+#[derive(Clone, PartialEq, prost::Message)]
+struct ResultEnvelope {
+    #[prost(bytes = "vec", tag = "1")]
+    id: Vec<u8>,
+    #[prost(uint64, tag = "2")]
+    ago_us: u64,
+    #[prost(bytes = "bytes", repeated, tag = "3")]
+    counts: Vec<Bytes>,
+}
+
+/// A gateway's report of what its clients have got.
+pub(super) struct Results {
+    pub(super) id: Vec<u8>,
+    pub(super) ago_us: u64,
+    pub(super) counts: Vec<ResultCount>,
 }
 
 /// The reports that only count in statistics.
 pub(super) struct Counted {
     pub(super) waited: Vec<Note>,
     pub(super) differing_events: Vec<Observation>,
+    /// `None` from a filter up to 0.5.0.
+    pub(super) results: Option<Vec<Results>>,
 }
 
 pub(super) fn decode(body: Bytes) -> Result<(Reported, Counted), CallError> {
-    let Envelope { namespace, observations, refusals, waited, differing_events, lost } =
-        Envelope::decode(body).map_err(invalid)?;
+    let Envelope {
+        namespace,
+        observations,
+        refusals,
+        waited,
+        differing_events,
+        lost,
+        results,
+        reports_results,
+    } = Envelope::decode(body).map_err(invalid)?;
+    if namespace.len() > TEXT_BYTES_MAX {
+        return Err(invalid("the namespace is too long"));
+    }
     let counted = Counted {
         waited: waits(waited, &namespace)?,
         differing_events: reports(differing_events)?,
+        results: reports_results.then(|| result_reports(results)).transpose()?,
     };
     let (observations, refusals) = (reports(observations)?, reports(refusals)?);
     if lost.len() > REPORTS_MAX || lost.keys().any(|rule| rule.len() > TEXT_BYTES_MAX) {
@@ -89,6 +130,32 @@ fn waits(encoded: Vec<Bytes>, namespace: &str) -> Result<Vec<Note>, CallError> {
         );
     }
     Ok(notes)
+}
+
+fn result_reports(encoded: Vec<Bytes>) -> Result<Vec<Results>, CallError> {
+    if encoded.len() > REPORTS_MAX {
+        return Err(CallError::TooMany);
+    }
+    let (mut reports, mut room) = (Vec::new(), RESULT_COUNTS_MAX);
+    for bytes in encoded {
+        let ResultEnvelope { id, ago_us, counts } =
+            ResultEnvelope::decode(bytes).map_err(invalid)?;
+        room = room.checked_sub(counts.len()).ok_or(CallError::TooMany)?;
+        let counts = counts.into_iter().map(result_count).collect::<Result<_, _>>()?;
+        reports.push(Results { id, ago_us, counts });
+    }
+    Ok(reports)
+}
+
+fn result_count(bytes: Bytes) -> Result<ResultCount, CallError> {
+    let wire::ResultCount { rule, client, result, requests } =
+        Message::decode(bytes).map_err(invalid)?;
+    if rule.len().max(client.len()) > TEXT_BYTES_MAX {
+        return Err(invalid("a text is too long"));
+    }
+    // No worker can have had more, and larger numbers could overflow the sums.
+    let requests = requests.min(u32::MAX.into());
+    Ok(ResultCount { rule, client, result: RequestResult::named(&result), requests })
 }
 
 /// The reply, by which a filter knows that this server has not ignored its orders.

@@ -11,9 +11,11 @@ use std::time::Duration;
 use latchkey_core::time::StoreTime;
 use latchkey_statistics::latency::bucket;
 
+use super::hours::{self, Hour};
 use super::incidents::{IncidentCounts, Incidents};
 use super::note::{CountedOperation, GRANTED};
 use super::{NO_RULE, Names, Note, OTHERS, Statistic, Width, kept, seconds};
+use crate::tables::buffered::Buffered;
 use crate::tables::dropped::{DropCounter, Dropped};
 use crate::{Driver, Incident, IncidentKind, StoreError};
 
@@ -34,10 +36,18 @@ const PARTS: usize = (SPAN.seconds() / PART.seconds()) as usize;
 
 /// The most unguarded requests that a worker can report in one call. It is far more than a worker
 /// can handle between two calls.
-const UNGUARDED_MAX: u64 = 100_000_000;
+pub(super) const UNGUARDED_MAX: u64 = 100_000_000;
 
-/// How often each statistic was counted in each part.
-type Tally = [[u64; Statistic::COUNT]; PARTS];
+/// How often each statistic was counted, by its position.
+type Numbers = [u64; Statistic::COUNT];
+
+/// The numbers of one rule and client in a minute.
+#[derive(Debug)]
+struct Tally {
+    parts: [Numbers; PARTS],
+    /// How much of all parts has been added to the hour.
+    in_hour: Numbers,
+}
 
 type ByName<T> = HashMap<Arc<str>, T>;
 
@@ -47,6 +57,7 @@ pub struct Statistics {
     spans: Mutex<BTreeMap<u64, Span>>,
     /// Locked by the flush that is writing. Otherwise a slow flush could overwrite the newer totals of the next one.
     flushing: tokio::sync::Mutex<()>,
+    hours: Buffered<Hour>,
     incidents: Incidents,
     dropped_minutes: DropCounter,
     /// Separates this server's entries from those of others, and from its own before a restart.
@@ -71,6 +82,7 @@ impl Default for Statistics {
         Self {
             spans: Mutex::default(),
             flushing: tokio::sync::Mutex::default(),
+            hours: Buffered::default(),
             incidents: Incidents::default(),
             dropped_minutes: DropCounter::default(),
             server: fastrand::u64(..),
@@ -86,7 +98,7 @@ impl Statistics {
     pub async fn flush(&self, driver: &Driver) -> Result<(), StoreError> {
         let _only_flush = self.flushing.lock().await;
         loop {
-            let Some((start_s, text)) = self.changed() else { return Ok(()) };
+            let Some((start_s, text)) = self.changed(driver.moment().now) else { return Ok(()) };
             let written = kept::write(driver, self.server, start_s, text).await;
             if let Err(error) = written {
                 if let Some(span) = self.lock().get_mut(&start_s) {
@@ -97,12 +109,25 @@ impl Statistics {
         }
     }
 
-    /// The totals of a minute that has changed.
-    fn changed(&self) -> Option<(u64, String)> {
+    /// Adds what [`Self::flush`] has found to the hours in the store, with `is_last` also if that is not due yet.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn flush_hours(&self, driver: &Driver, is_last: bool) -> Result<(), StoreError> {
+        self.hours.flush(driver.side_data(), is_last).await
+    }
+
+    /// The totals of a minute that has changed. What is new in them goes to its hour.
+    fn changed(&self, now: StoreTime) -> Option<(u64, String)> {
         let mut spans = self.lock();
         let (start_s, span) = spans.iter_mut().find(|(_, span)| span.changed)?;
         span.changed = false;
-        Some((*start_s, span.text()))
+        let text = span.text();
+        self.hours.add(&hours::subject(*start_s), now, |hour| {
+            hour.minute_bytes_max = hour.minute_bytes_max.max(text.len());
+            span.add_news_to(hour);
+        });
+        Some((*start_s, text))
     }
 
     /// Counts a batch that was answered at `now`. `took` is the store's latency.
@@ -114,7 +139,7 @@ impl Statistics {
         let at_s = seconds(now);
         let mut spans = self.lock();
         let span = self.open(&mut spans, at_s);
-        for Note { counted, what, .. } in notes {
+        for note @ Note { counted, what, .. } in notes {
             let (names, time) = match counted {
                 CountedOperation::Claim(who) => {
                     (who.names(), Some(Statistic::ClaimTime(bucket(took))))
@@ -125,7 +150,7 @@ impl Statistics {
                 CountedOperation::Fail(who, _) => ([&who.namespace, NO_RULE, OTHERS], None),
                 CountedOperation::Other => continue,
             };
-            for what in [*what, time].into_iter().flatten() {
+            for what in [*what, note.detail(), time].into_iter().flatten() {
                 span.add(at_s, names, what, 1);
             }
             if let CountedOperation::Complete(who, Some(failure))
@@ -139,8 +164,11 @@ impl Statistics {
 
     /// Notes what clients have got after they waited.
     pub(crate) fn note_waits(&self, now: StoreTime, notes: &[Note]) {
-        for (who, what) in notes.iter().filter_map(Note::seen_by_client) {
-            self.add(seconds(now), who.names(), what, 1);
+        for note in notes {
+            let Some((who, what)) = note.seen_by_client() else { continue };
+            for what in [Some(what), note.detail()].into_iter().flatten() {
+                self.add(seconds(now), who.names(), what, 1);
+            }
         }
     }
 
@@ -177,8 +205,8 @@ impl Statistics {
         }
     }
 
-    pub(crate) fn dropped(&self) -> Dropped {
-        self.dropped_minutes.named("statistics")
+    pub(crate) fn dropped(&self) -> [Dropped; 2] {
+        [self.dropped_minutes.named("statistics"), self.hours.dropped("hourly_statistics")]
     }
 
     /// What happened since the start of this server, by rule.
@@ -233,20 +261,20 @@ impl Span {
             return;
         }
         let part = usize::try_from(at_s % SPAN.seconds() / PART.seconds()).unwrap_or(0);
-        let is_further = self.pairs >= NAMED_MAX
-            && self.rejected < PAIRS_MAX
-            && Statistic::REJECTIONS.contains(&what);
+        let is_further =
+            self.pairs >= NAMED_MAX && self.rejected < PAIRS_MAX && what.is_rejection();
         let names @ [namespace, rule, client] = if is_further { names } else { self.place(names) };
         if !self.has(names) {
             *if is_further { &mut self.rejected } else { &mut self.pairs } += 1;
             let rules = self.namespaces.entry(Arc::from(namespace)).or_default();
             let clients = rules.entry(Arc::from(rule)).or_default();
-            clients.insert(Arc::from(client), Box::new([[0; Statistic::COUNT]; PARTS]));
+            clients
+                .insert(Arc::from(client), Box::new(Tally { parts: [[0; _]; _], in_hour: [0; _] }));
         }
         let tally =
             self.namespaces.get_mut(namespace).and_then(|it| it.get_mut(rule)?.get_mut(client));
         let count =
-            tally.and_then(|it| it.get_mut(part)).and_then(|it| it.get_mut(what.position()));
+            tally.and_then(|it| it.parts.get_mut(part)).and_then(|it| it.get_mut(what.position()));
         if let Some(count) = count {
             *count = count.saturating_add(n);
             self.changed = true;
@@ -268,16 +296,46 @@ impl Span {
         self.namespaces.get(namespace).and_then(|it| it.get(rule)?.get(client)).is_some()
     }
 
+    /// Adds to `hour` what has been counted since the last call.
+    fn add_news_to(&mut self, hour: &mut Hour) {
+        for (namespace, rules) in &mut self.namespaces {
+            for (rule, clients) in rules {
+                for (client, tally) in clients {
+                    let news = tally.take_news();
+                    if !news.is_empty() {
+                        hour.add([namespace, rule, client], news);
+                    }
+                }
+            }
+        }
+        hour.trim();
+    }
+
     fn text(&self) -> String {
         let mut pairs = Vec::new();
         for (namespace, rules) in &self.namespaces {
             pairs.push(kept::heading(namespace));
             for (rule, clients) in rules {
                 pairs.extend(
-                    clients.iter().map(|(client, tally)| kept::pair(rule, client, &**tally)),
+                    clients.iter().map(|(client, tally)| kept::pair(rule, client, &tally.parts)),
                 );
             }
         }
         kept::text(&pairs)
+    }
+}
+
+impl Tally {
+    /// What the hour lacks, by position.
+    fn take_news(&mut self) -> Vec<(u8, u64)> {
+        let mut news = Vec::new();
+        for (position, in_hour) in self.in_hour.iter_mut().enumerate() {
+            let total = self.parts.iter().map(|part| part[position]).fold(0, u64::saturating_add);
+            if total > *in_hour {
+                news.push((position as u8, total - *in_hour));
+                *in_hour = total;
+            }
+        }
+        news
     }
 }

@@ -5,12 +5,21 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Row, Statistic, Width};
+use super::{Row, Statistic, Width, hours, seconds};
 use crate::tables::side_data::Text;
 use crate::{Collection, Driver, Kept, Name, StoreError};
 
-/// How many entries are read at once.
-const CHUNK: usize = 20;
+/// About how many bytes of entries are read at once. Usually that is a whole day, so a window costs one list.
+const PAGE_BYTES: usize = 8 << 20;
+
+/// The most entries that are read at once: a day of 22 servers.
+const PAGE_ENTRIES_MAX: usize = 32_768;
+
+/// The size to expect of an entry while nothing is known about it. A minute with a thousand clients has this much.
+const UNKNOWN_ENTRY_BYTES: usize = 128 << 10;
+
+/// For how many servers a page has room at first. A list cannot end at a time, so more would be read in vain.
+const USUAL_SERVERS: usize = 8;
 
 /// A rule and a client, and their counts. It is stored as an array.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -24,12 +33,12 @@ pub(super) struct Pair {
 /// How often something happened in ten seconds. It is stored as an array.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 #[serde(from = "(u8, u8, u64)", into = "(u8, u8, u64)")]
-struct Count {
+pub(super) struct Count {
     /// Which ten seconds of the minute, from 0.
-    part: u8,
+    pub(super) part: u8,
     /// The [position](Statistic::position) of what happened.
-    position: u8,
-    number: u64,
+    pub(super) position: u8,
+    pub(super) number: u64,
 }
 
 impl From<(String, String, Vec<Count>)> for Pair {
@@ -113,7 +122,7 @@ fn start_of(Name(name): &Name) -> u64 {
     name.first_chunk().map_or(0, |start_s| u64::from_be_bytes(*start_s))
 }
 
-/// What one server counted for a rule and a client within ten seconds.
+/// What was counted for a rule and a client: by one server within ten seconds, or by all within an hour.
 #[derive(Clone, Copy, Debug)]
 pub struct Counted<'a> {
     /// When they begin, in s.
@@ -124,7 +133,7 @@ pub struct Counted<'a> {
     pub rule: &'a str,
     /// The client.
     pub client: &'a str,
-    counts: &'a [Count],
+    pub(super) counts: &'a [Count],
 }
 
 impl Counted<'_> {
@@ -148,10 +157,21 @@ pub async fn each(
     let range = range.start.max(Width::Minute.oldest(driver.moment().now))..range.end;
     // The name before the first one of the minute that the range begins in.
     let mut after = Some(name(Width::Minute.start(range.start).saturating_sub(1), u64::MAX));
+    let (mut entry_bytes, mut servers) = (largest_entry(driver, &range).await?, USUAL_SERVERS);
     while let Some(left_s) = after.and_then(|after| range.end.checked_sub(start_of(&after) + 1)) {
-        let chunk = usize::try_from(left_s / 60 + 2).map_or(CHUNK, |it| it.min(CHUNK));
-        let listed = driver.side_data().texts(Collection::Statistics, after, chunk).await?;
-        after = listed.get(chunk - 1).map(|(name, _)| *name);
+        let fitting = (PAGE_BYTES / entry_bytes.unwrap_or(UNKNOWN_ENTRY_BYTES).max(1))
+            .clamp(2, PAGE_ENTRIES_MAX);
+        let is_to_the_end = range.end > seconds(driver.moment().now);
+        let needed = if is_to_the_end {
+            usize::MAX
+        } else {
+            (left_s as usize / 60 + 1).saturating_mul(servers)
+        };
+        let limit = fitting.min(needed);
+        let listed = driver.side_data().texts(Collection::Statistics, after, limit).await?;
+        after = listed.get(limit - 1).map(|(name, _)| *name);
+        entry_bytes = entry_bytes.max(listed.iter().map(|(_, text)| text.len()).max());
+        servers = servers.saturating_mul(USUAL_SERVERS);
         for (name, text) in listed.iter().filter(|(name, _)| start_of(name) < range.end) {
             let pairs: Vec<Pair> = serde_json::from_str(text).unwrap_or_default();
             let mut namespace = "";
@@ -170,6 +190,15 @@ pub async fn each(
         }
     }
     Ok(())
+}
+
+/// The size of the largest entry within a long `range`. Servers up to 0.5.0 do not note it.
+async fn largest_entry(driver: &Driver, range: &Range<u64>) -> Result<Option<usize>, StoreError> {
+    if range.end.saturating_sub(range.start) <= Width::Hour.seconds() {
+        return Ok(None);
+    }
+    let hours = hours::read(driver, range.clone()).await?;
+    Ok(hours.iter().map(|(_, hour)| hour.minute_bytes_max).max())
 }
 
 /// The sums of all servers by spans of `width`, from `from_s` on and before `to_s`, in their order.

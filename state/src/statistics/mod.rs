@@ -1,7 +1,8 @@
 //! Request outcomes by rule, client and time span, for operators.
 //!
 //! Claims do not wait for statistics. The endpoint counts each batch in memory once its results are
-//! known ([`Statistics`]), and a task of the server writes the totals to the store.
+//! known ([`Statistics`]), and a task of the server writes the totals to the store. The store keeps minutes for a
+//! day (`kept`), and hours for a month (`hours`). What clients got comes from the gateways' reports (`results`).
 //!
 //! * Take-overs, holds, restored records and suspected duplicates are not here. The writes that
 //!   cause them count them, for all rules together ([`Counter`](latchkey_core::record::counter::Counter)).
@@ -9,26 +10,31 @@
 //!   [`NO_RULE`].
 //! * Which keys and clients were rejected is in [`reports`](crate::reports).
 
+mod deprecated;
 mod gathered;
+mod hours;
 mod incidents;
 mod kept;
 mod note;
+mod results;
 #[cfg(test)]
 mod tests;
 
 use std::time::Duration;
 
 use latchkey_core::time::StoreTime;
-pub use latchkey_statistics::Statistic;
+pub use latchkey_statistics::{RequestResult, Statistic};
 
-use crate::collections::STATISTICS_KEPT_US;
+use crate::collections::{HOURS_KEPT_US, STATISTICS_KEPT_US};
 
 pub use crate::incidents::{NO_RULE, RULES_MAX};
 pub use gathered::{PAIRS_MAX, SPANS_MAX, Statistics};
+pub use hours::each_hour;
 pub use incidents::IncidentCounts;
 pub(crate) use kept::minute;
 pub use kept::{Counted, each, read};
 pub(crate) use note::{CountedOperation, Note, Waiting, Who};
+pub(crate) use results::{Report, ResultCount, ResultReports};
 
 /// How often a server writes its counts to the store.
 pub const FLUSH_INTERVAL: Duration = Duration::from_secs(1);
@@ -47,6 +53,8 @@ pub enum Width {
     TenSeconds,
     /// 60 s, shown for a day.
     Minute,
+    /// An hour, shown for 30 days.
+    Hour,
 }
 
 /// A sum.
@@ -67,15 +75,13 @@ pub struct Row {
 // === impl Width ===
 
 impl Width {
-    /// All of them, the narrowest first.
-    pub const ALL: [Self; 2] = [Self::TenSeconds, Self::Minute];
-
     /// In s.
     #[must_use]
     pub const fn seconds(self) -> u64 {
         match self {
             Self::TenSeconds => 10,
             Self::Minute => 60,
+            Self::Hour => 60 * 60,
         }
     }
 
@@ -85,6 +91,7 @@ impl Width {
         match self {
             Self::TenSeconds => 60 * 60,
             Self::Minute => STATISTICS_KEPT_US / 1_000_000,
+            Self::Hour => HOURS_KEPT_US / 1_000_000,
         }
     }
 

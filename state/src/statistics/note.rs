@@ -1,5 +1,6 @@
 //! How an operation and its reply are counted.
 
+use latchkey_core::budget::Scope;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{
     Claimed, Event, Fail, FailKind, FilterEvent, Operation, Reply, Timing, Verdict,
@@ -7,6 +8,7 @@ use latchkey_core::operation::{
 use latchkey_core::record::{Strangers, Subject};
 use latchkey_core::transition::stored_error::is_other_error;
 use latchkey_core::wire::state_v1::WaitResult;
+use tracing::debug;
 
 use super::{Names, Statistic};
 
@@ -61,6 +63,8 @@ pub(crate) struct Note {
     pub(super) what: Option<Statistic>,
     /// The status of the stored response, if the reply has one.
     stored_status: Option<u16>,
+    /// Whether the rule's budget has rejected the claim, and not the client's.
+    is_over_rule_budget: bool,
 }
 
 // === impl CountedOperation ===
@@ -168,7 +172,9 @@ impl Note {
         } else {
             None
         };
-        Self { counted, what, stored_status }
+        let is_over_rule_budget =
+            matches!(reply, Reply::NotClaimed(Verdict::OverBudget { scope: Scope::Rule, .. }));
+        Self { counted, what, stored_status, is_over_rule_budget }
     }
 
     /// The same note, which counts nothing if a client that is `waiting` does not get the reply.
@@ -189,7 +195,8 @@ impl Note {
     ) -> Option<Self> {
         let CountedOperation::Claim(who) = CountedOperation::of(claim) else { return None };
         let what = match result {
-            WaitResult::Replay | WaitResult::OrderCompleted => Statistic::Replays,
+            WaitResult::Replay => Statistic::Replays,
+            WaitResult::OrderCompleted => Statistic::OrderCompleted,
             WaitResult::Conflict => Statistic::Conflicts,
             WaitResult::Mismatch => Statistic::Mismatches,
             WaitResult::RetryLater | WaitResult::RuleChanged => Statistic::RetryLater,
@@ -200,7 +207,27 @@ impl Note {
             WaitResult::Unspecified => return None,
         };
         let stored_status = (result == WaitResult::Replay).then_some(status);
-        Some(Self { counted: CountedOperation::Claim(who), what: Some(what), stored_status })
+        // A client's own budget answers 429.
+        let is_over_rule_budget = result == WaitResult::OverBudget && status != 429;
+        Some(Self {
+            counted: CountedOperation::Claim(who),
+            what: Some(what),
+            stored_status,
+            is_over_rule_budget,
+        })
+    }
+
+    /// A finer statistic under which the operation counts too.
+    pub(super) fn detail(&self) -> Option<Statistic> {
+        (self.is_over_rule_budget && self.what.is_some()).then_some(Statistic::OverRuleBudget)
+    }
+
+    /// Writes the verdict to the debug log. Key and client stay out: together they open the response.
+    pub(crate) fn log(&self) {
+        if let (CountedOperation::Claim(who), Some(verdict)) = (&self.counted, self.what) {
+            let Who { identity, rule, request_id, .. } = who;
+            debug!(request_id, rule, identity = identity.to_hex(), ?verdict, "verdict");
+        }
     }
 
     /// Who has got a replay, and its status.
@@ -261,9 +288,8 @@ fn refused(verdict: &Verdict) -> Option<Statistic> {
     Some(match verdict {
         Verdict::InProgress { .. } => Statistic::Conflicts,
         Verdict::Asking { .. } => Statistic::Asking,
-        Verdict::Completed(_) | Verdict::Observed { .. } | Verdict::OrderCompleted { .. } => {
-            Statistic::Replays
-        }
+        Verdict::Completed(_) | Verdict::Observed { .. } => Statistic::Replays,
+        Verdict::OrderCompleted { .. } => Statistic::OrderCompleted,
         Verdict::RetryLater { .. } | Verdict::RuleChanged => Statistic::RetryLater,
         Verdict::Exhausted { .. } => Statistic::Exhausted,
         Verdict::Held { .. } => Statistic::Held,

@@ -20,6 +20,7 @@ pub mod network;
 pub mod postgres;
 #[cfg(feature = "remote")]
 pub mod redis;
+mod risks;
 pub mod sqlite;
 pub mod tls;
 pub mod url;
@@ -35,6 +36,7 @@ pub use crate::collections::Collection;
 use network::TimeLimit;
 
 pub use error::StoreError;
+pub use risks::StoreRisk;
 
 /// How long an entry stays after its end, in µs. Servers' clocks differ by less.
 pub const KEPT_LONGER_US: u64 = 60_000_000;
@@ -123,6 +125,11 @@ pub trait Store: Debug + Send + Sync + 'static {
     /// How long a request may take, if the store is on a network.
     fn time_limit(&self) -> Option<&TimeLimit> {
         None
+    }
+
+    /// What it has last found out about its own safety, the worst first.
+    fn risks(&self) -> Vec<StoreRisk> {
+        Vec::new()
     }
 
     /// How many parts can lose data independently: 1, or one for each shard.

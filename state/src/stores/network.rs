@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
@@ -9,11 +10,16 @@ use latchkey_core::network::{TIMEOUT_MAX_MS, TIMEOUT_MS, store_timeout_ms};
 use tokio::net::lookup_host;
 use tokio::time::{sleep, timeout};
 
+use super::risks::{Risks, StoreRisk};
+
 /// How often the store's name is resolved.
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How often a connection is renewed anyway. Behind a proxy, a store moves without a new address.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(10);
+
+/// After this many failed renewals in a row, people hear of them. A failover ends sooner.
+const FAILURES_MIN: u64 = 3;
 
 /// What to do about a store that is late.
 pub(crate) const IF_FAR: &str =
@@ -62,12 +68,16 @@ impl std::fmt::Display for Address {
 
 /// Calls `renew` from time to time, and at once if `hosts` lead elsewhere, until it returns `None`. Its
 /// argument says that the name has none of its old addresses: then old connections end in any case.
+/// Returns the risks that follow from failed renewals.
 pub(crate) fn keep_renewing<F>(
     hosts: Vec<Address>,
     renew: impl Fn(bool) -> Option<F> + Send + 'static,
-) where
+) -> Arc<Risks>
+where
     F: Future<Output = Result<(), crate::StoreError>> + Send,
 {
+    let risks = Arc::new(Risks::default());
+    let found_risks = Arc::clone(&risks);
     tokio::spawn(async move {
         let (mut known, mut last, mut failures) = (resolve(&hosts).await, Instant::now(), 0_u64);
         loop {
@@ -82,10 +92,17 @@ pub(crate) fn keep_renewing<F>(
                 continue;
             }
             match renewal.await {
-                Ok(()) => (known, failures) = (found, 0),
+                Ok(()) => {
+                    (known, failures) = (found, 0);
+                    found_risks.set("renewal", Vec::new());
+                }
                 Err(error) => {
                     failures += 1;
-                    if failures == 3 {
+                    if failures >= FAILURES_MIN {
+                        found_risks
+                            .set("renewal", vec![StoreRisk::CannotReconnect(error.to_string())]);
+                    }
+                    if failures == FAILURES_MIN {
                         tracing::warn!(%error, "cannot renew connections to the store. If it has moved, stop the old one");
                     }
                 }
@@ -93,6 +110,7 @@ pub(crate) fn keep_renewing<F>(
             last = Instant::now();
         }
     });
+    risks
 }
 
 async fn resolve(hosts: &[Address]) -> BTreeSet<String> {

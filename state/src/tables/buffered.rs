@@ -49,7 +49,7 @@ pub(crate) trait Mergeable: Clone + Default + Serialize + DeserializeOwned {
 pub(crate) struct Buffered<T> {
     unwritten: Mutex<BTreeMap<Vec<u8>, Unwritten<T>>>,
     /// Readers must not look while values are on their way from the memory to the store.
-    turn: tokio::sync::Mutex<()>,
+    turn: tokio::sync::RwLock<()>,
     dropped: DropCounter,
 }
 
@@ -86,7 +86,7 @@ impl<T: Mergeable> Buffered<T> {
         side_data: &SideData,
         is_last: bool,
     ) -> Result<(), StoreError> {
-        let _turn = self.turn.lock().await;
+        let _turn = self.turn.write().await;
         loop {
             let due = self.take_due(side_data.moment().now, is_last);
             self.write(side_data, &due).await?;
@@ -98,11 +98,25 @@ impl<T: Mergeable> Buffered<T> {
 
     /// What the store has, with what this server has not written yet.
     pub(crate) async fn read(&self, side_data: &SideData, subject: &[u8]) -> Result<T, StoreError> {
-        let _turn = self.turn.lock().await;
-        let mut all = table::<T>(side_data).get(name::<T>(subject)).await?.unwrap_or_default();
-        let later = self.lock().get(subject).map(|unwritten| unwritten.value.clone());
-        all.merge(&later.unwrap_or_default(), side_data.moment().now);
-        Ok(all)
+        Ok(self.read_all(side_data, &[subject]).await?.pop().unwrap_or_default())
+    }
+
+    /// The same for several subjects, in one round trip. No subject may come twice.
+    pub(crate) async fn read_all(
+        &self,
+        side_data: &SideData,
+        subjects: &[&[u8]],
+    ) -> Result<Vec<T>, StoreError> {
+        let _turn = self.turn.read().await;
+        let names: Vec<_> = subjects.iter().map(|subject| name::<T>(subject)).collect();
+        let mut values = Vec::new();
+        for (subject, stored) in subjects.iter().zip(table::<T>(side_data).get_all(&names).await) {
+            let mut all = stored?.unwrap_or_default();
+            let later = self.lock().get(*subject).map(|unwritten| unwritten.value.clone());
+            all.merge(&later.unwrap_or_default(), side_data.moment().now);
+            values.push(all);
+        }
+        Ok(values)
     }
 
     async fn write(
@@ -162,6 +176,19 @@ impl<T: Mergeable> Buffered<T> {
         // Entries are independent, so a poisoned lock is safe to use.
         self.unwritten.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// What the store has for each of `subjects`, in one round trip. An unreadable entry counts as missing.
+pub(crate) async fn read_stored<T: Mergeable>(
+    side_data: &SideData,
+    subjects: impl Iterator<Item = impl AsRef<[u8]>>,
+) -> Result<Vec<Option<T>>, StoreError> {
+    let names: Vec<_> = subjects.map(|subject| name::<T>(subject.as_ref())).collect();
+    let readable = |answer: Result<Option<T>, StoreError>| match answer {
+        Err(StoreError::Unreadable(_)) => Ok(None),
+        other => other,
+    };
+    table::<T>(side_data).get_all(&names).await.into_iter().map(readable).collect()
 }
 
 fn table<T: Mergeable>(side_data: &SideData) -> Table<T> {

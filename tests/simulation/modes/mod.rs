@@ -12,9 +12,6 @@ use std::sync::Arc;
 use std::sync::mpsc::channel;
 use std::time::Duration;
 
-use axum::Router;
-use axum::body::{Body, to_bytes};
-use axum::http::Request;
 use latchkey_core::time::StoreTime;
 use latchkey_core::wire::state_v1::Observations;
 use latchkey_core::wire::{BATCH_PATH, Message as _, OBSERVATIONS_PATH};
@@ -25,7 +22,6 @@ use latchkey_fuzz::envoy::upstream::Upstream;
 use latchkey_state::StoreClock;
 use latchkey_state::stores::memory::MemoryStore;
 use serde_json::{Value, json};
-use tower::ServiceExt as _;
 
 use crate::plan::{EPOCH_US, Plan, SECOND};
 use crate::server::Server;
@@ -64,7 +60,6 @@ struct Shop {
     clock: StoreClock,
     store: Arc<MemoryStore>,
     server: Server,
-    endpoint: Router,
     token: String,
     gateways: Vec<Gateway>,
     sent: Vec<Sent>,
@@ -118,7 +113,7 @@ impl Shop {
             gateway.envoy.now_us.set(EPOCH_US + number as u64 % 2 * 3_600 * SECOND);
             gateway
         };
-        let (endpoint, token) = (server.endpoint.router(), server.create_operator().await);
+        let token = server.create_operator().await;
         let (sent, working, reports) = Default::default();
         Self {
             has_sessions: plan.sessions,
@@ -126,7 +121,6 @@ impl Shop {
             clock,
             store,
             server,
-            endpoint,
             token,
             sent,
             working,
@@ -239,7 +233,7 @@ impl Shop {
         };
         let mut report = Observations::default();
         let reply = if header(&call.headers, ":path") == Some(BATCH_PATH.as_bytes()) {
-            self.call_endpoint(BATCH_PATH, call.body.clone()).await
+            self.server.call(BATCH_PATH, call.body.clone()).await
         } else {
             report.merge(&call.body[..]).unwrap();
             Vec::new()
@@ -260,21 +254,9 @@ impl Shop {
         random.shuffle(&mut self.reports);
         for (sent_us, mut report) in std::mem::take(&mut self.reports) {
             report.observations[0].ago_us += self.clock.now().0 - sent_us;
-            self.call_endpoint(OBSERVATIONS_PATH, report.encode_to_vec()).await;
+            self.server.call(OBSERVATIONS_PATH, report.encode_to_vec()).await;
         }
         self.server.endpoint.flush(true).await.unwrap();
-    }
-
-    async fn call_endpoint(&self, path: &str, body: Vec<u8>) -> Vec<u8> {
-        let request = Request::post(path)
-            .header("content-type", "application/x-protobuf")
-            .header("content-length", body.len());
-        let response =
-            self.endpoint.clone().oneshot(request.body(Body::from(body)).unwrap()).await.unwrap();
-        let (status, body) =
-            (response.status(), to_bytes(response.into_body(), usize::MAX).await.unwrap());
-        assert_eq!(status, 200, "{body:?}");
-        body.to_vec()
     }
 
     async fn api(&self, path: &str, body: Option<Value>) -> Value {

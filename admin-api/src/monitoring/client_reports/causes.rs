@@ -1,7 +1,7 @@
 //! Why a client's requests are rejected, and what its developer can do.
 
 use latchkey_core::http::problem::Kind;
-use latchkey_state::statistics::Statistic;
+use latchkey_state::statistics::{RequestResult, Statistic};
 
 /// A reason for rejections, in words for the client's developer.
 pub(super) struct Cause {
@@ -13,7 +13,36 @@ pub(super) struct Cause {
     pub(super) fix: &'static str,
 }
 
-pub(super) const CAUSES: [Cause; Statistic::REJECTIONS.len()] = [
+/// The server has counted requests with these errors as attempts, as replays or as early retries.
+const COUNTED_OTHERWISE: [Kind; 3] =
+    [Kind::UpstreamUnavailable, Kind::ReplayUnavailable, Kind::RuleChanged];
+
+/// The server counts the first causes itself, with examples. Gateways report the others.
+pub(super) fn causes() -> impl Iterator<Item = Cause> {
+    let is_reported = |kind: &Kind| {
+        !COUNTED_OTHERWISE.contains(kind)
+            && COUNTED_BY_SERVER.iter().all(|cause| cause.kind != *kind)
+    };
+    COUNTED_BY_SERVER.into_iter().chain(Kind::ALL.into_iter().filter(is_reported).map(reported))
+}
+
+fn reported(kind: Kind) -> Cause {
+    let (cause, fix) = if kind.retryable() {
+        (
+            "We could not run these requests at that time.",
+            "Wait for `Retry-After`, then retry with the same key.",
+        )
+    } else {
+        (
+            "These requests did not run.",
+            "The member `detail` of the error says why, and what to do.",
+        )
+    };
+    let statistic = Statistic::Result(RequestResult::named(kind.slug()));
+    Cause { statistic, kind, name: kind.title(), cause, fix }
+}
+
+const COUNTED_BY_SERVER: [Cause; Statistic::REJECTIONS.len()] = [
     Cause {
         statistic: Statistic::Mismatches,
         kind: Kind::KeyReused,
@@ -60,5 +89,12 @@ pub(super) const CAUSES: [Cause; Statistic::REJECTIONS.len()] = [
         cause: "You sent more retries than our service accepts while it fails.",
         fix: "Wait for `Retry-After`, plus a random time that doubles with each retry. If you give up, \
               keep the key and retry later.",
+    },
+    Cause {
+        statistic: Statistic::OrderCompleted,
+        kind: Kind::OrderCompleted,
+        name: "409 Order completed",
+        cause: "You sent a request for an order that another request had completed.",
+        fix: "Look up the order. If you meant another order, send its own number. A new key does not help.",
     },
 ];

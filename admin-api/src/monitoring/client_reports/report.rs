@@ -10,7 +10,7 @@ use latchkey_api::text::{count, many};
 use latchkey_state::reports::client_reports::{Example, HISTORY_DAYS, History, IDLE_DAYS};
 use latchkey_state::statistics::Statistic;
 
-use super::causes::{CAUSES, Cause};
+use super::causes::{Cause, causes};
 use super::document::Document;
 use crate::time_text::date_and_time;
 
@@ -26,14 +26,18 @@ pub(super) fn report(
             .into_iter()
             .for_each(|sum| *sum += n);
     }
-    let number =
-        |cause: &'static Cause| Some((cause, *sums.get_mut(cause.statistic).filter(|n| **n > 0)?));
-    let mut causes: Vec<_> = CAUSES.iter().filter_map(number).collect();
+    let all_causes: Vec<_> = causes().collect();
+    let mut causes: Vec<(&Cause, u64)> = Vec::new();
+    for cause in &all_causes {
+        causes.extend(sums.get_mut(cause.statistic).filter(|n| **n > 0).map(|n| (cause, *n)));
+    }
+    let rejected: u64 = causes.iter().map(|(_, requests)| requests).sum();
+    let requests = sums.requests() - sums.rejected() + rejected;
     causes.sort_by_key(|(_, n)| Reverse(*n));
     let mut text = Document::default();
     let name = if client.is_empty() { "anonymous clients" } else { client };
     text.heading(2, &format!("Requests of {name}"));
-    text.paragraph(&overall(&sums));
+    text.paragraph(&overall(&sums, requests, rejected));
     for (cause, n) in &causes {
         let examples = history.examples.get(&cause.statistic.position());
         explain(&mut text, cause, *n, examples.map_or(&[], Vec::as_slice));
@@ -48,23 +52,23 @@ pub(super) fn report(
         requests,
     };
     let (rejected, Document { markdown, html }) = (causes.iter().map(rejected).collect(), text);
-    ClientReport { requests: sums.requests(), rejected, markdown, html, namespaces }
+    ClientReport { requests, rejected, markdown, html, namespaces }
 }
 
-fn overall(sums: &Sums) -> String {
-    if sums.requests() == 0 {
+fn overall(sums: &Sums, requests: u64, rejected: u64) -> String {
+    if requests == 0 {
         return format!(
             "This client is unknown. Check its spelling and case. Clients without rejections are only kept \
              for {IDLE_DAYS} days after their last request."
         );
     }
     let mut text = format!(
-        "In the last {HISTORY_DAYS} days, you sent {} with a valid key. {} ran, {} got the response to \
+        "In the last {HISTORY_DAYS} days, you sent {}. {} ran, {} got the response to \
          an earlier attempt, and we rejected {}.",
-        many(sums.requests(), "request"),
+        many(requests, "request"),
         count(sums.first_executions + sums.re_executions),
         count(sums.replays),
-        count(sums.rejected()),
+        count(rejected),
     );
     if sums.failed() > 0 {
         text +=
@@ -89,7 +93,9 @@ fn explain(text: &mut Document, cause: &Cause, requests: u64, examples: &[Exampl
     };
     let heads = ["Last (UTC)", "Request", "Your number", "Request ID", "Rejected"];
     let rows: Vec<_> = examples.iter().map(row).collect();
-    text.table(&format!("Examples of {}", cause.name), &heads, &rows);
+    if !rows.is_empty() {
+        text.table(&format!("Examples of {}", cause.name), &heads, &rows);
+    }
 }
 
 fn by_day(text: &mut Document, history: &History, causes: &[(&Cause, u64)]) {

@@ -7,17 +7,18 @@ mod summary;
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::ops::Range;
 use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::State;
+use futures_util::future::try_join_all;
 use latchkey_api::keys::{KeyState, KeySummary};
 use latchkey_api::outages::{Outage, OutageList, OutageQuery, WaitingClient};
 use latchkey_api::statistics::{By, Whole};
 use latchkey_core::key::identity::Identity;
 use latchkey_state::endpoint::STORE_TIMEOUT;
-use latchkey_state::statistics::{Counted, each};
+use latchkey_state::statistics::Counted;
+use tokio::try_join;
 
 use detect::Point;
 
@@ -29,7 +30,7 @@ use crate::http::problem::{ApiError, ApiResult};
 use crate::http::query::QueryParams;
 use crate::keys::open::recent_keys;
 use crate::statistics::MINUTES_MAX;
-use crate::statistics::cache::PeriodCache;
+use crate::statistics::cache::{PeriodCache, Summary};
 
 const OUTAGES_MAX: usize = 20;
 const CLIENTS_MAX: usize = 10;
@@ -40,8 +41,11 @@ const SAMPLE: usize = 16;
 
 const PERIOD_S: u64 = 10 * 60;
 
-/// The points of each rule.
-pub(crate) type Points = PeriodCache<Scope, (String, Vec<Point>)>;
+/// Asks for the points of each rule in these namespaces.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub(crate) struct PointsIn(Scope);
+
+pub(crate) type Points = PeriodCache<PointsIn>;
 
 /// List outages
 ///
@@ -62,10 +66,11 @@ pub(crate) async fn list(
         return Ok(Json(OutageList::default()));
     }
     outages.sort_by_key(|it| Reverse((it.ongoing, it.to_s)));
-    let (open, recent) = (
-        recent_keys(&admin).await?,
-        admin.statistics.wholes(&scope, By::Client, RECENT_MINUTES).await?,
-    );
+    let (open, recent, minute) = try_join!(
+        recent_keys(&admin),
+        admin.statistics.wholes(&scope, By::Client, RECENT_MINUTES),
+        admin.statistics.wholes(&scope, By::Rule, 1),
+    )?;
     let mut keys = vec![Vec::new(); outages.len()];
     for key in open.within(&scope).filter(|key| has_failed(key) && !key.asking) {
         // A key belongs to the last outage that it has met.
@@ -75,14 +80,17 @@ pub(crate) async fn list(
     }
     let is_listed = |(it, keys): &(Outage, Vec<_>)| it.to_s > window.start || !keys.is_empty();
     let listed: Vec<_> = outages.into_iter().zip(keys).filter(is_listed).collect();
-    let (total, minute) = (listed.len(), admin.statistics.wholes(&scope, By::Rule, 1).await?);
+    let total = listed.len();
+    let listed: Vec<_> = listed.into_iter().take(OUTAGES_MAX).collect();
+    let waiting =
+        try_join_all(listed.iter().map(|(_, keys)| clients(&admin, keys, &recent))).await?;
     let mut outages = Vec::new();
-    for (mut outage, keys) in listed.into_iter().take(OUTAGES_MAX) {
+    for ((mut outage, keys), clients) in listed.into_iter().zip(waiting) {
         let now = minute.iter().find(|it| it.rule == outage.rule).map(|it| &it.sums);
         outage.is_limited = now.is_some_and(|it| it.over_budget > 0);
         outage.stuck = keys.iter().filter(|key| key.stuck).count() as u64;
         outage.waiting = keys.len() as u64 - outage.stuck;
-        outage.clients = clients(&admin, &keys, &recent).await?;
+        outage.clients = clients;
         outage.summary = summary::sentences(&outage, now.map_or(0, |it| it.re_executions));
         outages.push(outage);
     }
@@ -112,19 +120,25 @@ async fn clients(
     keys.iter().for_each(|key| by_client.entry(&key.client).or_default().push(key));
     let mut by_client: Vec<_> = by_client.into_iter().collect();
     by_client.sort_by_key(|(_, keys)| Reverse(keys.len()));
-    let mut clients = Vec::new();
-    for (client, mut keys) in by_client.into_iter().take(CLIENTS_MAX) {
-        keys.sort_by_key(|key| Reverse(key.created_at_us));
-        let now = recent.iter().find(|it| it.rule == keys[0].rule && it.client == client);
-        let has_retries = now.is_some_and(|it| it.sums.re_executions + it.sums.refused() > 0);
-        clients.push(WaitingClient {
-            client: client.to_owned(),
-            keys: keys.len() as u64,
-            since_us: keys.last().map_or(0, |key| key.created_at_us),
-            is_retrying: has_retries && is_retried(admin, &keys).await?,
-        });
-    }
-    Ok(clients)
+    let largest = by_client.into_iter().take(CLIENTS_MAX);
+    try_join_all(largest.map(|(client, keys)| waiting_client(admin, client, keys, recent))).await
+}
+
+async fn waiting_client(
+    admin: &Admin,
+    client: &str,
+    mut keys: Vec<&KeySummary>,
+    recent: &[Whole],
+) -> ApiResult<WaitingClient> {
+    keys.sort_by_key(|key| Reverse(key.created_at_us));
+    let now = recent.iter().find(|it| it.rule == keys[0].rule && it.client == client);
+    let has_retries = now.is_some_and(|it| it.sums.re_executions + it.sums.refused() > 0);
+    Ok(WaitingClient {
+        client: client.to_owned(),
+        keys: keys.len() as u64,
+        since_us: keys.last().map_or(0, |key| key.created_at_us),
+        is_retrying: has_retries && is_retried(admin, &keys).await?,
+    })
 }
 
 /// Whether one of `keys` was retried recently. Rejected retries change no key, so a sample is looked up.
@@ -137,13 +151,9 @@ async fn is_retried(admin: &Admin, keys: &[&KeySummary]) -> ApiResult<bool> {
     let sample = keys
         .chunks(keys.len().div_ceil(SAMPLE))
         .filter_map(|it| Identity::from_hex(&it[0].identity));
-    for identity in sample.collect::<Vec<_>>() {
-        let blocked = admin.endpoint.conflicts().of_key(&admin.driver, identity).await?;
-        if is_recent(blocked.last_at_us) {
-            return Ok(true);
-        }
-    }
-    Ok(false)
+    let blocked =
+        admin.endpoint.conflicts().of_keys(&admin.driver, &sample.collect::<Vec<_>>()).await?;
+    Ok(blocked.iter().any(|blocked| is_recent(blocked.last_at_us)))
 }
 
 async fn of_the_day(admin: &Admin, scope: &Scope) -> ApiResult<Vec<Outage>> {
@@ -156,32 +166,34 @@ async fn of_the_day(admin: &Admin, scope: &Scope) -> ApiResult<Vec<Outage>> {
     };
     let (_, day) = admin.statistics.window(MINUTES_MAX);
     let day = day.start.next_multiple_of(PERIOD_S)..day.end;
-    admin
-        .outage_points
-        .each(scope, PERIOD_S, day, now_s, |range| points(admin, scope, range), add)
-        .await?;
+    admin.outage_points.each(&admin.driver, &PointsIn(scope.clone()), day, add).await?;
     Ok(rules.iter().flat_map(|(rule, points)| detect::outages(rule, points, now_s)).collect())
 }
 
-async fn points(
-    admin: &Admin,
-    scope: &Scope,
-    range: Range<u64>,
-) -> ApiResult<Vec<(String, Vec<Point>)>> {
-    let mut rules = BTreeMap::<String, BTreeMap<u64, Point>>::new();
-    let add = |it: Counted<'_>| {
-        if !scope.has(it.namespace) {
-            return;
+impl Summary for PointsIn {
+    type Sums = BTreeMap<String, BTreeMap<u64, Point>>;
+    type Item = (String, Vec<Point>);
+
+    fn period_s(&self) -> u64 {
+        PERIOD_S
+    }
+
+    fn add(&self, rules: &mut Self::Sums, _: u64, counted: Counted<'_>) {
+        if self.0.has(counted.namespace) {
+            let point =
+                rules.entry(counted.rule.to_owned()).or_default().entry(counted.at_s).or_default();
+            point.at_s = counted.at_s;
+            counted.numbers().for_each(|(what, number)| point.add(what, number));
         }
-        let point = rules.entry(it.rule.to_owned()).or_default().entry(it.at_s).or_default();
-        point.at_s = it.at_s;
-        it.numbers().for_each(|(what, n)| point.add(what, n));
-    };
-    each(&admin.driver, range, add).await?;
-    let shortened = |(rule, points): (String, BTreeMap<u64, Point>)| {
-        let points: Vec<_> = points.into_values().collect();
-        let all = points.iter().copied().reduce(|all, it| all.join(&it));
-        (rule, all.filter(|it| it.failed() == 0).map_or(points, |all| vec![all]))
-    };
-    Ok(rules.into_iter().map(shortened).collect())
+    }
+
+    /// A period without failures needs only one point.
+    fn items(&self, rules: Self::Sums) -> Vec<Self::Item> {
+        let shortened = |(rule, points): (String, BTreeMap<u64, Point>)| {
+            let points: Vec<_> = points.into_values().collect();
+            let all = points.iter().copied().reduce(|all, it| all.join(&it));
+            (rule, all.filter(|it| it.failed() == 0).map_or(points, |all| vec![all]))
+        };
+        rules.into_iter().map(shortened).collect()
+    }
 }

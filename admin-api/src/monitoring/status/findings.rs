@@ -1,4 +1,4 @@
-//! The thresholds and texts of the status: which facts need a person, and what that person should do.
+//! The texts of the status: which facts need a person, and what that person should do.
 //!
 //! Each kind of trouble is one line, however many keys, rules or outages it has. So no kind can push
 //! another off the first screen.
@@ -6,11 +6,16 @@
 use latchkey_api::keys::stored_errors::ReplayedError;
 use latchkey_api::outages::Outage;
 use latchkey_api::overview::status::{Finding, FindingKind, Status, clock};
-use latchkey_api::text::many;
+use latchkey_api::results::{RequestResult, remedy};
+use latchkey_api::text::{count, many};
+use latchkey_state::stores::StoreRisk;
 
 use super::Facts;
+use super::errors::ManyErrors;
+use super::recent::RECENT_MINUTES;
+use super::unguarded::{guarded, replacing};
 
-/// The share of conflicts that is reported, in per cent.
+/// The share of conflicts that gets a note, in per cent.
 const CONFLICTS_HIGH: u64 = 10;
 
 /// The fewest requests that make a meaningful rate.
@@ -18,6 +23,9 @@ const REQUESTS_MIN: u64 = 20;
 
 /// The most outages that are over and get a line of their own.
 const PAST_OUTAGES_MAX: usize = 3;
+
+/// The most rules that a line names.
+const RULES_MAX: usize = 10;
 
 /// The fewest replays of one stored error that are reported.
 const REPLAYS_MIN: u64 = 10;
@@ -39,7 +47,11 @@ impl Facts {
             self.data_loss(),
             self.duplicates(),
             self.ongoing_outages(),
-            self.unavailable().filter(|finding| finding.is_urgent),
+            self.rejected_gateways()
+                .or_else(|| self.unavailable().filter(|finding| finding.is_urgent)),
+            self.many_errors(),
+            self.unguarded_requests(),
+            self.store_risk().filter(|finding| !finding.remedy.is_empty()),
             self.unanswered_questions(),
             self.stuck_keys(),
             self.approvals(),
@@ -47,7 +59,6 @@ impl Facts {
             self.stored_errors(),
             self.missing_addresses(),
             self.spent_budgets(),
-            self.many_conflicts(),
             self.gateways(),
             self.observed_duplicates().filter(|_| self.duplicates.count > 0),
         ];
@@ -56,7 +67,9 @@ impl Facts {
     }
 
     fn notes(&self) -> Vec<Finding> {
-        let mut notes = Vec::from_iter(self.unavailable().filter(|finding| !finding.is_urgent));
+        let mut notes = Vec::from_iter(self.idle());
+        notes.extend(self.observing_rules());
+        notes.extend(self.unavailable().filter(|finding| !finding.is_urgent));
         notes.extend(self.past_outages());
         // Each of these has an entry in the list of duplicates, and somebody has checked them all.
         notes.extend(self.observed_duplicates().filter(|_| self.duplicates.count == 0));
@@ -70,7 +83,110 @@ impl Facts {
             let text = "May have run twice: only the newest entries were counted".to_owned();
             notes.push(line(FindingKind::SuspectedDuplicates, text, UNCHECKED, ""));
         }
+        notes.extend(self.many_conflicts());
+        notes.extend(self.store_risk().filter(|finding| finding.remedy.is_empty()));
+        if self.has_old_filters {
+            let text = "Some gateways have an older filter, so the errors that they decide alone are not counted";
+            notes.push(line(FindingKind::Gateways, text.to_owned(), "/gateways", ""));
+        }
         notes
+    }
+
+    fn idle(&self) -> Option<Finding> {
+        let text = format!("No request was guarded in the last {RECENT_MINUTES} minutes");
+        let is_idle = self.recent.spans.iter().all(|span| guarded(&span.sums) == 0);
+        is_idle.then(|| line(FindingKind::Idle, text, "/traffic", ""))
+    }
+
+    fn observing_rules(&self) -> Option<Finding> {
+        let rules =
+            self.gateways.iter().flat_map(|fleet| &fleet.rules).filter(|rule| rule.observes);
+        let names: Vec<&str> = rules.map(|rule| rule.rule.as_str()).collect();
+        let text = match names.as_slice() {
+            [] => return None,
+            [rule] => format!("The rule {rule} only observes, and protects nothing"),
+            several if several.len() > RULES_MAX => {
+                format!("{} rules only observe, and protect nothing", several.len())
+            }
+            several => {
+                format!("The rules {} only observe, and protect nothing", several.join(", "))
+            }
+        };
+        Some(line(FindingKind::Observing, text, "/gateways", ""))
+    }
+
+    fn many_errors(&self) -> Option<Finding> {
+        let ManyErrors { rule, minutes, errors, requests, code, client } =
+            self.recent.results.many_errors()?;
+        let time = if minutes == 1 { "minute".to_owned() } else { format!("{minutes} minutes") };
+        let under_rule = if rule.is_empty() { String::new() } else { format!(" under {rule}") };
+        let for_client =
+            if client.is_empty() { String::new() } else { format!(" for the client {client}") };
+        let text = format!(
+            "{} of {}{under_rule} got an error in the last {time}, mostly {}{for_client}",
+            count(errors),
+            many(requests, "request"),
+            code.name()
+        );
+        Some(urgent(line(FindingKind::Errors, text, "/conflicts", remedy(code.name()))))
+    }
+
+    fn unguarded_requests(&self) -> Option<Finding> {
+        let (requests, kind) = replacing(self.recent.last_minute(), &self.recent.earlier())?;
+        let (which, remedy) = if kind == RequestResult::Unmatched {
+            (
+                "with a key matched no rule",
+                "Look for `unmatched` in Envoy's access log, and add these paths to a rule.",
+            )
+        } else if kind == RequestResult::Bypassed {
+            (
+                "with a key passed unguarded",
+                "Check that authentication names the client, and that the gateways reach a server.",
+            )
+        } else {
+            (
+                "came without a key",
+                "Find out why clients have stopped sending keys, or let the rule require a key.",
+            )
+        };
+        let text = format!(
+            "{} {which} in the last minute, in place of guarded ones",
+            many(requests, "request")
+        );
+        Some(urgent(line(FindingKind::Unguarded, text, "/traffic", remedy)))
+    }
+
+    /// The worst risk. One that operators may have chosen on purpose has no remedy, and so is only a note.
+    fn store_risk(&self) -> Option<Finding> {
+        let (text, remedy) = match self.store_risks.first()? {
+            StoreRisk::Evicts(policy) => (
+                format!("Redis deletes keys when its memory is full, because its maxmemory-policy is {policy}"),
+                "Set that policy to noeviction. Until then, retries can run again.",
+            ),
+            StoreRisk::UnknownPolicy => (
+                "Redis may delete keys when its memory is full: Latchkey may not read its maxmemory-policy".to_owned(),
+                "Grant the user `+info`. Or check that the policy is noeviction, and add `maxmemory_policy=noeviction` to the store's URL.",
+            ),
+            StoreRisk::CannotReconnect(error) => (
+                format!("This server cannot open new connections to the store: {error}"),
+                "Check the store's password, certificate and address. Payments fail when the present connections end.",
+            ),
+            StoreRisk::NoAppendOnlyFile => ("Redis has no append-only file, so a crash can lose keys".to_owned(), ""),
+            StoreRisk::UnfencedMaster => ("A Redis master that is cut off from its replicas can lose keys".to_owned(), ""),
+        };
+        Some(line(FindingKind::StoreAtRisk, text, "/", remedy))
+    }
+
+    /// Such a gateway cannot report the errors that its clients get.
+    fn rejected_gateways(&self) -> Option<Finding> {
+        let spans =
+            self.recent.spans.iter().filter(|span| self.recent.is_in_last_minute(span.start_s));
+        let is_lasting =
+            spans.filter(|span| span.sums.rejected_calls > 0).count() >= FAILING_SPANS_MIN;
+        let text = "Servers keep rejecting a gateway, because its token or certificate is unknown or has expired";
+        let remedy = "Give the gateway a token that the servers have. Its log says `the server rejected the token`.";
+        is_lasting
+            .then(|| urgent(line(FindingKind::Unavailable, text.to_owned(), "/gateways", remedy)))
     }
 
     /// A line for each of the latest outages that are over, and one for the rest.
@@ -127,13 +243,13 @@ impl Facts {
 
     /// It is urgent while it goes on.
     fn unavailable(&self) -> Option<Finding> {
-        let failing = self.spans.iter().filter(|span| span.sums.state_failures > 0);
+        let failing = self.recent.spans.iter().filter(|span| span.sums.state_failures > 0);
         let requests = many(failing.clone().map(|span| span.sums.state_failures).sum(), "request");
         let mut times_s: Vec<u64> = failing.map(|span| span.start_s).collect();
         times_s.sort_unstable();
         times_s.dedup();
         let last_s = *times_s.last()?;
-        times_s.retain(|at_s| at_s + 60 >= self.now_s);
+        times_s.retain(|at_s| self.recent.is_in_last_minute(*at_s));
         if times_s.len() >= FAILING_SPANS_MIN {
             let text = format!("Gateways keep losing Latchkey: {requests} rejected");
             let remedy =
@@ -234,25 +350,26 @@ impl Facts {
         Some(line(FindingKind::MissingAddress, text, STUCK, &remedy))
     }
 
-    /// While a service is down, budgets are meant to reject retries. Afterwards you may want to raise them.
+    /// While a rule's service is down, its budgets are meant to reject retries. Afterwards you may want to raise them.
     fn spent_budgets(&self) -> Option<Finding> {
-        let rejecting = self.budgets.rejecting as u64;
-        let is_down = self.outages.outages.iter().any(|outage| outage.ongoing);
+        let is_down = |rule: &String| {
+            self.outages.outages.iter().any(|outage| outage.ongoing && outage.rule == *rule)
+        };
+        let rejecting = self.rejecting_rules.iter().filter(|rule| !is_down(rule)).count() as u64;
         let is = if rejecting == 1 { "is" } else { "are" };
         let text = format!("{} {is} rejecting retries", many(rejecting, "retry budget"));
         let remedy = "If the service can take more retries, raise the budgets for a while.";
-        (rejecting > 0 && !is_down)
-            .then(|| line(FindingKind::SpentBudgets, text, "/budgets", remedy))
+        (rejecting > 0).then(|| line(FindingKind::SpentBudgets, text, "/budgets", remedy))
     }
 
+    /// Conflicts are duplicates that Latchkey has stopped, so they need nobody.
     fn many_conflicts(&self) -> Option<Finding> {
-        let conflicts: u64 = self.spans.iter().map(|span| span.sums.conflicts).sum();
-        let requests: u64 = self.spans.iter().map(|span| span.sums.requests()).sum();
+        let conflicts: u64 = self.recent.spans.iter().map(|span| span.sums.conflicts).sum();
+        let requests: u64 = self.recent.spans.iter().map(|span| span.sums.requests()).sum();
         let share = (100 * conflicts).checked_div(requests)?;
         let text = format!("{share} % of requests hit a conflict (409)");
-        let remedy = "Clients may retry too early. Send them their reports.";
         let is_high = requests >= REQUESTS_MIN && share >= CONFLICTS_HIGH;
-        is_high.then(|| line(FindingKind::Conflicts, text, "/conflicts", remedy))
+        is_high.then(|| line(FindingKind::Conflicts, text, "/conflicts", ""))
     }
 
     fn gateways(&self) -> Option<Finding> {

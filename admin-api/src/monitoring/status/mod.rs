@@ -1,13 +1,22 @@
 //! The one answer to "must I act?". This file reads the facts, and `findings` judges them.
+//!
+//! "All clear" means three things that are measured: guarded requests get their answers, no key waits for a
+//! person, and the store is known to keep what it has.
 
+mod errors;
 mod findings;
+mod recent;
 #[cfg(test)]
 mod tests;
+mod unguarded;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use axum::Json;
 use axum::extract::State;
+use futures_util::TryFutureExt as _;
+use futures_util::future::try_join_all;
 use latchkey_api::budgets::{BudgetList, BudgetQuery};
 use latchkey_api::data_loss::StoreLoss;
 use latchkey_api::duplicates::Unchecked;
@@ -16,21 +25,21 @@ use latchkey_api::keys::stored_errors::ReplayedError;
 use latchkey_api::observations::ObservationList;
 use latchkey_api::outages::{OutageList, OutageQuery};
 use latchkey_api::refused_events::RefusedEventList;
-use latchkey_api::statistics::{Open, Span, StatisticsQuery};
+use latchkey_api::statistics::Open;
+use latchkey_state::stores::StoreRisk;
 
-use super::{
-    budgets, data_loss, duplicates, gateways, observations, outages, refused_events, statistics,
-};
+use super::{budgets, data_loss, duplicates, gateways, observations, outages, refused_events};
 use crate::Admin;
 use crate::auth::Actor;
 use crate::auth::extract::Viewer;
 use crate::auth::scope::Scope;
 use crate::http::problem::ApiResult;
 use crate::http::query::QueryParams;
-use crate::keys::open::recent_keys;
+use crate::keys::open::{OpenKeys, count_open_keys, recent_keys};
 use crate::keys::operations::stored_errors;
 use crate::questions::addresses;
 use crate::webhooks::host_of;
+use recent::Recent;
 
 /// An outage is mentioned for this long after its end.
 pub(super) const OUTAGE_MINUTES: u64 = 60;
@@ -40,11 +49,14 @@ const RULES_WITHOUT_ADDRESS_MAX: usize = 10;
 /// All that a status depends on, as far as one operator may see it.
 #[derive(Default)]
 pub(crate) struct Facts {
-    now_s: u64,
     loss: Option<StoreLoss>,
+    store_risks: Vec<StoreRisk>,
     open: Open,
-    /// The requests of the last 15 minutes.
-    spans: Vec<Span>,
+    recent: Recent,
+    /// The rule of each retry budget that rejects retries.
+    rejecting_rules: Vec<String>,
+    /// Whether a live gateway has a filter that does not report what its clients get.
+    has_old_filters: bool,
     failing_addresses: Vec<FailingAddress>,
     /// `None` if the gateways call only other servers.
     pub(super) gateways: Option<Fleet>,
@@ -70,25 +82,52 @@ impl Facts {
     pub(crate) async fn read(admin: &Arc<Admin>, actor: &Actor) -> ApiResult<Self> {
         let (state, viewer) = (|| State(Arc::clone(admin)), || Viewer(actor.clone()));
         let scope = actor.sees();
-        let recent = statistics::show(state(), viewer(), QueryParams(StatisticsQuery::default()));
-        let recent = recent.await?.0;
         let window = QueryParams(OutageQuery { minutes: Some(OUTAGE_MINUTES) });
-        let first = QueryParams(BudgetQuery { limit: Some(1), page: None });
-        let gateways = fleet(&gateways::list(state(), viewer()).await.0);
+        let first = BudgetQuery { limit: Some(1), page: None };
+        // All at once, because the store may be far away.
+        let (
+            recent,
+            open,
+            store,
+            failing_addresses,
+            budgets,
+            observations,
+            duplicates,
+            refused,
+            stored_errors,
+            outages,
+        ) = tokio::try_join!(
+            Recent::read(admin, &scope),
+            recent_keys(admin),
+            data_loss::status(&admin.driver).err_into(),
+            failing_addresses(admin, &scope),
+            budgets::read(admin, &scope, &first),
+            observations::list(state(), viewer()).map_ok(|Json(list)| list),
+            duplicates::unchecked(admin, &scope).err_into(),
+            refused_events::list(state(), viewer()).map_ok(|Json(list)| list),
+            stored_errors::recent(admin, &scope),
+            outages::list(state(), viewer(), window).map_ok(|Json(list)| list),
+        )?;
+        let (budgets, rejecting_rules) = budgets;
+        let workers = gateways::seen(admin, &scope);
         Ok(Self {
-            now_s: recent.now_us / 1_000_000,
-            loss: data_loss::status(&admin.driver).await?.loss,
-            open: recent.open,
-            spans: recent.spans,
-            failing_addresses: failing_addresses(admin, &scope).await?,
-            gateways: admin.serves_gateways.then_some(gateways),
-            budgets: budgets::list(state(), viewer(), first).await?.0,
-            observations: observations::list(state(), viewer()).await?.0,
-            duplicates: duplicates::unchecked(admin, &scope).await?,
-            refused: refused_events::list(state(), viewer()).await?.0,
-            stored_errors: stored_errors::recent(admin, &scope).await?,
-            outages: outages::list(state(), viewer(), window).await?.0,
-            rules_without_address: rules_without_address(admin, &scope).await?,
+            loss: store.loss,
+            store_risks: admin.driver.store_risks(),
+            open: count_open_keys(admin, &scope).await?,
+            recent,
+            rejecting_rules,
+            has_old_filters: workers
+                .iter()
+                .any(|worker| gateways::is_live(worker) && !worker.reports_results),
+            failing_addresses,
+            gateways: admin.serves_gateways.then(|| fleet(&gateways::describe(workers))),
+            budgets,
+            observations,
+            duplicates,
+            refused,
+            stored_errors,
+            outages,
+            rules_without_address: rules_without_address(&open, &scope),
         })
     }
 }
@@ -100,9 +139,10 @@ async fn failing_addresses(admin: &Admin, scope: &Scope) -> ApiResult<Vec<Failin
             rules_by_url.entry(&asked.url).or_default().push(rule.to_owned());
         }
     }
+    let calls = try_join_all(rules_by_url.keys().map(|url| addresses::failing(admin, url))).await?;
     let mut failing = Vec::new();
-    for (url, rules) in rules_by_url {
-        if let Some(calls) = addresses::failing(admin, url).await? {
+    for ((url, rules), calls) in rules_by_url.into_iter().zip(calls) {
+        if let Some(calls) = calls {
             let (host, since_s) = (host_of(url), calls.first_failure_us / 1_000_000);
             failing.push(FailingAddress { host, rules, since_s, failure: calls.failure });
         }
@@ -111,9 +151,8 @@ async fn failing_addresses(admin: &Admin, scope: &Scope) -> ApiResult<Vec<Failin
 }
 
 /// A server does not know the gateways' rules, so it finds these rules by their stuck keys.
-async fn rules_without_address(admin: &Arc<Admin>, scope: &Scope) -> ApiResult<Vec<String>> {
-    let open = recent_keys(admin).await?;
+fn rules_without_address(open: &OpenKeys, scope: &Scope) -> Vec<String> {
     let keys = open.within(scope).filter(|key| key.ask_address_missing);
     let rules: BTreeSet<&str> = keys.map(|key| key.rule.as_str()).collect();
-    Ok(rules.into_iter().take(RULES_WITHOUT_ADDRESS_MAX).map(str::to_owned).collect())
+    rules.into_iter().take(RULES_WITHOUT_ADDRESS_MAX).map(str::to_owned).collect()
 }

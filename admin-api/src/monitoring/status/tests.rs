@@ -1,18 +1,24 @@
 //! Which facts become which lines.
 
+use latchkey_api::gateways::GatewayRule;
 use latchkey_api::outages::Outage;
-use latchkey_api::overview::status::Finding;
-use latchkey_api::statistics::Sums;
+use latchkey_api::overview::status::{Finding, FindingKind};
+use latchkey_api::statistics::{Span, Sums};
 
 use super::*;
 
 const NOW_S: u64 = 900;
 
-/// One gateway, and nothing else.
+/// One gateway and one payment, and nothing else.
 fn calm() -> Facts {
     let fleet =
         Fleet { gateways: 1, workers: 1, configurations: 1, versions: 1, ..Fleet::default() };
-    Facts { now_s: NOW_S, gateways: Some(fleet), ..Facts::default() }
+    let recent = recent(vec![span(0, Sums { first_executions: 1, ..Sums::default() })]);
+    Facts { recent, gateways: Some(fleet), ..Facts::default() }
+}
+
+fn recent(spans: Vec<Span>) -> Recent {
+    Recent { now_s: NOW_S, spans, ..Recent::default() }
 }
 
 fn span(start_s: u64, sums: Sums) -> Span {
@@ -39,7 +45,7 @@ fn texts(lines: Vec<Finding>) -> Vec<String> {
 fn ordinary_traffic_and_keys_that_are_asked_about_need_nobody() {
     let sums = Sums { first_executions: 90, replays: 5, conflicts: 5, ..Sums::default() };
     let open = Open { in_progress: 4, retryable: 2, asking: 3_000, ..Open::default() };
-    assert!(!Facts { spans: vec![span(0, sums)], open, ..calm() }.status().must_act);
+    assert!(!Facts { recent: recent(vec![span(0, sums)]), open, ..calm() }.status().must_act);
 }
 
 #[test]
@@ -53,7 +59,7 @@ fn the_worst_problem_comes_first() {
     let open = Open { stuck: 1, needs_person: 1, needs_approval: 1, ..Open::default() };
     let mut facts = Facts { open, gateways: Some(Fleet::default()), ..calm() };
     facts.duplicates.count = 5;
-    facts.budgets.rejecting = 1;
+    facts.rejecting_rules = vec!["payments".to_owned()];
     facts.rules_without_address = vec!["payments".to_owned(), "orders".to_owned()];
     assert_eq!(
         texts(facts.status().findings),
@@ -83,9 +89,11 @@ fn ongoing_outages_are_one_line_together_with_their_budgets() {
         [(1, "rule-0 has been down since 00:00:00 UTC"), (7, "The services of 7 rules are down")]
     {
         let mut facts = Facts { outages: outages(number, true), ..calm() };
-        facts.budgets.rejecting = 1;
+        facts.rejecting_rules = vec!["rule-0".to_owned()];
         assert_eq!(texts(facts.status().findings), [line]);
         assert_eq!(facts.status().notes, []);
+        facts.rejecting_rules.push("healthy".to_owned());
+        assert_eq!(texts(facts.status().findings), [line, "1 retry budget is rejecting retries"]);
     }
 }
 
@@ -102,10 +110,10 @@ fn a_cut_count_of_duplicates_says_so_also_if_it_is_zero() {
 #[test]
 fn an_outage_of_latchkey_is_one_calm_line_with_its_time_unless_it_goes_on() {
     let status = |times_s: &[u64]| {
-        let failures = || Sums { state_failures: 10, ..Sums::default() };
+        let failures = || Sums { state_failures: 10, first_executions: 1, ..Sums::default() };
         let spans = times_s.iter().map(|at_s| span(*at_s, failures())).collect();
         let outages = OutageList { outages: vec![Outage::default()], total: 1 };
-        Facts { spans, outages, ..calm() }.status()
+        Facts { recent: recent(spans), outages, ..calm() }.status()
     };
     let over = status(&[600, 610, 620]);
     assert!(!over.must_act);
@@ -156,10 +164,53 @@ fn a_stored_error_gets_a_line_unless_it_is_rare_or_a_usual_answer() {
 }
 
 #[test]
-fn a_rate_of_few_requests_says_nothing() {
-    let must_act = |conflicts, first_executions| {
+fn many_conflicts_are_a_note_because_they_are_stopped_duplicates() {
+    let lines = |conflicts, first_executions| {
         let sums = Sums { conflicts, first_executions, ..Sums::default() };
-        Facts { spans: vec![span(0, sums)], ..calm() }.status().must_act
+        let status = Facts { recent: recent(vec![span(0, sums)]), ..calm() }.status();
+        (status.findings.len(), status.notes.len())
     };
-    assert!(!must_act(5, 5) && must_act(50, 50));
+    assert_eq!([lines(5, 5), lines(50, 50)], [(0, 0), (0, 1)]);
+}
+
+#[test]
+fn a_store_that_may_lose_keys_needs_a_person_unless_operators_may_have_chosen_that() {
+    for (risk, must_act) in [
+        (StoreRisk::Evicts("volatile-lru".to_owned()), true),
+        (StoreRisk::UnknownPolicy, true),
+        (StoreRisk::CannotReconnect("wrong password".to_owned()), true),
+        (StoreRisk::NoAppendOnlyFile, false),
+        (StoreRisk::UnfencedMaster, false),
+    ] {
+        let status = Facts { store_risks: vec![risk.clone()], ..calm() }.status();
+        let kinds: Vec<_> =
+            status.findings.iter().chain(&status.notes).map(|line| line.kind).collect();
+        assert_eq!(
+            (status.must_act, kinds),
+            (must_act, vec![FindingKind::StoreAtRisk]),
+            "{risk:?}"
+        );
+    }
+}
+
+#[test]
+fn a_gateway_whose_token_is_rejected_again_and_again_needs_a_person() {
+    let must_act = |times_s: &[u64]| {
+        let rejected = |at_s: &u64| span(*at_s, Sums { rejected_calls: 40, ..Sums::default() });
+        Facts { recent: recent(times_s.iter().map(rejected).collect()), ..calm() }.status().must_act
+    };
+    assert!(must_act(&[NOW_S - 20, NOW_S - 10, NOW_S]));
+    assert!(!must_act(&[NOW_S]) && !must_act(&[600, 610, 620]));
+}
+
+#[test]
+fn a_rule_that_only_observes_is_named() {
+    let mut facts = calm();
+    let rule = |rule: &str, observes| GatewayRule { rule: rule.to_owned(), observes, workers: 1 };
+    facts.gateways.as_mut().unwrap().rules = vec![rule("payments", false), rule("refunds", true)];
+    assert_eq!(
+        texts(facts.status().notes),
+        ["The rule refunds only observes, and protects nothing"]
+    );
+    assert!(!facts.status().must_act);
 }

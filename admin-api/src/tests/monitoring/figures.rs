@@ -59,7 +59,7 @@ async fn statistics_show_request_outcomes_and_open_keys() {
     assert!(statistics(&world, "?rule=none").await.wholes.is_empty());
     let day = statistics(&world, "?minutes=1440").await;
     assert_eq!((day.width_s, day.wholes[0].sums.first_executions), (60, 116));
-    for minutes in ["0", "1441", "-1", "x"] {
+    for minutes in ["0", "43201", "-1", "x"] {
         let request = world.request("GET", &format!("/statistics?minutes={minutes}"), None);
         world.send(request).await.check(400, "bad-request");
     }

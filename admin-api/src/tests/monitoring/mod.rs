@@ -1,6 +1,7 @@
 //! What operators watch.
 
 pub(crate) mod client_reports;
+pub(crate) mod cost;
 pub(crate) mod duplicates;
 pub(crate) mod figures;
 pub(crate) mod outages;

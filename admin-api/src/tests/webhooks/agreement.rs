@@ -1,4 +1,4 @@
-//! The overview, the status and notifications give one answer to "must I act?".
+//! The overview, the status, its gauge and notifications give one answer to "must I act?".
 
 use std::collections::BTreeSet;
 
@@ -16,7 +16,7 @@ use crate::tests::world::{SECOND_US, World, claim, defaults, fail, outcome};
 use crate::{AdminPlane, WebhookUrl};
 
 use FindingKind::{
-    Conflicts, DataLoss, Gateways, MissingAddress, Outage, Proposals, SpentBudgets, StoredErrors,
+    DataLoss, Errors, Gateways, MissingAddress, Outage, Proposals, SpentBudgets, StoredErrors,
     StuckKeys, SuspectedDuplicates, UnansweredQuestions,
 };
 
@@ -38,6 +38,7 @@ enum Situation {
     MaintenancePage,
     RetriesOverBudget,
     EarlyRetries,
+    ConstantKey,
     NoGateway,
 }
 
@@ -102,6 +103,13 @@ impl Situation {
                 let ticket = world.claim("a", OnAmbiguous::Hold).await;
                 world.filter("a", FilterEvent::Complete { ticket, outcome: outcome("a") }).await;
             }
+            Self::ConstantKey => {
+                for number in 1..=25 {
+                    let mut claim = claim("a", OnAmbiguous::Hold, number);
+                    claim.candidates[0].fingerprint.digest = [number; 32];
+                    pay(world, claim, 201, None).await;
+                }
+            }
             Self::KeyWithLateAnswerPending => time_out(world).await,
             Self::KeyThatRunsTooLong => run_for_ten_minutes(world).await,
             Self::SuccessAfterRecordedFailure => contradict_operator(world).await,
@@ -161,7 +169,7 @@ async fn spend_budget(world: &World) {
     world.endpoint.budgets().flush().await.unwrap();
 }
 
-/// The kinds of findings that all three show in `situation`.
+/// The kinds of findings that all of them show in `situation`.
 async fn agreed_findings(situation: Situation) -> Vec<FindingKind> {
     let (chat, service) = (Receiver::start().await, Receiver::start().await);
     service.respond(401, Vec::new());
@@ -201,12 +209,13 @@ async fn agreed_findings(situation: Situation) -> Vec<FindingKind> {
     let types = kinds.iter().map(|kind| format!("latchkey.{}", kind.name())).collect();
     assert_eq!(told, types, "{situation:?}");
     assert_eq!(status.must_act, !kinds.is_empty());
+    assert_eq!(world.plane.must_act().await, status.must_act, "the gauge in {situation:?}");
     kinds
 }
 
 #[tokio::test]
-async fn the_overview_the_status_and_notifications_agree_in_each_situation() {
-    let situations: [(Situation, &[FindingKind]); 17] = [
+async fn the_overview_the_status_the_gauge_and_notifications_agree_in_each_situation() {
+    let situations: [(Situation, &[FindingKind]); 18] = [
         (Situation::Payments, &[]),
         (Situation::Declines, &[]),
         (Situation::KeyBeingAskedAbout, &[]),
@@ -222,7 +231,8 @@ async fn the_overview_the_status_and_notifications_agree_in_each_situation() {
         (Situation::RuleWithoutAddress, &[StuckKeys, MissingAddress]),
         (Situation::MaintenancePage, &[StoredErrors]),
         (Situation::RetriesOverBudget, &[SpentBudgets]),
-        (Situation::EarlyRetries, &[Conflicts]),
+        (Situation::EarlyRetries, &[]),
+        (Situation::ConstantKey, &[Errors]),
         (Situation::NoGateway, &[Gateways]),
     ];
     for (situation, kinds) in situations {

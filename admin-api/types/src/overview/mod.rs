@@ -36,7 +36,7 @@ pub struct Overview {
     /// The stored errors and redirects that clients got again in the last hour, the most frequent first. At most 10.
     #[serde(default)]
     pub replayed_errors: Vec<ReplayedError>,
-    /// Those of the query's minutes, or of the last hour if that is longer.
+    /// Those of the query's minutes, but at least of the last hour, and at most of the last day.
     pub outages: OutageList,
     /// The retries that did not run again.
     pub savings: Savings,

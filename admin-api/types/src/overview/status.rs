@@ -61,12 +61,22 @@ pub enum FindingKind {
     MissingAddress,
     /// Retry budgets reject retries.
     SpentBudgets,
-    /// Many requests get 409.
+    /// Many requests get 409, because their key is still running. Only a note.
     Conflicts,
     /// No gateway calls the server, or the gateways differ.
     Gateways,
     /// Rules that only observe have seen requests run twice.
     ObservedDuplicates,
+    /// A high share of requests gets errors from the gateway.
+    Errors,
+    /// Requests that pass unguarded have taken the place of guarded ones.
+    Unguarded,
+    /// The store may lose keys, or the server cannot verify that it keeps them.
+    StoreAtRisk,
+    /// No request was guarded lately. Only a note.
+    Idle,
+    /// Rules only observe. Only a note.
+    Observing,
     /// A kind that only a later version knows.
     #[serde(other)]
     Other,

@@ -28,9 +28,10 @@ const NEW_RULES: [&str; 7] =
     ["path", "exact", "config", "once_per", "label", "one_at_a_time", "credential"];
 
 /// The other flags that need a filter to stay.
-const SETTINGS: [&str; 9] = [
+const SETTINGS: [&str; 10] = [
     "client_header_set_by",
     "observe",
+    "enforce",
     "attached",
     "state",
     "state_tls",
@@ -88,6 +89,10 @@ pub(super) struct IntoArguments {
     /// Only observe requests, and enforce nothing yet
     #[arg(long)]
     observe: bool,
+
+    /// Let all rules enforce, also those that only observe so far
+    #[arg(long, conflicts_with = "observe")]
+    enforce: bool,
 
     /// Execute requests attached. A client that hangs up then leaves a stuck key
     #[arg(long)]
@@ -217,6 +222,7 @@ fn request(
         is_from_flags: arguments.config.is_none(),
         order: arguments.order.flags(if flags.exact { &flags.path } else { &[] }),
         observe: flags.observe,
+        enforce: flags.enforce,
         attached: flags.attached,
         client_header_set_by: arguments.client_header_set_by.clone(),
         listener: flags.listener.clone(),

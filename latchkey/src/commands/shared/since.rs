@@ -2,7 +2,9 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// The server keeps statistics for a day.
+use latchkey_api::statistics::HISTORY_MINUTES;
+
+/// The server keeps rejected keys and outages for a day.
 const MINUTES_MAX: u64 = 1440;
 
 /// A time or an age, in µs since the Unix epoch.
@@ -16,8 +18,17 @@ pub(crate) fn time_us(given: &str) -> Result<u64, &'static str> {
     u64::try_from(since_epoch.as_micros()).map_err(|_| invalid)
 }
 
-/// How many minutes reach back to a time or an age.
+/// How many minutes reach back to a time or an age within the last day.
 pub(crate) fn minutes(given: &str) -> Result<u64, &'static str> {
+    minutes_within(given, MINUTES_MAX)?.ok_or("choose a time within the last 24 hours")
+}
+
+/// The same within the time for which the server keeps statistics.
+pub(crate) fn history_minutes(given: &str) -> Result<u64, &'static str> {
+    minutes_within(given, HISTORY_MINUTES)?.ok_or("choose a time within the last 30 days")
+}
+
+fn minutes_within(given: &str, minutes_max: u64) -> Result<Option<u64>, &'static str> {
     let age = match humantime::parse_duration(given) {
         Ok(age) => age,
         Err(_) => {
@@ -25,10 +36,7 @@ pub(crate) fn minutes(given: &str) -> Result<u64, &'static str> {
         }
     };
     let minutes = age.as_secs().div_ceil(60);
-    (1..=MINUTES_MAX)
-        .contains(&minutes)
-        .then_some(minutes)
-        .ok_or("choose a time within the last 24 hours")
+    Ok((1..=minutes_max).contains(&minutes).then_some(minutes))
 }
 
 /// The day of a time or an age, in UTC.

@@ -22,6 +22,10 @@ const fn histogram(name: &'static str, help: &'static str) -> Family {
     Family { name, kind: "histogram", help }
 }
 
+pub(super) const MUST_ACT: Family = gauge(
+    "latchkey_must_act",
+    "1 if `latchkey status` has a finding, or cannot be read. A server without the admin API does not have it.",
+);
 pub(super) const BUILD_INFO: Family =
     gauge("latchkey_build_info", "Always 1. The label has the version.");
 pub(super) const STORE_UP: Family =

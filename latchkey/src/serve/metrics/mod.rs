@@ -1,5 +1,6 @@
 //! Collects the values of the server's metrics for each scrape. `families.rs` has their names and help texts.
 
+mod cached;
 mod expiries;
 mod families;
 mod stuck_keys;
@@ -23,6 +24,7 @@ use super::background::TaskStatuses;
 use super::health::StoreHealth;
 use super::listeners::Connections;
 use super::listeners::certificate::Certificate;
+use cached::Cached;
 use stuck_keys::{StuckCounts, StuckKeys};
 use text::Text;
 
@@ -39,6 +41,7 @@ pub(super) struct Metrics {
     tasks: TaskStatuses,
     stuck_keys: StuckKeys,
     admin: Option<AdminPlane>,
+    must_act: Cached<bool>,
 }
 
 impl Metrics {
@@ -53,7 +56,17 @@ impl Metrics {
         tasks: TaskStatuses,
     ) -> Self {
         let stuck_keys = StuckKeys::new(driver.clone(), endpoint.asked_rules());
-        Self { endpoint, driver, health, connections, certificate, tasks, stuck_keys, admin: None }
+        Self {
+            endpoint,
+            driver,
+            health,
+            connections,
+            certificate,
+            tasks,
+            stuck_keys,
+            admin: None,
+            must_act: Cached::default(),
+        }
     }
 
     /// Adds what the admin plane counts, if the server has one.
@@ -64,7 +77,8 @@ impl Metrics {
 
     /// All current values. If the store does not answer, its counts are missing.
     pub(super) async fn text(&self) -> String {
-        let (counts, stuck_counts, refusals, space, tokens) = tokio::join!(
+        let (must_act, counts, stuck_counts, refusals, space, tokens) = tokio::join!(
+            self.must_act(),
             timeout(STORE_TIMEOUT, self.driver.counts()),
             self.stuck_keys.by_rule(),
             timeout(STORE_TIMEOUT, Refusals::read(&self.driver, None)),
@@ -72,6 +86,9 @@ impl Metrics {
             timeout(STORE_TIMEOUT, token_infos(&self.driver)),
         );
         let mut text = Text(String::with_capacity(8 << 10));
+        if let Some(must_act) = must_act {
+            text.value(&families::MUST_ACT, must_act.into());
+        }
         self.of_server(&mut text);
         self.of_callers(&mut text);
         tasks::write(&mut text, &self.tasks.current());
@@ -84,7 +101,7 @@ impl Metrics {
         if let Ok(Ok(counts)) = counts {
             of_store(&mut text, &counts);
         }
-        if let Some(StuckCounts { held, asking, out_of_attempts, .. }) = stuck_counts {
+        if let Some(StuckCounts { held, asking, out_of_attempts }) = stuck_counts {
             for (family, by_rule) in [
                 (&families::HELD_KEYS, held),
                 (&families::ASKING_KEYS, asking),
@@ -107,6 +124,12 @@ impl Metrics {
             }
         }
         text.0
+    }
+
+    /// `None` without an admin plane. If the store is too slow for any status, nothing is known to be all right.
+    async fn must_act(&self) -> Option<bool> {
+        let admin = self.admin.clone()?;
+        Some(self.must_act.get(async move { Some(admin.must_act().await) }).await.unwrap_or(true))
     }
 
     fn of_server(&self, text: &mut Text) {

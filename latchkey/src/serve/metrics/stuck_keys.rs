@@ -2,22 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use latchkey_core::questions::AskedRules;
 use latchkey_state::driver::ReadLimits;
 use latchkey_state::statistics::{NO_RULE, RULES_MAX};
 use latchkey_state::{Driver, StoreError};
-use tokio::sync::Mutex;
-use tokio::time::timeout;
 
-/// How old the numbers may be. Prometheus usually asks every 15 s or more.
-const FRESH: Duration = Duration::from_secs(10);
-
-/// How old they may be if counting takes longer than [`PATIENCE`]. That happens until the sweep has
-/// unlisted a flood of keys that wait for a retry.
-const STALE: Duration = Duration::from_secs(90);
-const PATIENCE: Duration = Duration::from_millis(1_500);
+use super::cached::Cached;
 
 type ByRule = BTreeMap<String, u64>;
 
@@ -27,47 +18,24 @@ pub(super) struct StuckCounts {
     pub(super) held: ByRule,
     pub(super) asking: ByRule,
     pub(super) out_of_attempts: ByRule,
-    counted_at: Instant,
 }
 
-/// Counts stuck keys, at most once within [`FRESH`].
+/// Counts stuck keys.
 pub(super) struct StuckKeys {
     driver: Arc<Driver>,
     asked: AskedRules,
-    last: Arc<Mutex<Option<StuckCounts>>>,
-    /// Locked while the keys are counted.
-    turn: Arc<Mutex<()>>,
+    counts: Cached<StuckCounts>,
 }
 
 impl StuckKeys {
     pub(super) fn new(driver: Arc<Driver>, asked: AskedRules) -> Self {
-        Self { driver, asked, last: Arc::default(), turn: Arc::default() }
+        Self { driver, asked, counts: Cached::default() }
     }
 
     /// `None` if the store fails, or if it is slow and there are no recent numbers.
     pub(super) async fn by_rule(&self) -> Option<StuckCounts> {
-        let Ok(turn) = timeout(PATIENCE, self.turn.clone().lock_owned()).await else {
-            return self.last_within(STALE).await;
-        };
-        if let Some(counts) = self.last_within(FRESH).await {
-            return Some(counts);
-        }
-        // A separate task goes on if this scrape gives up, so that the next one gets the numbers.
-        let (driver, asked, last) = (self.driver.clone(), self.asked.clone(), self.last.clone());
-        let counting = tokio::spawn(async move {
-            let counts = count(&driver, &asked).await.ok();
-            last.lock().await.clone_from(&counts);
-            drop(turn);
-            counts
-        });
-        match timeout(PATIENCE, counting).await {
-            Ok(counted) => counted.ok().flatten(),
-            Err(_) => self.last_within(STALE).await,
-        }
-    }
-
-    async fn last_within(&self, age: Duration) -> Option<StuckCounts> {
-        self.last.lock().await.clone().filter(|counts| counts.counted_at.elapsed() < age)
+        let (driver, asked) = (self.driver.clone(), self.asked.clone());
+        self.counts.get(async move { count(&driver, &asked).await.ok() }).await
     }
 }
 
@@ -92,7 +60,7 @@ async fn count(driver: &Driver, asked: &AskedRules) -> Result<StuckCounts, Store
     }
     let (held, asking, out_of_attempts) =
         (bounded(held), bounded(asking), bounded(out_of_attempts));
-    Ok(StuckCounts { held, asking, out_of_attempts, counted_at: Instant::now() })
+    Ok(StuckCounts { held, asking, out_of_attempts })
 }
 
 /// Gateways name the rules, so there may be any number.

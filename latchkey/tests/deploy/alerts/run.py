@@ -159,6 +159,21 @@ def servers_that_ask():
         yield test_file(RULES["ManyKeysHeld"], labelled(series, 'job="job-0"'), tests)
 
 
+def status_of_two_servers():
+    """The gauge has every cause of the status, so the tests of the status have the faults."""
+    clear, labels = "0x80", 'alertname="LatchkeyMustAct"'
+    for title, first, second, pages in [
+        ("both are clear", clear, clear, False),
+        ("one has just started", "_x20 1 0x59", clear, False),
+        ("both have a finding for 20 minutes", "0x19 1x19 0x40", "0x19 1x19 0x40", True),
+        ("one cannot read its status", "0x19 1x19 0x40", clear, True),
+    ]:
+        series = {("latchkey_must_act", f'instance="server-{at}"'): it for at, it in enumerate([first, second])}
+        queries = mistakes((2, 1), labels, 20, 40, 80, 1) if pages else [("must not fire", firing(labels, 0, 80), 80)]
+        tests = [{"expr": f"# {title}: MustAct {it}\n{query}", "eval_time": f"{at}m"} for it, query, at in queries]
+        yield test_file(RULES["MustAct"], labelled(series, 'job="job-0"'), tests)
+
+
 def with_texts(name, rule):
     """As labels, the texts are in `ALERTS`, where a query can search them."""
     return re.sub(r"    for: .*\n", "", rule) + "    labels:\n" + ANNOTATIONS[name]
@@ -221,10 +236,10 @@ def evaluate(files):
                 yield re.sub(r"Unit Testing: .*\n|  SUCCESS\n|^\n", "", output, flags=re.M) or "promtool failed"
 
 
-problems = list(evaluate([*hours_and_days(), *gateways_in_another_namespace(), *servers_that_ask(), *texts(), *links()]))
+problems = list(evaluate([*hours_and_days(), *gateways_in_another_namespace(), *servers_that_ask(), *status_of_two_servers(), *texts(), *links()]))
 problems += faults.check((ROOT / "docs/guarantees.md").read_text(), CASES)
 for name in RULES:
-    if all(name not in it.fires for it in CASES.values()):
+    if name != "MustAct" and all(name not in it.fires for it in CASES.values()):
         problems.append(f"Latchkey{name} has no case. Record its fault in scenes.py, and add it to cases.py.")
 for title, case in CASES.items():
     for name in {*case.fires, *f"{case.also} {case.weekend} {case.slow}".split()} - set(RULES):

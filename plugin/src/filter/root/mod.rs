@@ -33,7 +33,7 @@ use super::stream::Stream;
 use crate::engine::{Call, CallResult, Command, Engine, Forward, Input};
 use crate::metric::Metric;
 use crate::request::{self, value};
-use crate::responses::{HttpResponse, REPLAYED};
+use crate::responses::{BYPASSED, EXECUTED, HttpResponse, REPLAYED};
 
 /// The version, with the commit if the build names one: `0.2.0+0123456789ab`.
 const VERSION: &str = match option_env!("LATCHKEY_BUILD_VERSION") {
@@ -207,6 +207,7 @@ impl Running {
             filter_version: VERSION.to_owned(),
             configuration_hash: Sha256::digest(json).to_vec(),
             namespace: config.namespace.clone(),
+            reports_results: true,
             ..wire::Gateway::default()
         };
         let state_streams = StateStreams::new(&config.state.cluster);
@@ -350,6 +351,7 @@ impl Running {
             self.shared.timings.log(host, stream);
             let mut fitted = self.shared.fitted(host, stream, answer);
             let answer = fitted.as_mut().unwrap_or(answer);
+            self.shared.results.end(stream, || answer.result());
             let mut translated = self.shared.translated(stream, answer);
             let answer = translated.as_mut().unwrap_or(answer);
             let is_paused = self.shared.forget(stream) == Some(RequestState::ResponsePaused);
@@ -388,11 +390,13 @@ impl Running {
         // The client has the headers of a streamed response already.
         self.on_stream(stream, &[RequestState::Ending], |host| {
             self.shared.forget(stream);
+            self.shared.results.end(stream, || EXECUTED);
             host.resume_response();
         });
         self.on_stream(stream, &[RequestState::ResponsePaused], |host| {
             self.shared.timings.log(host, stream);
             self.shared.forget(stream);
+            self.shared.results.end(stream, || EXECUTED);
             log::executed(host);
             mark_fresh(host, &self.shared.config, unstored, expose);
             for (name, value) in hint.into_iter().flat_map(Hint::headers) {
@@ -409,7 +413,8 @@ impl Running {
             }
             self.shared.set_request_state(stream, RequestState::Unguarded);
             self.shared.timings.log(host, stream);
-            log::answered(host, "bypassed", None);
+            self.shared.results.end(stream, || BYPASSED);
+            log::answered(host, BYPASSED, None);
             host.resume_request();
         });
     }
@@ -423,6 +428,7 @@ impl Running {
                 self.shared.metrics.count(Metric::Rejected);
                 let problem = request::body_unavailable();
                 let answer = HttpResponse::problem(&problem, &rule.responses).exposed();
+                self.shared.results.end(*stream, || answer.result());
                 let mut answer = self.shared.translated(*stream, &answer).unwrap_or(answer);
                 self.shared.keep_type(*stream, &answer);
                 log::answered(self.host.as_ref(), answer.outcome, None);
@@ -441,14 +447,15 @@ impl Running {
 
     /// No request waits for this call.
     fn report_observations(&mut self) {
+        let Shared { config, observations, results, .. } = &*self.shared;
+        let now_us = self.host.now_us();
+        results.tick(now_us, self.owes_done);
         if self.is_reporting {
             return;
         }
-        let namespace = &self.shared.config.namespace;
-        let Some((taken, body)) = self.shared.observations.take(self.host.now_us(), namespace)
-        else {
-            return;
-        };
+        let reports = || results.next_reports(now_us);
+        let call = observations.take(now_us, &config.namespace, reports, results.has_reports());
+        let Some((taken, body)) = call else { return };
         self.is_reporting = true;
         self.call_state(Pending::Observations(taken), &body, self.shared.config.state.timeout_ms);
     }
@@ -536,6 +543,9 @@ impl Running {
                 {
                     self.host.warn(warning);
                 }
+                if arrived || self.owes_done {
+                    self.shared.results.drop_reports(taken.result_reports);
+                }
                 self.shared.observations.ended(
                     &self.shared.metrics,
                     taken,
@@ -561,6 +571,7 @@ impl Running {
             && self.state_streams.is_empty()
             && self.backlog.is_empty()
             && self.shared.observations.is_empty()
+            && self.shared.results.is_empty()
     }
 }
 

@@ -39,6 +39,9 @@ impl Stream {
         if must_wait && shared.bodies.expect(self.host.as_ref(), self.id, rule) {
             return self.reject(&request::body_unavailable(), shared.config.rules.get(rule));
         }
+        if must_wait {
+            shared.results.begin(self.id, self.origin(shared));
+        }
         let passed = (!must_wait).then(|| shared.observations.copy());
         self.state = StreamState::Choosing(Choosing { request, rule, buffered: 0, passed });
         if must_wait { Turn::Pause } else { Turn::Continue }
@@ -87,6 +90,8 @@ impl Stream {
             &attributes,
             BodySoFar { arrived, bytes },
         );
+        // The request may have another rule now, or none.
+        shared.results.cancel(self.id);
         self.follow(
             &shared,
             admission,

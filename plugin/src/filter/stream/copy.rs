@@ -10,6 +10,7 @@ use crate::engine::{CallResult, Input};
 use crate::filter::host::{Buffer, Map, Turn};
 use crate::filter::observations::Copied;
 use crate::filter::shared::{RequestState, Sent, log, mark_fresh};
+use crate::responses::EXECUTED;
 
 impl Response {
     pub(super) fn with_body(self, body: Vec<u8>) -> CallResult {
@@ -33,6 +34,7 @@ impl Stream {
         let host = self.host.as_ref();
         shared.timings.log(host, self.id);
         shared.forget(self.id);
+        shared.results.end(self.id, || EXECUTED);
         log::executed(host);
         mark_fresh(host, &shared.config, true, true);
         let head = answer.clone().with_body(Vec::new());

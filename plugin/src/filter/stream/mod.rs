@@ -7,6 +7,7 @@
 
 mod choosing;
 mod copy;
+mod counting;
 mod events;
 mod observe;
 
@@ -28,11 +29,12 @@ use super::bodies::Bodies;
 use super::host::{Buffer, Host, Map, Turn, response};
 use super::observations::Copied;
 use super::reply;
+use super::results::Origin;
 use super::shared::{PASS_STATE, RequestState, Sent, Shared, log, send_once};
 use crate::engine::{CallResult, Input};
 use crate::metric::Metric;
 use crate::request::{self, Admission, Attributes, BodySoFar, Decision, Headers, Plan};
-use crate::responses::{self, HttpResponse, Reader};
+use crate::responses::{self, BYPASSED, HttpResponse, Reader};
 
 /// The state of a stream.
 enum StreamState {
@@ -93,6 +95,8 @@ pub struct Stream {
     event: Option<Box<events::Event>>,
     /// Set if its client cannot read problem details.
     reader: Option<Reader>,
+    /// The index of its rule, once that is known.
+    rule: Option<usize>,
 }
 
 struct HostAttributes<'a>(&'a dyn Host);
@@ -117,6 +121,7 @@ impl Stream {
             is_attached: false,
             event: None,
             reader: None,
+            rule: None,
         }
     }
 
@@ -163,6 +168,7 @@ impl Stream {
         Admission { rule, decision }: Admission,
         progress: Progress,
     ) -> Turn {
+        self.rule = rule;
         let (index, rule) = (rule, rule.and_then(|index| shared.config.rules.get(index)));
         if let Some((index, rule)) = index.zip(rule)
             && !matches!(decision, Decision::ReadBody(_))
@@ -187,7 +193,7 @@ impl Stream {
             }
             (Decision::Bypass, rule) => {
                 shared.metrics.count(Metric::Bypassed);
-                self.pass_unguarded(rule, StreamState::Bypassed, "bypassed")
+                self.pass_unguarded(rule, StreamState::Bypassed, BYPASSED)
             }
             (Decision::Reject(_), None) if !shared.guards => self.pass(),
             (Decision::Reject(problem), rule) => self.reject(&problem, rule),
@@ -228,6 +234,10 @@ impl Stream {
         if !end_of_stream && bodies.is_some_and(expect) {
             return self.reject(&request::body_unavailable(), Some(rule));
         }
+        if let Some(shared) = &self.shared {
+            let client = plan.shown_client(rule, &shared.secrets);
+            shared.results.begin(self.id, Origin { rule: self.rule, client });
+        }
         if let (Some(reader), Some(shared)) = (self.reader, &self.shared) {
             shared.keep_reader(self.id, reader);
         }
@@ -264,7 +274,16 @@ impl Stream {
     }
 
     /// Envoy must not retry the rule's unguarded requests either, unless the rule allows it.
-    fn pass_unguarded(&mut self, rule: Option<&Rule>, state: StreamState, outcome: &str) -> Turn {
+    fn pass_unguarded(
+        &mut self,
+        rule: Option<&Rule>,
+        state: StreamState,
+        outcome: &'static str,
+    ) -> Turn {
+        // Without a key and a rule, a request is none of Latchkey's business.
+        if rule.is_some() || self.has_key_header() {
+            self.count_result(outcome);
+        }
         if rule.is_some_and(request::strips_retries) {
             send_once(self.host.as_ref());
         }
@@ -376,6 +395,7 @@ impl Stream {
         let usual = ResponseRule::default();
         let like = rule.map_or(&usual, |rule| &rule.responses);
         let mut answer = HttpResponse::problem(problem, like).exposed();
+        self.count_result(answer.result());
         answer.draw(self.shared.as_ref().map_or(0, |shared| shared.lot()));
         if let Some(translated) = self.reader.and_then(|reader| answer.for_reader(reader)) {
             answer = translated;
@@ -630,6 +650,7 @@ impl Stream {
         let Some(shared) = self.shared.clone() else { return };
         self.uncount_body();
         self.report_event(&shared);
+        shared.results.end(self.id, || self.result_without_answer());
         let state = std::mem::replace(&mut self.state, StreamState::Answered(None));
         if let StreamState::Observed(observed) = state {
             // The next hop is the same request.

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use latchkey_core::time::StoreTime;
 use serde::{Deserialize, Serialize};
 
-use crate::statistics::{Statistic, Who, seconds};
+use crate::statistics::{ResultCount, Statistic, Who, seconds};
 use crate::tables::buffered::Mergeable;
 
 /// How many days are kept, with today.
@@ -62,6 +62,12 @@ impl Histories {
         self.of(&who.namespace).into_iter().for_each(|it| it.add(now, what, who));
     }
 
+    pub(super) fn add_errors(&mut self, now: StoreTime, namespace: &str, errors: &ResultCount) {
+        if let Some(history) = self.of(namespace) {
+            history.count(now, Statistic::Result(errors.result), errors.requests);
+        }
+    }
+
     pub(super) fn joined(&self, wanted: impl Fn(&str) -> bool, now: StoreTime) -> History {
         let mut all = History::default();
         self.0
@@ -83,7 +89,7 @@ impl Histories {
     }
 
     fn has_rejections(&self) -> bool {
-        self.0.values().flat_map(|it| it.examples.values()).any(|it| !it.is_empty())
+        self.0.values().any(History::has_rejections)
     }
 }
 
@@ -110,9 +116,23 @@ impl Mergeable for Histories {
 }
 
 impl History {
-    fn add(&mut self, now: StoreTime, what: Statistic, who: &Who) {
+    fn count(&mut self, now: StoreTime, what: Statistic, requests: u64) {
         let day = self.days.entry(seconds(now) / DAY_S).or_default();
-        *day.entry(what.position()).or_default() += 1;
+        *day.entry(what.position()).or_default() += requests;
+    }
+
+    fn has_rejections(&self) -> bool {
+        let mut counted = self
+            .days
+            .values()
+            .flat_map(BTreeMap::keys)
+            .filter_map(|position| Statistic::at(*position));
+        self.examples.values().any(|examples| !examples.is_empty())
+            || counted.any(Statistic::is_rejection)
+    }
+
+    fn add(&mut self, now: StoreTime, what: Statistic, who: &Who) {
+        self.count(now, what, 1);
         if Statistic::REJECTIONS.contains(&what) {
             let example = Example {
                 identity: who.identity.to_hex(),

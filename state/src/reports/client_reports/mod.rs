@@ -8,7 +8,7 @@ use latchkey_core::time::StoreTime;
 pub use history::{Example, HISTORY_DAYS, History, IDLE_DAYS};
 
 use crate::allowances::{Allowances, Share};
-use crate::statistics::{Note, Who};
+use crate::statistics::{Note, OTHERS, Report, Who};
 use crate::tables::buffered::Buffered;
 use crate::tables::dropped::Dropped;
 use crate::{Driver, StoreError};
@@ -21,6 +21,8 @@ const HISTORY_US: u64 = HISTORY_DAYS * 24 * 60 * 60 * 1_000_000;
 pub struct ClientReports {
     clients: Buffered<Histories>,
     strangers_clients: Allowances,
+    /// A request that the gateway rejects alone proves nothing about its client.
+    rejected_clients: Allowances,
 }
 
 impl ClientReports {
@@ -29,6 +31,20 @@ impl ClientReports {
             if self.may_have_history(now, who) {
                 self.clients
                     .add(who.client.as_bytes(), now, |histories| histories.add(now, what, who));
+            }
+        }
+    }
+
+    /// Adds the errors in a gateway's `report`.
+    pub(crate) fn note_results(&self, now: StoreTime, report: &Report) {
+        let Report { namespace, counts, .. } = report;
+        for count in counts.iter().filter(|count| count.result.is_error() && count.client != OTHERS)
+        {
+            let share = Share { namespace, rule: &count.rule, lifetime_us: HISTORY_US };
+            let client = count.client.as_bytes();
+            if self.rejected_clients.admit(share, client, KEYS_MAX_DEFAULT, now) {
+                self.clients
+                    .add(client, now, |histories| histories.add_errors(now, namespace, count));
             }
         }
     }

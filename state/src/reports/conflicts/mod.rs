@@ -123,4 +123,17 @@ impl Conflicts {
     pub async fn of_key(&self, driver: &Driver, key: Identity) -> Result<Blocked, StoreError> {
         self.keys.read(driver.side_data(), &key.0).await
     }
+
+    /// The same for several keys, in one round trip.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn of_keys(
+        &self,
+        driver: &Driver,
+        keys: &[Identity],
+    ) -> Result<Vec<Blocked>, StoreError> {
+        let subjects: Vec<&[u8]> = keys.iter().map(|key| &key.0[..]).collect();
+        self.keys.read_all(driver.side_data(), &subjects).await
+    }
 }

@@ -17,6 +17,7 @@ use super::schema;
 use super::settings::Settings;
 use crate::StoreError;
 use crate::stores::network::{IF_FAR, TimeLimit, keep_renewing};
+use crate::stores::risks::Risks;
 
 /// How long requests fail at once after a connection failed.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -65,7 +66,8 @@ struct State {
 // === impl Connections ===
 
 impl Connections {
-    pub(super) async fn open(settings: Settings) -> Result<Self, StoreError> {
+    /// Also returns what the renewals of the connections find.
+    pub(super) async fn open(settings: Settings) -> Result<(Self, Arc<Risks>), StoreError> {
         let settings = Arc::new(settings);
         let primary = Primary::follow(&settings).await;
         let open = async {
@@ -86,8 +88,10 @@ impl Connections {
         };
         let inner = within(CONNECT_TIMEOUT, open).await?;
         let weak = Arc::downgrade(&inner);
-        keep_renewing(settings.hosts(), move |has_moved| Some(weak.upgrade()?.renew(has_moved)));
-        Ok(Self(inner))
+        let risks = keep_renewing(settings.hosts(), move |has_moved| {
+            Some(weak.upgrade()?.renew(has_moved))
+        });
+        Ok((Self(inner), risks))
     }
 
     pub(super) fn time_limit(&self) -> &TimeLimit {

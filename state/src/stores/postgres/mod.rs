@@ -16,6 +16,8 @@ mod scans;
 mod schema;
 mod settings;
 
+use std::sync::Arc;
+
 use async_trait::async_trait;
 use latchkey_core::record::counter::{Counter, Counts};
 use latchkey_core::time::StoreTime;
@@ -31,6 +33,7 @@ use self::scans::{Scan, Scans};
 use self::settings::Settings;
 use super::KEPT_LONGER_US;
 use super::network::TimeLimit;
+use super::risks::{Risks, StoreRisk};
 use crate::{
     Collection, Cursor, Entry, Inventory, Kept, Name, Page, Space, Store, StoreError, StoreUrl,
     SwapResult, Value, Version, Write,
@@ -40,6 +43,7 @@ use crate::{
 #[derive(Debug)]
 pub struct PostgresStore {
     connections: Connections,
+    renewal_risks: Arc<Risks>,
     schema: String,
     scans: Scans,
     old_snapshots: OldSnapshots,
@@ -53,9 +57,9 @@ impl PostgresStore {
     pub async fn connect(url: &StoreUrl) -> Result<Self, StoreError> {
         let settings = Settings::read(url)?;
         let schema = settings.schema.clone();
-        let connections = Connections::open(settings).await?;
+        let (connections, renewal_risks) = Connections::open(settings).await?;
         let (scans, old_snapshots) = (Scans::default(), OldSnapshots::default());
-        Ok(Self { connections, schema, scans, old_snapshots })
+        Ok(Self { connections, renewal_risks, schema, scans, old_snapshots })
     }
 
     async fn read(
@@ -117,6 +121,10 @@ impl Store for PostgresStore {
             ],
         };
         self.scan_rows(Scan::List(collection), statement).await?.iter().map(named).collect()
+    }
+
+    fn risks(&self) -> Vec<StoreRisk> {
+        self.renewal_risks.list()
     }
 
     fn time_limit(&self) -> Option<&TimeLimit> {

@@ -15,6 +15,7 @@ use super::sentinels::Sentinels;
 use super::settings::{Address, Settings, Topology};
 use super::{locate, policy};
 use crate::stores::network::{TimeLimit, keep_renewing};
+use crate::stores::risks::{Risks, StoreRisk};
 use crate::{Name, StoreError};
 
 /// The interval and timeout for asking Sentinels. The server leaves an old master within twice this
@@ -55,13 +56,18 @@ impl Masters {
         &self.0.settings.timeout
     }
 
+    /// What the settings of the servers have shown.
+    pub(super) fn risks(&self) -> Vec<StoreRisk> {
+        self.0.settings.risks.list()
+    }
+
     /// Connects to all masters.
     pub(super) async fn connect(&self) -> Result<(), StoreError> {
         try_join_all(self.groups().map(|group| self.master(group))).await.map(drop)
     }
 
     /// Replaces the connections of `all` at once, when the new ones work. So they lead to one store.
-    pub(super) fn keep_renewing(all: [&Self; 2]) {
+    pub(super) fn keep_renewing(all: [&Self; 2]) -> Arc<Risks> {
         let weak = all.map(|it| Arc::downgrade(&it.0));
         keep_renewing(all[0].0.settings.hosts.clone(), move |has_moved| {
             let all = [Self(weak[0].upgrade()?), Self(weak[1].upgrade()?)];
@@ -76,7 +82,7 @@ impl Masters {
                 }
                 connected.map(drop)
             })
-        });
+        })
     }
 
     /// Keeps checking what was true when the connections were made, until the store is closed.
@@ -93,7 +99,14 @@ impl Masters {
 
     pub(super) fn watch_policy(&self) {
         self.repeat(POLICY_INTERVAL, |this, deadline| async move {
-            for server in this.servers.open() {
+            let servers = this.servers.open();
+            if !servers.is_empty() {
+                let is_present = |address: &str| {
+                    servers.iter().any(|server| server.address().to_string() == address)
+                };
+                this.settings.risks.retain(is_present);
+            }
+            for server in servers {
                 let checked = timeout_at(deadline, policy::check(&server, &this.settings)).await;
                 if let Ok(Err(StoreError::Unfit(why))) = checked {
                     tracing::error!("{why}. Until then, requests can run twice");

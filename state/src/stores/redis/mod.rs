@@ -20,6 +20,7 @@ mod settings;
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use futures_util::future::{join_all, try_join_all};
@@ -30,6 +31,7 @@ use self::masters::Masters;
 use self::script::Call;
 use self::settings::Settings;
 use super::network::TimeLimit;
+use super::risks::{Risks, StoreRisk};
 use crate::{
     Addition, Answers, Collection, Name, Space, SpaceLimit, Store, StoreError, StoreUrl,
     SwapResult, Value, Write,
@@ -38,9 +40,13 @@ use crate::{
 /// A store in Redis or Valkey.
 pub struct RedisStore {
     masters: Masters,
-    /// For large writes, so that others do not wait behind them.
+    /// For large writes and reads, so that others do not wait behind them.
     bulk: Masters,
+    renewal_risks: Arc<Risks>,
 }
+
+/// A page of statistics with more entries than this is read over the connections for large requests.
+const SMALL_PAGE: usize = 32;
 
 /// The answers of one group, by the places of the writes and additions in the batch.
 struct GroupAnswers {
@@ -61,8 +67,8 @@ impl RedisStore {
         masters.supervise();
         masters.watch_policy();
         bulk.supervise();
-        Masters::keep_renewing([&masters, &bulk]);
-        Ok(Self { masters, bulk })
+        let renewal_risks = Masters::keep_renewing([&masters, &bulk]);
+        Ok(Self { masters, bulk, renewal_risks })
     }
 
     /// Carries out the writes of one group. Each comes with its place in the batch, and they are in that
@@ -104,10 +110,9 @@ impl RedisStore {
     }
 
     /// Sends a command that reads an array from one shard.
-    async fn read(&self, shard: usize, command: Cmd) -> Result<Vec<Reply>, StoreError> {
-        let group = self.masters.group(shard);
-        let answer =
-            self.masters.ask(group, |redis| async move { redis.send(&command).await }).await?;
+    async fn read(masters: &Masters, shard: usize, command: Cmd) -> Result<Vec<Reply>, StoreError> {
+        let group = masters.group(shard);
+        let answer = masters.ask(group, |redis| async move { redis.send(&command).await }).await?;
         answer.into_sequence().map_err(|_| script::unexpected())
     }
 
@@ -122,7 +127,7 @@ impl RedisStore {
         let range = |shard| {
             let mut command = redis::cmd("ZRANGEBYLEX");
             command.arg(keys::list(collection, shard)).arg(from.as_deref().unwrap_or(b"-"));
-            self.read(shard, command.arg("+").arg("LIMIT").arg(0).arg(limit).take())
+            Self::read(&self.masters, shard, command.arg("+").arg("LIMIT").arg(0).arg(limit).take())
         };
         let first = after.map_or(0, |name| name.shard());
         let mut found = range(first).await?;
@@ -136,13 +141,15 @@ impl RedisStore {
     }
 
     /// The entries at `keys`, which are in order.
-    async fn entries(&self, keys: &[Vec<u8>]) -> Result<Vec<(Name, Value)>, StoreError> {
+    async fn entries(
+        masters: &Masters,
+        keys: &[Vec<u8>],
+    ) -> Result<Vec<(Name, Value)>, StoreError> {
         let shard = |key: &Vec<u8>| keys::name(key).map_or(0, |name| name.shard());
-        let groups = keys.chunk_by(|one, next| {
-            self.masters.group(shard(one)) == self.masters.group(shard(next))
-        });
-        let values =
-            groups.map(|keys| self.read(shard(&keys[0]), redis::cmd("MGET").arg(keys).take()));
+        let groups =
+            keys.chunk_by(|one, next| masters.group(shard(one)) == masters.group(shard(next)));
+        let values = groups
+            .map(|keys| Self::read(masters, shard(&keys[0]), redis::cmd("MGET").arg(keys).take()));
         let values = try_join_all(values).await?.into_iter().flatten();
         // Some may be gone by now. Damaged ones are reported when they are used.
         let entry =
@@ -202,7 +209,11 @@ impl Store for RedisStore {
         loop {
             let wanted = limit - page.len();
             let keys = self.listed(collection, after, wanted).await?;
-            page.extend(self.entries(&keys).await?);
+            // A page of statistics can have megabytes.
+            let is_bulk = collection == Collection::Statistics && keys.len() > SMALL_PAGE;
+            page.extend(
+                Self::entries(if is_bulk { &self.bulk } else { &self.masters }, &keys).await?,
+            );
             // A page is only short if it is the last one.
             if keys.len() < wanted || page.len() == limit {
                 return Ok(page);
@@ -217,14 +228,14 @@ impl Store for RedisStore {
         names: Vec<Name>,
     ) -> Result<Vec<(Name, Value)>, StoreError> {
         let keys: Vec<_> = names.iter().map(|name| keys::entry(collection, name)).collect();
-        self.entries(&keys).await
+        Self::entries(&self.masters, &keys).await
     }
 
     async fn counts(&self) -> Result<Counts, StoreError> {
         let read = |shard| {
             let mut command = redis::cmd("HMGET");
             command.arg(keys::counts(shard)).arg(&Counter::ALL.map(Counter::name));
-            self.read(shard, command)
+            Self::read(&self.masters, shard, command)
         };
         let mut counts = Counts::default();
         for shard in try_join_all((0..Name::SHARDS).map(read)).await? {
@@ -259,6 +270,12 @@ impl Store for RedisStore {
                 .min();
         }
         Ok(space)
+    }
+
+    fn risks(&self) -> Vec<StoreRisk> {
+        let mut risks = [self.masters.risks(), self.renewal_risks.list()].concat();
+        risks.sort();
+        risks
     }
 
     fn time_limit(&self) -> Option<&TimeLimit> {

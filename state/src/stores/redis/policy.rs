@@ -5,10 +5,11 @@ use std::sync::Once;
 use super::connection::Connection;
 use super::settings::{Settings, Topology};
 use crate::StoreError;
+use crate::stores::risks::StoreRisk;
 
-const NEEDED: &str = "noeviction";
+pub(super) const NEEDED: &str = "noeviction";
 
-/// Rejects a server with another eviction policy.
+/// Notes the server's risks in `settings`, and rejects a server with another eviction policy.
 pub(super) async fn check(server: &Connection, settings: &Settings) -> Result<(), StoreError> {
     // Managed services that forbid CONFIG allow INFO.
     let answer = server.send(&redis::cmd("INFO")).await;
@@ -25,26 +26,35 @@ pub(super) async fn check(server: &Connection, settings: &Settings) -> Result<()
         && field(&info, "min_slaves_good_slaves").is_none();
     let risks = [
         (
-            policy.is_none(),
+            policy.is_none() && !settings.states_policy,
+            StoreRisk::UnknownPolicy,
             "cannot read the maxmemory-policy of Redis. Check that it is `noeviction`",
         ),
         (
             field(&info, "aof_enabled") == Some("0"),
+            StoreRisk::NoAppendOnlyFile,
             "Redis has no append-only file, so requests can run again after it crashes. Run `CONFIG SET \
              appendonly yes` before you change its configuration file, or it starts empty",
         ),
         (
             is_unfenced,
+            StoreRisk::UnfencedMaster,
             "a master that is cut off goes on taking requests, which can then run twice. Set \
              `min-replicas-to-write 1` and `min-replicas-max-lag 2` on all Redis servers",
         ),
     ];
     static WARNED: [Once; 3] = [const { Once::new() }; 3];
-    for ((_, risk), once) in risks.iter().zip(&WARNED).filter(|((is_there, _), _)| *is_there) {
-        once.call_once(|| tracing::warn!(%address, "{risk}"));
+    let evicting = policy.filter(|policy| *policy != NEEDED);
+    let mut found = Vec::from_iter(evicting.map(|policy| StoreRisk::Evicts(policy.to_owned())));
+    for ((is_there, risk, warning), once) in risks.into_iter().zip(&WARNED) {
+        if is_there {
+            once.call_once(|| tracing::warn!(%address, "{warning}"));
+            found.push(risk);
+        }
     }
-    match policy {
-        Some(NEEDED) | None => Ok(()),
+    settings.risks.set(&address.to_string(), found);
+    match evicting {
+        None => Ok(()),
         Some(policy) => Err(StoreError::Unfit(format!(
             "Redis at {address} has the maxmemory-policy `{policy}`, which deletes keys when memory \
              is full. Set it to `{NEEDED}`"

@@ -6,8 +6,10 @@ use std::time::Duration;
 
 use tokio_rustls::TlsConnector;
 
+use super::policy::NEEDED;
 pub(super) use crate::stores::network::Address;
 use crate::stores::network::TimeLimit;
+use crate::stores::risks::Risks;
 use crate::stores::tls;
 use crate::stores::url::Login;
 use crate::{StoreError, StoreUrl};
@@ -22,6 +24,10 @@ pub(super) struct Settings {
     encrypted: bool,
     /// How long a request may take.
     pub(super) timeout: TimeLimit,
+    /// Whether the URL states that Redis evicts no keys. That counts only if Redis does not show its policy.
+    pub(super) states_policy: bool,
+    /// What the settings of each server have shown.
+    pub(super) risks: Risks,
 }
 
 /// How to find a master.
@@ -38,7 +44,13 @@ pub(super) enum Topology {
 impl Settings {
     pub(super) fn read(url: &StoreUrl) -> Result<Self, StoreError> {
         let unfit = |why: &str| StoreError::Unfit(format!("invalid URL {url}: {why}"));
-        url.allow(&["db", "timeout_ms"])?;
+        url.allow(&["db", "timeout_ms", "maxmemory_policy"])?;
+        let stated_policy = url.option("maxmemory_policy");
+        if stated_policy.is_some_and(|policy| policy != NEEDED) {
+            return Err(unfit(
+                "`maxmemory_policy` must be `noeviction`, because any other policy deletes keys",
+            ));
+        }
         let (scheme, kind) = url.scheme.split_once('+').unwrap_or((&url.scheme, ""));
         let (topology, hosts) = topology(url, kind).map_err(unfit)?;
         let number = |text: &str, what: &str| {
@@ -59,6 +71,8 @@ impl Settings {
                 _ => return Err(unfit("use redis:// or rediss://")),
             },
             timeout: TimeLimit::new(timeout_ms.map(u64::from)),
+            states_policy: stated_policy.is_some(),
+            risks: Risks::default(),
         })
     }
 

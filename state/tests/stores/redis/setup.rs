@@ -2,6 +2,7 @@
 
 use latchkey_harness::redis::RedisServer;
 use latchkey_harness::wait::until_some;
+use latchkey_state::stores::StoreRisk;
 use latchkey_state::{Kept, StoreError, Swapped};
 
 use crate::support::redis::connect;
@@ -20,6 +21,64 @@ async fn a_server_that_evicts_keys_is_rejected() {
     let server = RedisServer::start(&["--maxmemory-policy", "volatile-lru"]).await;
     let why = unfit(&server.url("")).await;
     assert!(why.contains("volatile-lru") && why.contains("noeviction"), "{why}");
+}
+
+#[tokio::test]
+async fn a_policy_that_changes_while_the_store_is_open_is_a_risk_for_as_long_as_it_lasts() {
+    let server = RedisServer::start(&[]).await;
+    let store = connect(&server.url("")).await.unwrap();
+    let evicts = || store.risks().contains(&StoreRisk::Evicts("volatile-lru".to_owned()));
+    for (policy, is_risk) in [("volatile-lru", true), ("noeviction", false)] {
+        server.set("maxmemory-policy", policy).await;
+        until_some(policy, async || (evicts() == is_risk).then_some(())).await;
+    }
+}
+
+#[tokio::test]
+async fn a_policy_that_cannot_be_read_is_a_risk_unless_the_url_states_it() {
+    let server = RedisServer::start(&[]).await;
+    let () = server
+        .ask(redis::cmd("ACL").arg(&[
+            "SETUSER",
+            "app",
+            "on",
+            ">secret",
+            "~*",
+            "+@all",
+            "-@dangerous",
+        ]))
+        .await;
+    let url = server.url("").replace("//", "//app:secret@");
+    assert_eq!(connect(&url).await.unwrap().risks(), [StoreRisk::UnknownPolicy]);
+    assert_eq!(connect(&format!("{url}?maxmemory_policy=noeviction")).await.unwrap().risks(), []);
+    assert!(unfit(&format!("{url}?maxmemory_policy=volatile-lru")).await.contains("noeviction"));
+}
+
+#[tokio::test]
+async fn a_password_that_has_changed_is_a_risk_while_old_connections_still_work() {
+    let server = RedisServer::start(&[]).await;
+    let set_password = async |password| {
+        let () = server
+            .ask(redis::cmd("ACL").arg(&[
+                "SETUSER",
+                "app",
+                "on",
+                "resetpass",
+                password,
+                "~*",
+                "+@all",
+            ]))
+            .await;
+    };
+    set_password(">old").await;
+    let store = connect(&server.url("").replace("//", "//app:old@")).await.unwrap();
+    for (password, is_risk) in [(">new", true), (">old", false)] {
+        set_password(password).await;
+        let has_risk =
+            || store.risks().iter().any(|risk| matches!(risk, StoreRisk::CannotReconnect(_)));
+        until_some(password, async || (has_risk() == is_risk).then_some(())).await;
+        assert_eq!(get(&*store, 1).await, None);
+    }
 }
 
 #[tokio::test]

@@ -208,6 +208,12 @@ impl Host for Envoy {
         self.warn(message);
     }
 
+    fn debug(&self, _: &str) {}
+
+    fn is_debugging(&self) -> bool {
+        false
+    }
+
     fn set_tick_period_ms(&self, _: u32) {}
 
     fn buffer(&self, buffer: Buffer, max: usize) -> Vec<u8> {

@@ -41,7 +41,8 @@ impl Server {
         if header(&call.headers, ":path") == Some(b"/state/v1/observations") {
             let taken = wire::Observations::decode(&call.body[..]).expect("valid observations");
             let events = taken.refusals.len() + taken.differing_events.len();
-            let reports = taken.observations.len() + taken.waited.len() + events;
+            let reports =
+                taken.observations.len() + taken.waited.len() + taken.results.len() + events;
             assert!(reports + taken.lost.len() > 0, "a call without reports");
             let reply = wire::ObservationsReply { knows_orders: true };
             return Upstream::answer(200, &reply.encode_to_vec());

@@ -1,0 +1,57 @@
+//! Finds the names and the result under which a stream's request counts.
+
+use latchkey_core::http::classify::is_ended_by_client;
+use latchkey_core::request::headers::ours;
+
+use super::{HostAttributes, Stream};
+use crate::filter::host::Map;
+use crate::filter::results::{ABANDONED, ENVOY_ERROR, Origin};
+use crate::filter::shared::Shared;
+use crate::request::{self, Headers};
+use crate::responses::EXECUTED;
+
+impl Stream {
+    /// The stream itself has decided what its client gets.
+    pub(super) fn count_result(&self, result: &'static str) {
+        if let Some(shared) = &self.shared {
+            let origin = shared.results.cancel(self.id).unwrap_or_else(|| self.origin(shared));
+            shared.results.count(origin, result);
+        }
+    }
+
+    /// Reads the request's headers again, so a guarded request takes its client from its plan instead.
+    pub(super) fn origin(&self, shared: &Shared) -> Origin {
+        let rule = self.rule.and_then(|index| shared.config.rules.get(index));
+        let client = rule.map(|rule| {
+            let headers = Headers(self.host.map(Map::RequestHeaders));
+            request::shown_client(
+                rule,
+                &headers,
+                &HostAttributes(self.host.as_ref()),
+                &shared.secrets,
+            )
+        });
+        Origin { rule: self.rule, client: client.unwrap_or_default() }
+    }
+
+    /// Whether the request has the usual header for a key, or that of any rule.
+    pub(super) fn has_key_header(&self) -> bool {
+        let headers = Headers(self.host.map(Map::RequestHeaders));
+        let rules = self.shared.iter().flat_map(|shared| &shared.config.rules);
+        let names = rules.flat_map(|rule| &rule.key.headers).map(String::as_str);
+        names.chain([ours::KEY]).any(|name| headers.first(name).is_some())
+    }
+
+    /// The result of a guarded request whose stream has ended before the filter answered it.
+    pub(super) fn result_without_answer(&self) -> &'static str {
+        let details = self.details();
+        // A request that Envoy redirects has reached the service. Its next hop does not count again.
+        if details == b"internal_redirect" {
+            EXECUTED
+        } else if is_ended_by_client(&details) {
+            ABANDONED
+        } else {
+            ENVOY_ERROR
+        }
+    }
+}

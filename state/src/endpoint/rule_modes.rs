@@ -1,0 +1,54 @@
+//! Which rules each configuration of the gateways enforces, and which it only observes.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use latchkey_core::wire::TEXT_BYTES_MAX;
+
+/// The most configurations that are remembered. Workers name their rules again every ten seconds.
+const CONFIGURATIONS_MAX: usize = 256;
+
+/// The most rules of a configuration.
+const RULES_MAX: usize = 256;
+
+/// The names of a configuration's rules.
+#[derive(Debug, PartialEq, Eq)]
+pub struct RuleModes {
+    /// Those that enforce.
+    pub enforcing: Vec<String>,
+    /// Those that only observe.
+    pub observing: Vec<String>,
+}
+
+/// A namespace, and the hash of a configuration in it.
+type Configuration = (String, Vec<u8>);
+
+/// All workers with one configuration share its entry. The latest entry comes last.
+#[derive(Debug, Default)]
+pub(super) struct Configurations(VecDeque<(Configuration, Arc<RuleModes>)>);
+
+impl Configurations {
+    /// Remembers `rules`, unless there are none, or more than a filter can have.
+    pub(super) fn note(&mut self, namespace: &str, hash: &[u8], rules: RuleModes) {
+        let names = || rules.enforcing.iter().chain(&rules.observing);
+        if !(1..=RULES_MAX).contains(&names().count())
+            || names().any(|name| name.len() > TEXT_BYTES_MAX)
+        {
+            return;
+        }
+        let configuration = (namespace.to_owned(), hash.to_vec());
+        self.0.retain(|(other, _)| *other != configuration);
+        if self.0.len() >= CONFIGURATIONS_MAX {
+            self.0.pop_front();
+        }
+        self.0.push_back((configuration, Arc::new(rules)));
+    }
+
+    pub(super) fn get(&self, namespace: &str, hash: &[u8]) -> Option<Arc<RuleModes>> {
+        let mut latest_first = self.0.iter().rev();
+        let (_, rules) = latest_first.find(|((its_namespace, its_hash), _)| {
+            its_namespace == namespace && its_hash == hash
+        })?;
+        Some(Arc::clone(rules))
+    }
+}

@@ -1,0 +1,48 @@
+//! Filters up to 0.5.0 do not report what their clients got. So the server counts what it has told them.
+
+use latchkey_core::time::StoreTime;
+
+use super::gathered::UNGUARDED_MAX;
+use super::{NO_RULE, Note, OTHERS, RequestResult, Statistic, Statistics, seconds};
+
+impl Statistics {
+    /// Counts the results that follow from the verdicts in `notes`.
+    pub(crate) fn infer_results(&self, now: StoreTime, notes: &[Note]) {
+        for (who, what) in notes.iter().filter_map(Note::seen_by_client) {
+            if let Some(result) = result_of(what) {
+                self.add(seconds(now), who.names(), Statistic::Result(result), 1);
+            }
+        }
+    }
+
+    /// The same for the two numbers that such a filter reports.
+    pub(crate) fn infer_results_without_claim(
+        &self,
+        now: StoreTime,
+        namespace: &str,
+        (unkeyed, state_failures): (u64, u64),
+    ) {
+        for (result, requests) in
+            [(RequestResult::Unkeyed, unkeyed), (RequestResult::StateUnavailable, state_failures)]
+        {
+            let names = [namespace, NO_RULE, OTHERS];
+            self.add(seconds(now), names, Statistic::Result(result), requests.min(UNGUARDED_MAX));
+        }
+    }
+}
+
+#[expect(clippy::wildcard_enum_match_arm, reason = "the other statistics count no verdict")]
+const fn result_of(verdict: Statistic) -> Option<RequestResult> {
+    Some(match verdict {
+        Statistic::FirstExecutions | Statistic::ReExecutions => RequestResult::Executed,
+        Statistic::Replays => RequestResult::Replayed,
+        Statistic::Conflicts | Statistic::Asking => RequestResult::RequestInProgress,
+        Statistic::Mismatches => RequestResult::KeyReused,
+        Statistic::RetryLater => RequestResult::RetryLater,
+        Statistic::Held => RequestResult::OutcomeUnknown,
+        Statistic::Exhausted => RequestResult::AttemptsExhausted,
+        Statistic::OverBudget => RequestResult::OverBudget,
+        Statistic::OrderCompleted => RequestResult::OrderCompleted,
+        _ => return None,
+    })
+}

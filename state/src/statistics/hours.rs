@@ -1,0 +1,173 @@
+//! The sums of each hour, which charts show for 30 days.
+//!
+//! All servers add to one unlisted entry for each hour. Its name follows from its time, so any window takes one
+//! round trip. The entries are [`Buffered`](crate::tables::buffered::Buffered), and so approximate.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use latchkey_core::time::StoreTime;
+use serde::{Deserialize, Serialize};
+
+use super::kept::{Count, Counted};
+use super::{NO_RULE, Names, OTHERS, PAIRS_MAX, Statistic, Width, seconds};
+use crate::collections::HOURS_KEPT_US;
+use crate::tables::buffered::{Mergeable, read_stored};
+use crate::{Collection, Driver, StoreError};
+
+/// The most clients that an hour names. The others count among their rule's [`OTHERS`].
+const NAMED_MAX: usize = 100;
+
+/// What happened within one hour.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Hour {
+    /// The size of the largest entry for one of its minutes, so that readers know how many to ask for at once.
+    pub(super) minute_bytes_max: usize,
+    /// Sorted by their names.
+    rows: Vec<Row>,
+}
+
+/// The numbers of one client of one rule.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct Row {
+    /// Namespace, rule and client.
+    names: [String; 3],
+    /// By the [position](Statistic::position) of what happened.
+    numbers: BTreeMap<u8, u64>,
+}
+
+impl Hour {
+    /// Adds `numbers`, by position. Call [`Self::trim`] after the last row.
+    pub(super) fn add(&mut self, names: Names<'_>, numbers: impl IntoIterator<Item = (u8, u64)>) {
+        let found =
+            self.rows.binary_search_by(|row| row.names.each_ref().map(String::as_str).cmp(&names));
+        let place = found.unwrap_or_else(|place| {
+            self.rows
+                .insert(place, Row { names: names.map(str::to_owned), numbers: BTreeMap::new() });
+            place
+        });
+        for (position, number) in numbers {
+            let sum = self.rows[place].numbers.entry(position).or_default();
+            *sum = sum.saturating_add(number);
+        }
+    }
+
+    /// Keeps the names of the clients with the most errors, and then of the busiest ones. No sum changes.
+    pub(super) fn trim(&mut self) {
+        let mut named: Vec<_> = self.rows.extract_if(.., |row| row.names[2] != OTHERS).collect();
+        named.sort_by_cached_key(|row| Reverse(row.weight()));
+        for (rank, Row { names: [namespace, rule, client], numbers }) in
+            named.into_iter().enumerate()
+        {
+            self.add([&namespace, &rule, if rank < NAMED_MAX { &client } else { OTHERS }], numbers);
+        }
+        // Gateways name the rules, so there may be any number.
+        for row in self.rows.split_off(self.rows.len().min(PAIRS_MAX)) {
+            self.add(["", NO_RULE, OTHERS], row.numbers);
+        }
+    }
+}
+
+impl Row {
+    fn weight(&self) -> (u64, u64) {
+        let (mut rejections, mut all) = (0_u64, 0_u64);
+        for (position, number) in &self.numbers {
+            if Statistic::at((*position).into()).is_some_and(Statistic::is_rejection) {
+                rejections = rejections.saturating_add(*number);
+            }
+            all = all.saturating_add(*number);
+        }
+        (rejections, all)
+    }
+}
+
+impl Mergeable for Hour {
+    const KIND: &str = "hour";
+    const COLLECTION: Collection = Collection::Statistics;
+
+    fn merge(&mut self, later: &Self, _: StoreTime) {
+        self.minute_bytes_max = self.minute_bytes_max.max(later.minute_bytes_max);
+        for Row { names, numbers } in &later.rows {
+            self.add(names.each_ref().map(String::as_str), numbers.clone());
+        }
+        self.trim();
+    }
+
+    fn until(&self, now: StoreTime) -> StoreTime {
+        now.plus(HOURS_KEPT_US + Width::Hour.seconds() * 1_000_000)
+    }
+
+    fn delay_s(&self) -> u64 {
+        30
+    }
+}
+
+/// The subject of the hour that `at_s` is in.
+pub(super) const fn subject(at_s: u64) -> [u8; 8] {
+    Width::Hour.start(at_s).to_be_bytes()
+}
+
+/// The stored hours that overlap `range`, by their starts in s.
+pub(super) async fn read(
+    driver: &Driver,
+    range: Range<u64>,
+) -> Result<Vec<(u64, Hour)>, StoreError> {
+    let now = driver.moment().now;
+    let first_s = Width::Hour.start(range.start).max(Width::Hour.oldest(now));
+    let end_s = range.end.min(seconds(now) + Width::Hour.seconds());
+    let starts: Vec<u64> = (first_s..end_s).step_by(Width::Hour.seconds() as usize).collect();
+    let hours =
+        read_stored(driver.side_data(), starts.iter().map(|start_s| subject(*start_s))).await?;
+    Ok(starts.into_iter().zip(hours).filter_map(|(start_s, hour)| Some((start_s, hour?))).collect())
+}
+
+/// Calls `visit` with all that was counted in the hours that overlap `range`, in their order.
+///
+/// # Errors
+/// If the store cannot be reached.
+pub async fn each_hour(
+    driver: &Driver,
+    range: Range<u64>,
+    mut visit: impl FnMut(Counted<'_>),
+) -> Result<(), StoreError> {
+    for (at_s, hour) in read(driver, range).await? {
+        for Row { names: [namespace, rule, client], numbers } in &hour.rows {
+            let count = |(&position, &number)| Count { part: 0, position, number };
+            let counts: Vec<_> = numbers.iter().map(count).collect();
+            visit(Counted { at_s, namespace, rule, client, counts: &counts });
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::statistics::RequestResult;
+
+    fn numbers(result: RequestResult, number: u64) -> [(u8, u64); 1] {
+        [(Statistic::Result(result).position() as u8, number)]
+    }
+
+    #[test]
+    fn a_flood_of_names_changes_no_sum_and_leaves_the_client_with_errors_its_name() {
+        let mut hour = Hour::default();
+        hour.add(["prod", "payments", "broken"], numbers(RequestResult::KeyMissing, 1));
+        for client in 0..1_000 {
+            hour.add(
+                ["prod", "payments", &client.to_string()],
+                numbers(RequestResult::Executed, 5),
+            );
+            hour.add(
+                ["prod", &format!("rule-{client}"), OTHERS],
+                numbers(RequestResult::Executed, 1),
+            );
+        }
+        hour.trim();
+        assert!(hour.rows.len() <= PAIRS_MAX + 1, "{} rows", hour.rows.len());
+        assert_eq!(hour.rows.iter().map(|row| row.weight().1).sum::<u64>(), 6_001);
+        assert!(hour.rows.iter().any(|row| row.names[2] == "broken"));
+    }
+}

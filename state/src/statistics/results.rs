@@ -1,0 +1,119 @@
+//! Takes each of the gateways' reports of results once, although a gateway may send it to several servers.
+//!
+//! A gateway repeats a report whose reply was lost. So before a server counts a report, it adds a receipt with the
+//! report's id to the store. If another receipt is there, another copy has counted. No call waits for that:
+//! reports wait in memory, also while the store is away, and one flush writes the receipts for all of them.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use latchkey_core::key::identity::framed_digest;
+
+use super::{RequestResult, seconds};
+use crate::tables::dropped::{DropCounter, Dropped};
+use crate::{Collection, Driver, Kept, Name, StoreError};
+
+/// How long a receipt stays. A copy that comes later, because its gateway was cut off, counts again.
+const RECEIPT_KEPT_US: u64 = 15 * 60 * 1_000_000;
+
+/// The most counts that wait for the store: at most 35 MB with the longest names. Further reports are dropped.
+const COUNTS_MAX: usize = 50_000;
+
+/// The most receipts in one request to the store.
+const RECEIPTS_AT_ONCE: usize = 500;
+
+/// An older report counts as this old, because readers soon take the statistics of the past for final.
+const AGE_MAX_S: u64 = 90;
+
+/// What the clients of one worker have got within some seconds.
+#[derive(Debug)]
+pub(crate) struct Report {
+    pub(crate) namespace: String,
+    /// By the store's clock.
+    pub(crate) at_s: u64,
+    pub(crate) counts: Vec<ResultCount>,
+}
+
+#[derive(Debug)]
+pub(crate) struct ResultCount {
+    pub(crate) rule: String,
+    pub(crate) client: String,
+    pub(crate) result: RequestResult,
+    pub(crate) requests: u64,
+}
+
+/// The reports that have no receipt yet.
+#[derive(Debug, Default)]
+pub(crate) struct ResultReports {
+    waiting: Mutex<Waiting>,
+    dropped: DropCounter,
+}
+
+#[derive(Debug, Default)]
+struct Waiting {
+    /// Each has the random text of its own receipt. So it knows that receipt after a write whose answer was lost.
+    reports: BTreeMap<Name, (String, Report)>,
+    counts: usize,
+}
+
+impl ResultReports {
+    pub(crate) fn put(&self, id: &[u8], report: Report) {
+        let name = Name(framed_digest([b"results", report.namespace.as_bytes(), id]));
+        let mut waiting = self.lock();
+        if waiting.reports.contains_key(&name) || report.counts.is_empty() {
+            return;
+        }
+        if waiting.counts + report.counts.len() > COUNTS_MAX {
+            return self.dropped.count_one();
+        }
+        waiting.counts += report.counts.len();
+        waiting.reports.insert(name, (fastrand::u64(..).to_string(), report));
+    }
+
+    /// Calls `count` with each report that no server has counted.
+    pub(crate) async fn flush(
+        &self,
+        driver: &Driver,
+        mut count: impl FnMut(&Report),
+    ) -> Result<(), StoreError> {
+        let receipts: Vec<_> = self
+            .lock()
+            .reports
+            .iter()
+            .map(|(name, (receipt, _))| (*name, receipt.clone()))
+            .collect();
+        for part in receipts.chunks(RECEIPTS_AT_ONCE) {
+            let now = driver.moment().now;
+            let kept = Kept::Until(now.plus(RECEIPT_KEPT_US));
+            let entries = part.iter().map(|(name, receipt)| (*name, receipt.clone(), kept));
+            let answers =
+                driver.side_data().add_all(Collection::Statistics, entries.collect()).await;
+            for ((name, receipt), answer) in part.iter().zip(answers) {
+                let is_first = answer?.is_none_or(|stored| stored == *receipt);
+                if let Some(mut report) = self.remove(name, receipt).filter(|_| is_first) {
+                    report.at_s = report.at_s.max(seconds(now).saturating_sub(AGE_MAX_S));
+                    count(&report);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// `None` if another flush has removed the report with this `receipt`.
+    fn remove(&self, name: &Name, receipt: &str) -> Option<Report> {
+        let mut waiting = self.lock();
+        waiting.reports.get(name).filter(|(own, _)| own == receipt)?;
+        let (_, report) = waiting.reports.remove(name)?;
+        waiting.counts -= report.counts.len();
+        Some(report)
+    }
+
+    pub(crate) fn dropped(&self) -> Dropped {
+        self.dropped.named("results")
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Waiting> {
+        // Reports are independent, so a poisoned lock is safe to use.
+        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

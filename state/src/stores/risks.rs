@@ -1,0 +1,56 @@
+//! What a store has found out about its own safety. The status shows it for as long as it lasts.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+/// The most servers of a store for which risks are remembered. A failover can bring any number of addresses.
+const SERVERS_MAX: usize = 256;
+
+/// Why a store may lose keys, or may soon be out of reach. The worst comes first.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum StoreRisk {
+    /// Redis has this `maxmemory-policy`, and so deletes keys when its memory is full.
+    Evicts(String),
+    /// Redis does not show its `maxmemory-policy`, and its URL does not state it.
+    UnknownPolicy,
+    /// New connections fail with this error, as after a change of the password. Old connections may still work.
+    CannotReconnect(String),
+    /// Redis has no append-only file.
+    NoAppendOnlyFile,
+    /// A master that is cut off from its replicas goes on taking writes.
+    UnfencedMaster,
+}
+
+/// The present risks of a store, by the name of whatever has them, such as a server's address.
+#[derive(Debug, Default)]
+pub(crate) struct Risks(Mutex<BTreeMap<String, Vec<StoreRisk>>>);
+
+impl Risks {
+    /// Replaces the risks of `source`.
+    pub(crate) fn set(&self, source: &str, risks: Vec<StoreRisk>) {
+        let mut all = self.lock();
+        if risks.is_empty() {
+            all.remove(source);
+        } else if all.len() < SERVERS_MAX || all.contains_key(source) {
+            all.insert(source.to_owned(), risks);
+        }
+    }
+
+    /// Forgets the sources that are gone.
+    pub(crate) fn retain(&self, is_present: impl Fn(&str) -> bool) {
+        self.lock().retain(|source, _| is_present(source));
+    }
+
+    /// Each risk once, the worst first.
+    pub(crate) fn list(&self) -> Vec<StoreRisk> {
+        let mut risks: Vec<_> = self.lock().values().flatten().cloned().collect();
+        risks.sort();
+        risks.dedup();
+        risks
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Vec<StoreRisk>>> {
+        // Each change is one call on the map, so a poisoned lock is safe to use.
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

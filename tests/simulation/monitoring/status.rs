@@ -1,0 +1,217 @@
+//! What takes the status out of "All clear", and what does not.
+
+use fastrand::Rng;
+use latchkey_api::overview::status::{FindingKind, Status};
+use serde_json::{Value, json};
+
+use super::{Request, Site, configuration, rule};
+
+/// People hear of trouble within this time, and of its end.
+const NOTICE_S: u64 = 90;
+
+fn rules() -> Value {
+    configuration(&[
+        rule("payments", &json!({"once_per": "body:order"})),
+        rule("refunds", &json!({})),
+    ])
+}
+
+/// A new payment for each `number`.
+fn payment(number: u64) -> Request {
+    Request::new("/payments", &format!("key-{number}"), &format!("order-{number}"))
+}
+
+/// A shop with one payment a second.
+struct Shop {
+    site: Site,
+    payments: u64,
+}
+
+impl Shop {
+    async fn open(healthy_s: u64) -> Self {
+        let mut shop = Self { site: Site::open().await, payments: 0 };
+        shop.site.start_gateway(rules()).await;
+        for _ in 0..healthy_s {
+            shop.second(&|number| vec![payment(number)]).await;
+        }
+        assert_eq!(shop.status().await.findings, []);
+        shop
+    }
+
+    async fn second(&mut self, traffic: &impl Fn(u64) -> Vec<Request>) {
+        self.payments += 1;
+        for request in traffic(self.payments) {
+            self.site.send(0, request).await;
+        }
+        self.site.pass(1).await;
+    }
+
+    async fn status(&self) -> Status {
+        let status: Status = self.site.get("/status").await;
+        assert_eq!(status.must_act, self.site.server.plane.must_act().await, "the gauge");
+        status
+    }
+
+    /// Plays `traffic` for [`NOTICE_S`], and returns the only finding of this `kind`.
+    async fn finding(
+        &mut self,
+        kind: FindingKind,
+        traffic: impl Fn(u64) -> Vec<Request>,
+    ) -> String {
+        for _ in 0..NOTICE_S {
+            self.second(&traffic).await;
+        }
+        let findings = self.status().await.findings;
+        let [finding] = &findings[..] else { panic!("{findings:?}") };
+        assert!(
+            finding.kind == kind && finding.is_urgent && !finding.remedy.is_empty(),
+            "{finding:?}"
+        );
+        finding.text.clone()
+    }
+
+    async fn recovers(&mut self) {
+        for _ in 0..NOTICE_S {
+            self.second(&|number| vec![payment(number)]).await;
+        }
+        assert_eq!(self.status().await.findings, []);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_app_that_renames_the_orders_field_is_named() {
+    let mut shop = Shop::open(300).await;
+    let renamed = |number| {
+        vec![payment(number).with("x-client", "new-app").with_body(&json!({"order_id": number}))]
+    };
+    let text = shop.finding(FindingKind::Errors, renamed).await;
+    assert!(text.ends_with("mostly idempotency-order-missing for the client new-app"), "{text}");
+    shop.recovers().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_client_with_one_constant_key_is_found_among_much_healthy_traffic() {
+    let mut shop = Shop::open(10).await;
+    let traffic = |number: u64| {
+        let constant = Request::new("/payments", "constant", &format!("other-{number}"))
+            .with("x-client", "lazy");
+        (0..5).map(|nth| payment(1_000 * number + nth)).chain([constant]).collect()
+    };
+    let text = shop.finding(FindingKind::Errors, traffic).await;
+    assert!(text.ends_with("mostly idempotency-key-reused for the client lazy"), "{text}");
+    shop.recovers().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_client_with_one_constant_order_is_no_second_tab() {
+    let mut shop = Shop::open(10).await;
+    let constant =
+        |number| vec![payment(number).with_body(&json!({"order": "constant", "amount": number}))];
+    let text = shop.finding(FindingKind::Errors, constant).await;
+    assert!(text.contains("idempotency-order-completed"), "{text}");
+    shop.recovers().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn retries_that_meet_another_secret_are_found() {
+    let mut shop = Shop::open(NOTICE_S).await;
+    let mut json = rules();
+    json["secrets"][0]["id"] = json!("another");
+    shop.site.start_gateway(json).await;
+    for number in 1..=NOTICE_S {
+        shop.site.send(1, payment(number)).await;
+        shop.site.pass(1).await;
+    }
+    let errors = async |shop: &Shop| {
+        shop.status().await.findings.into_iter().find(|finding| finding.kind == FindingKind::Errors)
+    };
+    let text = errors(&shop).await.expect("a finding").text;
+    assert!(text.contains("idempotency-rule-changed"), "{text}");
+    for number in 1..=NOTICE_S {
+        shop.site.send(0, payment(number)).await;
+        shop.site.pass(1).await;
+    }
+    // The list of gateways has the real clock, so the second gateway still counts as live.
+    assert_eq!(errors(&shop).await, None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn clients_that_move_to_a_path_without_a_rule_are_found_for_as_long_as_they_stay() {
+    for healthy_s in [1, 600] {
+        let mut shop = Shop::open(healthy_s).await;
+        let moved = |number| vec![payment(number).with(":path", "/v2/payments").unguarded()];
+        // Longer than the status looks back at first.
+        for _ in 0..12 {
+            let text = shop.finding(FindingKind::Unguarded, moved).await;
+            assert!(text.contains("with a key matched no rule"), "{text}");
+        }
+        shop.recovers().await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_shop_with_few_payments_hears_that_all_of_them_fail() {
+    let mut shop = Shop::open(1).await;
+    for _ in 0..40 {
+        shop.second(&|number| vec![payment(number).with_body(&json!({}))]).await;
+        shop.site.pass(9).await;
+    }
+    assert_eq!(shop.status().await.findings[0].kind, FindingKind::Errors);
+    shop.second(&|number| vec![payment(number)]).await;
+    shop.site.pass(10).await;
+    assert_eq!(shop.status().await.findings, []);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_idle_system_needs_nobody_and_says_that_nothing_was_guarded() {
+    let is_idle = |status: &Status| status.notes.iter().any(|note| note.kind == FindingKind::Idle);
+    let mut shop = Shop::open(10).await;
+    assert!(!is_idle(&shop.status().await));
+    for _ in 0..100 {
+        shop.second(&|_| vec![Request::new("/payments", "", "").with("x-client", "")]).await;
+        shop.site.pass(9).await;
+        assert_eq!(shop.status().await.findings, [], "a scanner at night");
+    }
+    shop.site.pass(16 * 60).await;
+    let status = shop.status().await;
+    assert!(is_idle(&status) && !status.must_act, "{status:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_hour_of_declines_double_clicks_and_a_scanner_stays_all_clear() {
+    let mut shop = Shop::open(0).await;
+    for second in 0..3_600 {
+        let traffic = |number: u64| {
+            let mut random = Rng::with_seed(number);
+            let card =
+                |card: u8| payment(number).with("idempotency-key", format!("key-{number}-{card}"));
+            let card = |nth| {
+                card(nth).with_body(&json!({"order": format!("order-{number}"), "card": nth}))
+            };
+            let mut requests = match random.u8(..10) {
+                0 => vec![card(1).with("x-answer", "402"), card(2)],
+                1 => vec![card(1), card(1)],
+                2 => vec![card(1), card(2), card(3)],
+                3..=5 => vec![card(1)],
+                _ => Vec::new(),
+            };
+            // The client's library sends a key with every request, and a job sends many of them.
+            let others = if (1_200..1_500).contains(&second) { 5 } else { 1 };
+            requests.extend((0..others).map(|_| Request::new("/customers", "any", "").unguarded()));
+            let probes = if second % 300 == 0 { 12 } else { u8::from(second % 20 == 0) };
+            requests
+                .extend((0..probes).map(|_| Request::new("/refunds", "", "").with("x-client", "")));
+            requests
+        };
+        shop.second(&traffic).await;
+        if second % 20 == 19 {
+            assert_eq!(shop.site.get::<Status>("/status").await.findings, [], "after {second} s");
+        }
+    }
+    let got = |result: &str| shop.site.got.iter().filter(|((_, name), _)| name == result).count();
+    assert!(
+        ["replayed", "idempotency-order-completed", "idempotency-key-missing"]
+            .iter()
+            .all(|result| got(result) > 0)
+    );
+}
