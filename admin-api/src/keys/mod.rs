@@ -10,6 +10,7 @@ pub(crate) mod detail;
 pub(crate) mod doubts;
 pub(crate) mod expiries;
 pub(crate) mod find;
+mod headline;
 pub(crate) mod list;
 pub(crate) mod names;
 pub(crate) mod open;

@@ -4,9 +4,12 @@ use latchkey_api::keys::orders::OrderTry;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::record::{CompletedBy, Record, Sealed, State, Subject};
 use latchkey_core::time::StoreTime;
+use latchkey_state::Moment;
+
+use super::headline;
 
 /// The tries of an order, oldest first. None for a key.
-pub(super) fn shown(record: &Record) -> Vec<OrderTry> {
+pub(super) fn shown(record: &Record, moment: Moment) -> Vec<OrderTry> {
     if !record.is_order() {
         return Vec::new();
     }
@@ -20,7 +23,8 @@ pub(super) fn shown(record: &Record) -> Vec<OrderTry> {
             created_at_us: tried.created_at.0,
             upstream_key: tried.upstream_key().to_owned(),
             fence: tried.attempts.iter().map(|attempt| attempt.fence).fold(tried.fence, Ord::max).0,
-            standing: tried.try_standing().name().to_owned(),
+            headline: Some(headline::of_try(tried, moment).into()),
+            standing: headline::unless_lost(tried.try_standing(), tried, moment).name().to_owned(),
             status: tried.last_status(),
             is_reopened: tried.is_reopened(),
             is_pending: tried.is_pending(),

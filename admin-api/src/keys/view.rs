@@ -11,7 +11,7 @@ use latchkey_state::Moment;
 use latchkey_state::reports::conflicts::Blocked;
 
 use super::attempts::happenings;
-use super::tries;
+use super::{headline, tries};
 use crate::Admin;
 
 /// Digits of a fingerprint.
@@ -153,7 +153,8 @@ impl<'a> View<'a> {
     }
 
     pub(crate) fn summary(&self, identity: &Identity, record: &Record) -> KeySummary {
-        let subject = &record.subject;
+        let (subject, now) = (&record.subject, self.moment.now);
+        let may_run_until = record.may_run_until(now).filter(|until| *until > now);
         KeySummary {
             identity: identity.to_hex(),
             namespace: subject.namespace.clone(),
@@ -166,11 +167,13 @@ impl<'a> View<'a> {
             upstream_key: record.upstream_key().to_owned(),
             request: subject.request.clone(),
             request_id: subject.request_id.clone(),
+            headline: Some(headline::of_record(record, self.moment).into()),
             state: self.state(record).into(),
             cause: self.cause(record).map(Into::into),
             stuck: self.is_stuck(record),
             asking: self.is_asking(record),
             closed: record.is_closed(),
+            released: matches!(record.state, State::Retryable { released: true, .. }),
             observed: record.is_observed(),
             ask_address_missing: self.is_address_missing(record),
             has_ask_address: self.has_address(record) == Some(true),
@@ -186,7 +189,8 @@ impl<'a> View<'a> {
             expires_at_us: record.expires_at().0,
             resolved_retention_us: record.resolved_retention_us(),
             lease_left_us: self.lease_left_us(record),
-            listening_until_us: record.listening_at(self.moment.now).map(|until| until.0),
+            listening_until_us: record.listening_at(now).map(|until| until.0),
+            may_run_until_us: may_run_until.map(|until| until.0),
             fence: record.fence.0,
             revision: record.revision,
             key_prefix: key_prefix(&subject.key),
@@ -208,12 +212,14 @@ impl<'a> View<'a> {
         let fingerprint = hex::encode(&record.candidate.fingerprint.digest);
         let summary = self.summary(identity, record);
         KeyDetail {
-            tries: tries::shown(record),
+            tries: tries::shown(record, self.moment),
             release_note: summary.release_note().map(str::to_owned),
             summary,
             fingerprint_prefix: fingerprint.chars().take(FINGERPRINT_DIGITS).collect(),
             on_ambiguous: record.terms.on_ambiguous.name().to_owned(),
-            standing: Standing::of(record).name().to_owned(),
+            standing: headline::unless_lost(Standing::of(record), record, self.moment)
+                .name()
+                .to_owned(),
             is_pending: record.is_pending(),
             not_asking_because: self.not_asking_because(record, questions.as_ref()),
             questions,

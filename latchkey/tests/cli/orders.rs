@@ -12,7 +12,7 @@ fn an_order_is_shown_decided_and_reopened_by_what_an_operator_knows() {
     let shown = world.run(&["keys", "show", "card-a"]).ok().out;
     let row = |key: &str| shown.lines().rfind(|line| line.contains(key)).unwrap().to_owned();
     assert!(shown.contains("This order may have been paid"), "{shown}");
-    assert!(row(&declined).contains("declined") && row(&stuck).ends_with("current"), "{shown}");
+    assert!(row(&declined).contains("declined") && row(&stuck).contains(" current "), "{shown}");
 
     for name in ["card-a", &declined] {
         assert!(change(&["release", name]).code(1).err.contains("earlier try"));
@@ -21,10 +21,57 @@ fn an_order_is_shown_decided_and_reopened_by_what_an_operator_knows() {
     assert!(world.run(&["keys", "show", "1001"]).ok().out.contains("order_paid"));
     assert!(change(&["reopen", &stuck]).ok().out.starts_with("reopened"));
     assert!(change(&["reopen", &stuck]).ok().out.starts_with("already_reopened"));
-    change(&["reopen", "card-b"]).code(1);
+    assert!(change(&["reopen", "card-b"]).ok().out.starts_with("already_reopened"));
 
     world.hold("no-label");
     assert!(change(&["release", "no-label"]).ok().err.contains("the key has no label"));
+}
+
+#[test]
+fn a_payment_is_reopened_by_any_name_that_means_only_its_try() {
+    let world = World::start();
+    let reopen = |name: &str| world.run(&[&["keys", "reopen", name][..], &WHY].concat());
+    world.try_order("card-a", 1, 402);
+    for (execution, key, name) in
+        [(2, "card-b", "1001"), (3, "card-c", "card-c"), (4, "card-d", "request-of-card-d")]
+    {
+        world.try_order(key, execution, 202);
+        if name != "1001" {
+            // Its operator may mean a try that is reopened already.
+            assert!(reopen("1001").code(1).err.contains("exactly one try"));
+        }
+        assert!(reopen(name).ok().out.starts_with("reopened"), "{name}");
+    }
+}
+
+#[test]
+fn an_orders_number_does_not_reopen_the_success_that_followed_a_failure() {
+    let world = World::start();
+    world.try_order("card-a", 1, 402);
+    world.try_order("card-b", 2, 201);
+    world.run(&[&["keys", "reopen", "1001"][..], &WHY].concat()).code(1);
+    assert_eq!(world.json(&["keys", "show", "1001"])["headline"], "succeeded");
+}
+
+#[test]
+fn show_and_list_have_the_headline() {
+    let world = World::start();
+    let headline = |name: &str| {
+        let shown = world.run(&["keys", "show", name]).ok().out;
+        shown.lines().find_map(|line| line.strip_prefix("headline")).unwrap().trim().to_owned()
+    };
+    world.try_order("card-a", 1, 402);
+    assert!(headline("1001").starts_with("Declined: This order is not paid"));
+    world.try_order("card-b", 2, 202);
+    assert!(
+        headline("1001")
+            .starts_with("Pending: This order may be paid by now, and your provider knows")
+    );
+    world.hold("order-17");
+    assert!(headline("order-17").starts_with("Unknown"));
+    let list = world.run(&["keys", "list"]).ok().out;
+    let last_column: Vec<_> = list.lines().filter_map(|line| line.split(' ').next_back()).collect();
+    assert_eq!(last_column, ["HEADLINE", "Unknown"]);
 }
 
 #[test]

@@ -5,6 +5,7 @@ pub(crate) mod asking;
 pub(crate) mod deprecated;
 pub(crate) mod doubts;
 pub(crate) mod failures;
+mod headlines;
 pub(crate) mod operations;
 mod orders;
 pub(crate) mod proposals;

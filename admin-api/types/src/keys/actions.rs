@@ -43,8 +43,8 @@ const RELEASES_ORDER: &str =
 const RESOLVES_ORDER: &str = "A success closes the whole order. A failure, such as 402, frees it: a request with \
     another key then runs.";
 
-const DELETES_ORDER: &str =
-    "This deletes the whole order with all its tries. The next request for it runs, with any key.";
+const DELETES_ORDER: &str = "This deletes the whole order with all its tries. The next request for it runs, with any key. If a \
+    payment has failed after its answer, reopen the order instead.";
 
 const RETRIES_GET_RESULT: &str =
     "Every retry gets the result that you enter. Nothing more is sent to the service.";

@@ -10,6 +10,7 @@ use super::responses::StoredResponse;
 use super::summary::KeySummary;
 use crate::Open;
 use crate::questions::KeyQuestions;
+use crate::text::many;
 
 /// A key with its history and its stored response.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,6 +26,7 @@ pub struct KeyDetail {
     pub on_ambiguous: String,
     /// What the key has done for its order, by all of its attempts: `running`, `unknown`, `waits_for_retry`,
     /// `succeeded` or `declined`. A completed key can be `unknown`, if its refusal may be that of a duplicate.
+    /// A key whose gateway is lost is `unknown`.
     #[serde(default)]
     pub standing: String,
     /// With the standing `succeeded`: whether the payment may still fail, as after a 202.
@@ -44,7 +46,8 @@ pub struct KeyDetail {
     pub release_note: Option<String>,
     /// The key's history, oldest first.
     pub timeline: Vec<Happening>,
-    /// How many retries were rejected. Other servers add theirs within seconds.
+    /// How many retries were rejected. For an order, this includes requests with other keys, as from a second
+    /// tab. Other servers add theirs within seconds.
     #[serde(default)]
     pub rejected_retries: u64,
     /// How many different requests were rejected because they reused the key. They did not run.
@@ -120,6 +123,20 @@ impl Happening {
     #[must_use]
     pub fn text(&self) -> &str {
         self.sentence.as_deref().unwrap_or(&self.detail)
+    }
+}
+
+impl KeyDetail {
+    /// How many requests for this order were stopped, in sentences. `None` for a key, and if there were none.
+    #[must_use]
+    pub fn stopped_requests(&self) -> Option<String> {
+        let stopped = self.rejected_retries + self.mismatches;
+        (self.summary.is_order && stopped > 0).then(|| {
+            format!(
+                "Latchkey stopped {} for this order, such as from a second tab.",
+                many(stopped, "other request")
+            )
+        })
     }
 }
 

@@ -3,6 +3,7 @@
 pub mod actions;
 mod detail;
 pub mod doubts;
+mod headline;
 pub mod list;
 pub mod operations;
 pub mod orders;
@@ -12,6 +13,7 @@ pub mod stored_errors;
 mod summary;
 
 pub use detail::{Happening, KeyDetail, What};
+pub use headline::Headline;
 pub use responses::{HeaderLine, OpenResponse, OpenedResponse, StoredBody, StoredResponse};
 pub use summary::{
     APPROVAL_LABEL, ASKING_LABEL, Cause, IDENTITY_DIGITS_MIN, KeyState, KeySummary, is_identity,

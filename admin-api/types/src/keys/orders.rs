@@ -2,6 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::headline::Headline;
+use crate::Open;
+
 /// The longest upstream key, in characters.
 pub const UPSTREAM_KEY_MAX: usize = 255;
 
@@ -17,7 +20,11 @@ pub struct OrderTry {
     pub upstream_key: String,
     /// The `Idempotency-Fence` of its latest attempt, or a higher number.
     pub fence: u64,
-    /// `running`, `unknown`, `waits_for_retry`, `succeeded` or `declined`.
+    /// Whether this try has paid. None only from older servers.
+    #[serde(default)]
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<Headline>))]
+    pub headline: Option<Open<Headline>>,
+    /// `running`, `unknown`, `waits_for_retry`, `succeeded` or `declined`. A try whose gateway is lost is `unknown`.
     pub standing: String,
     /// The status of its result, or else of its last attempt.
     pub status: Option<u16>,

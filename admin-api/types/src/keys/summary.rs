@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use strum::{EnumIter, IntoStaticStr};
 
+use super::headline::Headline;
 use crate::Open;
 
 /// The state of a key.
@@ -81,7 +82,11 @@ pub struct KeySummary {
     pub request: String,
     /// The latest request's id in logs and traces. Empty if it has none.
     pub request_id: String,
-    /// The state.
+    /// Whether it was paid. An order's headline speaks for all of its tries. None only from older servers.
+    #[serde(default)]
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<Headline>))]
+    pub headline: Option<Open<Headline>>,
+    /// The state, which says what the next retry gets.
     #[cfg_attr(feature = "openapi", schema(value_type = KeyState))]
     pub state: Open<KeyState>,
     /// Why the last attempt ended without a result. None while it runs, after a release, and if the key is `closed`.
@@ -95,6 +100,9 @@ pub struct KeySummary {
     /// Whether the service has confirmed that no attempt so far has taken effect, or ever will.
     #[serde(default)]
     pub closed: bool,
+    /// Whether an operator has released the key, and its retry has not come yet.
+    #[serde(default)]
+    pub released: bool,
     /// Whether the last attempt ran while its rule only observed. The service then got the client's own key.
     #[serde(default)]
     pub observed: bool,
@@ -136,6 +144,10 @@ pub struct KeySummary {
     /// Unix epoch. The service may still be working. None if no gateway listens.
     #[serde(default)]
     pub listening_until_us: Option<u64>,
+    /// Until when the service may still work on an attempt whose end nobody has seen, in µs since the Unix
+    /// epoch. The doubt `still_working` ends then. None if there is no such attempt.
+    #[serde(default)]
+    pub may_run_until_us: Option<u64>,
     /// A number that increases with every claim. Send it with a change, in `seen`.
     pub fence: u64,
     /// A number that increases with every change of the key, except renewals. Send it with a
@@ -196,6 +208,18 @@ impl KeySummary {
     pub fn name(&self) -> &str {
         let start = self.identity.get(..12).unwrap_or(&self.identity);
         [&self.label, &self.key].into_iter().find(|it| !it.is_empty()).map_or(start, String::as_str)
+    }
+
+    /// The name of its headline that people see. Empty if an older server has sent none.
+    #[must_use]
+    pub fn headline_label(&self) -> &'static str {
+        self.headline.map_or("", |headline| headline.text(Headline::label))
+    }
+
+    /// What its headline means, in sentences. `None` if this version does not know the headline.
+    #[must_use]
+    pub fn headline_meaning(&self) -> Option<&'static str> {
+        Some(self.headline?.known()?.meaning(self.is_order))
     }
 
     /// The name of its state that people see. A proposal comes first, because it waits for a person.

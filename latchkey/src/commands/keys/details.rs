@@ -2,7 +2,7 @@
 
 use latchkey_api::keys::operations::Proposal;
 use latchkey_api::keys::orders::{self, OrderTry};
-use latchkey_api::keys::{Happening, KeyDetail, KeyState, KeySummary};
+use latchkey_api::keys::{Happening, Headline, KeyDetail, KeyState, KeySummary};
 use latchkey_api::questions::AnsweredQuestion;
 
 use crate::commands::shared::table::{Table, fields};
@@ -23,9 +23,8 @@ pub(super) fn all(detail: &KeyDetail) -> String {
 pub(super) fn with_tries(detail: &KeyDetail, tries_max: usize) -> String {
     let mut output = facts(detail);
     if !detail.tries.is_empty() {
-        let meaning = orders::meaning(&detail.tries);
-        output += &format!("\n{meaning} The other lines are about its current try.\n");
         let shown = orders::latest(&detail.tries, tries_max);
+        output += "\nTries. Apart from the headline, the other lines are about the current try.\n";
         output += &try_table(&shown);
         if shown.iter().any(|tried| tried.is_observed) {
             output += "An observed try reached your service with the client's own key, or with none. So also search for the order. Its response is not stored.\n";
@@ -35,6 +34,9 @@ pub(super) fn with_tries(detail: &KeyDetail, tries_max: usize) -> String {
             output +=
                 &format!("{shown} of {all} tries. `latchkey keys show --all-tries` lists all.\n");
         }
+    }
+    if let Some(stopped) = detail.stopped_requests() {
+        output += &format!("{stopped}\n");
     }
     if !detail.timeline.is_empty() {
         output += &format!("\nTimeline\n{}", timeline(&detail.timeline, detail.now_us));
@@ -109,9 +111,14 @@ fn facts(detail: &KeyDetail) -> String {
         let left = text::span(until.saturating_sub(now));
         format!("{} (in {left}): the service may still be working", text::time(until))
     });
+    let headline = match key.headline_meaning() {
+        Some(meaning) => format!("{}: {meaning}", key.headline_label()),
+        None => key.headline_label().to_owned(),
+    };
     fields(&[
         ("key", name),
         ("label", key.label.clone()),
+        ("headline", headline),
         ("state", format!("{}{too_long}: {}", key.state_label_without_proposal(), meaning(key))),
         ("why", key.why().unwrap_or_default()),
         ("request", key.request.clone()),
@@ -162,7 +169,8 @@ fn meaning(key: &KeySummary) -> &'static str {
 }
 
 fn try_table(tries: &[&OrderTry]) -> String {
-    let mut table = Table::new(&["TRY", "BEGAN", "UPSTREAM KEY", "STANDING", "STATUS", "NOTE"]);
+    let mut table =
+        Table::new(&["TRY", "BEGAN", "UPSTREAM KEY", "STANDING", "STATUS", "NOTE", "HEADLINE"]);
     for order_try in tries {
         let notes = [
             (order_try.is_current, "current"),
@@ -177,6 +185,7 @@ fn try_table(tries: &[&OrderTry]) -> String {
             if order_try.is_pending { "pending".to_owned() } else { order_try.standing.clone() },
             order_try.status.map(|status| status.to_string()).unwrap_or_default(),
             notes.join(", "),
+            order_try.headline.map_or("", |headline| headline.text(Headline::label)).to_owned(),
         ]);
     }
     table.lines()

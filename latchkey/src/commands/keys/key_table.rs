@@ -23,6 +23,7 @@ pub(super) fn table(keys: &[KeySummary], now_us: u64, wide: bool) -> Table {
     head.extend(has_warnings.then_some("WARNING"));
     let has_proposals = keys.iter().any(|key| key.proposed_by.is_some());
     head.extend(has_proposals.then_some("PROPOSED BY"));
+    head.push("HEADLINE");
     let name = |text: &str| if wide { text.to_owned() } else { text::cut(text, NAME_MAX) };
     let mut table = Table::new(&head);
     for key in keys {
@@ -54,6 +55,7 @@ pub(super) fn table(keys: &[KeySummary], now_us: u64, wide: bool) -> Table {
         cells.extend(has_labels.then(|| name(&key.label)));
         cells.extend(has_warnings.then(|| key.expiry_warning(now_us).unwrap_or_default()));
         cells.extend(has_proposals.then(|| name(key.proposed_by.as_deref().unwrap_or_default())));
+        cells.push(key.headline_label().to_owned());
         table.add(cells);
     }
     table

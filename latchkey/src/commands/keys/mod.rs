@@ -79,7 +79,7 @@ pub enum KeysCommand {
 
     /// Let an order be paid again, because its pending payment has failed
     ///
-    /// For rules with `once_per`. The try with this upstream key counts as declined. Other tries stay as
+    /// For rules with `once_per`. The try that you name counts as declined. Other tries stay as
     /// they are.
     #[command(after_long_help = SERVER_HELP)]
     Reopen(reopen::ReopenArguments),

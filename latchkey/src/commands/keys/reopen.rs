@@ -2,8 +2,10 @@
 
 use clap::Args;
 use latchkey_api::keys::actions::KeyAction;
+use latchkey_api::keys::list::{FindKeys, FoundKeys};
 use latchkey_api::keys::operations::Operated;
-use latchkey_api::keys::{KeyDetail, orders};
+use latchkey_api::keys::orders::OrderTry;
+use latchkey_api::keys::{IDENTITY_DIGITS_MIN, KeyDetail, orders};
 
 use super::change::{is_done, report, unknown};
 use super::{details, find};
@@ -17,12 +19,12 @@ use crate::text;
 /// The arguments of `keys reopen`.
 #[derive(Args, Debug)]
 pub struct ReopenArguments {
-    /// The key that your service got with the failed payment; `keys show` lists it for each try. For a payment in
-    /// observe mode, the order is enough
-    #[arg(value_name = "UPSTREAM_KEY")]
-    pub upstream_key: String,
+    /// The failed payment, by its upstream key, the client's key or its request id. The order's number is enough if
+    /// it can mean only one try
+    #[arg(value_name = "TRY")]
+    pub name: String,
 
-    /// The order, by one of its names as in `keys show`, if the upstream key does not find it
+    /// The order, by one of its names as in `keys show`, if the name of the try does not find it
     #[arg(long, value_name = "NAME")]
     pub order: Option<String>,
 
@@ -36,29 +38,65 @@ pub struct ReopenArguments {
 }
 
 pub(super) fn run(arguments: &ReopenArguments) -> Result<(), Failure> {
-    let ReopenArguments { upstream_key, order, client: of_client, change } = arguments;
+    let ReopenArguments { name, order, client: of_client, change } = arguments;
     terminal::check(change)?;
     let client = Client::new(&change.server)?;
-    let detail =
-        find::detail(&client, order.as_ref().unwrap_or(upstream_key), of_client.as_deref())?.body;
+    let name = terminal::name_or_input(name)?;
+    terminal::check_no_key_is_left([&arguments.name])?;
+    let detail = find::detail(&client, order.as_ref().unwrap_or(&name), of_client.as_deref())?.body;
     print_aside(&details::all(&detail));
-    let observed = order.is_none().then(|| observed_try(&detail, upstream_key)).flatten();
-    confirm_and_send(&client, change, &detail, observed.unwrap_or(upstream_key))
+    let Some(upstream_key) = upstream_key_of_try(&client, &detail, &name)? else {
+        return Err(Failure::NotDone(format!(
+            "{} does not name exactly one try of an order. Nothing was changed. Name the try that has failed \
+             by its upstream key.",
+            text::shown(&arguments.name)
+        )));
+    };
+    confirm_and_send(&client, change, &detail, &upstream_key)
 }
 
-/// The upstream key of the only try that stops the order with this `name`, if that try was observed.
-/// After a reopening there is none, because the operator may be late, and mean the try that is reopened already.
-fn observed_try<'d>(detail: &'d KeyDetail, name: &str) -> Option<&'d str> {
-    let (label, identity) = (&detail.summary.label, &detail.summary.identity);
-    let names_order = name == label || name == identity || name.ends_with(&format!(":{label}"));
-    let mut stopping = detail
-        .tries
-        .iter()
-        .filter(|tried| !matches!(&*tried.standing, "declined" | "waits_for_retry"));
-    let only = stopping.next().filter(|tried| tried.is_observed && stopping.next().is_none())?;
-    let was_reopened = detail.tries.iter().any(|tried| tried.is_reopened);
-    (names_order && !was_reopened && orders::with_upstream_key(&detail.tries, name).is_none())
-        .then_some(&only.upstream_key)
+/// The upstream key of the one try that `name` means in the order with this `detail`.
+fn upstream_key_of_try(
+    client: &Client,
+    detail: &KeyDetail,
+    name: &str,
+) -> Result<Option<String>, Failure> {
+    if detail.tries.is_empty() {
+        return Ok(None);
+    }
+    if let Some(named) = orders::with_upstream_key(&detail.tries, name) {
+        return Ok(Some(named.upstream_key.clone()));
+    }
+    // Only the server can tell which try had a client's key or a request id.
+    let order = &detail.summary;
+    let query =
+        FindKeys { text: name.to_owned(), client: Some(order.client.clone()), namespace: None };
+    let found = client.post::<FoundKeys>("/keys/find", &query)?;
+    for key in &found.keys {
+        let is_named = key.key == name || key.request_id.eq_ignore_ascii_case(name);
+        if is_named && key.identity == order.identity {
+            return Ok(Some(key.upstream_key.clone()));
+        }
+    }
+    let is_identity = name.len() >= IDENTITY_DIGITS_MIN && order.identity.starts_with(name);
+    let is_label = name == order.label || name.ends_with(&format!(":{}", order.label));
+    let meant = try_meant_by_order(&detail.tries).filter(|_| is_identity || is_label);
+    Ok(meant.map(|tried| tried.upstream_key.clone()))
+}
+
+/// The one try that an operator can mean who names only its order.
+///
+/// Card A has failed, and card B has paid. An operator who hears of the failure late must not reopen B. So among
+/// several tries, only a pending or observed one counts, and none once a try was reopened.
+fn try_meant_by_order(tries: &[OrderTry]) -> Option<&OrderTry> {
+    if let [only] = tries {
+        return Some(only);
+    }
+    let mut stopping =
+        tries.iter().filter(|tried| !matches!(&*tried.standing, "declined" | "waits_for_retry"));
+    let only = stopping.next().filter(|_| stopping.next().is_none())?;
+    let was_reopened = tries.iter().any(|tried| tried.is_reopened);
+    ((only.is_pending || only.is_observed) && !was_reopened).then_some(only)
 }
 
 /// Reopens the order, or approves that. The call speaks for all attempts that `detail` shows.
