@@ -20,6 +20,9 @@ const BASE: &str = "{{base}}";
 /// The placeholder for whether users can sign in with SSO.
 const SSO: &str = "{{sso}}";
 
+/// The placeholder for whether this build has the manual.
+const MANUAL: &str = "{{manual}}";
+
 /// The routes of the dashboard, with the base path.
 pub(super) fn routes(admin: Arc<Admin>) -> Router {
     let base = admin.settings.base_path.clone();
@@ -46,6 +49,8 @@ async fn page(State(admin): State<Arc<Admin>>) -> Response {
     // A base path contains no characters that are special in HTML.
     let text = admin.settings.dashboard.index.replace(BASE, &admin.settings.base_path);
     let text = text.replace(SSO, if admin.settings.sso.is_some() { "yes" } else { "no" });
+    let has_manual = !(admin.settings.dashboard.manual)().is_empty();
+    let text = text.replace(MANUAL, if has_manual { "yes" } else { "no" });
     ([(CONTENT_TYPE, "text/html; charset=utf-8")], text).into_response()
 }
 

@@ -183,7 +183,7 @@ fn details(entry: &AuditEntry) -> AnyView {
             "Client {}, rule {}, first sent on {}. Search your provider for ",
             words::client(&key.client),
             key.rule,
-            parts::utc(key.created_at_us)
+            parts::date_and_time(key.created_at_us)
         );
         view! { <p class="faint">{names}<code>{key.upstream_key.clone()}</code>"."</p> }
     });

@@ -6,7 +6,7 @@ use leptos::prelude::*;
 use super::App;
 use super::browser::{fetch, poll};
 use super::widgets::fields;
-use super::widgets::parts::{failed, live, notice, utc};
+use super::widgets::parts::{date_and_time, failed, live, notice};
 use crate::logic::actions::barred;
 use crate::logic::words::Tone;
 
@@ -24,7 +24,8 @@ pub(crate) fn banner(app: App) -> AnyView {
 }
 
 fn draw(app: App, loss: &StoreLoss) -> AnyView {
-    let (from, until) = (utc(loss.from_us), utc(loss.until_us.saturating_add(999_999)));
+    let (from, until) =
+        (date_and_time(loss.from_us), date_and_time(loss.until_us.saturating_add(999_999)));
     let title = format!("The store has lost keys from {from} to {until}");
     app.say(title.clone());
     let detail = format!(

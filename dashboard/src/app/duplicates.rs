@@ -125,7 +125,7 @@ fn row(confirming: Confirming, entry: &DuplicateEntry) -> AnyView {
     let name = if entry.label.is_empty() { start(&entry.identity) } else { &entry.label };
     let name = latchkey_api::text::shown(name);
     let check = if let Some(check) = &entry.check {
-        format!("{}, {}: {}", check.actor, parts::utc(check.at_us), check.note).into_any()
+        format!("{}, {}: {}", check.actor, parts::date_and_time(check.at_us), check.note).into_any()
     } else {
         let question =
             question("Mark checked", format!("Mark checked: {name}"), vec![entry.id.clone()]);
@@ -133,12 +133,12 @@ fn row(confirming: Confirming, entry: &DuplicateEntry) -> AnyView {
         view! { {badge}" "{confirming.button("small", question)} }.into_any()
     };
     let address = href(&Route::Key(entry.identity.clone()), "");
-    let first_sent = format!("First sent {}", parts::utc(entry.created_at_us));
+    let first_sent = format!("First sent {}", parts::date_and_time(entry.created_at_us));
     let owner = format!("{}, {}", words::client(&entry.client), entry.rule);
     view! {
         <tr>
             <th scope="row"><a href=address>{name}</a></th>
-            <td data-label="When">{parts::utc(entry.at_us)}<p class="faint">{first_sent}</p></td>
+            <td data-label="When">{parts::date_and_time(entry.at_us)}<p class="faint">{first_sent}</p></td>
             <td class="reason" data-label="Cause">{entry.cause_label()}</td>
             <td data-label="Client and rule">{owner}</td>
             <td data-label="Upstream key"><code>{entry.upstream_key.clone()}</code></td>

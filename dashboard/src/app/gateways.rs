@@ -1,6 +1,6 @@
 //! The gateways that have called this server.
 
-use latchkey_api::gateways::{GatewayList, GatewayWorker};
+use latchkey_api::gateways::{GatewayList, GatewayRule, GatewayWorker};
 use leptos::prelude::*;
 
 use super::App;
@@ -41,9 +41,32 @@ fn table(list: page::Data<GatewayList>) -> AnyView {
     let rows = part(list, |list| list.workers.iter().map(row).collect_view());
     view! {
         {part(list, |list| summary(&fleet(list)))}
+        {part(list, |list| modes(&list.rules))}
         {parts::table("gateways", "Gateways", &heads, 3..4, rows)}
     }
     .into_any()
+}
+
+/// Each rule with its mode. Nothing if the gateways name no rules.
+pub(crate) fn modes(rules: &[GatewayRule]) -> Option<AnyView> {
+    let line = |observes: bool, mode: &'static str, tone: Tone| {
+        let names: Vec<_> = rules
+            .iter()
+            .filter(|rule| rule.observes == observes)
+            .map(|rule| rule.rule.as_str())
+            .collect();
+        (!names.is_empty()).then(|| {
+            view! { <li data-mode=mode>{parts::badge(mode, tone, icons::of_tone(tone))}" "{names.join(", ")}</li> }
+        })
+    };
+    (!rules.is_empty()).then(|| {
+        view! {
+            <ul class="modes" aria-label="Modes of rules">
+                {line(false, "Enforcing", Tone::Calm)}{line(true, "Only observing", Tone::Busy)}
+            </ul>
+        }
+        .into_any()
+    })
 }
 
 fn summary(sums: &Fleet) -> AnyView {

@@ -6,14 +6,14 @@ use leptos::prelude::*;
 
 use super::App;
 use super::budgets::Raising;
+use crate::app::browser::fetch;
 use crate::app::browser::location::href;
-use crate::app::browser::{dom, fetch};
 use crate::app::widgets::parts::live;
 use crate::app::widgets::{icons, page, parts, status};
 use crate::logic::chart::ChartQuery;
 use crate::logic::filters::write;
 use crate::logic::route::Route;
-use crate::logic::time::{self, count};
+use crate::logic::time::count;
 use crate::logic::words::{self, Tone};
 
 /// The page.
@@ -58,7 +58,7 @@ fn card(app: App, outage: Memo<Outage>, raising: Raising) -> AnyView {
         } else {
             Tone::Calm
         };
-        let title = it.title(|at_s| time::clock(dom::to_local(at_s)));
+        let title = it.title(parts::clock);
         let mut lines = it.summary.into_iter();
         let first = lines.next().unwrap_or_default();
         parts::notice(
@@ -71,8 +71,7 @@ fn card(app: App, outage: Memo<Outage>, raising: Raising) -> AnyView {
     let clients = move || {
         let Outage { rule, clients, from_s, .. } = outage.get();
         // Screen readers list the tables of all cards by name.
-        let name =
-            format!("Clients that wait for {rule} since {}", time::clock(dom::to_local(from_s)));
+        let name = format!("Clients that wait for {rule} since {}", parts::clock(from_s));
         let rows = clients.iter().map(|client| row(app, &rule, client)).collect_view().into_any();
         let heads = ["Client", "Open keys", "Has waited for", "Still retries"];
         (!clients.is_empty()).then(|| parts::table("", &name, &heads, 1..3, rows))

@@ -9,11 +9,10 @@ use super::widgets::figures::figures;
 use super::widgets::icons::icon;
 use super::widgets::parts::live;
 use super::widgets::{chart, icons, page, parts, status};
-use super::{App, traffic};
+use super::{App, gateways, traffic};
 use crate::logic::figures::watched;
-use crate::logic::overview::{listed_findings, only_observes};
+use crate::logic::overview::{any_rule_observes, listed_findings, notes, only_observes};
 use crate::logic::route::Route;
-use crate::logic::time;
 use crate::logic::words::Tone;
 
 /// The page.
@@ -30,7 +29,14 @@ fn known(app: App, data: page::Data<Overview>) -> AnyView {
     let lines_of = |find: fn(&Overview) -> Vec<Finding>| {
         Memo::new(move |_| data.with(|data| data.as_ref().map(find)).unwrap_or_default())
     };
-    let (found, past) = (lines_of(listed_findings), lines_of(|it| it.status.notes.clone()));
+    let found = lines_of(listed_findings);
+    let (idle, past) =
+        (lines_of(|overview| notes(overview).0), lines_of(|overview| notes(overview).1));
+    let rules = Memo::new(move |_| {
+        data.with(|data| data.as_ref().map(|data| data.gateways.rules.clone())).unwrap_or_default()
+    });
+    let has_card =
+        Memo::new(move |_| data.with(|data| data.as_ref().is_some_and(any_rule_observes)));
     let numbers = Memo::new(move |_| {
         data.with(|data| data.as_ref().map(|it| watched(&it.statistics, &it.budgets)))
             .unwrap_or_default()
@@ -42,14 +48,7 @@ fn known(app: App, data: page::Data<Overview>) -> AnyView {
         if must_act.get() {
             lines("verdict", "Needs attention", &found.get(), Tone::Warn)
         } else {
-            all_clear()
-        }
-    };
-    let summary = move || {
-        if is_observing.get() {
-            traffic::observations_card(app, data)
-        } else {
-            figures(app, numbers)
+            all_clear(&idle.get())
         }
     };
     let one_chart = move || {
@@ -62,7 +61,9 @@ fn known(app: App, data: page::Data<Overview>) -> AnyView {
     view! {
         <div class="stack">
             {live(verdict)}
-            {live(summary)}
+            {live(move || (!is_observing.get()).then(|| figures(app, numbers)))}
+            {live(move || rules.with(|rules| gateways::modes(rules)))}
+            {live(move || has_card.get().then(|| traffic::observations_card(app, data)))}
             {live(move || lines("past-outages", "Notes", &past.get(), Tone::Calm))}
             <div class="choices">{chart::choices(app, &Route::Overview)}</div>
             {live(one_chart)}
@@ -71,13 +72,14 @@ fn known(app: App, data: page::Data<Overview>) -> AnyView {
     .into_any()
 }
 
-fn local_clock(at_s: u64) -> String {
-    time::clock(dom::to_local(at_s))
-}
-
-fn all_clear() -> AnyView {
+/// Without traffic, "All clear" proves little. So the `idle` note stands next to it.
+fn all_clear(idle: &[Finding]) -> AnyView {
+    let notes = idle.iter().map(|note| view! { <p id="idle">{note.text_with(parts::clock)}</p> });
     view! {
-        <div class="verdict notice good">{icon(icons::CHECK)}<p class="notice-title">"All clear. Nothing needs your attention."</p></div>
+        <div class="verdict notice good">
+            {icon(icons::CHECK)}
+            <div><p class="notice-title">"All clear. Nothing needs your attention."</p>{notes.collect_view()}</div>
+        </div>
     }
     .into_any()
 }
@@ -92,7 +94,7 @@ fn lines(class: &'static str, label: &'static str, found: &[Finding], usual: Ton
             <li class=format!("notice {}", tone.class())>
                 {icon(icons::of_tone(tone))}
                 <div>
-                    <a href=format!("{}{}", dom::base(), finding.page)>{finding.text_with(local_clock)}</a>
+                    <a href=format!("{}{}", dom::base(), finding.page)>{finding.text_with(parts::clock)}</a>
                     <p class="remedy">{finding.remedy.clone()}</p>
                 </div>
             </li>

@@ -52,6 +52,13 @@ pub const fn button(action: KeyAction, state: KeyState) -> &'static str {
     }
 }
 
+/// Whether pages offer `action` for `key`. A second release would change nothing.
+#[must_use]
+pub fn is_offered(action: KeyAction, key: &KeySummary) -> bool {
+    let is_possible = !matches!(action.effect(key.state), Effect::Impossible(_));
+    is_possible && !(action == KeyAction::Release && key.released)
+}
+
 /// Whether the service may have processed the request, and retries wait for you.
 #[must_use]
 pub const fn needs_decision(state: KeyState) -> bool {

@@ -5,7 +5,6 @@ use latchkey_api::overview::Overview;
 use latchkey_api::overview::status::{Finding, FindingKind};
 
 use super::figures::keys_in_flight;
-use super::series::total;
 
 /// The findings that get a line. Lost data has a banner on every page, and observe mode can have its card.
 #[must_use]
@@ -17,17 +16,62 @@ pub fn listed_findings(overview: &Overview) -> Vec<Finding> {
     overview.status.findings.iter().filter(|it| !is_shown_otherwise(it)).cloned().collect()
 }
 
-/// Whether all requests met rules that only observe. The usual figures have nothing but zeros then.
+/// The notes that stand next to "All clear", and the others. The rules' modes have their own line.
 #[must_use]
-pub fn only_observes(overview: &Overview) -> bool {
-    let statistics = &overview.statistics;
-    overview.observations.day.requests > 0
-        && total(statistics, None).requests() == 0
-        && keys_in_flight(&statistics.open) == 0
+pub fn notes(overview: &Overview) -> (Vec<Finding>, Vec<Finding>) {
+    let notes = overview.status.notes.iter().filter(|note| note.kind != FindingKind::Observing);
+    notes.cloned().partition(|note| note.kind == FindingKind::Idle && !overview.status.must_act)
 }
 
-/// Whether the next retry would be rejected.
+/// Whether a live gateway has a rule in observe mode.
+#[must_use]
+pub fn any_rule_observes(overview: &Overview) -> bool {
+    overview.gateways.rules.iter().any(|rule| rule.observes)
+}
+
+/// Whether all rules only observe, and no key is in flight. The usual figures have nothing but zeros then.
+#[must_use]
+pub fn only_observes(overview: &Overview) -> bool {
+    any_rule_observes(overview)
+        && overview.gateways.rules.iter().all(|rule| rule.observes)
+        && keys_in_flight(&overview.statistics.open) == 0
+}
+
+/// Whether it has rejected a retry in the last minute, which is what the status and the overview count.
 #[must_use]
 pub const fn is_spent(budget: &BudgetView) -> bool {
-    budget.left == 0
+    budget.shed_in_a_minute > 0
+}
+
+/// Whether it belongs to a client that has sent nothing within the budget's window.
+#[must_use]
+pub const fn is_idle(budget: &BudgetView) -> bool {
+    budget.client.is_some() && budget.first_executions + budget.spent + budget.shed_in_a_minute == 0
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_budget_is_spent_by_its_rejections_and_not_by_what_is_left() {
+        let idle = BudgetView {
+            namespace: String::new(),
+            rule: "payments".to_owned(),
+            client: Some("acme".to_owned()),
+            window_s: 10,
+            ratio: 0.1,
+            min_per_s: 0,
+            first_executions: 0,
+            spent: 0,
+            quota: 0,
+            left: 0,
+            shed_in_a_minute: 0,
+            raise: None,
+        };
+        assert!(is_idle(&idle) && !is_spent(&idle));
+        let refilled = BudgetView { left: 12, shed_in_a_minute: 13, ..idle.clone() };
+        assert!(!is_idle(&refilled) && is_spent(&refilled));
+        assert!(!is_idle(&BudgetView { client: None, ..idle }));
+    }
 }

@@ -37,6 +37,21 @@ pub enum Route {
     Unknown,
 }
 
+/// An entry of the menu. Its pages are tabs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Section {
+    /// Whether you must act.
+    Overview,
+    /// Keys, and decisions about them.
+    Keys,
+    /// Requests that may have run twice.
+    Duplicates,
+    /// What clients got.
+    Traffic,
+    /// Gateways, the audit log and access.
+    Admin,
+}
+
 /// An address below the base path.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Location {
@@ -55,25 +70,56 @@ pub enum Link {
     Window(Route),
 }
 
+// === impl Section ===
+
+impl Section {
+    /// The menu.
+    pub const ALL: [Self; 5] =
+        [Self::Overview, Self::Keys, Self::Duplicates, Self::Traffic, Self::Admin];
+
+    /// What it is called.
+    #[must_use]
+    pub const fn title(self) -> &'static str {
+        match self {
+            Self::Overview => "Overview",
+            Self::Keys => "Keys",
+            Self::Duplicates => "Duplicates",
+            Self::Traffic => "Traffic",
+            Self::Admin => "Admin",
+        }
+    }
+
+    /// Its tabs. The menu leads to the first.
+    #[must_use]
+    pub const fn pages(self) -> &'static [Route] {
+        match self {
+            Self::Overview => &[Route::Overview],
+            Self::Keys => &[Route::InFlight, Route::Settle, Route::StoredErrors],
+            Self::Duplicates => &[Route::Duplicates],
+            Self::Traffic => {
+                &[Route::Traffic, Route::Conflicts, Route::Budgets, Route::Outages, Route::Clients]
+            }
+            Self::Admin => &[Route::Gateways, Route::Audit, Route::Access],
+        }
+    }
+}
+
 // === impl Route ===
 
 impl Route {
-    /// The pages in the menu.
-    pub const MAIN: [Self; 13] = [
-        Self::Overview,
-        Self::InFlight,
-        Self::Duplicates,
-        Self::Settle,
-        Self::Conflicts,
-        Self::StoredErrors,
-        Self::Traffic,
-        Self::Outages,
-        Self::Clients,
-        Self::Budgets,
-        Self::Gateways,
-        Self::Audit,
-        Self::Access,
-    ];
+    /// The pages that the menu and its tabs lead to.
+    fn all() -> impl Iterator<Item = Self> {
+        Section::ALL.into_iter().flat_map(Section::pages).cloned()
+    }
+
+    /// Its entry in the menu.
+    #[must_use]
+    pub fn section(&self) -> Option<Section> {
+        if matches!(self, Self::Key(_)) {
+            return Some(Section::Keys);
+        }
+        Section::ALL.into_iter().find(|section| section.pages().contains(self))
+    }
 
     /// The page at `path`, which begins with the base path.
     #[must_use]
@@ -81,7 +127,7 @@ impl Route {
         let below = path.strip_prefix(base).unwrap_or(path).trim_matches('/');
         match below.strip_prefix("keys/") {
             Some(identity) if is_identity(identity) => Self::Key(identity.to_owned()),
-            _ => Self::MAIN.into_iter().find(|it| it.names().0 == below).unwrap_or(Self::Unknown),
+            _ => Self::all().find(|it| it.names().0 == below).unwrap_or(Self::Unknown),
         }
     }
 
@@ -94,7 +140,7 @@ impl Route {
             Self::Duplicates => ("duplicates", "May have run twice"),
             Self::Settle => ("settle", "Settle from file"),
             Self::Conflicts => ("conflicts", "Rejections"),
-            Self::Traffic => ("traffic", "Traffic"),
+            Self::Traffic => ("traffic", "Requests"),
             Self::Outages => ("outages", "Outages"),
             Self::StoredErrors => ("stored-errors", "Stored errors"),
             Self::Clients => ("clients", "Clients"),
@@ -110,12 +156,13 @@ impl Route {
     #[must_use]
     pub const fn manual_page(&self) -> &'static str {
         match self {
-            Self::Overview | Self::Conflicts | Self::Clients | Self::Gateways => "dashboard.md",
+            Self::Overview | Self::Clients | Self::Gateways => "dashboard.md",
+            Self::Conflicts => "dashboard.md#what-clients-got",
             Self::InFlight | Self::Key(_) => "stuck-keys.md",
             Self::Duplicates => "duplicates.md",
             Self::Settle => "settling.md",
             Self::StoredErrors => "stored-errors.md",
-            Self::Traffic => "dashboard.md#other-pages",
+            Self::Traffic => "dashboard.md#charts",
             Self::Outages => "dashboard.md#outages",
             Self::Budgets => "rules.md#retry-budgets",
             Self::Audit => "security.md#the-audit-log",
@@ -155,15 +202,29 @@ mod tests {
     fn the_address_of_each_page_leads_to_it() {
         for base in ["", "/ops/latchkey"] {
             let key = Route::Key("0a".repeat(32));
-            for route in Route::MAIN.into_iter().chain([key]) {
+            for route in Route::all().chain([key]) {
                 assert_eq!(Route::at(base, &format!("{base}{}", route.path())), route);
             }
         }
     }
 
     #[test]
+    fn the_addresses_of_earlier_releases_are_in_the_menu() {
+        for (section, paths) in [
+            (Section::Keys, &["/in-flight", "/settle", "/stored-errors"][..]),
+            (Section::Duplicates, &["/duplicates"]),
+            (Section::Traffic, &["/traffic", "/conflicts", "/budgets", "/outages", "/clients"]),
+            (Section::Admin, &["/gateways", "/audit", "/access"]),
+        ] {
+            for path in paths {
+                assert_eq!(Route::at("", path).section(), Some(section), "{path}");
+            }
+        }
+    }
+
+    #[test]
     fn each_page_links_to_a_heading_of_the_manual() {
-        for route in Route::MAIN.into_iter().chain([Route::Unknown]) {
+        for route in Route::all().chain([Route::Unknown]) {
             let link = route.manual_page();
             let (file, heading) = link.split_once('#').unwrap_or((link, ""));
             let path = format!("{}/../docs/{file}", env!("CARGO_MANIFEST_DIR"));

@@ -6,6 +6,7 @@
 use std::ops::Range;
 
 use latchkey_api::latency::{BOUNDS_MS, percentile};
+use latchkey_api::results::RequestResult;
 use latchkey_api::statistics::{Statistics, Sums, Whole};
 
 /// The most points of a chart: with a width of a few pixels each.
@@ -30,8 +31,9 @@ const FETCHED_AGAIN_S: u64 = 120;
 
 /// The start of the spans to fetch, for a page that has `before`.
 #[must_use]
-pub const fn new_from_s(before: &Statistics) -> u64 {
-    before.to_s.saturating_sub(FETCHED_AGAIN_S)
+pub fn new_from_s(before: &Statistics) -> u64 {
+    // The last span still grows, and the one before it can get late reports.
+    before.to_s.saturating_sub(FETCHED_AGAIN_S.max(2 * before.width_s))
 }
 
 /// Adds the spans in `before` to a response that only has those from [`new_from_s`] on.
@@ -72,17 +74,10 @@ pub fn total(statistics: &Statistics, rule: Option<&str>) -> Sums {
     total
 }
 
-/// The sums of each rule, the busiest first, from wholes by client.
+/// How many requests have got `result`.
 #[must_use]
-pub fn by_rule(wholes: &[Whole]) -> Vec<(String, Sums)> {
-    let mut rules: Vec<(String, Sums)> = Vec::new();
-    for whole in wholes {
-        match rules.iter_mut().find(|(rule, _)| *rule == whole.rule) {
-            Some((_, sums)) => sums.join(&whole.sums),
-            None => rules.push((whole.rule.clone(), whole.sums.clone())),
-        }
-    }
-    most_first(rules, |(_, sums)| sums.requests())
+pub fn count_of(sums: &Sums, result: RequestResult) -> u64 {
+    sums.results.get(result.name()).copied().unwrap_or(0)
 }
 
 /// `items`, those with the largest number first. They are few, and a sort of the standard library
@@ -160,6 +155,12 @@ mod tests {
         add_earlier(&mut now, before);
         let spans: Vec<_> = now.spans.iter().map(|it| (it.start_s, it.sums.conflicts)).collect();
         assert_eq!(spans, [(1_010, 1), (1_770, 2), (1_780, 4), (1_900, 5)]);
+    }
+
+    #[test]
+    fn the_current_hour_is_fetched_again() {
+        let before = statistics(3_600, 10_080, &[]);
+        assert_eq!(new_from_s(&before), before.to_s - 7_200);
     }
 
     #[test]
@@ -251,23 +252,5 @@ mod tests {
         assert_eq!(rate(1, 50_000), 1);
         let texts = [0, 4, 45, 100, 995, 1_000].map(percent);
         assert_eq!(texts, ["0 %", "0.4 %", "4.5 %", "10 %", "99 %", "100 %"]);
-    }
-
-    #[test]
-    fn the_busiest_rule_comes_first() {
-        let whole = |rule: &str, client: &str, replays| Whole {
-            rule: rule.to_owned(),
-            client: client.to_owned(),
-            sums: Sums { replays, ..Sums::default() },
-            requests: replays,
-            conflict_rate: 0.0,
-            replay_rate: 0.0,
-            claim_p50_ms: None,
-            claim_p99_ms: None,
-        };
-        let rules = by_rule(&[whole("a", "x", 2), whole("b", "x", 3), whole("a", "y", 2)]);
-        let found: Vec<_> =
-            rules.iter().map(|(rule, sums)| (rule.as_str(), sums.replays)).collect();
-        assert_eq!(found, [("a", 4), ("b", 3)]);
     }
 }

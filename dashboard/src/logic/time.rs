@@ -1,5 +1,6 @@
 //! Times and numbers, for people.
 
+use latchkey_api::text::many;
 pub use latchkey_api::text::{count, size, span};
 
 /// How long `at_us` is ago at `now_us`. Clocks differ a little: the future is now.
@@ -18,6 +19,63 @@ pub fn left(at_us: u64, now_us: u64) -> Option<String> {
 #[must_use]
 pub fn clock(at_s: u64) -> String {
     format!("{:02}:{:02}:{:02}", at_s / 3_600 % 24, at_s / 60 % 60, at_s % 60)
+}
+
+/// The day, of seconds since the Unix epoch: `Dec 30`.
+#[must_use]
+pub fn day(at_s: u64) -> String {
+    const MONTHS: [&str; 12] =
+        ["Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec", "Jan", "Feb"];
+    // Howard Hinnant's `civil_from_days`. Its years begin in March, so that a leap day comes last.
+    let day_of_era = (at_s / 86_400 + 719_468) % 146_097;
+    let year = (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
+    let day_of_year = day_of_era - (365 * year + year / 4 - year / 100);
+    let month = (5 * day_of_year + 2) / 153;
+    let name = usize::try_from(month).ok().and_then(|month| MONTHS.get(month)).unwrap_or(&"");
+    format!("{name} {}", day_of_year - (153 * month + 2) / 5 + 1)
+}
+
+/// The name of the local zone at `at_s`: `UTC`, `UTC+1` or `UTC-3:30`.
+#[must_use]
+pub fn zone(at_s: u64, to_local: fn(u64) -> u64) -> String {
+    let local_s = to_local(at_s);
+    let (sign, minutes) = (if local_s < at_s { '-' } else { '+' }, local_s.abs_diff(at_s) / 60);
+    match (minutes / 60, minutes % 60) {
+        (0, 0) => "UTC".to_owned(),
+        (hours, 0) => format!("UTC{sign}{hours}"),
+        (hours, minutes) => format!("UTC{sign}{hours}:{minutes:02}"),
+    }
+}
+
+/// How long to wait from `now_us` until `at_us`, if that is in the future. It rounds up, so nobody acts too early.
+#[must_use]
+pub fn wait(at_us: u64, now_us: u64) -> Option<String> {
+    let minutes = at_us.saturating_sub(now_us).div_ceil(60_000_000);
+    (minutes > 0).then(|| format!("Wait {}.", many(minutes, "more minute")))
+}
+
+/// The forms in which the server's sentences have a time. `0` stands for any digit.
+const TIME_FORMS: [&str; 2] = ["0000-00-00 00:00:00 UTC", "0000-00-00T00:00:00Z"];
+
+/// `text` with each time as `write` has it. `write` gets a time such as `2026-12-30T00:47:39Z`.
+///
+/// The audit log keeps the sentences of doubts for a year, so their times cannot come in a field of their own.
+#[must_use]
+pub fn replace_times(text: &str, write: impl Fn(&str) -> Option<String>) -> String {
+    let fits = |(byte, wanted): (u8, u8)| byte == wanted || wanted == b'0' && byte.is_ascii_digit();
+    let time_at_start = |text: &str, form: &str| {
+        let time =
+            text.get(..form.len()).filter(|time| time.bytes().zip(form.bytes()).all(fits))?;
+        Some((write(&time.replace(" UTC", "Z").replace(' ', "T"))?, form.len()))
+    };
+    let (mut replaced, mut rest) = (String::new(), text);
+    while let Some(first) = rest.chars().next() {
+        let time = TIME_FORMS.into_iter().find_map(|form| time_at_start(rest, form));
+        let (part, length) = time.unwrap_or_else(|| (first.to_string(), first.len_utf8()));
+        replaced += &part;
+        rest = rest.get(length..).unwrap_or_default();
+    }
+    replaced
 }
 
 #[cfg(test)]
@@ -42,6 +100,37 @@ mod tests {
         assert_eq!(age(5 * S, 3 * S), "0 s");
         assert_eq!(left(5 * S, 3 * S).as_deref(), Some("2 s"));
         assert_eq!(left(3 * S, 3 * S), None);
+    }
+
+    #[test]
+    fn days_follow_the_calendar() {
+        let days = [0, 1_709_251_199, 1_709_251_200, 1_798_675_199].map(day);
+        assert_eq!(days, ["Jan 1", "Feb 29", "Mar 1", "Dec 30"]);
+    }
+
+    #[test]
+    fn a_zone_is_named_by_its_offset() {
+        assert_eq!(zone(86_400, |at_s| at_s), "UTC");
+        assert_eq!(zone(86_400, |at_s| at_s + 3_600), "UTC+1");
+        assert_eq!(zone(86_400, |at_s| at_s - 12_600), "UTC-3:30");
+    }
+
+    #[test]
+    fn a_wait_is_rounded_up_to_minutes() {
+        assert_eq!(wait(121 * S, 0).as_deref(), Some("Wait 3 more minutes."));
+        assert_eq!(wait(S, 0).as_deref(), Some("Wait 1 more minute."));
+        assert_eq!(wait(S, S), None);
+    }
+
+    #[test]
+    fn both_forms_of_the_servers_times_are_replaced() {
+        let text =
+            "Büro-7 paid at 2026-12-30 00:47:39 UTC, stays until 2027-01-29T00:42:34Z. 2026-12-30";
+        assert_eq!(
+            replace_times(text, |utc| Some(format!("<{utc}>"))),
+            "Büro-7 paid at <2026-12-30T00:47:39Z>, stays until <2027-01-29T00:42:34Z>. 2026-12-30"
+        );
+        assert_eq!(replace_times(text, |_| None), text);
     }
 
     #[test]

@@ -71,38 +71,10 @@ pub fn observed_as(request: &ObservedRequest) -> String {
 pub const fn state_tone(state: KeyState) -> Tone {
     match state {
         KeyState::InProgress => Tone::Busy,
-        KeyState::Retryable => Tone::Calm,
+        // A completed key may be declined.
+        KeyState::Retryable | KeyState::Completed => Tone::Calm,
         KeyState::Lost | KeyState::Held => Tone::Warn,
         KeyState::Exhausted => Tone::Bad,
-        KeyState::Completed => Tone::Good,
-    }
-}
-
-/// What a state means for the request and its retries.
-#[must_use]
-pub const fn meaning(state: KeyState) -> &'static str {
-    match state {
-        KeyState::InProgress => {
-            "A gateway is running this request. Retries are not sent to the service until it \
-             finishes."
-        }
-        KeyState::Lost => {
-            "The gateway handling this request stopped responding. The service may have received \
-             the request."
-        }
-        // True after a failed attempt and after an operator's release.
-        KeyState::Retryable => "The client's next retry will run.",
-        KeyState::Exhausted => {
-            "All attempts that the rule allows were used. Retries are blocked until you release or \
-             resolve the key."
-        }
-        KeyState::Held => {
-            "We don't know whether the service processed this request. Retries are blocked until \
-             you release or resolve the key."
-        }
-        KeyState::Completed => {
-            "This request has its final result. Retries are not sent to the service."
-        }
     }
 }
 
@@ -207,9 +179,8 @@ pub fn happened(what: Open<What>) -> (&'static str, Tone) {
     let Some(what) = what.known() else { return (what.name(), Tone::Calm) };
     let tone = match what {
         What::Claimed => Tone::Busy,
-        What::Renewed | What::Retryable | What::Operator => Tone::Calm,
+        What::Renewed | What::Retryable | What::Completed | What::Operator => Tone::Calm,
         What::Suspected | What::Contradicted | What::Held => Tone::Warn,
-        What::Completed => Tone::Good,
     };
     (what.label(), tone)
 }

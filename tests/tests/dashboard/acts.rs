@@ -25,7 +25,7 @@ async fn a_stuck_key_appears_and_is_released_and_its_retry_executes() {
         let outcomes = anna.outcomes().await?;
         ensure!(outcomes.as_object().is_some_and(|all| all.values().all(|it| it == "released")));
         anna.close().await?;
-        anna.sees_named(".state-line p", "The client's next retry will run.").await?;
+        anna.sees_named("#next-step", "The client's next retry will run.").await?;
 
         let request = held_once("payments", "lost-in-the-ledger");
         let paid = act.send(&request).await?;

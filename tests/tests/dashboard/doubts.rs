@@ -68,7 +68,7 @@ async fn an_order_that_was_paid_with_another_key_is_only_released_with_a_tick() 
         ensure!(fact.contains("order-1001 was paid with another key"), "{fact}");
         is_readable(&anna, "key-doubt").await?;
         anna.click("#doubts a").await?;
-        anna.sees_named(".state-line .badge", "Completed").await?;
+        anna.sees_named(".state-line .badge", "Succeeded").await?;
 
         anna.opens(act, visit, "order-1001", "release").await?;
         give_reason(&anna).await?;
@@ -289,8 +289,9 @@ async fn an_order_shows_its_tries_and_is_only_deleted_with_a_tick_once_it_is_pai
         is_readable(&anna, "order").await?;
         anna.click_named("#proposal button", "Approve").await?;
         give_reason(&anna).await?;
+        anna.click("dialog[open] input[name=can-succeed][value=false]").await?;
         send(&anna).await?;
-        anna.sees_named("#tries .badge", "Reopened").await?;
+        anna.sees_named("#tries .second-line", "Reopened").await?;
         check_status(&act.send(&pay_with("card-c", "/payments")).await?, 201)
     })
     .await;

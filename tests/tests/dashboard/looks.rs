@@ -36,7 +36,7 @@ const RUN_AXE: &str = "axe.run(document, { preload: false }).then(told => \
 const STICKS_OUT: &str = "(() => {
     const beyond = (parent, edge) => [...document.querySelectorAll(parent + ' *')].filter(it =>
         it.getBoundingClientRect().right > edge + 1 && it.checkVisibility()
-        && !it.closest('.table-scroll, nav, .hidden'));
+        && !it.closest('.table-scroll, .hidden'));
     const side = document.querySelector('.side')?.getBoundingClientRect().right ?? innerWidth;
     const wide = document.documentElement.scrollWidth > innerWidth;
     const all = [...(wide ? beyond('main', innerWidth) : []), ...beyond('.side', side)];
@@ -215,9 +215,13 @@ impl Looker<'_> {
         self.seat.prefers(Scheme::Light).await?;
         self.at(NARROW, &format!("{name}-narrow")).await?;
         if let Some(folder) = &self.folder {
-            for (width, height) in FOR_REVIEW {
-                self.seat.size(width, height).await?;
-                self.seat.screenshot(&folder.join(format!("{name}-{width}.png"))).await?;
+            for scheme in [Scheme::Dark, Scheme::Light] {
+                self.seat.prefers(scheme).await?;
+                for (width, height) in FOR_REVIEW {
+                    self.seat.size(width, height).await?;
+                    let file = format!("{name}-{width}-{}.png", scheme.name());
+                    self.seat.screenshot(&folder.join(file)).await?;
+                }
             }
         }
         self.seat.size(WIDE.0, WIDE.1).await?;

@@ -142,9 +142,9 @@ async fn each_broken_client_gets_a_link_that_tells_its_own_mistake() {
         }
         visit.hold(act, Client::Globex, "payments", "held-one").await?;
         let anna = visit.sign_in(act, "operator", "/conflicts").await?;
-        anna.sees_named("#conflicts-by-client th a", "payments, globex").await?;
-        anna.sees_named("#conflicts-by-client th a", "payments, acme").await?;
-        anna.click("#conflicts-by-client a[href*='clients?client=acme']").await?;
+        anna.sees_named("#errors th a", "globex").await?;
+        anna.sees_named("#errors th a", "acme").await?;
+        anna.click("#errors a[href*='clients?client=acme']").await?;
         anna.sees_named(".report h3", "422 Key reused: 2 requests").await?;
         anna.fill("input[list=link-reasons]", "ticket 4711").await?;
         anna.press("Enter").await?;

@@ -71,7 +71,7 @@ async fn a_key_that_is_asked_about_needs_nobody_unless_its_rule_has_no_address()
         ensure!(anna.text(".verdict").await?.contains("--ask direct=URL"));
 
         anna.follow("In flight").await?;
-        anna.sees_named("#keys .badge", "Asking the service").await?;
+        anna.sees_named("#keys .second-line", "Asking the service").await?;
         ensure!(anna.count("#keys tr.stuck").await? == 1);
         anna.choose("select[aria-label=State]", "asking").await?;
         anna.lists(1).await?;
@@ -101,7 +101,8 @@ async fn a_key_that_is_asked_about_needs_nobody_unless_its_rule_has_no_address()
         }
 
         has_failed.store(true, Ordering::SeqCst);
-        anna.sees_named(".state-line .badge", "Waiting for retry").await?;
+        anna.sees_named(".state-line .second-line", "Waiting for retry").await?;
+        anna.sees_named(".state-line .badge", "Not done").await?;
         ensure!(anna.text(".why").await?.contains("confirmed that the request did not run"));
         anna.sees_named("#questions strong", "Not done").await
     })

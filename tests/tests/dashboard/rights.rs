@@ -175,7 +175,7 @@ async fn the_overview_leads_a_second_operator_to_the_keys_that_wait_for_them() {
         ben.click_named(".verdict a", "1 proposal needs approval").await?;
         ben.lists(1).await?;
         ben.sees_named("#keys a.key-link", "four-eyes").await?;
-        ben.sees_named("#keys .badge", "Needs approval").await?;
+        ben.sees_named("#keys .second-line", "Needs approval").await?;
         ben.choose("select[aria-label=State]", "stuck").await?;
         ben.lists(2).await?;
         ensure!(ben.count("#keys .proposed").await? == 1);

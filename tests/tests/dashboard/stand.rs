@@ -270,10 +270,18 @@ impl Seat {
         Ok(())
     }
 
-    /// Goes to a page like its link, without a reload.
+    /// Goes to a tab, by way of the menu and without a reload.
     pub(super) async fn follow(&self, name: &str) -> anyhow::Result<()> {
-        let link = "nav[aria-label=Pages] a > span:first-of-type";
-        self.click_named(link, name).await?;
+        let section = match name {
+            "In flight" | "Settle from file" | "Stored errors" => "Keys",
+            "Gateways" | "Audit log" | "Access" => "Admin",
+            _ => "Traffic",
+        };
+        let tabs = "[...document.querySelectorAll('.tabs a')].map(it => it.innerText)";
+        if self.evaluate(&format!("{tabs}.includes({})", json!(name))).await? == false {
+            self.click_named("nav[aria-label=Pages] a > span:first-of-type", section).await?;
+        }
+        self.click_named(".tabs a", name).await?;
         self.sees_named("#heading", name).await
     }
 
@@ -318,8 +326,8 @@ impl Seat {
     /// The outcomes in the dialog, by identity.
     pub(super) async fn outcomes(&self) -> anyhow::Result<Value> {
         self.sees("dialog[open] .outcome").await?;
-        let all = "[...document.querySelectorAll('dialog[open] .outcome')]\
-                   .map(it => [it.dataset.identity, it.dataset.outcome])";
+        let all = "[...document.querySelectorAll('dialog[open] .outcome a[data-identity]')]\
+                   .map(it => [it.dataset.identity, it.closest('.outcome').dataset.outcome])";
         self.evaluate(&format!("Object.fromEntries({all})")).await
     }
 

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use fastrand::Rng;
 use latchkey_state::StoreUrl;
-use latchkey_state::statistics::{Statistic, Statistics};
+use latchkey_state::statistics::{RequestResult, Statistic, Statistics};
 
 const SEED: u64 = 7;
 const DAY_MINUTES: u64 = 1_440;
@@ -44,6 +44,14 @@ pub(super) async fn fill_day(address: SocketAddr) -> anyhow::Result<()> {
             for (what, share) in shares(load(at_s), severity) {
                 let count = keys * share * (0.8 + 0.4 * random.f64()) + random.f64();
                 statistics.add(at_s, ["demo", rule, client], what, count as u64);
+                if let Some(result) = result_of(what) {
+                    statistics.add(
+                        at_s,
+                        ["demo", rule, client],
+                        Statistic::Result(result),
+                        count as u64,
+                    );
+                }
             }
         }
         statistics.flush(&driver).await?;
@@ -63,6 +71,18 @@ pub(super) async fn fill_past_outages(address: SocketAddr, rules: &[&str]) -> an
         }
     }
     Ok(statistics.flush(&driver).await?)
+}
+
+/// What the client gets if the server counts `verdict`.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the other statistics count no verdict")]
+const fn result_of(verdict: Statistic) -> Option<RequestResult> {
+    Some(match verdict {
+        Statistic::FirstExecutions | Statistic::ReExecutions => RequestResult::Executed,
+        Statistic::Replays => RequestResult::Replayed,
+        Statistic::Conflicts => RequestResult::RequestInProgress,
+        Statistic::Mismatches => RequestResult::KeyReused,
+        _ => return None,
+    })
 }
 
 /// The load at `at_s`, from 0 to 1.

@@ -61,24 +61,6 @@ pub struct Reopen {
     pub identity: Option<String>,
 }
 
-/// Where the order with these `tries` stands, in sentences.
-#[must_use]
-pub fn meaning(tries: &[OrderTry]) -> &'static str {
-    let has = |standing: &str| tries.iter().any(|tried| tried.standing == standing);
-    if tries.iter().any(|tried| tried.standing == "succeeded" && !tried.is_pending) {
-        "This order has succeeded. No further request for it runs."
-    } else if has("succeeded") {
-        "This order is pending. It may be paid by now, and your provider knows. No further request for it runs \
-         unless it is reopened."
-    } else if has("unknown") {
-        "This order may have been paid. No other key runs until its current try has a clear result."
-    } else if has("running") {
-        "This order has a running try. No other key runs until that try has ended."
-    } else {
-        "This order is not paid. A request with a new key runs."
-    }
-}
-
 /// The latest `most` of `tries`, and the current one.
 #[must_use]
 pub fn latest(tries: &[OrderTry], most: usize) -> Vec<&OrderTry> {
@@ -101,19 +83,5 @@ impl OrderTry {
     pub fn reopening(&self, identity: &str, reason: String) -> Reopen {
         let (upstream_key, identity) = (self.upstream_key.clone(), Some(identity.to_owned()));
         Reopen { upstream_key, fence: Some(self.fence), reason, identity }
-    }
-
-    /// Its standing as people read it.
-    #[must_use]
-    pub fn label(&self) -> &'static str {
-        match self.standing.as_str() {
-            _ if self.is_reopened => "Reopened",
-            _ if self.is_pending => "Pending",
-            "running" => "Running",
-            "waits_for_retry" => "No effect",
-            "succeeded" => "Succeeded",
-            "declined" => "Declined",
-            _ => "Unknown",
-        }
     }
 }

@@ -20,6 +20,11 @@ pub(crate) fn has_sso() -> bool {
     meta("meta[name=latchkey-sso]") == "yes"
 }
 
+/// Whether this build of the server has the manual.
+pub(crate) fn has_manual() -> bool {
+    meta("meta[name=latchkey-manual]") == "yes"
+}
+
 fn meta(selector: &str) -> String {
     let meta = document().query_selector(selector).ok().flatten();
     meta.and_then(|meta| meta.get_attribute("content")).unwrap_or_default()
@@ -173,13 +178,4 @@ pub(crate) fn scheme() -> String {
 pub(crate) fn set_scheme(scheme: &str) {
     let _ = document().document_element().map(|it| it.set_attribute("data-scheme", scheme));
     let _ = storage().map(|it| it.set_item(SCHEME, scheme));
-}
-
-/// Scrolls the navigation to the link of the current page.
-pub(crate) fn show_current_link() {
-    let find = |selector| document().query_selector(selector).ok().flatten();
-    let link = find("nav a[aria-current]").and_then(|it| it.dyn_into::<HtmlElement>().ok());
-    if let (Some(nav), Some(link)) = (find("nav"), link) {
-        nav.set_scroll_left(link.offset_left() - nav.client_width() / 3);
-    }
 }

@@ -8,18 +8,18 @@ use leptos::prelude::*;
 pub(crate) use raise::Raising;
 
 use super::App;
+use super::browser::fetch;
 use super::browser::location::href;
-use super::browser::{dom, fetch};
 use super::widgets::chart::{Recent, chart};
 use super::widgets::page::part;
 use super::widgets::{chart, icons, page, parts, status};
 use crate::logic::chart::{ChartQuery, retries};
 use crate::logic::filters::write;
-use crate::logic::overview::is_spent;
+use crate::logic::overview::{is_idle, is_spent};
 use crate::logic::route::Route;
 use crate::logic::series::{percent, points, rate};
-use crate::logic::time::{clock, count};
-use crate::logic::words::Tone;
+use crate::logic::time::count;
+use crate::logic::words::{Tone, many};
 
 /// Budgets on a page.
 const LIMIT: usize = 50;
@@ -111,9 +111,14 @@ fn table(app: App, budgets: &[BudgetView]) -> AnyView {
             None,
         );
     }
-    let rows = budgets.iter().map(|budget| row(app, budget)).collect_view();
+    let (idle, used): (Vec<_>, Vec<_>) = budgets.iter().partition(|budget| is_idle(budget));
+    let rows = used.into_iter().map(|budget| row(app, budget)).collect_view();
+    let hidden = (!idle.is_empty()).then(|| {
+        view! { <p class="faint">"Not shown: "{many(idle.len() as u64, "budget")}" of idle clients."</p> }
+    });
     let heads = ["Budget", "Used", "Left", "Rejected (1 min)", "Ratio", "Limit", "Window"];
-    parts::table("budgets", "Retry budgets", &heads, 2..7, rows.into_any())
+    view! { {parts::table("budgets", "Retry budgets", &heads, 2..7, rows.into_any())}{hidden} }
+        .into_any()
 }
 
 fn row(app: App, budget: &BudgetView) -> AnyView {
@@ -137,11 +142,7 @@ fn row(app: App, budget: &BudgetView) -> AnyView {
     let limit = percent((budget.ratio * 1_000.0).round() as u64);
     let granted = format!("{limit} + {}/s", count(budget.min_per_s.into()));
     let raise = budget.raise.as_ref().map(|it| {
-        format!(
-            ", raised by {}/s until {}",
-            it.per_s,
-            clock(dom::to_local(it.until_us / 1_000_000))
-        )
+        format!(", raised by {}/s until {}", it.per_s, parts::clock(it.until_us / 1_000_000))
     });
     let spent = format!("{} of {}", count(budget.spent), count(budget.quota));
     let label = format!("{spent} used");

@@ -199,7 +199,7 @@ fn share(
         Ok(ReportLink { path, expires_at_us, .. }) => view! {
             <div role="status" id="link">
                 {parts::shell_line(app, "Link", move || dom::root() + &path)}
-                <p class="faint">"It needs no account, but its reader must be able to reach this server. It ends on "{parts::utc(expires_at_us)}"."</p>
+                <p class="faint">"It needs no account, but its reader must be able to reach this server. It ends on "{parts::date_and_time(expires_at_us)}"."</p>
             </div>
         }
         .into_any(),

@@ -1,9 +1,10 @@
-//! Requests that were rejected: how many, whose, and likely causes.
+//! The errors that clients got: how many, whose, and what to do.
 
-mod causes;
+mod remedies;
 mod tables;
 
 use latchkey_api::refused_events::RefusedEventList;
+use latchkey_api::results::error_rows;
 use latchkey_api::statistics::{By, ConflictList, Statistics, StatisticsQuery};
 use leptos::prelude::*;
 
@@ -12,7 +13,7 @@ use super::widgets::chart::{Recent, chart};
 use super::widgets::page::part;
 use super::widgets::{chart, page, parts, status};
 use super::{App, refused_events};
-use crate::logic::chart::{conflict_rate, conflicts};
+use crate::logic::chart::{DAY, conflict_rate, errors};
 use crate::logic::filters::write;
 use crate::logic::route::Route;
 use crate::logic::series::points;
@@ -45,12 +46,11 @@ pub(crate) fn page(app: App) -> AnyView {
     view! {
         {status::top(app, poll, "Rejections")}
         <p class="lead">
-            "Requests with a key that were rejected. A few are normal; many point to a client bug or \
+            "Errors that clients got from a gateway. A few are normal; many point to a client bug or \
              an outage."
         </p>
         {refused_events::card(app, events)}
         {page::content(poll, parts::failed, move || known(app, data))}
-        {causes::causes()}
     }
     .into_any()
 }
@@ -62,7 +62,8 @@ async fn ask(
     Ok(Data {
         over_time: recent.get(over_time).await?,
         whole: fetch::get(&format!("/statistics{}", write(&whole))).await?,
-        keys: fetch::get(&format!("/conflicts?minutes={}", whole.minutes.unwrap_or(60))).await?,
+        keys: fetch::get(&format!("/conflicts?minutes={}", whole.minutes.unwrap_or(60).min(DAY)))
+            .await?,
         refused: fetch::get("/refused-events").await?,
     })
 }
@@ -73,17 +74,33 @@ fn known(app: App, data: page::Data<Data>) -> AnyView {
             data.as_ref().map(|it| points(&it.over_time, &chart::query(app).shown(), None))
         })
     });
-    let refused = Memo::new(move |_| points.with(|points| points.as_ref().map(conflicts)));
+    let refused = Memo::new(move |_| points.with(|points| points.as_ref().map(errors)));
     let rate = Memo::new(move |_| points.with(|points| points.as_ref().map(conflict_rate)));
+    let rows = Memo::new(move |_| {
+        data.with(|data| data.as_ref().map(|data| error_rows(&data.whole.wholes)))
+            .unwrap_or_default()
+    });
+    // New counts must not redraw the remedy that you are reading.
+    let codes = Memo::new(move |_| {
+        let mut codes = Vec::new();
+        for row in rows.get() {
+            if let Err(at) = codes.binary_search(&row.code) {
+                codes.insert(at, row.code);
+            }
+        }
+        codes
+    });
     view! {
         <div class="stack">
             <div class="choices">{chart::choices(app, &Route::Conflicts)}</div>
+            {parts::live(move || rows.with(|rows| tables::errors(app, rows)))}
             <div class="columns">
-                {chart(app, "refused", "Rejected requests", "By reason", refused)}
+                {chart(app, "refused", "Rejected requests", "By the code that the client got", refused)}
                 {chart(app, "conflict-rate", "Conflict rate", "Share of requests that arrived while the same key was still running", rate)}
             </div>
             {part(data, |data| data.whole.differing_events().map(|it| view! { <p id="differing-events">{it}</p> }))}
-            {part(data, move |data| tables::tables(app, data))}
+            {parts::live(move || codes.with(|codes| remedies::card(codes)))}
+            {part(data, move |data| tables::keys(app, &data.keys))}
         </div>
     }
     .into_any()

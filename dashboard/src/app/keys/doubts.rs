@@ -1,10 +1,18 @@
 //! Doubts as facts: what speaks against a decision about a key.
 
-use latchkey_api::keys::doubts::Doubt;
+use latchkey_api::keys::KeySummary;
+use latchkey_api::keys::doubts::{Doubt, DoubtKind};
 use leptos::prelude::*;
 
+use crate::app::App;
 use crate::app::browser::location::href;
+use crate::app::widgets::parts;
+use crate::app::widgets::parts::live;
 use crate::logic::route::Route;
+use crate::logic::time;
+
+const STILL_WORKING: &str =
+    "The service may still be working, even if its records show nothing yet.";
 
 /// The link to the other key that `doubt` is about, if there is one.
 pub(crate) fn other_key_link(doubt: &Doubt) -> Option<AnyView> {
@@ -14,9 +22,35 @@ pub(crate) fn other_key_link(doubt: &Doubt) -> Option<AnyView> {
 
 /// The facts, each with its link.
 pub(crate) fn list<'a>(doubts: impl IntoIterator<Item = &'a Doubt>) -> AnyView {
-    let fact = |doubt: &Doubt| {
-        let kind = doubt.kind.name();
-        view! { <li data-doubt=kind>{doubt.fact.clone()}" "{other_key_link(doubt)}</li> }
+    list_with(doubts, |doubt| parts::with_local_times(&doubt.fact).into_any())
+}
+
+/// The same for the doubts that `key` has now.
+pub(crate) fn of_key<'a>(
+    app: App,
+    key: &KeySummary,
+    doubts: impl IntoIterator<Item = &'a Doubt>,
+) -> AnyView {
+    list_with(doubts, |doubt| fact(app, doubt, key.may_run_until_us))
+}
+
+/// The fact of `doubt`. If it ends by itself at `may_run_until_us`, it says how long to wait.
+pub(crate) fn fact(app: App, doubt: &Doubt, may_run_until_us: Option<u64>) -> AnyView {
+    let fact = parts::with_local_times(&doubt.fact);
+    let Some(until_us) = may_run_until_us.filter(|_| doubt.kind == DoubtKind::StillWorking) else {
+        return fact.into_any();
     };
-    view! { <ul class="doubts">{doubts.into_iter().map(fact).collect_view()}</ul> }.into_any()
+    let wait = Memo::new(move |_| time::wait(until_us, app.store_now()));
+    live(move || wait.get().map_or_else(|| fact.clone(), |wait| format!("{wait} {STILL_WORKING}")))
+}
+
+fn list_with<'a>(
+    doubts: impl IntoIterator<Item = &'a Doubt>,
+    fact: impl Fn(&Doubt) -> AnyView,
+) -> AnyView {
+    let item = |doubt: &Doubt| {
+        let kind = doubt.kind.name();
+        view! { <li data-doubt=kind>{fact(doubt)}" "{other_key_link(doubt)}</li> }
+    };
+    view! { <ul class="doubts">{doubts.into_iter().map(item).collect_view()}</ul> }.into_any()
 }

@@ -96,7 +96,7 @@ fn listed(FoundKeys { keys, more, .. }: &FoundKeys) -> AnyView {
     let rows = keys.iter().map(|key| {
         let link = href(&Route::Key(key.identity.clone()), "");
         let badge = if key.is_earlier_try {
-            parts::badge("Earlier try of this order", Tone::Calm, icons::of_tone(Tone::Calm))
+            parts::badge("Earlier try of this order", Tone::Calm, icons::AGAIN)
         } else {
             parts::key_badge(key)
         };

@@ -78,8 +78,8 @@ fn row(row: &SettlementRow) -> AnyView {
             <td data-label=row.line.map(|_| "The file says")>{row.value.clone()}" "<small>{row.line_time.clone()}</small></td>
             {cell("Client", key.map(|key| words::client(&key.client).to_owned()))}
             {cell("Rule", key.map(|key| key.rule.clone()))}
-            {cell("Request sent", key.map(|key| parts::utc(key.requested_at_us)))}
-            <td class="row-action">{badge(row.action)}<p>{row.doubt.clone()}</p></td>
+            {cell("Request sent", key.map(|key| parts::date_and_time(key.requested_at_us)))}
+            <td class="row-action">{badge(row.action)}<p>{parts::with_local_times(&row.doubt)}</p></td>
         </tr>
     }
     .into_any()

@@ -7,10 +7,10 @@ use leptos::prelude::*;
 
 use super::access::sign_in;
 use super::browser::location::href;
-use super::browser::{dom, fetch, poll};
+use super::browser::{fetch, poll};
 use super::keys::{actions, find, list, page};
 use super::widgets::parts::{live, notice};
-use super::widgets::{help, icons, parts};
+use super::widgets::{help, parts};
 use super::{
     App, Who, access, audit, budgets, client_reports, conflicts, data_loss, gateways, live_updates,
     outages, overview, settlements, stored_errors, traffic,
@@ -84,11 +84,6 @@ fn signed_in(app: App) -> AnyView {
         document().set_title(&format!("{badge}{title} \u{b7} {name}"));
     });
     Effect::new(move |_| app.say(route.get().title()));
-    // On phones the links do not fit.
-    Effect::new(move |_| {
-        route.track();
-        request_animation_frame(dom::show_current_link);
-    });
     let page = move || match route.get() {
         Route::Overview => overview::page(app),
         Route::InFlight => list::page(app),
@@ -120,25 +115,6 @@ fn signed_in(app: App) -> AnyView {
         {help::help(app)}
     }
     .into_any()
-}
-
-const fn icon_of(route: &Route) -> &'static str {
-    match route {
-        Route::Overview | Route::Unknown => icons::OVERVIEW,
-        Route::InFlight => icons::FLIGHT,
-        Route::Key(_) => icons::KEY,
-        Route::Duplicates => icons::AGAIN,
-        Route::Settle => icons::FILE,
-        Route::Conflicts => icons::CONFLICT,
-        Route::StoredErrors => icons::BAD,
-        Route::Traffic => icons::CHART,
-        Route::Outages => icons::OUTAGE,
-        Route::Budgets => icons::BUDGET,
-        Route::Gateways => icons::GATEWAY,
-        Route::Audit => icons::LOG,
-        Route::Clients => icons::CLIENT,
-        Route::Access => icons::PERSON,
-    }
 }
 
 fn not_found() -> AnyView {

@@ -9,23 +9,25 @@ use crate::app::browser::{dom, fetch};
 use crate::app::widgets::icons;
 use crate::app::widgets::icons::icon;
 use crate::app::widgets::parts::live;
-use crate::logic::route::Route;
+use crate::logic::route::{Route, Section};
 
-/// The column with the links to all pages.
+/// The column with the menu.
 pub(super) fn side(app: App, route: Memo<Route>) -> AnyView {
-    let links = Route::MAIN
-        .map(|to| {
-            let here = to.clone();
-            let current = move || route.with(|route| is_in(route, &here)).then_some("page");
-            let badge = (to == Route::InFlight).then(|| stuck_count(app));
-            view! {
-                <a href=href(&to, "") aria-current=current>
-                    {icon(super::icon_of(&to))}<span>{to.title()}</span>{badge}
-                </a>
-            }
-        })
-        .collect_view();
-    let manual = move || format!("{}/docs/{}", dom::base(), route.with(Route::manual_page));
+    let link = |section: Section| {
+        let first_page = section.pages().first().unwrap_or(&Route::Overview);
+        let current = move || (route.with(Route::section) == Some(section)).then_some("true");
+        let badge = (section == Section::Keys).then(|| stuck_count(app));
+        view! {
+            <a href=href(first_page, "") aria-current=current>
+                {icon(icon_of(section))}<span>{section.title()}</span>{badge}
+            </a>
+        }
+    };
+    let links = Section::ALL.map(link).collect_view();
+    let manual = dom::has_manual().then(|| {
+        let address = move || format!("{}/docs/{}", dom::base(), route.with(Route::manual_page));
+        view! { <a class="button quiet" href=address target="_blank">{icon(icons::FILE)}<span>"Manual"</span></a> }
+    });
     view! {
         <header class="side">
             <div class="side-top">
@@ -39,9 +41,7 @@ pub(super) fn side(app: App, route: Memo<Route>) -> AnyView {
                 <button type="button" class="quiet" on:click=move |_| app.finding.set(true)>
                     {icon(icons::SEARCH)}<span>"Find a key"</span><kbd>"/"</kbd>
                 </button>
-                <a class="button quiet" href=manual target="_blank">
-                    {icon(icons::FILE)}<span>"Manual"</span>
-                </a>
+                {manual}
                 {scheme_button()}
                 {person(app)}
             </div>
@@ -50,8 +50,14 @@ pub(super) fn side(app: App, route: Memo<Route>) -> AnyView {
     .into_any()
 }
 
-fn is_in(route: &Route, page: &Route) -> bool {
-    route == page || (matches!(route, Route::Key(_)) && *page == Route::InFlight)
+const fn icon_of(section: Section) -> &'static str {
+    match section {
+        Section::Overview => icons::OVERVIEW,
+        Section::Keys => icons::FLIGHT,
+        Section::Duplicates => icons::AGAIN,
+        Section::Traffic => icons::CHART,
+        Section::Admin => icons::GATEWAY,
+    }
 }
 
 /// How many keys are stuck, if any.

@@ -6,8 +6,8 @@ use latchkey_api::keys::stored_errors::{
 use leptos::prelude::*;
 
 use crate::app::App;
-use crate::app::browser::fetch;
 use crate::app::browser::poll::Poll;
+use crate::app::browser::{dom, fetch};
 use crate::app::widgets::parts::live;
 use crate::app::widgets::{dialog, fields, parts};
 use crate::logic::actions::barred;
@@ -29,7 +29,7 @@ pub(super) struct RerunDialog {
 struct Form {
     dialog: RerunDialog,
     poll: Poll,
-    /// Times in UTC, as their fields have them.
+    /// Times in the browser's zone, as their fields have them.
     from: RwSignal<String>,
     until: RwSignal<String>,
     location: RwSignal<String>,
@@ -91,9 +91,7 @@ fn title(errors: &StoredErrors) -> String {
 
 /// The start of the minute in a field, in µs. `None` if the field is empty.
 fn minute_us(field: RwSignal<String>) -> Option<u64> {
-    let at_ms = js_sys::Date::parse(&format!("{}Z", field.get_untracked()));
-    let is_filled = !field.get_untracked().is_empty() && at_ms.is_finite();
-    is_filled.then_some((at_ms * 1_000.0) as u64)
+    dom::parse_time(&field.get_untracked())
 }
 
 impl Form {
@@ -136,8 +134,8 @@ impl Form {
             <form on:submit=submit>
                 <p>{WARNING}</p>
                 <div class="filters">
-                    {self.field("Stored from (UTC)", "datetime-local", self.from)}
-                    {self.field("Until (UTC)", "datetime-local", self.until)}
+                    {self.field("Stored from", "datetime-local", self.from)}
+                    {self.field("Until", "datetime-local", self.until)}
                     {location}
                 </div>
                 <div role="status">{sentences}</div>
@@ -205,7 +203,7 @@ impl Form {
 
     async fn preview(self, errors: StoredErrors) -> fetch::ApiResult<()> {
         let preview: RerunPreview = fetch::post("/stored-errors/preview", &errors).await?;
-        self.sentences.try_set(preview.sentences(parts::utc));
+        self.sentences.try_set(preview.sentences(parts::date_and_time));
         self.next.try_set_value(preview.next);
         let change = Rerun { errors, keys: preview.keys, reason: String::new() };
         self.change.try_set(Some(change).filter(|change| !change.keys.is_empty()));

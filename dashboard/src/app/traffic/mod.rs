@@ -16,15 +16,15 @@ use super::widgets::figures::figures;
 use super::widgets::page::part;
 use super::widgets::parts::live;
 use super::widgets::{chart, page, parts, status};
-use crate::logic::chart::{Chart, claim_latency, observed, outcomes};
+use crate::logic::chart::{Chart, DAY, claim_latency, observed, outcomes};
 use crate::logic::figures::traffic;
-use crate::logic::series::{Points, points};
+use crate::logic::series::{Points, points, total};
 
 /// The page.
 pub(crate) fn page(app: App) -> AnyView {
     let (poll, data) = load(app);
     view! {
-        {status::top(app, poll, "Traffic")}
+        {status::top(app, poll, "Requests")}
         <p class="lead">"What happened to requests with a key, for each rule."</p>
         {page::content(poll, parts::failed, move || known(app, data))}
     }
@@ -45,14 +45,17 @@ pub(crate) fn load(app: App) -> (Poll, page::Data<Data>) {
 
 /// The chart of requests under rules that enforce.
 pub(crate) fn outcomes_chart(app: App, data: page::Data<Data>) -> AnyView {
-    let what = "Requests with a key, and in red those that failed or have no known result";
+    let what = "What clients got";
     chart(app, "outcomes", "Request outcomes", what, drawn(app, data, outcomes))
 }
 
 /// The chart of requests under rules that only observe.
 pub(crate) fn observed_chart(app: App, data: page::Data<Data>) -> AnyView {
     let what = "Requests that rules only observed";
-    chart(app, "observed-chart", "Observed requests", what, drawn(app, data, observed))
+    // The card of observe mode has the last day.
+    let findings =
+        part(data, move |data| (chart::minutes(app) > DAY).then(|| observations::by_rule(data)));
+    view! { {chart(app, "observed-chart", "Observed requests", what, drawn(app, data, observed))}{findings} }.into_any()
 }
 
 fn known(app: App, data: page::Data<Data>) -> AnyView {
@@ -62,7 +65,11 @@ fn known(app: App, data: page::Data<Data>) -> AnyView {
             .unwrap_or_default()
     });
     let is_observed = Memo::new(move |_| {
-        data.with(|data| data.as_ref().is_some_and(|it| it.observations.day.requests > 0))
+        data.with(|data| {
+            data.as_ref().is_some_and(|data| {
+                data.observations.day.requests + total(&data.statistics, None).observed.requests > 0
+            })
+        })
     });
     let latency = drawn(app, data, claim_latency);
     view! {

@@ -3,11 +3,13 @@
 use latchkey_api::observations::{
     ObservationList, ObservedClient, ObservedRequest, OrderPaidTwice, UnclearRequest,
 };
+use latchkey_api::statistics::Whole;
 use leptos::prelude::*;
 
 use super::super::App;
 use super::{Data, saved};
 use crate::app::widgets::{page, parts};
+use crate::logic::overview::any_rule_observes;
 use crate::logic::series::{percent, rate};
 use crate::logic::time::count;
 use crate::logic::words;
@@ -32,10 +34,18 @@ pub(crate) fn card(app: App, data: page::Data<Data>) -> AnyView {
     let observations = Memo::new(move |_| {
         data.with(|data| data.as_ref().map(|data| data.observations.clone())).unwrap_or_default()
     });
-    let is_observed = Memo::new(move |_| observations.with(|it| it.day.requests > 0));
+    let is_observed = Memo::new(move |_| {
+        data.with(|data| {
+            data.as_ref()
+                .is_some_and(|data| data.observations.day.requests > 0 || any_rule_observes(data))
+        })
+    });
     let sentence = move || {
         observations.with(|it| {
-            let summary = it.day.summary().unwrap_or_default();
+            let summary = it
+                .day
+                .summary()
+                .unwrap_or_else(|| "No request was observed in the last 24 hours.".to_owned());
             let (first, rest) = summary.split_at(summary.find('.').map_or(0, |end| end + 1));
             // The bars show requests, so they do not belong next to a sentence about orders.
             let hours: &[u64] = if it.day.orders_paid_twice > 0 { &[] } else { &it.hours };
@@ -65,6 +75,43 @@ pub(crate) fn card(app: App, data: page::Data<Data>) -> AnyView {
             }
         })
     })
+}
+
+/// The findings of each rule in the window of the charts.
+pub(super) fn by_rule(data: &Data) -> AnyView {
+    const HEADS: [&str; 7] = [
+        "Rule",
+        "Observed",
+        "Orders paid twice",
+        "Ran twice",
+        "Would reject",
+        "Would block",
+        "Cannot tell",
+    ];
+    let row = |whole: &Whole| {
+        let found = whole.sums.observed;
+        let numbers = [
+            found.requests,
+            found.orders_paid_twice,
+            found.ran_twice(),
+            found.would_reject(),
+            found.blocked,
+            found.cannot_tell,
+        ];
+        let cells = numbers
+            .into_iter()
+            .zip(&HEADS[1..])
+            .map(|(number, label)| parts::cell(label, count(number)));
+        view! { <tr><th scope="row">{whole.rule.clone()}</th>{cells.collect_view()}</tr> }
+    };
+    let observed = data.statistics.wholes.iter().filter(|whole| whole.sums.observed.requests > 0);
+    parts::table(
+        "observed-rules",
+        "Findings in this window",
+        &HEADS,
+        1..7,
+        observed.map(row).collect_view().into_any(),
+    )
 }
 
 fn cells(ObservedClient { rule, client, day }: &ObservedClient) -> [String; 9] {

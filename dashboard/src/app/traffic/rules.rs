@@ -1,5 +1,6 @@
 //! The choice of window and rule, and the numbers of each rule.
 
+use latchkey_api::results::RequestResult;
 use leptos::prelude::*;
 
 use super::super::App;
@@ -10,7 +11,7 @@ use crate::app::widgets::{chart, page, parts};
 use crate::logic::chart::{ChartQuery, Unit};
 use crate::logic::filters::write;
 use crate::logic::route::Route;
-use crate::logic::series::quantile_ms;
+use crate::logic::series::{count_of, quantile_ms};
 use crate::logic::time::count;
 
 /// The choice of window and rule.
@@ -44,7 +45,11 @@ fn rules(app: App, data: &Data) -> AnyView {
 
 /// A row for each rule that had requests.
 pub(super) fn by_rule(data: &Data) -> AnyView {
-    let known = data.statistics.wholes.iter().filter(|it| !it.rule.is_empty() && it.requests > 0);
+    let known = data
+        .statistics
+        .wholes
+        .iter()
+        .filter(|whole| !whole.rule.is_empty() && !whole.sums.results.is_empty());
     if known.clone().next().is_none() {
         return ().into_any();
     }
@@ -52,11 +57,11 @@ pub(super) fn by_rule(data: &Data) -> AnyView {
         let sums = &whole.sums;
         let time = quantile_ms(&sums.claim_ms, 99);
         let numbers = [
-            count(sums.requests()),
-            count(sums.first_executions),
-            count(sums.replays),
+            count(sums.results.values().sum()),
+            count(count_of(sums, RequestResult::Executed)),
+            count(count_of(sums, RequestResult::Replayed)),
             count(sums.re_executions),
-            count(sums.rejected()),
+            count(sums.errors()),
             count(sums.failed()),
             time.map_or_else(|| "\u{2013}".to_owned(), |ms| Unit::Ms.text(ms)),
         ];
@@ -66,7 +71,7 @@ pub(super) fn by_rule(data: &Data) -> AnyView {
     let heads = [
         "Rule",
         "Requests",
-        "First",
+        "Ran",
         "Replays",
         "Later attempts",
         "Rejected",

@@ -2,7 +2,7 @@
 
 use latchkey_api::access::EndAccess;
 use latchkey_api::duplicates::{CheckDuplicates, CheckedDuplicates};
-use latchkey_api::keys::operations::{EndProposal, Operated};
+use latchkey_api::keys::operations::{EndProposal, Operated, OperationOutcome};
 use latchkey_api::keys::orders::OrderTry;
 use latchkey_api::problem::{Code, Problem};
 use leptos::prelude::*;
@@ -100,10 +100,17 @@ impl Confirming {
         let needs_reason = body != RequestBody::Empty;
         let class =
             if matches!(body, RequestBody::Duplicates { .. }) { "primary" } else { "danger" };
-        let is_off = move || busy.get() || (needs_reason && reason.read().trim().is_empty());
+        let is_reopening = matches!(body, RequestBody::Reopen { .. });
+        let can_succeed = RwSignal::new(None);
+        let is_off = move || {
+            busy.get()
+                || (needs_reason && reason.read().trim().is_empty())
+                || (is_reopening && can_succeed.get() != Some(false))
+        };
         view! {
             <form on:submit=submit>
                 <p>{consequence}</p>
+                {is_reopening.then(|| can_still_succeed(can_succeed))}
                 {needs_reason.then(|| fields::reason(reason, "reasons", &[]))}
                 {live(move || wrong.get().map(|failure| parts::change_failed(&failure)))}
                 <div class="buttons">
@@ -114,6 +121,33 @@ impl Confirming {
         }
         .into_any()
     }
+}
+
+/// A customer who has only left the bank's page can come back. A reopened order would then be paid twice.
+fn can_still_succeed(answer: RwSignal<Option<bool>>) -> AnyView {
+    let choice = move |can_succeed: bool, text: &'static str| {
+        view! {
+            <label class="check">
+                <input type="radio" name="can-succeed" value=can_succeed.to_string()
+                    on:change=move |_| answer.set(Some(can_succeed)) />
+                <span>{text}</span>
+            </label>
+        }
+    };
+    let advice = move || {
+        (answer.get() == Some(true)).then_some(
+            "Cancel the payment at your provider first. Otherwise the customer may pay twice.",
+        )
+    };
+    view! {
+        <fieldset>
+            <legend>"Can this payment still succeed?"</legend>
+            {choice(true, "Yes, or I don't know")}
+            {choice(false, "No, the provider shows it as failed or cancelled")}
+            <p class="remedy" role="status">{live(advice)}</p>
+        </fieldset>
+    }
+    .into_any()
 }
 
 async fn send(Question { path, body, .. }: Question, reason: String) -> fetch::ApiResult<Ended> {
@@ -133,10 +167,10 @@ async fn send(Question { path, body, .. }: Question, reason: String) -> fetch::A
     }
 }
 
-/// An operation that has changed nothing keeps the dialog open, with its reason.
+/// An operation that has changed nothing keeps the dialog open, with its reason. A proposal is on the key's page.
 fn ended_if_done(Operated { outcome, detail, .. }: Operated) -> fetch::ApiResult<Ended> {
     let status = outcome.or_unknown().status();
-    if status == 200 {
+    if status == 200 || outcome == OperationOutcome::NeedsApproval {
         return Ok(Ended { _id: IgnoredAny });
     }
     Err(Failure::Problem(Box::new(Problem {

@@ -3,13 +3,15 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use latchkey_api::keys::{KeyState, KeySummary};
+use latchkey_api::Open;
+use latchkey_api::keys::{Headline, KeyState, KeySummary};
 use leptos::prelude::*;
 
 use super::icons::{self, icon};
 use crate::app::App;
 use crate::app::browser::dom;
 use crate::logic::failure::Failure;
+use crate::logic::keys::headline;
 use crate::logic::time;
 use crate::logic::words::{self, Tone};
 
@@ -30,26 +32,22 @@ pub(crate) fn badge(text: &'static str, tone: Tone, shape: &'static str) -> AnyV
         .into_any()
 }
 
-/// A key's state.
-pub(crate) fn state_badge(state: KeyState, stuck: bool) -> AnyView {
-    // The names of the other states say that they need attention.
-    let slow = (stuck && state == KeyState::InProgress)
-        .then(|| view! { <span class="stuck-mark">"for too long"</span> });
-    let badge = badge(state.label(), words::state_tone(state), icons::of_state(state));
-    view! { {badge}{slow} }.into_any()
+/// A state that keys have in common.
+pub(crate) fn state_badge(state: KeyState) -> AnyView {
+    badge(state.label(), words::state_tone(state), icons::of_state(state))
 }
 
-/// The same for a key, which may wait for a second operator or for the service's answer.
+/// The headline of a key, an order or a try.
+pub(crate) fn headline_badge(sent: Option<Open<Headline>>) -> AnyView {
+    let known = headline::known(sent);
+    badge(known.label(), headline::tone(known), icons::of_headline(known))
+}
+
+/// A key's headline, and what the key waits for.
 pub(crate) fn key_badge(key: &KeySummary) -> AnyView {
-    if key.proposed_by.is_some() {
-        badge(key.state_label(), Tone::Warn, icons::PERSON)
-    } else if key.asking {
-        badge(key.state_label(), Tone::Busy, icons::of_tone(Tone::Busy))
-    } else if let Some(state) = key.state.known() {
-        state_badge(state, key.stuck)
-    } else {
-        badge(key.state_label(), Tone::Warn, icons::WARN)
-    }
+    let second_line =
+        headline::second_line(key).map(|text| view! { <span class="second-line">{text}</span> });
+    view! { {headline_badge(key.headline)}{second_line} }.into_any()
 }
 
 /// How long ago something was.
@@ -57,15 +55,27 @@ pub(crate) fn ago(app: App, at_us: u64) -> AnyView {
     view! { {age(app, at_us)}" ago" }.into_any()
 }
 
-/// The date and the time of day in UTC, to the second.
-pub(crate) fn utc(at_us: u64) -> String {
-    format!("{} UTC", dom::iso(at_us).get(..19).unwrap_or_default().replace('T', " "))
+/// The date and the time of day in the browser's zone, to the second.
+pub(crate) fn date_and_time(at_us: u64) -> String {
+    let zone = time::zone(at_us / 1_000_000, dom::to_local);
+    format!("{} {zone}", dom::local_time(at_us).replace('T', " "))
 }
 
-/// How old something is, kept up to date, with the time in UTC.
+/// The time of day in the browser's zone, of seconds since the Unix epoch.
+pub(crate) fn clock(at_s: u64) -> String {
+    format!("{} {}", time::clock(dom::to_local(at_s)), time::zone(at_s, dom::to_local))
+}
+
+/// A `text` of the server, with its times in the browser's zone.
+pub(crate) fn with_local_times(text: &str) -> String {
+    time::replace_times(text, |utc| dom::parse_time(utc).map(date_and_time))
+}
+
+/// How old something is, kept up to date, with its date and time.
 pub(crate) fn age(app: App, at_us: u64) -> AnyView {
     let text = move || time::age(at_us, app.store_now());
-    view! { <time datetime=dom::iso(at_us) title=utc(at_us)>{live(text)}</time> }.into_any()
+    view! { <time datetime=dom::iso(at_us) title=date_and_time(at_us)>{live(text)}</time> }
+        .into_any()
 }
 
 /// How long something still works, kept up to date, or that it has expired.
@@ -75,7 +85,7 @@ pub(crate) fn expiry(app: App, at_us: u64) -> AnyView {
         Some(left) => format!("In {left}").into_any(),
         None => badge("Expired", Tone::Bad, icons::BAD),
     };
-    view! { <span title=utc(at_us)>{live(text)}</span> }.into_any()
+    view! { <span title=date_and_time(at_us)>{live(text)}</span> }.into_any()
 }
 
 /// A button that copies `text`, and says so.

@@ -1,19 +1,33 @@
-//! Whether the page is up to date, with buttons to pause and refresh.
+//! The top of a page: its tabs, and whether the page is up to date, with buttons to pause and refresh.
 
 use leptos::prelude::*;
 
 use super::icons::{self, icon};
 use super::parts::live;
 use crate::app::App;
+use crate::app::browser::location::href;
 use crate::app::browser::poll::Poll;
 use crate::logic::live_updates::{Pause, Standing};
+use crate::logic::route::{Route, Section};
 use crate::logic::time;
 
-/// The top of a page: its title, and whether it is up to date.
+/// The top of a page: its title or the tabs of its section, and whether it is up to date.
 pub(crate) fn top(app: App, poll: Poll, title: &'static str) -> AnyView {
+    let route = app.location.with_untracked(|location| location.route.clone());
+    let pages = route.section().map(Section::pages).filter(|pages| pages.len() > 1);
+    let tab = |page: &Route| {
+        let current = (*page == route).then_some("page");
+        view! { <a href=href(page, "") aria-current=current>{page.title()}</a> }
+    };
+    let tabs = pages.map(|pages| {
+        view! { <nav class="tabs" aria-label="Tabs">{pages.iter().map(tab).collect_view()}</nav> }
+    });
+    // The current tab shows the title already. Screen readers still need the heading.
+    let is_in_tab = tabs.is_some() && route.title() == title;
     view! {
         <div class="page-top">
-            <h1 id="heading" tabindex="-1">{title}</h1>
+            <h1 id="heading" tabindex="-1" class:hidden=is_in_tab>{title}</h1>
+            {tabs}
             {status(app, poll)}
         </div>
     }

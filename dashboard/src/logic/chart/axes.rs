@@ -21,7 +21,24 @@ const LINES_MAX: u64 = 4;
 
 /// The room that a time label needs, and the possible steps between labels, in s.
 const TIME_WIDTH: u64 = 56;
-const TIMES_S: [u64; 11] = [10, 30, 60, 120, 300, 600, 1_800, 3_600, 7_200, 10_800, 21_600];
+const TIMES_S: [u64; 15] = [
+    10,
+    30,
+    60,
+    120,
+    300,
+    600,
+    1_800,
+    3_600,
+    7_200,
+    10_800,
+    21_600,
+    43_200,
+    DAY_S,
+    2 * DAY_S,
+    5 * DAY_S,
+];
+const DAY_S: u64 = 86_400;
 
 /// The plot of a chart. All in whole pixels, which are sharp.
 #[derive(Clone, Copy)]
@@ -78,26 +95,29 @@ impl Plot {
         }
     }
 
-    /// Round times of the day below the plot, as far apart as they need to be.
+    /// Round times or days below the plot, as far apart as they need to be.
     pub(super) fn times(self, svg: &mut String, chart: &Chart, to_local: ToLocal) {
         let (length_s, width) = (chart.step_s * self.points, self.right() - LEFT);
         let fits = |apart_s: &u64| width * apart_s >= TIME_WIDTH * length_s;
-        let apart_s = TIMES_S.into_iter().find(fits).unwrap_or(43_200);
+        let apart_s = TIMES_S.into_iter().find(fits).unwrap_or(10 * DAY_S);
         let (zone, below) = (LEFT - 28, BOTTOM + 18);
         let _ = write!(
             svg,
             r#"<text class="y" x="{zone}" y="{below}">{}</text>"#,
             chart.zone(to_local)
         );
-        // If clocks change within the chart, round times shift.
-        let every_s = usize::try_from(apart_s.min(60)).unwrap_or(60);
-        let first_s = chart.from_s.next_multiple_of(apart_s.min(60));
+        // If clocks change within the chart, round times shift. Zones differ by quarters of an hour.
+        let every_s = if apart_s >= 3_600 { 900 } else { apart_s.min(60) };
+        let first_s = chart.from_s.next_multiple_of(every_s);
+        let every_s = usize::try_from(every_s).unwrap_or(60);
         for at_s in (first_s..chart.from_s + length_s).step_by(every_s) {
             let local_s = to_local(at_s);
             if local_s.is_multiple_of(apart_s) {
                 let (x, clock) =
                     (LEFT + width * (at_s - chart.from_s) / length_s, time::clock(local_s));
                 let text = if apart_s < 60 { &clock } else { clock.get(..5).unwrap_or_default() };
+                let is_day = chart.has_days() && local_s.is_multiple_of(DAY_S);
+                let text = if is_day { &time::day(local_s) } else { text };
                 let _ = write!(svg, r#"<text class="x" x="{x}" y="{below}">{text}</text>"#);
             }
         }
@@ -164,6 +184,17 @@ mod tests {
         assert_eq!(times(&chart(10, 90), 300, utc), ["08:05", "08:10", "08:15"]);
         assert_eq!(times(&chart(720, 120), 300, utc), ["12:00", "18:00", "00:00", "06:00"]);
         assert_eq!(times(&chart(10, 2), 300, utc), ["08:00:50", "08:01:00"]);
+    }
+
+    #[test]
+    fn a_week_and_a_month_have_days() {
+        let utc = |at_s| at_s;
+        assert_eq!(times(&chart(7_200, 84), 300, utc), ["Jan 17", "Jan 19", "Jan 21"]);
+        assert_eq!(times(&chart(21_600, 120), 300, utc).len(), 3);
+        assert!(
+            drawing(&chart(7_200, 84), utc, "out", "Outcomes", 300)
+                .contains("<title>Jan 15 08:00:50 UTC")
+        );
     }
 
     #[test]

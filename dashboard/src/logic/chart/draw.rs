@@ -161,14 +161,13 @@ mod tests {
         // 3 first executions, and a conflict upon them, of at most 8.
         assert!(svg.contains("M56 174V112h"), "{svg}");
         assert!(svg.contains("M56 112V91h"), "{svg}");
-        assert!(svg.contains("First attempts: 11, Replays: 0"), "{svg}");
+        assert!(svg.contains("Ran: 11, Replays: 0"), "{svg}");
     }
 
     #[test]
     fn small_values_are_visible_next_to_large_ones() {
         let sums = latchkey_api::statistics::Sums {
-            first_executions: 100_000,
-            conflicts: 1,
+            results: [("executed".into(), 100_000), ("replayed".into(), 1)].into(),
             ..Default::default()
         };
         let rare = Points { from_s: 0, step_s: 10, sums: vec![sums] };
@@ -187,6 +186,6 @@ mod tests {
     #[test]
     fn an_empty_chart_is_a_chart() {
         let svg = drawing(&outcomes(&points_of_nothing()), |at_s| at_s, "out", "Outcomes", 640);
-        assert!(svg.contains("First attempts: 0") && svg.ends_with("</svg>"), "{svg}");
+        assert!(svg.contains("Ran: 0") && svg.ends_with("</svg>"), "{svg}");
     }
 }

@@ -1,9 +1,10 @@
 //! All charts.
 
+use latchkey_api::results::RequestResult;
 use latchkey_api::statistics::Sums;
 
 use super::{Chart, Layer, Shape, Unit};
-use crate::logic::series::{Points, quantile_ms, rate};
+use crate::logic::series::{Points, count_of, most_first, quantile_ms, rate};
 
 /// A series by its name, number and the value of each point.
 type Wanted = (&'static str, u8, fn(&Sums) -> Option<u64>);
@@ -18,28 +19,29 @@ fn chart(points: &Points, shape: Shape, unit: Unit, wanted: &[Wanted]) -> Chart 
     Chart { from_s: points.from_s, step_s: points.step_s, shape, unit, layers }
 }
 
-/// Executions that failed or have no known result. A slow one may have begun in an earlier point.
-fn failed(sums: &Sums) -> u64 {
-    sums.failed().max(sums.unknown_results).min(sums.first_executions + sums.re_executions)
+/// Requests that ran, and got the service's own 429 or 5xx.
+fn service_errors(sums: &Sums) -> u64 {
+    // Without a response from the service, a client gets the gateway's error. So does each retry of a held key.
+    let lost = count_of(sums, RequestResult::OutcomeUnknown).saturating_sub(sums.held);
+    let unanswered = lost + count_of(sums, RequestResult::UpstreamUnavailable);
+    sums.failed().saturating_sub(unanswered).min(count_of(sums, RequestResult::Executed))
 }
 
-/// How many of them count as re-executions: their share of all executions.
-fn failed_again(sums: &Sums) -> u64 {
-    let all = sums.first_executions + sums.re_executions;
-    (failed(sums) * sums.re_executions).checked_div(all).unwrap_or(0)
-}
-
-/// The outcomes of requests. Each request counts once.
+/// What clients got. Each request counts once.
 #[must_use]
 pub fn outcomes(points: &Points) -> Chart {
     let wanted: [Wanted; 7] = [
-        ("Failed or unknown", 7, |sums| Some(failed(sums))),
-        ("First attempts", 1, |it| Some(it.first_executions + failed_again(it) - failed(it))),
-        ("Replays", 2, |sums| Some(sums.replays)),
-        ("Later attempts", 3, |sums| Some(sums.re_executions - failed_again(sums))),
-        ("Conflicts (409)", 4, |sums| Some(sums.conflicts)),
-        ("Key reused (422)", 5, |sums| Some(sums.mismatches)),
-        ("Other rejections", 6, |sums| Some(sums.refused())),
+        ("Gateway errors", 7, |sums| {
+            Some(sums.errors() - sums.count_results(RequestResult::is_stopped_duplicate))
+        }),
+        ("Service errors", 5, |sums| Some(service_errors(sums))),
+        ("Ran", 1, |sums| Some(count_of(sums, RequestResult::Executed) - service_errors(sums))),
+        ("Replays", 2, |sums| Some(count_of(sums, RequestResult::Replayed))),
+        ("Stopped duplicates", 3, |sums| {
+            Some(sums.count_results(RequestResult::is_stopped_duplicate))
+        }),
+        ("Client hung up", 4, |sums| Some(count_of(sums, RequestResult::Abandoned))),
+        ("Unguarded", 6, |sums| Some(sums.count_results(RequestResult::is_unguarded))),
     ];
     chart(points, Shape::Stacked, Unit::Count, &wanted)
 }
@@ -64,29 +66,50 @@ pub fn claim_latency(points: &Points) -> Chart {
     chart(points, Shape::Lines, Unit::Ms, &wanted)
 }
 
-/// The reasons for which requests are rejected.
-pub const REJECTIONS: [Wanted; 6] = [
-    ("Still running (409)", 4, |sums| Some(sums.conflicts)),
-    ("Key reused (422)", 5, |sums| Some(sums.mismatches)),
-    ("Unknown result (409)", 7, |sums| Some(sums.held)),
-    ("Out of attempts (409)", 2, |sums| Some(sums.exhausted)),
-    ("Too early (503)", 3, |sums| Some(sums.retry_later)),
-    ("Over budget (429, 503)", 6, |sums| Some(sums.over_budget)),
-];
+/// The series of the most frequent codes, in this order.
+const CODE_SERIES: [u8; 5] = [7, 3, 5, 2, 4];
 
-/// Requests that were rejected, by reason.
+/// The errors that clients got: the most frequent codes, and all others together.
 #[must_use]
-pub fn conflicts(points: &Points) -> Chart {
-    chart(points, Shape::Stacked, Unit::Count, &REJECTIONS)
+pub fn errors(points: &Points) -> Chart {
+    let total = |result: &RequestResult| {
+        points.sums.iter().map(|sums| count_of(sums, *result)).sum::<u64>()
+    };
+    let codes =
+        RequestResult::ALL.into_iter().filter(|result| result.is_error() && total(result) > 0);
+    let mut codes = most_first(codes.collect(), total);
+    codes.truncate(CODE_SERIES.len());
+    let mut layers = Vec::new();
+    for (code, number) in codes.iter().zip(CODE_SERIES) {
+        let values = points.sums.iter().map(|sums| Some(count_of(sums, *code))).collect();
+        layers.push(Layer { name: code.name(), number, values });
+    }
+    let others = |sums: &Sums| {
+        Some(sums.count_results(|result| result.is_error() && !codes.contains(&result)))
+    };
+    layers.push(Layer {
+        name: "Other errors",
+        number: 6,
+        values: points.sums.iter().map(others).collect(),
+    });
+    Chart { layers, ..chart(points, Shape::Stacked, Unit::Count, &[]) }
 }
 
 /// Requests that rules only observed.
 #[must_use]
 pub fn observed(points: &Points) -> Chart {
-    let wanted: [Wanted; 2] = [
-        ("Ran twice", 7, |sums| Some(sums.observed.ran_twice())),
-        ("Others", 1, |it| Some(it.observed.requests.saturating_sub(it.observed.ran_twice()))),
-    ];
+    let wanted: [Wanted; 3] =
+        [
+            ("Ran twice", 7, |sums| Some(sums.observed.ran_twice())),
+            ("Would reject or block", 3, |sums| {
+                Some(sums.observed.would_reject() + sums.observed.blocked)
+            }),
+            ("Others", 1, |Sums { observed, .. }| {
+                Some(observed.requests.saturating_sub(
+                    observed.ran_twice() + observed.would_reject() + observed.blocked,
+                ))
+            }),
+        ];
     chart(points, Shape::Stacked, Unit::Count, &wanted)
 }
 
@@ -104,12 +127,37 @@ pub fn retries(points: &Points) -> Chart {
 mod tests {
     use super::*;
 
+    fn got(results: &[(&str, u64)]) -> Points {
+        let results =
+            results.iter().map(|(name, requests)| ((*name).to_owned(), *requests)).collect();
+        Points { sums: vec![Sums { results, ..Sums::default() }], ..Points::default() }
+    }
+
+    fn bars(chart: &Chart) -> Vec<(&str, u64)> {
+        let bars = chart.layers.iter().map(|layer| (layer.name, layer.values[0].unwrap()));
+        bars.filter(|(_, requests)| *requests > 0).collect()
+    }
+
+    #[test]
+    fn the_charts_have_errors_that_no_server_has_seen() {
+        let (missing, completed) = ("idempotency-order-missing", "idempotency-order-completed");
+        let points =
+            got(&[(missing, 150), (completed, 5), ("executed", 2), ("of-a-later-version", 1)]);
+        assert_eq!(
+            bars(&outcomes(&points)),
+            [("Gateway errors", 151), ("Ran", 2), ("Stopped duplicates", 5)]
+        );
+        assert_eq!(bars(&errors(&points)), [(missing, 150), (completed, 5), ("Other errors", 1)]);
+    }
+
     #[test]
     fn the_bars_of_outcomes_add_up_to_the_requests() {
         let sums =
-            Sums { first_executions: 5_000, re_executions: 7, replays: 193, ..Sums::default() };
-        for (unknown_results, upstream_errors) in [(3_000, 3_000), (0, 5_003), (9_000, 0)] {
-            let sums = vec![Sums { unknown_results, upstream_errors, ..sums.clone() }];
+            got(&[("executed", 5_000), ("idempotency-outcome-unknown", 7), ("replayed", 193)])
+                .sums
+                .remove(0);
+        for (not_sent, upstream_errors) in [(3_000, 3_000), (0, 5_003), (9_000, 0)] {
+            let sums = vec![Sums { not_sent, upstream_errors, ..sums.clone() }];
             let layers = outcomes(&Points { sums, ..Points::default() }).layers;
             assert_eq!(layers.iter().filter_map(|it| it.values[0]).sum::<u64>(), 5_200);
         }

@@ -11,8 +11,8 @@ mod table;
 
 pub use axes::between;
 pub use draw::drawing;
-pub use kinds::{REJECTIONS, claim_latency, conflict_rate, conflicts, observed, outcomes, retries};
-pub use query::{ChartQuery, WINDOWS};
+pub use kinds::{claim_latency, conflict_rate, errors, observed, outcomes, retries};
+pub use query::{ChartQuery, DAY, WINDOWS};
 pub use table::table;
 
 use super::series::{OVER_MS, percent};
@@ -93,9 +93,17 @@ impl Chart {
         if ends.map(to_local) == ends { "UTC" } else { "local" }
     }
 
-    /// The time of day at which a point begins.
+    /// Whether it is so long that a time of day does not name a point.
+    fn has_days(&self) -> bool {
+        let points = self.layers.first().map_or(0, |layer| layer.values.len());
+        self.step_s >= 3_600 || self.step_s * points as u64 > 2 * DAY * 60
+    }
+
+    /// When a point begins.
     fn clock(&self, at: u64, to_local: ToLocal) -> String {
-        time::clock(to_local(self.from_s + self.step_s * at))
+        let local_s = to_local(self.from_s + self.step_s * at);
+        let clock = time::clock(local_s);
+        if self.has_days() { format!("{} {clock}", time::day(local_s)) } else { clock }
     }
 
     /// The values of a point, in words.
@@ -122,6 +130,11 @@ pub(crate) mod tests {
         let sums = |first, conflicts| Sums {
             first_executions: first,
             conflicts,
+            results: [
+                ("executed".into(), first),
+                ("idempotency-request-in-progress".into(), conflicts),
+            ]
+            .into(),
             claim_ms: vec![first, 1],
             ..Sums::default()
         };

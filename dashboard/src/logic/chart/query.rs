@@ -2,13 +2,15 @@
 
 use std::ops::Range;
 
+use latchkey_api::statistics::HISTORY_MINUTES;
 use serde::{Deserialize, Serialize};
 
 /// The windows that you can choose, in minutes.
-pub const WINDOWS: [(u64, &str); 3] = [(15, "15 min"), (60, "1 h"), (DAY, "24 h")];
+pub const WINDOWS: [(u64, &str); 5] =
+    [(15, "15 min"), (60, "1 h"), (DAY, "24 h"), (7 * DAY, "7 days"), (HISTORY_MINUTES, "30 days")];
 
-/// The server keeps statistics for this long, in minutes.
-const DAY: u64 = 1_440;
+/// A day, in minutes. The server's lists of keys and requests reach back no further.
+pub const DAY: u64 = 1_440;
 
 /// What the charts show.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -41,13 +43,13 @@ impl ChartQuery {
         let age = self.from.map_or(0, |from| now_s.saturating_sub(from).div_ceil(60));
         let wanted = self.minutes.unwrap_or(0).max(age);
         let windows = WINDOWS.map(|(minutes, _)| minutes);
-        windows.into_iter().find(|minutes| *minutes >= wanted).unwrap_or(DAY)
+        windows.into_iter().find(|minutes| *minutes >= wanted).unwrap_or(HISTORY_MINUTES)
     }
 
     /// Whether the server no longer has the time that you zoomed in on.
     #[must_use]
     pub fn is_gone(&self, now_s: u64) -> bool {
-        self.to.is_some_and(|to| now_s.saturating_sub(to) > DAY * 60)
+        self.to.is_some_and(|to| now_s.saturating_sub(to) > HISTORY_MINUTES * 60)
     }
 }
 
@@ -61,7 +63,8 @@ mod tests {
         assert_eq!(query.window(6_900), 15);
         assert_eq!(query.window(6_901), 60);
         assert_eq!(query.window(9_601), 1_440);
-        assert_eq!([92_460, 92_461].map(|now_s| query.is_gone(now_s)), [false, true]);
+        assert_eq!(query.window(92_401), 10_080);
+        assert_eq!([2_598_060, 2_598_061].map(|now_s| query.is_gone(now_s)), [false, true]);
         assert_eq!(ChartQuery::default().window(6_900), 15);
         assert_eq!(ChartQuery { minutes: Some(60), ..query }.window(6_900), 60);
     }

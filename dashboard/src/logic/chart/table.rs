@@ -33,12 +33,12 @@ pub fn table(chart: &Chart, to_local: ToLocal) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::logic::chart::conflicts;
+    use crate::logic::chart::errors;
     use crate::logic::chart::tests::points;
 
     #[test]
     fn only_points_with_requests_have_rows() {
-        let table = table(&conflicts(&points()), |at_s| at_s);
+        let table = table(&errors(&points()), |at_s| at_s);
         assert_eq!(table.matches("<tr><th scope=\"row\">").count(), 1, "{table}");
         assert!(table.contains(
             "<tr><th scope=\"row\">08:00:00</th><td class=\"number\">1</td><td class=\"number\">0</td>"

@@ -1,20 +1,8 @@
 //! What pages say about keys whose rule asks the service.
 
-use latchkey_api::keys::KeySummary;
 use latchkey_api::questions::{Answer, AnsweredQuestion};
 
-use crate::logic::words::{self, Tone};
-
-/// What a key's state means for the request and its retries.
-#[must_use]
-pub fn meaning(key: &KeySummary) -> &'static str {
-    if key.asking {
-        "The outcome is unknown, so Latchkey asks the service, and tells retries to come back. You do \
-         not have to do anything, but you can still decide the key."
-    } else {
-        key.state.text(words::meaning)
-    }
-}
+use crate::logic::words::Tone;
 
 /// How good an answer is. An answer in trial mode has changed nothing, so it never looks like a success.
 #[must_use]
@@ -30,22 +18,10 @@ pub fn tone(question: &AnsweredQuestion) -> Tone {
 
 #[cfg(test)]
 mod tests {
-    use latchkey_api::keys::KeyState;
+    use latchkey_api::keys::{KeyState, KeySummary};
 
     use super::*;
     use crate::logic::gateways::tests::key;
-
-    #[test]
-    fn a_key_that_is_asked_about_does_not_call_for_a_decision() {
-        let held = key("a", KeyState::Held);
-        assert_eq!(held.state_label(), "Needs decision");
-        assert_eq!(meaning(&held), words::meaning(KeyState::Held));
-        for state in [KeyState::Held, KeyState::Lost] {
-            let asking = KeySummary { asking: true, ..key("a", state) };
-            assert_eq!(asking.state_label(), "Asking the service");
-            assert!(meaning(&asking).contains("You do not have to do anything"));
-        }
-    }
 
     #[test]
     fn a_proposal_needs_approval_also_while_the_service_is_asked() {

@@ -1,29 +1,30 @@
-//! The result for each key.
+//! The results of a change.
 
 use latchkey_api::keys::operations::Operated;
 use leptos::prelude::*;
 
 use super::super::doubts;
 use super::Form;
+use crate::app::App;
 use crate::app::browser::dom;
 use crate::app::browser::location::href;
 use crate::app::widgets::icons;
-use crate::app::widgets::parts::badge;
+use crate::app::widgets::parts::{badge, live, with_local_times};
 use crate::logic::actions::results_file;
+use crate::logic::keys::results::{doubt_ends_at_us, groups};
 use crate::logic::route::Route;
-use crate::logic::words;
+use crate::logic::{time, words};
 
-/// Each key with its result.
+/// The results, with one line for those that are equal.
 pub(super) fn ended(form: Form) -> AnyView {
     let it = form.app.acting;
     let results = &it.results.get();
-    // Among 200 results, nobody would find the keys that still need a person.
-    let (in_doubt, others): (Vec<_>, Vec<_>) =
-        results.iter().partition(|result| !result.doubts.is_empty());
-    let advice = (!in_doubt.is_empty()).then(|| view! {
+    let needs_person =
+        |result: &Operated| !result.doubts.is_empty() && doubt_ends_at_us(result).is_none();
+    let advice = results.iter().any(needs_person).then(|| view! {
         <p>"A selection never overrides a doubt. Open each of the keys in doubt, and decide it on its own page."</p>
     });
-    let rows = in_doubt.into_iter().chain(others).map(row).collect_view();
+    let rows = groups(results).iter().filter_map(|group| row(form.app, group)).collect_view();
     // The button that had the focus is gone.
     Effect::new(|_| dom::focus("dialog-close"));
     view! {
@@ -39,28 +40,37 @@ pub(super) fn ended(form: Form) -> AnyView {
     .into_any()
 }
 
-fn row(result: &Operated) -> AnyView {
-    let (outcome, tone) = words::result(result);
-    let detail = if result.doubts.is_empty() {
-        view! { <p>{result.detail.clone()}</p> }.into_any()
+/// One line for a `group` of equal results.
+fn row(app: App, group: &[&Operated]) -> Option<AnyView> {
+    let first = *group.first()?;
+    let (outcome, tone) = words::result(first);
+    let detail = if let Some(at_us) = group.iter().copied().filter_map(doubt_ends_at_us).max() {
+        let wait = move || time::wait(at_us, app.store_now());
+        view! { <p>"The service may still be working. "{live(wait)}" Then check your provider, and try again."</p> }.into_any()
+    } else if first.doubts.is_empty() {
+        // Keys can expire at different times. The file has each.
+        let is_shared = group.iter().all(|result| result.detail == first.detail);
+        view! { <p>{is_shared.then(|| with_local_times(&first.detail))}</p> }.into_any()
     } else {
-        doubts::list(&result.doubts)
+        doubts::list(&first.doubts)
     };
-    let link = href(&Route::Key(result.identity.clone()), "");
-    let name = result.shown_name().to_owned();
-    let now = result.key.as_ref().map(|key| {
-        view! { <span class="faint">" now: "{key.state_label()}</span> }
-    });
-    view! {
-        <li class=format!("outcome {}", tone.class()) data-outcome=result.outcome.name()
-            data-identity=result.identity.clone()>
-            <p class="preview-key">
-                <a href=link>{name}</a>
-                {badge(outcome, tone, icons::of_tone(tone))}
-                {now}
-            </p>
-            {detail}
+    let (name, names) = if group.len() == 1 {
+        (link(first), None)
+    } else {
+        let links = group.iter().map(|result| view! { {link(result)}" " }).collect_view();
+        let names = view! { <details><summary>"Show the keys"</summary>{links}</details> };
+        (words::keys(group.len()).into_any(), Some(names))
+    };
+    let row = view! {
+        <li class=format!("outcome {}", tone.class()) data-outcome=first.outcome.name()>
+            <p class="preview-key">{name}{badge(outcome, tone, icons::of_tone(tone))}</p>
+            {detail}{names}
         </li>
-    }
-    .into_any()
+    };
+    Some(row.into_any())
+}
+
+fn link(result: &Operated) -> AnyView {
+    let address = href(&Route::Key(result.identity.clone()), "");
+    view! { <a href=address data-identity=result.identity.clone()>{result.shown_name().to_owned()}</a> }.into_any()
 }

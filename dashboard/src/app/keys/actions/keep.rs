@@ -15,7 +15,8 @@ pub(super) fn valid_days(text: &str) -> Option<u32> {
 pub(super) fn fields(keys: &[KeySummary], days: RwSignal<String>) -> AnyView {
     let first_expiry = keys.iter().filter(|key| key.stuck).map(|key| key.expires_at_us).min();
     let which = if keys.len() == 1 { "The key" } else { "The first of these keys" };
-    let expiry = first_expiry.map(|at_us| format!("{which} expires on {}. ", parts::utc(at_us)));
+    let expiry =
+        first_expiry.map(|at_us| format!("{which} expires on {}. ", parts::date_and_time(at_us)));
     view! {
         <p>
             {expiry}"After a key has expired, its next retry runs as a new request. Keeping a stuck \

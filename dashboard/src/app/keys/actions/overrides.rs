@@ -3,8 +3,7 @@
 use latchkey_api::keys::doubts::Doubt;
 use leptos::prelude::*;
 
-use super::super::doubts::other_key_link;
-use super::Acting;
+use super::super::doubts::{fact, other_key_link};
 use crate::app::App;
 use crate::app::widgets::parts::live;
 use crate::logic::actions::barred;
@@ -28,7 +27,7 @@ pub(super) fn fields(app: App) -> AnyView {
         let state = acting.keys.with_untracked(|keys| keys.first().map(|key| key.state))?;
         let remedies = remedies(&Vec::from_iter(&doubts), state.known()?);
         let remedies = remedy_buttons(app, remedies, move |remedy| acting.switch_to_remedy(remedy));
-        let boxes = doubts.into_iter().map(|doubt| tick_box(acting, doubt)).collect_view();
+        let boxes = doubts.into_iter().map(|doubt| tick_box(app, doubt)).collect_view();
         Some(view! {
             <div id="overrides" class="overrides warn" role="group" aria-labelledby="overrides-title" tabindex="-1">
                 {live(refusal)}
@@ -56,9 +55,10 @@ pub(crate) fn remedy_buttons(
     view! { <p class="remedies">{remedies.into_iter().map(button).collect_view()}</p> }.into_any()
 }
 
-fn tick_box(acting: Acting, doubt: Doubt) -> AnyView {
-    let kind = doubt.kind.name();
-    let (fact, link) = (doubt.fact.clone(), other_key_link(&doubt));
+fn tick_box(app: App, doubt: Doubt) -> AnyView {
+    let (acting, kind) = (app.acting, doubt.kind.name());
+    let may_run_until_us = acting.keys.with_untracked(|keys| keys.first()?.may_run_until_us);
+    let (fact, link) = (fact(app, &doubt, may_run_until_us), other_key_link(&doubt));
     let is_ticked = acting.overrides.with_untracked(|it| it.is_ticked(&doubt));
     let unseen_by = acting
         .proposal

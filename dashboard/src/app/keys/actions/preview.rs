@@ -27,8 +27,7 @@ pub(super) fn preview(action: KeyAction, keys: &[KeySummary]) -> AnyView {
     let intro = (keys.len() > 1).then(|| {
         view! {
             <p class="faint">
-                "Keys that have a doubt, or changed since you selected them, are skipped. You'll see \
-                 a result for each key."
+                "Keys that have a doubt, or changed since you selected them, are skipped."
             </p>
         }
     });
@@ -37,12 +36,23 @@ pub(super) fn preview(action: KeyAction, keys: &[KeySummary]) -> AnyView {
     let listening = (listening > 0 && keys.len() > 1).then(|| {
         view! { <section class="risky" id="timed-out"><p>{words::keys(listening)}" timed out. "{STILL_LISTENING}</p></section> }
     });
+    let waiting = keys
+        .iter()
+        .filter(|key| key.may_run_until_us.is_some() && key.listening_until_us.is_none())
+        .count();
+    let waiting = (waiting > 0 && keys.len() > 1 && action == KeyAction::Release).then(|| {
+        let text = format!(
+            "The service may still be working on {}. That doubt ends within five minutes.",
+            words::keys(waiting)
+        );
+        view! { <section class="risky" id="still-working"><p>{text}</p></section> }
+    });
     let mut notes = Vec::new();
     for (note, count) in action.notes(keys) {
         let about = (keys.len() > 1).then(|| format!("{}: ", words::keys(count)));
         notes.push(view! { <p data-note="">{about}{note}</p> });
     }
-    view! { {intro}<div class="preview" role="region" tabindex="0" aria-label="What will happen">{listening}{states}</div>{notes} }
+    view! { {intro}<div class="preview" role="region" tabindex="0" aria-label="What will happen">{listening}{waiting}{states}</div>{notes} }
         .into_any()
 }
 
@@ -53,10 +63,10 @@ fn group(action: KeyAction, state: KeyState, keys: &[&KeySummary]) -> AnyView {
         Effect::DoesByForce(text) => ("forced", text),
         Effect::Impossible(text) => ("unfit", text),
     };
-    let asking = keys.first().filter(|_| keys.iter().all(|key| key.asking));
-    let badge = match asking {
-        Some(key) => parts::key_badge(key),
-        None => parts::state_badge(state, false),
+    let badge = match keys {
+        [key] => parts::key_badge(key),
+        [key, ..] if keys.iter().all(|key| key.asking) => parts::key_badge(key),
+        _ => parts::state_badge(state),
     };
     let number = (keys.len() > 1).then(|| words::keys(keys.len()));
     let rows = (keys.len() <= SHOWN_MAX).then(|| keys.iter().map(|key| row(key)).collect_view());

@@ -28,10 +28,13 @@ fn filled(it: Page, number: Memo<usize>) -> AnyView {
             view! { <button type="button" class="quiet" on:click=move |_| it.select_all()>{text}</button> }
         })
     };
+    let are_released =
+        Memo::new(move |_| it.selection.with(Selection::keys).iter().all(|key| key.released));
     let buttons = [KeyAction::Release, KeyAction::Resolve].map(|action| {
+        let is_needless = move || action == KeyAction::Release && are_released.get();
         view! {
             <button type="button" aria-describedby="bar-why" disabled=move || why().is_some()
-                on:click=move |_| it.act(action)>{label(action)}"\u{2026}"</button>
+                hidden=is_needless on:click=move |_| it.act(action)>{label(action)}"\u{2026}"</button>
         }
     });
     let keep = move |_| it.app.acting.ask_to_keep(it.selection.with_untracked(Selection::keys));

@@ -5,6 +5,7 @@
 
 mod bar;
 mod expiry;
+mod export;
 mod filter;
 mod keyboard;
 mod row;
@@ -95,6 +96,12 @@ async fn ask(query: KeyQuery) -> fetch::ApiResult<(KeyQuery, KeyPage)> {
     Ok((query, page))
 }
 
+/// The keys that match `query` on all pages, up to [`PAGE_MAX`].
+async fn all_matching(query: &KeyQuery) -> fetch::ApiResult<KeyPage> {
+    let all = KeyQuery { limit: Some(PAGE_MAX), page: None, ..query.clone() };
+    fetch::get(&format!("/keys{}", filters::write(&all))).await
+}
+
 // === impl Page ===
 
 impl Page {
@@ -162,9 +169,8 @@ impl Page {
     /// Selects all keys that match, on all pages.
     fn select_all(self) {
         let (query, selection) = (self.query.get_untracked(), self.selection.get_untracked());
-        let all = KeyQuery { limit: Some(PAGE_MAX), page: None, ..query.clone() };
         leptos::task::spawn_local(async move {
-            let answer = fetch::get::<KeyPage>(&format!("/keys{}", filters::write(&all))).await;
+            let answer = all_matching(&query).await;
             // You may have left the page, or selected something else.
             let is_wanted = self.query.try_get_untracked().as_ref() == Some(&query)
                 && self.selection.with_untracked(|now| *now == selection);
@@ -191,6 +197,9 @@ impl Page {
         }
         let why = match keys.as_slice() {
             [] => Some("No keys selected".to_owned()),
+            [key] if key.released && action == KeyAction::Release => {
+                Some("This key is released already.".to_owned())
+            }
             [key] => hindrance(action, key.state, &me),
             _ => barred(&me),
         };

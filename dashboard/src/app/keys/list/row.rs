@@ -86,7 +86,7 @@ fn cells(it: Page, key: &KeySummary) -> AnyView {
         view! { <span class="proposed">{format!("Proposed by {author}")}</span> }
     });
     view! {
-        <td>{parts::key_badge(key)}<span class="cause">{cause(key)}</span>{proposed}{expiry_warning(it, key)}</td>
+        <td class="state-cell">{parts::key_badge(key)}<span class="cause">{cause(key)}</span>{proposed}{expiry_warning(it, key)}</td>
         <td class="number" data-label="Age">{parts::age(app, key.created_at_us)}</td>
         <td class="number" data-label="Attempts">{format!("{} of {}", key.sent, key.attempts_max)}</td>
         <td data-label="Rule">{link(&rule, &key.rule)}</td>

@@ -4,7 +4,7 @@ use latchkey_api::keys::list::SortBy;
 use leptos::prelude::*;
 
 use super::rows::Row;
-use super::{Listed, Page, row};
+use super::{Listed, Page, export, row};
 use crate::app::browser::dom;
 use crate::app::browser::poll::Poll;
 use crate::app::widgets::parts::live;
@@ -151,7 +151,7 @@ fn pages(it: Page) -> AnyView {
     };
     view! {
         <div class="pages">
-            <p class="faint">{live(text)}</p>{live(more)}
+            <p class="faint">{live(text)}</p>{live(more)}{export::button(it)}
             <span class="buttons" hidden=move || position.get().1 < 2>
                 {step("Previous page", false)}{step("Next page", true)}
             </span>

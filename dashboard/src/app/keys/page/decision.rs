@@ -1,68 +1,35 @@
-//! What happened, how to check it, and what you can do.
+//! How to check a key, and what you can do.
 
 use latchkey_api::access::LinkTemplate;
-use latchkey_api::keys::actions::{Effect, KeyAction, STILL_LISTENING};
+use latchkey_api::keys::actions::{Effect, KeyAction};
 use latchkey_api::keys::doubts::DoubtKind;
-use latchkey_api::keys::{KeyDetail, KeyState, KeySummary};
+use latchkey_api::keys::{Headline, KeyDetail, KeyState, KeySummary};
 use leptos::prelude::*;
 
 use super::super::{actions, ask_again, doubts};
 use super::{Page, proposal};
 use crate::app::browser::location::href;
+use crate::app::widgets::confirm::{Question, RequestBody};
 use crate::app::widgets::parts;
 use crate::app::widgets::parts::live;
-use crate::logic::actions::{button, hindrance, needs_decision};
+use crate::logic::actions::{barred, button, hindrance, is_offered, needs_decision};
 use crate::logic::keys::remedies::remedies;
-use crate::logic::keys::{questions, tool_links};
+use crate::logic::keys::{headline, tool_links};
 use crate::logic::route::Route;
-use crate::logic::words::{self, Tone};
-
-/// What happened to the request.
-pub(super) fn evidence(it: Page, detail: &KeyDetail) -> AnyView {
-    let key = &detail.summary;
-    let ago = parts::ago(it.app, key.changed_at_us);
-    let done = key.last_status.filter(|_| key.state == KeyState::Completed);
-    let done = done.map(|status| format!("Finished with status {status},"));
-    let why = key.why().or(done).map(|why| view! { <p class="why">{why}" "{ago}</p> });
-    let reused = (detail.mismatches > 0).then(|| {
-        view! { <p class="why">"The client also sent different requests with this key. They were rejected, and did not run."</p> }
-    });
-    let duplicate = key.suspected_duplicate.then(|| {
-        view! { <p class="why">"The request may have run twice: compare with the service."</p> }
-    });
-    let is_doubt = detail.doubts.all().iter().any(|doubt| doubt.kind == DoubtKind::StillWorking);
-    let listening = key.listening_until_us.map(|until| {
-        let text = if is_doubt {
-            "The gateway listens for the service's late answer, which decides the key without you."
-        } else {
-            STILL_LISTENING
-        };
-        view! { <p id="listening">{text}" Wait until "{parts::utc(until)}"."</p> }
-    });
-    view! {
-        <div class="state-line">
-            {parts::key_badge(key)}
-            <p>{questions::meaning(key)}</p>
-        </div>
-        {why}{listening}{duplicate}{reused}
-        <p class="request">
-            <strong>{key.request.clone()}</strong>" "
-            {words::client(&key.client).to_owned()}" \u{b7} "{key.rule.clone()}" \u{b7} "{key.gateway.clone()}
-        </p>
-    }
-    .into_any()
-}
+use crate::logic::words::Tone;
 
 /// How to find out, and what to do then.
 pub(super) fn decision(it: Page, detail: &KeyDetail) -> AnyView {
     let key = &detail.summary;
-    let question = key.state.known().is_some_and(needs_decision).then(|| {
-        view! { <h2 id="decision-title">"Did it go through?"</h2><p>"Search the provider for the key that the gateway sent:"</p> }
-    });
-    let possible = |action: &KeyAction| !matches!(action.effect(key.state), Effect::Impossible(_));
-    let all_actions = [KeyAction::Resolve, KeyAction::Release, KeyAction::Delete];
-    let buttons =
-        all_actions.into_iter().filter(possible).map(|action| action_button(it, action, key));
+    let question = if key.state.known().is_some_and(needs_decision) {
+        Some("Did it go through? Search your provider for this key:")
+    } else if headline::known(key.headline) == Headline::Pending {
+        Some("To find out, search your provider for this key:")
+    } else {
+        None
+    };
+    let question = question.map(|text| view! { <p id="decision-title">{text}</p> });
+    let offer = |action| is_offered(action, key).then(|| action_button(it, action, key));
     let is_question_planned = detail.questions.as_ref().is_some_and(|it| it.next_at_us.is_some());
     let retries = match (key.state.known(), detail.on_ambiguous.as_str()) {
         _ if key.asking || is_question_planned => "Latchkey goes on asking the service.",
@@ -87,19 +54,26 @@ pub(super) fn decision(it: Page, detail: &KeyDetail) -> AnyView {
         view! { <div id="not-asking">{notice}</div> }.into_any()
     });
     view! {
-        {left_to_you}
         {doubts_notice(it, detail)}
         {detail.proposal.as_ref().map(|waiting| proposal::notice(it, detail, waiting))}
-        {question}
-        {upstream(it, key)}
-        <div class="actions" role="group" aria-label="Actions">{buttons.collect_view()}{ask}{later}</div>
+        <div>{question}{upstream(it, key)}</div>
+        <div class="actions" role="group" aria-label="Actions">
+            {offer(KeyAction::Resolve)}{offer(KeyAction::Release)}{ask}{later}
+            {reopen_button(it, detail)}{offer(KeyAction::Delete)}
+        </div>
+        {left_to_you}
     }
     .into_any()
 }
 
 /// What speaks against any decision.
 fn doubts_notice(it: Page, detail: &KeyDetail) -> Option<AnyView> {
-    let mut all = detail.doubts.all();
+    // A released key is decided. Only news about its order's other keys still matter.
+    let mut all = if detail.summary.released {
+        detail.doubts.release.iter().collect()
+    } else {
+        detail.doubts.all()
+    };
     // Every paid order has this doubt, so only the dialog that deletes the order shows it.
     all.retain(|doubt| doubt.kind != DoubtKind::OrderPaid);
     if all.is_empty() {
@@ -113,7 +87,7 @@ fn doubts_notice(it: Page, detail: &KeyDetail) -> Option<AnyView> {
     };
     let remedies = detail.summary.state.known().map(|state| remedies(&all, state));
     let remedies = actions::remedy_buttons(it.app, remedies.unwrap_or_default(), take);
-    let facts = view! { {doubts::list(all)}{remedies} }.into_any();
+    let facts = view! { {doubts::of_key(it.app, &detail.summary, all)}{remedies} }.into_any();
     let notice = parts::notice(Tone::Warn, title, String::new(), Some(facts));
     Some(view! { <div id="doubts">{notice}</div> }.into_any())
 }
@@ -138,9 +112,8 @@ fn action_button(it: Page, action: KeyAction, key: &KeySummary) -> AnyView {
     let state = key.state;
     let why = Memo::new(move |_| it.app.me().and_then(|me| hindrance(action, state, &me)));
     let id = format!("why-{}", action.name());
-    // Deleting can make a payment run twice, and is the only thing that a completed key offers.
+    // Deleting can make a payment run twice, so it must not look like the next step.
     let (described, is_rare) = (id.clone(), action == KeyAction::Delete);
-    let note = action.note(key).map(|note| view! { <p class="faint" data-note="">{note}</p> });
     let says = move || match (why.get(), action.effect(state)) {
         (Some(why), _) => why,
         (None, Effect::Does(text) | Effect::DoesByForce(text) | Effect::Impossible(text)) => {
@@ -154,10 +127,29 @@ fn action_button(it: Page, action: KeyAction, key: &KeySummary) -> AnyView {
                 {state.text(|state| button(action, state))}
             </button>
             <p class="faint" id=id>{live(says)}</p>
-            {note}
         </div>
     }
     .into_any()
+}
+
+/// Reopens an order whose payment has failed. Like deleting, it must not look like the next step.
+fn reopen_button(it: Page, detail: &KeyDetail) -> Option<AnyView> {
+    let failed = headline::paying_try(&detail.tries).filter(|_| detail.proposal.is_none())?.clone();
+    let question = Question {
+        action: "Reopen",
+        title: format!("Reopen order {}", detail.summary.name()),
+        consequence: "The payment then counts as declined, and a request with a new key can pay the order.",
+        path: "/orders/reopen".to_owned(),
+        body: RequestBody::Reopen { identity: detail.summary.identity.clone(), failed },
+    };
+    it.app.me().filter(|me| barred(me).is_none())?;
+    let button = view! {
+        <div class="action" id="reopen">
+            {it.confirming.button("small quiet", question)}
+            <p class="faint">"Only if the payment has failed after its answer. The customer can then pay again."</p>
+        </div>
+    };
+    Some(button.into_any())
 }
 
 /// Opens the dialog, or says why you can't do it.
@@ -167,6 +159,7 @@ pub(super) fn ask(it: Page, action: KeyAction) {
     };
     match hindrance(action, detail.summary.state, &me) {
         Some(why) => it.app.say(why),
+        None if !is_offered(action, &detail.summary) => it.app.say("This key is released already."),
         None => it.app.acting.ask_about(action, &detail),
     }
 }

@@ -21,7 +21,7 @@ pub(super) fn facts(it: Page, detail: &KeyDetail) -> AnyView {
     let status = key.last_status.map(|status| fact("Last status", text(&status.to_string())));
     let ends = detail.summary.expires_at_us;
     let expires = move || match time::left(ends, app.store_now()) {
-        Some(left) => format!("in {left} ({})", parts::utc(ends)),
+        Some(left) => format!("in {left} ({})", parts::date_and_time(ends)),
         None => "now".to_owned(),
     };
     let keep = if key.stuck { expiry::keep_button(it, "small") } else { None };

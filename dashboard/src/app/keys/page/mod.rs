@@ -1,5 +1,6 @@
-//! One key: what happened, what you can do, and the details.
+//! One key: whether it was paid, what you can do, and the details.
 
+mod answer;
 mod decision;
 mod expiry;
 mod facts;
@@ -24,6 +25,7 @@ use crate::app::widgets::{icons, page, parts, status};
 use crate::logic::actions::label;
 use crate::logic::failure::Failure;
 use crate::logic::keys::commands;
+use crate::logic::keys::headline::second_line;
 use crate::logic::route::{Route, start};
 
 /// The polling interval without server events, in ms.
@@ -71,10 +73,7 @@ pub(crate) fn page(app: App, identity: String) -> AnyView {
     let titled = identity.clone();
     view! {
         <div class="page-top">
-            <div>
-                <p class="crumbs"><a href=href(&Route::InFlight, "")>"In flight"</a></p>
-                <h1 id="heading" tabindex="-1">{live(move || name(it, &titled))}</h1>
-            </div>
+            <h1 id="heading" tabindex="-1">{live(move || name(it, &titled))}</h1>
             {status::status(app, poll)}
         </div>
         {page::content(poll, unknown, move || known(it, &identity))}
@@ -95,11 +94,13 @@ impl Page {
         data.now_us = 0;
         let data = Some(data);
         if self.detail.with_untracked(|before| *before != data) {
-            let before =
-                self.detail.with_untracked(|it| it.as_ref().map(|it| it.summary.state_label()));
-            let now = data.as_ref().map(|it| it.summary.state_label());
-            if let Some(state) = now.filter(|_| before.is_some() && before != now) {
-                self.app.say(format!("State: {state}"));
+            let lines = |detail: &KeyDetail| {
+                (detail.summary.headline_label(), second_line(&detail.summary))
+            };
+            let before = self.detail.with_untracked(|before| before.as_ref().map(lines));
+            let now = data.as_ref().map(lines);
+            if let Some((headline, second)) = now.filter(|_| before.is_some() && before != now) {
+                self.app.say(format!("{headline}. {}", second.unwrap_or_default()));
             }
             self.app
                 .label
@@ -149,7 +150,7 @@ fn known(it: Page, identity: &str) -> AnyView {
     };
     view! {
         <section class="card decision" aria-labelledby="heading">
-            {steady(decision::evidence)}{expiry::warning(it)}{steady(decision::decision)}
+            {steady(answer::answer)}{steady(decision::decision)}{expiry::warning(it)}{part(answer::request)}
         </section>
         {tries::tries(it)}
         {part(questions::answers)}

@@ -1,6 +1,6 @@
 //! The events of a key.
 
-use latchkey_api::keys::{ASKING_LABEL, Happening, KeyDetail, What};
+use latchkey_api::keys::{ASKING_LABEL, Happening, KeyDetail, KeySummary, What};
 use leptos::prelude::*;
 
 use super::Page;
@@ -14,11 +14,13 @@ pub(super) fn timeline(it: Page, detail: &KeyDetail) -> AnyView {
     let earlier =
         detail.timeline.partition_point(|it| Some(it.at_us) <= detail.last_rejected_at_us);
     let rows = |part: &[Happening]| {
-        part.iter().map(|happening| row(it, happening, detail.summary.asking)).collect_view()
+        part.iter().map(|happening| row(it, happening, &detail.summary)).collect_view()
     };
     let (before, after) = detail.timeline.split_at(earlier);
     let rejected = detail.last_rejected_at_us.map(|at_us| {
         let text = format!("Retries: {}. Different requests with this key: {}. None of them ran.", count(detail.rejected_retries), count(detail.mismatches));
+        // An order has its number of stopped requests below its headline.
+        let text = Some(text).filter(|_| !detail.summary.is_order);
         view! {
             <li class="calm" data-what="rejected">
                 {icon(icons::CONFLICT)}
@@ -45,13 +47,15 @@ pub(super) fn unfold_button(page: Page) -> AnyView {
     .into_any()
 }
 
-fn row(it: Page, happening: &Happening, is_asking: bool) -> AnyView {
+fn row(it: Page, happening: &Happening, key: &KeySummary) -> AnyView {
     let Happening { at_us, what, execution, fence, actor, detail, sentence } = happening;
-    let (name, tone) = if is_asking && *what == What::Held {
+    let (name, tone) = if key.asking && *what == What::Held {
         (ASKING_LABEL, Tone::Busy)
     } else {
         words::happened(*what)
     };
+    // A stored result may be a decline, so it gets no tick.
+    let shape = if *what == What::Completed { icons::FILE } else { icons::of_tone(tone) };
     let title = match actor {
         Some(actor) => actor.clone(),
         None => name.to_owned(),
@@ -64,10 +68,10 @@ fn row(it: Page, happening: &Happening, is_asking: bool) -> AnyView {
     let codes = sentence.is_some().then(|| view! { <code>{detail.clone()}</code> });
     view! {
         <li class=tone.class() data-what=what.name()>
-            {icon(icons::of_tone(tone))}
+            {icon(shape)}
             <div>
                 <p><strong>{title}</strong>" "{parts::ago(it.app, *at_us)}</p>
-                <p>{happening.text().to_owned()}</p>
+                <p>{parts::with_local_times(happening.text())}</p>
                 <p class="faint codes">{codes}" "{execution}" "{fence}</p>
             </div>
         </li>

@@ -4,14 +4,13 @@ use latchkey_api::keys::orders::{self, OrderTry};
 use leptos::prelude::*;
 
 use super::Page;
+use crate::app::widgets::parts;
 use crate::app::widgets::parts::live;
-use crate::app::widgets::{icons, parts};
-use crate::logic::words::Tone;
 
 /// How many tries are shown until you ask for all.
 const FOLDED_MAX: usize = 10;
 
-/// The tries, the latest first. Nothing if the page is not an order's.
+/// The tries, the latest first. Nothing if there is only one, because the rest of the page is about that try.
 pub(super) fn tries(page: Page) -> AnyView {
     let tries = Memo::new(move |_| {
         page.detail.with(|detail| detail.as_ref().map(|it| it.tries.clone()).unwrap_or_default())
@@ -40,10 +39,10 @@ pub(super) fn tries(page: Page) -> AnyView {
                     on:click=move |_| shows_all.update(|shows| *shows = !*shows)>{format!("Show all {count} tries")}</button>
             </div>
         });
-        (count > 0).then(|| view! {
+        (count > 1).then(|| view! {
             <section class="card" id="tries" aria-labelledby="tries-title">
                 <h2 id="tries-title">"Tries of this order"</h2>
-                <p>{live(move || tries.with(|all| orders::meaning(all)))}" "<span class="faint">"The rest of this page is about the current try."</span></p>
+                <p class="faint">"The headline speaks for all tries. The rest of this page is about the current try."</p>
                 <div class="table-scroll" role="region" aria-label="Tries" tabindex="0">{live(table)}</div>
                 {unfold}
             </section>
@@ -52,21 +51,14 @@ pub(super) fn tries(page: Page) -> AnyView {
 }
 
 fn row(order_try: &OrderTry) -> AnyView {
-    let tone = match order_try.standing.as_str() {
-        _ if order_try.is_pending => Tone::Busy,
-        "succeeded" => Tone::Good,
-        "running" => Tone::Busy,
-        "unknown" => Tone::Warn,
-        _ => Tone::Calm,
-    };
-    // The icon of a calm tone is a tick, which would look like a payment.
-    let icon = if tone == Tone::Calm { icons::BAD } else { icons::of_tone(tone) };
+    let reopened =
+        order_try.is_reopened.then(|| view! { <span class="second-line">"Reopened"</span> });
     let current = if order_try.is_current { " (current)" } else { "" };
     view! {
         <tr>
             <th scope="row">{format!("Try {}{current}", order_try.number)}</th>
-            <td data-label="Began">{parts::utc(order_try.created_at_us)}</td>
-            <td>{parts::badge(order_try.label(), tone, icon)}</td>
+            <td data-label="Began">{parts::date_and_time(order_try.created_at_us)}</td>
+            <td class="state-cell">{parts::headline_badge(order_try.headline)}{reopened}</td>
             <td data-label="Status">{order_try.status.map_or_else(|| "none".to_owned(), |it| it.to_string())}</td>
             <td data-label="Upstream key"><code class="whole">{order_try.upstream_key.clone()}</code></td>
         </tr>

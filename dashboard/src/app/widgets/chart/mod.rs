@@ -11,7 +11,7 @@ use super::parts::live;
 use crate::app::App;
 use crate::app::browser::dom;
 use crate::app::browser::location::href;
-use crate::logic::chart::{Chart, ChartQuery, Unit, WINDOWS, table};
+use crate::logic::chart::{Chart, ChartQuery, DAY, Unit, WINDOWS, table};
 use crate::logic::filters::{read, write};
 use crate::logic::route::{Link, Route};
 use crate::logic::{time, words};
@@ -58,9 +58,14 @@ pub(crate) fn choices(app: App, route: &Route) -> AnyView {
     let chosen = move || {
         let is_gone = query(app).is_gone(app.store_now() / 1_000_000);
         let ChartQuery { minutes, rule, client, from, to } = query(app);
-        let clock = |at_s| time::clock(dom::to_local(at_s));
+        let has_days = self::minutes(app) > DAY;
+        let clock = |at_s| {
+            let local_s = dom::to_local(at_s);
+            let clock = time::clock(local_s);
+            if has_days { format!("{} {clock}", time::day(local_s)) } else { clock }
+        };
         let time = from.zip(to).map(|(from, to)| format!("{} to {}", clock(from), clock(to)));
-        let time = if is_gone { Some("no data (older than 24 hours)".to_owned()) } else { time };
+        let time = if is_gone { Some("no data (older than 30 days)".to_owned()) } else { time };
         let client = client.map(|client| words::client(&client).to_owned());
         let name = [rule, client, time].into_iter().flatten().collect::<Vec<_>>().join(", ");
         let all = href(&route, &write(&ChartQuery { minutes, ..ChartQuery::default() }));

@@ -1,5 +1,6 @@
-//! What 409 and 422 mean, and what usually causes them.
+//! What to do about each error. The texts are in the page, because not every build has the manual.
 
+use latchkey_api::results::{RequestResult, remedy};
 use leptos::prelude::*;
 
 const CONFLICT: [(&str, &str); 3] = [
@@ -42,29 +43,33 @@ const MISMATCH: [(&str, &str); 4] = [
     ),
 ];
 
-/// The causes of both.
-pub(super) fn causes() -> AnyView {
-    view! {
-        <div class="columns">
-            {card("409: a request with this key is still running", "The request was not sent to the service. The client retries after Retry-After and gets the response of the first request.", &CONFLICT)}
-            {card("422: this key was used for a different request", "The request was not sent to the service, and retries will fail too. The original request gets its result. A new key runs again, so check first whether the original went through.", &MISMATCH)}
-        </div>
-    }
-    .into_any()
+/// The id of the element with the remedy for `code`.
+pub(super) fn anchor(code: &str) -> String {
+    format!("remedy-{code}")
 }
 
-fn card(
-    title: &'static str,
-    what: &'static str,
-    causes: &[(&'static str, &'static str)],
-) -> AnyView {
+/// The remedies for `codes`. Nothing if there are none.
+pub(super) fn card(codes: &[String]) -> Option<AnyView> {
+    let entry = |code: &String| {
+        view! { <div id=anchor(code)><dt><code>{code.clone()}</code></dt><dd>{remedy(code)}{usual_causes(code)}</dd></div> }
+    };
+    (!codes.is_empty()).then(|| {
+        view! { <section class="card"><h2>"What to do"</h2><dl class="causes">{codes.iter().map(entry).collect_view()}</dl></section> }
+            .into_any()
+    })
+}
+
+fn usual_causes(code: &str) -> Option<AnyView> {
+    let with_causes = [
+        (RequestResult::RequestInProgress, &CONFLICT[..]),
+        (RequestResult::KeyReused, &MISMATCH[..]),
+    ];
+    let (_, causes) = with_causes.into_iter().find(|(result, _)| result.name() == code)?;
     let rows = causes
         .iter()
-        .map(|(cause, remedy)| view! { <div><dt>{*cause}</dt><dd>{*remedy}</dd></div> });
-    view! {
-        <section class="card">
-            <h2>{title}</h2><p>{what}</p><h3>"Usual causes"</h3><dl class="causes">{rows.collect_view()}</dl>
-        </section>
-    }
-    .into_any()
+        .map(|(cause, remedy)| view! { <p><strong>{*cause}". "</strong>{*remedy}</p> });
+    Some(
+        view! { <details><summary>"Usual causes"</summary>{rows.collect_view()}</details> }
+            .into_any(),
+    )
 }

@@ -1,0 +1,93 @@
+//! What pages say about a key: its headline, and below that the cause or the next step.
+
+use latchkey_api::Open;
+use latchkey_api::keys::orders::OrderTry;
+use latchkey_api::keys::{Headline, KeyState, KeySummary};
+
+use crate::logic::words::Tone;
+
+/// The headline in a response. One that this version cannot read is unknown.
+#[must_use]
+pub fn known(headline: Option<Open<Headline>>) -> Headline {
+    headline.and_then(Open::known).unwrap_or(Headline::Unknown)
+}
+
+/// How good a headline is. Only a success is green.
+#[must_use]
+pub const fn tone(headline: Headline) -> Tone {
+    match headline {
+        Headline::Succeeded => Tone::Good,
+        Headline::Running | Headline::Pending => Tone::Busy,
+        Headline::Declined | Headline::NotDone => Tone::Calm,
+        Headline::Unknown => Tone::Warn,
+    }
+}
+
+/// What the key waits for, in a few words. `None` if the headline says it all.
+#[must_use]
+pub fn second_line(key: &KeySummary) -> Option<&'static str> {
+    match key.state.known() {
+        _ if key.proposed_by.is_some() => Some(key.state_label()),
+        Some(KeyState::Completed) => None,
+        Some(KeyState::InProgress) => key.stuck.then_some("For too long"),
+        _ if key.released => Some("Released, waiting for retry"),
+        _ => Some(key.state_label()),
+    }
+}
+
+/// What happens without you, unless the headline or the question about a stuck key says that.
+#[must_use]
+pub fn next_step(key: &KeySummary) -> Option<&'static str> {
+    match key.state.known()? {
+        _ if key.asking => Some(
+            "Latchkey asks the service, and tells retries to come back. You do not have to do anything, \
+             but you can still decide the key.",
+        ),
+        KeyState::Retryable => Some("The client's next retry will run."),
+        KeyState::Exhausted => Some("Retries are blocked until you release or resolve the key."),
+        KeyState::InProgress | KeyState::Lost | KeyState::Held | KeyState::Completed => None,
+    }
+}
+
+/// The try that has paid an order, or may pay it. With several, to reopen one would not free the order.
+#[must_use]
+pub fn paying_try(tries: &[OrderTry]) -> Option<&OrderTry> {
+    let mut paying = tries
+        .iter()
+        .filter(|tried| matches!(known(tried.headline), Headline::Succeeded | Headline::Pending));
+    paying.next().filter(|_| paying.next().is_none())
+}
+
+#[cfg(test)]
+mod tests {
+    use latchkey_api::Named as _;
+
+    use super::*;
+    use crate::logic::gateways::tests::key;
+
+    #[test]
+    fn only_a_success_looks_like_one() {
+        let good: Vec<_> =
+            Headline::all().filter(|headline| tone(*headline) == Tone::Good).collect();
+        assert_eq!(good, [Headline::Succeeded]);
+        assert_eq!(known(Some(Open::Unknown("refunded"))), Headline::Unknown);
+    }
+
+    #[test]
+    fn the_second_line_does_not_repeat_the_headline() {
+        let lines = [KeyState::InProgress, KeyState::Completed, KeyState::Lost]
+            .map(|state| second_line(&key("a", state)));
+        assert_eq!(lines, [None, None, Some("Gateway lost")]);
+    }
+
+    #[test]
+    fn a_key_that_is_asked_about_does_not_call_for_a_decision() {
+        let held = key("a", KeyState::Held);
+        assert_eq!((second_line(&held), next_step(&held)), (Some("Needs decision"), None));
+        for state in [KeyState::Held, KeyState::Lost] {
+            let asking = KeySummary { asking: true, ..key("a", state) };
+            assert_eq!(second_line(&asking), Some("Asking the service"));
+            assert!(next_step(&asking).unwrap().contains("You do not have to do anything"));
+        }
+    }
+}
