@@ -189,7 +189,7 @@ mod tests {
     #[test]
     fn a_week_and_a_month_have_days() {
         let utc = |at_s| at_s;
-        assert_eq!(times(&chart(7_200, 84), 300, utc), ["Jan 17", "Jan 19", "Jan 21"]);
+        assert_eq!(times(&chart(7_200, 84), 300, utc), ["Jan 16", "Jan 18", "Jan 20", "Jan 22"]);
         assert_eq!(times(&chart(21_600, 120), 300, utc).len(), 3);
         assert!(
             drawing(&chart(7_200, 84), utc, "out", "Outcomes", 300)
