@@ -10,10 +10,11 @@ use serde_json::{Value, json};
 
 use super::rule_with;
 use crate::http::classify::Meaning::{self, Failed, Final};
-use crate::http::classify::{Described, Origin, Statuses, UpstreamResponse};
+use crate::http::classify::{Challenge, Described, Origin, Statuses, UpstreamResponse};
 use crate::key::FieldError;
 use crate::operation::FailKind;
 use crate::record::FinalKind::{Declined, Pending, Redirected, Refused, Succeeded, Unclear};
+use crate::record::{Outcome, Response, Subject};
 use crate::request::find_key::{Arrived, Request, Selection};
 
 fn meaning(outcomes: &Value, status: u16, header: &str, body: impl AsRef<[u8]>) -> Meaning {
@@ -248,4 +249,61 @@ proptest! {
         prop_assert_eq!(fits(&json!({ &part: { "present": true } }), &body.to_string()), is_present);
         prop_assert_eq!(fits(&json!({ &part: choice }), &format!("{body:#}")), found == Some(&choice));
     }
+}
+
+#[test]
+fn only_a_response_that_may_fit_a_condition_needs_its_body() {
+    let statuses = Statuses::from_json(r#"{"declined":[{"status":200,"body:a":1}]}"#).unwrap();
+    assert_eq!([200, 404].map(|status| statuses.needs_body(status, &[])), [true, false]);
+}
+
+#[test]
+fn an_unreadable_rejection_that_may_fit_a_condition_is_unclear() {
+    let outcomes = json!({ "succeeded": [{ "status": 429, "body:a": 1 }] });
+    assert_eq!(meaning(&outcomes, 429, "", "<p>"), Final(Unclear));
+}
+
+#[test]
+fn a_challenge_or_a_redirect_to_https_did_nothing_unless_work_came_before() {
+    let rule = rule_with(json!({})).unwrap();
+    let is_not_done = |status, response: UpstreamResponse<'_>| {
+        rule.meaning_under(&rule.terms, Origin::Upstream(status), &response)
+            == Failed(FailKind::NotDone)
+    };
+    let challenge = || UpstreamResponse {
+        challenge: Some(Challenge::BeforeWork),
+        ..UpstreamResponse::default()
+    };
+    assert!(is_not_done(422, challenge()));
+    assert!(!is_not_done(422, UpstreamResponse { follows_payment: true, ..challenge() }));
+    assert!(is_not_done(
+        301,
+        UpstreamResponse { changes_transport: true, ..UpstreamResponse::default() }
+    ));
+}
+
+#[test]
+fn an_operators_result_is_read_by_the_rule_and_refused_if_its_status_says_the_opposite() {
+    let outcomes = r#"{"declined":[{"body:is":"no"}],"pending":[{"body:is":"later"}],"not_done":[{"body:is":"busy"}]}"#;
+    let subject = Subject { outcomes: Some(outcomes.into()), ..Subject::default() };
+    for (result, word, expected) in [
+        ("yes", None, Some(Succeeded)),
+        ("later", None, Some(Pending)),
+        ("busy", None, Some(Succeeded)),
+        ("no", None, None),
+        ("no", Some("succeeded"), Some(Succeeded)),
+    ] {
+        let header = word.map(|word| ("idempotency-outcome".to_owned(), word.into()));
+        let body = json!({ "is": result }).to_string().into_bytes();
+        let response =
+            Response { status: 200, headers: Vec::from_iter(header), body, made_for: None };
+        assert_eq!(
+            subject.kind_of_supplied(&Outcome::Response(response)),
+            expected,
+            "{result} {word:?}"
+        );
+    }
+    let subject = Subject { outcomes: Some(r#"{"declined":[201]}"#.into()), ..subject };
+    let bare = Outcome::Tombstone { status: 201, location: None };
+    assert_eq!(subject.kind_of_supplied(&bare), Some(Succeeded));
 }

@@ -288,3 +288,14 @@ fn a_key_is_no_strangers_once_a_known_client_has_claimed_it() {
     store.claim(of(2, 1));
     assert_eq!(store.the_record().terms.strangers, None);
 }
+
+#[test]
+fn to_follow_a_redirect_clears_no_earlier_unknown_outcome() {
+    let mut store = Store::new();
+    let first = run(&mut store, of(1, 1));
+    store.fail(&first, FailKind::Ambiguous);
+    let second = run(&mut store, of(2, 1));
+    redirect(&mut store, &second, 2);
+    run(&mut store, of(3, 2));
+    assert!(store.the_record().attempts.get(first.fence).unwrap().fate.may_be_success());
+}

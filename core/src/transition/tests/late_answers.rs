@@ -4,6 +4,7 @@ use super::fixture::*;
 use crate::operation::{
     Fail, FailKind, FilterEvent, OperatorReply, Reply, Ticket, Timing, Verdict,
 };
+use crate::record::attempts::{Attempt, Call, ClearedBy};
 use crate::record::{FinalKind, OnAmbiguous, Redirect, Sealed, State};
 use crate::wire::{decode_record, encode_record};
 
@@ -241,4 +242,24 @@ fn a_replaced_attempt_stops_counting_once_it_reports_that_it_did_nothing() {
         store.fail(&Ticket { execution: execution(reporter), ..first }, kind);
         assert_eq!(store.the_record().sent, sent, "{kind:?} of execution {reporter}");
     }
+}
+
+#[test]
+fn a_late_error_ends_the_call_and_a_closed_attempt_has_nobody_listen() {
+    let (mut store, ticket) = live(HOLD);
+    store.unknown(&ticket, Timing::TimedOut { listens_us: 60 * SECOND }, None);
+    let attempt = |store: &Store| store.the_record().attempts.get(ticket.fence).copied().unwrap();
+    assert!(attempt(&store).listens_until().is_some());
+    let closed = Attempt { cleared_by: Some(ClearedBy::Service), ..attempt(&store) };
+    assert_eq!(closed.listens_until(), None);
+    store.unknown(&ticket, Timing::Late, Some(500));
+    assert_eq!(attempt(&store).call, Call::Ended);
+}
+
+#[test]
+fn a_failure_that_comes_after_an_operators_result_is_written_down() {
+    let (mut store, ticket) = live(HOLD);
+    store.resolve(true);
+    store.fail(&ticket, FailKind::NotDone);
+    assert!(store.changed && store.state() == "completed");
 }

@@ -310,3 +310,10 @@ fn a_decline_contradicts_nothing_if_another_attempt_may_have_paid() {
         assert_eq!((store.standing(), contradicts_result(&store, &second)), (Succeeded, false));
     }
 }
+
+#[test]
+fn the_stored_success_of_an_earlier_attempt_is_a_success() {
+    let (mut store, _) = completed();
+    store.record.as_mut().unwrap().execution = execution(2);
+    assert_eq!(store.standing(), Succeeded);
+}

@@ -72,3 +72,15 @@ fn only_what_a_stranger_can_cause_alone_has_a_daily_limit() {
     let limit = |cause| Finding::of_latest_attempt(&record, cause, START).daily_limit(&record);
     assert_eq!([Cause::UnknownOutcome, Cause::OrderPaidTwice].map(limit), [Some(1), None]);
 }
+
+#[test]
+fn done_is_a_suspected_duplicate_only_if_a_retry_has_run_since() {
+    let (mut store, first) = held();
+    store.note_done(&first);
+    assert_eq!(store.counts.suspected_duplicates, 0);
+
+    let (mut store, first) = retryable(HOLD);
+    store.claimed(2, HOLD);
+    store.note_done(&first);
+    assert_eq!(store.counts.suspected_duplicates, 1);
+}

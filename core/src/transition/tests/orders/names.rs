@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::transition::names::{Home, locate, reserve, reserve_for_stranger};
+use crate::transition::order::names::Obstacle;
 use crate::transition::{Env, apply_marked};
 
 const NEW: Identity = Identity([1; 32]);
@@ -56,4 +57,14 @@ fn nothing_runs_under_a_name_that_has_moved_unless_its_mark_is_void() {
 fn a_strangers_mark_is_written_again_after_a_second() {
     let mark = reserve_for_stranger(None, NEW, TTL, START).map(Stored::Mark);
     assert!(reserve_for_stranger(mark.as_ref(), NEW, TTL, START.plus(SECOND + 1)).is_some());
+}
+
+#[test]
+fn a_key_that_has_moved_to_an_unknown_name_does_not_run() {
+    let moved = Stored::Mark(Mark { until: START, kind: MarkKind::Moved(OLD) });
+    let names =
+        [NameInStore { name: NEW, stored: Some(&moved) }, NameInStore { name: OLD, stored: None }];
+    let claim = order_claim(1, "a", 1, HOLD);
+    assert!(matches!(obstacle(&claim, &names[..1], &[]), Some(Obstacle::UnknownName)));
+    assert!(obstacle(&claim, &names, &[]).is_none());
 }

@@ -9,7 +9,7 @@ use crate::record::journal::{CannotTell, ObservedRun, RUNS_MAX};
 use crate::record::{Strangers, Subject};
 use crate::transition::apply_marked;
 use crate::transition::observed::{self, Answer, Finding, News};
-use crate::transition::tests::fixture::claim;
+use crate::transition::tests::fixture::{claim, subject};
 use crate::wire::decode_record;
 
 /// Execution 3 begins in second 3, and takes half a second.
@@ -382,4 +382,78 @@ fn the_forecast_of_a_retry_names_the_budgets_that_would_have_paid() {
     store.observes(run(key_claim(1, HOLD), "429"));
     let news = store.observes(run(Claim { budget, ..key_claim(2, HOLD) }, "201"));
     assert_eq!(news[0].forecast.answer, Some(Answer::Runs(budget)));
+}
+
+#[test]
+fn a_report_that_comes_late_replaces_the_forecast_of_the_request_after_it() {
+    let mut store = Store::new();
+    let before = store.observes(run(key_claim(2, HOLD), "201")).remove(0).forecast;
+    let news = store.observes(run(key_claim(1, HOLD), "201"));
+    assert_eq!(Vec::from_iter(news.into_iter().map(|news| news.replaces)), [None, Some(before)]);
+}
+
+#[test]
+fn a_conflict_after_an_attempt_that_may_still_run_is_no_result() {
+    let mut lost = Store::new();
+    lost.observes(run(key_claim(1, REEXECUTE), NO_RESPONSE));
+    let mut closed = Store::new();
+    let first = closed.runs(key_claim(1, ASK));
+    closed.gets(&first, "500");
+    closed.close();
+    for (mut store, policy) in [(lost, REEXECUTE), (closed, ASK)] {
+        store.observes(ObservedRun { may_mean_running: true, ..run(key_claim(2, policy), "409") });
+        let forecast = store.observes(run(key_claim(9, policy), "201")).remove(0).forecast;
+        assert_eq!(forecast.answer.unwrap().code(), None, "{policy:?}");
+    }
+}
+
+#[test]
+fn an_observed_session_keeps_the_request_that_ends_last() {
+    let of = |number| Claim {
+        subject: Subject { is_session: true, ..subject() },
+        ..key_claim(number, HOLD)
+    };
+    let (mut store, ended_at) = (Store::new(), START.plus(5 * SECOND));
+    store.observes(ObservedRun { ended_at, ..run(of(1), "201") });
+    store.observes(run(of(2), "201"));
+    assert_eq!(store.the_record().changed_at, ended_at);
+}
+
+#[test]
+fn a_request_that_an_old_version_saw_without_a_result_has_ended() {
+    let kind =
+        MarkKind::Observed { namespace: "prod".to_owned(), fingerprint: vec![1; 32], status: None };
+    let record = Mark { until: START.plus(TTL), kind }.record(subject(), START).unwrap();
+    assert_eq!(Vec::from_iter(record.attempts.iter().map(|attempt| attempt.fate)), [Fate::Unknown]);
+    assert_eq!(decode_record(&encode_record(record.clone())).ok(), Some(record));
+}
+
+#[test]
+fn an_old_filters_report_of_a_retry_is_compared_by_its_digest() {
+    let mut store = Store::new();
+    store.observes(run(key_claim(1, HOLD), "201"));
+    let retry = ObservedRun::of_digest(subject(), [1; 32], Some(201), TTL, START.plus(9 * SECOND));
+    assert_eq!(store.observes(retry).remove(0).forecast.answer.unwrap().code(), Some("replay"));
+}
+
+#[test]
+fn the_reasons_why_latchkey_cannot_tell_have_the_names_of_the_manual() {
+    let manual = include_str!("../../../../../docs/observe.md");
+    for reason in [CannotTell::HungUp, CannotTell::RetryBudget, CannotTell::ReportLost] {
+        assert!(manual.contains(&format!("| `{}` |", reason.name())), "{reason:?}");
+    }
+}
+
+#[test]
+fn a_decline_leaves_the_possible_payments_of_a_full_order_as_they_are() {
+    let mut store = Store::new();
+    for number in 1..=64 {
+        store.observes(run(order_claim(number, &format!("key-{number}"), 1, HOLD), "500"));
+    }
+    let attempts = |store: &Store| {
+        Vec::from_iter(store.the_record().tries().map(|tried| tried.attempts.clone()))
+    };
+    let before = attempts(&store);
+    store.observes(run(order_claim(65, "declined", 2, HOLD), "402"));
+    assert_eq!(attempts(&store), before);
 }

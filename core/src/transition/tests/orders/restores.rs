@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::data_loss::{ran_twice, suspect};
-use crate::transition::tests::fixture::live;
+use crate::transition::tests::fixture::{claim, completed, live};
 
 #[test]
 fn a_restored_payment_stays_when_a_newer_try_fails() {
@@ -77,4 +77,25 @@ fn a_keys_result_gives_way_only_to_a_success() {
             "{old} {new}"
         );
     }
+}
+
+#[test]
+fn a_key_that_began_again_has_run_twice_however_many_attempts_it_took() {
+    let (mut store, _) = completed();
+    let backup = store.record.take().unwrap();
+    let second = store.claimed(2, HOLD);
+    store.fail(&second, FailKind::NotDone);
+    let third = store.claimed(3, HOLD);
+    store.complete(&third);
+    assert!(ran_twice(&backup, store.the_record()));
+}
+
+#[test]
+fn an_attempts_result_replaces_the_hold_that_its_loss_has_caused() {
+    let (mut store, first) = live(HOLD);
+    let mut before_loss = store.clone();
+    before_loss.complete(&first);
+    store.pass(LEASE);
+    store.refuses(claim(2, HOLD));
+    assert_eq!(joined(before_loss.the_record(), store.the_record()), before_loss.record);
 }

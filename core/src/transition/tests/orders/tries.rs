@@ -78,3 +78,37 @@ fn an_order_drops_its_oldest_declines_at_the_limit_of_tries() {
     store.answer(&ticket, 402);
     assert_eq!(store.the_record().tries().count(), TRIES_MAX);
 }
+
+#[test]
+fn a_request_without_a_key_that_follows_a_redirect_keeps_the_upstream_key_of_its_try() {
+    let mut store = Store::new();
+    let declined = store.runs(order_claim(1, "", 1, HOLD));
+    store.answer(&declined, 402);
+    let second = store.runs(order_claim(2, "", 1, HOLD));
+    store.gets(&second, "307");
+    let retry = store.runs(order_claim(3, "", 7, HOLD));
+    assert_ne!(second.candidate.derived_key, declined.candidate.derived_key);
+    assert_eq!(retry.candidate.derived_key, second.candidate.derived_key);
+}
+
+#[test]
+fn news_about_an_earlier_try_finds_that_try_and_changes_the_orders_revision() {
+    let (mut store, first) = first_try(HOLD);
+    store.fail(&first, FailKind::NotDone);
+    store.runs(order_claim(2, "b", 2, HOLD));
+    let seen = store.seen();
+    store.answer(&first, 402);
+    assert!(store.changed && store.seen().revision > seen.revision);
+
+    let mut store = answered(402);
+    let fence = store.seen().fence;
+    store.runs(order_claim(2, "b", 2, HOLD));
+    assert_eq!(store.the_record().try_with_fence(fence).fence, fence);
+}
+
+#[test]
+fn a_release_lets_the_key_with_the_unclear_result_run_again() {
+    let mut store = answered(409);
+    store.release(false);
+    store.runs(order_claim(2, "a", 1, HOLD));
+}

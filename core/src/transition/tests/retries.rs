@@ -1,0 +1,78 @@
+//! Retries that meet a changed rule, a data loss, or an earlier request that may be forged.
+
+use super::fixture::*;
+use crate::operation::{Claim, Reply, Timing, Verdict};
+use crate::record::Subject;
+use crate::transition::forgery::gives_way;
+use crate::transition::swap::grant_lease;
+
+#[test]
+fn a_data_loss_suspends_only_the_retries_that_heed_it() {
+    for (heeds_loss, has_loss) in [(true, true), (true, false), (false, true)] {
+        let (mut store, _) = retryable(REEXECUTE);
+        store.env.has_loss = has_loss;
+        let reply = store.claim(Claim { heeds_loss, ..claim(2, REEXECUTE) });
+        assert_eq!(reply == Reply::Suspended, heeds_loss && has_loss, "{reply:?}");
+    }
+}
+
+#[test]
+fn a_fingerprint_with_another_secret_is_a_mismatch_only_at_another_endpoint() {
+    for (request, rule, verdict) in [
+        ("POST /refunds", "payments", Verdict::Mismatch),
+        ("POST /payments", "renamed", Verdict::RuleChanged),
+        ("", "refunds", Verdict::Mismatch),
+        ("", "payments", Verdict::RuleChanged),
+    ] {
+        let subject = Subject { request: request.to_owned(), rule: rule.to_owned(), ..subject() };
+        let mut retry = Claim { subject, ..claim(2, HOLD) };
+        retry.candidates[0].fingerprint.secret = "2027-01".to_owned();
+        assert_eq!(live(HOLD).0.claim(retry), Reply::NotClaimed(verdict), "{request} {rule}");
+    }
+}
+
+#[test]
+fn a_retry_brings_its_rules_outcomes_and_takes_none_away() {
+    let outcomes = Some(r#"{"declined":[200]}"#.into());
+    let (mut store, _) = retryable(REEXECUTE);
+    let subject = Subject { outcomes: outcomes.clone(), ..subject() };
+    granted(store.claim(Claim { subject, ..claim(2, REEXECUTE) }));
+    store.pass(LEASE);
+    store.claimed(3, REEXECUTE);
+    assert_eq!(store.the_record().subject.outcomes, outcomes);
+}
+
+#[test]
+fn a_possible_forgery_gives_way_only_where_its_own_retry_would_run() {
+    for (place, ((store, _), expected)) in [
+        (retryable(HOLD), true),
+        (lost(REEXECUTE), true),
+        (live(REEXECUTE), false),
+        (lost(HOLD), false),
+        (held(), false),
+        (completed(), false),
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        assert_eq!(gives_way(store.the_record(), &store.env), expected, "{place}");
+    }
+}
+
+#[test]
+fn a_key_remembers_that_it_was_held_after_the_service_has_freed_it() {
+    let (mut store, ticket) = live(ASK);
+    store.unknown(&ticket, Timing::InTime, Some(500));
+    assert!(store.the_record().attempts.was_held);
+    store.close();
+    assert!(store.state() == "retryable" && store.the_record().attempts.was_held);
+}
+
+#[test]
+fn only_a_running_key_sets_the_lease_of_a_reply() {
+    for ((store, _), lease_left_us) in [(live(HOLD), LEASE), (completed(), 5)] {
+        let mut reply = Reply::Renewed { lease_left_us: 5 };
+        grant_lease(&mut reply, store.the_record(), &store.env);
+        assert_eq!(reply, Reply::Renewed { lease_left_us });
+    }
+}

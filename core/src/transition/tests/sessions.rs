@@ -1,0 +1,90 @@
+//! Sessions: which request runs, and which one gets the response of its twin.
+
+use super::fixture::{
+    HOLD, SECOND, Store, candidate, claim, granted, live, outcome, replay, subject,
+};
+use crate::http::classify::Meaning;
+use crate::operation::{Claim, Event, FailKind, FilterEvent, Reply, Ticket, Verdict};
+use crate::record::{Sealed, Subject};
+use crate::time::StoreTime;
+use crate::transition::{apply, session, standing_after};
+
+/// The claim of `request` by execution `number`.
+fn of(number: u8, request: u8) -> Claim {
+    let subject = Subject { is_session: true, ..subject() };
+    Claim { subject, candidates: vec![candidate(request)], ..claim(number, HOLD) }
+}
+
+fn waiting(claim: Claim, age_us: u64) -> Claim {
+    Claim { waited: true, age_us, ..claim }
+}
+
+fn run(store: &mut Store, claim: &Claim) -> Ticket {
+    claim.ticket(granted(store.claim(claim.clone())))
+}
+
+fn after_first_request() -> Store {
+    let mut store = Store::new();
+    let first = run(&mut store, &of(1, 1));
+    store.complete(&first);
+    store
+}
+
+#[test]
+fn an_equal_request_runs_again_unless_it_has_waited_for_its_twin() {
+    let mut store = after_first_request();
+    assert_eq!(store.claim(waiting(of(2, 1), SECOND)), Reply::NotClaimed(replay(1)));
+    run(&mut store, &of(3, 1));
+}
+
+#[test]
+fn a_copy_of_the_running_claim_is_granted_again() {
+    let mut store = Store::new();
+    run(&mut store, &of(1, 1));
+    assert!(granted(store.claim(of(1, 1))).repeated);
+}
+
+#[test]
+fn a_double_click_gets_its_twins_response_also_if_another_request_has_come_between() {
+    // The twin ends two operations before the claim, and each takes a microsecond.
+    for (request, age_us, is_replayed) in [(1, 3, true), (1, 2, false), (3, SECOND, false)] {
+        let mut store = after_first_request();
+        run(&mut store, &of(2, 2));
+        let reply = store.claim(waiting(of(3, request), age_us));
+        assert_eq!(reply == Reply::NotClaimed(replay(1)), is_replayed, "{request} {age_us}");
+    }
+}
+
+#[test]
+fn a_session_keeps_sixteen_responses_and_a_mebibyte() {
+    for (bytes, kept) in [(1, 16), (512 * 1024, 2)] {
+        let mut store = Store::new();
+        for number in 1..=20 {
+            let ticket = run(&mut store, &of(number, number));
+            let outcome = Sealed { text: vec![0; bytes], ..outcome(number) };
+            store.filter(FilterEvent::Complete { ticket, outcome });
+        }
+        assert_eq!(store.the_record().trail.as_ref().unwrap().answered.len(), kept);
+    }
+}
+
+#[test]
+fn a_failure_without_a_response_is_not_stored() {
+    let never_sent = Meaning::Failed(FailKind::NeverSent);
+    assert_eq!(session::meaning(never_sent, None), never_sent);
+}
+
+#[test]
+fn only_a_key_tells_its_client_where_it_stands() {
+    let mut busy = Store::new();
+    run(&mut busy, &of(1, 1));
+    for (store, claim, has_standing) in
+        [(busy, of(2, 1), false), (live(HOLD).0, claim(2, HOLD), true)]
+    {
+        let event =
+            Event::Filter { void_after: StoreTime(u64::MAX), event: FilterEvent::Claim(claim) };
+        let step = apply(store.record, &event, &store.env);
+        assert!(matches!(step.reply, Reply::NotClaimed(Verdict::InProgress { .. })));
+        assert_eq!(standing_after(&event, &step).is_some(), has_standing);
+    }
+}
