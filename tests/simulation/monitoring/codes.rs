@@ -64,7 +64,7 @@ async fn provoke_errors_of_requests(site: &mut Site, gateway: usize) {
         twice("/payments", "reset"),
         twice("/payments", "no-store"),
         twice("/payments", "wait"),
-        twice("/once", "reset"),
+        twice("/once", "500"),
         twice("/frugal", "429"),
     ];
     for request in requests.into_iter().chain(retried.into_iter().flatten()) {

@@ -19,7 +19,7 @@ use tower::ServiceExt as _;
 
 use super::*;
 use crate::faulty::{Fault, Faulty};
-use crate::statistics::{Statistic, Width, read};
+use crate::statistics::{RequestResult, Statistic, Width, read};
 use crate::{Driver, StoreClock};
 
 mod questions;
@@ -108,7 +108,14 @@ async fn unguarded_requests_are_counted_up_to_a_limit() {
     let rows = read(&driver, Width::Minute, 0, u64::MAX).await.unwrap();
     let found: Vec<_> = rows.iter().map(|row| (row.what, row.n, row.rule.as_str())).collect();
     let most = 200_000_000;
-    assert_eq!(found, [(Statistic::Unkeyed, 10, ""), (Statistic::StateFailures, most, "")]);
+    // This gateway reports no results, so the server infers them.
+    let expected = [
+        (Statistic::Unkeyed, 10, ""),
+        (Statistic::StateFailures, most, ""),
+        (Statistic::Result(RequestResult::Unkeyed), 10, ""),
+        (Statistic::Result(RequestResult::StateUnavailable), most, ""),
+    ];
+    assert_eq!(found, expected);
 }
 
 fn batch(operations: &[Operation]) -> Vec<u8> {
