@@ -46,11 +46,13 @@ fn a_payment_is_reopened_by_any_name_that_means_only_its_try() {
 
 #[test]
 fn an_orders_number_does_not_reopen_the_success_that_followed_a_failure() {
-    let world = World::start();
-    world.try_order("card-a", 1, 402);
-    world.try_order("card-b", 2, 201);
-    world.run(&[&["keys", "reopen", "1001"][..], &WHY].concat()).code(1);
-    assert_eq!(world.json(&["keys", "show", "1001"])["headline"], "succeeded");
+    for paying_key in ["card-b", "1001"] {
+        let world = World::start();
+        world.try_order("card-a", 1, 402);
+        world.try_order(paying_key, 2, 201);
+        world.run(&[&["keys", "reopen", "1001"][..], &WHY].concat()).code(1);
+        assert_eq!(world.json(&["keys", "show", "1001"])["headline"], "succeeded");
+    }
 }
 
 #[test]

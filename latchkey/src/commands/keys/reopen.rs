@@ -67,27 +67,27 @@ fn upstream_key_of_try(
     if let Some(named) = orders::with_upstream_key(&detail.tries, name) {
         return Ok(Some(named.upstream_key.clone()));
     }
-    // Only the server can tell which try had a client's key or a request id.
     let order = &detail.summary;
+    let is_identity = name.len() >= IDENTITY_DIGITS_MIN && order.identity.starts_with(name);
+    // A client's key may equal the order's number. The operator can then mean any try.
+    if is_identity || name == order.label || name.ends_with(&format!(":{}", order.label)) {
+        return Ok(try_meant_by_order(&detail.tries).map(|tried| tried.upstream_key.clone()));
+    }
+    // Only the server can tell which try had a client's key or a request id.
     let query =
         FindKeys { text: name.to_owned(), client: Some(order.client.clone()), namespace: None };
     let found = client.post::<FoundKeys>("/keys/find", &query)?;
-    for key in &found.keys {
+    let named = found.keys.iter().find(|key| {
         let is_named = key.key == name || key.request_id.eq_ignore_ascii_case(name);
-        if is_named && key.identity == order.identity {
-            return Ok(Some(key.upstream_key.clone()));
-        }
-    }
-    let is_identity = name.len() >= IDENTITY_DIGITS_MIN && order.identity.starts_with(name);
-    let is_label = name == order.label || name.ends_with(&format!(":{}", order.label));
-    let meant = try_meant_by_order(&detail.tries).filter(|_| is_identity || is_label);
-    Ok(meant.map(|tried| tried.upstream_key.clone()))
+        is_named && key.identity == order.identity
+    });
+    Ok(named.map(|key| key.upstream_key.clone()))
 }
 
 /// The one try that an operator can mean who names only its order.
 ///
 /// Card A has failed, and card B has paid. An operator who hears of the failure late must not reopen B. So among
-/// several tries, only a pending or observed one counts, and none once a try was reopened.
+/// several tries, only a pending one counts, and none once a try was reopened.
 fn try_meant_by_order(tries: &[OrderTry]) -> Option<&OrderTry> {
     if let [only] = tries {
         return Some(only);
@@ -96,7 +96,7 @@ fn try_meant_by_order(tries: &[OrderTry]) -> Option<&OrderTry> {
         tries.iter().filter(|tried| !matches!(&*tried.standing, "declined" | "waits_for_retry"));
     let only = stopping.next().filter(|_| stopping.next().is_none())?;
     let was_reopened = tries.iter().any(|tried| tried.is_reopened);
-    ((only.is_pending || only.is_observed) && !was_reopened).then_some(only)
+    (only.is_pending && !was_reopened).then_some(only)
 }
 
 /// Reopens the order, or approves that. The call speaks for all attempts that `detail` shows.
