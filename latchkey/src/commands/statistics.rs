@@ -2,6 +2,7 @@
 
 use clap::Args;
 use latchkey_api::keys::{APPROVAL_LABEL, ASKING_LABEL, KeyState};
+use latchkey_api::results::error_rows;
 use latchkey_api::statistics::{
     By, HISTORY_MINUTES, Savings, Statistics, StatisticsQuery, Sums, Whole,
 };
@@ -11,7 +12,7 @@ use super::shared::failure::Failure;
 use super::shared::http::Client;
 use super::shared::since;
 use super::shared::table::{ALL, NO_RULE, Table, fields};
-use crate::output::{print, word};
+use crate::output::{print, print_aside, word};
 
 /// The arguments of `stats`.
 #[derive(Args, Debug)]
@@ -58,6 +59,13 @@ pub(crate) fn run(arguments: &StatsArguments) -> Result<(), Failure> {
         let unnamed = if arguments.by == By::Total { ALL } else { NO_RULE };
         let none = format!("No requests in the last {minutes} minutes.\n");
         sums(&statistics.wholes, unnamed).print(&none);
+        let errors: u64 = error_rows(&statistics.wholes).iter().map(|row| row.count).sum();
+        if errors > 0 {
+            print_aside(&format!(
+                "Errors from gateways: {errors}, also of requests that reached no server. `latchkey conflicts` lists \
+                 them by code.\n"
+            ));
+        }
         if let Some(sentence) = statistics.differing_events() {
             print(&format!("\n{sentence}\n"));
         }

@@ -2,7 +2,8 @@
 //!
 //! The share is judged for each rule and for each client, so that healthy traffic cannot hide a broken client.
 
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 
 use latchkey_api::results::RequestResult;
 use latchkey_state::statistics::{Counted, OTHERS, Statistic};
@@ -37,6 +38,8 @@ pub(super) struct ManyErrors<'a> {
     /// The most frequent error, and the client that has got it.
     pub(super) code: RequestResult,
     pub(super) client: &'a str,
+    /// How many other rules have a share that is too high.
+    pub(super) other_rules: usize,
 }
 
 /// The guarded requests of some clients within one window.
@@ -80,23 +83,20 @@ impl RecentResults {
 
     /// The rule or the client with the most errors, if their share is too high. The shortest window comes first.
     pub(super) fn many_errors(&self) -> Option<ManyErrors<'_>> {
-        (0..WINDOWS.len()).find_map(|window| {
-            let found = self.0.iter().flat_map(|(rule, clients)| {
-                high_shares(clients, window).into_iter().filter_map(move |share| {
-                    let (_, code, client) = share.leading?;
-                    let Share { errors, requests, .. } = share;
-                    Some(ManyErrors {
-                        rule,
-                        minutes: WINDOWS[window],
-                        errors,
-                        requests,
-                        code,
-                        client,
-                    })
-                })
-            });
-            found.max_by_key(|found| found.errors)
-        })
+        let mut found = Vec::new();
+        for (window, minutes) in WINDOWS.into_iter().enumerate() {
+            for (rule, clients) in &self.0 {
+                let shares = high_shares(clients, window).into_iter();
+                found.extend(shares.map(|share| (minutes, rule.as_str(), share)));
+            }
+        }
+        let rules: BTreeSet<_> = found.iter().map(|(_, rule, _)| *rule).collect();
+        let (minutes, rule, Share { errors, requests, leading }) = found
+            .into_iter()
+            .max_by_key(|(minutes, _, share)| (Reverse(*minutes), share.errors))?;
+        let (_, code, client) = leading?;
+        let other_rules = rules.len() - 1;
+        Some(ManyErrors { rule, minutes, errors, requests, code, client, other_rules })
     }
 }
 
@@ -105,36 +105,53 @@ fn high_shares(
     clients: &BTreeMap<String, [Results; WINDOWS.len()]>,
     window: usize,
 ) -> Vec<Share<'_>> {
-    let (mut of_rule, mut of_named, mut high) = (Share::default(), Share::default(), Vec::new());
+    // A longer window counts only if nothing has worked in it. So the finding ends a minute after the remedy.
+    let is_long = window > 0;
+    let (rule_percent, client_percent) =
+        if is_long { (100, 100) } else { (RULE_PERCENT, CLIENT_PERCENT) };
+    let (mut of_rule, mut high) = (Share::default(), Vec::new());
     for (client, windows) in clients {
-        let mut own = Share::default();
-        let is_order_wrong = has_wrong_orders(windows);
-        for (&result, &requests) in
-            windows[window].iter().filter(|(result, _)| !result.is_unguarded())
-        {
-            let is_expected = result.is_stopped_duplicate()
-                && !(is_order_wrong && result == RequestResult::OrderCompleted);
-            let error = (result.is_error() && !is_expected).then_some(result);
-            of_rule.add(client, error, requests);
-            own.add(client, error, requests);
+        let (mut own, is_named) = (Share::default(), client != OTHERS);
+        for (&result, &requests) in &windows[window] {
+            let errors = errors_among(result, windows, window);
+            // Unguarded requests must not hide errors. But to make the key optional is a remedy.
+            if result.is_unguarded() && !is_long {
+                continue;
+            }
+            own.add(client, result, requests, errors);
             // A scanner has no name, and its errors add up over a quiet night.
-            if client != OTHERS || error.is_none() {
-                of_named.add(client, error, requests);
+            if is_named || !is_long || errors == 0 {
+                of_rule.add(client, result, requests, errors);
             }
         }
-        if window == 0 && client != OTHERS && own.is_at_least(CLIENT_PERCENT) {
-            high.push(own);
-        }
+        // A broken client may be switched off, so it must have called in the last minute. One that needs the
+        // longest window for its errors often has not, and its finding would come and go.
+        let is_judged = is_named && !windows[0].is_empty() && window + 1 < WINDOWS.len();
+        high.extend((is_judged && own.is_at_least(client_percent)).then_some(own));
     }
-    // A longer window counts only if nothing has worked in it. So the finding ends a minute after the remedy.
-    let (share, percent) = if window == 0 { (of_rule, RULE_PERCENT) } else { (of_named, 100) };
-    high.extend(share.is_at_least(percent).then_some(share));
+    high.extend(of_rule.is_at_least(rule_percent).then_some(of_rule));
     high
+}
+
+/// How many of a client's requests with `result` have left it without its answer.
+fn errors_among(result: RequestResult, windows: &[Results; WINDOWS.len()], window: usize) -> u64 {
+    let count = |result| count(&windows[window], result);
+    if result == RequestResult::Abandoned {
+        // After a double click or a timeout, the client's next request gets the answer.
+        let answered = count(RequestResult::Replayed) + count(RequestResult::OrderCompleted);
+        return count(result).saturating_sub(answered);
+    }
+    let is_wrong_order = result == RequestResult::OrderCompleted && has_wrong_orders(windows);
+    let is_expected = result.is_stopped_duplicate() && !is_wrong_order;
+    if result.is_error() && !is_expected { count(result) } else { 0 }
+}
+
+fn count(results: &Results, result: RequestResult) -> u64 {
+    results.get(&result).copied().unwrap_or(0)
 }
 
 /// Whether nearly all of a client's payments have been stopped as duplicates, for longer than a minute.
 fn has_wrong_orders([minute, longer, _]: &[Results; WINDOWS.len()]) -> bool {
-    let count = |results: &Results, result| results.get(&result).copied().unwrap_or(0);
     let stopped_now = count(minute, RequestResult::OrderCompleted);
     let stopped_before = count(longer, RequestResult::OrderCompleted) - stopped_now;
     stopped_before >= ERRORS_MIN
@@ -142,11 +159,11 @@ fn has_wrong_orders([minute, longer, _]: &[Results; WINDOWS.len()]) -> bool {
 }
 
 impl<'a> Share<'a> {
-    fn add(&mut self, client: &'a str, error: Option<RequestResult>, requests: u64) {
+    fn add(&mut self, client: &'a str, result: RequestResult, requests: u64, errors: u64) {
         self.requests += requests;
-        if let Some(code) = error {
-            self.errors += requests;
-            self.leading = self.leading.max(Some((requests, code, client)));
+        if errors > 0 {
+            self.errors += errors;
+            self.leading = self.leading.max(Some((errors, result, client)));
         }
     }
 

@@ -116,19 +116,31 @@ impl Facts {
     }
 
     fn many_errors(&self) -> Option<Finding> {
-        let ManyErrors { rule, minutes, errors, requests, code, client } =
+        let ManyErrors { rule, minutes, errors, requests, code, client, other_rules } =
             self.recent.results.many_errors()?;
         let time = if minutes == 1 { "minute".to_owned() } else { format!("{minutes} minutes") };
         let under_rule = if rule.is_empty() { String::new() } else { format!(" under {rule}") };
         let for_client =
             if client.is_empty() { String::new() } else { format!(" for the client {client}") };
+        let (got, page, remedy) = if code == RequestResult::Abandoned {
+            let remedy = "Clients hang up before the service responds, and do not retry. Their requests may \
+                          still run. Find out why the service is slow.";
+            ("no answer", "/traffic", remedy)
+        } else {
+            ("an error", "/conflicts", remedy(code.name()))
+        };
+        let elsewhere = match other_rules {
+            0 => String::new(),
+            1 => ". 1 more rule fails too".to_owned(),
+            rules => format!(". {rules} more rules fail too"),
+        };
         let text = format!(
-            "{} of {}{under_rule} got an error in the last {time}, mostly {}{for_client}",
+            "{} of {}{under_rule} got {got} in the last {time}, mostly {}{for_client}{elsewhere}",
             count(errors),
             many(requests, "request"),
             code.name()
         );
-        Some(urgent(line(FindingKind::Errors, text, "/conflicts", remedy(code.name()))))
+        Some(urgent(line(FindingKind::Errors, text, page, remedy)))
     }
 
     fn unguarded_requests(&self) -> Option<Finding> {

@@ -3,6 +3,9 @@
 use latchkey_api::gateways::GatewayRule;
 use latchkey_api::outages::Outage;
 use latchkey_api::overview::status::{Finding, FindingKind};
+use latchkey_api::results::RequestResult::{
+    self, Abandoned, Executed, KeyMissing, Replayed, Unkeyed,
+};
 use latchkey_api::statistics::{Span, Sums};
 
 use super::*;
@@ -213,4 +216,44 @@ fn a_rule_that_only_observes_is_named() {
         ["The rule refunds only observes, and protects nothing"]
     );
     assert!(!facts.status().must_act);
+}
+
+/// The findings after these results, each with its rule and client, its age in seconds, and its count.
+fn findings_after(results: &[([&str; 2], u64, RequestResult, u64)]) -> Vec<String> {
+    let mut facts = calm();
+    for &(names, age_s, result, requests) in results {
+        facts.recent.results.add(names, age_s, result, requests);
+    }
+    texts(facts.status().findings)
+}
+
+#[test]
+fn clients_that_hang_up_need_a_person_unless_their_retries_get_the_answer() {
+    let hung_up = (["pay", "app"], 10, Abandoned, 60);
+    assert_eq!(
+        findings_after(&[hung_up]),
+        [
+            "60 of 60 requests under pay got no answer in the last minute, mostly abandoned for the client app"
+        ]
+    );
+    assert!(findings_after(&[hung_up, (["pay", "app"], 10, Replayed, 55)]).is_empty());
+}
+
+#[test]
+fn a_small_client_for_which_nothing_works_is_found_next_to_a_healthy_one() {
+    let before = [(["pay", "shop"], 10, Executed, 500), (["pay", "small"], 100, KeyMissing, 25)];
+    let with = |result| findings_after(&[before[0], before[1], (["pay", "small"], 10, result, 1)]);
+    assert!(
+        with(KeyMissing)[0]
+            .ends_with("5 minutes, mostly idempotency-key-missing for the client small")
+    );
+    assert!(with(Executed).is_empty() && with(Unkeyed).is_empty());
+    assert!(findings_after(&before).is_empty(), "the client is switched off");
+}
+
+#[test]
+fn one_failing_rule_does_not_hide_another() {
+    let results = [(["pay", "app"], 10, KeyMissing, 60), (["refund", "app"], 200, KeyMissing, 90)];
+    let [found] = &findings_after(&results)[..] else { panic!("not one finding") };
+    assert!(found.contains("under pay") && found.ends_with("1 more rule fails too"), "{found}");
 }
