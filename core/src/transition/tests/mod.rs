@@ -1,7 +1,6 @@
 //! Tests of the transitions: every cell of the table, every safeguard, every run that once went
 //! wrong, random histories, and an exhaustive model with gateways, servers and a store.
 
-mod claim_table;
 mod doubts;
 mod fixture;
 mod handover;
@@ -10,11 +9,9 @@ mod labels;
 mod late_answers;
 mod model;
 mod older_servers;
-mod operator_table;
 mod orders;
 mod properties;
 mod questions;
-mod report_table;
 mod retention;
 mod retries;
 mod safeguards;
@@ -23,4 +20,5 @@ mod sessions;
 mod standing;
 mod stored_errors;
 mod suspicion;
+mod table;
 mod traces;

@@ -1,9 +1,9 @@
 //! The table's rows *Release*, *Resolve* and *Forget*, cell by cell.
 
-use super::fixture::*;
 use crate::operation::{FailKind, OperatorEvent, OperatorReply, Reply, Seen, Verdict};
 use crate::record::{CompletedBy, Fence, REST_US, State};
 use crate::time::StoreTime;
+use crate::transition::tests::fixture::*;
 
 fn every_event() -> [OperatorEvent; 7] {
     [

@@ -1,9 +1,9 @@
 //! The table's row *Claim*, cell by cell.
 
-use super::fixture::*;
 use crate::budget::{Budget, Limits};
 use crate::operation::{Claim, FailKind, FilterEvent, Reply, Verdict};
 use crate::record::{Fence, OnAmbiguous, State};
+use crate::transition::tests::fixture::*;
 
 fn in_progress(age_us: u64, lease_left_us: u64) -> Reply {
     Reply::NotClaimed(Verdict::InProgress { age_us, lease_left_us })

@@ -1,8 +1,8 @@
 //! The table's rows *Renew*, *Complete* and *Fail*, cell by cell.
 
-use super::fixture::*;
 use crate::operation::{Fail, FailKind, FilterEvent, Reply, Ticket, Verdict};
 use crate::record::{CompletedBy, Sealed, State};
+use crate::transition::tests::fixture::*;
 
 const EVERY_KIND: [FailKind; 3] = [FailKind::NeverSent, FailKind::NotDone, FailKind::Ambiguous];
 
