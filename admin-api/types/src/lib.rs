@@ -23,13 +23,14 @@ pub mod overview;
 pub mod problem;
 pub mod questions;
 pub mod refused_events;
-pub mod results;
 pub mod selections;
 pub mod settlements;
 pub mod statistics;
 #[path = "../../../core/src/record/success.rs"]
 pub mod success;
 pub mod text;
+
+pub use statistics::results;
 
 pub use latchkey_statistics::latency;
 pub use open::Open;

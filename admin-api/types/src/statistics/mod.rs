@@ -1,5 +1,7 @@
 //! Statistics of requests, by rule, client and time.
 
+pub mod results;
+
 use serde::{Deserialize, Serialize};
 use strum::{EnumIter, IntoStaticStr};
 
