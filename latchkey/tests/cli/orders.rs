@@ -12,7 +12,7 @@ fn an_order_is_shown_decided_and_reopened_by_what_an_operator_knows() {
     let shown = world.run(&["keys", "show", "card-a"]).ok().out;
     let row = |key: &str| shown.lines().rfind(|line| line.contains(key)).unwrap().to_owned();
     assert!(shown.contains("This order may have been paid"), "{shown}");
-    assert!(row(&declined).contains("declined") && row(&stuck).contains(" current "), "{shown}");
+    assert!(row(&declined).contains("declined") && row(&stuck).ends_with(" current"), "{shown}");
 
     for name in ["card-a", &declined] {
         assert!(change(&["release", name]).code(1).err.contains("earlier try"));
@@ -71,13 +71,31 @@ fn show_and_list_have_the_headline() {
     );
     world.hold("order-17");
     assert!(headline("order-17").starts_with("Unknown"));
-    let list = world.run(&["keys", "list"]).ok().out;
-    let last_column: Vec<_> = list.lines().filter_map(|line| line.split(' ').next_back()).collect();
-    assert_eq!(last_column, ["HEADLINE", "Unknown"]);
 }
 
 #[test]
-fn a_backup_counts_an_order_as_one_key_however_many_tries_it_has() {
+fn tables_end_with_the_headline_at_a_terminal_and_keep_their_columns_in_a_pipe() {
+    let world = World::start();
+    world.try_order("card-a", 1, 402);
+    world.try_order("card-b", 2, 201);
+    world.hold("order-17");
+    for (command, first_column, last_column, headline) in [
+        (&["keys", "list"][..], "IDENTITY", "WARNING", "Unknown"),
+        (&["keys", "show", "1001"], "TRY", "NOTE", "Declined"),
+    ] {
+        let last_words = |output: &str| -> Vec<String> {
+            let rows = output.lines().skip_while(|line| !line.starts_with(first_column));
+            rows.map_while(|row| row.split_whitespace().next_back()).map(str::to_owned).collect()
+        };
+        let at_terminal = last_words(&world.shown_at_terminal(command));
+        assert_eq!(at_terminal[0], "HEADLINE");
+        assert!(at_terminal.iter().any(|word| word == headline), "{at_terminal:?}");
+        assert_eq!(last_words(&world.run(command).ok().out)[0], last_column);
+    }
+}
+
+#[test]
+fn the_store_commands_count_an_order_as_one_key_however_many_tries_it_has() {
     let world = World::start();
     let empty = world.run(&["store", "backup", world.home.path("empty.sqlite").to_str().unwrap()]);
     assert!(empty.ok().err.contains("has no keys"));
@@ -86,4 +104,7 @@ fn a_backup_counts_an_order_as_one_key_however_many_tries_it_has() {
     let backup = world.home.path("backup.sqlite");
     let saved = world.json(&["store", "backup", backup.to_str().unwrap()]);
     assert_eq!((&saved["keys"], &world.json(&["store", "check"])["keys"]), (&1.into(), &1.into()));
+    let kinds = &world.json(&["store", "size"])["kinds"];
+    assert_eq!(kinds["keys"]["entries"], 1);
+    assert!(kinds["key_aliases"]["entries"].as_u64() >= Some(2), "{kinds}");
 }

@@ -6,6 +6,7 @@ use latchkey_api::keys::{Happening, Headline, KeyDetail, KeyState, KeySummary};
 use latchkey_api::questions::AnsweredQuestion;
 
 use crate::commands::shared::table::{Table, fields};
+use crate::output::is_for_people;
 use crate::text;
 
 /// Digits of an execution in a timeline.
@@ -169,8 +170,10 @@ fn meaning(key: &KeySummary) -> &'static str {
 }
 
 fn try_table(tries: &[&OrderTry]) -> String {
-    let mut table =
-        Table::new(&["TRY", "BEGAN", "UPSTREAM KEY", "STANDING", "STATUS", "NOTE", "HEADLINE"]);
+    let mut head = vec!["TRY", "BEGAN", "UPSTREAM KEY", "STANDING", "STATUS", "NOTE"];
+    let has_headlines = is_for_people();
+    head.extend(has_headlines.then_some("HEADLINE"));
+    let mut table = Table::new(&head);
     for order_try in tries {
         let notes = [
             (order_try.is_current, "current"),
@@ -178,15 +181,17 @@ fn try_table(tries: &[&OrderTry]) -> String {
             (order_try.is_observed, "observed"),
         ];
         let notes: Vec<_> = notes.iter().filter(|(holds, _)| *holds).map(|(_, it)| *it).collect();
-        table.add([
+        let mut cells = vec![
             order_try.number.to_string(),
             text::time(order_try.created_at_us),
             order_try.upstream_key.clone(),
             if order_try.is_pending { "pending".to_owned() } else { order_try.standing.clone() },
             order_try.status.map(|status| status.to_string()).unwrap_or_default(),
             notes.join(", "),
-            order_try.headline.map_or("", |headline| headline.text(Headline::label)).to_owned(),
-        ]);
+        ];
+        let headline = order_try.headline.map_or("", |headline| headline.text(Headline::label));
+        cells.extend(has_headlines.then(|| headline.to_owned()));
+        table.add(cells);
     }
     table.lines()
 }

@@ -4,6 +4,7 @@ use latchkey_api::Open;
 use latchkey_api::keys::{Cause, KeySummary};
 
 use crate::commands::shared::table::Table;
+use crate::output::is_for_people;
 use crate::text;
 use crate::text::short;
 
@@ -23,7 +24,9 @@ pub(super) fn table(keys: &[KeySummary], now_us: u64, wide: bool) -> Table {
     head.extend(has_warnings.then_some("WARNING"));
     let has_proposals = keys.iter().any(|key| key.proposed_by.is_some());
     head.extend(has_proposals.then_some("PROPOSED BY"));
-    head.push("HEADLINE");
+    // Scripts read the last column, so a pipe keeps the columns of 0.5.0.
+    let has_headlines = is_for_people();
+    head.extend(has_headlines.then_some("HEADLINE"));
     let name = |text: &str| if wide { text.to_owned() } else { text::cut(text, NAME_MAX) };
     let mut table = Table::new(&head);
     for key in keys {
@@ -55,7 +58,7 @@ pub(super) fn table(keys: &[KeySummary], now_us: u64, wide: bool) -> Table {
         cells.extend(has_labels.then(|| name(&key.label)));
         cells.extend(has_warnings.then(|| key.expiry_warning(now_us).unwrap_or_default()));
         cells.extend(has_proposals.then(|| name(key.proposed_by.as_deref().unwrap_or_default())));
-        cells.push(key.headline_label().to_owned());
+        cells.extend(has_headlines.then(|| key.headline_label().to_owned()));
         table.add(cells);
     }
     table

@@ -9,7 +9,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::opened::Opened;
-use super::{count_keys, report};
+use super::{count_keys, is_key, report};
 use crate::commands::shared::failure::Failure;
 use crate::commands::shared::open_store::{Absent, StoreArguments, locate};
 use crate::commands::shared::table::{Table, fields};
@@ -86,11 +86,17 @@ pub(super) async fn size(arguments: &StoreArguments) -> Result<(), Failure> {
     let opened = Opened::to_read(locate(arguments, Absent::Tell)?).await?;
     let mut kinds = BTreeMap::from([("keys", Size::default())]);
     let add = async |page: Vec<Entry>| {
-        for Entry { collection, value, .. } in page {
-            let kind = if collection == Collection::Records { "keys" } else { collection.name() };
+        for entry in page {
+            let kind = if is_key(&entry) {
+                "keys"
+            } else if entry.collection == Collection::Records {
+                "key_aliases"
+            } else {
+                entry.collection.name()
+            };
             let size = kinds.entry(kind).or_default();
             size.entries += 1;
-            size.bytes += value.bytes.len() as u64;
+            size.bytes += entry.value.bytes.len() as u64;
         }
         Ok(())
     };

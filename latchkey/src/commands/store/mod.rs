@@ -117,9 +117,12 @@ pub(crate) async fn run(command: &StoreCommand) -> Result<(), Failure> {
 }
 
 /// A mark does not count: it is only another name of a key or an order.
+fn is_key(entry: &Entry) -> bool {
+    entry.collection == Collection::Records && !is_mark(&entry.value.bytes)
+}
+
 fn count_keys(entries: &[Entry]) -> usize {
-    let is_key = |it: &&Entry| it.collection == Collection::Records && !is_mark(&it.value.bytes);
-    entries.iter().filter(is_key).count()
+    entries.iter().filter(|entry| is_key(entry)).count()
 }
 
 fn report(as_json: bool, json: &Value, text: &str) {
