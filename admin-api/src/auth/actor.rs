@@ -111,12 +111,12 @@ impl Actor {
                  again. Or create a new one with `latchkey token create`."
             ),
             Some(Signature::FirstSecret | Signature::OlderSecret) | None => {
-                "Your session or settlement is not signed with a secret that this server has. Sign \
-                 in again, or settle the file again."
-                    .to_owned()
+                let why = "Your session or settlement is not signed with a secret that this server has. Sign \
+                 in again, or settle the file again.";
+                return Err(ApiError::new(Code::Forbidden, why));
             }
         };
-        Err(ApiError::new(Code::Forbidden, why))
+        Err(ApiError::unusable_token(Code::Forbidden, why))
     }
 
     fn scope(&self, counts: impl Fn(&&Rights) -> bool) -> Scope {

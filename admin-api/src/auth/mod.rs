@@ -119,12 +119,12 @@ impl Access {
             let why = format!(
                 "This token expired on {end}. Create a new one on the server with `latchkey token create`."
             );
-            return Err(ApiError::new(Code::Unauthenticated, why));
+            return Err(ApiError::unusable_token(Code::Unauthenticated, why));
         }
         if found.as_ref().is_some_and(|it| is_in_doubt(driver, it)) {
             let why = "The store has lost data, so this token may have been revoked. On the server, check \
                        `latchkey token list`, then run `latchkey token confirm`.";
-            return Err(ApiError::new(Code::Unauthenticated, why));
+            return Err(ApiError::unusable_token(Code::Unauthenticated, why));
         }
         Ok(found)
     }

@@ -7,7 +7,7 @@ use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
 use latchkey_api::Named as _;
-use latchkey_api::problem::{Code, NO_SUCH_PAGE, Problem};
+use latchkey_api::problem::{Code, NO_SUCH_PAGE, Problem, UNUSABLE_TOKEN};
 use latchkey_state::StoreError;
 use utoipa::IntoResponses;
 use utoipa::openapi::{ContentBuilder, Ref, RefOr, ResponseBuilder};
@@ -41,7 +41,15 @@ impl ApiError {
     }
 
     pub(crate) fn no_credentials() -> Self {
-        Self::new(Code::Unauthenticated, "Send a token as `Authorization: Bearer`, or sign in.")
+        Self::new(
+            Code::Unauthenticated,
+            "Send a valid token as `Authorization: Bearer`, or sign in.",
+        )
+    }
+
+    /// `detail` must include the remedy, because the command line adds none.
+    pub(crate) fn unusable_token(code: Code, detail: impl Into<String>) -> Self {
+        Self { subcode: Some(UNUSABLE_TOKEN), ..Self::new(code, detail) }
     }
 
     pub(crate) fn not_found(what: &str) -> Self {

@@ -1,9 +1,10 @@
 //! Why a command fails, and the exit codes.
 
 use latchkey_admin_api::TokenError;
-use latchkey_api::problem::{Code, NO_SUCH_PAGE};
+use latchkey_api::problem::{Code, NO_SUCH_PAGE, UNUSABLE_TOKEN};
 use serde_json::Value;
 
+use super::deprecated;
 use crate::config::ConfigError;
 use crate::text;
 
@@ -76,14 +77,9 @@ impl Failure {
         let code = serde_json::from_value(Value::from(slug)).ok();
         let title = field("title").unwrap_or("Request failed");
         let request = field("request").unwrap_or_default();
-        // The server names a command only if it knows a better remedy.
-        let remedy = code.and_then(remedy).filter(|_| !detail.contains("`latchkey "));
-        // Servers up to 0.5.0 send only the sentence.
-        let lacks_page =
-            field("subcode").map_or(detail == "No such page.", |subcode| subcode == NO_SUCH_PAGE);
-        // A server that says which thing it lacks was reached at the right path.
-        let lacks_thing = code == Some(Code::NotFound) && !lacks_page;
-        let remedy = remedy.filter(|_| !lacks_thing).map(|it| format!(" {it}")).unwrap_or_default();
+        let subcode = field("subcode").or_else(|| deprecated::subcode_of(detail));
+        let remedy = code.and_then(|code| remedy(code, subcode));
+        let remedy = remedy.map(|advice| format!(" {advice}")).unwrap_or_default();
         let message = text::shown(&format!("{title} ({status} {slug}). {detail}"));
         let message = format!("{message}{remedy} (Request {}.)", text::shown(request));
         Some(Self::ErrorResponse { status, code, message })
@@ -113,8 +109,9 @@ pub(crate) const fn of_status(status: u16) -> u8 {
 }
 
 /// Advice for the command line, which the server cannot give.
-const fn remedy(code: Code) -> Option<&'static str> {
+fn remedy(code: Code, subcode: Option<&str>) -> Option<&'static str> {
     match code {
+        Code::Unauthenticated | Code::Forbidden if subcode == Some(UNUSABLE_TOKEN) => None,
         Code::Unauthenticated => Some(
             "The token is invalid or has been revoked. Create one on the server with `latchkey \
              token create`, and set LATCHKEY_ADMIN_TOKEN or --token-file. The gateways' token, from \
@@ -124,7 +121,7 @@ const fn remedy(code: Code) -> Option<&'static str> {
             "`latchkey me` shows your role and namespaces. To change keys, you need a token from \
              `latchkey token create --role operator` for their namespace.",
         ),
-        Code::NotFound => Some(
+        Code::NotFound if subcode == Some(NO_SUCH_PAGE) => Some(
             "If the server has a base path (admin_base_path), add it to --server: \
              http://host:7072/base.",
         ),
@@ -132,6 +129,7 @@ const fn remedy(code: Code) -> Option<&'static str> {
         Code::StoreUnavailable => Some("`latchkey gateways` and `latchkey me` still work."),
         Code::BadRequest
         | Code::BadCursor
+        | Code::NotFound
         | Code::Gone
         | Code::ReadOnly
         | Code::CrossOrigin
@@ -160,6 +158,22 @@ mod tests {
         assert!(text.starts_with("No (401 unauthenticated). Why. "), "{text}");
         assert!(text.contains("`latchkey token create`") && text.ends_with("(Request r.)"));
         assert_eq!(failure.exit_code(), EXIT_USAGE);
+    }
+
+    #[test]
+    fn the_subcode_selects_the_advice_and_an_old_servers_sentence_stands_in_for_it() {
+        for (code, subcode, detail, has_advice) in [
+            ("unauthenticated", Some(UNUSABLE_TOKEN), "Any text.", false),
+            ("unauthenticated", None, "Run `latchkey token confirm`.", false),
+            ("forbidden", None, "Any text.", true),
+            ("not-found", Some(NO_SUCH_PAGE), "Any text.", true),
+            ("not-found", None, "No such page.", true),
+            ("not-found", None, "No such key.", false),
+        ] {
+            let json = serde_json::json!({ "code": code, "subcode": subcode, "detail": detail });
+            let text = Failure::problem(400, &json.to_string()).unwrap().to_string();
+            assert_eq!(!text.contains(&format!("{detail} (Request")), has_advice, "{text}");
+        }
     }
 
     #[test]

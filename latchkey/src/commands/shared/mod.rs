@@ -4,6 +4,7 @@ pub(crate) mod address;
 pub(crate) mod arguments;
 pub(crate) mod certificates;
 pub(crate) mod csv;
+mod deprecated;
 pub(crate) mod failure;
 mod find_up;
 pub(crate) mod http;
