@@ -3,10 +3,11 @@
 //! Tests use it to control the network between a gateway and the server, or the server and its store.
 
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
@@ -90,17 +91,17 @@ impl ChaosProxy {
 
     /// Simulates this link from now on.
     pub fn set_line(&self, line: Line) {
-        lock(&self.way).line = line;
+        self.way.lock().line = line;
     }
 
     /// New connections lead to `target`.
     pub fn lead_to(&self, target: SocketAddr) {
-        lock(&self.way).target = target;
+        self.way.lock().target = target;
     }
 
     /// The open connections stay open, and pass nothing more.
     pub fn mute(&self) {
-        lock(&self.way).since = Instant::now();
+        self.way.lock().since = Instant::now();
     }
 
     /// Where it listens.
@@ -111,13 +112,13 @@ impl ChaosProxy {
 
     /// Records everything from now on.
     pub fn record(&self) {
-        lock(&self.way).record = Some(Vec::new());
+        self.way.lock().record = Some(Vec::new());
     }
 
     /// What was recorded, in both directions.
     #[must_use]
     pub fn recorded(&self) -> Vec<u8> {
-        lock(&self.way).record.clone().unwrap_or_default()
+        self.way.lock().record.clone().unwrap_or_default()
     }
 
     /// Lets everything pass, at once.
@@ -161,7 +162,7 @@ async fn accept(listener: TcpListener, weather: watch::Sender<Weather>, way: Arc
 }
 
 async fn connect(near: TcpStream, mut weather: watch::Receiver<Weather>, way: Arc<Mutex<Way>>) {
-    let Way { target, line, .. } = *lock(&way);
+    let Way { target, line, .. } = *way.lock();
     wait_until(Instant::now() + Duration::from_millis(line.round_trip_ms)).await;
     if *weather.borrow() == Weather::Broken {
         return;
@@ -179,10 +180,6 @@ async fn connect(near: TcpStream, mut weather: watch::Receiver<Weather>, way: Ar
         // An error means that the proxy is gone.
         _ = weather.wait_for(|weather| *weather == Weather::Broken) => {}
     }
-}
-
-fn lock(way: &Mutex<Way>) -> MutexGuard<'_, Way> {
-    way.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// A timer would take a millisecond even if the time has come.
@@ -222,9 +219,9 @@ async fn copy(
         while let Ok(length @ 1..) = from.read(&mut piece).await {
             let passing = weather.wait_for(|weather| *weather != Weather::Held).await.map(|w| *w);
             let Ok(Weather::Passing { jitter }) = passing else { return };
-            let Way { pieces, since, .. } = *lock(way);
+            let Way { pieces, since, .. } = *way.lock();
             wait_until(Instant::now() + part_of(jitter, pieces)).await;
-            let (left, arrives) = lock(way).send(&piece[..length], direction);
+            let (left, arrives) = way.lock().send(&piece[..length], direction);
             if began > since && sent.send((arrives, piece[..length].to_vec())).await.is_err() {
                 return;
             }

@@ -5,9 +5,10 @@
 
 use std::collections::HashMap;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use anyhow::{Context as _, ensure};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{JoinHandle, JoinSet};
@@ -140,8 +141,7 @@ impl Script {
     }
 
     fn scenes(&self) -> MutexGuard<'_, HashMap<String, Scene>> {
-        // The test that panicked has failed already.
-        self.scenes.lock().unwrap_or_else(PoisonError::into_inner)
+        self.scenes.lock()
     }
 }
 

@@ -84,6 +84,7 @@ impl<'de, T: DeserializeOwned> Deserialize<'de> for Open<T> {
 
 /// Interning keeps [`Open`] `Copy`. Only plain words pass, so callers can print them without escaping.
 fn intern(text: String) -> &'static str {
+    // The dashboard links this crate, and `parking_lot` would add to its download.
     static TEXTS: Mutex<Vec<&str>> = Mutex::new(Vec::new());
     let mut texts = TEXTS.lock().unwrap_or_else(PoisonError::into_inner);
     if let Some(known) = texts.iter().find(|known| **known == text) {

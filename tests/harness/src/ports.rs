@@ -2,9 +2,9 @@
 
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::ops::Range;
-use std::sync::{Mutex, PoisonError};
 
 use anyhow::Context as _;
+use parking_lot::Mutex;
 use tokio::net::TcpSocket;
 
 /// Below the ports of outgoing connections, which start at 32768, even with [`CLUSTER_BUS`] added.
@@ -28,7 +28,7 @@ struct Block {
 /// If all ports are in use.
 pub fn free() -> anyhow::Result<SocketAddr> {
     static BLOCKS: Mutex<Vec<Block>> = Mutex::new(Vec::new());
-    let mut blocks = BLOCKS.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut blocks = BLOCKS.lock();
     loop {
         if let Some(port) = blocks.last_mut().and_then(Block::take) {
             return Ok(loopback(port));

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::OnceLock;
 
 use anyhow::{Context as _, bail, ensure};
+use parking_lot::Mutex;
 
 /// The programs under test. `cargo xtask` builds or downloads them. Plain `cargo test` uses the
 /// last `cargo xtask build`.
@@ -99,7 +100,7 @@ pub fn envoy_is_before(minor: u32) -> anyhow::Result<bool> {
 pub fn fetched(tool: &[&str]) -> anyhow::Result<PathBuf> {
     // Some tests ask each time that they start a program.
     static KNOWN: Mutex<BTreeMap<String, PathBuf>> = Mutex::new(BTreeMap::new());
-    let known = || KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
+    let known = || KNOWN.lock();
     if let Some(path) = known().get(&tool.join(" ")) {
         return Ok(path.clone());
     }

@@ -1,11 +1,12 @@
 //! The connection to Chromium's developer tools: calls, responses and events.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use anyhow::{Context as _, anyhow};
 use futures_util::{SinkExt as _, StreamExt as _};
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::net::TcpStream;
 use tokio::sync::{mpsc, oneshot};
@@ -45,11 +46,6 @@ struct State {
     waiting: HashMap<u64, oneshot::Sender<Value>>,
     /// Where the events of each session are recorded.
     subscribers: HashMap<String, Arc<Mutex<Events>>>,
-}
-
-/// Locks even after a panic in another test.
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 // === impl Connection ===
@@ -99,14 +95,14 @@ async fn carry(
         }
     }
     // Calls that still wait fail, because their sender is dropped.
-    lock(&shared.state).waiting.clear();
+    shared.state.lock().waiting.clear();
 }
 
 // === impl Shared ===
 
 impl Shared {
     fn take(&self, mut message: Value) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         if let Some(id) = message["id"].as_u64() {
             if let Some(waiting) = state.waiting.remove(&id) {
                 // The caller may have given up.
@@ -119,7 +115,7 @@ impl Shared {
         drop(state);
         if let Some(events) = events {
             let params = message["params"].take();
-            lock(&events).record(message["method"].as_str().unwrap_or_default(), &params);
+            events.lock().record(message["method"].as_str().unwrap_or_default(), &params);
         }
     }
 }
@@ -130,7 +126,7 @@ impl Session {
     /// Records this session's events in `events`.
     pub(super) fn subscribe(&self, events: &Arc<Mutex<Events>>) {
         if let Some(id) = &self.id {
-            let mut state = lock(&self.connection.shared.state);
+            let mut state = self.connection.shared.state.lock();
             state.subscribers.insert(id.clone(), Arc::clone(events));
         }
     }
@@ -144,7 +140,7 @@ impl Session {
             message["sessionId"] = json!(session);
         }
         let (sender, receiver) = oneshot::channel();
-        lock(&shared.state).waiting.insert(id, sender);
+        shared.state.lock().waiting.insert(id, sender);
         let sent = self.connection.sender.send(message.to_string());
         let response = async {
             sent.context("Chromium has gone")?;

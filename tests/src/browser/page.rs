@@ -1,11 +1,12 @@
 //! One page.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use anyhow::{Context as _, bail};
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 
-use super::connection::{Session, lock};
+use super::connection::Session;
 use super::events::{Complaint, Events, Response};
 use super::looks::Scheme;
 use crate::wait;
@@ -62,7 +63,7 @@ impl Page {
     }
 
     fn loads(&self) -> usize {
-        lock(&self.events).loads
+        self.events.lock().loads
     }
 
     async fn loaded(&self, before: usize) -> anyhow::Result<()> {
@@ -110,7 +111,7 @@ impl Page {
             Err(error) => format!("nothing ({error:#})"),
         };
         let shown: String = shown.chars().take(TEXT_CHARS_SHOWN).collect();
-        let complaints = lock(&self.events).complaints.clone();
+        let complaints = self.events.lock().complaints.clone();
         error.context(format!("--- the page shows\n{shown}\n--- and said\n{complaints:#?}\n---"))
     }
 
@@ -139,20 +140,20 @@ impl Page {
     /// Errors and warnings, except for failed requests. Those are in [`Self::responses`].
     #[must_use]
     pub fn complaints(&self) -> Vec<Complaint> {
-        let events = lock(&self.events);
+        let events = self.events.lock();
         events.complaints.iter().filter(|it| it.source != "network").cloned().collect()
     }
 
     /// The address of every request.
     #[must_use]
     pub fn requests(&self) -> Vec<String> {
-        lock(&self.events).requests.clone()
+        self.events.lock().requests.clone()
     }
 
     /// Every response.
     #[must_use]
     pub fn responses(&self) -> Vec<Response> {
-        lock(&self.events).responses.clone()
+        self.events.lock().responses.clone()
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! Unlike an inbox, the service would pay a key again. So a wrong release shows in the ledger.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Instant;
 
 use axum::body::Bytes;
@@ -13,6 +13,7 @@ use axum::routing::post;
 use axum::{Json, Router};
 use data_encoding::BASE64;
 use hmac::{Hmac, KeyInit as _, Mac as _};
+use parking_lot::{Mutex, MutexGuard};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use sha2::Sha256;
@@ -50,7 +51,7 @@ impl Questions {
 
     /// When each question arrived, in µs since the service started, in rising order.
     pub(super) fn arrivals_us(&self) -> MutexGuard<'_, Vec<u128>> {
-        self.arrivals_us.lock().unwrap_or_else(PoisonError::into_inner)
+        self.arrivals_us.lock()
     }
 }
 

@@ -5,11 +5,11 @@
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use hyper::Method;
+use parking_lot::{Mutex, MutexGuard};
 use serde_json::json;
 
 use super::envoy;
@@ -41,7 +41,7 @@ pub(super) struct Place {
 }
 
 fn idle() -> MutexGuard<'static, Vec<(Place, Service)>> {
-    IDLE.lock().unwrap_or_else(PoisonError::into_inner)
+    IDLE.lock()
 }
 
 /// Whether this program is a test. The demo and the benchmarks start Envoy as users do.

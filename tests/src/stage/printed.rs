@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 use std::io::Write as _;
 use std::net::SocketAddr;
-use std::sync::{Mutex, PoisonError};
 
 use anyhow::ensure;
+use parking_lot::Mutex;
 
 use super::gateway::Parts;
 use super::rules::configuration;
@@ -30,7 +30,7 @@ pub(super) fn bootstrap(parts: &Parts<'_>, listen: SocketAddr) -> anyhow::Result
         print.arg("--state-tls").arg(directory);
     }
 
-    let mut printed = PRINTED.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut printed = PRINTED.lock();
     let command = format!("{print:?}");
     if !printed.contains_key(&command) {
         let mut rules = tempfile::Builder::new().suffix(".json").tempfile()?;

@@ -4,9 +4,10 @@ use std::io::Write as _;
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Child, ChildStdin, Command, Stdio};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use anyhow::Context as _;
+use parking_lot::Mutex;
 
 /// Keeps a list of processes, and kills them when its input closes. It removes the folder only when
 /// they are gone, because they might still write to it.
@@ -76,7 +77,7 @@ impl Watchdog {
     }
 
     fn send(&self, event: &str, pid: u32) -> anyhow::Result<()> {
-        let mut shared = self.shared.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut shared = self.shared.lock();
         let input = shared.input.as_mut().context("the watchdog has ended")?;
         writeln!(input, "{event} {pid}").context("the watchdog has ended")
     }

@@ -6,7 +6,7 @@
 
 use std::convert::Infallible;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Instant;
 
 use anyhow::Context as _;
@@ -15,6 +15,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{JoinHandle, JoinSet};
 
@@ -88,7 +89,7 @@ impl Overloadable {
     }
 
     pub(super) fn set(&self, health: Health) {
-        self.desk.lock().unwrap_or_else(PoisonError::into_inner).health = health;
+        self.desk.lock().health = health;
     }
 }
 
@@ -108,7 +109,7 @@ async fn accept(listener: TcpListener, desk: Arc<Mutex<Desk>>, timeline: Timelin
 
 async fn converse(stream: TcpStream, desk: Arc<Mutex<Desk>>, timeline: Timeline) {
     let service = service_fn(async |request: Request<Incoming>| {
-        let serves = desk.lock().unwrap_or_else(PoisonError::into_inner).serves(Instant::now());
+        let serves = desk.lock().serves(Instant::now());
         let first = request.headers().get("idempotency-attempt").is_some_and(|it| it == "1");
         timeline.count(|second| {
             *(if first { &mut second.firsts } else { &mut second.again }) += 1;

@@ -1,7 +1,9 @@
 //! What happened in each second.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Instant;
+
+use parking_lot::{Mutex, MutexGuard};
 
 /// Counts per second, shared by the clients and the upstream.
 #[derive(Clone, Debug)]
@@ -57,8 +59,7 @@ impl Timeline {
     }
 
     fn inner(&self) -> MutexGuard<'_, Inner> {
-        // A count is valid even after a panic.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -1,7 +1,7 @@
 //! A proxy between a client and the gateway, which adds credentials and records the client's attempts.
 
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full};
@@ -12,6 +12,7 @@ use hyper::service::service_fn;
 use hyper::{Method, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use latchkey_tests::client::Request;
+use parking_lot::Mutex;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
@@ -58,7 +59,7 @@ impl Front {
 
     /// The attempts, in order.
     pub(crate) fn attempts(&self) -> Vec<Attempt> {
-        self.state.attempts.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.state.attempts.lock().clone()
     }
 }
 
@@ -101,7 +102,7 @@ impl State {
         }
         let response = forwarded.send(self.gateway).await?;
         let is_final = response.header("x-should-retry") == Some("false");
-        let mut attempts = self.attempts.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut attempts = self.attempts.lock();
         attempts.push(Attempt { key, is_final });
         drop(attempts);
         let mut returned = Response::new(response.body.into());
