@@ -66,10 +66,12 @@ impl Leftover {
     }
 }
 
-/// Whether `status` can say that the service has refused an event. A timeout such as 408 cannot.
+/// Whether a final response says that the service has refused an event. A timeout such as 408 does not.
 #[must_use]
-pub fn may_refuse_event(status: u16) -> bool {
-    (300..500).contains(&status) && !may_hide_success(status)
+pub fn is_event_refusal(status: u16, is_success: bool) -> bool {
+    // A 303 may lead to a login page. Any other success with a 3xx or 4xx status was declared explicitly.
+    let is_confirmed = is_success && status != 303;
+    (300..500).contains(&status) && !may_hide_success(status) && !is_confirmed
 }
 
 impl Terms {
@@ -82,9 +84,7 @@ impl Terms {
     /// Whether a response with `status` refuses an event that may be forged.
     #[must_use]
     pub fn refuses_event(&self, status: u16, kind: FinalKind) -> bool {
-        // A 303 may lead to a login page. Any other success with a 3xx or 4xx status was declared explicitly.
-        let is_confirmed = kind.is_success() && status != 303;
-        self.allows_forged_events() && !is_confirmed && may_refuse_event(status)
+        self.allows_forged_events() && is_event_refusal(status, kind.is_success())
     }
 
     /// What a response with `status` means under the key's settings. A refused event may be a forgery, so the refusal

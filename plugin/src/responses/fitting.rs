@@ -10,7 +10,7 @@ use latchkey_core::record::Response;
 use latchkey_core::request::age::AGE;
 use latchkey_core::request::headers::{EXPOSE, ours};
 use latchkey_core::request::recipient::{Fit, Recipient};
-use latchkey_core::retention::strangers::may_refuse_event;
+use latchkey_core::retention::strangers::is_event_refusal;
 
 use super::errors::retry_later;
 use super::{EXECUTED, HttpResponse, REPLAYED, RETRY_AFTER};
@@ -70,7 +70,8 @@ impl HttpResponse {
             let headers = self.headers.iter().filter(|(name, _)| name != "location").cloned();
             return is_stranger.then(|| Self { headers: headers.collect(), ..self.clone() });
         }
-        let is_refusal = rule.is_for_events() && may_refuse_event(self.status);
+        let is_refusal =
+            rule.is_for_events() && is_event_refusal(self.status, self.has_key_succeeded);
         if is_refusal && recipient.has_other_body(made_for) && self.outcome == REPLAYED {
             // The stored rejection may be that of a forged event. Only an older server replays it.
             return Some(Self::problem(&retry_later(0, rule), &rule.responses));
@@ -95,6 +96,7 @@ impl HttpResponse {
             is_problem: false,
             problem: None,
             made_for: None,
+            has_key_succeeded: self.has_key_succeeded,
         })
     }
 

@@ -20,7 +20,7 @@ use latchkey_core::http::problem::{
 };
 use latchkey_core::http::retry_after::RetryAfter;
 use latchkey_core::record::Response;
-use latchkey_core::record::key_standing::KeyStanding;
+use latchkey_core::record::key_standing::{KeyStanding, Standing};
 use latchkey_core::request::cors;
 use latchkey_core::request::headers::{EXPOSE, answered, ours, stored};
 use latchkey_core::request::recipient::take_note;
@@ -46,6 +46,8 @@ pub struct HttpResponse {
     pub problem: Option<Box<Problem>>,
     /// Identifies the request for which the service made this response, for [`HttpResponse::for_recipient`].
     pub made_for: Option<Vec<u8>>,
+    /// Whether the key is known to have succeeded. A rule can declare that for a status such as 409.
+    pub has_key_succeeded: bool,
 }
 
 const RETRY_AFTER: &str = "retry-after";
@@ -90,6 +92,7 @@ impl HttpResponse {
             // A sender of webhooks needs the 503 in any protocol, so this error is never translated.
             problem: (!is_event).then(|| Box::new(problem)),
             made_for: None,
+            has_key_succeeded: false,
         }
     }
 
@@ -113,6 +116,7 @@ impl HttpResponse {
             is_problem: false,
             problem: None,
             made_for: None,
+            has_key_succeeded: false,
         }
     }
 
@@ -133,6 +137,7 @@ impl HttpResponse {
             is_problem: false,
             problem: None,
             made_for,
+            has_key_succeeded: false,
         };
         if libraries_retry(status) { answer.without_retry() } else { answer }
     }
@@ -178,6 +183,7 @@ impl HttpResponse {
     #[must_use]
     pub fn about(mut self, key: Option<KeyStanding>, rule: &ResponseRule) -> Self {
         let Some(key) = key else { return self };
+        self.has_key_succeeded = key.standing == Standing::Succeeded;
         if !self.is_problem {
             let hint = Hint::for_result(key, self.status);
             return self.with_hint(hint);

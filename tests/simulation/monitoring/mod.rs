@@ -1,8 +1,10 @@
 //! What operators see, compared with what clients get. One server, and gateways whose requests a test writes itself.
 //!
-//! `codes` provokes every error. `status` tests which situations raise an alert.
+//! `codes` provokes every error. `status` tests which situations raise an alert. `events` has the results of
+//! two deliveries with one id.
 
 mod codes;
+mod events;
 mod status;
 
 use std::collections::BTreeMap;
