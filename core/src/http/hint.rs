@@ -4,7 +4,7 @@
 //! response gets a [`Hint`] whenever its status alone would say something else than the key's standing.
 
 use crate::http::classify::status::only_redirects;
-use crate::http::classify::{UpstreamResponse, Word};
+use crate::http::classify::{AddressCorrection, UpstreamResponse, Word};
 use crate::http::problem::{key_headers, should_retry};
 use crate::operation::FailKind;
 use crate::record::OnAmbiguous;
@@ -53,7 +53,7 @@ impl Hint {
         let status = response.status?;
         let asks_client_to_act = matches!(status, 401 | 403 | 429)
             || response.challenge.is_some()
-            || response.changes_transport;
+            || response.correction == Some(AddressCorrection::Transport);
         let should_retry = match (kind, on_ambiguous) {
             // The server asks the service, and the client must retry to get that result.
             (FailKind::Ambiguous, OnAmbiguous::Ask) => true,

@@ -32,14 +32,11 @@ pub fn second_successes<'a>(
     let mut successes: Vec<_> = keys
         .iter()
         .filter(|(key, _)| key.rule == rule || key.is_order)
-        .filter(|(key, record)| {
-            key.standing == Standing::Succeeded || record.is_some_and(hides_success)
-        })
+        .filter(|key| counts_as_payment(key))
         .collect();
     // A "done" that finds another success lists its own key as a duplicate at once. Sort that key last, so that this
     // function makes the same finding, and the entry is written again if it was lost.
-    let is_suspected_by_done =
-        |record: &Record| record.is_said_done() && record.history.iter().any(|past| past.suspected);
+    let is_suspected_by_done = |record: &Record| record.is_said_done() && is_suspected(record);
     successes.sort_by_key(|(key, record)| {
         (record.is_some_and(is_suspected_by_done), key.fence, &key.identity)
     });
@@ -114,13 +111,21 @@ fn has_other_method(one: &str, other: &str) -> bool {
         .is_some_and(|((one, _), (other, _))| one != other)
 }
 
-/// Whether the key has completed with an unknown standing, and is not yet a suspected duplicate.
-/// Example: a proxy answers attempt 1 with 503 while the service charges, and attempt 2 is refused
-/// as a duplicate. Nobody will ever report that charge.
-fn hides_success(record: &Record) -> bool {
+/// Whether a key has paid, or an attempt may have paid that no operator will be asked about. Operators see a key
+/// while it is unresolved, and once it is a suspected duplicate.
+///
+/// Example: a proxy answers attempt 1 with 503 while the service charges, and attempt 2 is refused as a duplicate.
+fn counts_as_payment((key, record): &Key<'_>) -> bool {
+    if key.standing == Standing::Succeeded {
+        return true;
+    }
+    let Some(record) = record else { return false };
     let mut earlier = record.attempts.iter().filter(|attempt| attempt.fence != record.fence);
-    !record.unresolved()
-        && Standing::of(record) == Standing::Unknown
-        && earlier.any(|attempt| attempt.counted_fate().may_have_acted())
-        && !record.history.iter().any(|past| past.suspected)
+    let may_have_paid = Standing::of(record) == Standing::Unknown
+        && earlier.any(|attempt| attempt.counted_fate().may_have_acted());
+    may_have_paid && !record.unresolved() && !is_suspected(record)
+}
+
+fn is_suspected(record: &Record) -> bool {
+    record.history.iter().any(|past| past.suspected)
 }

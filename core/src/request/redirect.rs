@@ -16,6 +16,7 @@
 
 use crate::config::plain_host;
 use crate::fingerprint::{Parts, Secret, decoded};
+use crate::http::classify::AddressCorrection;
 use crate::key::identity::framed_digest;
 use crate::record::Redirect;
 
@@ -120,21 +121,18 @@ impl Delivery {
         Some(Redirect { from: secret.keyed(b"delivery", &self.digest()), to })
     }
 
-    /// Whether a response is no result, because it only asks for another scheme or port.
+    /// What a redirect corrects in the request's address. `None` for any other response. A 302 does not count,
+    /// because `POST /orders` can end with a 302 to the list `/orders/`.
     #[must_use]
-    pub fn changes_transport(&self, status: u16, location: &[u8]) -> bool {
-        matches!(status, 301 | 307 | 308)
-            && self.destination(location).is_some_and(|it| self.asks_for_other_transport(&it))
-    }
-
-    /// Whether a response only adds or removes a final slash, as routers do before any handler runs. A 302 does not
-    /// count, because `POST /orders` can end with a 302 to the list `/orders/`.
-    #[must_use]
-    pub fn changes_slash(&self, status: u16, location: &[u8]) -> bool {
-        matches!(status, 301 | 307 | 308)
-            && self
-                .destination(location)
-                .is_some_and(|target| target.with_other_slash == self.digest())
+    pub fn correction(&self, status: u16, location: &[u8]) -> Option<AddressCorrection> {
+        if !matches!(status, 301 | 307 | 308) {
+            return None;
+        }
+        let destination = self.destination(location)?;
+        if self.asks_for_other_transport(&destination) {
+            return Some(AddressCorrection::Transport);
+        }
+        (destination.with_other_slash == self.digest()).then_some(AddressCorrection::TrailingSlash)
     }
 
     fn asks_for_other_transport(&self, destination: &Destination) -> bool {
@@ -245,7 +243,8 @@ mod tests {
         ] {
             for status in [201, 301, 302, 303, 307, 308] {
                 let wanted = changes && [301, 307, 308].contains(&status);
-                let actual = first.changes_transport(status, location.as_bytes());
+                let actual = first.correction(status, location.as_bytes())
+                    == Some(AddressCorrection::Transport);
                 assert_eq!(actual, wanted, "{status} {location}");
             }
         }
@@ -262,8 +261,9 @@ mod tests {
             ("/pay", "//127.0.0.2/pay/", false),
         ] {
             for status in [301, 302, 303, 307, 308] {
-                let actual =
-                    delivery("127.0.0.1", target, b"1").changes_slash(status, location.as_bytes());
+                let actual = delivery("127.0.0.1", target, b"1")
+                    .correction(status, location.as_bytes())
+                    == Some(AddressCorrection::TrailingSlash);
                 assert_eq!(actual, changes && !matches!(status, 302 | 303), "{status} {location}");
             }
         }
@@ -311,12 +311,15 @@ mod tests {
         let first = delivery_by("https", "127.0.0.1", "/pay", b"1");
         for location in ["http://127.0.0.1/pay", "HTTP://127.0.0.1:8080/pay"] {
             for status in [301, 302, 303, 307, 308] {
-                assert!(!first.changes_transport(status, location.as_bytes()), "{status}");
+                assert_eq!(first.correction(status, location.as_bytes()), None, "{status}");
                 let redirect = first.redirect(status, location.as_bytes(), &secret);
                 assert!(redirect.is_none_or(|it| it.from == it.to), "{status} {location}");
             }
         }
-        assert!(first.changes_transport(308, b"//127.0.0.1:8443/pay"));
+        assert_eq!(
+            first.correction(308, b"//127.0.0.1:8443/pay"),
+            Some(AddressCorrection::Transport)
+        );
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use latchkey_core::http::classify::challenge::has_receipt;
 use latchkey_core::http::classify::{
-    ATTEMPTS_HEADER, Advice, Challenge, DETAILS_HEADER, Described, OUTCOME_HEADER,
+    ATTEMPTS_HEADER, Advice, Challenge, DETAILS_HEADER, Described, OUTCOME_HEADER, PaymentHeaders,
     REDIRECTED_HEADER, SERVICE_TIME_HEADER, UpstreamResponse,
 };
 use latchkey_core::http::rpc::Ending;
@@ -122,16 +122,11 @@ impl CallResult {
         delivery: &Delivery,
         has_payment: bool,
     ) -> UpstreamResponse<'_> {
-        let changes_transport =
-            self.location().is_some_and(|(status, to)| delivery.changes_transport(status, to));
-        let changes_slash =
-            self.location().is_some_and(|(status, to)| delivery.changes_slash(status, to));
-        UpstreamResponse {
-            follows_payment: has_payment,
-            changes_transport,
-            changes_slash,
-            ..self.classified()
-        }
+        let mut response = self.classified();
+        response.payment.was_sent = has_payment;
+        response.correction =
+            self.location().and_then(|(status, to)| delivery.correction(status, to));
+        response
     }
 
     /// The result of a call that uses gRPC status codes, if the HTTP status does not show it.
@@ -158,10 +153,8 @@ impl CallResult {
                     outcome: first(OUTCOME_HEADER),
                     described: Described::Nothing,
                     challenge: status.and_then(|status| Challenge::of(status, headers, body)),
-                    follows_payment: false,
-                    has_receipt: has_receipt(headers),
-                    changes_transport: false,
-                    changes_slash: false,
+                    payment: PaymentHeaders { was_sent: false, has_receipt: has_receipt(headers) },
+                    correction: None,
                     advice: Advice::of(first),
                     follows_unknown: false,
                     ending: None,

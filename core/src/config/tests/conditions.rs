@@ -10,7 +10,9 @@ use serde_json::{Value, json};
 
 use super::rule_with;
 use crate::http::classify::Meaning::{self, Failed, Final};
-use crate::http::classify::{Challenge, Described, Origin, Statuses, UpstreamResponse};
+use crate::http::classify::{
+    AddressCorrection, Challenge, Described, Origin, PaymentHeaders, Statuses, UpstreamResponse,
+};
 use crate::key::FieldError;
 use crate::operation::FailKind;
 use crate::record::FinalKind::{Declined, Pending, Redirected, Refused, Succeeded, Unclear};
@@ -275,10 +277,19 @@ fn a_challenge_or_a_redirect_to_https_did_nothing_unless_work_came_before() {
         ..UpstreamResponse::default()
     };
     assert!(is_not_done(422, challenge()));
-    assert!(!is_not_done(422, UpstreamResponse { follows_payment: true, ..challenge() }));
+    assert!(!is_not_done(
+        422,
+        UpstreamResponse {
+            payment: PaymentHeaders { was_sent: true, has_receipt: false },
+            ..challenge()
+        }
+    ));
     assert!(is_not_done(
         301,
-        UpstreamResponse { changes_transport: true, ..UpstreamResponse::default() }
+        UpstreamResponse {
+            correction: Some(AddressCorrection::Transport),
+            ..UpstreamResponse::default()
+        }
     ));
 }
 

@@ -5,7 +5,9 @@
 //! operator's result are final by nature, so they need only its last step, [`FinalKind::of`].
 
 use super::status::{self, may_follow_work, may_hide_success, only_redirects};
-use super::{Challenge, OUTCOME_HEADER, Origin, Statuses, UpstreamResponse, advice};
+use super::{
+    AddressCorrection, Challenge, OUTCOME_HEADER, Origin, Statuses, UpstreamResponse, advice,
+};
 use crate::http::rpc::{Code, Ending};
 use crate::operation::FailKind;
 use crate::record::key_standing::PENDING_STATUS;
@@ -74,7 +76,8 @@ pub fn meaning(
             Meaning::Final(FinalKind::Unclear)
         }
         Meaning::Final(FinalKind::Redirected)
-            if response.changes_slash && !response.has_sign_of_work() =>
+            if response.correction == Some(AddressCorrection::TrailingSlash)
+                && !response.has_sign_of_work() =>
         {
             Meaning::Final(FinalKind::Moved)
         }
@@ -84,7 +87,7 @@ pub fn meaning(
             Meaning::Failed(FailKind::Ambiguous)
         }
         Meaning::Failed(FailKind::NotDone | FailKind::NeedsHeader)
-            if response.redirected || response.was_retried() || response.has_receipt =>
+            if response.redirected || response.was_retried() || response.payment.has_receipt =>
         {
             Meaning::Failed(FailKind::SendAgain)
         }
@@ -100,11 +103,11 @@ fn without_word(
     on_ambiguous: OnAmbiguous,
 ) -> Meaning {
     // After a payment or an earlier hop, the upstream may have done its work before this response.
-    let is_first_contact = !response.follows_payment && !response.redirected;
+    let is_first_contact = !response.payment.was_sent && !response.redirected;
     let challenge =
         response.challenge.filter(|_| is_first_contact && !response.advice.forbids_retry());
     if challenge == Some(Challenge::BeforeWork)
-        || response.changes_transport && !response.redirected
+        || response.correction == Some(AddressCorrection::Transport) && !response.redirected
     {
         return Meaning::Failed(FailKind::NotDone);
     }

@@ -48,6 +48,24 @@ pub enum Route {
     Internal,
 }
 
+/// The only thing that a redirect changes in a request's address: see [`crate::request::redirect`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AddressCorrection {
+    /// The scheme or the port, as from `http` to `https`.
+    Transport,
+    /// The path's trailing slash, which routers add or remove before any handler runs.
+    TrailingSlash,
+}
+
+/// Signs that money has moved through a protocol such as x402, whatever the response's status.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct PaymentHeaders {
+    /// Whether the request had a payment: see [`challenge::is_payment`].
+    pub was_sent: bool,
+    /// Whether the response has a receipt: see [`challenge::has_receipt`].
+    pub has_receipt: bool,
+}
+
 /// The parts of a call-out's response that say what it means.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct UpstreamResponse<'a> {
@@ -67,14 +85,10 @@ pub struct UpstreamResponse<'a> {
     pub described: Described,
     /// Set if the response asks for credentials or a payment first.
     pub challenge: Option<Challenge>,
-    /// Whether the request had a payment: see [`challenge::is_payment`].
-    pub follows_payment: bool,
-    /// See [`challenge::has_receipt`].
-    pub has_receipt: bool,
-    /// Whether the response only redirects to another scheme or port: see [`crate::request::redirect`].
-    pub changes_transport: bool,
-    /// Whether the response is a redirect that only adds or removes the path's trailing slash.
-    pub changes_slash: bool,
+    /// The headers of a payment protocol in the request and the response.
+    pub payment: PaymentHeaders,
+    /// Set if the response is a redirect that only corrects the request's address.
+    pub correction: Option<AddressCorrection>,
     /// What the response's headers say about a retry.
     pub advice: Advice,
     /// Whether an earlier attempt of the key has an unknown outcome that no operator has cleared.
@@ -115,8 +129,8 @@ impl UpstreamResponse<'_> {
         self.redirected
             || self.was_retried()
             || self.has_sent_message()
-            || self.follows_payment
-            || self.has_receipt
+            || self.payment.was_sent
+            || self.payment.has_receipt
     }
 }
 
@@ -465,8 +479,14 @@ mod tests {
         for response in [
             UpstreamResponse { attempts: Some(b"2"), ..first_try },
             UpstreamResponse { redirected: true, ..first_try },
-            UpstreamResponse { follows_payment: true, ..first_try },
-            UpstreamResponse { has_receipt: true, ..first_try },
+            UpstreamResponse {
+                payment: PaymentHeaders { was_sent: true, has_receipt: false },
+                ..first_try
+            },
+            UpstreamResponse {
+                payment: PaymentHeaders { was_sent: false, has_receipt: true },
+                ..first_try
+            },
             first_try.with_ending(Some(Ending::FailedAfterMessage(Code::UNKNOWN))),
         ] {
             assert!(response.has_sign_of_work(), "{response:?}");

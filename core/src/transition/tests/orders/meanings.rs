@@ -1,7 +1,10 @@
 //! What each answer means for its key and for another key of its order.
 
 use super::*;
-use crate::http::classify::{Challenge, Meaning, Origin, Statuses, UpstreamResponse, meaning};
+use crate::http::classify::{
+    AddressCorrection, Challenge, Meaning, Origin, PaymentHeaders, Statuses, UpstreamResponse,
+    meaning,
+};
 use crate::http::hint::Hint;
 use crate::record::key_standing::{KeyStanding, Standing};
 use crate::record::{Outcome, Response};
@@ -15,8 +18,9 @@ fn means(response: UpstreamResponse<'_>, status: u16) -> Meaning {
 pub(super) fn read(answer: &str) -> (u16, Meaning) {
     let (status, word) = answer.split_at(3);
     let status = status.parse().unwrap();
-    let (outcome, changes_slash) = (Some(word.as_bytes()), word == " slash");
-    (status, means(UpstreamResponse { outcome, changes_slash, ..<_>::default() }, status))
+    let outcome = Some(word.as_bytes());
+    let correction = (word == " slash").then_some(AddressCorrection::TrailingSlash);
+    (status, means(UpstreamResponse { outcome, correction, ..<_>::default() }, status))
 }
 
 /// A 307 leads to the request with card 7.
@@ -142,12 +146,20 @@ fn only_an_attempt_that_did_nothing_frees_its_key_for_another_request() {
 
 #[test]
 fn an_error_after_a_retry_redirect_or_receipt_does_not_prove_that_nothing_ran() {
-    let plain = UpstreamResponse { changes_slash: true, ..<_>::default() };
+    let plain =
+        UpstreamResponse { correction: Some(AddressCorrection::TrailingSlash), ..<_>::default() };
     let (retried, redirected) = (
         UpstreamResponse { attempts: Some(b"2"), ..plain },
         UpstreamResponse { redirected: true, ..plain },
     );
-    for response in [retried, redirected, UpstreamResponse { has_receipt: true, ..plain }] {
+    for response in [
+        retried,
+        redirected,
+        UpstreamResponse {
+            payment: PaymentHeaders { was_sent: false, has_receipt: true },
+            ..plain
+        },
+    ] {
         assert_eq!(means(response, 404), Meaning::Final(FinalKind::Unclear));
         assert_eq!(means(response, 307), Meaning::Final(FinalKind::Redirected));
         assert_eq!(means(response, 402), Meaning::Final(FinalKind::Declined));
