@@ -85,6 +85,7 @@ fn a_draining_listener_counts_as_unguarded_if_its_rules_guard_less() {
     for (old_rule, expected) in [
         (json!({ "mode": "observe" }), &["draining-unguarded"][..]),
         (json!({ "paths": ["/payments/cards"] }), &["draining-unguarded"]),
+        (json!({ "paths": ["/payments", "/refunds"] }), &[]),
         (json!({ "ttl_s": 90_000 }), &[]),
     ] {
         let mut dump = Dump::of("envoy-gateway", "installed");
@@ -93,6 +94,15 @@ fn a_draining_listener_counts_as_unguarded_if_its_rules_guard_less() {
         change_rule(&mut listener["draining_state"], &old_rule);
         assert_eq!(dump.errors(), expected, "{old_rule}");
     }
+}
+
+#[test]
+fn a_draining_listener_counts_as_unguarded_if_only_the_new_rule_has_once_per() {
+    let mut dump = Dump::of("envoy-gateway", "installed");
+    let listener = dump.listener("default/eg/http");
+    listener["draining_state"] = listener["active_state"].clone();
+    change_rule(&mut listener["active_state"], &json!({ "once_per": "body:order" }));
+    assert_eq!(dump.errors(), ["draining-unguarded"]);
 }
 
 #[test]

@@ -4,6 +4,7 @@ use latchkey_core::config::{Config, Rule, RuleMode};
 
 use crate::checks::{Findings, Lint};
 use crate::read::{ControlPlane, Filter, Gateway, Manager, Route, Traffic};
+use crate::rules::covers;
 use crate::source::Statistics;
 
 const WAIT: &str = "wait until the drain has ended, and check again";
@@ -59,9 +60,13 @@ pub(super) fn check<'a>(
 /// Whether the filter of an old listener guards the requests of `rule`. A filter that has not loaded rejects them.
 fn enforces(filter: &Filter<'_>, rule: &Rule) -> bool {
     let Some(rules) = filter.our_rules() else { return filter.is_ours_without_plugin() };
-    let is_alike = |old: &Rule| old.mode == RuleMode::Enforce && old.matches == rule.matches;
+    let guards_as_much = |old: &Rule| {
+        old.mode == RuleMode::Enforce
+            && (old.matches == rule.matches || covers(&old.matches, &rule.matches))
+            && (old.once_per.is_some() || rule.once_per.is_none())
+    };
     Config::from_json(rules.to_string().as_bytes())
-        .is_ok_and(|config| config.rules.iter().any(is_alike))
+        .is_ok_and(|config| config.rules.iter().any(guards_as_much))
 }
 
 /// Envoy counts the connections of the old and the new listener together.
