@@ -1,7 +1,7 @@
 //! What users have copied from the last release's manual works with today's program.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::{env, fs, thread};
 
@@ -16,6 +16,58 @@ fn folder(variable: &str) -> anyhow::Result<PathBuf> {
     env::var_os(variable).map(PathBuf::from).context("use `cargo xtask last-release`")
 }
 
+/// The line numbers of the commands on `page` whose output may differ, in ascending order.
+fn excused_lines(exceptions: &str, page: &str) -> anyhow::Result<Vec<usize>> {
+    let mut lines = Vec::new();
+    for exception in exceptions.lines() {
+        let place = exception.split_once(": ").and_then(|(place, _reason)| place.split_once(':'));
+        let (excused_page, line) = place.context("write `PAGE:LINE: REASON`")?;
+        if excused_page == page {
+            lines.push(line.parse()?);
+        }
+    }
+    lines.sort_unstable();
+    Ok(lines)
+}
+
+/// Blanks the output of the command in `line`, so that only its exit code counts. All lines keep their numbers.
+fn without_output(text: &str, line: usize) -> String {
+    let mut lines: Vec<_> = text.lines().collect();
+    let continued = lines[line - 1..].iter().take_while(|line| line.ends_with('\\')).count();
+    for output in &mut lines[line + continued..] {
+        if output.starts_with("$ ") || output.starts_with("```") {
+            break;
+        }
+        *output = "";
+    }
+    lines.join("\n")
+}
+
+/// Runs a copy of `page`. It must fail at each excused command, and pass once their outputs are blank.
+fn follow_with_exceptions(source: &Path, page: &str, exceptions: &str) -> anyhow::Result<()> {
+    let folder = tempfile::tempdir()?;
+    let copy = folder.path().join("page.md");
+    fs::copy(source.join(page), &copy)?;
+    for line in excused_lines(exceptions, page)? {
+        let error = follow_in(source, &copy).err();
+        let error =
+            error.with_context(|| format!("remove the exception for line {line}: it works"))?;
+        let fails_there = format!("{error:#}").contains(&format!("page.md:{line}: "));
+        ensure!(fails_there, "the exception is for line {line}, but: {error:#}");
+        fs::write(&copy, without_output(&fs::read_to_string(&copy)?, line))?;
+    }
+    ensure!(follow_in(source, &copy)?, "this machine cannot run it");
+    Ok(())
+}
+
+#[test]
+fn an_exception_blanks_only_the_output_of_its_command() {
+    let page = "```console\n$ echo \\\n  new\nold\n$ echo 1\n1\n```";
+    assert_eq!(without_output(page, 2), page.replace("old", ""));
+    let exceptions = "a.md:9: Reworded: a term.\nb.md:4: A note.\na.md:2: A note.";
+    assert_eq!(excused_lines(exceptions, "a.md").unwrap(), [2, 9]);
+}
+
 #[test]
 #[ignore = "`cargo xtask last-release` runs it"]
 fn the_manual_of_the_last_release_works_with_todays_program() -> anyhow::Result<()> {
@@ -25,6 +77,9 @@ fn the_manual_of_the_last_release_works_with_todays_program() -> anyhow::Result<
         list.lines().filter_map(|line| line.split_once(": \"")?.1.strip_suffix("\",")).collect();
     ensure!(pages.contains(&"docs/tutorial.md"), "the release's pages were not found: {pages:?}");
 
+    let file = folder("LATCHKEY_RELEASE_RECORDING")?.join("manual-exceptions.txt");
+    let exceptions = fs::read_to_string(file).unwrap_or_default();
+
     let (waiting, failures) = (Mutex::new(pages), Mutex::new(BTreeMap::new()));
     let next_page = || waiting.lock().unwrap().pop();
     thread::scope(|scope| {
@@ -32,25 +87,15 @@ fn the_manual_of_the_last_release_works_with_todays_program() -> anyhow::Result<
             scope.spawn(|| {
                 while let Some(page) = next_page() {
                     println!("following {page}");
-                    let failure = match follow_in(&source, &source.join(page)) {
-                        Ok(true) => continue,
-                        Ok(false) => "this machine cannot run it".to_owned(),
-                        Err(error) => format!("{error:#}"),
-                    };
-                    failures.lock().unwrap().insert(page, failure);
+                    if let Err(error) = follow_with_exceptions(&source, page, &exceptions) {
+                        failures.lock().unwrap().insert(page, format!("{error:#}"));
+                    }
                 }
             });
         }
     });
 
-    let mut failures = failures.into_inner().unwrap();
-    let file = folder("LATCHKEY_RELEASE_RECORDING")?.join("manual-exceptions.txt");
-    for exception in fs::read_to_string(&file).unwrap_or_default().lines() {
-        let (place, _reason) = exception.split_once(": ").context("write `PAGE:LINE: REASON`")?;
-        let before = failures.len();
-        failures.retain(|_, failure| !failure.contains(&format!("{place}: ")));
-        ensure!(failures.len() < before, "remove {place} from {}: it works", file.display());
-    }
+    let failures = failures.into_inner().unwrap();
     let report: Vec<_> = failures.iter().map(|(page, why)| format!("{page}: {why}")).collect();
     ensure!(report.is_empty(), "{}\nSee tests/released/README.md", report.join("\n"));
     Ok(())

@@ -133,8 +133,8 @@ fn plain_prefix(field: &Field<'_>, prefix: &str) {
         || prefix.ends_with('$');
     if is_pattern {
         field.error(
-            "looks like a pattern, but `paths` are plain prefixes, or whole paths with names. Write a path such \
-             as `/orders/{id}/pay`, or use `match.path_regex`",
+            "looks like a pattern, but `paths` are plain prefixes. To match a whole path, name its variable parts, \
+             as in `/orders/{id}/pay`, or use `match.path_regex`",
         );
     } else if prefix.contains(",/") || prefix.contains(char::is_whitespace) {
         field.error("has a space or several paths. Write each path as its own string");
