@@ -164,7 +164,7 @@ groups:
       description: >-
         The gateways of {{ $labels.job }} pass requests unguarded, although they have a key. Their
         retries run again. Why: a rule says `client.missing: bypass`, and authentication no longer
-        names the client. Or it says `on_state_failure: pass`, and the state is down. What to do: if
+        names the client. Or it says `on_state_failure: pass`, and the server is down. What to do: if
         LatchkeyStateFailures is firing, start there. Otherwise undo the latest change of the
         authentication. Then check the service for duplicates.
       runbook: docs/identify.md
@@ -682,7 +682,7 @@ groups:
     for: 2m
     labels: { severity: page }
     annotations:
-      summary: Gateways cannot reach the state, and reject requests
+      summary: Gateways cannot reach the server, and reject requests
       description: >-
         {{ $value | humanizePercentage }} of the requests with keys of {{ $labels.job }}{{ with $labels.region }} in {{ . }}{{ end }}
         could not claim their key. They got 503, or ran without protection if the rule allows it.
@@ -704,9 +704,9 @@ groups:
     for: 5m
     labels: { severity: ticket }
     annotations:
-      summary: A gateway cannot reach the state
+      summary: A gateway cannot reach the server
       description: >-
-        {{ $labels.instance }} fails {{ $value | printf "%.2f" }} calls to the state a second. Why:
+        {{ $labels.instance }} fails {{ $value | printf "%.2f" }} calls to the server a second. Why:
         it cannot reach the servers, its token is wrong, or the servers are slower than
         `state.timeout_ms`. What to do: if only one gateway fails, take it out of rotation. It
         stores its outcomes when it is connected again, unless another gateway has taken over. Its
@@ -727,7 +727,7 @@ groups:
       description: >-
         {{ $value | printf "%.2f" }} responses a second have `Idempotency-Status: unstored`. The
         gateway retries storing them. If it dies before that, the outcome is unknown, and the rule's
-        `on_ambiguous` decides what a retry gets. Why: the state is down or slow, or the gateway is
+        `on_ambiguous` decides what a retry gets. Why: the server is down or slow, or the gateway is
         at its limits. What to do: do not restart these gateways until
         `latchkey_executions_in_flight` is zero. Otherwise you lose the outcomes that are not stored
         yet. Then continue with LatchkeyStateFailures.
@@ -828,9 +828,9 @@ groups:
       description: >-
         {{ $labels.instance }} rejects {{ $value | printf "%.2f" }} requests a second before they
         run. Why: a worker has reached `limits.executions_max` (4096 by default) or
-        `limits.bytes_max`. Usually the service is slow, or the state is slow and outcomes wait to
+        `limits.bytes_max`. Usually the service is slow, or the server is slow and outcomes wait to
         be stored. High traffic is a rare cause. What to do: compare running attempts with first
-        attempts in Grafana. If only running attempts grow, the service or the state is
+        attempts in Grafana. If only running attempts grow, the service or the server is
         slow: repair it, or lower `execute.timeout_ms`. If both grow, add gateways. Raise a limit
         only if the machine has enough memory.
       runbook: docs/filter.md#fields
@@ -892,7 +892,7 @@ groups:
     for: 3m
     labels: { severity: page }
     annotations:
-      summary: No gateway calls the state
+      summary: No gateway calls the server
       description: >-
         No gateway has called a server of {{ $labels.job }} for four minutes. Why: Envoy is down,
         cannot reach the servers, or runs without the filter. Without the filter, requests run

@@ -72,7 +72,7 @@ kind: EnvoyFilter
 metadata:
   name: latchkey
   namespace: istio-ingress
-  # No route names the state, so Istio could leave its cluster out.
+  # No route names the server, so Istio could leave its cluster out.
   annotations: { envoyfilter.istio.io/referenced-services: latchkey.latchkey.svc.cluster.local }
 spec:
   targetRefs: [ { group: gateway.networking.k8s.io, kind: Gateway, name: gateway } ]

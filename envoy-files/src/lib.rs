@@ -62,17 +62,7 @@ pub use write::{
 };
 
 /// Checks files, and returns what `latchkey check` prints. `strict` makes warnings errors.
-#[must_use]
-pub fn check_files(
-    filter: Option<&Path>,
-    envoy: Option<&Path>,
-    strict: bool,
-    as_json: bool,
-) -> Output {
-    check_files_against(filter, envoy, &[], None, Network::default(), strict, as_json)
-}
-
-/// Like [`check_files`], and compares them with the configuration in `old` and with `network`.
+/// The files are compared with the configuration in `old` and with `network`.
 /// `resources` are the files from which `envoy` loads listeners, routes and clusters.
 #[must_use]
 pub fn check_files_against(

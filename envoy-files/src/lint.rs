@@ -100,7 +100,7 @@ lints! {
          one would."
         => "Put the narrower rule first, or remove it.";
     StateFailurePasses = ("state-failure-passes", Note):
-        "While the state is unreachable, retries run again, unguarded."
+        "While the server is unreachable, retries run again, unguarded."
         => "Set `on_state_failure` to `reject`, unless a second attempt is harmless.";
     ProxyRepeats = ("proxy-repeats", Warning):
         "Caddy, Traefik and other Go proxies repeat a request that has `Idempotency-Key` and no body. \
@@ -424,7 +424,7 @@ lints! {
     ResponseHeadersLimited = ("response-headers-limited", Error):
         "The internal listener adds headers to the service's response. If the response then exceeds \
          the cluster's limit, Envoy drops it, and the outcome is unknown although the service has \
-         ran the request."
+         run the request."
         => "Give the cluster of the internal listener a higher `max_headers_count` and \
          `max_response_headers_kb` than your service's cluster.";
     RouteRetries = ("route-retries", Error):
@@ -525,7 +525,7 @@ lints! {
         "The server only speaks HTTP/1.1 with gateways. Unless a proxy translates, requests get 503."
         => "Remove `http2_protocol_options` from the server's cluster, also if you use `state.stream`.";
     StateTimeoutTooShort = ("state-timeout-too-short", Error):
-        "Calls to the state time out on this link. Requests get 503, or large responses are not stored."
+        "Calls to the server time out on this link. Requests get 503, or large responses are not stored."
         => "Raise `state.timeout_ms`. The finding suggests a value.";
     WriteTooSlow = ("write-too-slow", Warning):
         "If this link is between server and store, the store rejects such a write with any timeout."

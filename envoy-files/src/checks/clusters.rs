@@ -126,7 +126,7 @@ fn check_tls(case: &Case<'_>, cluster: &Node<'_>, found: &mut Findings) {
         && let Some(address) = remote_address(cluster)
     {
         let place = case.gateway.place(&cluster.path_of("transport_socket"), None);
-        let what = format!("the connection to the state at {address} is not encrypted");
+        let what = format!("the connection to the server at {address} is not encrypted");
         let instead = "a transport_socket, as `latchkey envoy-config --state-tls` adds it";
         found.add(Lint::StateWithoutTls, place, what, instead);
     }
@@ -140,7 +140,7 @@ fn check_health(case: &Case<'_>, cluster: &Node<'_>, found: &mut Findings) {
         !cluster.items("health_checks").is_empty() || cluster.get("outlier_detection").is_some();
     if servers > 1 && !notices {
         let place = case.gateway.place(&cluster.path_of("health_checks"), None);
-        let what = format!("the cluster of the state has {servers} servers and no health check");
+        let what = format!("the cluster of the server has {servers} servers and no health check");
         let instead = "the health_checks and common_lb_config that `latchkey envoy-config` prints";
         found.add(Lint::StateWithoutHealthChecks, place, what, instead);
     }
@@ -150,7 +150,7 @@ fn check_health(case: &Case<'_>, cluster: &Node<'_>, found: &mut Findings) {
 fn check_protocol(case: &Case<'_>, cluster: &Node<'_>, found: &mut Findings) {
     if let Some(options) = protocol(cluster, 2) {
         let place = case.gateway.place(options.path(), None);
-        let what = "the cluster of the state uses HTTP/2";
+        let what = "the cluster of the server uses HTTP/2";
         let instead = "no http2_protocol_options, also with state.stream";
         found.add(Lint::StateUsesHttp2, place, what, instead);
     }

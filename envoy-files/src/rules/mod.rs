@@ -74,7 +74,7 @@ pub(crate) fn check(
         proxies::check(rule, &place, found);
         questions::check(rule, &place, found);
         if rule.on_state_failure == OnStateFailure::Pass {
-            let what = "requests pass unguarded while the state is unreachable";
+            let what = "requests pass unguarded while the server is unreachable";
             let instead = "`\"on_state_failure\": \"reject\"`, unless a second attempt is harmless";
             found.add(Lint::StateFailurePasses, place(".on_state_failure"), what, instead);
         }

@@ -87,7 +87,7 @@ fn check_cluster_names(
 ) -> Result<(), InputError> {
     if state == UPSTREAM_CLUSTER || execute == Some(UPSTREAM_CLUSTER) || execute == Some(state) {
         let reason = format!(
-            "the clusters of the state (`{state}`), of attempts (`{}`) and of the upstream \
+            "the clusters of the server (`{state}`), of attempts (`{}`) and of the upstream \
              (`{UPSTREAM_CLUSTER}`) need different names",
             execute.unwrap_or("latchkey_execute")
         );

@@ -353,7 +353,7 @@ fn rejects_invalid_configurations() {
     let error = rendered("{}").unwrap_err();
     assert!(error.starts_with("filter.json") && error.contains("rules: is missing"), "{error}");
     let same = CONFIG.replace(r#""cluster": "state""#, r#""cluster": "payments""#);
-    insta::assert_snapshot!(rendered(&same).unwrap_err(), @"filter.json: state.cluster: the clusters of the state (`payments`), of attempts (`inner`) and of the upstream (`payments`) need different names");
+    insta::assert_snapshot!(rendered(&same).unwrap_err(), @"filter.json: state.cluster: the clusters of the server (`payments`), of attempts (`inner`) and of the upstream (`payments`) need different names");
 }
 
 #[test]

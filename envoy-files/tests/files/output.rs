@@ -83,8 +83,8 @@ fn json_output_has_the_same_findings() {
           "path": "rules[0].on_state_failure",
           "line": 13,
           "listener": null,
-          "what": "requests pass unguarded while the state is unreachable",
-          "why": "While the state is unreachable, retries run again, unguarded.",
+          "what": "requests pass unguarded while the server is unreachable",
+          "why": "While the server is unreachable, retries run again, unguarded.",
           "instead": "`\"on_state_failure\": \"reject\"`, unless a second attempt is harmless",
           "docs": "docs/check.md#state-failure-passes"
         }

@@ -55,6 +55,7 @@ impl Engine {
         // Report the counts again: counting them twice is better than losing them.
         self.unreported = self.unreported.and(batch.reported);
         out.push(Command::Count(Metric::StateCallsFailed));
+        // Released alerts tell operators to search the log for these words.
         self.warn(now_us, &format!("a call to the state failed: {}", error.message), out);
         // One of the operations may be the cause. So they go out in two groups, and are halved
         // again after each failure, until the bad operation is alone.

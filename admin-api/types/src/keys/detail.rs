@@ -133,7 +133,7 @@ impl KeyDetail {
         let stopped = self.rejected_retries + self.mismatches;
         (self.summary.is_order && stopped > 0).then(|| {
             format!(
-                "Latchkey stopped {} for this order, such as from a second tab.",
+                "Latchkey stopped {} for this order, such as a retry or one from a second tab.",
                 many(stopped, "other request")
             )
         })

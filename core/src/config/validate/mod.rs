@@ -135,7 +135,7 @@ fn outlasts(field: &Field<'_>, rule: &Rule, state: &StateEndpoint) {
     let least_ms = u64::from(state.timeout_ms) * LEASE_MIN_STATE_TIMEOUTS;
     if lease_ms < least_ms && state.timeout_ms <= STATE_TIMEOUT_MAX_MS {
         field.at("lease_ms").error(format!(
-            "{lease_ms} ms is too short, because one timeout of the state would end the lease. Use at \
+            "{lease_ms} ms is too short, because one timeout of the server would end the lease. Use at \
              least {least_ms} ms, six times state.timeout_ms"
         ));
     }

@@ -57,7 +57,7 @@ fn nothing_is_sent_before_its_claim_is_granted() {
     it.submit("k1");
     let claim = it.call();
     it.pass(TIMEOUT - MS);
-    assert!(it.is_quiet(), "neither the upstream nor the state again");
+    assert!(it.is_quiet(), "neither the upstream nor the server again");
     it.reply(&claim, vec![claimed(&claim, LEASE)]);
     it.sent();
     assert!(it.is_quiet());

@@ -215,7 +215,7 @@ impl Fixture {
 
     /// The next call to the server, which must be there.
     pub(super) fn call(&mut self) -> StateCall {
-        self.calls.pop_front().expect("the state was called")
+        self.calls.pop_front().expect("the server was called")
     }
 
     pub(super) fn calls(&mut self) -> Vec<StateCall> {

@@ -35,7 +35,7 @@ fn next_call(it: &mut Fixture, within_us: u64) -> StateCall {
             }
             it.reply(&call, vec![]);
         }
-        assert!(it.now < until, "the state was called in time");
+        assert!(it.now < until, "the server was called in time");
         it.pass(5 * MS);
     }
 }
