@@ -14,7 +14,7 @@ use crate::{Collection, Kept, Name, StoreError, Value};
 /// How many accounts are cached. An uncached account costs one more round trip.
 const KNOWN_MAX: usize = 4096;
 
-/// The accounts of all budgets.
+/// The accounts of all retry budgets.
 ///
 /// **Promise: durable.** A posting is answered only after the store has it.
 ///
@@ -36,21 +36,21 @@ struct WaitingPosting {
 }
 
 impl Accounts {
-    /// The accounts in the store of `side_data`. A server needs only one such value.
+    /// The retry budgets' accounts in the store of `side_data`. A server needs only one such value.
     #[must_use]
     pub fn new(side_data: SideData) -> Self {
         Self { side_data, waiting: Mutex::default(), known: tokio::sync::Mutex::default() }
     }
 
-    /// Posts to accounts and answers in their order. An account that does not exist is empty. If the
-    /// result is unknown, do not repeat the posting: budgets may become smaller, never larger.
+    /// Applies deposits, withdrawals and refunds to retry budgets, and returns the results in their order. A missing
+    /// account is empty. If a result is unknown, do not repeat the posting: budgets may become smaller, never larger.
     pub async fn post(
         &self,
         postings: Vec<(AccountId, Posting)>,
     ) -> Vec<Result<Posted, StoreError>> {
         let mut answers = Vec::with_capacity(postings.len());
         {
-            // Queue under one lock, so that these postings all end up in the same batch.
+            // Queue under one lock, so that these updates of retry budgets all end up in the same batch.
             let mut waiting = self.waiting.lock();
             for (account, posting) in postings {
                 let (answer, receiver) = oneshot::channel();
@@ -59,14 +59,14 @@ impl Accounts {
             }
         }
         let mut known = self.known.lock().await;
-        // An earlier caller's batch may already have included these postings.
+        // An earlier caller's batch may already have written these updates to the store.
         if answers.first().is_some_and(oneshot::Receiver::is_empty) {
             self.post_all_waiting(&mut known).await;
         }
         answers.iter_mut().map(|answer| answer.try_recv().unwrap_or_else(|_| Err(busy()))).collect()
     }
 
-    /// Writes each account once, with all of its postings.
+    /// Writes each retry budget's account once, with all of its queued updates.
     async fn post_all_waiting(&self, known: &mut HashMap<Name, Value>) {
         if known.len() > KNOWN_MAX {
             known.clear();
@@ -106,7 +106,7 @@ impl Accounts {
     }
 }
 
-/// Makes `postings` on the account in `text`. Returns what to write, and the answer to each posting.
+/// Applies `postings` to the retry budget's account in `text`. Returns what to write, and the result of each posting.
 fn post_to_account(
     id: &AccountId,
     text: Option<&str>,
@@ -118,7 +118,7 @@ fn post_to_account(
     let mut has_changed = false;
     for WaitingPosting { posting, .. } in postings {
         let posted = account.post(posting, now);
-        // A denied withdrawal writes nothing, unless its posting also deposits first executions.
+        // A denied retry token causes no write, unless the same update also credits first executions to the budget.
         has_changed |= posted == Posted::Done || posting.firsts > 0;
         answers.push(posted);
     }
@@ -126,7 +126,7 @@ fn post_to_account(
     (has_changed.then(|| Text::Put(account.to_string(), kept)), answers)
 }
 
-/// A damaged account counts as empty. It is accurate again after one window.
+/// Parses a retry budget's account. A damaged account counts as empty, and is accurate again after one window.
 fn parse(text: Option<&str>) -> Account {
     text.and_then(Account::parse).unwrap_or_default()
 }

@@ -1,11 +1,11 @@
-//! A claim under a budget, kept while the store applies it.
+//! A claim that has a retry budget, kept while the store applies it.
 
 use latchkey_core::budget::{AccountId, Budget, Limits, Scope};
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Claim, Claimed, Event, FilterEvent, Operation};
 use latchkey_core::time::StoreTime;
 
-/// A claim under a budget.
+/// A claim that has a retry budget.
 pub(super) struct BudgetedClaim {
     pub(super) identity: Identity,
     pub(super) void_after: StoreTime,
@@ -15,7 +15,7 @@ pub(super) struct BudgetedClaim {
 // === impl BudgetedClaim ===
 
 impl BudgetedClaim {
-    /// `None` unless `operation` is a claim under a budget.
+    /// `None` unless `operation` is a claim that has a retry budget.
     pub(super) fn of(operation: &Operation) -> Option<Self> {
         let Event::Filter { void_after, event: FilterEvent::Claim(claim) } = &operation.event
         else {
@@ -28,7 +28,7 @@ impl BudgetedClaim {
         })
     }
 
-    /// The same claim, but it needs retry tokens only from `budget`.
+    /// Returns this claim, changed to need retry tokens only from `budget`.
     pub(super) fn limited_by(mut self, budget: Budget) -> Self {
         self.claim.budget = budget;
         self

@@ -1,4 +1,4 @@
-//! The budgets that claims have used. Only gateways know their limits, so servers list them for operators.
+//! The retry budgets that claims have used. Only gateways know their limits, so servers list them for operators.
 //!
 //! The list is best effort like a buffer, and counts what it drops. But a server replaces an entry instead of
 //! adding to it, and the entries must be listed. So they are rows of a table.
@@ -16,18 +16,18 @@ use crate::tables::dropped::DropCounter;
 use crate::tables::{RowChange, Table};
 use crate::{Collection, Driver, Kept, Name, StoreError};
 
-/// The most budgets of clients that a server lists in a day.
+/// The most per-client retry budgets that a server lists for operators in a day.
 pub const KNOWN_MAX: usize = 20_000;
 
 /// The most entries in a request to the store.
 const CHUNK: usize = 200;
 
-/// The limits of each budget, and when this server wrote them.
+/// The limits of each retry budget in use, and when this server wrote them to the store.
 #[derive(Debug, Default)]
 pub(super) struct Known {
     written: Mutex<BTreeMap<AccountId, (Limits, StoreTime)>>,
     unwritten: Mutex<BTreeMap<AccountId, Limits>>,
-    /// Uses of budgets for which the list had no room.
+    /// Counts the uses of retry budgets that were not recorded, because the list of budgets was full.
     pub(super) dropped: DropCounter,
 }
 
@@ -54,7 +54,7 @@ impl Known {
             let is_current = |(known, at): &(Limits, StoreTime)| {
                 *known == limits && now.since(*at) < BUDGET_REWRITTEN_US
             };
-            // Each user of an app can be a client, but rules are few.
+            // Reserve extra room for the budgets of rules: rules are few, but each user of an app can be a client.
             let has_room = written.len() < KNOWN_MAX * if id.client.is_some() { 1 } else { 2 };
             if written.get(id).map_or(has_room, |entry| !is_current(entry)) {
                 written.insert(id.clone(), (limits, now));

@@ -1,9 +1,9 @@
 //! Retry budgets in front of a store.
 //!
-//! A claim under a budget goes to the driver first. If it is a re-execution, the reply is `NeedsRetryToken`: the claim needs a
-//! retry token. The server withdraws a token from the client's and the rule's accounts, and sends the claim again
-//! without its budget. If that claim is refused, the tokens are returned. First executions need no extra step: they are
-//! counted in memory and flushed to the store periodically.
+//! A claim under a budget goes to the driver first. If it is a re-execution, the reply is `NeedsRetryToken`. The server
+//! withdraws a retry token from the client's and the rule's accounts, and sends the claim again without its budget. If
+//! that claim is refused, the tokens are returned. First executions need no extra step: they are counted in memory and
+//! flushed to the store periodically.
 //!
 //! * **A rejected retry changes no record.**
 //! * **Never more than the budget** and its raise, however many servers there are: a withdrawal is a conditional
@@ -36,11 +36,11 @@ pub use accounts::Accounts;
 pub use known::KNOWN_MAX;
 pub use raises::{Raise, Raises};
 
-/// How often first executions are written to the store. With windows of a few seconds, this delay can move a deposit
-/// into the next time slot.
+/// How often first executions are credited to the retry budgets in the store. With windows of a few seconds, this delay
+/// can move a deposit into the next time slot.
 pub const DEPOSIT_INTERVAL: Duration = Duration::from_millis(250);
 
-/// The most deposits in one request to the store. Retries wait while it writes them.
+/// The most deposits to retry budgets in one request to the store. Retries wait while it writes them.
 const DEPOSITS_AT_ONCE: usize = 100;
 
 /// From this round-trip time on, in µs, withdrawing retry tokens would noticeably delay the rest of the batch.
@@ -51,7 +51,7 @@ const FAR_US: u64 = 10_000;
 pub struct Budgets {
     driver: Arc<Driver>,
     accounts: Accounts,
-    /// First executions that the store does not know of yet.
+    /// The first executions that are not yet credited to their retry budgets in the store.
     pending: Mutex<BTreeMap<AccountId, (Limits, u64)>>,
     known: Known,
     raises: LastRaises,
@@ -66,7 +66,7 @@ type Placed = (usize, BudgetedClaim);
 // === impl Budgets ===
 
 impl Budgets {
-    /// Budgets in front of `driver`.
+    /// Enforces retry budgets for the claims that go to `driver`.
     #[must_use]
     pub fn new(driver: Arc<Driver>) -> Self {
         Self {
@@ -78,8 +78,9 @@ impl Budgets {
         }
     }
 
-    /// Applies `operations` as [`Driver::apply`] does. If the store's latency is high, retries stay `NeedsRetryToken`, unless
-    /// the batch has only retries, and each has three round trips left before its deadline.
+    /// Applies `operations` as [`Driver::apply`] does, within the retry budgets. If the store's latency is high,
+    /// retries get the reply `NeedsRetryToken`, unless the batch has only retries, and each has three round trips left
+    /// before its deadline.
     ///
     /// # Errors
     /// The errors of [`Driver::apply`].
@@ -113,7 +114,7 @@ impl Budgets {
         &self.accounts
     }
 
-    /// Writes the deposits to the store. Those that fail are lost.
+    /// Credits the buffered first executions to the retry budgets in the store. Deposits that fail are lost.
     ///
     /// # Errors
     /// If a write fails.
@@ -145,13 +146,13 @@ impl Budgets {
         self.known.dropped.named("budget_list")
     }
 
-    /// Refreshes the cached raises, and flushes the list of budgets in use.
+    /// Refreshes the cache of operators' budget increases, and flushes the list of retry budgets in use.
     pub(crate) async fn exchange(&self) -> Result<(), StoreError> {
         self.raises.refresh(&self.driver).await?;
         self.known.flush(&self.driver).await
     }
 
-    /// The budgets that claims used in the last day, up to [`KNOWN_MAX`].
+    /// The retry budgets that claims used in the last day, up to [`KNOWN_MAX`].
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -159,7 +160,7 @@ impl Budgets {
         self.known.list(&self.driver).await
     }
 
-    /// What operators have added to budgets.
+    /// The temporary increases that operators have given to retry budgets.
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -167,7 +168,8 @@ impl Budgets {
         self.raises.read(&self.driver).await
     }
 
-    /// Replaces the raise of `rule`. Each other server applies it two seconds after it handles its next retry.
+    /// Replaces the temporary increase of the retry budgets of `rule`. Each other server applies it two seconds after
+    /// it handles its next retry.
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -301,7 +303,7 @@ impl Budgets {
             Err(error) => vec![Err(error); count],
         };
         let retry_later_without_token = |answered| match answered {
-            // The claim that held this key's retry token did not use it.
+            // Answer "retry later": another claim in the batch took this key's retry token, and did not use it.
             Ok(Reply::NeedsRetryToken(_)) => {
                 Ok(Reply::NotClaimed(Verdict::RetryLater { after_us: 0 }))
             }
@@ -310,7 +312,7 @@ impl Budgets {
         places.zip(results.into_iter().map(retry_later_without_token)).collect()
     }
 
-    /// Refunds unused withdrawals. If that fails, the budget is smaller until its window ends.
+    /// Refunds unused retry tokens. If that fails, the retry budget is smaller until its window ends.
     async fn refund(&self, accounts: Vec<(AccountId, Limits)>) {
         if accounts.is_empty() {
             return;

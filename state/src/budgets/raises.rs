@@ -1,4 +1,4 @@
-//! Budgets that operators have raised for a while.
+//! Retry budgets that operators have raised for a while.
 
 use std::collections::BTreeMap;
 
@@ -12,26 +12,26 @@ use crate::statistics::RULES_MAX;
 use crate::tables::{RowChange, Table};
 use crate::{Collection, Driver, Kept, Name, StoreError};
 
-/// One entry has all raises.
+/// The name of the one store entry that has all increases of retry budgets.
 const NAME: Name = Name([0; 32]);
 
-/// How long the cached raises stay fresh while retries use them.
+/// How long the cached increases of retry budgets stay fresh while retries use them.
 const FRESH_US: u64 = SECOND_US;
 
-/// What an operator has added to all budgets of a rule.
+/// An operator's temporary increase of all retry budgets of a rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Raise {
-    /// Retries a second.
+    /// The additional retries per second.
     pub per_s: u32,
-    /// When the raise ends, in µs.
+    /// When the budget increase ends, in µs.
     pub until_us: u64,
 }
 
-/// The raises by namespace and rule.
+/// The temporary increases of retry budgets, by namespace and rule.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Raises(BTreeMap<String, Raise>);
 
-/// A server's cache of the raises. Retries never wait for a refresh.
+/// A server's cache of the increases of retry budgets. Retries never wait for a refresh.
 #[derive(Debug, Default)]
 pub(super) struct LastRaises(Mutex<Last>);
 
@@ -43,7 +43,7 @@ struct Last {
 }
 
 impl Raises {
-    /// The budget's raise, if one is active at `now`.
+    /// The retry budget's temporary increase, if one is active at `now`.
     #[must_use]
     pub fn of(&self, id: &AccountId, now: StoreTime) -> Option<Raise> {
         self.0
@@ -52,7 +52,7 @@ impl Raises {
             .filter(|raise| raise.per_s > 0 && raise.until_us > now.0)
     }
 
-    /// The `limits` of a budget with its raise.
+    /// The `limits` of a retry budget, plus any increase that is active at `now`.
     #[must_use]
     pub fn applied(&self, id: &AccountId, limits: Limits, now: StoreTime) -> Limits {
         limits.raised(self.of(id, now).map_or(0, |raise| raise.per_s))
@@ -75,7 +75,7 @@ impl LastRaises {
         last.raises.applied(id, limits, now)
     }
 
-    /// Reloads the raises if the cache is stale and a retry has used it since the last read.
+    /// Reloads the budget increases if their cache is stale and a retry has used it since the last read.
     pub(super) async fn refresh(&self, driver: &Driver) -> Result<(), StoreError> {
         let is_due = |last: &Last| driver.moment().now.0.abs_diff(last.read_at_us) >= FRESH_US;
         if Some(self.0.lock()).is_some_and(|last| last.is_needed && is_due(&last)) {

@@ -29,7 +29,7 @@ struct Envelope {
 /// The decoded operations of one call from a gateway, including the invalid ones.
 pub(super) struct Batch {
     operations: Vec<Result<Operation, WireError>>,
-    /// One for each operation.
+    /// For each operation, whether its client waits at the gateway for the key's outcome.
     waiting: Vec<Waiting>,
 }
 
@@ -41,7 +41,7 @@ struct PendingOperation {
     kind: OperationKind,
     counted: CountedOperation,
     waiting: Waiting,
-    /// Whether this server lets the service decide the keys of the operation's rule.
+    /// Whether this server resolves unknown outcomes under the operation's rule by asking the service.
     is_rule_asked: bool,
 }
 
@@ -52,7 +52,7 @@ const FRAME_BYTES: usize = 5;
 // === impl Batch ===
 
 impl Batch {
-    /// Reads a request.
+    /// Decodes a batch request into its operations and the description of the calling gateway.
     pub(super) fn decode(body: Bytes) -> Result<(Self, Option<Gateway>), CallError> {
         let envelope =
             Envelope::decode(body).map_err(|error| CallError::Undecodable(error.to_string()))?;
@@ -77,7 +77,7 @@ impl Batch {
         Err(error)
     }
 
-    /// The operations for the store, and what is kept meanwhile.
+    /// Splits the batch into what is needed later to encode the reply, and the valid operations for the store.
     pub(super) fn split(self, asked_rules: &AskedRules) -> (Pending, Vec<Operation>) {
         let mut good = Vec::with_capacity(self.operations.len());
         let remember = |(operation, waiting): (Result<Operation, WireError>, Waiting)| {
@@ -147,7 +147,8 @@ impl Pending {
                     if !is_rule_asked && let Some(Ok(reply)) = &mut result {
                         reply.hold_instead_of_asking();
                     }
-                    // A renewal has no use for the response, which may be too large for a slow network.
+                    // Omit the stored response: a lease renewal has no use for it, and it may be too large for a slow
+                    // network.
                     if let (OperationKind::Renew, Some(Ok(Reply::Fenced(Verdict::Completed(it))))) =
                         (kind, &mut result)
                     {
@@ -166,7 +167,7 @@ impl Pending {
                     (OperationKind::Invalid, None, failed(format!("not an operation: {error}")))
                 }
             };
-            // Reserve enough bytes to answer each remaining operation with `Alone`.
+            // Reserve enough bytes to answer each remaining operation with `Alone` ("resend it in its own batch").
             let kept = (count - at) * FRAME_BYTES;
             let length = FRAME_BYTES + message.encoded_len();
             let (result_kind, message, note) = if used + length + kept > room {

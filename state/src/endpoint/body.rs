@@ -55,7 +55,7 @@ impl BodyReader {
         self.read_within(None, request, limit).await
     }
 
-    /// Like [`Self::read`], but the body also counts against the caller's own quota, `share`.
+    /// Reads a body of up to `limit` bytes within both the listener's memory quota and the caller's own, `share`.
     pub(super) async fn read_within(
         &self,
         share: Option<&Arc<Semaphore>>,

@@ -29,7 +29,7 @@ impl Caller {
         self.is_known.store(true, Ordering::Relaxed);
     }
 
-    /// Whether any request was authenticated.
+    /// Whether any request on this connection was authenticated.
     #[must_use]
     pub fn is_known(&self) -> bool {
         self.is_known.load(Ordering::Relaxed)

@@ -53,7 +53,8 @@ impl Endpoint {
         self.0.replayed_errors.note(now, notes);
     }
 
-    /// A gateway with a wrong token can report nothing, so this is the only sign that its clients get errors.
+    /// Counts a call with a wrong token. Its gateway can report nothing, so this is the only sign that the gateway's
+    /// clients get errors.
     pub(super) fn count_rejected_call(&self) {
         if self.0.notes {
             let now_s = seconds(self.0.driver.moment().now);

@@ -28,10 +28,11 @@ pub const GATEWAY_LIVE: Duration = Duration::from_secs(60);
 /// How long a silent worker stays in the list. After a night, you can still see which gateway has stopped.
 const GONE_AFTER: Duration = Duration::from_secs(DAY_S);
 
-/// Replaces [`GONE_AFTER`] if the gateway has a live worker. Each restart or listener reload makes new workers.
+/// How long a silent worker stays in the list if its gateway has a live worker, instead of [`GONE_AFTER`]. Each restart
+/// or listener reload makes new workers.
 const REPLACED_AFTER: Duration = Duration::from_secs(10 * MINUTE_S);
 
-/// The workers that have called.
+/// The Envoy workers that have called this server.
 #[derive(Debug, Default)]
 pub struct Gateways {
     workers: Mutex<HashMap<WorkerId, Worker>>,
@@ -51,7 +52,7 @@ struct Worker {
     last_seen: Instant,
 }
 
-/// A worker that has called.
+/// An Envoy worker that has called this server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GatewaySeen {
     /// The gateway's name.
@@ -64,7 +65,7 @@ pub struct GatewaySeen {
     pub configuration_hash: String,
     /// The namespace of the worker's keys.
     pub namespace: String,
-    /// The worker's rules. `None` until a worker with its configuration has named them.
+    /// The worker's rules. `None` until a worker with the same configuration has reported their names.
     pub rules: Option<Arc<RuleModes>>,
     /// Whether the worker reports what its clients get. Filters up to 0.5.0 do not.
     pub reports_results: bool,
@@ -149,7 +150,7 @@ impl Gateways {
     pub fn namespaces(&self) -> BTreeSet<String> {
         let workers = self.workers.lock();
         let names: BTreeSet<_> = workers.values().map(|worker| worker.namespace.as_str()).collect();
-        // Gateways of older versions do not send theirs.
+        // Skip empty names: gateways of older versions do not send their namespace.
         names.into_iter().filter(|name| !name.is_empty()).map(str::to_owned).collect()
     }
 
@@ -225,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn a_worker_is_listed_once_with_what_it_last_said() {
+    fn an_envoy_worker_is_listed_once_with_the_data_of_its_latest_call() {
         let gateways = Gateways::default();
         let now = Instant::now();
         gateways.note(gateway("b", 1), now);
@@ -286,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn names_that_are_too_long_are_not_kept() {
+    fn a_gateway_whose_name_is_too_long_is_left_out_of_the_list() {
         let gateways = Gateways::default();
         gateways.note(gateway(&"x".repeat(TEXT_BYTES_MAX + 1), 0), Instant::now());
         assert_eq!(gateways.list(), []);

@@ -6,7 +6,8 @@
 //!   does not answer it, the server says that it has applied nothing. The gateway then need not wait
 //!   for the batch's deadline, and has time to try several other servers.
 //!
-//! A heartbeat is an empty batch. Pings write nothing, and neither do other reads on which no reply to a gateway depends.
+//! A heartbeat is an empty batch. Pings write nothing, and neither do other reads on which no reply to a gateway
+//! depends.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -19,20 +20,20 @@ use super::{CallError, Endpoint, STORE_TIMEOUT};
 use crate::driver::PING_INTERVAL;
 use crate::{Applied, Driver};
 
-/// For how long heartbeats reuse a ping. The next one is overdue by then.
+/// For how long gateways' heartbeats are answered from the last ping of the store. The next ping is overdue by then.
 const REUSED_FOR: Duration = PING_INTERVAL.saturating_mul(2);
 
 /// From this round-trip time on, gateways pace their calls by the latency. Heartbeats must then reach the store, so
 /// that gateways can measure that latency.
 const FAR_ROUND_TRIP: Duration = Duration::from_millis(10);
 
-/// How long a batch waits for the extra ping, besides two round trips.
+/// How long a batch waits for the extra ping that rechecks a failed store, in addition to two round trips.
 const EXTRA_PING_WAIT: Duration = Duration::from_millis(50);
 
 #[derive(Debug, Default)]
 pub(super) struct LastPing {
     result: watch::Sender<Ping>,
-    /// Locked during the extra ping. All batches share one, so a slow store gets no more work.
+    /// Locked while a ping rechecks a failed store. All batches share that ping, so a slow store gets no more work.
     extra_ping: Arc<Mutex<()>>,
 }
 
@@ -65,7 +66,7 @@ impl Endpoint {
     /// Treats a failed batch as a failed ping. The next regular ping may be a second away, and a gateway makes only
     /// three calls for a client's request.
     pub(super) fn note_failed_batch(&self, why: &str) {
-        // If one master of a Redis Cluster hangs, each ping waits for it, but other keys still work.
+        // Skip sharded stores: if one Redis Cluster master hangs, each ping waits for it, but other keys still work.
         if self.0.driver.parts() == 1 {
             self.note_ping(Err(why.to_owned()));
         }
@@ -103,7 +104,8 @@ impl Endpoint {
         }
     }
 
-    /// The ping goes on when batches stop waiting for it, so a store that is only slow is soon used again.
+    /// Pings the store in the background. The ping goes on when batches stop waiting for it, so a store that is only
+    /// slow is soon used again.
     fn start_extra_ping(&self) {
         let Ok(turn) = Arc::clone(&self.0.last_ping.extra_ping).try_lock_owned() else { return };
         let endpoint = self.clone();

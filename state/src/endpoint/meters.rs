@@ -52,7 +52,7 @@ counted! {
         Claimed = "claimed",
         /// Another execution is running.
         InProgress = "in_progress",
-        /// The stored outcome.
+        /// The key is finished, and the reply has its stored outcome.
         Completed = "completed",
         /// The retry came too early.
         RetryLater = "retry_later",
@@ -62,27 +62,27 @@ counted! {
         Held = "held",
         /// The outcome is unknown, and the server asks the service.
         Asking = "asking",
-        /// The key is another request's.
+        /// The key was already used for a different request.
         Mismatch = "mismatch",
-        /// The execution has claimed before.
+        /// A late copy of a claim whose execution has already ended.
         Spent = "spent",
         /// The retry budget is used up.
         OverBudget = "over_budget",
         /// The lease was renewed.
         Renewed = "renewed",
-        /// The report was recorded.
+        /// The execution's completion or failure was recorded.
         Settled = "settled",
         /// The execution no longer owns the key.
         Fenced = "fenced",
-        /// There is no record.
+        /// The key has no record in the store.
         Gone = "gone",
         /// The operation missed its deadline, and had no effect.
         Void = "void",
         /// The record cannot be understood.
         Unreadable = "unreadable",
-        /// Stored under another configuration.
+        /// The key was stored under a different configuration of its rule.
         RuleChanged = "rule_changed",
-        /// The gateway must claim again, for example under another name.
+        /// The gateway must send the claim again, for example under another storage name of the key.
         ClaimAgain = "claim_again",
         /// The result did not fit the batch's reply, so the filter must resend the operation alone.
         Alone = "alone",
@@ -105,7 +105,7 @@ counted! {
     }
 }
 
-/// What was counted since the start.
+/// The endpoint's metrics since the server started: operations, batches and store latency.
 #[derive(Debug, Default)]
 pub struct Meters {
     operations: [[AtomicU64; ResultKind::ALL.len()]; OperationKind::ALL.len()],
@@ -172,7 +172,7 @@ impl Meters {
 // === impl OperationKind ===
 
 impl OperationKind {
-    /// What `operation` counts as.
+    /// The kind under which metrics count `operation`.
     pub(super) fn of(operation: &Operation) -> Self {
         match &operation.event {
             Event::Filter { event, .. } => match event {
@@ -189,7 +189,7 @@ impl OperationKind {
 // === impl ResultKind ===
 
 impl ResultKind {
-    /// What `reply` counts as.
+    /// The result under which metrics count `reply`.
     pub(super) fn of(reply: &Reply) -> Self {
         match reply {
             Reply::Claimed(_) => Self::Claimed,

@@ -142,7 +142,7 @@ impl Endpoint {
         Self::with(driver, tokens, true)
     }
 
-    /// Like [`Self::new`], but it only keeps statistics if `notes` is set.
+    /// An endpoint in front of `driver`, for callers with one of `tokens`. It stores statistics only if `notes` is set.
     #[must_use]
     pub fn with(driver: Arc<Driver>, tokens: Tokens, notes: bool) -> Self {
         Self(Arc::new(Inner {
@@ -217,13 +217,13 @@ impl Endpoint {
         &self.0.budgets
     }
 
-    /// What was counted since the start.
+    /// The endpoint's metrics since the server started.
     #[must_use]
     pub fn meters(&self) -> &Meters {
         &self.0.meters
     }
 
-    /// Request outcomes.
+    /// The statistics of request outcomes, by rule and client.
     #[must_use]
     pub fn statistics(&self) -> &Statistics {
         &self.0.statistics
@@ -247,13 +247,13 @@ impl Endpoint {
         &self.0.client_reports
     }
 
-    /// Notes what went wrong with requests at `now`.
+    /// Records unknown outcomes and suspected duplicates in the statistics, and the duplicates in the conflict report.
     pub fn note_incidents(&self, now: StoreTime, incidents: &[Incident]) {
         self.0.statistics.note_incidents(now, incidents);
         self.0.conflicts.note_incidents(now, incidents);
     }
 
-    /// What rules that only observe would have done.
+    /// What the rules in observe mode would have done if they were enforced.
     #[must_use]
     pub fn observations(&self) -> &Observations {
         &self.0.observations
@@ -346,7 +346,7 @@ impl Endpoint {
         self.count_reports(&namespace, counted);
         let noted = async {
             observations.note(driver, statistics, reported).await?;
-            // Store the refusals last: the gateway resends them after any error, and they would count twice.
+            // Store the refused webhooks last: the gateway resends them after any error, and they would count twice.
             Refusals::note(driver, &namespace, &refusals).await
         };
         match timeout(STORE_TIMEOUT, noted).await {

@@ -1,4 +1,4 @@
-//! Decodes a gateway's reports of observed requests, events, waits and results.
+//! Decodes a gateway's reports: requests in observe mode, webhook events, requests that waited, and result counts.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +20,7 @@ const REPORTS_MAX: usize = 4096;
 /// The most counts of results in a call: more than a filter sends.
 const RESULT_COUNTS_MAX: usize = 32_768;
 
-/// The longest claim and result of an observed request, in bytes: more than a filter sends.
+/// The longest encoded claim and result of a request in observe mode, in bytes: more than a filter sends.
 const RUN_BYTES_MAX: usize = 128 << 10;
 
 /// A gateway's reports, still encoded so that they can be counted first. Decoding grows an empty report a hundredfold.
@@ -66,7 +66,7 @@ pub(super) struct Results {
 pub(super) struct Counted {
     pub(super) waited: Vec<Note>,
     pub(super) differing_events: Vec<Observation>,
-    /// `None` from a filter up to 0.5.0.
+    /// The counts of what clients got. `None` from a filter up to 0.5.0, which does not report them.
     pub(super) results: Option<Vec<Results>>,
 }
 
@@ -159,7 +159,7 @@ fn result_count(bytes: Bytes) -> Result<ResultCount, CallError> {
     Ok(ResultCount { rule, client, result: RequestResult::named(&result), requests })
 }
 
-/// The reply to a report. It tells the filter that this server supports observed orders.
+/// The reply to a gateway's report. It tells the filter that this server supports `once_per` orders in observe mode.
 pub(super) fn reply() -> Vec<u8> {
     ObservationsReply { knows_orders: true }.encode_to_vec()
 }
@@ -183,7 +183,7 @@ fn invalid(error: impl std::fmt::Display) -> CallError {
     CallError::Undecodable(error.to_string())
 }
 
-/// An order that is stored without a fingerprint could not be read again.
+/// Checks the field lengths of a reported order. An order that is stored without a fingerprint could not be read again.
 fn is_valid_order(order: &ObservedOrder) -> bool {
     order.identity.len() == 32
         && order.fingerprint.len() == 32

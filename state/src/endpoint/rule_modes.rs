@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use latchkey_core::wire::TEXT_BYTES_MAX;
 
-/// The most configurations that are remembered. Workers name their rules again every ten seconds.
+/// The most filter configurations that are remembered. Workers resend their rules' names every ten seconds.
 const CONFIGURATIONS_MAX: usize = 256;
 
 /// The most rules of a configuration.
@@ -23,7 +23,7 @@ pub struct RuleModes {
 /// A namespace, and the hash of a configuration in it.
 type Configuration = (String, Vec<u8>);
 
-/// All workers with one configuration share its entry. The latest entry comes last.
+/// The rules of each filter configuration, shared by all workers that run it. The latest entry comes last.
 #[derive(Debug, Default)]
 pub(super) struct Configurations(VecDeque<(Configuration, Arc<RuleModes>)>);
 

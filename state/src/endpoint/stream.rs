@@ -1,4 +1,4 @@
-//! Calls as messages of one long stream. [`latchkey_core::wire::stream`] has their format.
+//! Serves a filter's calls as messages of one long stream. [`latchkey_core::wire::stream`] has their format.
 //!
 //! The framing is gRPC's (`PROTOCOL-HTTP2.md` in its sources). Envoy also sends it over
 //! HTTP/1.1, so the cluster needs no setting.
@@ -23,7 +23,7 @@ use super::{CallError, Endpoint, REQUEST_BYTES_MAX, REQUEST_TIMEOUT, check, prob
 
 const GRPC: &str = "application/grpc";
 
-/// A flag for compression, and the length.
+/// The size of a gRPC message's prefix: a compression flag and the message's length.
 const PREFIX_BYTES: usize = 5;
 
 /// The time limit for the next message. Filters send one every second.
@@ -55,7 +55,7 @@ pub(super) async fn open(State(endpoint): State<Endpoint>, request: Request) -> 
         return error.into_response();
     }
     if head.extensions.get::<IsCrowded>().is_some_and(|IsCrowded(is_crowded)| is_crowded()) {
-        // Envoy's outlier detection would count a 5xx against this server.
+        // Answer 429, because Envoy's outlier detection would count a 5xx against this server.
         let detail = "This server has too many connections for a stream. Send single calls.";
         return problem(StatusCode::TOO_MANY_REQUESTS, detail);
     }
@@ -104,7 +104,7 @@ impl Calls {
         Some(match result {
             Ok(reply) => message(200, &reply),
             Err(error) => {
-                // The rest of the request may be unread. Filters end a stream after a failure anyway.
+                // End the stream, since the rest of the request may be unread. Filters end it after a failure anyway.
                 self.ends_at = Some(Instant::now());
                 let is_not_applied = matches!(error, CallError::StoreLost(_));
                 let status = if is_not_applied { NOT_APPLIED } else { error.status().as_u16() };
@@ -147,7 +147,7 @@ impl Calls {
 }
 
 fn message(status: u16, body: &[u8]) -> Bytes {
-    // Replies have at most a few MiB.
+    // The length fits in a `u32`, because replies have at most a few MiB.
     let length = u32::try_from(body.len() + 2).unwrap_or(u32::MAX);
     [&[0][..], &length.to_be_bytes(), &status.to_be_bytes(), body].concat().into()
 }

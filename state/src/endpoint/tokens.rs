@@ -27,7 +27,7 @@ pub struct Tokens(Arc<[Access]>);
 #[derive(Debug)]
 pub(super) struct Access {
     proof: Proof,
-    /// Empty means all.
+    /// The namespaces that the caller may use. Empty means all.
     namespaces: Vec<String>,
     /// The end of the last day on which the token or certificate is accepted.
     expires: Option<SystemTime>,
@@ -56,13 +56,13 @@ pub enum TokenError {
     /// The token file has too many tokens and certificate names.
     #[error("it contains more than {TOKENS_MAX} tokens")]
     TooMany,
-    /// A token can be guessed.
+    /// A token is so short that it could be guessed.
     #[error("a token in line {0} is shorter than {TOKEN_BYTES_MIN} characters")]
     TooShort(usize),
     /// A token cannot be sent in a header.
     #[error("a token in line {0} has characters other than visible ASCII")]
     Unsendable(usize),
-    /// A word is not known.
+    /// A line of the token file has an unknown setting.
     #[error("line {0} has an unknown word. Use `namespace=`, `expires=` or `certificate=`")]
     Unknown(usize),
     /// The date is invalid.
@@ -110,7 +110,7 @@ impl Tokens {
         self.0.iter().any(|it| matches!(it.proof, Proof::Certificate(_)))
     }
 
-    /// The numbers of the lines that expire, and when they do.
+    /// The numbers of the token file's lines that have an expiry date, and when they expire.
     pub(super) fn expiries(&self) -> Vec<(usize, SystemTime)> {
         self.0.iter().filter_map(|it| Some((it.line, it.expires?))).collect()
     }
@@ -172,7 +172,7 @@ impl Access {
         !self.namespaces.is_empty()
     }
 
-    /// Logs the first rejection.
+    /// Logs why this token or certificate was rejected, but only the first time.
     pub(super) fn log_once(&self, why: &str) {
         if !self.logged.swap(true, Ordering::Relaxed) {
             warn!(line = self.line, why, "refused a gateway of the token file");
@@ -220,7 +220,7 @@ fn read_line(line: usize, text: &str) -> Result<Vec<Access>, TokenError> {
     Ok(proofs.into_iter().map(access).collect())
 }
 
-/// The name and the value of `name=value`. Base64 has `=` at its end only.
+/// Splits a `name=value` setting. A Base64 token is not mistaken for a setting, because it has `=` only at its end.
 fn setting(word: &str) -> Option<(&str, &str)> {
     let (name, value) = word.split_once('=')?;
     let is_name = name.bytes().all(|byte| byte.is_ascii_lowercase());
@@ -281,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_limits_its_token_or_certificate() {
+    fn the_token_file_can_limit_a_token_or_certificate_to_namespaces() {
         let text = format!(
             "{OLD} namespace=payments,orders\n\n{NEW}\ncertificate={GATEWAY} namespace=payments\n"
         );
@@ -311,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_lines_are_errors() {
+    fn invalid_lines_in_the_token_file_are_errors() {
         let error = |text: &str| Tokens::parse(text).unwrap_err();
         assert_eq!(error(" \n"), TokenError::None);
         assert_eq!(error("secret"), TokenError::TooShort(1));
@@ -329,7 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn tokens_do_not_print_themselves() {
+    fn debug_output_does_not_reveal_tokens() {
         assert_eq!(format!("{:?}", Tokens::parse(OLD).unwrap()), "Tokens(1)");
     }
 }

@@ -30,15 +30,15 @@ const UNWRITTEN_MAX: usize = 10_000;
 /// How many entries are written or deleted at once.
 const CHUNK: usize = 500;
 
-/// The bytes of a name that are in use. The others are 0.
+/// How many leading bytes of an entry's 32-byte name are its id. The remaining bytes are 0.
 const ID_BYTES: usize = 16;
 
-/// The two lists. The values are the first byte of their names.
+/// The two lists of possible duplicates. A list's value is the first byte of its entries' names in the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum List {
     /// Requests that may have run twice.
     Suspected = 0x00,
-    /// Retries that ran after a release.
+    /// Retries that ran after their stuck key was released.
     AfterRelease = 0x10,
 }
 
@@ -68,7 +68,7 @@ pub struct Duplicate {
     pub rule: String,
     /// The key's client.
     pub client: String,
-    /// The key's label. Empty if it has none.
+    /// The key's label, such as an order number. Empty if it has none.
     pub label: String,
     /// The key that the service got.
     pub upstream_key: String,
@@ -78,17 +78,18 @@ pub struct Duplicate {
     pub created_at_us: u64,
     /// When the second attempt began, or when the late answer came, in µs.
     pub at_us: u64,
-    /// The fence of the attempt.
+    /// The attempt's fencing token, which rises with each attempt of the key.
     pub fence: u64,
     /// Why the request may have run twice.
     pub cause: Cause,
-    /// Whether the request ran while its rule only observed.
+    /// Whether the request ran in observe mode (not enforced).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_observed: bool,
-    /// Who has checked the entry.
+    /// The operator's review of this suspected duplicate, if there is one.
     #[serde(default)]
     pub check: Option<Check>,
-    /// See [`Finding::daily_limit`]. It only decides whether the entry is written.
+    /// The rule's limit of such entries per day: see [`Finding::daily_limit`]. It only decides whether the entry is
+    /// written.
     #[serde(skip)]
     pub daily_limit: Option<u32>,
 }
@@ -98,14 +99,14 @@ pub struct Duplicate {
 pub struct Check {
     /// The operator.
     pub actor: String,
-    /// When, in µs.
+    /// When the operator reviewed the entry, in µs.
     pub at_us: u64,
     /// What the operator has found.
     pub note: String,
 }
 
 impl Duplicate {
-    /// The entry for a `finding` about the key with this `record`.
+    /// The entry for a `finding` that the request of the key with this `record` may have run twice.
     #[must_use]
     pub fn new(identity: Identity, record: &Record, finding: Finding) -> Self {
         let record = record.try_with_fence(finding.fence);
@@ -128,7 +129,7 @@ impl Duplicate {
         }
     }
 
-    /// The list that has the entry.
+    /// Which list has the entry: suspected duplicates, or retries after a stuck key's release.
     #[must_use]
     pub fn list(&self) -> List {
         if self.cause.is_release() { List::AfterRelease } else { List::Suspected }
@@ -137,7 +138,7 @@ impl Duplicate {
     fn name(&self) -> Name {
         let mut digest =
             Sha256::new().chain_update(&self.identity).chain_update(self.fence.to_be_bytes());
-        // One attempt can be both a second run of its key and a second payment of its order.
+        // Use a separate name: one attempt can be both a second run of its key and a second payment of its order.
         if self.cause == Cause::OrderPaidTwice {
             digest.update(b"order");
         }
@@ -163,7 +164,7 @@ pub fn name_of(id: &str) -> Option<Name> {
     Some(Name(name))
 }
 
-/// An entry, as the store lists it.
+/// A suspected duplicate, as read from its list in the store.
 #[derive(Clone, Debug)]
 pub struct ListedDuplicate {
     /// The entry's name.
@@ -193,7 +194,7 @@ impl Duplicates {
         Self { side_data, unwritten: Mutex::default(), of_strangers: Allowances::default() }
     }
 
-    /// Writes the entries that do not exist yet. After a failure, [`Self::flush`] writes them.
+    /// Stores the suspected duplicates that are not stored yet. After a failure, [`Self::flush`] writes them.
     pub async fn note(&self, duplicates: Vec<Duplicate>) {
         let duplicates: Vec<_> =
             duplicates.into_iter().filter_map(|duplicate| self.within_limit(duplicate)).collect();
@@ -219,7 +220,7 @@ impl Duplicates {
         self.write(waiting).await
     }
 
-    /// Writes the entries that do not exist yet.
+    /// Stores the suspected duplicates that are not stored yet.
     ///
     /// # Errors
     /// If the store cannot be reached. Some of the entries may have been written.
@@ -227,7 +228,7 @@ impl Duplicates {
         self.write_new(duplicates).await.map(drop)
     }
 
-    /// Like [`Self::write`], but returns how many entries were new.
+    /// Stores the suspected duplicates that are not stored yet, and returns how many were new.
     pub(crate) async fn write_new(&self, duplicates: Vec<Duplicate>) -> Result<u64, StoreError> {
         let mut added = 0;
         let mut by_name = BTreeMap::new();
@@ -286,8 +287,8 @@ impl Duplicates {
         self.table().get_all(names).await.into_iter().collect()
     }
 
-    /// Marks entries as checked. `names` must be distinct. An entry keeps its first check. Returns the updated entries,
-    /// in the order of `names`.
+    /// Marks suspected duplicates as reviewed by an operator. `names` must be distinct. An entry keeps its first
+    /// review. Returns the updated entries, in the order of `names`.
     ///
     /// # Errors
     /// If the store cannot be reached. Some of the entries may have been marked.
@@ -333,7 +334,8 @@ impl Duplicates {
         Ok(())
     }
 
-    /// The entry, unless its rule is over its daily limit. The first entry above the limit says so in the list.
+    /// Returns `duplicate`, unless its rule is over its daily limit of entries. The first entry above the limit is
+    /// kept, as a notice that the limit was reached.
     fn within_limit(&self, duplicate: Duplicate) -> Option<Duplicate> {
         let Some(limit) = duplicate.daily_limit else { return Some(duplicate) };
         let (name, now) = (duplicate.name(), self.side_data.moment().now);

@@ -27,7 +27,7 @@ pub struct Incident {
     pub client: String,
     /// The id of the key's latest execution in the gateway's log.
     pub request_id: String,
-    /// The request's label.
+    /// The request's label, such as an order number.
     pub label: String,
     /// What went wrong.
     pub kind: IncidentKind,
@@ -57,7 +57,7 @@ impl Incident {
         }
     }
 
-    /// The incidents that `operation` has brought to light in `step`. Usually there are none.
+    /// The unknown outcomes and suspected duplicates that `operation` has revealed in `step`. Usually there are none.
     pub(crate) fn all_in_step(operation: &Operation, step: &Step) -> Vec<Self> {
         let mut incidents = Vec::new();
         let Some(record) = &step.record else { return incidents };
@@ -87,11 +87,11 @@ fn reports_unknown_outcome(operation: &Operation) -> bool {
     let Event::Filter { event: FilterEvent::Fail(fail), .. } = &operation.event else {
         return false;
     };
-    // A late answer follows a timeout, and that timeout was the incident.
+    // Skip a response that came after the timeout: the timeout has already counted as the unknown outcome.
     fail.kind == FailKind::Ambiguous && fail.timing != Timing::Late
 }
 
-/// Nobody reports a lost lease. The next claim finds it, and takes the key over or holds it.
+/// Whether `step` found an expired lease. No gateway reports that: the next claim takes the key over or holds it.
 fn finds_lost_lease(step: &Step, record: &Record) -> bool {
     let is_held_for_lost_lease =
         step.counts.holds > 0 && matches!(record.state, State::Held { lost_lease: true, .. });

@@ -8,13 +8,13 @@ use latchkey_core::time::{HOUR_US, StoreTime};
 const POINTS_OF_ERROR: u32 = 2;
 const POINTS_OF_RUN: u32 = 20;
 
-/// Caps the points, so that even a long run ends within this many other results.
+/// Caps an error's score, so that even a long burst of errors ends within this many other results.
 const POINTS_MAX: u32 = 40;
 
-/// Errors that are further apart are no run, in µs.
+/// The longest gap between two errors of one burst, in µs.
 pub(super) const GAP_MAX_US: u64 = HOUR_US;
 
-/// The most pairs of a rule and a status that are watched at once.
+/// The most pairs of a rule and a status that are watched for error bursts at once.
 const WATCHED_MAX: usize = 256;
 
 struct Watched {
@@ -22,12 +22,12 @@ struct Watched {
     rule: String,
     status: u16,
     points: u32,
-    /// The errors that no run has counted yet.
+    /// The errors that have not been reported as part of a burst yet.
     uncounted: u64,
     last_at: StoreTime,
 }
 
-/// The errors that this server has lately stored.
+/// Detects bursts among the error responses that this server has recently stored.
 #[derive(Default)]
 pub(super) struct ErrorRuns(Vec<Watched>);
 
@@ -38,7 +38,7 @@ impl std::fmt::Debug for ErrorRuns {
 }
 
 impl ErrorRuns {
-    /// Notes a result of `rule`, which is an `error` or not. Returns how many errors it adds to a run.
+    /// Notes a result of `rule`, which is an `error` or not. Returns how many errors it adds to a burst.
     pub(super) fn note(
         &mut self,
         namespace: &str,
@@ -69,7 +69,7 @@ impl ErrorRuns {
 mod tests {
     use super::*;
 
-    /// How many errors are in runs, if `x` is a 405 and `.` a success.
+    /// How many errors in `results` are part of a burst, if `x` is a 405 and `.` a success.
     fn in_runs(results: &str) -> u64 {
         let mut runs = ErrorRuns::default();
         let error = |result: char| (result == 'x').then_some(405);
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_are_a_run_only_if_they_are_many_and_over_a_third_of_the_results() {
+    fn errors_are_a_burst_only_if_they_are_many_and_over_a_third_of_the_results() {
         assert_eq!(in_runs(&"x".repeat(9)), 0);
         assert_eq!(in_runs(&format!("x...{}....", "x".repeat(25))), 25);
         assert_eq!(in_runs(&"x.".repeat(30)), 30);

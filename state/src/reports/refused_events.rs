@@ -1,4 +1,4 @@
-//! The events that gateways have refused for good. They have no record, so the store keeps a list of them.
+//! The webhook events that gateways have refused for good. They have no record, so the store keeps a list of them.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,36 +19,36 @@ const COUNTS_MAX: usize = 1024;
 /// The most namespaces that are read. A deployment has a few.
 const NAMESPACES_MAX: usize = 256;
 
-/// How long an event is listed: a week, so that a list of Friday night is still there after a holiday.
+/// How long a refused webhook stays in the list: a week, so that Friday night's are still there after a holiday.
 const LISTED_US: u64 = 7 * DAY_US;
 
-/// What gateways have refused.
+/// The webhook events that gateways have refused.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Refusals {
-    /// All deliveries that were ever refused, by rule and then by reason.
+    /// How many webhook deliveries were ever refused, by rule and then by reason.
     pub counts: BTreeMap<String, BTreeMap<String, u64>>,
-    /// The latest events, the last one first.
+    /// The latest refused webhook events, the last one first.
     pub events: Vec<Refused>,
 }
 
 /// A refused webhook event. Events without an id share one entry for each rule, client and reason.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Refused {
-    /// The id that the event's sender shows. Empty if it is unknown.
+    /// The webhook event's id, as its sender shows it. Empty if it is unknown.
     pub id: String,
     /// The rule.
     pub rule: String,
     /// The sender.
     pub client: String,
-    /// Why, as the access log says it.
+    /// Why the webhook was refused, in the words of the access log.
     pub reason: String,
-    /// Method and path of the event's last delivery.
+    /// Method and path of the webhook's last delivery.
     pub request: String,
-    /// That delivery's id in the gateway's log.
+    /// The request id of the webhook's last delivery, as in the gateway's log.
     pub request_id: String,
-    /// How many of the event's deliveries were refused.
+    /// How many deliveries of the webhook were refused.
     pub deliveries: u64,
-    /// When the last delivery was refused, in µs.
+    /// When the webhook's last delivery was refused, in µs.
     pub last_at_us: u64,
 }
 
@@ -61,7 +61,7 @@ fn name(namespace: &str) -> Name {
 }
 
 impl Refusals {
-    /// Reads the refusals of all namespaces, or of the namespaces in `only`.
+    /// Reads the refused webhooks of all namespaces, or of the namespaces in `only`.
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -87,7 +87,7 @@ impl Refusals {
         Ok(all)
     }
 
-    /// Adds a gateway's reports to the store.
+    /// Adds a gateway's reports of refused webhooks to the store.
     pub(crate) async fn note(
         driver: &Driver,
         namespace: &str,
@@ -138,7 +138,8 @@ impl Refusals {
         }
     }
 
-    /// Each rule and reason gets an equal share of the list, so a flood of one cannot hide another.
+    /// Drops old and surplus events. Each pair of rule and reason gets an equal share of the list, so a flood of one
+    /// pair cannot hide another.
     fn tidy(&mut self, now: StoreTime) {
         self.events.retain(|it| now.0.saturating_sub(it.last_at_us) <= LISTED_US);
         self.events.sort_by_key(|it| Reverse(it.last_at_us));
@@ -169,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flood_is_counted_and_hides_no_other_reason() {
+    fn a_flood_of_refused_webhooks_is_counted_and_evicts_none_refused_for_another_reason() {
         let mut list = Refusals::default();
         (1..=2).for_each(|at_us| refuse(&mut list, 7, "payload_too_large", at_us));
         (3..1003).for_each(|it| refuse(&mut list, it, "key_invalid", it));
@@ -181,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn events_leave_the_list_after_a_week_and_stay_counted() {
+    fn refused_webhooks_leave_the_list_after_a_week_and_stay_counted() {
         let mut list = Refusals::default();
         refuse(&mut list, 1, "key_missing", 1);
         refuse(&mut list, 2, "key_missing", LISTED_US + 2);

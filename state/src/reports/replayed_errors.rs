@@ -16,7 +16,7 @@ use crate::{Driver, StoreError};
 /// The most pairs of a rule and a status. A full list evicts the pair that changed longest ago.
 pub const GROUPS_MAX: usize = 256;
 
-/// A group stays this long after its last replay.
+/// How long the replay count of a rule and status is kept after its last change.
 const KEPT_US: u64 = Width::Minute.kept_s() * SECOND_US;
 
 /// The replays of one status under one rule.
@@ -35,11 +35,11 @@ pub struct Replays {
     pub first_at_us: u64,
     /// When the last replay was.
     pub last_at_us: u64,
-    /// When an operator last let such keys run again, or 0.
+    /// When an operator last let keys with this stored status run again, or 0.
     pub rerun_at_us: u64,
     /// How many requests got this status in its latest burst.
     pub run: u64,
-    /// When the last of them was stored, or 0.
+    /// When the last error of the latest burst was stored, or 0.
     pub run_at_us: u64,
 }
 
@@ -104,7 +104,7 @@ impl Mergeable for Groups {
     }
 }
 
-/// What all servers have replayed, with what this server has not written yet.
+/// The stored errors that all servers have replayed, including counts that this server has not written yet.
 #[derive(Debug, Default)]
 pub struct ReplayedErrors {
     groups: Buffered<Groups>,
@@ -165,7 +165,7 @@ impl ReplayedErrors {
         self.groups.flush(driver.side_data(), is_last).await
     }
 
-    /// The groups that have changed in the last day, in any order.
+    /// The replay counts, by rule and status, that have changed in the last day, in any order.
     ///
     /// # Errors
     /// If the store cannot be reached.

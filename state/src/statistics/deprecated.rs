@@ -6,7 +6,7 @@ use super::gathered::UNGUARDED_MAX;
 use super::{NO_RULE, Note, OTHERS, RequestResult, Statistic, Statistics, seconds};
 
 impl Statistics {
-    /// Counts the results that follow from the verdicts in `notes`.
+    /// Infers what clients got from the server's replies to their claims, and counts these results.
     pub(crate) fn infer_results(&self, now: StoreTime, notes: &[Note]) {
         for (who, what) in notes.iter().filter_map(Note::seen_by_client) {
             if let Some(result) = result_of(what) {

@@ -24,19 +24,20 @@ use crate::{Driver, Incident, IncidentKind, StoreError};
 /// of the same size.
 pub const PAIRS_MAX: usize = 512;
 
-/// How many of the [`PAIRS_MAX`] pairs are for named clients. The rest is for each rule's [`OTHERS`].
+/// How many of the [`PAIRS_MAX`] rows of statistics are for single clients. The rest is for each rule's overflow row,
+/// [`OTHERS`].
 const NAMED_MAX: usize = PAIRS_MAX - 64;
 
-/// The most minutes in memory. Hardly anything is counted while the store is down.
+/// The most minutes of statistics in memory. Hardly anything is counted while the store is down.
 pub const SPANS_MAX: usize = 10;
 
-/// What the store keeps: whole minutes, in parts of ten seconds.
+/// The store keeps statistics by whole minutes, each in parts of ten seconds.
 const SPAN: Width = Width::Minute;
 const PART: Width = Width::TenSeconds;
 const PARTS: usize = (SPAN.seconds() / PART.seconds()) as usize;
 
-/// The most unguarded requests that a worker can report in one call. It is far more than a worker
-/// can handle between two calls.
+/// The most requests without a claim that a worker can report in one call. It is far more than a worker can handle
+/// between two calls.
 pub(super) const UNGUARDED_MAX: u64 = 100_000_000;
 
 /// How often each statistic was counted, by its position.
@@ -65,12 +66,12 @@ pub struct Statistics {
     server: u64,
 }
 
-/// A minute.
+/// This server's counts in one minute, by namespace, rule and client.
 #[derive(Debug, Default)]
 struct Span {
     namespaces: ByName<ByName<ByName<Box<Tally>>>>,
     pairs: usize,
-    /// How many pairs use the extra quota for clients with a rejection.
+    /// How many pairs of rule and client use the extra quota of rows for clients with a rejected request.
     rejected: usize,
     /// Whether the minute's counts have changed since the last write.
     changed: bool,
@@ -177,7 +178,7 @@ impl Statistics {
         self.add(seconds(now), names, Statistic::DifferingEvents, 1);
     }
 
-    /// Notes what went wrong with requests in a batch that was answered at `now`.
+    /// Counts the unknown outcomes and suspected duplicates in a batch that was answered at `now`.
     pub(crate) fn note_incidents(&self, now: StoreTime, incidents: &[Incident]) {
         for incident in incidents {
             let what = match incident.kind {
@@ -210,7 +211,7 @@ impl Statistics {
         [self.dropped_minutes.named("statistics"), self.hours.dropped("hourly_statistics")]
     }
 
-    /// What happened since the start of this server, by rule.
+    /// The granted claims, unknown outcomes and suspected duplicates since this server started, by rule.
     #[must_use]
     pub fn incidents(&self) -> Vec<(String, IncidentCounts)> {
         self.incidents.list()
@@ -230,7 +231,7 @@ impl Statistics {
         (unkeyed, state_failures): (u64, u64),
     ) {
         let (at_s, names) = (seconds(now), [namespace, NO_RULE, OTHERS]);
-        // No gateway can have counted more between two calls.
+        // Cap the reported numbers at more than any gateway can count between two calls.
         let counted = |n: u64| n.min(UNGUARDED_MAX);
         self.add(at_s, names, Statistic::Unkeyed, counted(unkeyed));
         self.add(at_s, names, Statistic::StateFailures, counted(state_failures));
@@ -281,7 +282,7 @@ impl Span {
         }
     }
 
-    /// The row that counts `names`: their own, or an overflow row if the minute has too many pairs.
+    /// The row that counts a namespace, rule and client: their own, or an overflow row if the minute has too many rows.
     fn place<'n>(&self, names @ [namespace, rule, _]: Names<'n>) -> Names<'n> {
         if self.has(names) || self.pairs < NAMED_MAX {
             names

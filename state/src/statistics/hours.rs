@@ -16,16 +16,16 @@ use crate::collections::HOURS_KEPT_US;
 use crate::tables::buffered::{Mergeable, read_stored};
 use crate::{Collection, Driver, StoreError};
 
-/// The most clients that an hour names. The others count among their rule's [`OTHERS`].
+/// The most clients with their own row in an hour's statistics. The rest count in their rule's row [`OTHERS`].
 const NAMED_MAX: usize = 100;
 
-/// What happened within one hour.
+/// The statistics of one hour.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Hour {
     /// The size of the largest entry for one of the hour's minutes, so that readers know how many to ask for at once.
     pub(super) minute_bytes_max: usize,
-    /// Sorted by their names.
+    /// The hour's counts, sorted by namespace, rule and client.
     rows: Vec<Row>,
 }
 
@@ -34,12 +34,12 @@ pub(super) struct Hour {
 struct Row {
     /// Namespace, rule and client.
     names: [String; 3],
-    /// By the [position](Statistic::position) of what happened.
+    /// The count of each statistic, by its [position](Statistic::position).
     numbers: BTreeMap<u8, u64>,
 }
 
 impl Hour {
-    /// Adds `numbers`, by position. Call [`Self::trim`] after the last row.
+    /// Adds counts, keyed by the statistic's position, to the row of `names`. Call [`Self::trim`] after the last row.
     pub(super) fn add(&mut self, names: Names<'_>, numbers: impl IntoIterator<Item = (u8, u64)>) {
         let found =
             self.rows.binary_search_by(|row| row.names.each_ref().map(String::as_str).cmp(&names));
@@ -54,7 +54,8 @@ impl Hour {
         }
     }
 
-    /// Keeps the names of the clients with the most errors, and then of the busiest ones. No sum changes.
+    /// Merges surplus clients into overflow rows. The clients with the most errors keep their own rows, and then the
+    /// busiest ones. No sum changes.
     pub(super) fn trim(&mut self) {
         let mut named: Vec<_> = self.rows.extract_if(.., |row| row.names[2] != OTHERS).collect();
         named.sort_by_cached_key(|row| Reverse(row.weight()));
@@ -63,7 +64,7 @@ impl Hour {
         {
             self.add([&namespace, &rule, if rank < NAMED_MAX { &client } else { OTHERS }], numbers);
         }
-        // Gateways name the rules, so there may be any number.
+        // Merge surplus rows into one overflow row, because gateways can report any number of rules.
         for row in self.rows.split_off(self.rows.len().min(PAIRS_MAX)) {
             self.add(["", NO_RULE, OTHERS], row.numbers);
         }

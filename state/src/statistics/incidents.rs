@@ -1,4 +1,4 @@
-//! What happened since the start, by rule, for metrics.
+//! Counts granted claims, unknown outcomes and suspected duplicates since the server started, by rule, for metrics.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use super::{NO_RULE, RULES_MAX};
 use crate::{Incident, IncidentKind};
 
-/// What happened under one rule.
+/// One rule's counts of granted claims, unknown outcomes and suspected duplicates.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct IncidentCounts {
     /// Executions that this server allowed.

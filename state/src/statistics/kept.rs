@@ -9,7 +9,7 @@ use super::{Row, Statistic, Width, hours, seconds};
 use crate::tables::side_data::Text;
 use crate::{Collection, Driver, Kept, Name, StoreError};
 
-/// About how many bytes of entries are read at once. Usually that is a whole day, so a window costs one list.
+/// About how many bytes of statistics are read at once. Usually that is a whole day, so a time range needs one read.
 const PAGE_BYTES: usize = 8 << 20;
 
 /// The most entries that are read at once: a day of 22 servers.
@@ -37,7 +37,7 @@ pub(super) struct Pair {
 pub(super) struct Count {
     /// Which ten seconds of the minute, from 0.
     pub(super) part: u8,
-    /// The [position](Statistic::position) of what happened.
+    /// Which statistic was counted, as its [position](Statistic::position).
     pub(super) position: u8,
     pub(super) number: u64,
 }
@@ -78,7 +78,7 @@ pub(super) fn pair(rule: &str, client: &str, parts: &[[u64; Statistic::COUNT]]) 
     Pair { rule: rule.to_owned(), client: client.to_owned(), counts }
 }
 
-/// Names the namespace of the pairs after it. It has no counts, so older servers skip it.
+/// A heading row that names the namespace of the rows after it. It has no counts, so older servers skip it.
 pub(super) fn heading(namespace: &str) -> Pair {
     Pair { rule: namespace.to_owned(), client: String::new(), counts: Vec::new() }
 }
@@ -99,7 +99,7 @@ pub(super) async fn write(
     driver.side_data().update(Collection::Statistics, name(start_s, server), put).await
 }
 
-/// The entry with the `rows` of one minute, as if one server had counted them in its first part.
+/// The store entry with the `rows` of one minute, as if one server had counted them in its first ten seconds.
 pub(crate) fn minute(start_s: u64, rows: Vec<Row>) -> (Name, String) {
     let mut pairs = BTreeMap::<_, Vec<_>>::new();
     for Row { rule, client, what, n, .. } in rows {
@@ -111,7 +111,7 @@ pub(crate) fn minute(start_s: u64, rows: Vec<Row>) -> (Name, String) {
     (name(start_s, 0), text(&pairs))
 }
 
-/// Entries are in the order of their minutes. The sweep reads the minute from the name.
+/// The name of one server's statistics for one minute. Names sort by minute, and the expiry sweep reads it from them.
 fn name(start_s: u64, server: u64) -> Name {
     let mut name = [0; 32];
     name[..8].copy_from_slice(&start_s.to_be_bytes());
@@ -138,7 +138,7 @@ pub struct Counted<'a> {
 }
 
 impl Counted<'_> {
-    /// What happened, and how often. A newer version may count more.
+    /// Each statistic and its count. Skips statistics that only a newer version knows.
     pub fn numbers(&self) -> impl Iterator<Item = (Statistic, u64)> {
         self.counts
             .iter()
@@ -193,7 +193,7 @@ pub async fn each(
     Ok(())
 }
 
-/// The size of the largest entry within a long `range`. Servers up to 0.5.0 do not note it.
+/// The size of the largest stored minute of statistics within a long `range`. Servers up to 0.5.0 do not record it.
 async fn largest_entry(driver: &Driver, range: &Range<u64>) -> Result<Option<usize>, StoreError> {
     if range.end.saturating_sub(range.start) <= Width::Hour.seconds() {
         return Ok(None);
@@ -202,8 +202,8 @@ async fn largest_entry(driver: &Driver, range: &Range<u64>) -> Result<Option<usi
     Ok(hours.iter().map(|(_, hour)| hour.minute_bytes_max).max())
 }
 
-/// The sums of all servers by spans of `width`, from `from_s` on and before `to_s`, in their order.
-/// Spans past their retention are left out.
+/// The sums of all servers in time buckets of `width`, from `from_s` on and before `to_s`, in their order. Buckets past
+/// their retention are left out.
 ///
 /// # Errors
 /// If the store cannot be reached.
@@ -230,7 +230,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pairs_and_counts_are_stored_as_arrays() {
+    fn rows_of_statistics_and_their_counts_are_stored_as_json_arrays() {
         let stored = r#"[["prod","",[]],["payments","acme",[[1,2,7]]]]"#;
         let mut parts = [[0; Statistic::COUNT]; 2];
         parts[1][2] = 7;

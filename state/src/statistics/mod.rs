@@ -60,22 +60,22 @@ pub enum Width {
 /// The count of one statistic for a rule and a client in one time bucket.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Row {
-    /// When the span begins, on the store's clock, in s.
+    /// When the time bucket begins, on the store's clock, in s.
     pub start_s: u64,
     /// The rule's name, or [`NO_RULE`].
     pub rule: String,
     /// The client's name, or [`OTHERS`].
     pub client: String,
-    /// What happened.
+    /// The statistic that is counted.
     pub what: Statistic,
-    /// How often.
+    /// The statistic's count in this time bucket.
     pub n: u64,
 }
 
 // === impl Width ===
 
 impl Width {
-    /// In s.
+    /// The time bucket's width, in s.
     #[must_use]
     pub const fn seconds(self) -> u64 {
         match self {
@@ -85,7 +85,7 @@ impl Width {
         }
     }
 
-    /// How long spans are kept, in s.
+    /// How long time buckets of this width are kept, in s.
     #[must_use]
     pub const fn kept_s(self) -> u64 {
         match self {
@@ -95,13 +95,13 @@ impl Width {
         }
     }
 
-    /// When the span begins that `at_s` is in.
+    /// The start of the time bucket that contains `at_s`.
     #[must_use]
     pub const fn start(self, at_s: u64) -> u64 {
         at_s - at_s % self.seconds()
     }
 
-    /// When the oldest span begins that is kept at `now`.
+    /// The start of the oldest time bucket that is still kept at `now`.
     #[must_use]
     pub const fn oldest(self, now: StoreTime) -> u64 {
         self.start(seconds(now).saturating_sub(self.kept_s()))

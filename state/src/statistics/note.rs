@@ -42,7 +42,7 @@ pub(crate) struct Who {
     pub(crate) ttl_us: u64,
     pub(crate) held_ttl_us: u64,
     pub(crate) strangers: Option<Strangers>,
-    /// The status of a final outcome, if that is an error and no decline.
+    /// The status of a final outcome, if that is an error other than a declined payment.
     pub(crate) error_status: Option<u16>,
 }
 
@@ -63,7 +63,7 @@ pub(crate) struct Note {
     pub(super) what: Option<Statistic>,
     /// The status of the stored response, if the reply has one.
     stored_status: Option<u16>,
-    /// Whether the rule's budget has rejected the claim, and not the client's.
+    /// Whether the rule's retry budget has rejected the claim, and not the client's.
     is_over_rule_budget: bool,
 }
 
@@ -76,7 +76,7 @@ impl CountedOperation {
             Event::Filter { event, .. } => match event {
                 FilterEvent::Claim(claim) => {
                     let Subject { key, label, request, request_id, .. } = &claim.subject;
-                    // Without `store.request`, a rule stores nothing of requests.
+                    // Omit the key's prefix too: without `store.request`, a rule stores nothing of requests.
                     let key = if request.is_empty() { "" } else { key };
                     Self::Claim(Who {
                         key_start: key_start(key).to_owned(),
@@ -90,7 +90,8 @@ impl CountedOperation {
                     })
                 }
                 FilterEvent::Complete { ticket, outcome } => {
-                    // Refusals of forged events are expected, and a session never replays an error to a retry.
+                    // Skip errors that need no operator: refusals of forged webhooks are expected, and a
+                    // `one_at_a_time` rule never replays an error to a retry.
                     let is_error = is_other_error(outcome)
                         && !ticket.terms.allows_forged_events()
                         && !ticket.subject.is_session;
@@ -98,7 +99,7 @@ impl CountedOperation {
                     let who = Who { error_status, ..Who::of(operation.identity, &ticket.subject) };
                     Self::Complete(who, upstream_error(Some(outcome.status)))
                 }
-                // The timeout has already counted as this execution's failure.
+                // Skip a failure that came after the timeout: the timeout has already counted as the failure.
                 FilterEvent::Fail(Fail { timing: Timing::Late, .. }) => Self::Other,
                 FilterEvent::Fail(fail) => {
                     Self::Fail(Who::of(operation.identity, &fail.subject), failure(fail))
@@ -207,7 +208,7 @@ impl Note {
             WaitResult::Unspecified => return None,
         };
         let stored_status = (result == WaitResult::Replay).then_some(status);
-        // A client's own budget answers 429.
+        // Only a client's own retry budget answers 429, so any other status means the rule's budget.
         let is_over_rule_budget = result == WaitResult::OverBudget && status != 429;
         Some(Self {
             counted: CountedOperation::Claim(who),
@@ -222,7 +223,7 @@ impl Note {
         (self.is_over_rule_budget && self.what.is_some()).then_some(Statistic::OverRuleBudget)
     }
 
-    /// Writes the verdict to the debug log. Omits key and client, which together can decrypt the response.
+    /// Logs the reply to a claim at debug level. Omits key and client, which together can decrypt the response.
     pub(crate) fn log(&self) {
         if let (CountedOperation::Claim(who), Some(verdict)) = (&self.counted, self.what) {
             let Who { identity, rule, request_id, .. } = who;
@@ -236,7 +237,7 @@ impl Note {
         Some((who, self.stored_status?))
     }
 
-    /// Whose final outcome the operation has stored.
+    /// The key, rule and client of the operation, if it has stored a final outcome.
     pub(crate) fn completion(&self) -> Option<&Who> {
         let CountedOperation::Complete(who, _) = &self.counted else { return None };
         (self.what == Some(Statistic::Completions)).then_some(who)
@@ -267,7 +268,7 @@ fn upstream_error(status: Option<u16>) -> Option<Statistic> {
 
 fn failure(fail: &Fail) -> Option<Statistic> {
     match fail.kind {
-        // Without a fence, the gateway gave up its claim before it tried the upstream.
+        // Count only granted claims. Without a fencing token, the gateway gave up before it tried the upstream.
         FailKind::NeverSent => fail.fence.map(|_| Statistic::NotSent),
         FailKind::NotDone
         | FailKind::NeedsHeader

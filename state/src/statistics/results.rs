@@ -18,20 +18,20 @@ use crate::{Collection, Driver, Kept, Name, StoreError};
 /// counts again.
 const RECEIPT_KEPT_US: u64 = 15 * MINUTE_US;
 
-/// The most counts that wait for the store: at most 35 MB with the longest names. Further reports are dropped.
+/// The most result counts that wait in memory: at most 35 MB with the longest names. Further reports are dropped.
 const COUNTS_MAX: usize = 50_000;
 
 /// The most report ids in one request to the store.
 const RECEIPTS_AT_ONCE: usize = 500;
 
-/// Older reports are counted at this age, because readers treat older statistics as final.
+/// The furthest that a gateway's report is backdated, in s, because readers treat older statistics as final.
 const AGE_MAX_S: u64 = 90;
 
 /// The request results of one Envoy worker within a few seconds.
 #[derive(Debug)]
 pub(crate) struct Report {
     pub(crate) namespace: String,
-    /// By the store's clock.
+    /// When the results occurred, by the store's clock, in s.
     pub(crate) at_s: u64,
     pub(crate) counts: Vec<ResultCount>,
 }
@@ -102,7 +102,7 @@ impl ResultReports {
         Ok(())
     }
 
-    /// `None` if another flush has removed the report with this `receipt`.
+    /// Takes the waiting report with this `name` and `receipt` out of memory. `None` if another flush has taken it.
     fn remove(&self, name: &Name, receipt: &str) -> Option<Report> {
         let mut waiting = self.lock();
         waiting.reports.get(name).filter(|(own, _)| own == receipt)?;

@@ -38,7 +38,7 @@ impl World {
         read(&self.driver, width, 0, u64::MAX).await.unwrap()
     }
 
-    /// The starts and sums of all spans, in s after [`START`].
+    /// The start of each time bucket, in s after [`START`], and the sum of its counts.
     async fn sums(&self, width: Width) -> Vec<(u64, u64)> {
         let mut sums = BTreeMap::new();
         for row in self.rows(width).await {
@@ -150,7 +150,7 @@ fn note(operation: &Operation, reply: &Reply) -> Note {
     Note::new(CountedOperation::of(operation), reply)
 }
 
-/// Notes a claim of each client at `at_s`, which is a replay.
+/// Counts one replayed request for each of `clients` at `at_s`.
 fn replay(statistics: &Statistics, at_s: u64, clients: &[(&str, &str)]) {
     let replayed = Reply::NotClaimed(Verdict::Completed(outcome()));
     let notes: Vec<_> =
@@ -159,7 +159,7 @@ fn replay(statistics: &Statistics, at_s: u64, clients: &[(&str, &str)]) {
 }
 
 #[test]
-fn each_reply_counts_under_one_name() {
+fn each_reply_to_an_operation_counts_under_at_most_one_statistic() {
     let refused = |verdict| Reply::NotClaimed(verdict);
     let denied = Denied { quota: 1, after_us: 1 };
     let over = Verdict::OverBudget { scope: Scope::Rule, denied, window_s: 10 };
@@ -252,7 +252,7 @@ async fn counts_of_several_servers_add_up_and_repeated_flushes_do_not_count_twic
 }
 
 #[tokio::test]
-async fn spans_are_read_until_they_expire_and_then_swept() {
+async fn time_buckets_of_statistics_are_readable_until_they_expire_and_are_then_deleted() {
     let (statistics, world) = (Statistics::default(), World::start().await);
     for minute in 0..2 {
         replay(&statistics, START + 60 * minute, &[("r", "c")]);
@@ -295,7 +295,7 @@ async fn clients_over_the_limit_are_counted_in_an_overflow_row() {
 }
 
 #[tokio::test]
-async fn failed_writes_are_retried_and_memory_is_bounded() {
+async fn failed_writes_of_statistics_are_retried_and_only_the_latest_minutes_stay_in_memory() {
     let (statistics, world) = (Statistics::default(), World::start().await);
     world.store.fail_all(Fault::IsDown);
     for minute in 0..20 {

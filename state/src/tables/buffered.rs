@@ -30,7 +30,7 @@ pub(crate) trait Mergeable: Clone + Default + Serialize + DeserializeOwned {
     /// A part of each entry's name, which keeps apart the buffers that share a collection.
     const KIND: &str;
 
-    /// Where the entries are. Several kinds can share a collection.
+    /// The store's collection that has the entries. Several kinds of entries can share a collection.
     const COLLECTION: Collection = Collection::Rejections;
 
     /// Merges the `later` value into this value, and drops data that has expired or exceeds a size limit.
@@ -101,7 +101,7 @@ impl<T: Mergeable> Buffered<T> {
         Ok(self.read_all(side_data, &[subject]).await?.pop().unwrap_or_default())
     }
 
-    /// Like [`Self::read`], for several distinct subjects in one round trip.
+    /// The stored values of several distinct subjects, read in one round trip and merged with unflushed updates.
     pub(crate) async fn read_all(
         &self,
         side_data: &SideData,

@@ -11,9 +11,9 @@ use crate::{Collection, Name};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum EntryEnd {
     At(StoreTime),
-    /// The entry lacks a field that the rule names.
+    /// The entry lacks a time field that its collection's expiry rule needs.
     Unknown,
-    /// The rule does not look at entries.
+    /// The collection's expiry rule does not derive a time from an entry's name or fields.
     NotDeclared,
 }
 
@@ -37,7 +37,7 @@ impl EntryEnd {
 }
 
 fn earliest_end(ends: &[End], text: &str) -> Option<StoreTime> {
-    // A signature may follow the object.
+    // Parse only the first JSON object, because a signature may follow it.
     let mut objects = serde_json::Deserializer::from_str(text).into_iter::<Map<String, Value>>();
     let fields = objects.next()?.ok()?;
     let mut earliest = StoreTime(u64::MAX);
@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_without_one_of_its_fields_has_no_known_end() {
+    fn an_entry_that_lacks_one_of_its_time_fields_has_an_unknown_expiry() {
         for text in ["", "{", "[7]", r#"{"ends_at_us":7}"#, r#"{"ends_at_us":"7","used_at_us":5}"#]
         {
             assert_eq!(end_of_session(text), EntryEnd::Unknown, "{text}");

@@ -33,13 +33,13 @@ pub struct LogRow {
 }
 
 impl LogRow {
-    /// Whether the row has the name that [`Log::name`] gives its number.
+    /// Whether the row is stored under the usual name for its sequence number, which is [`Log::name`].
     #[must_use]
     pub fn has_plain_name(&self) -> bool {
         self.name == Log::name(self.number)
     }
 
-    /// Whether the row has the name that [`Log::add_displaced`] gives it.
+    /// Whether the row has the name that [`Log::add_displaced`] gives a restored row whose number was taken.
     #[must_use]
     pub fn has_displaced_name(&self) -> bool {
         self.name == displaced_name(self.number, &self.text)
@@ -53,7 +53,7 @@ impl SideData {
         Log::new(self, Collection::Audit)
     }
 
-    /// The blocks of the audit log's chain.
+    /// The signed blocks of the audit log's hash chain.
     #[must_use]
     pub fn audit_blocks(&self) -> Log {
         Log::new(self, Collection::Chain)
@@ -102,7 +102,7 @@ impl Log {
                 self.side_data.clocks.heard(&Self::name(numbers[place]), answer.now);
                 match answer.result {
                     Swapped::Done => {}
-                    // Another server has a row of this number.
+                    // Retry with a new sequence number: another server has taken this one.
                     Swapped::Changed(_) => unwritten_places.push(place),
                     Swapped::Void => {
                         return Err(StoreError::void_write());
@@ -127,7 +127,8 @@ impl Log {
     /// # Errors
     /// If the store cannot be reached.
     pub async fn add_displaced(&self, row: &Entry) -> Result<(), StoreError> {
-        // A damaged block must not stop the restore of keys. A verification reports its entries.
+        // Skip a damaged block of the audit chain: it must not stop the restore of keys. Verifying the audit log
+        // reports the block's entries.
         let Ok(text) = read(&row.value) else { return Ok(()) };
         let name = displaced_name(Self::number(&row.name), text);
         self.side_data.add(self.collection, name, text.to_owned(), Kept::Listed).await.map(drop)
@@ -199,7 +200,7 @@ impl Log {
         change.write(name, self.side_data.clocks.estimate(&name).now)
     }
 
-    /// The first of `count` numbers that this server has not used.
+    /// Reserves `count` row numbers that this server has not used, and returns the first.
     fn reserve_numbers(&self, count: u64) -> u64 {
         let now = self.side_data.moment().now.0;
         let first_after = |last: u64| now.max(last + 1);

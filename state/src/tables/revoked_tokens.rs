@@ -6,10 +6,10 @@
 use super::{Encoding, RowChange, SideData, Table};
 use crate::{Collection, Kept, Name, StoreError};
 
-/// One entry has all ids.
+/// The name of the one store entry that has the ids of all revoked tokens.
 const NAME: Name = Name([0; 32]);
 
-/// How many are kept: each of 256 tokens, replaced every three months for four years.
+/// How many revoked ids are kept: enough to replace each of 256 tokens every three months for four years.
 const REVOKED_MAX: usize = 4_096;
 
 /// The revoked tokens in the store, and in the memory of this server.
@@ -35,7 +35,7 @@ impl RevokedTokens {
         let stored_count = stored_ids.len();
         let all_ids = self.remember(stored_ids);
         if all_ids.len() > stored_count {
-            // A full store must not lock operators out. The next call tries again.
+            // Ignore a failed write: a full store must not lock operators out. The next call tries again.
             let _is_written = self.add(&all_ids[stored_count..]).await;
         }
         Ok(all_ids)

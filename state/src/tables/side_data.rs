@@ -18,9 +18,10 @@ const FORMAT: u8 = 1;
 /// The most compare-and-swap rounds before an entry is reported as busy. Each lost round is another server's success.
 pub(crate) const ROUNDS_MAX: usize = 8;
 
-/// The round limit for side data. All servers can write one such entry at once, such as a budget's account, and
-/// the last of them loses one round to each write of the others. Its caller often cannot repeat the update: a gateway
-/// knows nothing of a refund. These rounds are enough for 32 servers that each write twice, after one round to read.
+/// The most compare-and-swap rounds for an entry other than a key's record. All servers can write one such entry at
+/// once, such as a retry budget's account, and the last of them loses one round to each write of the others. Its caller
+/// often cannot repeat the update: a gateway knows nothing of a refunded retry token. These rounds are enough for 32
+/// servers that each write twice, after one round to read.
 pub(crate) const UPDATE_ROUNDS_MAX: usize = 2 * 32 + 1;
 
 /// A store with what this server knows of its clocks. A clone is cheap, and shares both.
@@ -31,7 +32,7 @@ pub struct SideData {
     remembered: Arc<Remembered>,
 }
 
-/// What one server keeps in its memory about side data.
+/// What one server keeps in its memory about logs and revoked tokens.
 #[derive(Debug, Default)]
 pub(super) struct Remembered {
     /// The number of the last row that this server has appended to a log, so that its own rows do not compete for
@@ -60,7 +61,7 @@ impl SideData {
         self.clocks.latest()
     }
 
-    /// One swap.
+    /// Sends one compare-and-swap to the store.
     pub(crate) async fn ask(
         &self,
         collection: Collection,
@@ -87,7 +88,8 @@ impl SideData {
         self.update_all(collection, &[name], decide).await.pop().unwrap_or_else(|| Err(busy()))
     }
 
-    /// Like [`Self::update`], for several entries at once. `decide` also gets the index of the name in `names`.
+    /// Changes several entries at once, each by compare-and-swap. `decide` gets the entry's index in `names` and its
+    /// current text, and may be called several times.
     pub async fn update_all<T>(
         &self,
         collection: Collection,
@@ -97,7 +99,8 @@ impl SideData {
         self.update_known(collection, names, &mut HashMap::new(), decide).await
     }
 
-    /// Like [`Self::update_all`], but takes one round trip if the cache `known` is current. Also updates that cache.
+    /// Changes several entries by compare-and-swap, in one round trip if the cache `known` is current. Also updates
+    /// that cache.
     pub(crate) async fn update_known<T>(
         &self,
         collection: Collection,
@@ -160,7 +163,7 @@ impl SideData {
         Ok(taken.unwrap_or_else(|| Err(busy()))?.is_none())
     }
 
-    /// Like [`Self::add`], for several distinct names. Returns the existing text of each name that was taken.
+    /// Adds each text unless its name is taken. Names must be distinct. Returns the existing text of each taken name.
     pub(crate) async fn add_all(
         &self,
         collection: Collection,
@@ -174,7 +177,8 @@ impl SideData {
         texts
     }
 
-    /// Like [`Self::add_all`], but with versioned values. Build each value with [`value()`].
+    /// Adds each versioned value unless its name is taken, and returns the existing values. Names must be distinct.
+    /// Build each value with [`value()`].
     pub(crate) async fn add_values(
         &self,
         collection: Collection,
@@ -212,7 +216,7 @@ impl SideData {
         self.store.swap(collection, writes).await.into_iter().map(before).collect()
     }
 
-    /// The text of this name.
+    /// Reads the text that is stored under `name`.
     ///
     /// # Errors
     /// If the store cannot be reached, or the entry is unreadable.
@@ -245,7 +249,7 @@ impl SideData {
         Err(busy())
     }
 
-    /// Up to `limit` listed entries after `after`, by name.
+    /// Lists up to `limit` entries of `collection` after the name `after`, sorted by name.
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -266,8 +270,8 @@ impl SideData {
         Ok(texts)
     }
 
-    /// Like [`Self::listed_texts`], but an unreadable entry has an empty text. Never delete or replace an
-    /// entry because of what this returns: a newer server may need it.
+    /// Lists up to `limit` entries after `after`, with an empty text for each unreadable entry. Never delete or replace
+    /// an entry because of what this returns: a newer server may need it.
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -282,7 +286,7 @@ impl SideData {
     }
 }
 
-/// An entry in a list.
+/// An entry that the store returns when it lists a collection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListedText {
     /// The entry's name.
@@ -294,7 +298,7 @@ pub struct ListedText {
 /// The state of one entry's compare-and-swap loop.
 struct Turn<T> {
     write: Write,
-    /// The answer if the write is done.
+    /// The result to return to the caller if the pending write succeeds.
     decided: Option<T>,
     ended: Option<Result<T, StoreError>>,
     /// How many writes missed their deadline. Each took a second, so they have a lower limit than conflicts.
@@ -346,7 +350,7 @@ pub enum Text {
 }
 
 impl Text {
-    /// A write that creates the entry. Decided at `now`.
+    /// This change as a write that expects the entry to be missing. Its deadline counts from `now`.
     pub(crate) fn write(self, name: Name, now: StoreTime) -> Write {
         let change = match self {
             Self::Put(text, kept) => Change::Put(value(&text), kept),

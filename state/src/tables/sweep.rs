@@ -1,5 +1,5 @@
-//! The one sweep of side data. It deletes the listed entries that have expired, as each
-//! [collection declares](crate::collections).
+//! The one expiry sweep for all data other than keys' records. It lists each collection, and deletes the entries that
+//! have expired, as the [collection declares](crate::collections).
 //!
 //! A round reads a bounded part of each collection, and the next round continues from there. Readers do not
 //! depend on the sweep, because an expired row already counts as missing. The sweep never deletes an entry
@@ -20,7 +20,7 @@ use crate::{Collection, Name, StoreError};
 /// The most entries in one request to the store. Claims wait while the store deletes them.
 const PAGE: usize = 200;
 
-/// The most pages of one collection in a round. A round reads on only while most of a page has expired.
+/// The most pages of one collection in a round of the sweep. A round reads on only while most of a page has expired.
 const PAGES_MAX: usize = 10;
 
 /// How many of the oldest entries a round reads, if names begin with a time. Such entries are large, and
@@ -30,7 +30,7 @@ const OLDEST_PAGE: usize = 8;
 /// A collection's own sweep. It gets the round's number, so that it can sweep its partitions round-robin.
 type Hook = Box<dyn Fn(u64) -> BoxFuture<'static, Result<(), StoreError>> + Send + Sync>;
 
-/// The sweep of one server.
+/// One server's periodic deletion of expired entries, other than keys' records.
 pub struct Sweep {
     side_data: SideData,
     hooks: BTreeMap<Collection, Hook>,
@@ -122,8 +122,8 @@ impl Sweep {
         Ok(())
     }
 
-    /// The cursor only moves on while there may be more to delete. So it passes old entries that a newer
-    /// version wrote, and never reads far into the live ones.
+    /// Deletes expired entries whose names begin with a time. The cursor only moves on while there may be more to
+    /// delete. So it passes old entries that a newer version wrote, and never reads far into the live ones.
     async fn sweep_oldest(
         &self,
         collection: Collection,
@@ -138,7 +138,7 @@ impl Sweep {
         Ok(())
     }
 
-    /// Returns how many entries of `page` it has deleted.
+    /// Deletes the expired entries of `page`, and returns how many.
     async fn delete_expired(
         &self,
         collection: Collection,
@@ -153,7 +153,7 @@ impl Sweep {
                 names.push(entry.name);
             }
         }
-        // Another server may have renewed an entry since the page was read, so the swap decides again.
+        // Recheck expiry in the compare-and-swap: another server may have renewed an entry since the page was read.
         let decide = |place: usize, text: Option<&str>, moment| {
             let deletes =
                 text.is_some_and(|text| is_to_delete(collection, names[place], text, moment));

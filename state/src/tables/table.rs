@@ -66,7 +66,7 @@ impl<T> Table<T> {
 }
 
 impl<T, E> Table<T, E> {
-    /// The rows of `collection`, in another encoding.
+    /// The rows of `collection`, stored in `encoding` instead of JSON.
     #[must_use]
     pub fn with_encoding(side_data: &SideData, collection: Collection, encoding: E) -> Self {
         debug_assert_ne!(collection.kind(), CollectionKind::Log, "the rows of a log never change");
@@ -84,7 +84,7 @@ impl<T, E> Table<T, E> {
 }
 
 impl<T, E: Encoding<T>> Table<T, E> {
-    /// The row of this name.
+    /// Reads the row that is stored under `name`.
     ///
     /// # Errors
     /// If the store cannot be reached, or the entry is unreadable.
@@ -107,8 +107,8 @@ impl<T, E: Encoding<T>> Table<T, E> {
         self.update_all(names, |_, row, _| (None, row)).await
     }
 
-    /// Up to `most` listed rows, by name. Entries that are damaged or unreadable are left out, but count
-    /// towards `most`.
+    /// Lists up to `most` rows, sorted by name. Entries that are damaged or unreadable are left out, but count towards
+    /// `most`.
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -117,7 +117,7 @@ impl<T, E: Encoding<T>> Table<T, E> {
         Ok(listed.into_iter().filter_map(|entry| Some((entry.name, entry.row?))).collect())
     }
 
-    /// Up to `most` listed entries that have not expired, by name.
+    /// Lists up to `most` entries that have not expired, sorted by name.
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -156,7 +156,7 @@ impl<T, E: Encoding<T>> Table<T, E> {
         self.side_data.add(self.collection, name, self.encode(name, row, kept), kept).await
     }
 
-    /// Like [`Self::add`], for several distinct names. Returns the existing row of each name that was taken.
+    /// Adds each row unless its name is taken. Names must be distinct. Returns the existing row of each taken name.
     pub async fn add_all(&self, rows: Vec<(Name, T, Kept)>) -> Vec<Result<Option<T>, StoreError>> {
         let (mut names, mut texts) = (Vec::new(), Vec::new());
         for (name, row, kept) in rows {
@@ -200,7 +200,8 @@ impl<T, E: Encoding<T>> Table<T, E> {
         self.side_data.update(self.collection, name, decide_text).await
     }
 
-    /// Like [`Self::update`], for several rows at once. `decide` also gets the index of the name in `names`.
+    /// Changes several rows at once, each by compare-and-swap. `decide` gets the index in `names` and the present row,
+    /// and may be called several times.
     pub async fn update_all<R>(
         &self,
         names: &[Name],
@@ -231,7 +232,8 @@ impl<T, E: Encoding<T>> Table<T, E> {
         text
     }
 
-    /// Lets tests find a renamed field, or a listed row in a collection that relies on the store to drop it.
+    /// Whether a row without a TTL fits its collection's expiry rule. Lets tests find a renamed time field, or such a
+    /// row in a collection that relies on TTLs.
     fn follows_its_expiry_rule(&self, name: Name, listed_text: &str) -> bool {
         self.collection.expiry() != ExpiryRule::StoreDrops
             && EntryEnd::of(self.collection, name, listed_text) != EntryEnd::Unknown

@@ -1,4 +1,4 @@
-//! The bounded buffer in which side data waits for the next flush to the store.
+//! The bounded buffer in which data such as reports waits for the next flush to the store.
 
 use std::collections::{BTreeMap, BTreeSet};
 

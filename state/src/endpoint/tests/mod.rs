@@ -94,7 +94,7 @@ fn message(operations: &[Operation]) -> BatchRequest {
 }
 
 #[tokio::test]
-async fn unguarded_requests_are_counted_up_to_a_limit() {
+async fn a_gateways_counts_of_requests_without_a_key_or_a_claim_are_capped() {
     let Bench { endpoint, driver, .. } = Bench::new().await;
     let mut counts = message(&[]);
     if let Some(gateway) = &mut counts.gateway {
@@ -222,7 +222,7 @@ async fn a_claim_executes_once_and_its_outcome_is_replayed() {
 }
 
 #[tokio::test]
-async fn an_invalid_operation_fails_alone() {
+async fn an_invalid_operation_does_not_fail_the_rest_of_its_batch() {
     let bench = Bench::new().await;
     let mut message = message(&[claim(1, 1), claim(2, 2), claim(3, 3)]);
     message.operations[1].kind = None;
@@ -310,7 +310,7 @@ async fn requests_are_bounded_in_bytes_and_in_operations() {
 }
 
 #[tokio::test]
-async fn results_that_do_not_fit_the_reply_are_requested_alone() {
+async fn an_operation_whose_result_does_not_fit_the_batch_reply_must_be_resent_alone() {
     let bench = Bench::new().await;
     let large = REPLY_BYTES_MAX - 10_000;
     bench.completed(1, large).await;
@@ -328,7 +328,7 @@ async fn results_that_do_not_fit_the_reply_are_requested_alone() {
 }
 
 #[tokio::test]
-async fn a_single_result_is_sent_whatever_its_length() {
+async fn the_reply_to_a_batch_of_one_operation_has_no_size_limit() {
     let bench = Bench::new().await;
     let huge = REPLY_BYTES_MAX + 1;
     bench.completed(1, huge).await;
@@ -413,7 +413,7 @@ async fn callers_without_the_token_are_rejected_before_their_body_is_read() {
     assert_eq!(bench.endpoint.meters().batches(BatchResult::Answered), 1);
 }
 
-/// The first key in another namespace.
+/// A claim of key 1 in `namespace`.
 fn claim_in(namespace: &str) -> Operation {
     let Operation { event, .. } = claim(1, 1);
     let Event::Filter { void_after, event: FilterEvent::Claim(claim) } = event else {
@@ -485,7 +485,7 @@ async fn replaced_tokens_take_effect_at_once() {
 }
 
 #[tokio::test]
-async fn web_pages_and_other_media_types_are_rejected() {
+async fn calls_from_browsers_or_with_a_wrong_content_type_are_rejected() {
     let bench = Bench::new().await;
     let mut page = request(batch(&[claim(1, 1)]));
     page.headers_mut().insert(ORIGIN, "http://evil.example".parse().unwrap());
@@ -528,7 +528,7 @@ async fn request_outcomes_are_counted_by_rule_and_client() {
 }
 
 #[tokio::test]
-async fn a_result_that_is_requested_again_alone_counts_once() {
+async fn a_replay_that_did_not_fit_the_batch_reply_and_is_requested_again_counts_once() {
     let bench = Bench::new().await;
     let large = REPLY_BYTES_MAX - 10_000;
     bench.completed(1, large).await;

@@ -1,4 +1,4 @@
-//! Keys under `on_ambiguous: ask`, at servers with and without an address for their rule.
+//! Keys under `on_ambiguous: ask`, at servers with and without a URL at which to ask the service for the outcome.
 
 use latchkey_core::operation::Claimed;
 
@@ -49,7 +49,7 @@ async fn hold_key(bench: &Bench) -> Claimed {
 }
 
 #[tokio::test]
-async fn a_server_that_asks_the_service_tells_clients_to_retry_later() {
+async fn clients_must_retry_later_while_the_service_is_asked_about_an_unknown_outcome() {
     let bench = server(&[ADDRESS], &[]).await;
     let claimed = hold_key(&bench).await;
     assert_eq!(claimed.terms.on_ambiguous, OnAmbiguous::Ask);
@@ -60,7 +60,7 @@ async fn a_server_that_asks_the_service_tells_clients_to_retry_later() {
 }
 
 #[tokio::test]
-async fn without_a_deciding_address_a_rule_that_asks_behaves_as_hold() {
+async fn on_ambiguous_ask_behaves_as_hold_without_a_service_url_whose_answers_decide_keys() {
     let other_namespace = "other/payments=http://127.0.0.1:9/questions";
     let servers = [
         server(&[], &[]).await,
@@ -79,7 +79,7 @@ async fn without_a_deciding_address_a_rule_that_asks_behaves_as_hold() {
 }
 
 #[tokio::test]
-async fn a_key_that_was_held_for_lack_of_an_address_is_asked_about_once_there_is_one() {
+async fn the_service_is_asked_about_a_held_key_once_its_url_is_configured() {
     let bench = server(&[], &[]).await;
     hold_key(&bench).await;
     let mut asked_rules = AskedRules::default();

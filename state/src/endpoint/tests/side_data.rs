@@ -1,4 +1,4 @@
-//! What a server gathers besides keys.
+//! Tests of what a server gathers besides keys, such as metrics and reports.
 
 use super::*;
 use crate::tables::dropped::Dropped;
@@ -51,7 +51,7 @@ async fn client_reports_that_overflow_the_buffer_are_counted_as_dropped() {
 }
 
 #[tokio::test]
-async fn the_sweep_keeps_a_budget_that_a_newer_server_has_listed() {
+async fn the_expiry_sweep_keeps_a_retry_budget_entry_that_a_newer_version_wrote() {
     let Bench { store, driver, .. } = Bench::new().await;
 
     let (newer, mut damaged) = (Name([0xff; 32]), Name([0xff; 32]));

@@ -1,4 +1,4 @@
-//! Calls as messages of a stream.
+//! Tests of a filter's calls over one long gRPC stream.
 
 use axum::body::BodyDataStream;
 use futures_util::StreamExt as _;

@@ -15,17 +15,18 @@ pub const HISTORY_DAYS: u64 = 90;
 /// How long an idle client without rejections is kept. Each user of an app can be a client.
 pub const IDLE_DAYS: u64 = 3;
 
-/// The most namespaces in which one name has a history.
+/// The most namespaces in which request outcomes are kept for one client name.
 const NAMESPACES_MAX: usize = 64;
 
-/// The most examples for each reason.
+/// The most example keys for each reason of rejection.
 const EXAMPLES_MAX: usize = 5;
 
-/// A client's requests. Statistics are named by their [position](Statistic::position).
+/// A client's daily request counts, with examples of rejections. The maps use each statistic's
+/// [position](Statistic::position) as its key.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct History {
-    /// The numbers of each day since the Unix epoch, in UTC.
+    /// The request counts of each UTC day, by the day's number since the Unix epoch.
     pub days: BTreeMap<u64, BTreeMap<usize, u64>>,
     /// For each reason, the keys with the most rejections among the latest ones.
     pub examples: BTreeMap<usize, Vec<Example>>,
@@ -39,19 +40,19 @@ pub struct Example {
     pub identity: String,
     /// The key's prefix, such as `customer-`. The whole key could decrypt its response.
     pub key_start: String,
-    /// The request's label.
+    /// The request's label, such as an order number.
     pub label: String,
     /// The request's method and path.
     pub request: String,
     /// The request's id in logs and traces.
     pub request_id: String,
-    /// How many were rejected at least.
+    /// A lower bound of how many requests with this key were rejected.
     pub count: u64,
-    /// When, in µs.
+    /// When the last request was rejected, in µs.
     pub last_at_us: u64,
 }
 
-/// The histories of all clients with one name, by namespace.
+/// The daily request outcomes of all clients with one name, by namespace.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Histories(BTreeMap<String, History>);
 

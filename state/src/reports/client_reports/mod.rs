@@ -16,7 +16,7 @@ use history::Histories;
 
 const HISTORY_US: u64 = HISTORY_DAYS * DAY_US;
 
-/// The clients' histories from all servers, with what this server has not written yet.
+/// Each client's daily request outcomes from all servers, including what this server has not written yet.
 #[derive(Debug, Default)]
 pub struct ClientReports {
     clients: Buffered<Histories>,
@@ -49,7 +49,8 @@ impl ClientReports {
         }
     }
 
-    /// If a rule takes the client from a header, an unauthenticated sender can make up any number of clients.
+    /// Whether this client fits the quota of clients whose outcomes are kept. If a rule takes the client from a header,
+    /// an unauthenticated sender can make up any number of clients.
     fn may_have_history(&self, now: StoreTime, who: &Who) -> bool {
         let share = Share { namespace: &who.namespace, rule: &who.rule, lifetime_us: HISTORY_US };
         let client = who.client.as_bytes();
@@ -80,7 +81,7 @@ impl ClientReports {
         Ok(self.clients.read(driver.side_data(), client.as_bytes()).await?.namespaces())
     }
 
-    /// What a client got in the namespaces that are `wanted`.
+    /// A client's daily request outcomes in the namespaces that are `wanted`.
     ///
     /// # Errors
     /// If the store cannot be reached.

@@ -9,9 +9,9 @@ use crate::tables::buffered::Mergeable;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Blocked {
-    /// How many reused the key for a different request.
+    /// How many rejected requests reused the key for a different request.
     pub mismatches: u64,
-    /// How many were retries.
+    /// How many rejected requests were retries.
     pub retries: u64,
     /// When the last request was rejected, in µs.
     pub last_at_us: u64,

@@ -13,7 +13,8 @@ use serde::{Deserialize, Serialize};
 use crate::statistics::Width;
 use crate::tables::buffered::Mergeable;
 
-/// The most keys. Only a new key needs a search for the oldest, which takes microseconds.
+/// The most keys in the list of recent conflicts. Only a new key needs a search for the oldest, which takes
+/// microseconds.
 pub const CLASHES_MAX: usize = 512;
 
 /// A key stays as long as the statistics that count its rejections.
@@ -27,9 +28,9 @@ pub struct Clash {
     pub namespace: String,
     /// The rule of the last rejected request.
     pub rule: String,
-    /// That request's client.
+    /// The client of the last rejected request.
     pub client: String,
-    /// That request's label, unless it was a different request.
+    /// The order label of the last rejected request. Empty if it reused the key of a different request.
     pub label: String,
     /// How often another request with the key was running.
     pub conflicts: u64,
@@ -59,13 +60,13 @@ impl Clashes {
         }
         self.0.insert(identity, clash);
         if self.0.len() > CLASHES_MAX {
-            // Suspected duplicates matter more than conflicts.
+            // Evict the oldest key, but suspected duplicates last: they matter more than conflicts.
             let oldest = self.0.iter().min_by_key(|(_, it)| (it.duplicates > 0, it.last_at_us));
             oldest.map(|(identity, _)| identity.clone()).map(|it| self.0.remove(&it));
         }
     }
 
-    /// Suspected duplicates first, then the most frequent.
+    /// The rejected keys: suspected duplicates first, then the keys with the most rejections.
     pub(super) fn list(self) -> Vec<(String, Clash)> {
         let mut list: Vec<_> = self.0.into_iter().collect();
         list.sort_by_key(|(_, it)| {

@@ -1,4 +1,4 @@
-//! Which keys had their requests rejected: a list of the latest clashes, and the blocked requests of each key.
+//! Which keys had their requests rejected: the latest conflicts and reused keys, and each key's count of rejections.
 
 mod blocked;
 mod clashes;
@@ -27,8 +27,8 @@ pub struct Conflicts {
 impl Conflicts {
     pub(crate) fn note(&self, now: StoreTime, notes: &[Note]) {
         for (who, what) in notes.iter().filter_map(Note::seen_by_client) {
-            // A retry while the server asks the service is no conflict. But it shows operators that the client still
-            // waits.
+            // Also count a retry while the server asks the service for the outcome. It is no conflict, but it shows
+            // operators that the client still waits.
             if Statistic::REJECTIONS.contains(&what) || what == Statistic::Asking {
                 self.note_key(now, what, who);
             }
@@ -43,7 +43,7 @@ impl Conflicts {
         }
     }
 
-    /// Whether the rejections of a key may have an entry for `lifetime_us`.
+    /// Whether a key's rejection count may be stored for `lifetime_us`. Unauthenticated senders' keys have a quota.
     fn may_count_for_key(
         &self,
         now: StoreTime,
@@ -52,7 +52,8 @@ impl Conflicts {
         lifetime_us: u64,
     ) -> bool {
         let Some(strangers) = who.strangers else { return true };
-        // A stuck key that may be authenticated is never evicted, and operators need to know whether its client waits.
+        // Exempt a stuck key whose sender may be authenticated from the quota: the key is never evicted, and operators
+        // need to know whether its client waits.
         let is_stuck = matches!(what, Statistic::Held | Statistic::Asking | Statistic::Exhausted);
         let stays = !strangers.is_certain && is_stuck;
         let share = Share { namespace: &who.namespace, rule: &who.rule, lifetime_us };
@@ -70,7 +71,7 @@ impl Conflicts {
             self.keys.add(&who.identity.0, now, |it| it.merge(&blocked, now));
         }
         if conflicts + mismatches > 0 {
-            // The label of a different request would name the key after an order that never ran.
+            // Omit the order label of a request that reused the key: it would name an order that never ran.
             let label = if mismatches > 0 { String::new() } else { who.label.clone() };
             let [namespace, rule, client] = who.names().map(str::to_owned);
             let last_at_us = now.0;
@@ -125,7 +126,7 @@ impl Conflicts {
         self.keys.read(driver.side_data(), &key.0).await
     }
 
-    /// Like [`Self::of_key`], for several keys in one round trip.
+    /// The rejected retries of several keys, read in one round trip.
     ///
     /// # Errors
     /// If the store cannot be reached.

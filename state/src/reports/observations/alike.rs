@@ -1,4 +1,4 @@
-//! Finds observed requests that look like retries, although they have another key or none.
+//! Finds requests in observe mode that look like retries, although they have a different key or none.
 
 use std::collections::BTreeMap;
 
@@ -47,7 +47,7 @@ pub(super) async fn note(
     }
     let (names, groups): (Vec<_>, Vec<_>) = by_content.into_iter().unzip();
     let table = Table::<RecentRequest>::new(driver.side_data(), Collection::Observed);
-    // Another report can replace the stored request at any moment. So a comparison counts only once its swap is done.
+    // Count a match only after its compare-and-swap succeeds: another report can replace the stored request any time.
     let comparing = table.update_all(&names, |place, mut latest, _| {
         let mut found = Vec::new();
         for (observation, request) in &groups[place] {

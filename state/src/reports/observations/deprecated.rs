@@ -1,4 +1,5 @@
-//! What servers of 0.5.0 have noted about an observed order. The order's own entry has only the first success.
+//! Reads an order's payment count as servers of 0.5.0 stored it in observe mode. The order's own entry has only the
+//! first success.
 
 use latchkey_core::key::identity::Identity;
 use serde::{Deserialize, Serialize};
@@ -12,7 +13,7 @@ struct PastOrder {
     payments: u64,
 }
 
-/// How many successes of this `order` servers of 0.5.0 have observed.
+/// How many payments of this `order` servers of 0.5.0 have counted in observe mode.
 ///
 /// # Errors
 /// If the store cannot be reached.

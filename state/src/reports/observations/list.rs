@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::latest::{LatestList, ListEntry};
 use crate::statistics::Statistic;
 
-/// What a rule would have done with a request.
+/// What a rule in observe mode would have done with a request if it were enforced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum What {
@@ -28,10 +28,10 @@ pub enum What {
     Rejected,
 }
 
-/// A finding.
+/// A finding of observe mode: a request, and what its rule would have done if it were enforced.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Listed {
-    /// What the rule would have done.
+    /// What the rule would have done if it were enforced.
     pub what: What,
     /// The namespace.
     pub namespace: String,
@@ -41,7 +41,7 @@ pub struct Listed {
     pub client: String,
     /// Method and path.
     pub request: String,
-    /// The id of the last such request.
+    /// The id of the last request with this finding.
     pub request_id: String,
     /// The id of the other run of this request. Empty if there is none.
     pub other_request_id: String,
@@ -53,7 +53,7 @@ pub struct Listed {
     pub resent: bool,
     /// How often this finding occurred.
     pub count: u64,
-    /// How many of these findings a later report has replaced.
+    /// How many occurrences to subtract from `count`, because a later report has corrected the prediction.
     #[serde(default)]
     pub(super) withdrawn: u64,
     /// What the client would have got: an error's code, or `replay`. Empty if it would have run, or that is unknown.
@@ -90,7 +90,8 @@ impl Listed {
     }
 }
 
-/// An entry for each request, or for all rejected requests of a client with the same path and reason.
+/// The findings of observe mode: an entry for each request, or for all rejected requests of a client with the same path
+/// and reason.
 pub(super) type List = LatestList<Listed>;
 
 // === impl What ===
@@ -122,7 +123,7 @@ impl From<Finding> for What {
 // === impl List ===
 
 impl List {
-    /// Adds a finding about the key, order or content with this `name`.
+    /// Adds a finding of observe mode. `name` is the digest of the key, order or request content that it is about.
     pub(super) fn add(&mut self, name: &[u8], listed: Listed) {
         let Listed { what, namespace, rule, client, request, rejected, code, resent, .. } = &listed;
         let name = if rejected.is_empty() { name } else { request.as_bytes() };
@@ -155,7 +156,7 @@ impl ListEntry for Listed {
         Self { count, withdrawn, ..if later.count > 0 { later } else { self } }
     }
 
-    /// Clients can cause rejections on any number of paths, and these must not evict duplicates.
+    /// Rejections are evicted first: clients can cause them on any number of paths, and they must not evict duplicates.
     fn is_low_priority(&self) -> bool {
         self.what == What::Rejected
     }

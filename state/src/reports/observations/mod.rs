@@ -1,4 +1,4 @@
-//! What rules that only observe would have done.
+//! What the rules in observe mode would have done if they were enforced.
 //!
 //! Gateways report requests after their responses. The driver writes each into its record, so duplicates are found
 //! over all gateways and servers. This module counts what that shows, and lists the latest findings.
@@ -30,17 +30,17 @@ use crate::statistics::Statistics;
 use crate::tables::dropped::Dropped;
 use crate::{Driver, StoreError};
 
-/// What rules would have done.
+/// What the rules in observe mode would have done if they were enforced.
 #[derive(Debug, Default)]
 pub struct Observations(Lists);
 
-/// The reports of a gateway.
+/// What a gateway reports in one call about requests in observe mode and refused webhooks.
 #[derive(Debug, Default)]
 pub(crate) struct Reported {
     pub(crate) namespace: String,
     pub(crate) observations: Vec<(Observation, Option<ObservedRun>)>,
     pub(crate) refusals: Vec<Observation>,
-    /// For each rule, how many observations the gateway has lost.
+    /// For each rule, how many requests in observe mode the gateway could not report.
     pub(crate) lost: BTreeMap<String, u64>,
 }
 
@@ -56,7 +56,7 @@ impl Reported {
 // === impl Observations ===
 
 impl Observations {
-    /// The findings of the last day, the latest first.
+    /// The findings of observe mode in the last day, the latest first.
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -89,7 +89,7 @@ impl Observations {
         self.0.findings.flush(driver.side_data(), is_last).await.and(orders)
     }
 
-    /// Stores and counts a gateway's observations.
+    /// Stores and counts the requests that a gateway let pass in observe mode.
     pub(crate) async fn note(
         &self,
         driver: &Driver,

@@ -1,4 +1,4 @@
-//! The day's summary of the observed orders that were paid twice. The list of duplicates has each payment.
+//! The day's summary of the orders that were paid twice in observe mode. The list of duplicates has each payment.
 
 use latchkey_core::record::attempts::Fate;
 use latchkey_core::record::journal::Journal;
@@ -17,7 +17,7 @@ pub struct ListedOrder {
     pub rule: String,
     /// The client.
     pub client: String,
-    /// The order's label, which is its number unless the rule has another label.
+    /// The order's number, unless the rule configures another `label` to show.
     pub order: String,
     /// How often the order was paid.
     pub payments: u64,
@@ -27,7 +27,7 @@ pub struct ListedOrder {
     pub last_at_us: u64,
 }
 
-/// An entry for each order. They have a list of their own, so that no other finding pushes them out.
+/// The orders that were paid twice. They have their own list, so that no other finding of observe mode evicts them.
 pub(super) type OrderList = LatestList<ListedOrder>;
 
 /// How many payments of one order keep their request ids.

@@ -1,4 +1,4 @@
-//! Turns what is known about observed requests into statistics, findings and entries of the list of duplicates.
+//! Turns reports of requests in observe mode into statistics, findings and entries of the list of duplicates.
 
 use std::collections::BTreeSet;
 
@@ -24,10 +24,10 @@ use crate::tables::buffered::Buffered;
 /// The name of the list of requests whose result observe mode cannot predict. Older servers do not read it.
 pub(super) const CANNOT_TELL: &[u8] = b"cannot tell";
 
-/// No budget limits an observed client. So a server lists at most this many duplicates of a rule in a day.
+/// The most duplicates of a rule in observe mode that a server lists in a day. No retry budget limits clients there.
 const DAILY_DUPLICATES_MAX: u32 = 10_000;
 
-/// What a server keeps between reports.
+/// The buffered findings and the quotas of observe mode, which a server keeps between gateways' reports.
 #[derive(Debug, Default)]
 pub(super) struct Lists {
     pub(super) findings: Buffered<List>,
@@ -36,14 +36,14 @@ pub(super) struct Lists {
     retries: Allowances,
 }
 
-/// Where the results of one gateway's report go.
+/// Collects the statistics, findings and duplicates from one gateway's report of requests in observe mode.
 pub(super) struct Tally<'a> {
     pub(super) lists: &'a Lists,
     pub(super) statistics: &'a Statistics,
     pub(super) namespace: &'a str,
     pub(super) now: StoreTime,
     pub(super) duplicates: Vec<Duplicate>,
-    /// A request counts once, although both Envoy and its client may have repeated it.
+    /// The statistics already counted for each request. It counts once, even if both Envoy and its client repeated it.
     pub(super) counted: BTreeSet<(ExecutionId, Statistic)>,
 }
 
@@ -77,7 +77,7 @@ impl Tally<'_> {
         }
     }
 
-    /// A gateway could not report `count` requests of `rule`.
+    /// Counts `count` requests of `rule` in observe mode that a gateway could not report.
     pub(super) fn add_lost(&self, rule: String, count: u64) {
         let subject = Subject { namespace: self.namespace.to_owned(), rule, ..Subject::default() };
         let count = count.min(u32::MAX.into());
@@ -90,7 +90,7 @@ impl Tally<'_> {
         );
     }
 
-    /// Counts and lists the findings from the record with this `identity`.
+    /// Counts and lists what enforcing would have done with the requests just stored in the record of `identity`.
     pub(super) fn add_noted(
         &mut self,
         identity: Identity,
@@ -142,7 +142,7 @@ impl Tally<'_> {
         }
     }
 
-    /// Lists a finding, and counts it in these `statistics`.
+    /// Lists a finding of observe mode, and counts it in these `statistics`.
     pub(super) fn add(&self, name: &[u8], listed: Listed, statistics: &[Statistic]) {
         for statistic in statistics {
             self.statistics.add(
@@ -159,7 +159,7 @@ impl Tally<'_> {
         Listed::new(what, &observation.subject(self.namespace), self.now)
     }
 
-    /// The entries for `forecast`, each with the name of its list.
+    /// The list entries that show what enforcing would have done with a request, each with the name of its list.
     fn entries(&self, forecast: &Forecast) -> Vec<(&'static [u8], Listed)> {
         let Forecast { subject, cannot_tell, finding, .. } = forecast;
         let mut entries =
@@ -185,7 +185,7 @@ impl Tally<'_> {
         }
     }
 
-    /// Whether this server has seen more retries in one window than a budget's `min_per_s` guarantees.
+    /// Whether this server has seen more retries in one window than a retry budget's `min_per_s` guarantees.
     fn may_exceed_budget(&self, Forecast { answer, subject, execution, .. }: &Forecast) -> bool {
         let Some(Answer::Runs(Budget { rule, client })) = answer else { return false };
         let exceeds = |Limits { min_per_s, window_s, .. }: Limits, account: &str| {

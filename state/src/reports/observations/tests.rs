@@ -1,4 +1,4 @@
-//! Reports of several gateways of 0.5.0 that reach the store at the same time.
+//! Tests of observe mode when reports of several gateways of 0.5.0 reach the store at the same time.
 
 use futures_util::future::join_all;
 use latchkey_core::time::StoreTime;
@@ -9,7 +9,7 @@ use crate::StoreClock;
 use crate::faulty::{Fault, Faulty};
 use crate::statistics::Statistic;
 
-/// A run of one key's request at `address`.
+/// A gateway's report that a request ran in observe mode. The key is fixed, and `address` stands for the URL.
 fn run(address: u8, redirects: bool) -> Observation {
     Observation {
         name: vec![1; 32],
@@ -36,7 +36,7 @@ async fn findings(first: Observation, at_once: Vec<Observation>) -> BTreeMap<Sta
         observations.note(&driver, &statistics, reported)
     };
     report(first).await.unwrap();
-    // All swaps take equally long, so each report reads before any report writes.
+    // Delay all store calls equally, so that each report reads before any report writes.
     store.fail_all(Fault::IsSlow);
     for result in join_all(at_once.into_iter().map(report)).await {
         result.unwrap();
@@ -50,7 +50,7 @@ async fn findings(first: Observation, at_once: Vec<Observation>) -> BTreeMap<Sta
 }
 
 #[tokio::test(start_paused = true)]
-async fn each_duplicate_of_a_redirected_request_counts_when_their_reports_overlap() {
+async fn observe_mode_counts_each_duplicate_of_a_redirected_request_in_concurrent_reports() {
     for runs in [2, 3, 20] {
         let found = findings(run(1, true), vec![run(2, false); runs]).await;
         assert_eq!(found, [(Statistic::ObservedPrevented, runs as u64 - 1)].into());
@@ -58,7 +58,7 @@ async fn each_duplicate_of_a_redirected_request_counts_when_their_reports_overla
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_one_retry_is_allowed_after_an_unknown_outcome_when_their_reports_overlap() {
+async fn observe_mode_counts_only_one_concurrent_retry_as_allowed_after_an_unknown_outcome() {
     let unknown = Observation { may_rerun: true, status: 0, ..run(1, false) };
     let found = findings(unknown, vec![run(1, false); 3]).await;
     assert_eq!(found, [(Statistic::ObservedAllowed, 1), (Statistic::ObservedPrevented, 2)].into());
@@ -77,7 +77,7 @@ fn payment(key: u8) -> Observation {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_order_is_listed_once_with_all_payments_when_their_reports_overlap() {
+async fn observe_mode_lists_an_order_once_with_all_payments_from_concurrent_reports() {
     let (store, driver) =
         Faulty::empty(&StoreClock::manual(StoreTime(1_800_000_000_000_000))).await;
     let (servers, statistics) = (<[Observations; 2]>::default(), Statistics::default());
@@ -103,7 +103,7 @@ async fn an_order_is_listed_once_with_all_payments_when_their_reports_overlap() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn after_an_unknown_outcome_one_payment_counts_as_blocked_and_the_next_as_prevented() {
+async fn after_an_unknown_outcome_observe_mode_counts_a_payment_as_blocked_the_next_as_duplicate() {
     let mut unknown = Observation { status: 0, ago_us: 1, ..payment(1) };
     unknown.order.as_mut().unwrap().set_result(OrderResult::Unknown);
     let found = findings(unknown, vec![payment(2), payment(3)]).await;
