@@ -1,4 +1,5 @@
-//! How records and stamps are kept in a store. The driver, the eviction queues, copies and migrations share this.
+//! How key records and stamps (the store's id and last write time) are kept in a store. The driver, the eviction
+//! queues, store copies and migrations share these formats.
 
 pub(crate) mod records;
 pub(crate) mod stamps;

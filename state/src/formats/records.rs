@@ -1,4 +1,4 @@
-//! Records, and pointers to other names (marks), as values in a store.
+//! Reads a key's stored value: its record, or a pointer to another of its names (a mark).
 
 use latchkey_core::record::Record;
 use latchkey_core::record::mark::Stored;
@@ -6,7 +6,7 @@ use latchkey_core::wire::decode_stored;
 
 use crate::{Kept, Name, StoreError, Value, Version};
 
-/// A record, and the version that a swap must expect to replace it.
+/// A key's record, and the version that a compare-and-swap must expect to replace it.
 #[derive(Clone, Debug)]
 pub(crate) struct VersionedRecord {
     pub(crate) version: Version,
@@ -14,13 +14,13 @@ pub(crate) struct VersionedRecord {
 }
 
 impl VersionedRecord {
-    /// `None` for a pointer to another name, or an unreadable record.
+    /// Decodes a key's record. `None` if the value is a pointer to another entry, or is unreadable.
     pub(crate) fn read(name: &Name, value: &Value) -> Option<Self> {
         Some(Self { version: value.version, record: read_record(name, value)? })
     }
 }
 
-/// Reads a record or a pointer to another name, and says in the log if it cannot be read.
+/// Decodes a key's record or a pointer to another entry, and logs an error if the value is unreadable.
 pub(crate) fn read(name: &Name, value: &Value) -> Result<Stored, StoreError> {
     decode_stored(&value.bytes).map_err(|error| {
         tracing::error!(identity = ?name, %error, "unreadable record");
@@ -28,14 +28,14 @@ pub(crate) fn read(name: &Name, value: &Value) -> Result<Stored, StoreError> {
     })
 }
 
-/// Like [`read`], but `None` for a pointer to another name, or an unreadable record.
+/// Decodes a key's record. `None` if the value is a pointer to another entry, or is unreadable.
 pub(crate) fn read_record(name: &Name, value: &Value) -> Option<Record> {
     read(name, value).ok()?.record()
 }
 
-/// How long the store keeps `record`. Open records are listed and have no expiry in the store: the sweep deletes and
-/// counts them, and unlists those that wait for a retry. A request that was only observed needs no operator, so its
-/// record is not listed.
+/// How long the store keeps `record`. Records without a final result appear in the store's list, and have no expiry
+/// there: the background sweep deletes and counts them, and takes those that wait for a retry off the list. A request
+/// that only passed in observe mode needs no operator, so its record is not in the list.
 pub(crate) fn kept(record: &Record) -> Kept {
     if record.unresolved() && !record.is_only_observed() {
         Kept::Listed
@@ -44,8 +44,8 @@ pub(crate) fn kept(record: &Record) -> Kept {
     }
 }
 
-/// The version that a record gets when it is unlisted. It follows from the old version, so that the eviction queues
-/// can tell that the record itself has not changed.
+/// The version that a record gets when it is taken off the list of keys in flight. It follows from the old version, so
+/// that the eviction queues for unauthenticated keys can tell that the record itself has not changed.
 pub(crate) fn unlisted_version(listed: Version) -> Version {
     Version((!listed.0).max(1))
 }

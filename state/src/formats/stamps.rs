@@ -1,4 +1,4 @@
-//! Stamps (the store's id and last write time) as entries of a store: one for each part, in JSON.
+//! Stamps (the store's id and last write time) as JSON entries: one for each part of a store that can lose data alone.
 
 use latchkey_core::data_loss::Stamp;
 
@@ -9,7 +9,7 @@ use crate::{Collection, Entry, Kept, Name, Store, StoreError, Value};
 pub(crate) const INCOMPLETE: &str = "a copy or a restore into it has not ended. Let it end, or run the same \
                               `latchkey store` command again";
 
-/// The stamps of `store`. Writes nothing.
+/// Reads the stamps (id and last write time) of `store`, which reveal data loss. Writes nothing.
 pub(crate) async fn stamps_of(store: &dyn Store) -> Result<Vec<Stamp>, StoreError> {
     let listed = store.list(Collection::Stamps, None, store.parts()).await?;
     Ok(listed.iter().filter_map(|(_, value)| stamp_in(value)).collect())
@@ -19,13 +19,13 @@ pub(crate) fn stamp_in(value: &Value) -> Option<Stamp> {
     parse(side_data::read(value).ok()?)
 }
 
-/// The entry that gives `part` this stamp.
+/// The entry that holds `stamp` (the store's id and last write time) in the shard `part`.
 pub(crate) fn stamp_entry(part: usize, stamp: &Stamp) -> Entry {
     let (name, value) = (Name::first_in(part), side_data::value(&text(stamp)));
     Entry { collection: Collection::Stamps, name, value, kept: Kept::Listed }
 }
 
-/// A damaged stamp counts as a lost one.
+/// Parses a stamp (the store's id and last write time). A damaged stamp counts as missing.
 pub(crate) fn parse(text: &str) -> Option<Stamp> {
     serde_json::from_str(text).ok()
 }

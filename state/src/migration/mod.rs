@@ -43,7 +43,7 @@ impl<'a> Migration<'a> {
         Self { secrets, now, numbers: Vec::new(), keys: 0, reported: Instant::now() }
     }
 
-    /// The record of `identity`, unless it has expired.
+    /// Converts the old record of the key `identity` to a current entry. `None` if the key has expired.
     pub(crate) fn record(
         &mut self,
         identity: &str,
@@ -77,12 +77,13 @@ impl<'a> Migration<'a> {
         }))
     }
 
-    /// The stamp of the migrated store. Without a stamp, a store that has only completed keys would look new.
+    /// The migrated store's stamp (id and last write time). Without it, a store with only completed
+    /// keys would look new.
     pub(crate) fn stamp(&self) -> Entry {
         stamp_entry(0, &Stamp::new(fastrand::u64(..), self.now))
     }
 
-    /// The next entry of the audit log. Its time becomes its number.
+    /// Converts the next entry of the audit log. Its timestamp becomes its sequence number.
     pub(crate) fn audit(&mut self, text: &str) -> Result<Entry, StoreError> {
         let damaged =
             || failed(format_args!("entry {} of the audit log is damaged", self.numbers.len() + 1));

@@ -88,7 +88,7 @@ fn copy(file: &Connection, path: &Path) -> Outcome<PathBuf> {
     Ok(copy)
 }
 
-/// Returns how many keys there are.
+/// Converts the old tables' rows to current entries. Returns the number of idempotency keys.
 fn convert(file: &Connection, secrets: &[String]) -> Outcome<u64> {
     let mut migration = Migration::new(secrets, wall_time());
     each(file, "SELECT lower(hex(identity)), record FROM records", |row| {
@@ -116,7 +116,7 @@ fn convert(file: &Connection, secrets: &[String]) -> Outcome<u64> {
     Ok(migration.keys)
 }
 
-/// Adds the entry for each row of `select`.
+/// Converts each row of `select` with `entry`, and inserts the result into the table `entries`.
 fn each(
     file: &Connection,
     select: &str,

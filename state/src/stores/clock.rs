@@ -12,7 +12,7 @@ pub enum StoreClock {
     /// The system's time when the server started, plus the time since then. Steps of the system's
     /// clock do not move it.
     System(StoreTime, Instant),
-    /// Stands still until [`StoreClock::advance`].
+    /// A test clock that stands still until [`StoreClock::advance`].
     Manual(Arc<AtomicU64>),
 }
 
@@ -35,7 +35,7 @@ impl StoreClock {
         Self::Manual(Arc::new(AtomicU64::new(start.0)))
     }
 
-    /// The time.
+    /// The current time by this clock.
     #[must_use]
     pub fn now(&self) -> StoreTime {
         match self {

@@ -49,7 +49,7 @@ impl StoreError {
         }
     }
 
-    /// The error for a write that the store has answered with [`Swapped::Void`](super::Swapped::Void).
+    /// The error for a write that reached the store after its deadline ([`Swapped::Void`](super::Swapped::Void)).
     pub(crate) fn void_write() -> Self {
         Self::Late("it answered too late".to_owned())
     }
@@ -61,7 +61,8 @@ impl StoreError {
         Self::Unfit(why.to_owned())
     }
 
-    /// Turns `Unfit` into the temporary `Down`: the store was usable when it was opened, and may recover.
+    /// Turns a configuration error (`Unfit`) into the temporary `Down`: the store was usable when it
+    /// was opened, and may recover.
     pub(crate) fn while_open(self) -> Self {
         if let Self::Unfit(why) = self { Self::Down(why) } else { self }
     }

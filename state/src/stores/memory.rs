@@ -1,4 +1,4 @@
-//! A store in memory. Tests compare the others with it.
+//! A store in memory. Tests compare SQLite, Postgres and Redis with it.
 
 use std::collections::BTreeMap;
 

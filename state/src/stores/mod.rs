@@ -1,7 +1,7 @@
 //! The contract that every store keeps: named, versioned values, and one clock.
 //!
-//! A store decides nothing. [`Driver`](crate::Driver) reads, lets the core decide, and swaps. A store
-//! promises:
+//! A store decides nothing. [`Driver`](crate::Driver) reads, lets the core decide, and writes with a compare-and-swap
+//! ("swap"). A store promises:
 //!
 //! 1. A write is atomic: its checks, its value, its place in the list and its counts.
 //! 2. Answers to a swap are current, never from a replica or an older snapshot.
@@ -53,8 +53,8 @@ pub trait Store: Debug + Send + Sync + 'static {
         writes: Vec<Write>,
     ) -> Vec<Result<SwapResult, StoreError>>;
 
-    /// Like [`Self::swap`], and creates extra entries (`additions`) in the same request, which saves a round trip
-    /// and a commit.
+    /// Applies `writes` as [compare-and-swaps](Self::swap), and creates extra entries (`additions`) in the same
+    /// request, which saves a round trip and a commit.
     ///
     /// A store makes an addition only if its write is done and its name is free. Of two additions with one
     /// name, it makes at most one. A store may skip any addition, so the caller needs another way to write it.
@@ -68,8 +68,8 @@ pub trait Store: Debug + Send + Sync + 'static {
         Answers { results, added: vec![false; additions.len()] }
     }
 
-    /// Up to `limit` of the listed entries after `after`, by name. A page is short only if it is the
-    /// last one. Entries that change meanwhile may be missing, or have either value.
+    /// Up to `limit` entries without an expiry ([`Kept::Listed`]) after `after`, by name. A page is short only if it is
+    /// the last one. Entries that change meanwhile may be missing, or have either value.
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -80,8 +80,8 @@ pub trait Store: Debug + Send + Sync + 'static {
         limit: usize,
     ) -> Result<Vec<(Name, Value)>, StoreError>;
 
-    /// The entries with these `names` that exist, listed or not, in any order. `names` are sorted. Like
-    /// [`Self::list`], it does not wait for writes, so claims must not rest on it.
+    /// The entries with these `names` that exist, with or without an expiry, in any order. `names` are sorted. Like
+    /// [`Self::list`], it does not wait for writes in progress, so do not use it to decide whether a request may run.
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -100,7 +100,7 @@ pub trait Store: Debug + Send + Sync + 'static {
         Ok(found)
     }
 
-    /// The sum of all counts that writes have added.
+    /// The totals of the counters that writes have incremented.
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -134,7 +134,7 @@ pub trait Store: Debug + Send + Sync + 'static {
         Vec::new()
     }
 
-    /// How many parts can lose data independently: 1, or one for each shard.
+    /// How many parts of the store can lose data independently: 1, or one for each shard.
     fn parts(&self) -> usize {
         1
     }
@@ -172,7 +172,7 @@ pub trait Inventory: Store {
 /// The disk or memory of a store, in bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Space {
-    /// What the store takes.
+    /// The bytes that the store uses.
     pub used: u64,
     /// The limit of the store's fullest machine, if there is a limit and the store knows it.
     pub limit: Option<SpaceLimit>,
@@ -181,7 +181,7 @@ pub struct Space {
 /// How far a store can grow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SpaceLimit {
-    /// What is left.
+    /// The bytes that are still free.
     pub free: u64,
     /// The whole disk, or the limit of the memory.
     pub capacity: u64,
@@ -198,7 +198,7 @@ pub struct Cursor {
     pub(crate) name: Vec<u8>,
 }
 
-/// An entry, with all that a copy needs.
+/// An entry, with all that is needed to copy it to another store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
     /// The collection that has the entry.
@@ -232,7 +232,7 @@ pub struct Value {
 /// A conditional write.
 #[derive(Clone, Debug)]
 pub struct Write {
-    /// Which entry.
+    /// The name of the entry to write.
     pub name: Name,
     /// The version that the entry must have; `None` if there must be no such entry.
     pub expected: Option<Version>,
@@ -247,10 +247,10 @@ pub struct Write {
 /// A change to an entry.
 #[derive(Clone, Debug)]
 pub enum Change {
-    /// Nothing. The write only compares.
+    /// Leaves the entry unchanged. The write only compares versions.
     Nothing,
-    /// Like [`Self::Nothing`], but the store need not wait for writes in progress. The answer has every
-    /// write that was acknowledged. It does not prove that a write without an answer has failed.
+    /// Only compares versions. Unlike with [`Self::Nothing`], the store need not wait for writes in progress. The
+    /// answer has every write that was acknowledged. It does not prove that a write without an answer has failed.
     Read,
     /// The entry gets this value.
     Put(Value, Kept),
@@ -261,13 +261,13 @@ pub enum Change {
 /// How long an entry is kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kept {
-    /// Until the entry is deleted. It is listed.
+    /// The entry is kept until it is deleted, and [`Store::list`] returns it.
     Listed,
-    /// Until this time. The entry is not listed.
+    /// The entry expires at this time, and [`Store::list`] does not return it.
     Until(StoreTime),
 }
 
-/// A new, unlisted entry that is created only if a write succeeds: see [`Store::swap_and_add`].
+/// An extra entry with an expiry, which is created only if a write succeeds: see [`Store::swap_and_add`].
 #[derive(Clone, Debug)]
 pub struct Addition {
     /// The index of the write that must succeed for this entry to be created.
@@ -286,7 +286,7 @@ pub struct Addition {
 /// The results of a batch of writes, and which extra entries the store has created with them.
 #[derive(Debug)]
 pub struct Answers {
-    /// One for each write, in their order.
+    /// One result for each write, in the order of the writes.
     pub results: Vec<Result<SwapResult, StoreError>>,
     /// For each extra entry, whether the store says that it was created. If the result of its write is an error, the
     /// entry may exist although this is `false`.
@@ -296,9 +296,9 @@ pub struct Answers {
 /// The result of a write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SwapResult {
-    /// The store's clock at that moment.
+    /// The store's clock when it handled the write.
     pub now: StoreTime,
-    /// What happened.
+    /// Whether the write succeeded, found another version, or missed its deadline.
     pub result: Swapped,
 }
 
@@ -330,7 +330,7 @@ impl Name {
     /// of its own.
     pub const SHARDS: usize = 16;
 
-    /// The first name in `shard`.
+    /// The lowest entry name in `shard`.
     #[must_use]
     pub const fn first_in(shard: usize) -> Self {
         let mut name = [0; 32];
@@ -420,8 +420,8 @@ impl Write {
         Self { change: Change::Read, ..Self::check(name, known) }
     }
 
-    /// Waits for writes in progress, compares, and changes nothing. If the entry is missing, that costs
-    /// Postgres a dead row, so use it only where a reply to a gateway depends on the answer.
+    /// A write that waits for writes in progress, compares versions, and changes nothing. If the entry is missing, that
+    /// costs Postgres a dead row, so use it only where a reply to a gateway depends on the answer.
     #[must_use]
     pub fn check(name: Name, expected: Option<Version>) -> Self {
         let (void_after, counts) = (StoreTime(u64::MAX), Counts::default());

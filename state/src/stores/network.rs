@@ -12,13 +12,13 @@ use tokio::time::{sleep, timeout};
 
 use super::risks::{Risks, StoreRisk};
 
-/// How often the store's name is resolved.
+/// How often the store's host name is resolved.
 const LOOKUP_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How often a connection is renewed anyway. Behind a proxy, a store moves without a new address.
+/// How often to reconnect even if DNS has not changed. Behind a proxy, a store moves without a new address.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(10);
 
-/// After this many failed renewals in a row, the server logs a warning and reports a risk. A failover ends sooner.
+/// After this many failed reconnects in a row, the server logs a warning and reports a risk. A failover ends sooner.
 const FAILURES_MIN: u64 = 3;
 
 /// The advice in timeout errors.
@@ -42,7 +42,7 @@ impl TimeLimit {
         self.gateways_ms.store(gateways_ms.clamp(TIMEOUT_MS, TIMEOUT_MAX_MS), Ordering::Relaxed);
     }
 
-    /// The present limit.
+    /// The current timeout for requests to the store.
     #[must_use]
     pub fn get(&self) -> Duration {
         let followed = store_timeout_ms(self.gateways_ms.load(Ordering::Relaxed).into());

@@ -12,7 +12,7 @@ const SERVERS_MAX: usize = 256;
 pub enum StoreRisk {
     /// Redis has this `maxmemory-policy`, and so deletes keys when its memory is full.
     Evicts(String),
-    /// Redis had such a policy while this server ran, and has deleted keys.
+    /// Redis has evicted keys, and had an evicting or unknown `maxmemory-policy` while this server ran.
     HasEvicted,
     /// Redis does not show its `maxmemory-policy`, and its URL does not state it.
     UnknownPolicy,
@@ -33,7 +33,7 @@ pub enum StoreRisk {
 pub(crate) struct Risks(Mutex<BTreeMap<String, Vec<StoreRisk>>>);
 
 impl Risks {
-    /// Replaces the risks of `source`.
+    /// Replaces the risks that were found for `source`, such as a Redis server's address.
     pub(crate) fn set(&self, source: &str, risks: Vec<StoreRisk>) {
         let mut all = self.0.lock();
         if risks.is_empty() {
@@ -47,12 +47,12 @@ impl Risks {
         self.0.lock().get(source).cloned().unwrap_or_default()
     }
 
-    /// Forgets the sources that are gone.
+    /// Drops the risks of sources that are gone, such as a Redis server after a failover.
     pub(crate) fn retain(&self, is_present: impl Fn(&str) -> bool) {
         self.0.lock().retain(|source, _| is_present(source));
     }
 
-    /// Each risk once, the worst first.
+    /// The store's current risks without duplicates, the worst first.
     pub(crate) fn list(&self) -> Vec<StoreRisk> {
         let mut risks: Vec<_> = self.0.lock().values().flatten().cloned().collect();
         risks.sort();

@@ -1,4 +1,4 @@
-//! TLS to a store: which certificates we accept, and what we advise about the others.
+//! TLS to a store: which certificates we accept, and what we advise when we reject one.
 //!
 //! rustls verifies every signature. Its own verifier is made for the web, and refuses certificates that are
 //! usual for databases. This one also accepts what libpq does (Postgres' manual, "SSL Support").
@@ -122,8 +122,8 @@ impl Verifier {
         }
     }
 
-    /// Whether a [legacy name](has_legacy_name) may match the host. rustls does not check such names against name
-    /// constraints, so they need a private CA and a chain without constraints.
+    /// Whether a [legacy name](has_legacy_name), such as a certificate's common name, may match the host. rustls does
+    /// not check such names against name constraints, so they need a private CA and a chain without constraints.
     fn allows_legacy_names(&self, intermediates: &[CertificateDer<'_>]) -> bool {
         let is_unlimited = |authority: &CertificateDer<'_>| {
             Certificate::from_der(authority)
@@ -151,8 +151,8 @@ impl ServerCertVerifier for Verifier {
             now,
             algorithms,
         ) {
-            // `openssl req -x509` marks a self-signed certificate as an authority. webpki has checked its dates
-            // before it objects to that.
+            // Accept a self-signed certificate that is in the CA file, although `openssl req -x509` marks it as an
+            // authority. webpki has checked its dates before it objects to that.
             Err(Error::InvalidCertificate(why))
                 if is(&why, &webpki::Error::CaUsedAsEndEntity)
                     && self.private.contains(certificate) => {}

@@ -1,4 +1,4 @@
-//! Where a store is, and how to log in: one URL for all of them.
+//! Where a store is, and how to log in: one URL format for SQLite, Postgres and Redis.
 //!
 //! `scheme://user:password@host:port,host:port/path?option=value`. Secrets can be in files, which the
 //! options `user_file` and `password_file` name. Errors and logs never show a secret.
@@ -26,7 +26,7 @@ pub struct StoreUrl {
     options: BTreeMap<String, String>,
 }
 
-/// Who logs in.
+/// The credentials for a store.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Login {
     /// The user's name.
@@ -47,7 +47,7 @@ pub struct Certificates {
 /// The options that every store on a network has.
 pub(super) const COMMON: [&str; 5] = ["user_file", "password_file", "ca", "cert", "key"];
 
-/// The other options whose value is a path.
+/// The URL options whose value is a file path, besides those in `COMMON`.
 const OTHER_PATHS: [&str; 4] = ["sslrootcert", "sslcert", "sslkey", "host"];
 
 // === impl StoreUrl ===
@@ -90,7 +90,7 @@ impl StoreUrl {
     /// Rejects options other than the common ones and `known`.
     ///
     /// # Errors
-    /// If there is another.
+    /// If the URL has an unknown option.
     pub fn allow(&self, known: &[&str]) -> Result<(), StoreError> {
         let all = || COMMON.iter().chain(known);
         match self.options.keys().find(|name| !all().any(|known| known == name)) {
@@ -109,7 +109,7 @@ impl StoreUrl {
         }
     }
 
-    /// Who logs in.
+    /// The credentials for the store, from the URL or from the files that it names.
     ///
     /// # Errors
     /// If a file cannot be read.
@@ -209,7 +209,7 @@ impl FromStr for StoreUrl {
     }
 }
 
-/// Whether this part of a query has an `@` that is no part of a path.
+/// Whether this query option has an `@` outside a file path, and so may be the end of `user:password@`.
 fn ends_a_login(option: &str) -> bool {
     let name = option.split_once('=').map_or(option, |(name, _)| name);
     option.contains('@') && !COMMON.contains(&name) && !OTHER_PATHS.contains(&name)
@@ -225,7 +225,7 @@ fn host(text: &str) -> Result<(String, Option<u16>), &'static str> {
     Ok((host.to_owned(), port))
 }
 
-/// Without user, password and options.
+/// Shows the URL without user, password and options.
 impl fmt::Display for StoreUrl {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.scheme == "sqlite" {
@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn a_password_cannot_become_a_host_or_a_path() {
+    fn a_password_in_a_store_url_is_not_parsed_as_a_host_or_a_path() {
         for text in [
             "rediss://127.0.0.1:6380,password=secret=,ssl=True",
             "postgres://user@127.0.0.1/latchkey&password=secret",
@@ -305,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn secrets_come_from_files_without_their_last_line_break() {
+    fn a_store_password_is_read_from_its_file_without_the_last_line_break() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("password");
         std::fs::write(&file, "secret\r\n").unwrap();

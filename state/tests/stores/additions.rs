@@ -16,9 +16,9 @@ async fn stored(store: &dyn Store, name: Name) -> Option<Value> {
     store.look_up(Collection::Labels, vec![name]).await.unwrap().pop().map(|(_, value)| value)
 }
 
-pub(crate) async fn an_addition_needs_a_done_write_and_a_free_name<F: Fixture>(fixture: F) {
+pub(crate) async fn an_extra_entry_is_created_only_if_its_write_succeeds_and_its_name_is_free<F: Fixture>(fixture: F) {
     let store = fixture.store();
-    // One shard, so that a cluster makes the extra entries too.
+    // Keep all names in one shard, because a Redis cluster skips extra entries outside the shard of their write.
     let near = |n: u8| {
         let mut name = name(0);
         name.0[31] = n;
@@ -66,7 +66,7 @@ pub(crate) async fn an_addition_needs_a_done_write_and_a_free_name<F: Fixture>(f
     assert_eq!(listed(&*store, Collection::Labels, 10).await, [(near(13), old)]);
 }
 
-pub(crate) async fn the_answer_names_the_additions_that_are_made_in_any_shard<F: Fixture>(
+pub(crate) async fn a_write_batch_reports_which_extra_entries_it_created_in_any_shard<F: Fixture>(
     fixture: F,
 ) {
     let store = fixture.store();

@@ -75,7 +75,7 @@ impl Store for Counted {
     }
 }
 
-/// How a request that may run ends.
+/// How a request ends in these scenarios.
 #[derive(Clone, Copy)]
 enum End {
     Paid,
@@ -84,14 +84,14 @@ enum End {
     Failed,
     /// The request's outcome is unknown, and an operator releases the key.
     Released,
-    /// The request does not run.
+    /// The request gets a stored response, and does not run.
     Replayed,
 }
 
-/// A request's name in `tests/cost/store.txt`, the number of its key, and its end.
+/// A request's name in `tests/cost/store.txt`, the number of its key, and how the request ends.
 type Step = (&'static str, u8, End);
 
-/// The fields of each rule, and the requests for one order.
+/// The scenarios: a rule's name, its extra JSON fields, and the requests that are sent for one order.
 const PATHS: [(&str, &str, &[Step]); 3] = [
     (
         "plain",
@@ -133,7 +133,7 @@ fn claim(rule: &str, order: u8, key: u8, step: usize, at_once: u8) -> (Identity,
     };
     let usual = claim_under(1, OnAmbiguous::Hold);
     let execution = execution(step as u8 + 1);
-    // No lease ends on a slow machine.
+    // Use long leases, so that none expires on a slow machine.
     let terms = Terms { lease_us: 600_000_000, ttl_us: 3_600_000_000, ..usual.terms };
     (
         Identity::of(&subject),
@@ -222,7 +222,7 @@ async fn count(store: Arc<dyn Store>) -> (String, BTreeMap<&'static str, u64>) {
 }
 
 #[tokio::test]
-async fn requests_take_as_many_round_trips_as_before_on_each_store_and_check_knows_the_most() {
+async fn round_trips_to_each_store_match_the_baseline_and_the_maximum_that_a_rule_predicts() {
     let (lines, most) = count(Arc::new(MemoryStore::new(StoreClock::system()))).await;
     if std::env::var_os("LATCHKEY_UPDATE").is_some() {
         std::fs::write(KEPT, &lines).unwrap();

@@ -1,4 +1,4 @@
-//! In random histories, each store behaves like the store in memory.
+//! For random sequences of writes, each store behaves like the store in memory.
 
 use latchkey_core::record::counter::{Counter, Counts};
 use latchkey_core::time::StoreTime;
@@ -12,7 +12,7 @@ const HISTORIES: u32 = 24;
 const STEPS: std::ops::Range<usize> = 10..60;
 const NAMES: u8 = 5;
 
-/// A write. It takes its versions from the last reply.
+/// One randomly generated write. The version that it expects can come from the store's last reply.
 #[derive(Clone, Debug)]
 struct Step {
     name: u8,
@@ -53,7 +53,7 @@ fn step() -> impl Strategy<Value = Step> {
     )
 }
 
-/// Several writes of different names in one batch.
+/// Generates a batch of writes to different entries.
 fn batch() -> impl Strategy<Value = Vec<Step>> {
     prop::collection::vec(step(), 1..4).prop_map(|mut steps| {
         steps.sort_by_key(|step| step.name);
@@ -62,12 +62,12 @@ fn batch() -> impl Strategy<Value = Vec<Step>> {
     })
 }
 
-pub(crate) async fn random_histories_match_the_in_memory_store<F: Fixture + Send + 'static>(
+pub(crate) async fn random_write_sequences_give_the_same_results_as_the_in_memory_store<F: Fixture + Send + 'static>(
     fixture: F,
 ) {
     let config = Config {
         cases: HISTORIES,
-        // The same histories in every run, so that a failure can be repeated.
+        // Use the same write sequences in every run, so that a failure can be repeated.
         rng_seed: RngSeed::Fixed(0x1a7c_4ee1),
         failure_persistence: None,
         max_shrink_iters: 200,
@@ -81,7 +81,7 @@ pub(crate) async fn random_histories_match_the_in_memory_store<F: Fixture + Send
             Ok(())
         })
     };
-    // On a thread of its own, since a runtime's threads must not block.
+    // Run proptest on a thread of its own, since a runtime's threads must not block.
     if let Err(failure) = tokio::task::spawn_blocking(play).await.unwrap() {
         panic!("{failure}");
     }
@@ -115,7 +115,7 @@ async fn run(store: &dyn Store, history: Vec<Vec<Step>>) {
     clear(store, &known).await;
 }
 
-/// Empties the store for the next history.
+/// Empties the store for the next random sequence of writes.
 async fn clear(store: &dyn Store, known: &[Option<Version>]) {
     let present = (0..).zip(known).filter_map(|(n, version)| Some((n, (*version)?)));
     let delete =

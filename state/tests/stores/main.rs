@@ -27,36 +27,36 @@ macro_rules! suite_of_all {
     ($fixture:ty) => {
         suite! { $fixture:
             swaps {
-                an_entry_is_put_only_if_it_is_as_expected,
-                a_check_returns_what_is_there_and_changes_nothing,
-                reads_return_the_latest_version_of_each_name,
+                an_entry_is_written_only_if_it_has_the_expected_version,
+                a_version_check_returns_the_stored_value_on_a_mismatch_and_changes_nothing,
+                reads_return_the_latest_version_of_each_entry,
                 a_deleted_entry_can_be_made_again,
                 a_write_after_its_deadline_has_no_effect,
-                counts_are_added_by_the_writes_that_are_done,
-                collections_have_names_of_their_own,
+                only_successful_writes_increment_counters,
+                the_same_name_is_a_separate_entry_in_each_collection,
                 large_values_and_batches_are_kept_byte_for_byte,
-                listed_entries_are_in_order_and_pages_meet,
-                an_entry_that_gets_an_expiry_is_no_longer_listed,
+                list_pages_are_sorted_by_name_without_gaps_or_overlaps,
+                listing_a_collection_omits_an_entry_once_it_gets_an_expiry,
                 entries_are_dropped_after_their_expiry_and_not_before,
-                a_look_up_finds_listed_and_unlisted_entries_of_its_collection,
-                the_clock_advances,
+                a_look_up_finds_expiring_and_non_expiring_entries_of_its_collection,
+                the_stores_clock_is_near_system_time_and_never_goes_back,
             }
             additions {
-                an_addition_needs_a_done_write_and_a_free_name,
-                the_answer_names_the_additions_that_are_made_in_any_shard,
+                an_extra_entry_is_created_only_if_its_write_succeeds_and_its_name_is_free,
+                a_write_batch_reports_which_extra_entries_it_created_in_any_shard,
             }
             races {
-                one_of_many_writers_wins,
+                only_one_of_many_concurrent_writers_creates_an_entry,
                 swaps_of_one_entry_happen_one_after_the_other,
-                batches_in_opposite_order_do_not_block_each_other,
+                batches_that_write_entries_in_opposite_order_do_not_deadlock,
             }
-            audit { only_entries_before_a_number_are_dropped }
-            duplicates { entries_outlast_their_server_until_they_are_too_old }
+            audit { trimming_the_audit_log_drops_only_entries_before_the_given_number }
+            duplicates { suspected_duplicates_survive_a_server_restart_until_they_are_trimmed_by_age }
             tables {
-                a_declared_expiry_needs_no_sweep_of_its_own,
-                an_entry_of_a_newer_version_survives_the_sweep,
+                the_shared_sweep_deletes_expired_rows_of_every_table_that_declares_an_expiry_field,
+                an_entry_in_a_newer_storage_format_survives_the_expiry_sweep,
             }
-            histories { random_histories_match_the_in_memory_store }
+            histories { random_write_sequences_give_the_same_results_as_the_in_memory_store }
         }
     };
 }

@@ -1,4 +1,4 @@
-//! Several servers at once.
+//! Several servers write to one store at once.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 
 use crate::support::{Fixture, get, name, put, swap, value};
 
-pub(crate) async fn one_of_many_writers_wins(fixture: impl Fixture) {
+pub(crate) async fn only_one_of_many_concurrent_writers_creates_an_entry(fixture: impl Fixture) {
     let store = fixture.store();
     for n in 0..10 {
         let mut writers = JoinSet::new();
@@ -31,17 +31,17 @@ pub(crate) async fn one_of_many_writers_wins(fixture: impl Fixture) {
     }
 }
 
-/// A swap as its caller saw it. Times are drawn from one counter.
+/// A compare-and-swap as its caller saw it. Times are drawn from one counter.
 struct Call {
     began: u64,
     ended: u64,
-    /// What was there afterwards.
+    /// The entry's version after the call.
     after: Option<Version>,
-    /// What was there before, if this call changed it.
+    /// The entry's version before the call, if the call changed it.
     replaced: Option<Option<Version>>,
 }
 
-/// Every change replaces the version that it expected, so the versions form one line. The swaps are
+/// Every change replaces the version that it expected, so the versions form one chain. The compare-and-swaps are
 /// linearizable if no caller sees an earlier version than another had seen before it began.
 pub(crate) async fn swaps_of_one_entry_happen_one_after_the_other(fixture: impl Fixture) {
     let time = Arc::new(AtomicU64::new(0));
@@ -78,7 +78,7 @@ pub(crate) async fn swaps_of_one_entry_happen_one_after_the_other(fixture: impl 
     }
 }
 
-/// Checks the entry, or changes it from what is `known` of it.
+/// Sends one compare-and-swap that expects the `known` version. With `checks`, it only compares.
 async fn call(
     store: &dyn Store,
     time: &AtomicU64,
@@ -102,7 +102,7 @@ async fn call(
     Call { began, ended, after: *known, replaced: changed.then_some(before) }
 }
 
-pub(crate) async fn batches_in_opposite_order_do_not_block_each_other(fixture: impl Fixture) {
+pub(crate) async fn batches_that_write_entries_in_opposite_order_do_not_deadlock(fixture: impl Fixture) {
     let mut servers = JoinSet::new();
     for server in 0..6 {
         let store = fixture.store();

@@ -7,7 +7,7 @@ use latchkey_state::{Change, Collection, Kept, Swapped, Write};
 
 use crate::support::{EVER, Fixture, get, listed, name, now, put, swap, swap_in, value};
 
-pub(crate) async fn an_entry_is_put_only_if_it_is_as_expected(fixture: impl Fixture) {
+pub(crate) async fn an_entry_is_written_only_if_it_has_the_expected_version(fixture: impl Fixture) {
     let store = fixture.store();
     let (first, second, third) = (value("1"), value("2"), value("3"));
     assert_eq!(swap(&*store, put(1, None, &first, Kept::Listed)).await, Swapped::Done);
@@ -23,7 +23,7 @@ pub(crate) async fn an_entry_is_put_only_if_it_is_as_expected(fixture: impl Fixt
     assert_eq!(get(&*store, 2).await, None);
 }
 
-pub(crate) async fn a_check_returns_what_is_there_and_changes_nothing(fixture: impl Fixture) {
+pub(crate) async fn a_version_check_returns_the_stored_value_on_a_mismatch_and_changes_nothing(fixture: impl Fixture) {
     let store = fixture.store();
     let first = value("1");
     assert_eq!(swap(&*store, Write::check(name(1), None)).await, Swapped::Done);
@@ -37,7 +37,7 @@ pub(crate) async fn a_check_returns_what_is_there_and_changes_nothing(fixture: i
     assert_eq!(listed(&*store, Collection::Records, 10).await, [(name(1), first)]);
 }
 
-pub(crate) async fn reads_return_the_latest_version_of_each_name(fixture: impl Fixture) {
+pub(crate) async fn reads_return_the_latest_version_of_each_entry(fixture: impl Fixture) {
     let store = fixture.store();
     let (old, new, empty) = (value("old"), value("new \0 '"), value(""));
     swap(&*store, put(1, None, &old, Kept::Listed)).await;
@@ -98,7 +98,7 @@ pub(crate) async fn a_write_after_its_deadline_has_no_effect(fixture: impl Fixtu
     assert_eq!(store.counts().await, Ok(Counts::default()));
 }
 
-pub(crate) async fn counts_are_added_by_the_writes_that_are_done(fixture: impl Fixture) {
+pub(crate) async fn only_successful_writes_increment_counters(fixture: impl Fixture) {
     let store = fixture.store();
     assert_eq!(store.counts().await, Ok(Counts::default()));
     let mut expected = Counts::default();
@@ -114,7 +114,7 @@ pub(crate) async fn counts_are_added_by_the_writes_that_are_done(fixture: impl F
     assert_eq!(store.counts().await, Ok(expected));
 }
 
-pub(crate) async fn collections_have_names_of_their_own(fixture: impl Fixture) {
+pub(crate) async fn the_same_name_is_a_separate_entry_in_each_collection(fixture: impl Fixture) {
     let store = fixture.store();
     let values = Collection::ALL.map(|collection| value(collection.name()));
     for (collection, value) in Collection::ALL.into_iter().zip(&values) {
@@ -152,7 +152,7 @@ pub(crate) async fn large_values_and_batches_are_kept_byte_for_byte(fixture: imp
     }
 }
 
-pub(crate) async fn listed_entries_are_in_order_and_pages_meet(fixture: impl Fixture) {
+pub(crate) async fn list_pages_are_sorted_by_name_without_gaps_or_overlaps(fixture: impl Fixture) {
     let store = fixture.store();
     let mut expected = Vec::new();
     for n in 0..40 {
@@ -174,7 +174,7 @@ pub(crate) async fn listed_entries_are_in_order_and_pages_meet(fixture: impl Fix
     assert_eq!(after.first(), expected.iter().find(|(name, _)| *name > between));
 }
 
-pub(crate) async fn an_entry_that_gets_an_expiry_is_no_longer_listed(fixture: impl Fixture) {
+pub(crate) async fn listing_a_collection_omits_an_entry_once_it_gets_an_expiry(fixture: impl Fixture) {
     let store = fixture.store();
     let (first, second, third) = (value("1"), value("2"), value("3"));
     swap(&*store, put(1, None, &first, Kept::Listed)).await;
@@ -200,7 +200,7 @@ pub(crate) async fn entries_are_dropped_after_their_expiry_and_not_before(fixtur
     assert_eq!(left, [true, false, true, true]);
 }
 
-pub(crate) async fn the_clock_advances(fixture: impl Fixture) {
+pub(crate) async fn the_stores_clock_is_near_system_time_and_never_goes_back(fixture: impl Fixture) {
     let store = fixture.store();
     let system = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap();
     let mut last = now(&*store).await;
@@ -213,7 +213,7 @@ pub(crate) async fn the_clock_advances(fixture: impl Fixture) {
     }
 }
 
-pub(crate) async fn a_look_up_finds_listed_and_unlisted_entries_of_its_collection(
+pub(crate) async fn a_look_up_finds_expiring_and_non_expiring_entries_of_its_collection(
     fixture: impl Fixture,
 ) {
     let store = fixture.store();

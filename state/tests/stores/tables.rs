@@ -1,4 +1,5 @@
-//! Tables and their sweep. These tests know only what each collection declares, so they also cover a new one.
+//! Tables, and the sweep that deletes their expired rows. These tests know only the expiry rule that each collection
+//! declares, so they also cover a new collection.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +12,7 @@ use latchkey_state::{
 
 use crate::support::{Fixture, listed, name, swap_in};
 
-/// A type of row that the sweep has never heard of.
+/// A row type that the expiry sweep does not know: timestamps by field name.
 type Times = BTreeMap<String, u64>;
 
 fn times(ends: &[End], time_us: u64) -> Times {
@@ -28,7 +29,7 @@ fn names<T>(entries: Vec<(Name, T)>) -> Vec<Name> {
     entries.into_iter().map(|(name, _)| name).collect()
 }
 
-pub(crate) async fn a_declared_expiry_needs_no_sweep_of_its_own(fixture: impl Fixture) {
+pub(crate) async fn the_shared_sweep_deletes_expired_rows_of_every_table_that_declares_an_expiry_field(fixture: impl Fixture) {
     let (driver, store) = (start_driver(&fixture).await, fixture.store());
     let in_an_hour_us = driver.moment().now.plus(HOUR_US).0;
     let is_expired = |number: u8| number.is_multiple_of(4);
@@ -44,11 +45,11 @@ pub(crate) async fn a_declared_expiry_needs_no_sweep_of_its_own(fixture: impl Fi
         let added = table.add_all((0..=u8::MAX).map(row).collect()).await;
         assert!(added.iter().all(|earlier_row| *earlier_row == Ok(None)), "{collection:?}");
 
-        // Expired rows are missing before the sweep, and take no place within a limit.
+        // Reads skip expired rows even before the sweep deletes them, and do not count them towards the limit.
         assert_eq!(table.get(name(0)).await, Ok(None));
         assert_eq!(names(table.rows(live_names.len()).await.unwrap()), live_names);
 
-        // One round does not read all 256 entries, and the next one continues.
+        // One run of the expiry sweep does not read all 256 entries, and the next run continues.
         let sweep = Sweep::new(driver.side_data());
         sweep.run().await.unwrap();
         let left = listed(&*store, collection, 100).await.len();
@@ -58,9 +59,9 @@ pub(crate) async fn a_declared_expiry_needs_no_sweep_of_its_own(fixture: impl Fi
     }
 }
 
-pub(crate) async fn an_entry_of_a_newer_version_survives_the_sweep(fixture: impl Fixture) {
+pub(crate) async fn an_entry_in_a_newer_storage_format_survives_the_expiry_sweep(fixture: impl Fixture) {
     let (driver, store) = (start_driver(&fixture).await, fixture.store());
-    // Both names begin with the time 0.
+    // Both entry names begin with the timestamp 0, so they count as expired where the name holds the time.
     let (newer_name, mut expired_name) = (Name([0; 32]), Name([0; 32]));
     expired_name.0[31] = 1;
     for collection in Collection::ALL {

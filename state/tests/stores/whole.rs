@@ -1,4 +1,5 @@
-//! Scans and stamps in a Redis cluster, where each node has a part of the data and can lose it independently.
+//! Scans and data loss detection in a Redis cluster, where each node has a part of the data and can
+//! lose it independently.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +11,7 @@ use latchkey_state::{Collection, Entry, Kept};
 use crate::support::{name, now, value};
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_scan_and_the_stamps_cover_every_node() {
+async fn scans_and_data_loss_detection_cover_every_redis_cluster_node() {
     let cluster = Cluster::start(0).await;
     let url = format!("{}?timeout_ms=60000", cluster.url());
     let store = connect(&url.parse().unwrap()).await.unwrap();

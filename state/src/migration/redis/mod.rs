@@ -19,7 +19,8 @@ use crate::{Collection, Entry, Name, Store as _, StoreError, Value, migration};
 /// How many keys, or entries of the audit log, are read at once.
 const PAGE: usize = 256;
 
-/// Whether an old server has written its clock since the last migration, or a migration was interrupted.
+/// A script that tells whether to migrate: a first-release server has written its `clock` key since the last migration,
+/// or a migration was interrupted.
 const IS_NEEDED: &str = "
     for _, clock in ipairs(KEYS) do
         local found = redis.pcall('GET', clock)
@@ -27,8 +28,8 @@ const IS_NEEDED: &str = "
     end
     return 0";
 
-/// Fences old servers by turning each clock into a hash. Their scripts begin with `SET clock … GET`, which then fails.
-/// So old servers change nothing from now on, and their gateways return 503.
+/// Locks out first-release servers by turning each `clock` key into a hash. Their scripts begin with `SET clock … GET`,
+/// which then fails. So they change nothing from now on, and their gateways return 503.
 const FENCE: &str = "for _, clock in ipairs(KEYS) do redis.call('DEL', clock) redis.call('HINCRBY', clock, ARGV[1], 1) end";
 
 const HASHES: &str = "local all = {} for at, key in ipairs(KEYS) do all[at] = redis.call('HGETALL', key) end return all";
@@ -38,19 +39,19 @@ fn in_each_shard(what: &str) -> Vec<String> {
 }
 
 impl RedisStore {
-    /// The first release had no clusters.
+    /// Whether Redis has data of the first release to migrate. Never in a cluster, which that release did not support.
     pub(crate) async fn has_first_format(&self) -> Result<bool, StoreError> {
         Ok(self.parts() == 1 && self.script(IS_NEEDED, &in_each_shard("clock"), "").await?)
     }
 
-    /// Whether gateways have used the present format here.
+    /// Whether gateways have already used this Redis with the current storage format.
     pub(crate) async fn is_in_use(&self) -> Result<bool, StoreError> {
         Ok(!self.list(Collection::Namespaces, None, 1).await?.is_empty())
     }
 
     pub(crate) async fn migrate(&self, secrets: &[String]) -> Result<(), StoreError> {
         tracing::info!("migrating the store from the first format");
-        // Dry run before fencing, so that old servers keep serving if something cannot be migrated.
+        // Dry run before locking out the old servers, so that they keep serving if something cannot be migrated.
         self.convert(secrets, false).await?;
         self.script::<()>(FENCE, &in_each_shard("clock"), "migrating").await?;
         let keys = self.convert(secrets, true).await?;
@@ -110,13 +111,13 @@ impl RedisStore {
         Ok(migration.keys)
     }
 
-    /// The records, and the statistics of minutes, among `keys`.
+    /// Reads and converts the old records and per-minute statistics among the Redis `keys`.
     async fn hashes(
         &self,
         keys: Vec<Vec<u8>>,
         migration: &mut Migration<'_>,
     ) -> Result<Vec<Entry>, StoreError> {
-        // A name in the current format can have any bytes, and so match the scan's pattern.
+        // Skip Redis keys of the current format. They can have any bytes, and so match the scan's pattern.
         let is_old = |key: &String| matches!(key.split(':').nth(2), Some("r" | "60"));
         let mut keys: Vec<_> =
             keys.into_iter().flat_map(String::from_utf8).filter(is_old).collect();

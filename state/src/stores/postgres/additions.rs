@@ -1,4 +1,4 @@
-//! [Extra entries](crate::Store::swap_and_add) that are created with a swap, and pipelined behind it.
+//! [Extra entries](crate::Store::swap_and_add) that are created with a compare-and-swap, and pipelined behind it.
 //!
 //! The procedure `swap` writes to one collection and commits, and the user of an existing database may not be allowed
 //! to change it. So a second transaction creates the entries. It is sent without waiting for the first one's answer,
@@ -21,7 +21,7 @@ pub(super) struct SwapAndAdd {
 }
 
 impl Request for SwapAndAdd {
-    /// The procedure's row, and the versions of the extra entries that are made.
+    /// The result row of the procedure `swap`, and the versions of the extra entries that were inserted.
     type Row = (Row, Vec<i64>);
 
     async fn run(&self, client: &Client) -> Result<Vec<Self::Row>, Error> {

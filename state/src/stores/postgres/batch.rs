@@ -1,4 +1,4 @@
-//! The arguments and results of the procedure `swap`.
+//! The arguments and results of the stored procedure `swap`, which runs a batch of compare-and-swaps.
 
 use latchkey_core::record::counter::Counter;
 use latchkey_core::time::StoreTime;
@@ -74,7 +74,7 @@ impl Batch {
         (Self(sent), parameters)
     }
 
-    /// The answers in the caller's order.
+    /// Reads each write's result from the stored procedure's `row`, in the caller's order.
     pub(super) fn answers(self, row: &Row) -> Vec<Result<SwapResult, StoreError>> {
         let (began, ended): (i64, i64) = (row.get(0), row.get(1));
         let (versions, contents): (Vec<i64>, Vec<Option<Vec<u8>>>) = (row.get(2), row.get(3));
@@ -89,7 +89,8 @@ impl Batch {
                     let version = Version(version.cast_unsigned());
                     (began, Swapped::Changed(content.map(|bytes| Value { version, bytes })))
                 } else if sent.new == sent.expected {
-                    // A comparison holds no lock, so the entry may have changed before `ended`.
+                    // Report the start time: a mere comparison holds no lock, so the entry may have
+                    // changed before `ended`.
                     (began, Swapped::Done)
                 } else {
                     (ended, Swapped::Done)

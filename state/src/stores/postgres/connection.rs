@@ -16,7 +16,7 @@ const GOODBYE: Duration = Duration::from_millis(100);
 
 pub(super) struct Connection {
     pub(super) client: Client,
-    /// The highest known timeline when the connection was opened.
+    /// The highest known WAL timeline when the connection was opened. A failover raises the timeline.
     pub(super) timeline: u32,
     tls: MakeRustlsConnect,
     _alive: oneshot::Sender<()>,

@@ -32,7 +32,7 @@ const GRACE: Duration = Duration::from_secs(1);
 /// For this long after a lock timeout, other requests that time out report the same lock.
 const LOCK_REMEMBERED: Duration = Duration::from_secs(3);
 
-/// The time limit of [`Weight::Slow`].
+/// The time limit of a slow scan ([`Weight::Slow`]).
 const SLOW_SCAN_LIMIT: Duration = Duration::from_secs(30);
 
 #[derive(Clone, Debug)]
@@ -60,7 +60,7 @@ struct State {
     failed: Option<(Instant, StoreError)>,
     locked: Option<(Instant, StoreError)>,
     damaged: Option<StoreError>,
-    /// Whether sessions may still work on requests whose connections are closed.
+    /// Whether Postgres may still be running timed-out requests whose connections we have closed.
     has_abandoned: bool,
 }
 
@@ -113,12 +113,12 @@ impl Connections {
         self.0.state().pool.round_trip()
     }
 
-    /// Whether claims have a connection left while a slow scan runs.
+    /// Whether a connection is left for claiming keys while a slow scan runs.
     pub(super) fn has_room_for_slow_scans(&self) -> bool {
         self.0.settings.connections > 1
     }
 
-    /// Sends a statement, once.
+    /// Sends an SQL statement, and never retries it.
     pub(super) async fn query(
         &self,
         statement: String,
@@ -189,8 +189,8 @@ impl Inner {
             // The other connections use the same network path, so replace them too.
             self.state().pool.close_older(began);
             self.state().has_abandoned = true;
-            // A session that waits for a lock does not notice that its client is gone. Swaps limit that
-            // wait themselves, and one that is cancelled would not wait for a synchronous standby.
+            // Cancel a query: a Postgres session that waits for a lock does not notice that its client is gone.
+            // Compare-and-swaps have a lock timeout, and if cancelled would not wait for a synchronous standby.
             if matches!(weight, Weight::Query | Weight::Slow) && place.is_alone() {
                 let _may_be_gone = tokio::time::timeout(GRACE, client.cancel()).await;
             }
@@ -269,10 +269,11 @@ impl Inner {
 
     async fn add(&self, new: Connection) -> Result<(), StoreError> {
         let began = Instant::now();
-        // A promoted standby has the same stamp and system identifier as its old primary.
+        // Identify the Postgres instance by its start time. A promoted standby has the same store id and system
+        // identifier as its old primary.
         let select = "SELECT extract(epoch FROM pg_postmaster_start_time())::text";
         let timed = async { (new.client.query_typed_one(select, &[]).await, began.elapsed()) };
-        // Pipelined, so that the check costs no round trip.
+        // Pipelined, so that checking the durability settings costs no round trip.
         let ((row, round_trip), ()) =
             tokio::join!(timed, durability::check(&new.client, &self.settings));
         let instance = match row {
@@ -290,7 +291,7 @@ impl Inner {
         if has_moved && connected.is_err() {
             pool.close_older(Instant::now());
         }
-        // Postgres may not allow another connection.
+        // In a full pool, close old connections even if connecting failed: Postgres may not allow another connection.
         if connected.is_ok() || pool.len() >= self.settings.connections {
             pool.retire();
         }

@@ -9,7 +9,7 @@ use super::settings::Settings;
 use crate::StoreError;
 use crate::stores::tls_client;
 
-/// A request failed.
+/// The temporary error for a failed request to Postgres.
 pub(super) fn unavailable(error: &Error) -> StoreError {
     StoreError::Down(reason(error))
 }
@@ -28,8 +28,8 @@ pub(super) async fn locked(client: &Client, schema: &str) -> StoreError {
     StoreError::Late(format!("Postgres waits for a lock: {holder}. End that transaction"))
 }
 
-/// Fails while Postgres still runs many swaps whose callers have timed out. New swaps would block too, and use up all
-/// connections of Postgres.
+/// Fails while Postgres still runs many compare-and-swaps whose callers have timed out. New ones would block too, and
+/// use up all connections of Postgres.
 pub(super) async fn stalled(client: &Client, settings: &Settings) -> Result<(), StoreError> {
     let select = format!(
         "SELECT coalesce(max(wait_event), 'CPU') FROM pg_stat_activity
@@ -44,11 +44,11 @@ pub(super) async fn stalled(client: &Client, settings: &Settings) -> Result<(), 
     Err(StoreError::Late(format!("Postgres waits for {what}")))
 }
 
-/// Connecting failed.
+/// Classifies a failure to connect as an outage or as a configuration error.
 pub(super) fn cannot_connect(error: &Error) -> StoreError {
     let source = error.source().and_then(|source| source.downcast_ref::<io::Error>());
     match (error.code(), source) {
-        // Connection errors, too many clients, and a server that starts or stops.
+        // These SQLSTATE classes are temporary: connection errors, too many clients, and a server that starts or stops.
         (Some(code), _) if ["08", "53", "57"].contains(&&code.code()[..2]) => unavailable(error),
         (Some(_), _) => StoreError::Unfit(reason(error)),
         (None, Some(io)) if !io.get_ref().is_some_and(|it| it.is::<rustls::Error>()) => {
@@ -57,7 +57,7 @@ pub(super) fn cannot_connect(error: &Error) -> StoreError {
         (None, None) if error.is_closed() => unavailable(error),
         (None, _) => {
             let why = reason(error);
-            // The library has no code for this error.
+            // Match the text, because `tokio_postgres` has no error code for a server without TLS.
             let lacks_tls = why.ends_with("server does not support TLS").then_some(
                 "Switch TLS on in Postgres. If a proxy next to Latchkey encrypts the connection, or you \
                  trust the network, add `sslmode=disable` to the URL",
@@ -70,7 +70,7 @@ pub(super) fn cannot_connect(error: &Error) -> StoreError {
     }
 }
 
-/// What happened. Details of Postgres's own errors stay out, since they may show values.
+/// The error's message. Details of Postgres's own errors stay out, since they may show stored values.
 pub(super) fn reason(error: &Error) -> String {
     match (error.as_db_error(), error.source()) {
         (Some(error), _) => error.message().to_owned(),

@@ -1,4 +1,4 @@
-//! Postgres. One procedure carries out a whole batch: see `postgres/schema.sql`.
+//! A store in Postgres. One stored procedure carries out a whole batch of writes: see `postgres/schema.sql`.
 
 mod additions;
 mod batch;
@@ -130,7 +130,7 @@ impl Store for PostgresStore {
         limit: usize,
     ) -> Result<Vec<(Name, Value)>, StoreError> {
         let list = format!("SELECT name, version, value FROM {}.list($1, $2, $3)", self.schema);
-        // The empty name is before all others.
+        // For the first page, start after the empty name, which sorts before all others.
         let after = after.map_or_else(Vec::new, |name| name.0.to_vec());
         let statement = || Statement {
             text: list.clone(),

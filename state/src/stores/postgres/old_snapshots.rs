@@ -1,4 +1,4 @@
-//! Names the snapshot that makes scans slow, in the log.
+//! Logs who holds the old Postgres snapshot that keeps dead rows, and so makes scans slow.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -11,7 +11,7 @@ use super::connections::Connections;
 /// transactions of other users began, so their age in seconds cannot decide.
 const CONFIRMATION_PAUSE: Duration = Duration::from_secs(2);
 
-/// How often Postgres is asked at most, and how often the log repeats the same snapshot.
+/// How often at most Postgres is asked for its oldest snapshot, and how often the log repeats the same snapshot.
 const LOOK_INTERVAL: Duration = Duration::from_secs(10);
 const WARNING_INTERVAL: Duration = Duration::from_secs(600);
 
@@ -61,7 +61,7 @@ struct Holder {
 
 struct Snapshot {
     holder: Holder,
-    /// Unknown for sessions of other users, unless ours has the role `pg_read_all_stats`.
+    /// The snapshot's age. Unknown for sessions of other Postgres users, unless ours has the role `pg_read_all_stats`.
     age_s: Option<i64>,
     age_transactions: i32,
 }

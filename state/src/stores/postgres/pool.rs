@@ -15,14 +15,14 @@ use super::connection::Connection;
 const SPACING_US: u64 = 5_000;
 const DEPTH_MAX: u64 = 64;
 
-/// Older connections end at the next renewal.
+/// Connections older than this are closed at the next periodic reconnect.
 const LIFETIME: Duration = Duration::from_secs(60);
 
 /// How much of a connection's pipeline a request occupies.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Weight {
     Swap,
-    /// Other statements can take long, so swaps prefer other connections.
+    /// A statement other than a compare-and-swap. It can take long, so compare-and-swaps prefer other connections.
     Query,
     /// A large write. No request is pipelined behind it.
     Large,
@@ -32,11 +32,11 @@ pub(super) enum Weight {
 
 #[derive(Default)]
 pub(super) struct Pool {
-    /// The oldest first.
+    /// The open connections, the oldest first.
     open: VecDeque<Arc<Pooled>>,
     /// Identifies the Postgres process behind the connections, by its start time.
     instance: String,
-    /// The lowest latency since the last connection was made. An average would include the swaps' disk time.
+    /// The lowest latency since the last connection was made. An average would include the disk time of writes.
     round_trip: Duration,
 }
 

@@ -31,21 +31,21 @@ const PASSING_ERROR_CLASSES: [&str; 4] = ["08", "40", "53", "57"];
 
 pub(super) struct Primary {
     hosts: Vec<Host>,
-    /// Whether Postgres does not tell its timeline. Then no host is asked again.
+    /// Whether Postgres refuses to report its WAL timeline. Then no host is polled again.
     hides_timeline: AtomicBool,
 }
 
-/// A host's last answer, with 0 for what is unknown.
+/// What a Postgres host reported at its last poll, with 0 for what is unknown.
 #[derive(Default)]
 struct Host {
-    /// Also 0 for a standby.
+    /// The host's WAL timeline. 0 if it is unknown, or if the host is a standby.
     timeline: AtomicU32,
     /// The system identifier, which a primary shares with its standbys.
     system: AtomicI64,
 }
 
 impl Primary {
-    /// Polls all hosts until it is dropped.
+    /// Tracks the primary by polling all Postgres hosts, until the returned value is dropped.
     pub(super) async fn follow(settings: &Arc<Settings>) -> Arc<Self> {
         let hosts = settings.url.hosts.iter().map(|_| Host::default()).collect();
         let this = Arc::new(Self { hosts, hides_timeline: AtomicBool::new(false) });
@@ -87,8 +87,8 @@ impl Primary {
         this
     }
 
-    /// The highest timeline of all hosts. 0 if they do not report it, or have no common history, as with logical
-    /// replication.
+    /// The highest WAL timeline of all hosts. 0 if they do not report it, or have no common history, as
+    /// with logical replication.
     pub(super) fn timeline(&self) -> u32 {
         if self.hides_timeline.load(Ordering::Relaxed) {
             return 0;
@@ -104,7 +104,7 @@ impl Primary {
             .unwrap_or(0)
     }
 
-    /// A connection to a host with the latest timeline.
+    /// Connects to the current primary: a writable host with the latest WAL timeline.
     pub(super) async fn connect(&self, settings: &Settings) -> Result<Connection, StoreError> {
         let timeline = self.timeline();
         let hosts: Vec<_> = (0..self.hosts.len())
@@ -116,7 +116,7 @@ impl Primary {
         Ok(connection)
     }
 
-    /// Polls the timeline of `host`. Returns the connection for reuse if the host has answered.
+    /// Polls the WAL timeline of `host`. Returns the connection for reuse if the host has answered.
     async fn ask(
         &self,
         settings: &Settings,
@@ -163,6 +163,7 @@ impl Primary {
 async fn is_lasting(client: &Client, error: &Error) -> bool {
     let code = error.code().map_or("", |code| code.code());
     let passes = PASSING_ERROR_CLASSES.iter().any(|class| code.starts_with(class));
-    // With `serializable` as the default, a standby rejects every query, but only until its promotion.
+    // Check that other queries work. With `serializable` as the default isolation level, a standby rejects every query,
+    // but only until its promotion.
     !passes && client.query_typed_one("SELECT 1", &[]).await.is_ok()
 }

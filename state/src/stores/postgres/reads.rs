@@ -16,7 +16,7 @@ use tokio_postgres::SimpleQueryRow;
 use super::request::Script;
 use crate::{Collection, StoreError, SwapResult, Swapped, Value, Version, Write};
 
-/// Returns one row with the clock, and then one for each entry that exists.
+/// An SQL script that returns one row with the clock, and then one for each entry of `reads` that exists.
 ///
 /// * The `DELETE` changes nothing. It fails wherever a write would: on a standby, in a database that
 ///   is read-only, and behind a lock on the table.

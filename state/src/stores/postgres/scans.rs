@@ -32,7 +32,7 @@ pub(super) enum Scan {
     Counts,
 }
 
-/// What earlier scans have shown.
+/// Which kinds of scans were slow recently, and how far the expiry scan has come.
 #[derive(Debug, Default)]
 pub(super) struct Scans(Mutex<State>);
 
@@ -104,7 +104,7 @@ impl PostgresStore {
         rows
     }
 
-    /// Fails within a claim's timeout if Postgres is unreachable, or its table is locked.
+    /// Fails within the normal request timeout if Postgres is unreachable, or its table is locked.
     async fn check_that_it_answers(&self) -> Result<(), StoreError> {
         self.read(Collection::Stamps, &[]).await.map(drop)
     }

@@ -15,7 +15,7 @@ pub(super) async fn prepare(client: &Client, schema: &str) -> Result<(), StoreEr
     let mut version = client.query_typed_one(&select, &[]).await;
     if version.as_ref().is_err_and(|error| error.code() == Some(&SqlState::UNDEFINED_TABLE)) {
         let created = client.batch_execute(&SCHEMA.replace("latchkey", schema)).await;
-        // Another server may have created it at the same time.
+        // Read the version even if creating the schema failed: another server may have created it at the same time.
         version = client.query_typed_one(&select, &[]).await;
         version = version.map_err(|error| created.err().unwrap_or(error));
     }

@@ -30,7 +30,7 @@ const IGNORED_OPTIONS: [&str; 3] = ["application_name", "connect_timeout", "targ
 /// The connection settings from a Postgres URL.
 pub(super) struct Settings {
     pub(super) url: StoreUrl,
-    /// Without hosts and login.
+    /// The client's configuration without hosts and credentials, which are added for each connection.
     config: Config,
     pub(super) schema: String,
     /// How many connections there are at most.
@@ -64,7 +64,7 @@ impl Settings {
         if !schema.bytes().all(|it| matches!(it, b'a'..=b'z' | b'0'..=b'9' | b'_')) {
             return Err(unfit("use a schema of a-z, 0-9 and _"));
         }
-        // Not libpq's `prefer`: an attacker on the network could say that the server has no TLS.
+        // Default to TLS, not to libpq's `prefer`: an attacker on the network could say that the server has no TLS.
         let encrypted = match url.option("sslmode") {
             _ if url.hosts.is_empty() => false,
             None | Some("require" | "verify-ca" | "verify-full") => true,

@@ -1,4 +1,4 @@
-//! One connection to one server.
+//! One connection to one Redis server.
 
 use std::io;
 use std::sync::Arc;
@@ -48,7 +48,7 @@ impl Connection {
         database: i64,
     ) -> Result<Self, StoreError> {
         let info = RedisConnectionInfo::default().set_skip_set_lib_name();
-        // Callers have a time limit of their own.
+        // Set no response timeout, because callers have a time limit of their own.
         let config = AsyncConnectionConfig::new().set_response_timeout(None);
         let stream = stream(settings.tls()?, address).await.map_err(|error| {
             match tls_client::advice(&error) {
@@ -80,7 +80,7 @@ impl Connection {
         Ok(this)
     }
 
-    /// The result of `talk`, if it comes by `deadline`.
+    /// Awaits `talk`, an exchange with Redis, and fails if it has not finished by `deadline`.
     pub(super) async fn until<T>(
         &self,
         deadline: Instant,
@@ -96,7 +96,7 @@ impl Connection {
         })
     }
 
-    /// Restarts the silence timer, because the server has answered.
+    /// Notes that Redis has just answered. A timeout drops the connection only after a long silence.
     pub(super) fn heard(&self) {
         *self.silent_since.lock() = Instant::now();
     }
@@ -106,7 +106,7 @@ impl Connection {
         !self.failed.load(Ordering::Relaxed) && !self.task.is_closed()
     }
 
-    /// Later requests use a new connection. Those that wait for an answer still get it.
+    /// Marks the connection as failed, so later requests use a new one. Requests in flight still get their answers.
     pub(super) fn fail(&self) {
         self.failed.store(true, Ordering::Relaxed);
     }

@@ -38,7 +38,7 @@ impl<K: Clone + Eq + Hash> Connections<K> {
         Self { attempts: Mutex::default(), runtime: Handle::current() }
     }
 
-    /// The keys that have connections.
+    /// The cache keys, such as server addresses, that have connections.
     pub(super) fn keys(&self) -> Vec<K> {
         self.attempts.lock().keys().cloned().collect()
     }
@@ -80,7 +80,7 @@ impl<K: Clone + Eq + Hash> Connections<K> {
 
 impl CachedConnection {
     fn new(connect: impl Future<Output = Connected> + Send + 'static, runtime: &Handle) -> Self {
-        // A separate task, because callers may give up.
+        // Connect in a separate task, which continues if callers time out.
         let task = runtime.spawn(connect);
         let broken = |error: JoinError| Err(StoreError::Down(error.to_string()));
         let connected = async move { task.await.unwrap_or_else(broken) };

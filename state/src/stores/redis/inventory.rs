@@ -1,4 +1,4 @@
-//! Everything that Latchkey has in a Redis.
+//! Scans all entries that Latchkey has in Redis.
 
 use async_trait::async_trait;
 use latchkey_core::time::StoreTime;

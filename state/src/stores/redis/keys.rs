@@ -25,7 +25,7 @@ const TAGS: [(&str, i64); Name::SHARDS] = [
     ("fy5", 15868),
 ];
 
-/// The cluster's slot with everything of a shard.
+/// The Redis Cluster hash slot that holds all keys of `shard`.
 pub(super) fn slot(shard: usize) -> i64 {
     TAGS[shard].1
 }
@@ -35,7 +35,8 @@ pub(super) fn counts(shard: usize) -> String {
     format!("lk:{{{}}}:counts", TAGS[shard].0)
 }
 
-/// The sorted set of the listed entries. All have the score 0, so they are in the order of names.
+/// The key of the sorted set that lists a shard's entries without an expiry. All have the score 0, so
+/// they sort by name.
 pub(super) fn list(collection: Collection, shard: usize) -> String {
     format!("lk:{{{}}}:{}", TAGS[shard].0, collection.name())
 }
@@ -48,12 +49,12 @@ pub(super) fn entry(collection: Collection, name: &Name) -> Vec<u8> {
     key
 }
 
-/// The name in the key of an entry.
+/// Extracts an entry's name from its Redis key.
 pub(super) fn name(key: &[u8]) -> Option<Name> {
     key.last_chunk().copied().map(Name)
 }
 
-/// The pattern for the entries of one shard, or of all.
+/// The `SCAN` pattern for the entries of one shard, or of all shards.
 pub(super) fn entries(shard: Option<usize>) -> String {
     format!("lk:{{{}}}:*:*", shard.map_or("???", |shard| TAGS[shard].0))
 }

@@ -51,7 +51,7 @@ impl Masters {
         Self(Arc::new(Inner { settings, sentinels, servers, masters }))
     }
 
-    /// The same masters, over other connections.
+    /// A second client for the same Redis masters, with its own connections.
     pub(super) fn another(&self) -> Self {
         Self::with(Arc::clone(&self.0.settings), Arc::clone(&self.0.sentinels))
     }
@@ -70,7 +70,8 @@ impl Masters {
         try_join_all(self.groups().map(|group| self.master(group))).await.map(drop)
     }
 
-    /// Renews the connections of both sets together, so that both always reach the same store.
+    /// Periodically reconnects the clients for normal and for large requests together, so that both
+    /// always reach the same store.
     pub(super) fn keep_renewing(all: [&Self; 2]) -> Arc<Risks> {
         let weak = all.map(|it| Arc::downgrade(&it.0));
         keep_renewing(all[0].0.settings.hosts.clone(), move |has_moved| {
@@ -140,12 +141,12 @@ impl Masters {
         if self.0.settings.topology == Topology::Cluster { shard } else { 0 }
     }
 
-    /// All groups.
+    /// The groups of shards that one command can use together: one per shard in a cluster, and otherwise only one.
     pub(super) fn groups(&self) -> impl Iterator<Item = usize> {
         (0..Name::SHARDS).filter(|shard| self.group(*shard) == *shard)
     }
 
-    /// Lets `talk` use the master of `group`, within the time limit.
+    /// Runs `talk` on the connection to the Redis master of the shard group `group`, within the request timeout.
     pub(super) async fn ask<F: Future<Output = RedisResult<Value>>>(
         &self,
         group: usize,
@@ -160,7 +161,7 @@ impl Masters {
         answer.await.map_err(StoreError::while_open)
     }
 
-    /// A connection to the master of `group`.
+    /// A connection to the Redis master of the shard group `group`.
     pub(super) async fn master(&self, group: usize) -> Connected {
         self.0.masters.get(group, || self.clone().find(group)).await
     }
@@ -198,7 +199,7 @@ impl Masters {
             }
         }
         let shards = (0..Name::SHARDS).filter(|shard| self.group(*shard) == group);
-        // Replicas reject this call, and clusters reject it for several shards.
+        // Probe the master with the write script. Replicas reject the call, and clusters reject it for several shards.
         let check = async {
             Call::checks(shards).run(&master).await.map_err(|error| {
                 let why = master.give_up(&error);
@@ -207,7 +208,7 @@ impl Masters {
             })
         };
         let reply = master.until(self.deadline(), check).await?;
-        // Restart the silence timer: callers can only use the connection from now on.
+        // Measure the connection's silence from now, because callers could not use it earlier.
         master.heard();
         let forbidden = |result: &Value| {
             let Value::ServerError(error) = result else { return None };

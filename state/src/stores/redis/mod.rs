@@ -5,7 +5,7 @@
 //!
 //! A failover may lose writes that Redis had acknowledged, since replicas lag behind.
 //!
-//! A cluster skips an [addition](Store::swap_and_add) that belongs to another shard than its write.
+//! A cluster skips an [extra entry](Store::swap_and_add) that belongs to another shard than its write.
 
 mod connection;
 mod connections;
@@ -71,8 +71,8 @@ impl RedisStore {
         Ok(Self { masters, bulk, renewal_risks })
     }
 
-    /// Runs the writes of one group of shards, which are sorted by their index in the batch. Sends only the `additions`
-    /// that are in the same group as their write.
+    /// Runs the writes of one group of shards, which are sorted by their index in the batch. Sends only the extra
+    /// entries (`additions`) that are in the same group as their write.
     async fn swap_in(
         &self,
         group: usize,
@@ -116,7 +116,7 @@ impl RedisStore {
         answer.into_sequence().map_err(|_| script::unexpected())
     }
 
-    /// The keys of up to `limit` listed entries after `after`.
+    /// The Redis keys of up to `limit` entries without an expiry, after the name `after`.
     async fn listed(
         &self,
         collection: Collection,
@@ -132,7 +132,7 @@ impl RedisStore {
         let first = after.map_or(0, |name| name.shard());
         let mut found = range(first).await?;
         if found.len() < limit {
-            // Keys are in the order of their shards.
+            // Fill the page from the later shards. Keys sort by shard, so the page stays sorted.
             let others = try_join_all((first + 1..Name::SHARDS).map(range)).await?;
             found.extend(others.into_iter().flatten());
             found.truncate(limit);
@@ -140,7 +140,7 @@ impl RedisStore {
         Ok(found.into_iter().filter_map(|key| redis::from_redis_value(key).ok()).collect())
     }
 
-    /// The entries at `keys`, which are in order.
+    /// Reads the entries at the sorted Redis `keys`.
     async fn entries(
         masters: &Masters,
         keys: &[Vec<u8>],
@@ -209,7 +209,7 @@ impl Store for RedisStore {
         loop {
             let wanted = limit - page.len();
             let keys = self.listed(collection, after, wanted).await?;
-            // A page of statistics can have megabytes.
+            // A page of statistics can have megabytes, so read it over the connections for large requests.
             let is_bulk = collection == Collection::Statistics && keys.len() > SMALL_PAGE;
             page.extend(
                 Self::entries(if is_bulk { &self.bulk } else { &self.masters }, &keys).await?,

@@ -9,7 +9,7 @@ use crate::stores::risks::StoreRisk;
 
 pub(super) const NEEDED: &str = "noeviction";
 
-/// Notes the server's risks in `settings`, and rejects a server with another eviction policy.
+/// Records the Redis server's risks of data loss in `settings`. Rejects an eviction policy other than `noeviction`.
 pub(super) async fn check(server: &Connection, settings: &Settings) -> Result<(), StoreError> {
     // Managed services that forbid CONFIG allow INFO.
     let answer = server.send(&redis::cmd("INFO")).await;
@@ -52,7 +52,8 @@ pub(super) async fn check(server: &Connection, settings: &Settings) -> Result<()
             found.push(risk);
         }
     }
-    // A corrected policy does not bring keys back. Without an earlier risk, the count may be older than our keys.
+    // Keep reporting evictions after the eviction policy is corrected, because the keys stay lost. If the policy was
+    // never a risk, ignore `evicted_keys`: that count may be older than our keys.
     let could_evict = |risk: &StoreRisk| {
         matches!(risk, StoreRisk::Evicts(_) | StoreRisk::HasEvicted | StoreRisk::UnknownPolicy)
     };

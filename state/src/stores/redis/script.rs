@@ -1,4 +1,4 @@
-//! A call of the script that carries out writes.
+//! A call of the Lua script that carries out writes in Redis.
 
 use std::sync::LazyLock;
 
@@ -18,7 +18,7 @@ const CODE: &str = include_str!("swap.lua");
 
 static SCRIPT: LazyLock<Script> = LazyLock::new(|| Script::new(CODE));
 
-/// What the script is called with. `swap.lua` says what it means.
+/// The keys and arguments for one call of the Lua script. `swap.lua` describes them.
 pub(super) struct Call {
     keys: Vec<Vec<u8>>,
     args: Vec<Vec<u8>>,
@@ -52,7 +52,8 @@ impl Call {
         call
     }
 
-    /// Appends all extra entries. Each comes with the place of its write in this call.
+    /// Appends the extra entries to create if their writes succeed. Each comes with the index of its
+    /// write in this call.
     pub(super) fn with_additions(mut self, additions: &[(usize, &Addition)]) -> Self {
         if additions.is_empty() {
             return self;
@@ -67,7 +68,7 @@ impl Call {
         self
     }
 
-    /// Looks at an entry of each of `shards`, and changes nothing.
+    /// A script call that probes one entry in each of `shards`, and changes nothing.
     pub(super) fn checks(shards: impl Iterator<Item = usize>) -> Self {
         let first = |shard| Name([(shard as u8) << 4; 32]);
         let checks: Vec<_> = shards.map(|shard| Write::check(first(shard), None)).collect();
@@ -94,7 +95,7 @@ impl Call {
     }
 }
 
-/// The new entry, and how long it is kept.
+/// Encodes `change` as two script arguments: the new entry, and how long it is kept.
 fn change(change: &Change) -> (Vec<u8>, Vec<u8>) {
     let (new, kept) = match change {
         Change::Nothing | Change::Read => (Vec::new(), "unchanged".to_owned()),
@@ -110,7 +111,7 @@ fn change(change: &Change) -> (Vec<u8>, Vec<u8>) {
     (new, kept.into_bytes())
 }
 
-/// What Redis keeps of `value`. [`value()`] reads it.
+/// Encodes `value` for Redis: its version, then its content. [`value()`] decodes it.
 fn entry(value: &Value) -> Vec<u8> {
     [&value.version.0.to_be_bytes()[..], &value.bytes[..]].concat()
 }
@@ -119,7 +120,7 @@ fn dropped_at_ms(end: StoreTime) -> String {
     end.plus(KEPT_LONGER_US).0.div_ceil(1000).to_string()
 }
 
-/// What the script returned for a call with this number of `writes`.
+/// Parses the Lua script's reply to a call with this number of `writes`.
 pub(super) fn answers(reply: Reply, writes: usize) -> Result<Answers, StoreError> {
     let Reply::Array(parts) = reply else { return Err(unexpected()) };
     let mut parts = parts.into_iter();
@@ -150,7 +151,7 @@ fn swapped(result: Reply) -> Result<Swapped, StoreError> {
     Ok(Swapped::Changed(value(result)?))
 }
 
-/// An entry: its version, then its content.
+/// Decodes an entry from Redis: its version, then its content.
 pub(super) fn value(entry: Reply) -> Result<Option<Value>, StoreError> {
     if entry == Reply::Nil {
         return Ok(None);

@@ -21,7 +21,7 @@ use crate::stores::url::Login;
 pub(super) struct Sentinels {
     settings: Arc<Settings>,
     connections: Connections<Address>,
-    /// The latest epoch, and its master.
+    /// The Sentinels' latest configuration epoch, and its master.
     latest: Mutex<Option<(u64, Address)>>,
 }
 
@@ -53,7 +53,7 @@ impl Sentinels {
             return Err(error);
         };
         let mut latest = self.latest.lock();
-        // Epochs begin again if all Sentinels are replaced.
+        // Accept a lower epoch only if most Sentinels have answered. Epochs begin again if all Sentinels are replaced.
         latest.take_if(|(known, _)| *known <= *epoch || 2 * named.len() > answers.len());
         Ok(latest.get_or_insert_with(|| (*epoch, master.clone())).1.clone())
     }

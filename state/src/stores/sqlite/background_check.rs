@@ -1,4 +1,4 @@
-//! Looks for damage while the server serves: reads every entry, and looks it up in its indexes.
+//! Looks for damage in the SQLite file while the server serves: reads every entry, and looks it up in its indexes.
 //!
 //! SQLite's own check is one transaction, which would block WAL checkpoints until a busy server fills the disk. So this
 //! check takes short steps, each in its own transaction. It skips free pages.
@@ -14,21 +14,22 @@ use rusqlite::{Connection, ErrorCode, OptionalExtension as _, Row, params};
 use super::damage::Damage;
 use crate::StoreError;
 
-/// How long a step reads, and how long the check then leaves the disk and the processor to payments.
+/// How long one step of the integrity check reads, and how long it then leaves the disk and the processor to requests.
 const STEP: Duration = Duration::from_millis(10);
 
-/// The thread that checks. Dropping this stops it.
+/// The thread that checks the SQLite file for damage. Dropping this stops it.
 #[derive(Debug)]
 pub(super) struct BackgroundCheck {
     running: Option<mpsc::Sender<()>>,
     thread: Option<JoinHandle<()>>,
 }
 
-/// Lets the writer checkpoint between two steps. Otherwise it would mistake the check for another program's reader.
+/// Lets the writer checkpoint the WAL between two steps of the integrity check. Otherwise the writer would mistake the
+/// check for another program's reader.
 #[derive(Clone, Debug, Default)]
 pub(super) struct StepLock(Arc<Mutex<()>>);
 
-/// How far the check is.
+/// How far the background integrity check has come.
 struct Position {
     checked_id: i64,
     /// The last id to check. Later entries were added since the check began, perhaps faster than it can read them.
@@ -125,7 +126,7 @@ fn step(connection: &Connection, position: &mut Position) -> rusqlite::Result<Pr
         })?,
     };
     position.last_id = Some(last_id);
-    // SQLite reads all pages of each value to return it.
+    // Select `value` too, so that SQLite reads all of its pages and notices damage there.
     let mut select = connection.prepare_cached(
         "SELECT id, collection, name, ends_at_us, value,
                 typeof(collection) = 'integer' AND typeof(name) = 'blob' AND typeof(value) = 'blob'
@@ -156,7 +157,7 @@ fn step(connection: &Connection, position: &mut Position) -> rusqlite::Result<Pr
     Ok(Progress::Finished)
 }
 
-/// Whether the entry is in the index of names, and in the index of listed or of expiring entries.
+/// Whether the entry is in the index of names, and in the index of non-expiring or of expiring entries.
 fn is_indexed(connection: &Connection, entry: &Row<'_>) -> rusqlite::Result<bool> {
     let id: i64 = entry.get(0)?;
     let collection: i64 = entry.get(1)?;

@@ -11,7 +11,7 @@ use rusqlite::{Connection, ErrorCode, OpenFlags};
 use super::trust::Trust;
 use crate::StoreError;
 
-/// How long writes wait for a check. The check of a large file continues in the background.
+/// How long writes wait for an integrity check. The check of a large file continues in the background.
 const CHECK_WAIT: Duration = Duration::from_secs(2);
 
 /// For this long after another connection has written, a change of the file may be that connection's checkpoint.
@@ -28,7 +28,7 @@ pub(super) struct Damage {
 pub(super) struct Overwrites {
     /// The SQLite file's size and time after our last transaction.
     file: Option<(u64, SystemTime)>,
-    /// The SQLite file and its log, with their inodes.
+    /// The SQLite file and its write-ahead log, with their inodes.
     names: [(PathBuf, Option<u64>); 2],
     folder: Option<File>,
     data_version: Option<i64>,
@@ -43,12 +43,12 @@ impl Damage {
         Self { path: path.to_owned(), found: Arc::default() }
     }
 
-    /// Fails if damage was found.
+    /// Fails if damage was found in the SQLite file.
     pub(super) fn none(&self) -> Result<(), StoreError> {
         self.found.get().cloned().map_or(Ok(()), Err)
     }
 
-    /// Explains `error`, and remembers it if it is damage.
+    /// Converts a SQLite error to a store error, and remembers it if it means that the file is corrupt.
     pub(super) fn explain(&self, error: &rusqlite::Error) -> StoreError {
         match error.sqlite_error_code() {
             Some(ErrorCode::DatabaseCorrupt | ErrorCode::NotADatabase) => {
@@ -92,7 +92,8 @@ impl Damage {
         self.found.get_or_init(|| StoreError::Damaged(why)).clone()
     }
 
-    /// Does not open the file: see `schema::make_private`.
+    /// The SQLite file's size and modification time. Does not open the file, because closing it would drop SQLite's
+    /// locks: see `schema::make_private`.
     fn size_and_time(&self) -> Option<(u64, SystemTime)> {
         let file = metadata(&self.path).ok()?;
         Some((file.len(), file.modified().ok()?))
@@ -122,7 +123,7 @@ impl Overwrites {
         else {
             return;
         };
-        // Pages in the cache may be those of another file now.
+        // Drop SQLite's page cache, because the file may have been overwritten.
         let _kept = connection.execute_batch("PRAGMA shrink_memory");
         let version = data_version(connection);
         if std::mem::replace(&mut self.data_version, version) != version {
@@ -153,7 +154,7 @@ impl Overwrites {
             .then_some(name)
     }
 
-    /// Whether the SQLite file has changed without an explanation, and its check has not ended.
+    /// Whether an integrity check is still running after an unexplained change of the SQLite file.
     pub(super) fn is_checking(&self) -> bool {
         self.check.as_ref().is_some_and(|check| !check.is_finished())
     }
@@ -163,7 +164,7 @@ impl Overwrites {
     }
 }
 
-/// Changes when another connection has written.
+/// A number that changes when another connection has written to the SQLite file.
 fn data_version(connection: &Connection) -> Option<i64> {
     connection.pragma_query_value(None, "data_version", |row| row.get(0)).ok()
 }

@@ -1,7 +1,7 @@
 //! Entries in one SQLite file: the store that needs no setup.
 //!
-//! One thread writes. Waiting swaps share one transaction and one flush to the disk, and get their
-//! results after it. Lists use a second connection, so they do not block writes.
+//! One thread writes. Waiting compare-and-swaps share one transaction and one flush to the disk, and get their results
+//! after it. Lists use a second connection, so they do not block writes.
 //!
 //! A server checks the whole file before it serves, unless the file is large and `trust` has no reason to doubt it.
 //! Then `background_check` looks for damage while the server serves.
@@ -31,7 +31,8 @@ use crate::{
     Store, StoreError, StoreUrl, SwapResult, Value, Version, Write,
 };
 
-/// A server checks a file of up to this size before every start, because that takes less than a second.
+/// A server checks a SQLite file of up to this size for damage before every start, because that takes
+/// less than a second.
 pub const ALWAYS_CHECKED_BYTES: u64 = 16 * 1024 * 1024;
 
 /// A store in one file, for servers on one machine.
@@ -60,7 +61,8 @@ impl SqliteStore {
         Self::open_file(url).map_err(schema::OpenFileError::into_store_error)
     }
 
-    /// Like [`Self::open`], but the error tells whether the file needs a migration.
+    /// Opens the SQLite file that `url` names. Unlike with [`Self::open`], the error tells whether it
+    /// needs a migration.
     pub(crate) fn open_file(url: &StoreUrl) -> Result<Self, schema::OpenFileError> {
         url.allow(&["synchronous"])?;
         url.warn_about(&super::url::COMMON, "the store is a file");
@@ -81,7 +83,7 @@ impl SqliteStore {
         Ok(Self::start(writing, schema::open(path, synchronous)?, path, trust)?)
     }
 
-    /// Opens a store or a backup, which may be on a read-only disk, without changing it. Swaps fail.
+    /// Opens a store or a backup, which may be on a read-only disk, without changing it. Writes fail.
     ///
     /// # Errors
     /// [`StoreError::Unfit`] if the file is not a store of this version.
@@ -117,7 +119,7 @@ impl SqliteStore {
         Ok(())
     }
 
-    /// Records that the SQLite file has passed its check, so that the next server can skip the check.
+    /// Records that the SQLite file has passed its integrity check, so that the next server can skip the check.
     fn remember_check(&self) {
         if self.trust.get().is_some() {
             return;
@@ -134,7 +136,7 @@ impl SqliteStore {
         }
     }
 
-    /// Runs `read` on the second connection.
+    /// Runs `read` on the connection for reads, which does not block the writer.
     async fn read<T: Send + 'static>(
         &self,
         read: impl FnOnce(&Connection) -> rusqlite::Result<T> + Send + 'static,
@@ -184,7 +186,7 @@ impl Store for SqliteStore {
         limit: usize,
     ) -> Result<Vec<(Name, Value)>, StoreError> {
         let list = move |connection: &Connection| {
-            // An empty name is before all others.
+            // For the first page, start after the empty name, which sorts before all others.
             let after = after.as_ref().map_or(&[][..], |after| &after.0);
             let mut select = connection.prepare_cached(
                 "SELECT name, version, value FROM entries
@@ -310,7 +312,7 @@ impl Inventory for SqliteStore {
         self.verify(thorough).await?;
         self.remember_check();
         if is_large && !thorough {
-            // The quick check has not compared the indexes.
+            // Check the indexes in the background, because SQLite's quick check has not compared them with the table.
             self.start_background_check()?;
         }
         Ok(())

@@ -46,14 +46,15 @@ impl Rows<'_> {
         let Some(row) = present else { return self.insert(None, entry) };
         let (version, ends_at_us) = (entry.value.version.0.cast_signed(), end_us(entry.kept));
         if row.ends_at_us == ends_at_us {
-            // SQLite rewrites the index of each column that an update names, even if its value stays.
+            // Leave out `ends_at_us`: SQLite rewrites the index of each column that an update names,
+            // even if its value stays.
             self.connection
                 .prepare_cached("UPDATE entries SET version = ?2, value = ?3 WHERE id = ?1")?
                 .execute(params![row.id, version, entry.value.bytes])?;
         } else if self.has_small_pages && row.ends_at_us.is_none() {
-            // A running key's record fills a small page. The completed record may need only 50 bytes of that page,
-            // because the rest goes to overflow pages. SQLite merges pages after a deletion, but not after an
-            // update, which would leave this page nearly empty.
+            // Delete and reinsert the row. A running key's record fills a small page. The completed record may need
+            // only 50 bytes of that page, because the rest goes to overflow pages. SQLite merges pages after a
+            // deletion, but not after an update, which would leave this page nearly empty.
             self.delete(row)?;
             self.insert(Some(row.id), entry)?;
         } else {
@@ -71,7 +72,7 @@ impl Rows<'_> {
         Ok(())
     }
 
-    /// Deletes up to `limit` entries that ended before `before_us`, and returns how many.
+    /// Deletes up to `limit` entries that expired before `before_us`, and returns how many.
     pub(super) fn delete_ended(&self, before_us: u64, limit: usize) -> rusqlite::Result<usize> {
         self.connection
             .prepare_cached(
@@ -81,7 +82,7 @@ impl Rows<'_> {
             .execute(params![before_us, limit])
     }
 
-    /// Without an `id`, SQLite chooses the next one.
+    /// Inserts a row for `entry`. Without an `id`, SQLite chooses the next row id.
     fn insert(&self, id: Option<i64>, entry: &Entry) -> rusqlite::Result<()> {
         let Entry { collection, name, value, kept } = entry;
         let version = value.version.0.cast_signed();

@@ -40,7 +40,7 @@ const LOG_PAGES: u64 = 4_000;
 const RIGHTS: &str = "This user has to be able to write to the file and to its folder";
 
 /// `entries` is a rowid table, because its rows may hold a response each: a look-up walks the small index of names and
-/// not the large rows. Entries without an expiry time are listed.
+/// not the large rows. `Store::list` returns the entries without an expiry time.
 pub(crate) const SCHEMA: &str = "
     CREATE TABLE entries (
         id INTEGER PRIMARY KEY,
@@ -83,7 +83,7 @@ impl OpenFileError {
 pub(super) fn open(path: &Path, synchronous: &str) -> Result<Connection, OpenFileError> {
     let unavailable = |error| explain(path, &error);
     let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
-    // SQLite would read a name that begins with `file:` as a URI.
+    // Put `./` before a relative path, because SQLite would read a name that begins with `file:` as a URI.
     let connection =
         Connection::open_with_flags(Path::new(".").join(path), flags).map_err(unavailable)?;
     // SQLite silently opens a write-protected file as read-only.
@@ -95,7 +95,7 @@ pub(super) fn open(path: &Path, synchronous: &str) -> Result<Connection, OpenFil
     // Check the schema before the first write, in case the file belongs to another program.
     let is_new = is_empty(&*connection.unchecked_transaction().map_err(unavailable)?, path)?;
     if is_new {
-        // Enabling the WAL writes the first page, which fixes the page size.
+        // Set the page size first: enabling the WAL writes the first page, which fixes the size.
         connection.pragma_update(None, "page_size", PAGE_BYTES).map_err(unavailable)?;
     }
     if start_log(&connection).map_err(unavailable)? != "wal" {
@@ -120,8 +120,8 @@ pub(super) fn has_small_pages(connection: &Connection) -> rusqlite::Result<bool>
     Ok(page_bytes == PAGE_BYTES)
 }
 
-/// Returns the journal's mode. If two servers change it at once, SQLite fails one without waiting, to avoid
-/// a deadlock (`sqlite3_busy_handler` in its manual).
+/// Enables the WAL, and returns the journal mode. Retries while the file is busy: if two servers change the mode at
+/// once, SQLite fails one without waiting, to avoid a deadlock (`sqlite3_busy_handler` in its manual).
 fn start_log(connection: &Connection) -> rusqlite::Result<String> {
     let began = Instant::now();
     loop {
@@ -140,7 +140,8 @@ pub(super) fn open_to_read(path: &Path) -> Result<Connection, StoreError> {
     let missing =
         || StoreError::Unfit("the file is missing or unreadable. Check its path".to_owned());
     let path = &path.canonicalize().map_err(|_| missing())?;
-    // Without `immutable`, SQLite must create files next to the database. But a database with a WAL may be in use.
+    // Open as `immutable`, so that SQLite need not create files next to the database. But not if the database has a
+    // WAL, because it may then be in use.
     let has_log = Path::new(&format!("{}-wal", path.display())).exists();
     let file = percent_encode(path.as_os_str().as_encoded_bytes(), NON_ALPHANUMERIC);
     let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_URI;
@@ -168,7 +169,7 @@ pub(super) fn empty_log(connection: &Connection) -> rusqlite::Result<bool> {
 /// Creates the schema in a new file, or says why the file cannot be used.
 pub(super) fn create(connection: &mut Connection, path: &Path) -> Result<(), OpenFileError> {
     let unavailable = |error| explain(path, &error);
-    // Immediate, so that two servers that start at once create one schema.
+    // Take the write lock immediately, so that two servers that start at once create one schema.
     let transaction = connection
         .transaction_with_behavior(TransactionBehavior::Immediate)
         .map_err(unavailable)?;
@@ -243,8 +244,8 @@ fn explain(path: &Path, error: &rusqlite::Error) -> StoreError {
     }
 }
 
-/// A write-ahead log needs shared memory (sqlite.org/wal.html), but SQLite does not notice that servers on
-/// two machines have none. One server alone works.
+/// Warns if the file is on a network file system. A write-ahead log needs shared memory (sqlite.org/wal.html), but
+/// SQLite does not notice that servers on two machines have none. One server alone works.
 pub(super) fn warn_if_remote(path: &Path) {
     if let Some(kind) = rustix::fs::statfs(path).ok().and_then(|it| remote(it.f_type as u32)) {
         tracing::warn!(

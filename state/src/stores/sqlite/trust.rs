@@ -23,7 +23,7 @@ const NOTE_SUFFIX: &str = "-checked";
 
 const DOUBTED_TEXT: &str = "doubted\n";
 
-/// More than any `-checked` file has.
+/// The most bytes to read from the `-checked` file, which records a passed integrity check. Its text is always shorter.
 const NOTE_BYTES_MAX: usize = 256;
 
 /// A few attempts are enough: other processes hold the exclusive lock only to read and write one line.
@@ -37,7 +37,7 @@ pub(super) struct Trust {
     note: File,
 }
 
-/// Which processes hold a lock on the `-checked` file.
+/// Which processes hold a lock on the `-checked` file, which records a passed integrity check.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Holders {
     OnlyThisProcess,
@@ -47,8 +47,8 @@ enum Holders {
 // === impl Trust ===
 
 impl Trust {
-    /// Takes over the trust of the process that closed the file, or that still has it open. Call this before
-    /// SQLite opens the file.
+    /// Takes over the proof of a passed integrity check from the process that closed the SQLite file, or that still has
+    /// it open. Call this before SQLite opens the file.
     pub(super) fn inherit(store: &Path) -> Option<Self> {
         let note = OpenOptions::new().read(true).write(true).open(next_to(store, NOTE_SUFFIX));
         let note = note.ok()?;
@@ -60,14 +60,14 @@ impl Trust {
         if was_closed || is_open {
             return Self::hold(store, note).ok();
         }
-        // Clear the stale note. A process that starts now could mistake our lock for a running server's.
+        // Empty the stale `-checked` file. A process that starts now could mistake our lock for a running server's.
         if holders == Holders::OnlyThisProcess && text != DOUBTED_TEXT {
             let _emptied = note.set_len(0);
         }
         None
     }
 
-    /// Trusts a file that has just passed a whole check.
+    /// Records that the SQLite file has just passed a full integrity check.
     pub(super) fn after_check(store: &Path) -> io::Result<Self> {
         let note = open_or_create(&next_to(store, NOTE_SUFFIX))?;
         lock(&note)?;
@@ -86,7 +86,7 @@ impl Trust {
         }
     }
 
-    /// Whether the SQLite file may be damaged. A `-checked` file that this user cannot read may say so too.
+    /// Whether the SQLite file is flagged as possibly damaged. An unreadable `-checked` file counts as such a flag.
     pub(super) fn is_revoked(store: &Path) -> bool {
         match File::open(next_to(store, NOTE_SUFFIX)).and_then(|note| read(&note)) {
             Ok(text) => text == DOUBTED_TEXT,
@@ -100,7 +100,8 @@ impl Trust {
         Ok(Self { store: store.to_owned(), note })
     }
 
-    /// Fails if another process still has the SQLite file open. That process writes the `-checked` file when it ends.
+    /// Records a clean stop in the `-checked` file. Fails if another process still has the SQLite file open. That
+    /// process records the stop when it ends.
     fn note_clean_stop(&self) -> io::Result<()> {
         flock(&self.note, FlockOperation::NonBlockingLockExclusive)?;
         if read(&self.note)? == open_text(&self.store)? {
@@ -115,7 +116,8 @@ impl Drop for Trust {
         if let Err(error) = self.note_clean_stop() {
             tracing::debug!(%error, "this process notes no clean stop of the SQLite file");
         }
-        // A child process that is just starting has a copy of the descriptor, and would keep the lock.
+        // Unlock explicitly: a child process that is just starting has a copy of the descriptor, and
+        // would keep the lock.
         let _unlocked = flock(&self.note, FlockOperation::Unlock);
     }
 }
@@ -140,8 +142,8 @@ fn open_text(store: &Path) -> io::Result<String> {
     Ok(format!("open: inode {}\n", metadata(store)?.ino()))
 }
 
-/// Leaves out the device's number and the inode's change time. A reboot can change the first, and Kubernetes changes
-/// the second whenever it sets a volume's owner.
+/// The text that identifies a cleanly closed SQLite file. Leaves out the device's number and the inode's change time. A
+/// reboot can change the first, and Kubernetes changes the second whenever it sets a volume's owner.
 fn closed_text(store: &Path) -> io::Result<String> {
     if metadata(next_to(store, "-wal")).is_ok_and(|log| log.len() > 0) {
         return Err(io::Error::other("the file still has a log"));
@@ -151,7 +153,7 @@ fn closed_text(store: &Path) -> io::Result<String> {
     Ok(format!("closed: inode {inode}, {bytes} bytes, modified {seconds}.{nanos:09}\n"))
 }
 
-/// Follows symbolic links, as SQLite does for its log.
+/// The SQLite file's path with `suffix` appended. Follows symbolic links, as SQLite does for its write-ahead log.
 fn next_to(store: &Path, suffix: &str) -> PathBuf {
     let mut name = store.canonicalize().unwrap_or_else(|_| store.to_owned()).into_os_string();
     name.push(suffix);

@@ -32,7 +32,7 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 /// A caller that waits for a result.
 type Waiting<T> = oneshot::Sender<Result<T, StoreError>>;
 
-/// A job for the thread.
+/// A job for the SQLite writer thread.
 pub(super) enum Job {
     Swap(Collection, Vec<Write>, Vec<Addition>, Waiting<Answers>),
     DropExpired(usize, Waiting<usize>),
@@ -44,7 +44,7 @@ enum Done {
     DropExpired(usize),
 }
 
-/// The thread that writes.
+/// A handle to the single thread that writes to the SQLite file.
 #[derive(Debug)]
 pub(super) struct Writer {
     jobs: Option<mpsc::Sender<Job>>,
@@ -58,7 +58,7 @@ struct Writing {
     damage: Damage,
     overwrites: Overwrites,
     step_lock: StepLock,
-    /// When to warn if the log still cannot be emptied.
+    /// When to warn if a reader still blocks the WAL checkpoint.
     reader_due: Option<Instant>,
     failure_logged: Option<Instant>,
 }
@@ -271,7 +271,7 @@ fn swap(
     Ok(Swapped::Done)
 }
 
-/// Adds what the writes of a transaction have counted.
+/// Adds the counter increments of a transaction's writes to the table `counts`.
 fn count(transaction: &Transaction<'_>, counts: &Counts) -> rusqlite::Result<()> {
     for counter in Counter::ALL.into_iter().filter(|counter| counts.get(*counter) > 0) {
         transaction

@@ -10,7 +10,7 @@ use tokio_postgres::{Client, NoTls};
 use crate::support::postgres::{SHARED, connect, eventually, new_schema};
 use crate::support::{EVER, get, name, now, put, swap, value};
 
-/// A store, and a session that works in its schema.
+/// A store, and a separate Postgres session that works in the store's schema.
 async fn store_and_session(options: &str) -> (Arc<dyn Store>, Client) {
     let url = SHARED.url("postgres", options);
     let store = connect(&url).await.unwrap();
@@ -23,7 +23,7 @@ async fn store_and_session(options: &str) -> (Arc<dyn Store>, Client) {
 }
 
 #[tokio::test]
-async fn a_check_waits_for_writes_in_progress() {
+async fn a_version_check_waits_for_uncommitted_writes_to_its_entry() {
     let schema = new_schema();
     let (store, session) = store_and_session(&schema).await;
     let entry =
@@ -65,7 +65,8 @@ async fn a_write_that_waited_until_it_was_too_late_does_nothing() {
         let store = Arc::clone(&store);
         async move { store.swap(Collection::Records, writes).await }
     });
-    // Not through the store: if Postgres answers slowly, a read can share the connection of the waiting write.
+    // Read the clock in the test's own Postgres session: if Postgres answers slowly, a read through the store can share
+    // the connection of the waiting write.
     let is_late = format!("SELECT clock() > {}", void_after.0);
     eventually(async || session.query_one(&is_late, &[]).await.unwrap().get(0)).await;
     session.batch_execute("COMMIT").await.unwrap();
@@ -75,7 +76,7 @@ async fn a_write_that_waited_until_it_was_too_late_does_nothing() {
 }
 
 #[tokio::test]
-async fn an_entry_that_is_locked_for_long_does_not_stop_the_others() {
+async fn a_long_row_lock_does_not_block_requests_for_other_entries() {
     let schema = new_schema().replace("timeout_ms=60000", "timeout_ms=300&connections=2");
     let (store, session) = store_and_session(&schema).await;
     let old = value("old");

@@ -24,7 +24,7 @@ async fn put_one(store: &PostgresStore, name: Name) -> Result<Value, StoreError>
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_crash_under_load_loses_nothing_that_was_acknowledged() {
+async fn a_postgres_crash_under_load_loses_no_acknowledged_write() {
     let server = PostgresServer::start();
     let url = server.url("postgres", "sslmode=disable&timeout_ms=60000");
     let store = Arc::new(connect(&url).await.unwrap());
@@ -48,7 +48,7 @@ async fn a_crash_under_load_loses_nothing_that_was_acknowledged() {
             kept
         });
     }
-    // Each of the eight writers can have one entry that is not acknowledged yet.
+    // Wait for over 100 acknowledged entries. Each of the eight writers can have one that is not acknowledged yet.
     let many = "SELECT 1 FROM latchkey.entries LIMIT 1 OFFSET 108";
     eventually(async || !server.run(many).await.is_empty()).await;
     // If one process crashes, Postgres ends all of them and recovers.
@@ -72,7 +72,7 @@ async fn a_full_server_is_an_error_and_a_lost_connection_is_replaced() {
     let url = SHARED.url("crowded", &new_schema());
     let store = connect(&url).await.unwrap();
     put_one(&store, name(1)).await.unwrap();
-    // Administrators have no limit.
+    // Take away `SUPERUSER` too, because superusers have no connection limit.
     SHARED.run("ALTER ROLE crowded NOSUPERUSER CONNECTION LIMIT 0").await;
     let end = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'crowded'";
     SHARED.run(end).await;
@@ -107,7 +107,7 @@ async fn a_replica_is_used_after_its_promotion_only() {
 }
 
 #[tokio::test]
-async fn a_missing_standby_is_named_and_does_not_use_up_connections() {
+async fn a_missing_synchronous_standby_is_named_in_the_error_and_does_not_use_up_connections() {
     let server = PostgresServer::start();
     let store = connect(&server.url("postgres", "sslmode=disable&connections=2")).await.unwrap();
     server.run("ALTER SYSTEM SET synchronous_standby_names = '*'").await;
@@ -123,7 +123,7 @@ async fn a_missing_standby_is_named_and_does_not_use_up_connections() {
 }
 
 #[tokio::test]
-async fn hosts_that_refuse_to_tell_their_timeline_are_not_asked_again() {
+async fn postgres_hosts_that_refuse_to_report_their_wal_timeline_are_not_polled_again() {
     let server = PostgresServer::start();
     server.run("CREATE ROLE limited LOGIN; CREATE SCHEMA latchkey AUTHORIZATION limited").await;
     server.run("REVOKE EXECUTE ON FUNCTION pg_current_wal_lsn FROM PUBLIC").await;

@@ -32,7 +32,7 @@ async fn unusable_urls_are_errors() {
 }
 
 #[tokio::test]
-async fn a_standby_that_commits_do_not_wait_for_is_a_risk_also_if_it_comes_later() {
+async fn an_asynchronous_standby_is_reported_as_a_risk_even_if_it_is_added_later() {
     let primary = PostgresServer::start();
     let store = connect(&primary.url("postgres", &new_schema())).await.unwrap();
     assert_eq!(store.risks(), [StoreRisk::NoFsync]);
@@ -54,7 +54,7 @@ async fn servers_that_start_together_create_one_schema() {
 }
 
 #[tokio::test]
-async fn an_administrator_without_superuser_can_run_the_advised_statements() {
+async fn an_administrator_without_superuser_can_run_the_grants_that_errors_advise() {
     // The rights that RDS, Cloud SQL and Azure give.
     SHARED.run("CREATE ROLE renter LOGIN CREATEROLE CREATEDB").await;
     let in_own_database =
@@ -75,7 +75,7 @@ async fn an_administrator_without_superuser_can_run_the_advised_statements() {
 }
 
 #[tokio::test]
-async fn an_empty_schema_is_enough() {
+async fn a_postgres_user_only_needs_to_own_an_empty_schema() {
     SHARED.run("CREATE ROLE humble LOGIN; CREATE SCHEMA humble AUTHORIZATION humble").await;
     let url = SHARED.url("humble", "sslmode=disable&timeout_ms=60000&schema=humble");
     let store = connect(&url).await.unwrap();
@@ -95,7 +95,7 @@ async fn a_wrong_password_is_an_error_that_does_not_show_it() {
 }
 
 #[tokio::test]
-async fn sockets_need_no_tls() {
+async fn a_unix_socket_to_postgres_needs_no_tls() {
     let (folder, port) = (SHARED.folder.join("data"), SHARED.port);
     let options = new_schema().replace("sslmode=disable&", "");
     let url =

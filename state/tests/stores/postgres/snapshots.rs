@@ -1,4 +1,4 @@
-//! An old snapshot keeps every dead row, so reads must leave none, and scans may be slow.
+//! An old Postgres snapshot keeps every dead row, so reads must leave none, and scans may be slow.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ fn schema_in(options: &str) -> &str {
     options.rsplit('=').next().unwrap()
 }
 
-/// Runs `body` for each row that is written. A sequence counts also what is rolled back.
+/// Adds a trigger that runs `body` for each written row, and an SQL sequence, which can count rolled-back writes too.
 async fn on_each_write(schema: &str, body: &str) {
     let statements = format!(
         "CREATE SEQUENCE {schema}.writes;
@@ -25,7 +25,7 @@ async fn on_each_write(schema: &str, body: &str) {
 }
 
 #[tokio::test]
-async fn pings_and_reads_write_no_row_and_the_stamp_writes_one() {
+async fn pings_and_reads_write_no_row_and_the_data_loss_check_writes_one() {
     let options = new_schema();
     let schema = schema_in(&options);
     let store = connect(&SHARED.url("postgres", &options)).await.unwrap();
@@ -46,7 +46,7 @@ async fn pings_and_reads_write_no_row_and_the_stamp_writes_one() {
 }
 
 #[tokio::test]
-async fn expiry_goes_on_if_it_takes_longer_than_a_claim_may() {
+async fn expired_entries_are_deleted_even_if_that_takes_longer_than_the_request_timeout() {
     let options = new_schema().replace("60000", "1000");
     let store = connect(&SHARED.url("postgres", &options)).await.unwrap();
     let schema = schema_in(&options);
@@ -61,7 +61,7 @@ async fn expiry_goes_on_if_it_takes_longer_than_a_claim_may() {
 }
 
 #[tokio::test]
-async fn a_read_finds_the_current_version_among_those_that_a_snapshot_keeps() {
+async fn a_read_finds_the_current_row_version_while_a_postgres_snapshot_keeps_old_ones() {
     let options = new_schema();
     let store = Arc::new(connect(&SHARED.url("postgres", &options)).await.unwrap());
     let url = SHARED.url("postgres", "sslmode=disable");
@@ -71,7 +71,7 @@ async fn a_read_finds_the_current_version_among_those_that_a_snapshot_keeps() {
     swap(&*store, put(1, None, &current, Kept::Listed)).await;
     dump.batch_execute("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1").await.unwrap();
     for number in 0..20 {
-        // Four of these fill a page, so the versions get several entries in the index.
+        // Four such values fill a Postgres page, so the row's versions get several entries in the index.
         let next = value(&format!("{number:1800}"));
         swap(&*store, put(1, Some(current.version), &next, Kept::Listed)).await;
         let read = swap(&*store, Write::read(name(1), Some(current.version))).await;

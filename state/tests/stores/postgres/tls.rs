@@ -1,4 +1,4 @@
-//! TLS with a private authority and client certificates, next to what `psql` does.
+//! TLS to Postgres with a private CA and client certificates, compared with what `psql` does.
 
 use std::path::Path;
 
@@ -35,7 +35,7 @@ fn write(path: &Path, text: &str) {
 }
 
 #[tokio::test]
-async fn both_sides_show_certificates() {
+async fn mutual_tls_with_postgres_works_and_survives_a_change_of_ca() {
     let server = PostgresServer::start();
     let folder = server.folder.display();
     let with =
@@ -69,7 +69,7 @@ async fn both_sides_show_certificates() {
         }
     }
 
-    // Both sides move to another authority, and connections end.
+    // Move Postgres and the client to another CA, and end their connections. The store must reconnect.
     let store = connect(&ours).await.unwrap();
     write(&server.folder.join("ca.crt"), &other.pem());
     certify(&server.folder, "127.0.0.1", &other);
@@ -113,7 +113,7 @@ fn issue(kind: &str, folder: &Path) -> (String, String) {
     let trusted = CertifiedIssuer::self_signed(trusted, KeyPair::generate().unwrap()).unwrap();
     write(&folder.join("ca.crt"), &trusted.pem());
     let pem = if kind.starts_with("self-signed") {
-        // As `openssl req -x509` makes it, in the manual of Postgres.
+        // Mark the certificate as a CA, as `openssl req -x509` does in the manual of Postgres.
         certificate.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         let pem = certificate.self_signed(&key).unwrap().pem();
         write(&folder.join("ca.crt"), &pem);
@@ -132,7 +132,8 @@ enum Connects {
     OnlyPsql,
 }
 
-/// The server's certificate, the URL's host and options, and who connects. `CA` is the file with the authority.
+/// The server's certificate, the URL's host and options, and whether Latchkey and `psql` connect. `CA` stands for the
+/// file with the authority.
 const SETUPS: [(&str, &str, &str, Connects); 25] = [
     ("address", "127.0.0.1", "sslmode=verify-full&sslrootcert=CA", Connects::Both),
     ("address", "127.0.0.1", "sslmode=require&sslrootcert=CA", Connects::Both),

@@ -1,4 +1,4 @@
-//! Masters change while servers write.
+//! Redis masters fail over while Latchkey servers write.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,7 +13,7 @@ use super::outages::{attempt, recovered};
 use crate::support::redis::connect;
 use crate::support::{name, now, put, swap, value};
 
-/// Writes whose result is unknown, until `stop`. Each has a short deadline.
+/// Sends writes with short deadlines until `stop`, and returns those whose result is unknown.
 async fn load(store: Arc<dyn Store>, mut clock: StoreTime, stop: Arc<AtomicBool>) -> Vec<Write> {
     let mut unknown = Vec::new();
     while !stop.load(Ordering::SeqCst) {
@@ -74,13 +74,13 @@ async fn role(server: &RedisServer, role: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_fails_over() {
+async fn writes_resume_after_a_redis_cluster_failover_and_none_lands_late() {
     let cluster = Cluster::start(1).await;
     fail_over(&cluster.url(), &cluster.masters[0], &cluster.replicas[0]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn sentinels_fail_over() {
+async fn writes_resume_after_a_sentinel_failover_and_none_lands_late() {
     let master = RedisServer::start(&[]).await;
     let replica = replica_of(&master).await;
     let sentinel = RedisServer::sentinel(&master).await;

@@ -11,7 +11,7 @@ use latchkey_state::{Change, Collection, Kept, Store, StoreError, SwapResult, Sw
 use crate::support::redis::connect;
 use crate::support::{EVER, get, listed, name, now, put, swap, value};
 
-/// The answer to one write.
+/// Sends one write to the store, and returns its result.
 pub(super) async fn attempt(store: &dyn Store, write: Write) -> Result<SwapResult, StoreError> {
     store.swap(Collection::Records, vec![write]).await.remove(0)
 }
@@ -43,7 +43,7 @@ async fn forgotten_scripts_are_loaded_again() {
 }
 
 #[tokio::test]
-async fn a_dead_server_is_an_error_and_its_return_is_noticed() {
+async fn requests_fail_while_redis_is_down_and_work_after_its_restart() {
     let settings = ["--appendonly", "yes", "--appendfsync", "always"];
     let (mut server, store) = start(&settings).await;
     let (first, second) = (value("1"), value("2"));
@@ -89,7 +89,7 @@ async fn a_frozen_server_is_an_error_and_late_writes_do_nothing() {
     };
     let (before, start) = (calls().await, now(&*store).await);
     server.freeze();
-    // Without a time limit of its own, the store would answer only after the thaw.
+    // Without a time limit of its own, the store would answer only after the frozen Redis resumes.
     let void_after = StoreTime(start.0 + 100_000);
     let late = Write { void_after, ..put(1, None, &value("late"), Kept::Listed) };
     let frozen = attempt(&*impatient, late).await;
@@ -137,7 +137,7 @@ async fn a_full_server_refuses_new_entries_and_lets_others_end() {
 }
 
 #[tokio::test]
-async fn a_damaged_entry_is_unreadable_and_the_others_are_not() {
+async fn a_damaged_redis_entry_is_unreadable_but_other_entries_stay_readable() {
     let (server, store) = start(&[]).await;
     for n in 1..4 {
         swap(&*store, put(n, None, &value("1"), Kept::Listed)).await;

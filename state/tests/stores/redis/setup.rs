@@ -1,4 +1,4 @@
-//! Invalid setups and their errors.
+//! Invalid Redis setups and their errors.
 
 use latchkey_harness::redis::RedisServer;
 use latchkey_harness::wait::until_some;
@@ -17,14 +17,14 @@ async fn unfit(url: &str) -> String {
 }
 
 #[tokio::test]
-async fn a_server_that_evicts_keys_is_rejected() {
+async fn a_redis_that_evicts_keys_is_rejected() {
     let server = RedisServer::start(&["--maxmemory-policy", "volatile-lru"]).await;
     let why = unfit(&server.url("")).await;
     assert!(why.contains("volatile-lru") && why.contains("noeviction"), "{why}");
 }
 
 #[tokio::test]
-async fn a_policy_that_changes_while_the_store_is_open_is_a_risk_for_as_long_as_it_lasts() {
+async fn a_redis_eviction_policy_set_at_runtime_is_reported_as_a_risk_until_it_is_reverted() {
     let server = RedisServer::start(&[]).await;
     let store = connect(&server.url("")).await.unwrap();
     let evicts = || store.risks().contains(&StoreRisk::Evicts("volatile-lru".to_owned()));
@@ -35,7 +35,7 @@ async fn a_policy_that_changes_while_the_store_is_open_is_a_risk_for_as_long_as_
 }
 
 #[tokio::test]
-async fn evicted_keys_stay_a_risk_after_the_policy_is_corrected() {
+async fn evicted_keys_stay_a_risk_after_the_redis_eviction_policy_is_corrected() {
     let server = RedisServer::start(&[]).await;
     let store = connect(&server.url("")).await.unwrap();
     let evicts = || store.risks().contains(&StoreRisk::Evicts("volatile-lru".to_owned()));
@@ -52,7 +52,7 @@ async fn evicted_keys_stay_a_risk_after_the_policy_is_corrected() {
 }
 
 #[tokio::test]
-async fn a_policy_that_cannot_be_read_is_a_risk_unless_the_url_states_it() {
+async fn an_unreadable_redis_eviction_policy_is_a_risk_unless_the_url_states_it() {
     let server = RedisServer::start(&[]).await;
     let () = server
         .ask(redis::cmd("ACL").arg(&[
@@ -72,7 +72,7 @@ async fn a_policy_that_cannot_be_read_is_a_risk_unless_the_url_states_it() {
 }
 
 #[tokio::test]
-async fn a_password_that_has_changed_is_a_risk_while_old_connections_still_work() {
+async fn a_changed_redis_password_is_reported_as_a_risk_while_old_connections_still_work() {
     let server = RedisServer::start(&[]).await;
     let set_password = async |password| {
         let () = server
@@ -110,7 +110,7 @@ async fn a_wrong_password_is_rejected_and_not_shown() {
 }
 
 #[tokio::test]
-async fn a_user_needs_few_permissions() {
+async fn a_redis_user_needs_only_a_few_acl_permissions() {
     let server = RedisServer::start(&[]).await;
     let mut user = redis::cmd("ACL");
     user.arg("SETUSER").arg("latchkey").arg("on").arg(">secret").arg("~lk:*");
@@ -127,7 +127,7 @@ async fn a_user_needs_few_permissions() {
 }
 
 #[tokio::test]
-async fn a_cluster_needs_the_cluster_scheme_in_its_url() {
+async fn a_redis_cluster_needs_the_cluster_scheme_in_its_url() {
     let node = RedisServer::start(&["--cluster-enabled", "yes"]).await;
     let mut slots = redis::cmd("CLUSTER");
     let () = node.ask(slots.arg("ADDSLOTS").arg((0..16384).collect::<Vec<_>>())).await;
@@ -164,7 +164,7 @@ async fn invalid_urls_are_rejected_and_a_dead_port_is_unavailable() {
 }
 
 #[tokio::test]
-async fn a_unix_socket_works_with_a_database() {
+async fn a_unix_socket_url_can_select_a_redis_database() {
     let folder = tempfile::tempdir().unwrap();
     let socket = folder.path().join("redis.sock");
     let server = RedisServer::start(&["--unixsocket", socket.to_str().unwrap()]).await;
@@ -189,7 +189,7 @@ async fn too_many_clients_is_not_reported_as_a_wrong_login() {
 }
 
 #[tokio::test]
-async fn shards_behind_one_address_work_as_a_cluster_that_names_no_nodes() {
+async fn a_sharded_redis_behind_one_address_works_without_the_cluster_slots_command() {
     let (server, other) = tokio::join!(start_whole_cluster("HIDDEN"), RedisServer::start(&[]));
     assert!(unfit(&server.url("")).await.contains("`+cluster`"));
     let url = format!("redis+cluster://127.0.0.1:{}", server.port);
@@ -197,6 +197,7 @@ async fn shards_behind_one_address_work_as_a_cluster_that_names_no_nodes() {
     for n in 0..16 {
         assert_eq!(swap(&*store, put(n, None, &value("1"), Kept::Listed)).await, Swapped::Done);
     }
-    // Each host would get some of the keys, and another server could choose differently.
+    // Two hosts that report no cluster nodes are rejected. Each would get some of the keys, and another Latchkey server
+    // could choose differently.
     assert!(unfit(&format!("{url},127.0.0.1:{}", other.port)).await.contains("one host"));
 }

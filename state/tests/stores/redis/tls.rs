@@ -1,4 +1,4 @@
-//! TLS, with an authority of our own and a certificate of the client.
+//! TLS to Redis, with a private CA and a client certificate.
 //!
 //! A proxy speaks TLS, since not every Redis can.
 
@@ -35,7 +35,7 @@ fn issue(authority: &Authority) -> (String, String) {
     (params.signed_by(&key, authority).unwrap().pem(), key.serialize_pem())
 }
 
-/// Accepts clients with a certificate of `authority`, and returns its port.
+/// Starts a TLS proxy to Redis that accepts clients with a certificate of `authority`. Returns the proxy's port.
 async fn proxy(authority: &Authority, redis: u16) -> u16 {
     #[expect(deprecated, reason = "as in the store")]
     let provider = Arc::new(ring::default_provider());
@@ -103,7 +103,7 @@ async fn private_authorities_and_client_certificates_work() {
     }
     connect(&format!("{by_name}?ca={ours}&{own}&sslmode=verify-ca")).await.unwrap();
 
-    // Each new connection trusts what the file has then.
+    // Each new connection reads the CA file again.
     let trusted = std::fs::read(&ours).unwrap();
     std::fs::copy(&other, &ours).unwrap();
     let _: u32 = server.ask(redis::cmd("CLIENT").arg(&["KILL", "TYPE", "normal"])).await;

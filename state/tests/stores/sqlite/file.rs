@@ -10,10 +10,10 @@ use rusqlite::Connection;
 use crate::support::sqlite::open;
 use crate::support::{get, put, swap, value};
 
-/// Tells the child of the test below which file to write to.
+/// The environment variable that tells the child process of the `kill -9` test which file to write to.
 const WRITE_TO: &str = "LATCHKEY_TEST_WRITE_TO";
 
-/// How many writes the child must acknowledge before it is killed.
+/// How many writes the child process must acknowledge before it is killed.
 const ACKNOWLEDGED_MIN: usize = 20;
 
 /// Writes entries and prints each, until it is killed.
@@ -63,7 +63,7 @@ async fn what_was_acknowledged_survives_kill_9() {
 }
 
 #[tokio::test]
-async fn what_was_replaced_or_deleted_is_not_in_the_files_after_a_sweep() {
+async fn replaced_and_deleted_values_are_gone_from_the_sqlite_files_after_an_expiry_sweep() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(&directory.path().join("latchkey.db")).unwrap();
     let secrets = ["replaced secret", "deleted secret"].map(|text| value(&text.repeat(1_000)));
@@ -84,10 +84,10 @@ async fn what_was_replaced_or_deleted_is_not_in_the_files_after_a_sweep() {
     assert!(!is_there("replaced secret") && !is_there("deleted secret"));
 }
 
-/// Tells the child of the test below which file to fill.
+/// The environment variable that tells the child process of the full-disk test which file to fill.
 const FILL: &str = "LATCHKEY_TEST_FILL";
 
-/// Writes entries and prints each, until one fails. Then reads the earlier ones.
+/// Writes entries until one fails. Then checks that the entry before is readable, and prints the failed entry's number.
 async fn fill(path: &Path) {
     let store = open(path).unwrap();
     let large = latchkey_state::Value::new(vec![7; 100_000]);
@@ -128,7 +128,7 @@ async fn a_full_disk_is_an_error_and_loses_nothing() {
 }
 
 #[test]
-fn a_file_of_another_version_is_rejected_and_unchanged() {
+fn a_sqlite_file_of_another_schema_version_is_rejected_and_unchanged() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("latchkey.db");
     drop(open(&path).unwrap());
@@ -187,7 +187,7 @@ async fn only_the_owner_can_read_the_store_file() {
 }
 
 #[tokio::test]
-async fn two_servers_share_a_file() {
+async fn two_servers_share_a_sqlite_file() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("latchkey.db");
     let (one, two) = (open(&path).unwrap(), open(&path).unwrap());
@@ -198,7 +198,7 @@ async fn two_servers_share_a_file() {
 }
 
 #[tokio::test]
-async fn writes_fail_after_the_files_are_removed_but_not_after_their_folder_is_moved() {
+async fn writes_fail_after_the_sqlite_files_are_removed_but_not_after_their_folder_is_moved() {
     for (command, goes_on) in [
         ("mv data moved", true),
         ("rm data/db", false),
@@ -223,7 +223,7 @@ async fn writes_fail_after_the_files_are_removed_but_not_after_their_folder_is_m
 }
 
 #[test]
-fn servers_that_start_at_once_share_a_new_file() {
+fn servers_that_start_at_once_share_a_new_sqlite_file() {
     for _ in 0..50 {
         let (directory, start) = (tempfile::tempdir().unwrap(), std::sync::Barrier::new(2));
         let server = || {

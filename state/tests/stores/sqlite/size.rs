@@ -16,7 +16,7 @@ use rusqlite::Connection;
 use crate::support::EVER;
 use crate::support::sqlite::open;
 
-/// What a sealed response has besides its body: a few headers, and the cipher's tag.
+/// What an encrypted response has besides its body: a few headers, and the cipher's tag.
 const SEAL_BYTES: usize = 110;
 
 async fn driver(path: &Path) -> Arc<Driver> {
@@ -99,11 +99,11 @@ async fn pay(driver: &Driver, keys: usize, body_bytes: usize) {
 }
 
 #[tokio::test]
-async fn a_key_takes_at_most_its_response_and_1200_bytes() {
+async fn a_key_takes_at_most_its_response_plus_1200_bytes_in_the_sqlite_file() {
     const KEYS: usize = 64;
     let folder = tempfile::tempdir().unwrap();
     let driver = driver(&folder.path().join("state.sqlite")).await;
-    // The waste depends on where in a page the response ends. These steps reach every part of a page.
+    // The wasted space depends on where in a SQLite page the response ends. These sizes reach every part of a page.
     for body_bytes in (1_500..=4_000).step_by(61) {
         let before = driver.space().await.unwrap().used;
         for _ in 0..4 {
@@ -116,7 +116,7 @@ async fn a_key_takes_at_most_its_response_and_1200_bytes() {
 }
 
 #[tokio::test]
-async fn a_payment_writes_at_most_14_kb_to_the_log() {
+async fn a_payment_writes_at_most_14_kb_to_the_write_ahead_log() {
     // Few enough that no checkpoint resets the WAL.
     const PAYMENTS: u64 = 50;
     let folder = tempfile::tempdir().unwrap();
@@ -131,7 +131,7 @@ async fn a_payment_writes_at_most_14_kb_to_the_log() {
 }
 
 #[tokio::test]
-async fn a_file_with_the_large_pages_of_older_versions_keeps_them_and_takes_payments() {
+async fn a_sqlite_file_of_an_older_version_keeps_its_large_page_size_and_still_works() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("state.sqlite");
     let older = Connection::open(&path).unwrap();

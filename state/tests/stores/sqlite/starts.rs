@@ -19,7 +19,7 @@ const PAGE: u64 = 512;
 /// The entries that fill the SQLite file.
 const ENTRIES: u8 = 20;
 
-/// A file that a server has checked and filled.
+/// A SQLite file that a server has checked for damage and filled with entries.
 struct StoreFile {
     path: PathBuf,
     folder: tempfile::TempDir,
@@ -65,7 +65,7 @@ impl StoreFile {
         file.set_modified(modified).unwrap();
     }
 
-    /// Damages the table `counts`. Only a whole check reads it in these tests.
+    /// Damages the table `counts`. Only a full integrity check reads it in these tests.
     fn hide_damage(&self) {
         self.write_unnoticed(self.offset_of("counts"), &[0xab; 16]);
     }
@@ -87,7 +87,7 @@ async fn assert_writes(store: &SqliteStore, n: u8) {
 }
 
 #[tokio::test]
-async fn after_each_clean_stop_a_large_file_is_served_without_a_whole_check() {
+async fn after_each_clean_stop_a_large_sqlite_file_is_served_without_a_full_integrity_check() {
     let file = StoreFile::large().await;
     file.hide_damage();
     for n in 100..103 {
@@ -96,7 +96,7 @@ async fn after_each_clean_stop_a_large_file_is_served_without_a_whole_check() {
 }
 
 #[tokio::test]
-async fn a_command_between_stop_and_start_causes_no_whole_check() {
+async fn a_cli_command_between_server_stop_and_start_causes_no_full_sqlite_integrity_check() {
     let file = StoreFile::large().await;
     file.hide_damage();
     assert_writes(&open(&file.path).unwrap(), 100).await;
@@ -104,7 +104,7 @@ async fn a_command_between_stop_and_start_causes_no_whole_check() {
 }
 
 #[tokio::test]
-async fn a_server_joins_a_running_server_without_a_whole_check() {
+async fn a_second_server_opens_a_sqlite_file_in_use_without_a_full_integrity_check() {
     let file = StoreFile::large().await;
     file.hide_damage();
     let first = file.serve().await.unwrap();
@@ -117,14 +117,14 @@ async fn a_server_joins_a_running_server_without_a_whole_check() {
 }
 
 #[tokio::test]
-async fn a_small_file_is_always_checked_first() {
+async fn a_small_sqlite_file_is_always_checked_for_damage_before_serving() {
     let file = StoreFile::stopped_with(PAGE).await;
     file.hide_damage();
     file.assert_is_checked_first().await;
 }
 
 #[tokio::test]
-async fn a_file_that_changed_after_the_stop_is_checked_first_even_after_a_command() {
+async fn a_sqlite_file_changed_after_shutdown_is_checked_before_serving_even_if_the_cli_used_it() {
     let file = StoreFile::large().await;
     file.hide_damage();
     file.touch();
@@ -133,7 +133,7 @@ async fn a_file_that_changed_after_the_stop_is_checked_first_even_after_a_comman
 }
 
 #[tokio::test]
-async fn a_copy_with_the_same_size_and_time_is_checked_first() {
+async fn a_copied_sqlite_file_with_the_same_size_and_mtime_is_checked_for_damage_before_serving() {
     let file = StoreFile::large().await;
     file.hide_damage();
     let modified = std::fs::metadata(&file.path).unwrap().modified().unwrap();
@@ -145,7 +145,7 @@ async fn a_copy_with_the_same_size_and_time_is_checked_first() {
 }
 
 #[tokio::test]
-async fn a_file_with_a_log_that_it_did_not_have_at_the_stop_is_checked_first() {
+async fn a_sqlite_file_that_got_a_wal_after_shutdown_is_checked_for_damage_before_serving() {
     let file = StoreFile::large().await;
     file.hide_damage();
     std::fs::write(file.folder.path().join("state.sqlite-wal"), [1; 100]).unwrap();
@@ -153,7 +153,7 @@ async fn a_file_with_a_log_that_it_did_not_have_at_the_stop_is_checked_first() {
 }
 
 #[tokio::test]
-async fn after_a_crash_the_file_is_checked_first() {
+async fn after_a_crash_the_sqlite_file_is_checked_for_damage_before_serving() {
     let file = StoreFile::large().await;
     file.hide_damage();
     let note = file.folder.path().join("state.sqlite-checked");
@@ -165,7 +165,7 @@ async fn after_a_crash_the_file_is_checked_first() {
 }
 
 #[tokio::test]
-async fn damage_that_a_command_has_found_stops_the_next_start() {
+async fn sqlite_damage_that_a_cli_command_has_found_stops_the_next_server_start() {
     let file = StoreFile::large().await;
     file.hide_damage();
     SqliteStore::open_to_read(&file.path).unwrap().verify(true).await.unwrap_err();
@@ -173,7 +173,7 @@ async fn damage_that_a_command_has_found_stops_the_next_start() {
 }
 
 #[tokio::test]
-async fn damage_that_the_background_check_finds_stops_the_server_and_the_next_start() {
+async fn sqlite_damage_that_the_background_check_finds_fails_requests_and_the_next_start() {
     // The header of an index's page without entries. Looking up a key there finds nothing, and gives no error.
     let no_entries = [0x0a, 0, 0, 0, 0, 0x02, 0, 0];
     let cases = [

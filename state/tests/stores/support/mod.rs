@@ -34,7 +34,7 @@ impl Fixture for Memory {
     }
 }
 
-/// One of a few names, over all shards.
+/// The name of test entry `n`. The names are spread over all shards.
 pub(crate) fn name(n: u8) -> Name {
     let mut bytes = [n; 32];
     bytes[0] = n.wrapping_mul(37);
@@ -60,7 +60,7 @@ pub(crate) async fn swap(store: &dyn Store, write: Write) -> Swapped {
     swap_in(store, Collection::Records, write).await.result
 }
 
-/// The current value.
+/// Reads the current value of test entry `n`.
 pub(crate) async fn get(store: &dyn Store, n: u8) -> Option<Value> {
     match swap(store, Write::check(name(n), None)).await {
         Swapped::Done => None,
@@ -73,7 +73,7 @@ pub(crate) async fn now(store: &dyn Store) -> StoreTime {
     swap_in(store, Collection::Records, Write::check(name(0), None)).await.now
 }
 
-/// All listed entries, read in pages of `limit`.
+/// All entries that `Store::list` returns, read in pages of `limit`.
 pub(crate) async fn listed(
     store: &dyn Store,
     collection: Collection,

@@ -16,7 +16,7 @@ pub(crate) async fn connect(url: &str) -> Result<Arc<dyn Store>, StoreError> {
     Ok(Arc::new(RedisStore::connect(&url.parse().unwrap()).await?))
 }
 
-/// A cluster whose only node has all slots, and calls the command `CLUSTER` by this `name`.
+/// Starts a Redis cluster whose only node has all slots, with the command `CLUSTER` renamed to `name`.
 pub(crate) async fn start_whole_cluster(name: &str) -> RedisServer {
     let bus = ports::free().unwrap().port().to_string();
     let renamed = ["--rename-command", "CLUSTER", name];

@@ -1,4 +1,4 @@
-//! SQLite, in a folder of its own.
+//! A SQLite store under test, in its own temporary folder.
 
 use std::path::Path;
 use std::sync::Arc;
