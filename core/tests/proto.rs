@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::{env, fs};
 
 #[test]
-fn the_generated_messages_are_those_of_the_proto_files() {
+fn the_checked_in_protobuf_code_matches_the_proto_files() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let proto = root.join("proto");
     let files =

@@ -1,4 +1,4 @@
-//! What `core` shares with the dashboard, which would take much longer to build with all of `core`.
+//! Code that `core` shares with the dashboard. The dashboard would build much more slowly if it used all of `core`.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! Which statuses look like a success to a client. What they say about the money is a `FinalKind`.
+//! Which HTTP statuses look like a success to a client. `FinalKind` says whether the payment really succeeded.
 
 /// Whether a client takes `status` for "done". A 303 leads to the receipt, but a 307 asks for the request again.
 #[must_use]

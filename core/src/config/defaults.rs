@@ -6,10 +6,11 @@ use super::profile::merge;
 use super::{OnStateFailure, Part, Source, raw};
 use crate::bounds::{EXECUTE_TIMEOUT_DEFAULT_MS, WAIT_MAX_MS};
 
-/// A customer can come back to an old checkout page weeks later.
+/// Orders are kept for 30 days by default, because a customer can come back to an old checkout page weeks later.
 const ORDER_TTL_S: u64 = 30 * 24 * 60 * 60;
 
-/// A waiter on another worker learns of a response up to a second after it was stored.
+/// How much longer than the upstream timeout a request waits under `one_at_a_time`. A waiting request on another worker
+/// learns of a response up to a second after it was stored.
 const SESSION_WAIT_MARGIN_MS: u32 = 2_000;
 
 /// Adds the defaults of `rules` to `config`. Fields that it already has stay.
@@ -43,7 +44,8 @@ pub(super) fn add_defaults(rules: &[raw::Rule], config: &mut Value) {
 }
 
 fn session_defaults(rule: &raw::Rule, part: &str) -> Value {
-    // A double click's replay has the first response's cookies. A caller who only knows a cart's id must not get them.
+    // Add the caller's credentials to the fingerprint. A double click's replay has the first response's cookies, and a
+    // caller who only knows a cart's id must not get them.
     let is_secret = part.parse().is_ok_and(|part: Part| part.is_credential());
     let credentials: &[&str] =
         if is_secret { &["authorization"] } else { &["authorization", "cookie"] };
@@ -53,7 +55,7 @@ fn session_defaults(rule: &raw::Rule, part: &str) -> Value {
         "key": { "required": false },
         "on_conflict": { "wait": { "timeout_ms": wait_ms } },
         "store": { "set_cookie": true },
-        // A browser chooses another boundary for the second click.
+        // Normalize multipart bodies, because a browser chooses a new boundary for each click of a double click.
         "fingerprint": { "normalize": ["multipart"], "headers": credentials },
     });
     if rule.client.is_none() {
@@ -62,7 +64,8 @@ fn session_defaults(rule: &raw::Rule, part: &str) -> Value {
     defaults
 }
 
-/// Gives an entry of `previous` the fields that have not changed, and its own defaults.
+/// Completes an entry of `previous` (a rule's earlier settings). Omitted fields come from the current rule, and then
+/// from the defaults of the entry's profile and source.
 fn complete_previous(
     rule: &raw::Rule,
     written: &mut Value,
@@ -82,7 +85,7 @@ fn complete_previous(
     for (name, unchanged) in unchanged {
         let field = entry.remove(name).or(unchanged).filter(|it| !it.is_null());
         if name == "client" && field.is_none() {
-            // The entry's source implies its client.
+            // Leave `client` unset: it defaults to the name of the entry's webhook `source`.
             continue;
         }
         let mut field = field.unwrap_or_else(|| json!({}));
@@ -120,7 +123,7 @@ fn keep_own_key(own: Option<&Value>, defaults: &mut Value, source: Option<Source
         key.remove("parts")?;
         key.remove("fallback");
     }
-    // `also` adds to the sender's header.
+    // Keep the webhook sender's id header: `key.also` adds further headers, and does not replace it.
     let header = source?.sender().first_id.filter(|it| has("also") && !it.contains(':'))?;
     key.insert("header".to_owned(), header.into()).map(drop)
 }

@@ -12,7 +12,7 @@ pub(super) const ERRORS_MAX: usize = 50;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{path}: {reason}")]
 pub struct ConfigError {
-    /// The field, as `rules[0].lease_ms`; `.` for the whole.
+    /// The field's path, such as `rules[0].lease_ms`, or `.` for the whole configuration.
     pub path: String,
     /// What is wrong, and what would be right.
     pub reason: String,

@@ -40,7 +40,7 @@ pub fn checksum(text: &[u8]) -> u64 {
     u32::from_be_bytes(digest.first_chunk().copied().unwrap_or_default()).max(1).into()
 }
 
-/// What a route's metadata say to have no rule: `{"latchkey": {"rule": "off"}}`.
+/// The rule name with which an Envoy route's metadata turn guarding off: `{"latchkey": {"rule": "off"}}`.
 pub const NO_RULE: &str = "off";
 
 /// The namespace of a configuration that names none.
@@ -56,9 +56,9 @@ pub const REQUEST_BYTES_MAX: usize = 200;
 /// A configuration that was checked.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
-    /// Part of every identity: deployments that share a store do not share keys.
+    /// Part of every key's name in the store, so that deployments that share a store do not share keys.
     pub namespace: String,
-    /// The preferred secret first.
+    /// The secrets for fingerprints and for encrypting responses, with the preferred secret first.
     pub secrets: Vec<SecretRef>,
     /// The connection to the server.
     pub state: StateEndpoint,
@@ -90,7 +90,7 @@ pub enum OnUnmatched {
 pub struct SecretRef {
     /// The secret's public name, stored with every fingerprint.
     pub id: String,
-    /// The environment variable, handed to the VM, that holds it.
+    /// The environment variable of the Wasm VM that holds the secret.
     pub env: String,
 }
 
@@ -101,26 +101,26 @@ pub struct StateEndpoint {
     pub cluster: String,
     /// The environment variable that holds the bearer token, if one is needed.
     pub token_env: Option<String>,
-    /// Whether the filter starts without that variable.
+    /// Whether the filter starts even if the variable in `token_env` is not set.
     pub token_optional: bool,
-    /// For one call, in ms.
+    /// The timeout of one call to the server, in ms.
     pub timeout_ms: u32,
-    /// Whether calls use [a stream](crate::wire::stream) when they can.
+    /// Whether calls to the server use [a long-lived gRPC stream](crate::wire::stream) when they can.
     pub stream: bool,
 }
 
-/// Bounds per worker. A detached execution has no connection that Envoy's own limits count.
+/// Resource limits per Envoy worker. Envoy's connection limits do not cover the filter's own upstream calls.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// Requests that are claimed, executed or reported at one time.
+    /// The most guarded requests in progress at one time, from claiming the key to reporting the outcome.
     pub executions_max: u32,
-    /// Bodies held at one time, in bytes.
+    /// The most bytes of bodies that are buffered at one time.
     pub bytes_max: u64,
     /// Duplicates that wait for an outcome at one time.
     pub waiters_max: u32,
     /// One client's maximum share of the capacity that other clients are not using, in percent.
     pub client_percent: u32,
-    /// Calls that may stay open after their timeout. It applies to all workers together.
+    /// How many upstream calls may stay open after their timeout for a late response, in all workers together.
     pub listening_max: u32,
 }
 
@@ -195,12 +195,12 @@ impl Config {
         rules
     }
 
-    /// Whether a stored order that `rule` finds under a previous name belongs to a rule with other orders. The
-    /// order's `request` and `rule_name` are as in its [`Subject`](crate::record::Subject).
+    /// Whether a stored order that `rule` finds under a previous name belongs to a rule with a different `orders`
+    /// setting. The order's `request` and `rule_name` are as in its [`Subject`](crate::record::Subject).
     ///
-    /// Say that a file had one rule for payments, and now also has one for refunds. Both look among the unnamed
-    /// orders. Such an order is foreign only if no rule with the same orders could have stored it. In doubt, it
-    /// belongs to both: that may block a refund, but pays nothing twice.
+    /// Say that a file had one rule for payments, and now also has one for refunds. Both also look up the orders that
+    /// were stored without an `orders` name. Such an order is foreign only if no rule with the same `orders` could have
+    /// stored it. In doubt, it belongs to both: that may block a refund, but pays nothing twice.
     #[must_use]
     pub fn is_foreign_order(&self, rule: &Rule, request: &str, rule_name: &str) -> bool {
         fn orders_of(rule: &Rule) -> Option<&Option<String>> {
@@ -214,7 +214,8 @@ impl Config {
         let has_path =
             |rule: &&Rule| target.as_ref().is_some_and(|target| rule.matches.has_endpoint(target));
 
-        // The host is not stored, so each rule counts, up to the first one that takes all requests.
+        // The order's host is not stored, so any rule with its path may have stored it, up to the first such rule
+        // without `hosts` and `when`.
         let mut owners = Vec::new();
         for owner in self.rules.iter().filter(has_path) {
             owners.extend(orders_of(owner));
@@ -222,7 +223,8 @@ impl Config {
                 break;
             }
         }
-        // A route can name its rule, which then needs no path, and need not be the first one.
+        // The rule whose name the order has may own it too: an Envoy route can select a rule by name, which then needs
+        // no path, and need not be the first match.
         if let Some((_, named)) = self.rule_named(rule_name.as_bytes())
             && (owners.is_empty() || named.matches.paths.is_empty() || has_path(&named))
         {

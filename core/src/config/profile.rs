@@ -50,7 +50,7 @@ impl Profile {
         let stripe_key = json!({ "syntax": "any", "required": false });
         match self {
             Self::Stripe => json!({
-                // Events have the keys of their source.
+                // A rule with a webhook `source` takes its key settings from that source instead.
                 "key": if source.is_none() { stripe_key } else { json!({}) },
                 "on_mismatch": { "status": 400 },
                 "outcomes": { "final": [500] },
@@ -66,7 +66,7 @@ impl Profile {
             }),
             Self::Ucp => json!({
                 "match": { "methods": ["POST", "PUT", "PATCH"] },
-                // Clients sign the key.
+                // Forward the client's key unchanged, because the request's signature covers it.
                 "key": { "scope": "endpoint", "upstream": "client" },
                 "on_mismatch": { "status": 409 },
                 "ttl_s": 2 * DAY_S,
@@ -90,18 +90,19 @@ impl Source {
     }
 }
 
-/// What all senders need. Events are kept for so many `days`.
+/// The rule defaults that all webhook senders share. `days` is how long events are kept.
 fn events(days: u64) -> Value {
     json!({
-        // Signed headers have to pass unchanged. One event can go to several addresses.
+        // Forward the event id unchanged, because it may be signed. Scope it by URL, because one event can go to
+        // several addresses.
         "key": {
             "syntax": "opaque", "upstream": "client", "scope": "url", "length_max": KEY_LENGTH_MAX_BYTES,
         },
-        // Some deliveries of one event differ, for example in a counter.
+        // Ignore the body, because redeliveries of one webhook can differ, for example in a counter.
         "fingerprint": { "body": "ignore" },
-        // A rejected duplicate counts as a failed delivery, and senders give up after a few of them.
+        // Let duplicates wait: webhook senders count a rejection as a failed delivery, and give up after a few.
         "on_conflict": { "wait": { "timeout_ms": EXECUTE_TIMEOUT_DEFAULT_MS } },
-        // Only a success confirms an event. A forged event must not replace the real one.
+        // Store only a success as final. Otherwise the rejection of a forged webhook would be replayed to the real one.
         "outcomes": {
             "retryable": (300..=499).filter(|it| !may_hide_success(*it)).collect::<Vec<u16>>(),
             "ambiguous": (505..=599).chain([501]).collect::<Vec<u16>>(),

@@ -17,7 +17,8 @@ use crate::operation::FailKind;
 use crate::record::{FinalKind, Terms};
 use crate::transition::session;
 
-/// Conditions must also work if the rule stores no bodies. This is Envoy's default for its own buffer.
+/// The smallest response buffer if conditions in `outcomes` read bodies, even if the rule stores no bodies. This is
+/// Envoy's default for its own buffer.
 const CONDITION_BUFFER_BYTES: u32 = 1024 * 1024;
 
 /// How matching requests are guarded.
@@ -25,32 +26,32 @@ const CONDITION_BUFFER_BYTES: u32 = 1024 * 1024;
 pub struct Rule {
     /// The rule's name for operators, and for the metadata of Envoy's routes.
     pub name: String,
-    /// The sender of the rule's events.
+    /// The known webhook sender whose events the rule guards.
     pub source: Option<Source>,
-    /// Whether the rule guards requests.
+    /// Whether the rule enforces idempotency, or only observes.
     pub mode: RuleMode,
-    /// Which requests.
+    /// Which requests the rule applies to.
     pub matches: Match,
     /// How the key is read.
     pub key: KeyRule,
     /// Set if each order may succeed only once.
     pub once_per: Option<OncePer>,
-    /// Where the key's label can be. The first part with a value counts.
+    /// Where a request can have its label, such as an order number. The first part with a value counts.
     pub label: Vec<Part>,
-    /// Whether the label has a credential, which is stored only as a keyed digest.
+    /// Whether the order label contains a credential, which is stored only as a keyed digest.
     pub is_label_credential: bool,
     /// How the client is named.
     pub client: ClientRule,
-    /// Whether anyone can send the rule's requests. `None` if [`Self::terms_for`] judges by `client`.
+    /// Whether unauthenticated callers can send the rule's requests. `None` if [`Self::terms_for`] judges by `client`.
     pub open_to_strangers: Option<bool>,
     /// How many unconfirmed keys of unauthenticated senders the rule keeps, of each kind.
     pub stranger_keys_max: u32,
-    /// How requests are compared: the preferred recipe, then others that are still recognised.
+    /// How requests are fingerprinted: the current settings, then earlier ones that are still recognised.
     pub fingerprints: Vec<Recipe>,
     /// Headers that select an account. They are added to each fingerprint recipe, except for keys
     /// that were stored without them.
     pub account_headers: &'static [&'static str],
-    /// How older keys are named.
+    /// The rule's earlier settings, by which keys from before a configuration change are still found.
     pub previous: Vec<Previous>,
     /// How the upstream is called.
     pub execute: Execute,
@@ -67,7 +68,7 @@ pub struct Rule {
     pub on_state_failure: OnStateFailure,
     /// Whether requests are suspended while the store has an unacknowledged loss of data.
     pub heeds_loss: bool,
-    /// The rule's `outcomes`.
+    /// The rule's `outcomes`: which responses count as final, retryable or unknown.
     pub statuses: Statuses,
     /// The largest request body, in bytes.
     pub request_body_max_bytes: u32,
@@ -84,24 +85,24 @@ pub struct Rule {
 /// How a rule named and compared keys before a change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Previous {
-    /// The namespace.
+    /// The namespace in which the keys were stored.
     pub namespace: String,
     /// How the key was read.
     pub key: KeyRule,
-    /// How the order was read.
+    /// How the order's id was read from a request.
     pub once_per: Option<OncePer>,
     /// How the client was named.
     pub client: ClientRule,
-    /// As in [`Rule`].
+    /// How requests were fingerprinted, with the preferred settings first.
     pub fingerprints: Vec<Recipe>,
 }
 
-/// How a rule reads orders.
+/// How a rule finds the id of the order that a request pays.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OncePer {
-    /// The parts whose values together name an order.
+    /// The request parts, such as headers or body fields, whose values together identify an order.
     pub parts: Vec<Part>,
-    /// The name of the rule's orders. Rules with the same name share them.
+    /// The name of the rule's set of orders, such as `payments`. Rules with the same name share that set.
     pub orders: Option<String>,
 }
 
@@ -123,12 +124,12 @@ pub struct KeyRule {
     /// The headers that may have the key, in lower case. A request may have only one of them, once.
     /// Errors name the first.
     pub headers: Vec<String>,
-    /// The path of the body's field that has the key instead.
+    /// The path of the body field that has the key, if the key is not in a header.
     pub body: Option<Vec<String>>,
     /// Alternative lists of request parts that make up the key. The first list whose parts are all
     /// present is used. `key.query` is one list with one part.
     pub forms: Vec<Vec<Part>>,
-    /// Where 0.2.0 read the key of this rule's source.
+    /// The request part from which version 0.2.0 read the event id of this rule's webhook sender.
     pub first_id: Option<Part>,
     /// Whether a key is unique per client, per endpoint or per URL.
     pub scope: KeyScope,
@@ -140,7 +141,7 @@ pub struct KeyRule {
     pub length_max: usize,
     /// Which key the upstream gets.
     pub upstream: UpstreamKey,
-    /// Under `one_at_a_time`, the only part in `forms` names a session instead of a key.
+    /// Whether the rule has `one_at_a_time`. The only part in `forms` then names a customer's session, not a key.
     pub is_session: bool,
     /// Whether the key can be a credential, which is stored only as a keyed digest.
     pub is_credential: bool,
@@ -187,9 +188,9 @@ pub enum UpstreamKey {
 /// How a rule names clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClientRule {
-    /// Where the name is.
+    /// Where the client's name comes from.
     pub name: ClientName,
-    /// What happens if the name is missing.
+    /// What happens if a request has no client name.
     pub missing: MissingClient,
     /// A prefix for the clients' names, followed by `:`.
     pub realm: Option<String>,
@@ -208,7 +209,7 @@ pub enum ClientName {
     JwtClaim {
         /// The provider's `payload_in_metadata`.
         payload: String,
-        /// The claim, a string.
+        /// The name of the JWT claim, whose value must be a string.
         claim: String,
     },
     /// The first URI among the subject alternative names of the client's certificate.
@@ -240,14 +241,14 @@ pub enum Execute {
         to: ExecuteTo,
         /// The timeout for the whole response, in ms.
         timeout_ms: u32,
-        /// How long the call stays open after the timeout, in ms.
+        /// How long the upstream call stays open for a late response after the timeout, in ms.
         listen_ms: u32,
     },
     /// Envoy's router sends the request, as without a filter. It ends if the client hangs up.
     Attached,
 }
 
-/// Where a detached call goes.
+/// Where the gateway sends its own upstream call in detached mode.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ExecuteTo {
     /// To a cluster that leads to an internal listener with the remaining filters and routes.
@@ -373,7 +374,8 @@ impl Rule {
     /// paths that are counted.
     #[must_use]
     pub fn round_trips(&self) -> u64 {
-        // The label's history is read, and then written. That of an order is read together with the order.
+        // The list of keys with the same order label is read, and then written. Under `once_per`, it is read together
+        // with the order, so only the write counts.
         let for_history = match (&self.once_per, self.label.is_empty()) {
             (Some(_), _) => 1,
             (None, false) => 2,
@@ -382,13 +384,13 @@ impl Rule {
         PLAIN_ROUND_TRIPS + for_history + u64::from(self.heeds_loss)
     }
 
-    /// The part that names a session, if the rule has `one_at_a_time`.
+    /// The request part, such as a cookie, that identifies a customer's session under `one_at_a_time`.
     #[must_use]
     pub fn one_at_a_time(&self) -> Option<&Part> {
         self.key.forms.first()?.first().filter(|_| self.key.is_session)
     }
 
-    /// What a `response` of `origin` means for a key or a session with these `terms`.
+    /// Classifies a `response` from `origin` as a final result or a failure, under the key's stored settings `terms`.
     #[must_use]
     pub fn meaning_under(
         &self,
@@ -397,7 +399,8 @@ impl Rule {
         response: &UpstreamResponse<'_>,
     ) -> Meaning {
         let mut for_key = meaning(origin, response, terms.on_ambiguous, &self.statuses);
-        // A proxy's error page must neither free a session, nor become the answer to all deliveries of an event.
+        // Treat a proxy's error page as an unknown outcome. It must neither unlock a customer's session, nor be
+        // replayed to all redeliveries of a webhook.
         let is_error_page =
             response.described.is_unclear() && response.status.is_some_and(may_hide_success);
         if is_error_page
@@ -417,7 +420,7 @@ impl Rule {
         )
     }
 
-    /// How much of a response that Envoy's router carries is kept to be read or stored, in bytes.
+    /// How much of a response is buffered for conditions and storage if Envoy's router sends the request, in bytes.
     #[must_use]
     pub fn response_buffer_bytes(&self) -> u32 {
         let for_conditions = if self.statuses.reads_bodies() { CONDITION_BUFFER_BYTES } else { 0 };
@@ -434,7 +437,7 @@ impl Rule {
         [&self.client].into_iter().chain(self.previous.iter().map(|it| &it.client))
     }
 
-    /// The rule's recipes and those of `previous`, each once.
+    /// The rule's current fingerprint settings and those of `previous`, without duplicates.
     #[must_use]
     pub fn recipes(&self) -> Vec<&Recipe> {
         let mut recipes = Vec::new();
@@ -448,13 +451,13 @@ impl Rule {
         recipes
     }
 
-    /// Whether the rule's clients are senders of events.
+    /// Whether the rule guards webhooks or other events.
     #[must_use]
     pub fn is_for_events(&self) -> bool {
         self.source.is_some() || self.responses.errors == ErrorFormat::Events
     }
 
-    /// Whether an event that gets this problem stays away from the service until an operator acts.
+    /// Whether a webhook that gets this error will not reach the service until an operator acts.
     #[must_use]
     pub fn refuses_for_good(&self, kind: Kind) -> bool {
         let has_reached_service = matches!(

@@ -85,26 +85,26 @@ pub(super) struct Path(
 #[schemars(inline)]
 pub(super) struct Pattern(#[schemars(length(min = 1, max = PATTERN_BYTES_MAX))] String);
 
-/// A match has at most one path.
+/// The schema constraint that `match` sets at most one of its path fields.
 pub(super) fn at_most_one_path() -> Value {
     let fields = ["path_prefix", "path_exact", "path_regex"];
     let one = fields.iter().map(|field| only(field, &fields));
     one.chain([json!({ "properties": absent(&fields) })]).collect()
 }
 
-/// A client has exactly one name.
+/// The schema constraint that `client` sets exactly one source for the client's name.
 pub(super) fn one_name() -> Value {
     let fields = ["header", "jwt_claim", "uri_san", "fixed"];
     fields.iter().map(|field| only(field, &fields)).collect()
 }
 
-/// A conflict has exactly one action.
+/// The schema constraint that `on_conflict` sets exactly one of `reject` and `wait`.
 pub(super) fn one_answer() -> Value {
     let fields = ["reject", "wait"];
     fields.iter().map(|field| only(field, &fields)).collect()
 }
 
-/// An execution is attached, or detached in one of two ways.
+/// The schema constraint that `execute` is either attached, or detached with one of `cluster` and `direct`.
 pub(super) fn one_way() -> Value {
     let mode = |mode| json!({ "properties": { "mode": { "const": mode } } });
     let ways = ["cluster", "direct"];
@@ -117,7 +117,7 @@ pub(super) fn one_way() -> Value {
     ])
 }
 
-/// `field` is there and the other `fields` are not.
+/// A schema that requires `field`, and forbids the other `fields`.
 fn only(field: &str, fields: &[&str]) -> Value {
     let others: Vec<_> = fields.iter().copied().filter(|it| *it != field).collect();
     let mut properties = absent(&others);

@@ -21,7 +21,7 @@ pub(super) struct Shape {
 
 /// Why serde has stopped, and where.
 struct Stop {
-    /// As in [`ConfigError`].
+    /// The field's path for a [`ConfigError`], such as `rules[0].lease_ms`.
     path: String,
     /// The field's path as a JSON pointer.
     pointer: String,
@@ -31,11 +31,11 @@ struct Stop {
 /// The type that a field expects.
 struct Expected {
     description: String,
-    /// A value of this kind.
+    /// A value of the expected type, which replaces an invalid list item.
     placeholder: Value,
 }
 
-/// Fails only if nothing is left to validate.
+/// Parses a configuration, and collects its unknown and mistyped fields. Fails only if nothing is left to validate.
 pub(super) fn read(json: &[u8]) -> Result<Shape, ConfigErrors> {
     // Editors on Windows begin a file with a byte order mark.
     let json = json.strip_prefix("\u{feff}".as_bytes()).unwrap_or(json);
@@ -58,7 +58,7 @@ pub(super) fn read(json: &[u8]) -> Result<Shape, ConfigErrors> {
             }
         }
     }
-    // `value` has only the last of two fields with one name, so only the text can show this error.
+    // Report a duplicate field from the first parse of the text, because `value` keeps only the last of the two.
     if errors.is_empty() || first_stop.message.starts_with("duplicate field") {
         errors.insert(0, ConfigError { path: first_stop.path, reason: first_stop.message });
     }
@@ -98,8 +98,8 @@ fn take_out(config: &mut Value, stop: &Stop) -> String {
         remove(config, &stop.pointer, Value::Null);
         return format!("unknown field. Use {}", choices(&stop.message));
     }
-    // No field takes this value, and serde's error about it lists the fields of an object or the
-    // values of a choice.
+    // Find out what the field expects by parsing a value that no field accepts. Serde's error then lists the fields of
+    // an object or the variants of an enum.
     let probe = json!({ "?": null });
     let found = config.pointer_mut(&stop.pointer).map(|value| std::mem::replace(value, probe));
     let answer = parse(config.to_string().as_bytes()).err().map(|stop| stop.message);
@@ -108,7 +108,7 @@ fn take_out(config: &mut Value, stop: &Stop) -> String {
     format!("{} is invalid. Use {description}", shown(&found.unwrap_or_default()))
 }
 
-/// An item of a list becomes `placeholder` instead, so that later items keep their numbers.
+/// Removes the field at `pointer`. A list item is replaced by `placeholder`, so that later items keep their indexes.
 fn remove(config: &mut Value, pointer: &str, placeholder: Value) {
     let Some((parent, name)) = pointer.rsplit_once('/') else { return };
     if let Some(Value::Object(fields)) = config.pointer_mut(parent) {

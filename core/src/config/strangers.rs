@@ -11,13 +11,13 @@ impl Rule {
     }
 
     fn strangers(&self, client: &str) -> Option<Strangers> {
-        // Sessions are exempt from the limits for unauthenticated senders, so that a flood cannot evict a session.
+        // Customer sessions are exempt from the limits for unauthenticated senders, so that a flood cannot evict one.
         if self.key.is_session {
             return None;
         }
         let are_events = self.is_for_events();
         let is_fixed = matches!(self.client.name, ClientName::Fixed(_));
-        // Senders name their account in a header that anyone can set.
+        // A webhook's client header is no authentication: senders name their account in it, and anyone can set it.
         let is_named_by_sender = are_events && matches!(self.client.name, ClientName::Header(_));
         let own_name = match &self.client.realm {
             Some(realm) => client.strip_prefix(realm).and_then(|rest| rest.strip_prefix(':')),

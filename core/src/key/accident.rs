@@ -1,4 +1,4 @@
-//! Values that a client sends by accident.
+//! Detects keys that a client sends by accident, such as `undefined` or an unfilled template.
 
 /// What languages print for a value that is missing.
 const WORDS: [&str; 10] = [
@@ -30,19 +30,20 @@ macro_rules! shapes {
 /// What languages print for an object, or for a function that was not called.
 const OBJECTS: [Shape; 2] = shapes!["[object "..."]", "<function "...">"];
 
-/// Templates, which can have a variable's name or a unique value inside.
+/// The syntaxes of string templates. A key in one can have an unfilled variable or a unique value inside.
 const TEMPLATES: [Shape; 4] = shapes!["{{"..."}}", "${"..."}", "$("...")", "#{"..."}"];
 
 /// Signs of a call or a command, as in `$randomInt 1 9`, `ids[0]`, `openssl rand -hex 16` and `date +%s%3N`.
 const CODE: [&str; 5] = ["$", "(", "[", " -", " +"];
 
-/// Generators of keys that have a digit in their name.
+/// Functions that generate keys. The digit in their names must not make an unfilled template look like a value.
 const GENERATORS: [&str; 4] = ["uuid4", "uuidv4", "uuid7", "uuidv7"];
 
-/// How the names of variables for keys end.
+/// Typical endings of the name of a variable that holds a key, as in `{{orderId}}`.
 const NAME_ENDS: [&str; 7] = ["id", "key", "token", "nonce", "number", "reference", "timestamp"];
 
-/// Shorter parts can be equal by chance, as in `7,7` for a customer and an order.
+/// The shortest `k` for which `k,k` counts as a repeated header. Shorter parts can be equal by chance, as in `7,7` for
+/// a customer and an order.
 const JOINED_MIN_BYTES: usize = 8;
 
 /// The placeholder that `key` matches, such as `undefined`. All operations of its client would share such a key.
@@ -65,7 +66,7 @@ pub fn template(key: &str) -> Option<&'static str> {
 /// What `key` has in place of the `...` in `shape`.
 fn inside<'k>(key: &'k str, shape: &Shape) -> Option<&'k str> {
     let inner = key.strip_prefix(shape.start)?.strip_suffix(shape.end)?;
-    // Around a number or a UUID, the brackets are only decoration.
+    // A number or a UUID in brackets is a real key, and not a template.
     inner.bytes().any(|byte| !byte.is_ascii_hexdigit() && byte != b'-').then_some(inner)
 }
 
@@ -78,12 +79,13 @@ fn is_unfilled(inner: &str) -> bool {
     if name.contains(|it: char| it.is_ascii_digit()) {
         return false;
     }
-    // Random letters mix both cases, and most languages allow no `-` in a name.
+    // Text in one case without `-` counts as a variable's name: random letters mix both cases, and most languages allow
+    // no `-` in a name.
     let has_one_case = inner == inner.to_ascii_lowercase() || inner == inner.to_ascii_uppercase();
     NAME_ENDS.iter().any(|it| name.ends_with(it)) || has_one_case && !name.contains('-')
 }
 
-/// How many equal lines were joined to `value` (RFC 9110 §5.3). If a retry adds its header again,
+/// How many equal header lines were joined with commas into `value` (RFC 9110 §5.3). If a retry adds its header again,
 /// `k, k` must not run as a new key.
 pub(super) fn joined_lines(value: &str) -> Option<usize> {
     let (first, rest) = value.split_once(',')?;

@@ -24,13 +24,13 @@ impl Identity {
         Self(framed_digest([namespace, client, key.as_str()].map(str::as_bytes)))
     }
 
-    /// In hexadecimal, as operators see it.
+    /// The identity digest in hexadecimal, as operators see it.
     #[must_use]
     pub fn to_hex(&self) -> String {
         hex::encode(&self.0)
     }
 
-    /// From 64 hexadecimal digits, or `None`.
+    /// Parses 64 hexadecimal digits. `None` for any other text.
     #[must_use]
     pub fn from_hex(text: &str) -> Option<Self> {
         hex::decode(text)?.try_into().ok().map(Self)

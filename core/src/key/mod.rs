@@ -32,7 +32,7 @@ impl Key {
     }
 }
 
-/// Keys name other people's payments: they stay out of logs.
+/// Prints only the key's length. Keys name other people's payments, so they stay out of logs.
 impl fmt::Debug for Key {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Key({} bytes)", self.0.len())
@@ -56,13 +56,13 @@ pub enum KeySyntax {
     Any,
 }
 
-/// Why a field is not a key.
+/// Why a header or field does not have a valid idempotency key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KeyError {
     /// More than one field line, even if they are equal (RFC 9651 §4.2).
     #[error("the request has {0} of these headers. Send one")]
     SeveralLines(usize),
-    /// Nothing, or an empty string.
+    /// The value is empty, or is only a pair of quotes.
     #[error("the key is empty")]
     Empty,
     /// Longer than the rule allows.
@@ -79,12 +79,12 @@ pub enum KeyError {
     /// A byte that keys may not have.
     #[error("byte {position} of the key is {byte:#04x}. Use only printable ASCII characters")]
     NotAscii {
-        /// Counted from 1.
+        /// The invalid byte's position in the key, counted from 1.
         position: usize,
-        /// The first such byte.
+        /// The first byte that is not printable ASCII.
         byte: u8,
     },
-    /// What a program sends if it has failed to make a key.
+    /// A value such as `undefined`, which a program sends if it has failed to make a key.
     #[error(
         "`{0}` is a placeholder, which different operations would share. Make a unique key for each \
          operation, such as a UUID"
@@ -119,12 +119,12 @@ pub enum FieldError {
          uncompressed"
     )]
     Compressed,
-    /// The filter has stopped decompressing the body.
+    /// The decompressed body exceeds the filter's size limit.
     #[error("the body has more than 4 MiB after decompression. Send it uncompressed")]
     TooLarge,
 }
 
-/// Reads the key from the values of the field's lines.
+/// Parses the idempotency key from the values of its header's lines.
 ///
 /// `Ok(None)` only where there is no line at all. `length_max` is in bytes of the key itself,
 /// without quotes and escapes.
@@ -167,7 +167,7 @@ pub(crate) fn checked(text: String, length_max: usize) -> Result<Key, KeyError> 
     Ok(Key(text))
 }
 
-/// RFC 9651 §4.2.5, with the item's parameters ignored: they are not part of the key.
+/// Parses a Structured Field String (RFC 9651 §4.2.5). Its parameters are ignored: they are not part of the key.
 fn structured_string(value: &[u8]) -> Result<String, KeyError> {
     let item: sfv::Item =
         sfv::Parser::new(value).parse().map_err(|_: sfv::Error| KeyError::NotAString)?;
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn length_is_of_the_key_itself() {
+    fn the_key_length_limit_does_not_count_quotes() {
         let long = "k".repeat(255);
         assert_eq!(lenient(format!("\"{long}\"").as_bytes()), Ok(Some(long.clone())));
         let longer = "k".repeat(256);
@@ -246,14 +246,14 @@ mod tests {
     }
 
     #[test]
-    fn strict_refuses_bare_keys_tokens_and_other_items() {
+    fn strict_key_syntax_accepts_only_a_quoted_string() {
         for line in ["8e03978e-40d5", "token", "12", "?1", ":aGk=:", "\"a\", \"b\"", "(\"a\")"] {
             assert_eq!(strict(line.as_bytes()), Err(KeyError::NotAString), "{line}");
         }
     }
 
     #[test]
-    fn lenient_refuses_bytes_that_a_bare_key_may_not_have() {
+    fn lenient_key_syntax_rejects_unprintable_bytes_and_unclosed_quotes() {
         for byte in [0, b'\t', 0x7f, 0xc3, 0xff] {
             let error = Err(KeyError::NotAscii { position: 2, byte });
             assert_eq!(lenient(&[b'a', byte, b'b']), error);
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn a_template_is_a_key_if_it_has_a_value_inside() {
+    fn a_key_in_template_brackets_is_valid_with_a_value_but_not_with_an_unfilled_variable() {
         for key in ["{{order-17}}", "${order_17}", "#{pi_3Nx}", "$(order-abc)", "{{KxQpZrTw}}"] {
             assert_eq!(lenient(key.as_bytes()), Ok(Some(key.to_owned())));
         }

@@ -1,4 +1,4 @@
-//! A record's attempts in the store, and the fields in which older servers keep a part of that knowledge.
+//! Encodes and decodes a record's list of attempts, and the fields that older servers use in place of that list.
 //!
 //! An older server that changes a record drops its attempts. So each record also has the [`OlderFields`], and
 //! the attempts are derived from those if they are missing.
@@ -10,7 +10,7 @@ use crate::record::attempts::{Attempt, Attempts, Call, ClearedBy, Fate};
 use crate::record::{CompletedBy, Fence, FinalKind, Record, State};
 use crate::time::StoreTime;
 
-/// What older servers know about a key's attempts, besides its state and its history.
+/// The record fields in which older servers track a key's attempts, besides its state and its earlier executions.
 #[derive(Default)]
 pub(super) struct OlderFields {
     pub(super) listening: Vec<wire::OpenCall>,
@@ -33,7 +33,7 @@ impl OlderFields {
         fields
     }
 
-    /// The attempts of a `record` that has none stored.
+    /// Reconstructs the list of attempts for a `record` that was stored without one.
     pub(super) fn attempts_of(&self, record: &Record) -> Attempts {
         let mut attempts = Attempts::default();
         for past in record.history.iter().filter(|past| past.suspected) {
@@ -47,7 +47,7 @@ impl OlderFields {
 
         let is_released = matches!(record.state, State::Retryable { released: true, .. });
         if self.is_said_done {
-            // While the next attempt runs, the answer was about the one before it.
+            // If an attempt is running now, the service's "done" answer was about the attempt before it.
             let is_running = matches!(record.state, State::InProgress { .. });
             let earlier = record.history.iter().last().filter(|_| is_running);
             let fence = earlier.map_or(record.fence, |past| past.fence);
@@ -64,7 +64,8 @@ impl OlderFields {
             &record.state,
             State::Completed { outcome, by: CompletedBy::Operator } if outcome.kind.is_failure()
         );
-        // A "done" that comes after the decision makes its attempt suspected.
+        // If the service answered "done" after an operator had recorded a failure, the attempt was flagged as a
+        // suspected duplicate. The operator's decision does not clear such an attempt.
         let is_done_later = self.is_said_done
             && is_resolved_as_failed
             && record.history.iter().any(|past| past.suspected);
@@ -76,7 +77,7 @@ impl OlderFields {
         attempts.was_held =
             is_released || record.closed > 0 || matches!(record.state, State::Held { .. });
         if is_released {
-            // The operator may have overridden a doubt.
+            // Assume that the operator released the key in spite of what other keys of the same order had done.
             attempts.other_keys_accepted_at = record.changed_at;
         }
         attempts
@@ -99,7 +100,7 @@ impl OlderFields {
             timeouts.extend(fence.map(|fence| (fence, Call::HungUp)));
         }
         for (fence, call) in timeouts {
-            // An earlier attempt that is not suspected was released.
+            // An earlier attempt that was not flagged as a suspected duplicate must have been released by an operator.
             let released = Attempt {
                 cleared_by: Some(ClearedBy::Operator),
                 ..Attempt::unreported(fence, 0, at)
@@ -110,8 +111,8 @@ impl OlderFields {
     }
 }
 
-/// Corrects the results of attempts that 0.5.0 has stored. It kept a try's signs of work in the flag `is_unfinished`,
-/// and took a 302 for a success.
+/// Corrects the results of attempts that version 0.5.0 has stored. That version recorded partial work on an order in
+/// the flag `is_unfinished`, and took a 302 for a success.
 pub(super) fn correct_older_fates(record: &mut Record, is_unfinished: bool) {
     if is_unfinished {
         record.attempts.set_fate(Fate::Partial, |attempt| attempt.fate == Fate::NoEffect);
@@ -126,7 +127,7 @@ pub(super) fn correct_older_fates(record: &mut Record, is_unfinished: bool) {
     }
 }
 
-/// What the state of a record without stored attempts says about its latest one.
+/// Derives the latest attempt from the state of a record that was stored without a list of attempts.
 fn latest_attempt(record: &Record) -> Option<Attempt> {
     let unreported = Attempt::unreported(record.fence, record.attempt, record.changed_at);
     let ended = |fate, status| Attempt { fate, status, call: Call::Ended, ..unreported };
@@ -150,7 +151,7 @@ fn latest_attempt(record: &Record) -> Option<Attempt> {
     })
 }
 
-/// `None` for the usual record, whose only attempt is running or has completed it.
+/// Encodes a record's attempts. `None` for the usual record, whose only attempt is running or has completed it.
 pub(super) fn encode_attempts(record: &Record) -> Option<wire::Attempts> {
     let attempts = &record.attempts;
     let is_usual = *attempts == Attempts::default()
@@ -166,7 +167,7 @@ pub(super) fn encode_attempts(record: &Record) -> Option<wire::Attempts> {
 fn encode_attempt(attempt: &Attempt, is_of_order: bool) -> wire::Attempt {
     let fate = match attempt.fate {
         Fate::MayRun => wire::Fate::MayRun,
-        // An older server must not free the order.
+        // Store partial work as "unknown", so that an older server does not let the order be paid again.
         Fate::Partial if is_of_order => wire::Fate::Unknown,
         Fate::NoEffect | Fate::Partial => wire::Fate::NoEffect,
         Fate::Declined => wire::Fate::Declined,

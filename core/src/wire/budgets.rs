@@ -65,7 +65,7 @@ mod tests {
     const LIMITS: Limits = Limits { ratio_permille: 100, min_per_s: 1, window_s: 10 };
 
     #[test]
-    fn present_and_absent_budgets_round_trip() {
+    fn present_and_absent_retry_budgets_round_trip() {
         let short = Limits { window_s: 1, ..LIMITS };
         for budget in [
             Budget::default(),
@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn limits_out_of_range_are_rejected() {
+    fn retry_budget_limits_out_of_range_are_rejected() {
         for (limits, field) in [
             (Limits { ratio_permille: 1001, ..LIMITS }, "ratio_permille"),
             (Limits { min_per_s: 1_000_001, ..LIMITS }, "min_per_s"),
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn a_spent_budget_round_trips() {
+    fn the_reply_for_an_exhausted_retry_budget_round_trips() {
         for scope in [Scope::Rule, Scope::Client] {
             let denied = Denied { quota: 11, after_us: 1_500_000 };
             let verdict = Verdict::OverBudget { scope, denied, window_s: 10 };

@@ -17,7 +17,7 @@ pub(super) fn text(text: String, field: &'static str) -> Decoded<String> {
     if text.len() > TEXT_BYTES_MAX { Err(WireError::OutOfRange(field)) } else { Ok(text) }
 }
 
-/// Store scripts that compute with doubles are exact up to here: the year 2255.
+/// The largest time in µs, in the year 2255. Store scripts that compute with doubles are exact up to this value.
 const MICROS_MAX: u64 = 1 << 53;
 
 pub(super) fn micros(us: u64, field: &'static str) -> Decoded<u64> {
@@ -28,7 +28,7 @@ pub(super) fn fence(fence: u64) -> Decoded<Option<Fence>> {
     Ok(Some(micros(fence, "fence")?).filter(|fence| *fence > 0).map(Fence))
 }
 
-/// The status of an outcome, which clients will get.
+/// Checks that a stored outcome's HTTP status, which clients will get, is from 200 to 599.
 pub(super) fn status(status: u32) -> Decoded<u16> {
     match optional_status(status)?.ok_or(WireError::Missing("status"))? {
         status @ 200..=599 => Ok(status),

@@ -31,7 +31,7 @@ use crate::time::StoreTime;
 
 // === operations ===
 
-/// A filter's operation as a message. `None` for an operator's operation.
+/// Encodes a filter's operation as a protobuf message. `None` for an operator's operation.
 #[must_use]
 pub fn encode_operation(operation: Operation) -> Option<wire::Operation> {
     let Event::Filter { void_after, event } = operation.event else { return None };
@@ -64,7 +64,7 @@ pub fn encode_operation(operation: Operation) -> Option<wire::Operation> {
     Some(message)
 }
 
-/// A message as a filter's operation.
+/// Decodes a filter's operation from its protobuf message.
 ///
 /// # Errors
 /// If it is invalid.
@@ -180,8 +180,8 @@ fn decode_ticket(ticket: Option<wire::Ticket>) -> Decoded<Ticket> {
     })
 }
 
-/// What older servers see in place of a 4xx that asks for the same request again. They know no such
-/// kind, but they never free a key after a status that can hide a success.
+/// The status that older servers get in place of a 4xx that asks for the same request again. They know no such failure,
+/// but after a 503, which can hide a success, they never let a different request use the key.
 const STATUS_THAT_KEEPS_THE_KEY: u32 = 503;
 
 pub(super) fn encode_fail(fail: Fail) -> wire::Fail {
@@ -501,7 +501,7 @@ pub(super) fn encode_outcome(outcome: Outcome) -> wire::Outcome {
     wire::Outcome { kind: Some(kind) }
 }
 
-/// A message as an outcome.
+/// Decodes a stored outcome from its protobuf message.
 ///
 /// # Errors
 /// If it is invalid.
@@ -528,7 +528,7 @@ pub(super) fn decode_outcome(outcome: wire::Outcome) -> Decoded<Outcome> {
 
 // === replies ===
 
-/// A reply as a message. Operators' replies become `Failed`.
+/// Encodes the server's reply to a filter. A reply that is meant for an operator becomes `Failed`.
 #[must_use]
 pub fn encode_reply(reply: Reply) -> wire::Result {
     let kind = match reply {
@@ -604,7 +604,8 @@ pub fn decode_result(result: wire::Result) -> Decoded<OperationResult> {
             fence: fence(claimed.fence)?.ok_or(WireError::Missing("fence"))?,
             attempt: claimed.attempt,
             sent: claimed.sent,
-            // An older server also counts closed attempts in `sent`, but only a rule that holds has any.
+            // Older servers omit this field, so derive it from `sent`. That count includes attempts that the service
+            // has confirmed as not done, but a rule with `reexecute` has no such attempts.
             earlier_may_have_succeeded: claimed.earlier_may_have_succeeded.unwrap_or_else(|| {
                 let policy = claimed.terms.as_ref().map(wire::Terms::on_ambiguous);
                 claimed.sent > 1 && policy == Some(wire::OnAmbiguous::Reexecute)

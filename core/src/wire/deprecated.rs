@@ -2,14 +2,14 @@
 
 use super::state_v1::{Failed, FailureCode, WaitResult, Waited};
 
-/// Stands for [`FailureCode::RuleFull`] in 0.5.0.
+/// The error text that version 0.5.0 uses in place of [`FailureCode::RuleFull`].
 pub(super) const RULE_FULL: &str =
     "the rule has `stranger_keys_max` held events. Decide some of them";
 
-/// How a server of 0.4.0 refuses an operation on an order, and one of 0.5.0 an operation for a newer server.
+/// The error text of a server that is too old for an operation: 0.4.0 for `on_order`, 0.5.0 for `for_newer_server`.
 const FORM_UNKNOWN: &str = "`kind` is missing";
 
-/// The metric name that 0.5.0 sends for each result.
+/// The metric names by which a filter of 0.5.0 reports what a waiting duplicate has got.
 const WAIT_METRICS: [(WaitResult, &str); 10] = [
     (WaitResult::Replay, "latchkey_replays"),
     (WaitResult::Conflict, "latchkey_conflicts"),
@@ -37,7 +37,7 @@ impl Failed {
 }
 
 impl Waited {
-    /// A report that a server of 0.5.0 can read too.
+    /// Reports what a waiting duplicate has got, in a form that a server of 0.5.0 can read too.
     #[must_use]
     pub fn new(claim: Vec<u8>, result: WaitResult, status: u16) -> Self {
         let row = WAIT_METRICS.iter().find(|(known, _)| *known == result);
@@ -45,7 +45,7 @@ impl Waited {
         Self { claim, metric, status: status.into(), result: result.into() }
     }
 
-    /// The result, also if a filter of 0.5.0 has sent only its metric.
+    /// What the waiting duplicate has got. For a filter of 0.5.0, the result is derived from its metric name.
     #[must_use]
     pub fn result_of_any_version(&self) -> WaitResult {
         if self.result() != WaitResult::Unspecified {
@@ -64,7 +64,7 @@ mod tests {
     use crate::wire::{OperationResult, decode_result, encode_reply};
 
     #[test]
-    fn rule_full_is_recognised_by_its_code_or_by_an_older_servers_error_text() {
+    fn the_too_many_held_events_error_is_recognised_by_its_code_or_an_older_servers_text() {
         let read = |failed| {
             let kind = Some(Kind::Failed(failed));
             decode_result(state_v1::Result { kind, ..state_v1::Result::default() }).unwrap()
@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn the_result_of_a_wait_is_known_by_its_code_or_by_the_released_metric() {
+    fn a_waiting_duplicates_result_is_read_from_its_code_or_an_older_filters_metric_name() {
         assert_eq!(Waited::new(Vec::new(), WaitResult::Replay, 201).metric, "latchkey_replays");
         for result in (1..).map_while(|number| WaitResult::try_from(number).ok()) {
             let sent = Waited::new(Vec::new(), result, 409);

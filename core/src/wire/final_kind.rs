@@ -1,4 +1,5 @@
-//! The meaning of a result in messages and records. Results of versions up to 0.5.0 get theirs when they are read.
+//! Encodes and decodes a final result's kind, such as succeeded or declined. Versions up to 0.5.0 stored no kind, so it
+//! is derived when their results are read.
 
 use super::state_v1 as wire;
 use crate::http::classify::Word;
@@ -32,7 +33,8 @@ pub(super) fn decode_kind(sealed: &wire::Sealed) -> FinalKind {
     }
 }
 
-/// Sets the kind of an older result where it depends on who has reported the result, and for what.
+/// Sets the kind (declined or unclear) of a result from a version up to 0.5.0, where the status alone does not tell:
+/// for an operator's result, and for an order's rejection that may follow partial work.
 pub(super) fn give_older_result_its_kind(
     sealed: &mut wire::Sealed,
     by: CompletedBy,
@@ -41,7 +43,8 @@ pub(super) fn give_older_result_its_kind(
     if sealed.kind != i32::from(wire::FinalKind::Unspecified) {
         return;
     }
-    // Every filter that knows orders also looks for signs of work.
+    // Every filter that supports orders sets `shows_no_work`, so for an order, `false` means that
+    // the service may have done some work.
     let has_sign_of_work = subject.order.is_some() && !sealed.shows_no_work;
     match (decode_kind(sealed), by) {
         (FinalKind::Unclear, CompletedBy::Operator) => sealed.set_kind(wire::FinalKind::Declined),

@@ -19,7 +19,7 @@ pub struct FirstRecord {
     outcome: Option<Outcome>,
 }
 
-/// The fields that lead to the outcome.
+/// Only those protobuf fields of a first-release record that contain its unencrypted outcome.
 #[derive(PartialEq, Message)]
 struct Clear {
     #[prost(message, optional, tag = "13")]
@@ -40,7 +40,7 @@ impl FirstRecord {
         Self::new(record_v1::Record::decode(bytes).ok()?, &outcome)
     }
 
-    /// From a record, and the message of its outcome. `None` if it is damaged.
+    /// Combines a first-release record with its encoded, unencrypted `outcome`. `None` if either is corrupt.
     #[must_use]
     pub fn new(mut record: record_v1::Record, outcome: &[u8]) -> Option<Self> {
         let Some(record_v1::record::State::Completed(completed)) = &mut record.state else {
@@ -56,7 +56,7 @@ impl FirstRecord {
         Some(Self { record: check_record(record).ok()?, outcome: Some(outcome) })
     }
 
-    /// The key's name, which has not changed.
+    /// The key's name in the store, which is the same as in the first release.
     #[must_use]
     pub fn identity(&self) -> Identity {
         Identity::of(&self.record.subject)

@@ -1,10 +1,10 @@
-//! Encodes and decodes a key's standing in the server's replies.
+//! Encodes and decodes a key's standing, such as running, succeeded or declined, in the server's replies.
 
 use super::checks::optional_status;
 use super::state_v1 as wire;
 use crate::record::key_standing::{KeyStanding, Standing};
 
-/// Adds the key's standing to `result`.
+/// Adds the key's standing, such as running or succeeded, and its HTTP status to `result`.
 #[must_use]
 pub fn with_key_standing(result: wire::Result, key: Option<KeyStanding>) -> wire::Result {
     let Some(KeyStanding { standing, status }) = key else { return result };
@@ -18,7 +18,7 @@ pub fn with_key_standing(result: wire::Result, key: Option<KeyStanding>) -> wire
     wire::Result { standing: standing.into(), key_status: status.map_or(0, u32::from), ..result }
 }
 
-/// `None` if the server has sent no standing.
+/// Reads the key's standing, such as running or succeeded. `None` if the server has sent none.
 pub(super) fn decode_key_standing(result: &wire::Result) -> Option<KeyStanding> {
     let standing = match result.standing() {
         wire::Standing::Unspecified => return None,

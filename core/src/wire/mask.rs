@@ -19,7 +19,7 @@ pub(super) fn decode_mask(bytes: &[u8]) -> Decoded<Option<Box<Mask>>> {
     let mask =
         wire::Mask::decode(bytes).map_err(|error| WireError::Undecodable(error.to_string()))?;
     let (pairs, _) = mask.identities.as_chunks::<32>().0.as_chunks::<2>();
-    // At most two pairs: for the record, and for the key of an order's try.
+    // At most two pairs of masked and real identity: the record's, and in an order also that of the client's key.
     let identities = pairs.iter().take(2).map(|pair| pair.map(Identity)).collect();
     Ok(Some(Box::new(Mask {
         client: text(mask.client, "client")?,

@@ -52,14 +52,14 @@ pub const BATCH_PATH: &str = "/state/v2/batch";
 /// A server's 503 has this header if none of the batch's operations has reached the store.
 pub const NOT_APPLIED_HEADER: &str = "x-latchkey-not-applied";
 
-/// Where filters report requests that they only observe, and events that they refuse.
+/// The endpoint at which filters report requests in observe mode (not enforced), and webhooks that they refuse.
 pub const OBSERVATIONS_PATH: &str = "/state/v1/observations";
 
-/// The longest text that a field that identifies a key, a secret's id or a gateway's name may have, in bytes. Keys are
-/// the longest of them.
+/// The size limit of text fields in messages, such as a key, a secret's id or a gateway's name, in bytes. Keys are the
+/// longest of them.
 pub const TEXT_BYTES_MAX: usize = crate::key::KEY_LENGTH_MAX_BYTES;
 
-/// The longest reply, in bytes: the server's limit, and one large outcome.
+/// The largest reply that a filter accepts, in bytes: the server's own limit, plus one large stored response.
 const REPLY_BYTES_MAX: usize = 8 << 20;
 
 /// A `BatchReply` whose results are not decoded yet. That bounds memory: an empty result of two
@@ -69,18 +69,19 @@ pub struct RawReply {
     /// The store's clock.
     #[prost(uint64, tag = "1")]
     pub now_us: u64,
-    /// The results, for [`read_result`].
+    /// The encoded result of each operation, which [`read_result`] decodes.
     #[prost(bytes = "vec", repeated, tag = "2")]
     pub results: Vec<Vec<u8>>,
     /// The store's id and the time of its last write, which the gateway remembers to detect a loss of data.
     #[prost(message, optional, tag = "3")]
     pub sighting: Option<state_v1::Sighting>,
-    /// Whether claims may [omit their deliveries](crate::operation::Claim::omits_deliveries).
+    /// Whether the server asks for a request's redirect digests when it needs them, so that claims may
+    /// [leave them out](crate::operation::Claim::omits_deliveries).
     #[prost(bool, tag = "4")]
     pub asks_for_deliveries: bool,
 }
 
-/// Reads a reply.
+/// Decodes the server's reply to a batch, and leaves its results encoded.
 ///
 /// # Errors
 /// If it is invalid, or too long.
@@ -91,7 +92,7 @@ pub fn read_reply(body: &[u8]) -> Result<RawReply, WireError> {
     RawReply::decode(body).map_err(|error| WireError::Undecodable(error.to_string()))
 }
 
-/// Reads a result of a reply, and where its key stands if the server says so.
+/// Decodes one operation's result, and the key's standing (such as running or succeeded) if the server has sent it.
 ///
 /// # Errors
 /// If it is invalid. The operation's result is unknown then.
@@ -122,14 +123,14 @@ pub enum WireError {
     OutOfRange(&'static str),
 }
 
-/// A result as the filter reads it.
+/// The server's result for one operation of a batch, as the filter reads it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum OperationResult {
-    /// What the store says.
+    /// The server has processed the operation, with this reply.
     Reply(Reply),
     /// The record cannot be understood; nothing was changed, and asking again will not help.
     Unreadable(String),
-    /// Too large for this reply: ask again in a batch of its own.
+    /// The result is too large for this reply: resend the operation in a batch of its own.
     Alone,
     /// The operation's result is unknown: send the operation again.
     Failed(String),

@@ -1,4 +1,4 @@
-//! An observed request in a gateway's report, and in a record's journal.
+//! Encodes and decodes requests that passed in observe mode (not enforced), for gateways' reports and stored records.
 
 use super::checks::{Decoded, micros};
 use super::convert::{
@@ -20,7 +20,7 @@ const REASONS: [(CannotTell, wire::CannotTell); 8] = [
 ];
 
 impl wire::CannotTell {
-    /// The value for `reason`.
+    /// The protobuf value for the `reason` why observe mode cannot tell what enforcing would have done.
     fn of(reason: Option<CannotTell>) -> Self {
         REASONS
             .iter()
@@ -28,13 +28,13 @@ impl wire::CannotTell {
             .map_or(Self::Unspecified, |(_, value)| *value)
     }
 
-    /// `None` if the gateway can tell.
+    /// Why observe mode cannot tell what enforcing would have done. `None` if it can tell.
     fn reason(self) -> Option<CannotTell> {
         REASONS.iter().find(|(_, value)| *value == self).map(|(reason, _)| *reason)
     }
 }
 
-/// An observed request as a message.
+/// Encodes a request that passed in observe mode as a protobuf message.
 #[must_use]
 pub fn encode_run(run: ObservedRun) -> wire::ObservedRun {
     let (outcome, fail) = match run.result {
@@ -54,7 +54,7 @@ pub fn encode_run(run: ObservedRun) -> wire::ObservedRun {
     }
 }
 
-/// A message as an observed request.
+/// Decodes a request that passed in observe mode from its protobuf message.
 ///
 /// # Errors
 /// If it is invalid.

@@ -1,6 +1,6 @@
 //! Converts a record to its protobuf message, and back.
 //!
-//! An order carries its earlier tries as whole records, so the conversions of records and tries call each other.
+//! An order's record contains the whole records of its earlier payment tries, so the conversions are recursive.
 
 use prost::Message;
 
@@ -97,7 +97,7 @@ pub(super) fn check_record(record: wire::Record) -> Result<Record, WireError> {
             .map(|facts| decode_try(facts, &subject))
             .transpose()?
             .map(Box::new),
-        // Ignore a corrupt journal, because the record is complete without it.
+        // Ignore a corrupt journal of observe-mode requests, because the record is complete without it.
         journal: record.journal.and_then(|journal| decode_journal(journal).ok()).map(Box::new),
         subject,
     };
@@ -112,7 +112,7 @@ pub(super) fn check_record(record: wire::Record) -> Result<Record, WireError> {
     Ok(checked)
 }
 
-/// Records of older versions have the gateway in their state.
+/// The name of the record's gateway. Older versions stored it inside the `InProgress` state.
 fn gateway(gateway: String, state: Option<&wire::record::State>) -> String {
     match state {
         Some(wire::record::State::InProgress(state)) if gateway.is_empty() => state.gateway.clone(),
@@ -221,7 +221,7 @@ fn encode_try(facts: Try) -> wire::Try {
         wire::record::State::InProgress(it) => Some(wire::r#try::OwnState::InProgress(it)),
         wire::record::State::Completed(it) => Some(wire::r#try::OwnState::Completed(it)),
         wire::record::State::Retryable(it) => Some(wire::r#try::OwnState::Retryable(it)),
-        // A hold is stored in the record's `state`, never in `own_state`.
+        // The state `Held` is stored only in the order's `state`, never in a payment try's `own_state`.
         wire::record::State::Held(_) => None,
     });
     wire::Try {
@@ -257,7 +257,7 @@ fn decode_earlier(bytes: &[u8]) -> Decoded<Record> {
     check_record(message)
 }
 
-/// A record inside another one has no journal, which bounds the depth.
+/// Decodes a record that is nested in another. Its journal of observe-mode requests is dropped, to bound the nesting.
 fn inner_record(bytes: &[u8]) -> Decoded<wire::Record> {
     let message =
         wire::Record::decode(bytes).map_err(|error| WireError::Undecodable(error.to_string()))?;

@@ -13,14 +13,16 @@ pub struct BatchReply {
     pub now_us: u64,
     #[prost(message, repeated, tag = "2")]
     pub results: ::prost::alloc::vec::Vec<Result>,
-    /// For the gateway to remember. Absent until the server has checked the gateway's last one.
+    /// The store's id and last write, which the gateway remembers to detect data loss. Absent until the server has
+    /// checked the one that the gateway sent last.
     #[prost(message, optional, tag = "3")]
     pub sighting: ::core::option::Option<Sighting>,
-    /// Whether a claim may leave out its `deliveries`, because this server asks for them if it needs them.
+    /// Whether the server asks for a request's redirect digests (`deliveries`) when it needs them,
+    /// so that claims may leave them out.
     #[prost(bool, tag = "4")]
     pub asks_for_deliveries: bool,
 }
-/// Which store was seen, and the last time that was written into it.
+/// A store's id and the time of its last write. Gateways send it back, so that the server can detect data loss.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Sighting {
     #[prost(fixed64, tag = "1")]
@@ -30,8 +32,7 @@ pub struct Sighting {
     #[prost(uint64, tag = "3")]
     pub at_us: u64,
 }
-/// Who is asking. Sent with every batch, also with empty ones, so that the server can list its
-/// gateways.
+/// The gateway that sends a batch. Even empty batches have it, so that the server can list its gateways.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Gateway {
     #[prost(string, tag = "1")]
@@ -50,57 +51,59 @@ pub struct Gateway {
     pub unkeyed: u64,
     #[prost(uint64, tag = "7")]
     pub state_failures: u64,
-    /// The namespace of its keys.
+    /// The namespace of the gateway's keys.
     #[prost(string, tag = "8")]
     pub namespace: ::prost::alloc::string::String,
-    /// From the last reply that had one.
+    /// The store's id and last write, from the latest reply that had them. The server checks them for data loss.
     #[prost(message, optional, tag = "9")]
     pub sighting: ::core::option::Option<Sighting>,
-    /// Its `state.timeout_ms`.
+    /// The gateway's timeout for calls to the server, `state.timeout_ms`.
     #[prost(uint32, tag = "10")]
     pub timeout_ms: u32,
-    /// Whether it sends `ResultReport`s. For an older filter, the server counts what it knows.
+    /// Whether the gateway reports what its clients got, in `ResultReport`s. For an older filter,
+    /// the server counts what it knows.
     #[prost(bool, tag = "11")]
     pub reports_results: bool,
-    /// The names of its rules, by mode. Only some calls have them.
+    /// The names of the gateway's rules, in enforce mode and in observe mode. Only some calls have them.
     #[prost(string, repeated, tag = "12")]
     pub enforcing_rules: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(string, repeated, tag = "13")]
     pub observing_rules: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
-/// What a gateway has observed. It has its own call, so that no claim waits for it.
+/// A gateway's report of observe-mode requests, refused webhooks and statistics. It has its own
+/// call, so that no claim waits for it.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Observations {
     #[prost(string, tag = "1")]
     pub namespace: ::prost::alloc::string::String,
     #[prost(message, repeated, tag = "2")]
     pub observations: ::prost::alloc::vec::Vec<Observation>,
-    /// Events that it has refused for good.
+    /// Webhooks that the gateway has refused permanently.
     #[prost(message, repeated, tag = "3")]
     pub refusals: ::prost::alloc::vec::Vec<Observation>,
-    /// What clients have got after they waited.
+    /// What duplicates got after they had waited for their key's outcome.
     #[prost(message, repeated, tag = "4")]
     pub waited: ::prost::alloc::vec::Vec<Waited>,
-    /// Events that have got the replay of a delivery with another body.
+    /// Webhooks that got a replay, although their body differs from the first delivery's.
     #[prost(message, repeated, tag = "5")]
     pub differing_events: ::prost::alloc::vec::Vec<Observation>,
-    /// For each rule: how many of its observations were lost since the last call that arrived.
+    /// For each rule: how many reports of observe-mode requests were lost since the last call that arrived.
     #[prost(btree_map = "string, uint64", tag = "6")]
     pub lost: ::prost::alloc::collections::BTreeMap<::prost::alloc::string::String, u64>,
-    /// What clients have got.
+    /// Counts of requests by what their clients got, such as a replay or an error.
     #[prost(message, repeated, tag = "7")]
     pub results: ::prost::alloc::vec::Vec<ResultReport>,
-    /// As in `Gateway`.
+    /// Whether the gateway reports what its clients got, so that the server need not count that itself.
     #[prost(bool, tag = "8")]
     pub reports_results: bool,
 }
-/// What a worker's clients have got within some seconds. It is sent until a server has taken it.
+/// Counts of what a worker's clients got within some seconds. The worker resends it until a server accepts it.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ResultReport {
-    /// The same in each copy, so that the fleet counts the report once.
+    /// The report's id, which is the same in each resend, so that all servers together count the report once.
     #[prost(bytes = "vec", tag = "1")]
     pub id: ::prost::alloc::vec::Vec<u8>,
-    /// How long ago its first request ended.
+    /// How long ago the first request in this report ended.
     #[prost(uint64, tag = "2")]
     pub ago_us: u64,
     #[prost(message, repeated, tag = "3")]
@@ -111,7 +114,7 @@ pub struct ResultCount {
     /// Empty if no rule has matched.
     #[prost(string, tag = "1")]
     pub rule: ::prost::alloc::string::String,
-    /// Empty if it is unknown, and for the clients that have found no room in the report.
+    /// Empty if the client is unknown, or if the report had no room for more clients.
     #[prost(string, tag = "2")]
     pub client: ::prost::alloc::string::String,
     /// An error's code, or a word such as `executed` or `replayed`.
@@ -137,7 +140,7 @@ pub struct Waited {
 /// Where `run` is set, only servers of 0.5.0 need the fields 9, 10, 13, 16 and 19 to 21.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Observation {
-    /// The identity of its key. Without a key, a digest of its client and content, unless it has an order.
+    /// The name of the request's key in the store. With neither key nor order, a digest of its client and content.
     #[prost(bytes = "vec", tag = "1")]
     pub name: ::prost::alloc::vec::Vec<u8>,
     /// The keyed digest of the request. Empty without a key.
@@ -147,7 +150,7 @@ pub struct Observation {
     pub rule: ::prost::alloc::string::String,
     #[prost(string, tag = "4")]
     pub client: ::prost::alloc::string::String,
-    /// As in `Subject`.
+    /// The request's method and path, without the query.
     #[prost(string, tag = "5")]
     pub request: ::prost::alloc::string::String,
     #[prost(string, tag = "6")]
@@ -164,59 +167,59 @@ pub struct Observation {
     /// How long the rule keeps keys.
     #[prost(uint64, tag = "10")]
     pub ttl_us: u64,
-    /// How long ago it ended.
+    /// How long ago the request ended.
     #[prost(uint64, tag = "11")]
     pub ago_us: u64,
     /// Whether the upstream returned an error.
     #[prost(bool, tag = "12")]
     pub failed: bool,
-    /// The status, if it is final.
+    /// The response's HTTP status, if the outcome is final.
     #[prost(uint32, tag = "13")]
     pub status: u32,
-    /// With a key: a digest of its client and content, which finds a retry with a new key.
+    /// For a request with a key: a digest of its client and content, which detects a retry with a new key.
     #[prost(bytes = "vec", tag = "14")]
     pub other_name: ::prost::alloc::vec::Vec<u8>,
-    /// The id that the sender of a refused event shows. Empty if it is unknown.
+    /// The id of a refused webhook, as its sender shows it. Empty if it is unknown.
     #[prost(string, tag = "15")]
     pub event_id: ::prost::alloc::string::String,
-    /// As in `Terms`.
+    /// The rule's limits for unauthenticated senders. Absent if the client is authenticated.
     #[prost(message, optional, tag = "16")]
     pub strangers: ::core::option::Option<Strangers>,
-    /// Whether Envoy's own retries or hedging sent it more than once.
+    /// Whether Envoy's own retries or hedging sent the request more than once.
     #[prost(bool, tag = "17")]
     pub resent: bool,
-    /// Whether the rule would have let Envoy do that.
+    /// Whether the rule, if enforced, would have let Envoy send the request more than once.
     #[prost(bool, tag = "18")]
     pub may_resend: bool,
-    /// With a key: the keyed digest of its method and body, which all hops of a redirect share.
+    /// For a request with a key: the keyed digest of its method and body, which all hops of a redirect share.
     #[prost(bytes = "vec", tag = "19")]
     pub content: ::prost::alloc::vec::Vec<u8>,
     /// Whether its response is a redirect that the rule would have let the same request follow.
     #[prost(bool, tag = "20")]
     pub redirects: bool,
-    /// Under a rule with `once_per`. Older servers ignore it: see `ObservationsReply`.
+    /// The request's order, under a rule with `once_per`. Older servers ignore it: see `ObservationsReply`.
     #[prost(message, optional, tag = "21")]
     pub order: ::core::option::Option<ObservedOrder>,
     /// An encoded `ObservedRun`. Empty if the request has neither key nor order, and from filters of 0.5.0.
     #[prost(bytes = "vec", tag = "22")]
     pub run: ::prost::alloc::vec::Vec<u8>,
 }
-/// What the gateway would have claimed and reported for an observed request.
+/// The claim and the result that the gateway would have sent for an observe-mode request, had it enforced the rule.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ObservedRun {
     #[prost(message, optional, tag = "1")]
     pub claim: ::core::option::Option<Claim>,
-    /// By the gateway's clock. In a record: by the store's clock.
+    /// When the request began: by the gateway's clock in a report, and by the store's clock in a record.
     #[prost(uint64, tag = "2")]
     pub began_at_us: u64,
     #[prost(uint64, tag = "3")]
     pub ended_at_us: u64,
-    /// A final answer, without its response. Otherwise `fail` is set.
+    /// The request's final outcome, without the response itself. If there is none, `fail` is set.
     #[prost(message, optional, tag = "4")]
     pub outcome: ::core::option::Option<Sealed>,
     #[prost(message, optional, tag = "5")]
     pub fail: ::core::option::Option<Fail>,
-    /// After an unknown attempt, the final answer would only mean that this attempt still runs.
+    /// Whether the response would mean "still running" if an earlier attempt had an unknown outcome, as a 409 does.
     #[prost(bool, tag = "6")]
     pub may_mean_running: bool,
     /// How long the rule lets a duplicate wait.
@@ -228,13 +231,13 @@ pub struct ObservedRun {
     #[prost(enumeration = "CannotTell", tag = "9")]
     pub cannot_tell: i32,
 }
-/// The order of an observed request.
+/// The order that a request in observe mode tries to pay.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ObservedOrder {
     /// The name of the order's record.
     #[prost(bytes = "vec", tag = "1")]
     pub identity: ::prost::alloc::vec::Vec<u8>,
-    /// As in `Subject`.
+    /// The user's own name for the operation, such as an order number.
     #[prost(string, tag = "2")]
     pub label: ::prost::alloc::string::String,
     /// The keyed digest of the request, also without a key.
@@ -252,7 +255,7 @@ pub struct ObservationsReply {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Operation {
-    /// An operation that arrives later does nothing, and gets `void`.
+    /// The operation's deadline, by the store's clock. If it arrives later, it does nothing and gets `void`.
     #[prost(uint64, tag = "1")]
     pub void_after_us: u64,
     /// Only filters that do not encrypt outcomes send this. The server rejects their operations.
@@ -262,13 +265,15 @@ pub struct Operation {
     /// refuses it, instead of taking it for an operation on the key.
     #[prost(bytes = "vec", tag = "7")]
     pub on_order: ::prost::alloc::vec::Vec<u8>,
-    /// For a claim: its client waits instead of hearing that the key has no result yet.
+    /// For a claim: if the key has no result yet, the client will wait for it instead of getting an error.
     #[prost(bool, tag = "8")]
     pub may_wait: bool,
-    /// For a claim: its client waits already. Unless the claim is granted, `Observations` tells what it gets.
+    /// For a claim: the client is already waiting for the key's result. Unless the claim is granted, the gateway
+    /// reports in `Observations` what the client got.
     #[prost(bool, tag = "9")]
     pub waits: bool,
-    /// Like `on_order`, for a subject with `is_session` or `outcomes`, which a server of 0.5.0 would misread.
+    /// An encoded `Operation` whose subject has `is_session` or `outcomes`. `kind` is then absent, so a server of 0.5.0
+    /// refuses the operation instead of misreading it.
     #[prost(bytes = "vec", tag = "10")]
     pub for_newer_server: ::prost::alloc::vec::Vec<u8>,
     #[prost(oneof = "operation::Kind", tags = "3, 4, 5, 6")]
@@ -292,7 +297,7 @@ pub mod operation {
 pub struct Claim {
     #[prost(bytes = "vec", tag = "1")]
     pub execution: ::prost::alloc::vec::Vec<u8>,
-    /// One for each (version, secret) that the gateway knows, the preferred one first.
+    /// The request's fingerprints: one for each (version, secret) that the gateway knows, the preferred one first.
     #[prost(message, repeated, tag = "2")]
     pub candidates: ::prost::alloc::vec::Vec<Candidate>,
     #[prost(message, optional, tag = "3")]
@@ -301,36 +306,39 @@ pub struct Claim {
     pub subject: ::core::option::Option<Subject>,
     #[prost(string, tag = "5")]
     pub gateway: ::prost::alloc::string::String,
-    /// The budget that pays for a re-execution. Absent if it is free.
+    /// The retry budget that a re-execution counts against. Absent if there is none.
     #[prost(message, optional, tag = "6")]
     pub budget: ::core::option::Option<Budget>,
-    /// The client has waited for another execution, and gets its failure.
+    /// Whether the request has waited for another execution. If that one failed, this request fails
+    /// too and does not run.
     #[prost(bool, tag = "7")]
     pub waited: bool,
-    /// It must not run while the store has a loss that is not acknowledged.
+    /// Whether the request must not run while the store has an unacknowledged loss of data.
     #[prost(bool, tag = "8")]
     pub heeds_loss: bool,
-    /// Other names that the key can have.
+    /// Other names under which the key may be stored, as after a configuration change.
     #[prost(message, repeated, tag = "9")]
     pub previous: ::prost::alloc::vec::Vec<Subject>,
-    /// Keyed digests of its method, URL and body, one for each secret. Older filters send none.
-    /// A single empty item stands for digests that are left out. Older servers refuse such a claim.
+    /// Keyed digests of the request's method, URL and body, one for each secret, which show whether it follows a stored
+    /// redirect. Older filters send none. A single empty item stands for digests that are left out. Older servers
+    /// refuse such a claim.
     #[prost(bytes = "vec", repeated, tag = "10")]
     pub deliveries: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
-    /// For a session: how long ago the request has arrived at its gateway.
+    /// Under `one_at_a_time`: how long ago the request arrived at its gateway.
     #[prost(uint64, tag = "11")]
     pub age_us: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Budget {
-    /// All clients of the rule together.
+    /// The retry budget that all clients of the rule share.
     #[prost(message, optional, tag = "1")]
     pub rule: ::core::option::Option<Limits>,
-    /// Each client separately.
+    /// The retry budget of each single client.
     #[prost(message, optional, tag = "2")]
     pub client: ::core::option::Option<Limits>,
 }
-/// Re-executions within the window: a share of the first executions, plus a number per second.
+/// How many re-executions a retry budget allows in its window: a share of the first executions,
+/// plus a number per second.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Limits {
     #[prost(uint32, tag = "1")]
@@ -356,10 +364,10 @@ pub struct Complete {
 pub struct Fail {
     #[prost(bytes = "vec", tag = "1")]
     pub execution: ::prost::alloc::vec::Vec<u8>,
-    /// 0 where the claim was never answered, so that the sender knows no fence.
+    /// The attempt's fencing token. 0 if the claim was never answered, so that the gateway knows none.
     #[prost(uint64, tag = "2")]
     pub fence: u64,
-    /// Absent where the claim was never answered.
+    /// The request's fingerprint. Absent if the server never answered the claim.
     #[prost(message, optional, tag = "3")]
     pub fingerprint: ::core::option::Option<Fingerprint>,
     #[prost(enumeration = "FailKind", tag = "4")]
@@ -375,17 +383,18 @@ pub struct Fail {
     /// After a timeout: how much longer the gateway listens for the upstream's answer.
     #[prost(uint64, tag = "8")]
     pub listens_us: u64,
-    /// The call ended while the gateway listened. Older servers leave the outcome unknown.
+    /// The upstream call ended after its timeout, while the gateway waited for a late response. Older servers leave the
+    /// outcome unknown.
     #[prost(bool, tag = "9")]
     pub is_late: bool,
     /// The upstream's status if only the same request may run again, else 0. Older servers ignore it,
     /// so `kind` is then retryable and `status` is 503, which keeps the key for its request there too.
     #[prost(uint32, tag = "10")]
     pub send_again_status: u32,
-    /// The execution has timed out, and the gateway does not listen. Older servers ignore it.
+    /// The upstream call has timed out, and the gateway waits for no late response. Older servers ignore it.
     #[prost(bool, tag = "11")]
     pub has_hung_up: bool,
-    /// With the kind retryable: only the rule takes this 503 for harmless. Older servers ignore it.
+    /// For a retryable failure: the rule assumes that this 503 had no effect, without proof. Older servers ignore it.
     #[prost(bool, tag = "12")]
     pub is_unavailable: bool,
     /// With the kind retryable: the attempt did nothing, whatever its status is. Older servers go by the status.
@@ -423,26 +432,28 @@ pub struct Terms {
     pub ttl_us: u64,
     #[prost(uint64, tag = "5")]
     pub held_ttl_us: u64,
-    /// Whether the upstream gets the derived key. Absent if it is unknown.
+    /// Whether the upstream gets a UUID derived from the client's key, instead of that key. Absent if it is unknown.
     #[prost(bool, optional, tag = "6")]
     pub derives_key: ::core::option::Option<bool>,
     /// Whether two operators have to agree on a change of the key.
     #[prost(bool, tag = "7")]
     pub second_person: bool,
-    /// Whether different operations have the same label on purpose.
+    /// Whether different operations have the same order label on purpose, as instalments do.
     #[prost(bool, tag = "8")]
     pub label_repeats: bool,
-    /// Absent if the client is authenticated. Older servers drop it, and keep such keys like others.
+    /// The limits for unauthenticated senders. Absent if the client is authenticated. Older servers drop the field, and
+    /// keep such keys like others.
     #[prost(message, optional, tag = "9")]
     pub strangers: ::core::option::Option<Strangers>,
-    /// With HOLD: the server asks the service first. Older servers drop it, and hold.
+    /// With HOLD: the server first asks the service whether the request took effect. Older servers drop the field, and
+    /// only block retries.
     #[prost(bool, tag = "10")]
     pub asks: bool,
     /// A checksum of the rule's `outcomes`, or 0.
     #[prost(fixed32, tag = "11")]
     pub outcomes: u32,
 }
-/// The terms for requests that may come from anyone.
+/// The settings for keys of unauthenticated senders.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Strangers {
     /// How many unconfirmed keys of each kind the rule keeps.
@@ -451,7 +462,7 @@ pub struct Strangers {
     /// Whether the rule surely has no authentication.
     #[prost(bool, tag = "2")]
     pub is_certain: bool,
-    /// Whether the requests are events.
+    /// Whether the requests are webhooks or other events.
     #[prost(bool, tag = "3")]
     pub are_events: bool,
 }
@@ -472,7 +483,7 @@ pub struct Subject {
     /// The request's id in logs and traces.
     #[prost(string, tag = "6")]
     pub request_id: ::prost::alloc::string::String,
-    /// SHA-256 of what the key belongs to besides its client. Empty for most.
+    /// SHA-256 of the key's scope within its client, such as an endpoint or a URL. Empty for most keys.
     #[prost(bytes = "vec", tag = "7")]
     pub scope: ::prost::alloc::vec::Vec<u8>,
     /// How the request spelled its host. Empty if in lower case and without a port.
@@ -484,10 +495,10 @@ pub struct Subject {
     /// Under `once_per`: the digest of the order. It names the record, and `key` may be empty.
     #[prost(bytes = "vec", tag = "10")]
     pub order: ::prost::alloc::vec::Vec<u8>,
-    /// If the order has a UUID with capitals: its digest with that UUID in lower case.
+    /// If the order's id has a UUID with capitals: the order's digest with that UUID in lower case.
     #[prost(bytes = "vec", tag = "11")]
     pub lower_case_order: ::prost::alloc::vec::Vec<u8>,
-    /// Under `one_at_a_time`, `key` stands for a session.
+    /// Whether `key` identifies a customer's session under `one_at_a_time`, and is no idempotency key.
     #[prost(bool, tag = "12")]
     pub is_session: bool,
     /// An encoded `Mask`, if `client` or `key` is a credential. Older servers ignore it, and store the credential.
@@ -500,16 +511,18 @@ pub struct Subject {
 /// What is stored in place of credentials.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Mask {
-    /// From a gateway: the keyed digests that replace these fields of the subject, unless they are empty.
+    /// From a gateway: the keyed digests to store in place of the subject's `client` and `key`. An
+    /// empty one replaces nothing.
     #[prost(string, tag = "1")]
     pub client: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub key: ::prost::alloc::string::String,
-    /// In a record: pairs of identities. The first follows from the masked fields, and the second is the real one.
+    /// In a record: pairs of names in the store. The first is computed from the masked client and key, and the second
+    /// is the real one.
     #[prost(bytes = "vec", tag = "3")]
     pub identities: ::prost::alloc::vec::Vec<u8>,
 }
-/// What an execution holds; enough to restore its record after the store has lost it.
+/// A running execution's proof of its claim. It has enough to restore the key's record if the store has lost it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Ticket {
     #[prost(bytes = "vec", tag = "1")]
@@ -532,12 +545,12 @@ pub struct Ticket {
     #[prost(bool, tag = "9")]
     pub is_late: bool,
 }
-/// An outcome that only the client's key opens.
+/// An encrypted outcome, which can only be decrypted with the client's key.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Sealed {
     #[prost(uint32, tag = "1")]
     pub status: u32,
-    /// The version and the secret of the fingerprint that opens it.
+    /// The version and the secret's id of the request fingerprint that decryption needs.
     #[prost(uint32, tag = "2")]
     pub version: u32,
     #[prost(string, tag = "3")]
@@ -547,25 +560,26 @@ pub struct Sealed {
     /// An `Outcome`, encrypted with ChaCha20-Poly1305.
     #[prost(bytes = "vec", tag = "5")]
     pub text: ::prost::alloc::vec::Vec<u8>,
-    /// For a 307 or 308: the delivery of its request, and then that of the request for its `Location`.
+    /// For a 307 or 308: the keyed digest of the redirected request, then that of the same request sent to `Location`.
     #[prost(bytes = "vec", tag = "6")]
     pub redirect: ::prost::alloc::vec::Vec<u8>,
     /// For a 3xx: the keyed digest of the salt and its `Location`.
     #[prost(bytes = "vec", tag = "7")]
     pub location: ::prost::alloc::vec::Vec<u8>,
-    /// For an error or a redirect: whether the gateway has seen no sign that work came before it.
+    /// For an error or a redirect: whether the gateway has seen no sign that the service did any work before it.
     #[prost(bool, tag = "8")]
     pub shows_no_work: bool,
-    /// For servers of 0.5.0: `kind` is declined.
+    /// Whether `kind` is declined, for servers of 0.5.0, which do not know `kind`.
     #[prost(bool, tag = "9")]
     pub is_said_declined: bool,
     /// An operator has recorded this failure while another key of the order had paid, or may have.
     #[prost(bool, tag = "10")]
     pub yields_to_other_key: bool,
-    /// For the refusal of an event that may be forged: the only delivery that gets it as a replay.
+    /// For the rejection of a webhook that may be forged: the keyed digest of the only body that gets it as a replay.
     #[prost(bytes = "vec", tag = "11")]
     pub only_for: ::prost::alloc::vec::Vec<u8>,
-    /// Versions up to 0.5.0 neither set nor keep it. It is then derived from the other fields.
+    /// Whether the request succeeded, was declined, and so on. Versions up to 0.5.0 neither set nor keep this field. It
+    /// is then derived from the other fields.
     #[prost(enumeration = "FinalKind", tag = "12")]
     pub kind: i32,
 }
@@ -613,7 +627,7 @@ pub struct Tombstone {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Result {
-    /// With a verdict: where the key stands. Older servers do not say.
+    /// With `refused` or `fenced`: the key's standing, such as running or succeeded. Older servers do not send it.
     #[prost(enumeration = "Standing", tag = "14")]
     pub standing: i32,
     /// The status of the key's result, or else of its last attempt. 0 if there is none.
@@ -646,13 +660,13 @@ pub mod result {
         Alone(super::Alone),
         #[prost(message, tag = "10")]
         Failed(super::Failed),
-        /// Claim again, with this one of `previous` as the subject.
+        /// Claim again under another name of the key: the one at this index of the claim's `previous`.
         #[prost(uint32, tag = "11")]
         OtherName(u32),
         /// Claim again, with the host spelled like this.
         #[prost(string, tag = "12")]
         OtherHost(::prost::alloc::string::String),
-        /// Claim again, with the fingerprints of the first release.
+        /// Claim again, with the fingerprints computed as the first release of Latchkey did.
         #[prost(bool, tag = "13")]
         FirstFraming(bool),
         /// Claim again without the order, because the key has a record of its own.
@@ -660,17 +674,18 @@ pub mod result {
         WithoutOrder(bool),
         #[prost(message, tag = "17")]
         OtherOrderName(super::OtherOrderName),
-        /// Claim again with `deliveries`.
+        /// Claim again, and include the request's redirect digests (`deliveries`).
         #[prost(bool, tag = "18")]
         WithDeliveries(bool),
     }
 }
-/// One of `previous` has an order. Claim again with that subject, or without it if the order is another rule's.
+/// An order is stored under one of the claim's `previous` names. Claim again under that name, or without it if the
+/// order belongs to another rule.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct OtherOrderName {
     #[prost(uint32, tag = "1")]
     pub index: u32,
-    /// As in the stored `Subject`.
+    /// The rule's name, and the method and path, that were stored with the order.
     #[prost(string, tag = "2")]
     pub rule: ::prost::alloc::string::String,
     #[prost(string, tag = "3")]
@@ -713,7 +728,7 @@ pub struct Settled {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Gone {
 }
-/// Arrived after `void_after_us`: did nothing.
+/// The operation arrived after its deadline `void_after_us`, and did nothing.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Void {
 }
@@ -722,7 +737,8 @@ pub struct Void {
 pub struct Unreadable {
     #[prost(string, tag = "1")]
     pub why: ::prost::alloc::string::String,
-    /// A verdict that older filters do not know. They reject the request too, whatever their rule says.
+    /// A reason to refuse the claim that older filters do not know. They see an unreadable record, and so reject the
+    /// request too, whatever their rule says.
     #[prost(message, optional, tag = "2")]
     pub verdict: ::core::option::Option<Verdict>,
     /// Claim again with this order, to which the key belongs. Older filters take `verdict` instead.
@@ -732,14 +748,15 @@ pub struct Unreadable {
 /// The result is too large for this reply: ask for it in a batch of its own.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Alone {
-    /// Instead, it is a retry that would keep the others waiting. Retries can share a batch.
+    /// If set, size is not the reason: the claim is a retry whose retry budget check would delay the rest of the batch.
+    /// Retries can share a batch.
     #[prost(bool, tag = "1")]
     pub unpaid: bool,
 }
 /// The store failed, so the result is unknown. Ask again.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Failed {
-    /// For the gateway's log. Branch on `code`.
+    /// The error text for the gateway's log. Programs should check `code` instead.
     #[prost(string, tag = "1")]
     pub why: ::prost::alloc::string::String,
     #[prost(enumeration = "FailureCode", tag = "2")]
@@ -772,7 +789,7 @@ pub mod verdict {
         OverBudget(super::OverBudget),
         #[prost(bool, tag = "10")]
         RuleChanged(bool),
-        /// The status of a request that was only observed.
+        /// The key's request has run in observe mode and got this status. There is no stored response to replay.
         #[prost(uint32, tag = "11")]
         Observed(u32),
         /// Another request has completed the order, with this status.
@@ -801,7 +818,7 @@ pub struct Exhausted {
 pub struct Held {
     #[prost(uint32, tag = "1")]
     pub last_status: u32,
-    /// Whether the server is asking the service, so that the client should come back.
+    /// Whether the server is asking the service if the request took effect, so that the client should retry later.
     #[prost(bool, tag = "2")]
     pub is_asking: bool,
 }
@@ -811,21 +828,21 @@ pub struct Mismatch {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Spent {
 }
-/// It may be executed again, but there were too many re-executions within the window.
+/// The request could run again, but the retry budget of the current window is used up.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct OverBudget {
     #[prost(enumeration = "BudgetScope", tag = "1")]
     pub scope: i32,
-    /// How many the window currently allows.
+    /// How many re-executions the retry budget's window currently allows.
     #[prost(uint64, tag = "2")]
     pub quota: u64,
-    /// When there may be another.
+    /// How long until the retry budget may allow another re-execution.
     #[prost(uint64, tag = "3")]
     pub after_us: u64,
     #[prost(uint32, tag = "4")]
     pub window_s: u32,
 }
-/// What a client has got after it waited.
+/// What a duplicate got after it had waited for its key's outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum WaitResult {
@@ -879,7 +896,7 @@ impl WaitResult {
         }
     }
 }
-/// Why observing does not show what enforcing would have done.
+/// Why observe mode cannot tell what enforcing the rule would have done with a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum CannotTell {
@@ -927,11 +944,11 @@ impl CannotTell {
         }
     }
 }
-/// What an observed request has done to its order.
+/// Whether a request in observe mode has paid its order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum OrderResult {
-    /// Nothing.
+    /// The request had no effect on the order.
     Unspecified = 0,
     Paid = 1,
     Declined = 2,
@@ -1022,7 +1039,7 @@ impl OnAmbiguous {
         }
     }
 }
-/// What a final answer says about the money.
+/// What a final response means for the payment, such as succeeded, pending or declined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum FinalKind {

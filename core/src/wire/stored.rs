@@ -14,17 +14,18 @@ use crate::time::StoreTime;
 /// The first byte of a stored record. A server leaves a record with an unknown format unchanged.
 const FORMAT: u8 = 1;
 
-/// The first byte of an order. An older server would drop its tries.
+/// The first byte of an order's record. Older servers refuse it, instead of dropping the order's payment tries.
 const ORDER_FORMAT: u8 = 2;
 
-/// The first byte of a session, or of a record with `outcomes`. A server of 0.5.0 would take its decline for a payment.
+/// The first byte of a customer session's record, or of a record with custom `outcomes`. A server of 0.5.0 refuses it,
+/// instead of taking a stored decline for a payment.
 const NEWER_FORMAT: u8 = 3;
 
 /// The first byte of a placeholder that reserves a name. Older servers do not know this format, so they run no request
 /// under that name.
 const MARK: u8 = b'm';
 
-/// Encodes a placeholder for the store.
+/// Encodes a placeholder that is stored instead of a record, such as a pointer to the key's other name.
 #[must_use]
 pub fn encode_mark(mark: Mark) -> Vec<u8> {
     let until = wire::Mark { until_us: mark.until.0, ..wire::Mark::default() };
@@ -77,7 +78,7 @@ pub fn encode_record(record: Record) -> Vec<u8> {
     let message = to_message(record);
     let mut bytes = Vec::with_capacity(1 + message.encoded_len());
     bytes.push(format);
-    // A vector grows as needed, so there is always room.
+    // Encoding cannot fail, because a vector grows as needed.
     let _ = message.encode(&mut bytes);
     bytes
 }

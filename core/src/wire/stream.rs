@@ -13,14 +13,15 @@ pub const METHOD: &str = "Calls";
 /// A request that only checks the stream.
 pub const PING: u8 = 0;
 
-/// A `BatchRequest`.
+/// The first byte of a stream request whose body is a `BatchRequest`.
 pub const BATCH: u8 = 1;
 
-/// `Observations`.
+/// The first byte of a stream request whose body is an `Observations` message.
 pub const OBSERVATIONS: u8 = 2;
 
 /// The status of a message that is no reply. It asks the filter to end the stream after its current call.
 pub const GO_AWAY: u16 = 410;
 
-/// The status of a reply that HTTP sends as 503 with [`NOT_APPLIED_HEADER`](super::NOT_APPLIED_HEADER).
+/// The status on the stream if no operation of the batch has reached the store. Plain HTTP sends this reply as 503 with
+/// [`NOT_APPLIED_HEADER`](super::NOT_APPLIED_HEADER).
 pub const NOT_APPLIED: u16 = 421;

@@ -30,7 +30,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_bucket_includes_its_bound() {
+    fn a_latency_bucket_includes_its_upper_bound() {
         let us = [0, 1_000, 1_001, 5_000, 150_000, 1_000_000, 1_000_001];
         assert_eq!(us.map(Duration::from_micros).map(bucket), [0, 0, 1, 2, 7, 9, 10]);
     }

@@ -64,10 +64,10 @@ macro_rules! statistics {
         }
 
         impl Statistic {
-            /// The number of positions.
+            /// The number of counters, including latency buckets and request results.
             pub const COUNT: usize = [$($at,)* $($o_at,)*].len() + 2 * BUCKETS + RequestResult::ALL.len();
 
-            /// Its position in stores.
+            /// The fixed index under which stores keep this counter.
             #[must_use]
             pub const fn position(self) -> usize {
                 match self {
@@ -96,7 +96,7 @@ macro_rules! statistics {
         }
 
         impl Sums {
-            /// The number for `statistic`. `None` if its bucket is missing.
+            /// The counter for `statistic`. `None` if its latency bucket is missing.
             pub fn get_mut(&mut self, statistic: Statistic) -> Option<&mut u64> {
                 match statistic {
                     $(Statistic::$name => Some(&mut self.$field),)*
@@ -121,7 +121,7 @@ macro_rules! statistics {
     };
 }
 
-// Stores keep positions, so never change one. The latency buckets have 14 to 35.
+// Stores keep each counter under its position, so never change one. The latency buckets have the positions 14 to 35.
 const CLAIM_TIMES: usize = 14;
 const COMPLETE_TIMES: usize = CLAIM_TIMES + BUCKETS;
 const TIMES_END: usize = COMPLETE_TIMES + BUCKETS;
@@ -237,14 +237,14 @@ impl Statistic {
         Self::OrderCompleted,
     ];
 
-    /// Whether a client has got an error from the gateway.
+    /// Whether this statistic counts requests that got an error from the gateway.
     #[must_use]
     pub fn is_rejection(self) -> bool {
         Self::REJECTIONS.contains(&self)
             || matches!(self, Self::Result(result) if result.is_error())
     }
 
-    /// Reads a name such as `replays` or `claim_ms_le_5`. The stores' first format has them.
+    /// Parses a name such as `replays` or `claim_ms_le_5`. The first storage format kept counters under such names.
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
         let bucket = |bound: &str| match bound {
@@ -262,7 +262,7 @@ impl Statistic {
 // === impl Sums ===
 
 impl Sums {
-    /// Requests with a key: executed, replayed, rejected, or told to come back for the service's answer.
+    /// Requests with a key: executed, replayed, rejected, or told to retry while the service is asked for the outcome.
     #[must_use]
     pub const fn requests(&self) -> u64 {
         self.first_executions + self.re_executions + self.replays + self.rejected() + self.asking

@@ -15,7 +15,7 @@ impl Observed {
         self.key_reused + self.rejected
     }
 
-    /// What a day's numbers say, or `None` if no rule observes.
+    /// Summarizes the last 24 hours of observe mode in sentences. `None` if no request was observed.
     #[must_use]
     pub fn summary(&self) -> Option<String> {
         if self.requests == 0 {
@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_day_is_summed_up_in_words() {
+    fn a_day_of_observe_mode_statistics_is_summarized_in_sentences() {
         let none = Observed::default();
         assert_eq!(none.summary(), None);
         let quiet = Observed { requests: 9, ..none };

@@ -3,17 +3,17 @@
 /// Defines [`RequestResult`] from rows of `Variant: "name" = position`.
 macro_rules! results {
     ($($(#[$meta:meta])* $variant:ident: $name:literal = $position:literal,)*) => {
-        /// What a client has got. The name of an error is its code.
+        /// What a client got for one request, such as a replay or an error. The name of an error is its code.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum RequestResult {
             $(#[doc = concat!("`", $name, "`.")] $(#[$meta])* $variant,)*
         }
 
         impl RequestResult {
-            /// All of them.
+            /// All results that a request can have.
             pub const ALL: [Self; [$($name),*].len()] = [$(Self::$variant),*];
 
-            /// Its name in reports and in the admin API.
+            /// The result's name in gateways' reports and in the admin API.
             #[must_use]
             pub const fn name(self) -> &'static str {
                 match self { $(Self::$variant => $name,)* }
@@ -33,7 +33,7 @@ macro_rules! results {
     };
 }
 
-// Results and statistics share one range of positions. Stores keep them, so never change one.
+// Stores keep each counter under its position, so never change one. The statistics in `lib.rs` use the same range.
 results! {
     /// The request ran, and its client got the service's response.
     Executed: "executed" = 56,

@@ -11,14 +11,14 @@ use std::{env, fs};
 use latchkey_core::config::{Config, Source};
 use serde_json::Value;
 
-/// A field that holds no others: its path, and what the schema says of it.
+/// A configuration field without nested fields: its path and its JSON Schema.
 #[derive(Debug)]
 struct Leaf {
     path: String,
     schema: Value,
 }
 
-/// The schema that `schema` means: a reference is followed, and "or null" left out.
+/// Resolves a `$ref` in `schema`, and drops the `null` alternative of an `anyOf`.
 fn resolved<'a>(root: &'a Value, schema: &'a Value) -> &'a Value {
     if let Some(name) = schema["$ref"].as_str() {
         return resolved(root, root.pointer(&name[1..]).unwrap());
@@ -30,7 +30,7 @@ fn resolved<'a>(root: &'a Value, schema: &'a Value) -> &'a Value {
     }
 }
 
-/// All fields of `schema` that hold no others, with `[]` for the items of arrays.
+/// Collects the fields of `schema` that have no nested fields. In their paths, `[]` stands for an array's items.
 fn leaves(root: &Value, schema: &Value, path: &str, out: &mut Vec<Leaf>) {
     let target = resolved(root, schema);
     let before = out.len();
@@ -39,7 +39,7 @@ fn leaves(root: &Value, schema: &Value, path: &str, out: &mut Vec<Leaf>) {
         leaves(root, field, &format!("{path}{dot}{name}"), out);
     }
     let items = &target["items"];
-    // `previous` repeats fields of its rule.
+    // Do not descend into `previous`, which only repeats fields of its rule.
     if path != "rules[].previous" && items.is_object() && resolved(root, items)["type"] == "object"
     {
         leaves(root, items, &format!("{path}[]"), out);
@@ -89,7 +89,7 @@ fn the_published_schema_is_that_of_the_types() {
 }
 
 #[test]
-fn the_documentation_has_the_facts_of_every_sender() {
+fn the_documented_table_of_webhook_senders_matches_the_code() {
     let row = |source: Source| {
         let it = source.sender();
         let form = |parts: &&[&str]| format!("`{}`", parts.join("` + `"));
@@ -127,7 +127,7 @@ fn the_example_is_valid_and_has_every_field() {
 }
 
 #[test]
-fn the_rule_for_webhooks_is_valid() {
+fn the_documented_example_rule_for_webhooks_is_valid() {
     let rule = include_str!("../../../docs/events.md")
         .split_once("```json")
         .unwrap()
@@ -141,7 +141,7 @@ fn the_rule_for_webhooks_is_valid() {
 }
 
 #[test]
-fn every_object_of_the_schema_is_closed_and_every_field_described() {
+fn the_json_schema_forbids_unknown_fields_and_describes_every_field() {
     let schema = Config::json_schema();
     let definitions = schema["$defs"].as_object().unwrap();
     for (name, object) in definitions.iter().chain([(&"the root".to_owned(), &schema)]) {
@@ -171,7 +171,7 @@ fn out_of_range(path: &str, value: i64, array: bool) -> bool {
 }
 
 #[test]
-fn the_schema_and_the_filter_have_the_same_ranges() {
+fn the_json_schema_and_the_filter_accept_the_same_number_ranges() {
     let mut numbers = 0;
     for Leaf { path, schema } in all_leaves() {
         let array = schema["type"] == "array";

@@ -109,7 +109,7 @@ fn section(root: &Value, field: &Field<'_>, heading: &str) -> String {
 fn sections(root: &Value, object: &Value) -> String {
     let (mut links, mut sections) = (Vec::new(), Vec::new());
     for field in fields(root, object, "") {
-        // Two headings must not have one anchor.
+        // If a rule's field has the name of a top-level field, add a suffix so that their headings' anchors differ.
         let is_taken = object != root && root["properties"].get(&field.path).is_some();
         let suffix = if is_taken { " of a rule" } else { "" };
         if !field.path.contains('.') {
@@ -135,7 +135,7 @@ fn profile_rows(fields: &Value, prefix: &str, rows: &mut Vec<[String; 2]>) {
     }
 }
 
-/// Such as "501, 505 to 599".
+/// Formats a list of HTTP statuses as ranges, such as "501, 505 to 599".
 fn status_ranges(list: &Value) -> String {
     let mut statuses: Vec<u16> = serde_json::from_value(list.clone()).unwrap();
     statuses.sort_unstable();
@@ -147,7 +147,7 @@ fn status_ranges(list: &Value) -> String {
 }
 
 #[test]
-fn the_reference_has_every_field_and_what_each_profile_sets() {
+fn the_configuration_reference_lists_every_field_and_each_profiles_defaults() {
     let schema = Config::json_schema();
     generated::assert_generated("filter.md", "Config", &sections(&schema, &schema));
     generated::assert_generated("filter.md", "Rule", &sections(&schema, &schema["$defs"]["Rule"]));

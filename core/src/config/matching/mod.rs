@@ -2,7 +2,7 @@
 //!
 //! Servers read several spellings of a host, path or method as the same one. A request is guarded
 //! if any common server reads it as one of the rule's. Too much protection causes a clear error.
-//! Too little pays twice.
+//! Too little can run a payment twice.
 
 mod spelling;
 mod target;
@@ -207,7 +207,7 @@ impl PathRegex {
         self.regex.capture_names().any(|group| group == Some(name))
     }
 
-    /// As a regular expression.
+    /// The source text of the regular expression.
     #[must_use]
     pub fn pattern(&self) -> &str {
         &self.pattern

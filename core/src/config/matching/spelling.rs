@@ -3,7 +3,7 @@
 //! Servers differ in what they decode, and in how they resolve segments. `/a%2Fb/../pay` is `/pay` for a
 //! server that keeps `%2F`, and `/a/pay` for a server that decodes it first.
 
-/// What a server takes for a slash, besides a slash.
+/// Whether an upstream server treats `%2F` and backslashes as path separators.
 #[derive(Clone, Copy)]
 struct Slashes {
     encoded: bool,
@@ -20,10 +20,10 @@ const SLASHES: [Slashes; 4] = [
 /// What a server removes from a path before it resolves `.` and `..`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Removes {
-    /// As in RFC 3986.
+    /// Removes nothing, as in RFC 3986.
     Nothing,
     EmptySegments,
-    /// As Java's servlets do.
+    /// Removes empty segments and `;name=value` parameters, as Java's servlets do.
     EmptySegmentsAndParameters,
 }
 
@@ -73,7 +73,7 @@ pub(super) fn normal_readings(path: &[u8]) -> [Vec<u8>; 3] {
         .map(|decoded| resolved(&decoded))
 }
 
-/// As in RFC 3986 §2.3.
+/// Whether `byte` is an unreserved URI character (RFC 3986 §2.3).
 fn is_unreserved(byte: &u8) -> bool {
     byte.is_ascii_alphanumeric() || b"-._~".contains(byte)
 }
@@ -89,7 +89,7 @@ fn add_new(paths: &mut Vec<Vec<u8>>, path: Vec<u8>) {
     }
 }
 
-/// Decodes letters, digits and punctuation. Other bytes and `%25` stay, as a rule has to write them.
+/// Percent-decodes letters, digits and punctuation. Other bytes and `%25` stay encoded, as they are in a rule's paths.
 fn decode(path: &[u8], slashes: Slashes) -> Vec<u8> {
     let is_decoded = |byte: &u8| match byte {
         b'/' | b'\\' => slashes.encoded,

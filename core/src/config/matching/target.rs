@@ -22,20 +22,20 @@ pub fn overrides_method(name: &[u8]) -> bool {
 pub struct Target<'a> {
     /// The request's method, and the values of headers that [`overrides_method`] names.
     pub(super) methods: Vec<&'a [u8]>,
-    /// In lower case, without a port and a final dot.
+    /// The host in lower case, without a port and a final dot.
     pub(super) host: Vec<u8>,
-    /// Without a query.
+    /// The path as it was sent, without its query.
     path: &'a [u8],
     /// The path for servers that remove path parameters and then resolve segments.
     resolved: Vec<u8>,
-    /// What other servers make of the path. An ordinary path has no other readings.
+    /// Further ways in which upstream servers may normalize the path. Empty for an ordinary path.
     readings: Vec<Vec<u8>>,
 }
 
 // === impl Target ===
 
 impl<'a> Target<'a> {
-    /// From `:method` and its overrides, `:authority` and `:path`.
+    /// Builds a target from `:method` and its override headers, `:authority` and `:path`.
     #[must_use]
     pub fn new(methods: Vec<&'a [u8]>, authority: &[u8], path: &'a [u8]) -> Self {
         let host = plain_host(authority);
@@ -77,8 +77,8 @@ impl<'a> Target<'a> {
         [self.path].into_iter().chain(read).chain(without_slash)
     }
 
-    /// Like [`Self::paths`], with the fully normalized forms first. So `/orders/7;a/pay` names the
-    /// order `7`, and not `7;a`.
+    /// All ways to read the path, with the fully normalized forms first. So `/orders/7;a/pay` names
+    /// the order `7`, and not `7;a`.
     pub(super) fn paths_by_normality(&self) -> Vec<Vec<u8>> {
         let mut paths = Vec::new();
         for path in normal_readings(self.path) {

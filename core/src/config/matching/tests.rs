@@ -15,7 +15,7 @@ fn guards(it: &Match, method: &str, host: &str, path: &str) -> bool {
 }
 
 #[test]
-fn a_prefix_is_of_the_path_and_not_of_the_query() {
+fn a_path_prefix_does_not_match_text_in_the_query() {
     let it = on(&[], PathMatch::Prefix("/payments".to_owned()));
     assert!(guards(&it, "POST", "a", "/payments"));
     assert!(guards(&it, "POST", "a", "/payments-old?x=1"));
@@ -23,7 +23,7 @@ fn a_prefix_is_of_the_path_and_not_of_the_query() {
 }
 
 #[test]
-fn an_exact_path_may_have_any_query_but_nothing_else() {
+fn an_exact_path_matches_with_any_query_but_not_with_more_segments() {
     let it = on(&[], PathMatch::Exact("/payments".to_owned()));
     assert!(guards(&it, "POST", "a", "/payments?x=/y"));
     assert!(!guards(&it, "POST", "a", "/payments/1"));
@@ -70,7 +70,7 @@ fn a_rule_without_a_path_matches_no_request() {
 }
 
 #[test]
-fn a_method_counts_in_any_case_and_also_as_an_override() {
+fn a_method_matches_case_insensitively_and_in_a_method_override_header() {
     let it = on(&[], PathMatch::Prefix("/".to_owned()));
     assert!(guards(&it, "post", "a", "/"));
     let overridden = |method| Target::new(vec![b"PUT", method], b"a", b"/");
@@ -112,7 +112,7 @@ fn a_path_is_matched_also_if_envoy_does_not_normalise_it() {
         "/b/%2e%2E/a/payments",
         "/b%2F..%2Fa/payments",
         "/a/payments%3Bx",
-        // Each of these is the payment for only one kind of server.
+        // Only one kind of server normalizes each of these paths to `/a/payments`.
         "/b%2Fc/../a/%70ayments",
         "/b%2Fc\\..\\a/payments",
         "/b\\c%2F..%2Fa/payments",
@@ -155,7 +155,7 @@ fn dot_segments_in_a_path_cannot_select_a_more_lenient_rule() {
 }
 
 #[test]
-fn a_path_is_also_matched_as_it_is_written() {
+fn a_path_is_also_matched_before_normalization() {
     let it = on(&[], PathMatch::Prefix("/orders;v=1/pay".to_owned()));
     assert!(guards(&it, "POST", "a", "/orders;v=1/payments"));
     let it = on(&[], PathMatch::Prefix("/payments/".to_owned()));
@@ -166,7 +166,7 @@ fn a_path_is_also_matched_as_it_is_written() {
 }
 
 #[test]
-fn case_counts_if_the_rule_says_so() {
+fn paths_are_case_sensitive_if_ignore_case_is_off() {
     let matching = |path| Match { ignore_case: false, ..on(&[], path) };
     for it in [
         matching(PathMatch::Prefix("/pay".to_owned())),
@@ -178,7 +178,7 @@ fn case_counts_if_the_rule_says_so() {
 }
 
 #[test]
-fn a_request_is_unsafe_if_one_of_its_methods_is() {
+fn a_request_is_unsafe_if_its_http_method_or_a_method_override_is_unsafe() {
     let is_unsafe = |methods: &[&'static str]| {
         Target::new(methods.iter().map(|it| it.as_bytes()).collect(), b"a", b"/").is_unsafe()
     };

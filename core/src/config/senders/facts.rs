@@ -7,7 +7,7 @@ use super::Sender;
 
 const MIB: u32 = 1024 * 1024;
 
-/// For senders without a known limit. Some never repeat a rejected event, so this is generous.
+/// The body size limit for webhook senders that document none. It is generous: some never resend a rejected event.
 const UNKNOWN_MAX_BYTES: u32 = 4 * MIB;
 
 // Sources: standard-webhooks/standard-webhooks, spec/standard-webhooks.md, and svix/svix-docs.
@@ -35,7 +35,7 @@ pub(super) const STRIPE: Sender = Sender {
     forms: &[&["body:id"]],
     first_id: Some("body:id"),
     without_id: None,
-    // No source found for a check, a size or a timeout.
+    // No documentation found on endpoint verification, a body size limit or a timeout.
     endpoint_check: None,
     body_max_bytes: UNKNOWN_MAX_BYTES,
     timeout_s: None,
@@ -51,7 +51,7 @@ pub(super) const GITHUB: Sender = Sender {
     forms: &[&["x-github-hook-id", "x-github-delivery"], &["x-github-delivery"]],
     first_id: Some("x-github-delivery"),
     without_id: None,
-    // No source found for a check that the endpoint must pass.
+    // No documentation found on endpoint verification.
     endpoint_check: None,
     // Payloads are capped at 25 MB (webhook-events-and-payloads.md). Form encoding adds to that.
     body_max_bytes: 32 * MIB,
@@ -67,17 +67,17 @@ pub(super) const GITHUB: Sender = Sender {
 pub(super) const CLOUD_EVENTS: Sender = Sender {
     // `source` + `id` is unique (spec.md). The three modes are in bindings/http-protocol-binding.md.
     forms: &[
-        // In binary mode, the body is your data and can have its own `id`.
+        // Try the headers first: in binary mode, the body is your data and can have its own `id`.
         &["ce-source", "ce-id"],
         &["ce-id"],
         &["body:source", "body:id"],
-        // Different batches can start with the same event.
+        // A batch's key includes the whole body, because different batches can start with the same event.
         &["body", "body:0.id"],
     ],
     first_id: Some("ce-id"),
     // formats/json-format.md allows an empty batch. The binding allows other formats, such as Avro.
     without_id: Some("empty batches, and structured events that are not JSON"),
-    // http-webhook.md, "Abuse Protection".
+    // The OPTIONS handshake is described in http-webhook.md, "Abuse Protection".
     endpoint_check: Some("Some senders check with OPTIONS. Your service must answer it."),
     // No upper limit. Consumers should accept at least 64 KiB (spec.md).
     body_max_bytes: UNKNOWN_MAX_BYTES,
@@ -89,10 +89,11 @@ pub(super) const CLOUD_EVENTS: Sender = Sender {
 
 // Sources: googleapis/googleapis, google/pubsub/v1/pubsub.proto, and cloud.google.com/pubsub.
 pub(super) const PUBSUB: Sender = Sender {
-    // Ids are unique within a topic (`PublishResponse`). A push names only its subscription.
+    // Message ids are only unique within a topic (`PublishResponse`). A push names no topic, so the
+    // key includes its subscription.
     forms: &[
-        // An unwrapped body is your data ("Payload unwrapping"). The headers' names are from
-        // public receivers.
+        // Try the headers first, because an unwrapped body is your data ("Payload unwrapping"). The headers' names are
+        // from public code that receives such pushes.
         &["x-goog-pubsub-subscription-name", "x-goog-pubsub-message-id"],
         &["x-goog-pubsub-message-id"],
         &["body:subscription", "body:message.messageId"],
@@ -101,7 +102,7 @@ pub(super) const PUBSUB: Sender = Sender {
     first_id: Some("body:message.messageId"),
     // Unwrapped messages have no id without "write metadata". Pub/Sub keeps them until you set it.
     without_id: None,
-    // No source found for a check.
+    // No documentation found on endpoint verification.
     endpoint_check: None,
     // 10 MB of data (quotas, quoted), a third more in base64, and attributes.
     body_max_bytes: 16 * MIB,
@@ -133,8 +134,8 @@ pub(super) const SNS: Sender = Sender {
 // Source: shopify.dev/docs/apps/build.
 pub(super) const SHOPIFY: Sender = Sender {
     // The delivery id detects duplicates (webhooks/verify-deliveries). Events have it without `X-`
-    // (events/verify-deliveries). No source found for its scope, so the shop counts too.
-    // `X-Shopify-Event-Id` is no name: each subscription gets the event (webhooks/ignore-duplicates).
+    // (events/verify-deliveries). No documentation found on its scope, so the key includes the shop.
+    // `X-Shopify-Event-Id` cannot be the key: each subscription gets the event (webhooks/ignore-duplicates).
     forms: &[
         &["x-shopify-shop-domain", "x-shopify-webhook-id"],
         &["shopify-shop-domain", "shopify-webhook-id"],
@@ -143,10 +144,10 @@ pub(super) const SHOPIFY: Sender = Sender {
     ],
     first_id: None,
     without_id: None,
-    // No source found for a check or a size.
+    // No documentation found on endpoint verification or a body size limit.
     endpoint_check: None,
     body_max_bytes: UNKNOWN_MAX_BYTES,
-    // webhooks/verify-deliveries (quoted).
+    // Shopify waits 5 s for a response (webhooks/verify-deliveries, quoted).
     timeout_s: Some(5),
     // 8 retries in 4 hours (shopify.dev/changelog/updates-to-webhook-retry-mechanism).
     retries: true,
@@ -164,7 +165,7 @@ pub(super) const PAYPAL: Sender = Sender {
     ],
     first_id: None,
     without_id: Some("IPN messages without `txn_id`"),
-    // No source found for a check, a size or a timeout.
+    // No documentation found on endpoint verification, a body size limit or a timeout.
     endpoint_check: None,
     body_max_bytes: UNKNOWN_MAX_BYTES,
     timeout_s: None,
@@ -177,7 +178,7 @@ pub(super) const PAYPAL: Sender = Sender {
 // Sources: docs.adyen.com/development-resources/webhooks, and Adyen/adyen-openapi.
 pub(super) const ADYEN: Sender = Sender {
     forms: &[
-        // JSON has one item (quoted), but Webhooks-v1.json allows more.
+        // A JSON webhook has one item (quoted), but Webhooks-v1.json allows more. The key then includes the whole body.
         &[
             "body",
             "body:notificationItems.1.NotificationRequestItem.eventCode",
@@ -192,7 +193,7 @@ pub(super) const ADYEN: Sender = Sender {
             "body:notificationItems.0.NotificationRequestItem.amount.value",
             "body:notificationItems.0.NotificationRequestItem.pspReference",
         ],
-        // The same fields in a form-encoded webhook, which has the amount in `value` (Webhooks-v1.json).
+        // A form-encoded webhook has the identifying fields at the top, and the amount in `value` (Webhooks-v1.json).
         &[
             "body:merchantAccountCode",
             "body:eventCode",
@@ -202,12 +203,13 @@ pub(super) const ADYEN: Sender = Sender {
         ],
         // Each webhook of a transfer has the next number (BalancePlatformTransferNotification-v4.json).
         &["body:type", "body:data.sequenceNumber", "body:data.id"],
-        // Otherwise `data.id` names a resource. Without the time, two updates can have equal bytes.
+        // In other webhooks, `data.id` names a resource and not an event. Require a timestamp, because two updates can
+        // have equal bodies without one.
         &["body", "body:timestamp", "body:data.id"],
     ],
     first_id: None,
     without_id: Some("SOAP, and other webhooks without `pspReference`, or `data.id` and a time"),
-    // No source found for a check or a size.
+    // No documentation found on endpoint verification or a body size limit.
     endpoint_check: None,
     body_max_bytes: UNKNOWN_MAX_BYTES,
     // From hookdeck.com, "How to Solve Adyen Webhook Timeout Errors".
@@ -224,9 +226,9 @@ pub(super) const SLACK: Sender = Sender {
     first_id: None,
     // events/app_rate_limited has no id. Commands and interactions are forms, and not events.
     without_id: Some("`url_verification`, `app_rate_limited`, slash commands and interactions"),
-    // As public receivers describe it, such as docs.agno.com/api-reference/slack/slack-events.
+    // This handshake is described by public receivers, such as docs.agno.com/api-reference/slack/slack-events.
     endpoint_check: Some("Your service must answer `url_verification` with its `challenge`."),
-    // No source found.
+    // No documentation found on a body size limit.
     body_max_bytes: UNKNOWN_MAX_BYTES,
     // 3 s, and retries at once, after 1 minute and after 5 minutes ("Events API", quoted).
     timeout_s: Some(3),
@@ -236,12 +238,12 @@ pub(super) const SLACK: Sender = Sender {
 
 // Sources: developer.squareup.com/docs/webhooks, and square-python-sdk.
 pub(super) const SQUARE: Sender = Sender {
-    // `event_id` is unique, and `merchant_id` optional (types/payment_updated_event.py). No source
-    // found for the id's scope, so the merchant counts too.
+    // `event_id` is unique, and `merchant_id` optional (types/payment_updated_event.py). No documentation found on the
+    // id's scope, so the key includes the merchant.
     forms: &[&["body:merchant_id", "body:event_id"], &["body:event_id"]],
     first_id: None,
     without_id: None,
-    // No source found for a check or a size.
+    // No documentation found on endpoint verification or a body size limit.
     endpoint_check: None,
     body_max_bytes: UNKNOWN_MAX_BYTES,
     // 10 s, and retries for 24 hours (overview, quoted).
@@ -257,7 +259,7 @@ pub(super) const MOLLIE: Sender = Sender {
     forms: &[&["body:resource", "body:type", "body:id"]],
     first_id: None,
     without_id: Some("classic webhooks, which send the same `id` for every change"),
-    // No source found for a check or a size.
+    // No documentation found on endpoint verification or a body size limit.
     endpoint_check: None,
     body_max_bytes: UNKNOWN_MAX_BYTES,
     // 15 s, and 10 calls in 26 hours (source/overview/webhooks.rst, about classic webhooks).
@@ -271,13 +273,13 @@ pub(super) const TWILIO: Sender = Sender {
     forms: &[
         // Event Streams sends an array of CloudEvents. Its test events share one id (quoted).
         &["body", "body:0.id"],
-        // Public receivers find retries by this token. No source found for its scope, so the body
-        // counts too. A SID is no name: all requests about a call or message share it.
+        // Public receivers detect retries by this token. No documentation found on its scope, so the key includes the
+        // body. A Twilio SID cannot be the key: all requests about a call or message share it.
         &["body", "i-twilio-idempotency-token"],
     ],
     first_id: None,
     without_id: Some("webhooks without `I-Twilio-Idempotency-Token`"),
-    // No source found for a check that a webhook must pass, a size or a timeout.
+    // No documentation found on endpoint verification, a body size limit or a timeout.
     endpoint_check: None,
     body_max_bytes: UNKNOWN_MAX_BYTES,
     timeout_s: None,
@@ -295,7 +297,7 @@ pub(super) const EVENTBRIDGE: Sender = Sender {
     forms: &[&["body", "body:detail-type", "body:account", "body:time", "body:id"]],
     first_id: None,
     without_id: Some("events that an input transformer or a pipe sends without their envelope"),
-    // No source found for a check.
+    // No documentation found on endpoint verification.
     endpoint_check: None,
     // An entry has less than 256 KB (eb-putevent-size.md). The envelope and a transformer add to it.
     body_max_bytes: 2 * MIB,

@@ -42,9 +42,10 @@ pub enum Source {
 /// How a sender delivers events.
 #[derive(Clone, Copy, Debug)]
 pub struct Sender {
-    /// What names an event in each form of request: `key.parts`, and then `key.fallback`.
+    /// The request parts that identify an event, with one list for each payload format. The first list becomes
+    /// `key.parts`, and the others `key.fallback`.
     pub forms: &'static [&'static [&'static str]],
-    /// Where 0.2.0 read the id, if it had this sender. Stored events have names from that alone.
+    /// Where version 0.2.0 read the event id, if it knew this sender. Its stored keys consist of that id alone.
     pub first_id: Option<&'static str>,
     /// The sender's documented POST requests that have no event id. They pass unguarded.
     pub without_id: Option<&'static str>,

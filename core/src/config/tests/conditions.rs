@@ -1,4 +1,4 @@
-//! What conditions say about responses and requests.
+//! Tests the conditions that classify responses (`outcomes`) and select requests (`match.when`).
 
 use std::io::Write as _;
 
@@ -42,7 +42,7 @@ fn fits(condition: &Value, body: &str) -> bool {
 }
 
 #[test]
-fn the_header_outranks_a_condition_and_a_condition_a_status() {
+fn the_outcome_header_outranks_a_response_condition_which_outranks_a_status() {
     let outcomes = json!({
         "succeeded": [204, { "body:result": "Paid" }, { "status": 302, "header:Location": { "prefix": "/thanks" } }],
         "pending": [202],
@@ -66,7 +66,7 @@ fn the_header_outranks_a_condition_and_a_condition_a_status() {
         (422, "", paid, Final(Refused)),
         (500, "", refused, Failed(FailKind::Ambiguous)),
         (503, "", "<p>", Failed(FailKind::NotDone)),
-        // These fit no list, fit two lists, or cannot be read.
+        // These responses are unclear: they match no list of `outcomes`, match two lists, or cannot be read.
         (200, "", r#"{"result": "Error"}"#, Final(Unclear)),
         (303, "location: /basket", "", Final(Unclear)),
         (200, "x-result: no", paid, Final(Unclear)),
@@ -81,7 +81,7 @@ fn the_header_outranks_a_condition_and_a_condition_a_status() {
 }
 
 #[test]
-fn an_unreadable_error_page_ends_neither_a_session_nor_an_event() {
+fn an_unreadable_504_page_is_an_unknown_outcome_for_customer_sessions_and_webhooks() {
     for fields in [json!({ "one_at_a_time": "cookie:a" }), json!({ "source": "stripe-events" })] {
         let rule = rule_with(fields).unwrap();
         let page = UpstreamResponse {
@@ -97,7 +97,7 @@ fn an_unreadable_error_page_ends_neither_a_session_nor_an_event() {
 }
 
 #[test]
-fn null_and_an_empty_array_are_not_present() {
+fn a_condition_treats_json_null_and_an_empty_array_as_not_present() {
     let is = |present: bool, body| fits(&json!({ "body:a.b": { "present": present } }), body);
     for body in [
         "{}",
@@ -120,7 +120,7 @@ fn null_and_an_empty_array_are_not_present() {
 }
 
 #[test]
-fn numbers_count_by_their_digits() {
+fn a_condition_compares_json_numbers_by_their_digits_without_rounding() {
     let is =
         |choice: Value, value| fits(&json!({ "body:a": choice }), &format!(r#"{{"a": {value}}}"#));
     assert!(is(json!(10), "10.00") && is(json!(0), "0.0") && is(json!(7), "\"7\""));
@@ -164,7 +164,7 @@ fn a_condition_that_could_never_fit_is_an_error() {
 }
 
 #[test]
-fn the_checksum_changes_with_a_condition_but_not_with_its_order() {
+fn the_outcomes_checksum_depends_on_a_conditions_values_but_not_on_their_order() {
     let sum = |choices: [&str; 2]| {
         rule_with(json!({ "outcomes": { "declined": [{ "body:a": choices }] } }))
             .unwrap()
@@ -176,7 +176,7 @@ fn the_checksum_changes_with_a_condition_but_not_with_its_order() {
 }
 
 #[test]
-fn a_request_is_selected_by_its_head_before_its_body_is_read() {
+fn match_when_checks_query_and_headers_before_it_reads_the_request_body() {
     use Arrived::{Headers, TooMuch, Whole};
     let rule =
         rule_with(json!({ "match": { "when": { "query:v": 2, "body:op": "Pay" } } })).unwrap();
@@ -260,13 +260,13 @@ fn only_a_response_that_may_fit_a_condition_needs_its_body() {
 }
 
 #[test]
-fn an_unreadable_rejection_that_may_fit_a_condition_is_unclear() {
+fn a_429_has_an_unclear_result_if_a_success_condition_cannot_read_its_body() {
     let outcomes = json!({ "succeeded": [{ "status": 429, "body:a": 1 }] });
     assert_eq!(meaning(&outcomes, 429, "", "<p>"), Final(Unclear));
 }
 
 #[test]
-fn a_challenge_or_a_redirect_to_https_did_nothing_unless_work_came_before() {
+fn an_https_redirect_or_a_challenge_to_a_request_without_payment_counts_as_not_done() {
     let rule = rule_with(json!({})).unwrap();
     let is_not_done = |status, response: UpstreamResponse<'_>| {
         rule.meaning_under(&rule.terms, Origin::Upstream(status), &response)
@@ -294,7 +294,7 @@ fn a_challenge_or_a_redirect_to_https_did_nothing_unless_work_came_before() {
 }
 
 #[test]
-fn an_operators_result_is_read_by_the_rule_and_refused_if_its_status_says_the_opposite() {
+fn an_operators_200_response_is_classified_by_the_rule_and_refused_if_it_means_declined() {
     let outcomes = r#"{"declined":[{"body:is":"no"}],"pending":[{"body:is":"later"}],"not_done":[{"body:is":"busy"}]}"#;
     let subject = Subject { outcomes: Some(outcomes.into()), ..Subject::default() };
     for (result, word, expected) in [

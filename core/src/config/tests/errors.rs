@@ -4,12 +4,12 @@ use serde_json::{Value, json};
 
 use super::*;
 
-/// The error where the field at `pointer` is `value` instead.
+/// The error for the example configuration with the field at `pointer` set to `value`.
 fn with(pointer: &str, value: Value) -> String {
     changed(pointer, value).unwrap_err()
 }
 
-/// The errors where the rule's `field` is each of `values` instead.
+/// The errors for the example rule with its `field` set to each of `values` in turn.
 fn each(field: &str, values: impl IntoIterator<Item = Value>) -> String {
     let pointer = format!("/rules/0/{field}");
     values.into_iter().map(|value| with(&pointer, value)).collect::<Vec<_>>().join("\n")
@@ -60,7 +60,7 @@ namespace: is empty
 }
 
 #[test]
-fn invalid_matches() {
+fn invalid_paths_and_methods_in_match_are_rejected() {
     let errors = each(
         "match",
         [
@@ -107,7 +107,7 @@ rules[0].match.methods: TRACE cannot be guarded
 }
 
 #[test]
-fn invalid_hosts() {
+fn invalid_hosts_in_match_are_rejected() {
     let hosts = ["api.example:443", "*", "*.", "a*.example", "*.*.example", "", "a b", "::1"];
     let hosts = hosts.into_iter().chain(["https://api.example", "me@api.example", "*.example:1"]);
     let matches = hosts.map(|host| json!({"path_prefix": "/", "hosts": ["a.example", host]}));
@@ -129,7 +129,7 @@ rules[0].match.hosts: has 65 entries; at most 64 are allowed
 }
 
 #[test]
-fn invalid_key_settings() {
+fn invalid_key_settings_are_rejected() {
     let errors = each(
         "key",
         [
@@ -160,7 +160,7 @@ rules[0].key.syntax: "odd" is invalid. Use one of `strict`, `lenient`, `opaque`,
 }
 
 #[test]
-fn invalid_client_settings() {
+fn invalid_client_settings_are_rejected() {
     let errors = each(
         "client",
         [
@@ -200,7 +200,7 @@ rules[0].client.missing: "pass" is invalid. Use one of `reject`, `anonymous`, `b
 }
 
 #[test]
-fn invalid_fingerprint_settings() {
+fn invalid_fingerprint_settings_are_rejected() {
     let errors = each(
         "fingerprint",
         [
@@ -227,7 +227,7 @@ rules[0].fingerprint.previous: 9 fingerprints, 9 for each secret. At most 8 are 
 }
 
 #[test]
-fn invalid_execution_settings() {
+fn invalid_execute_settings_are_rejected() {
     let errors = each(
         "execute",
         [
@@ -314,7 +314,7 @@ rules[0].name: must be printable ASCII without spaces
 }
 
 #[test]
-fn invalid_limits_and_names() {
+fn invalid_limits_secrets_and_names_in_the_configuration_are_rejected() {
     let errors = [
         with("/limits", json!({"executions_max": 0})),
         with("/limits", json!({"bytes_max": 536_870_913})),
@@ -342,7 +342,7 @@ namespace: has 129 bytes; at most 128 are allowed
 }
 
 #[test]
-fn invalid_retry_settings() {
+fn invalid_retry_settings_are_rejected() {
     let errors = each(
         "retry",
         [
@@ -373,7 +373,7 @@ rules[0].retry.budget: would never allow a retry. Set ratio or min_per_s
 }
 
 #[test]
-fn all_errors_come_at_once_each_with_its_place_and_choices() {
+fn all_configuration_errors_are_reported_at_once_with_their_paths_and_valid_choices() {
     let config = json!({
         "secrets": [{}],
         "state": { "clutser": "a", "timeout_ms": "500" },
@@ -408,7 +408,7 @@ rules[3].paths: is missing. List the paths to guard, such as ["/payments"]. If E
 }
 
 #[test]
-fn an_empty_configuration_shows_a_first_rule() {
+fn the_error_for_an_empty_configuration_shows_a_valid_example_rule() {
     let error = only_error("{}");
     let (_, example) = error.reason.split_once("such as ").unwrap();
     Config::from_json(format!(r#"{{ "rules": {example} }}"#).as_bytes()).unwrap();
@@ -424,7 +424,7 @@ fn a_field_that_is_written_twice_is_an_error() {
 }
 
 #[test]
-fn the_number_of_errors_is_bounded() {
+fn at_most_50_configuration_errors_are_reported() {
     let unknown: serde_json::Map<_, _> =
         (0..500).map(|at| (format!("a/~{at}"), json!(1))).collect();
     for config in [Value::Object(unknown), json!({ "rules": vec![json!({}); 200] })] {

@@ -36,7 +36,7 @@ fn read(value: &Value) -> Result<Config, String> {
     Config::from_json(value.to_string().as_bytes()).map_err(|error| error.to_string())
 }
 
-/// The only rule of a file, with these `fields`.
+/// Parses a configuration whose only rule has these `fields`, and returns that rule.
 fn rule_with(mut fields: Value) -> Result<Rule, String> {
     profile::merge(&mut fields, json!({ "name": "a", "client": { "header": "x-client" } }));
     read(&json!({ "rules": [fields] })).map(|mut config| config.rules.remove(0))
@@ -63,7 +63,7 @@ fn guards(config: &Config, method: &str, host: &str, path: &str) -> bool {
     config.rule_for(&target).is_some()
 }
 
-/// The example of the documentation.
+/// The example configuration from the documentation.
 fn documented() -> Value {
     serde_json::from_str(include_str!("../../../../docs/examples/filter.json")).unwrap()
 }
@@ -109,12 +109,12 @@ fn a_minimal_configuration_gets_defaults() {
 }
 
 #[test]
-fn a_schema_may_be_named_for_editors() {
+fn a_json_schema_reference_in_the_configuration_is_accepted_and_ignored() {
     assert_eq!(changed("/$schema", json!("filter.schema.json")), read(&example()));
 }
 
 #[test]
-fn the_first_rule_that_matches_holds_by_method_and_prefix() {
+fn a_rule_matches_requests_by_method_and_path_prefix() {
     let config = read(&example()).unwrap();
     assert!(guards(&config, "POST", "", "/payments/1?x"));
     assert!(!guards(&config, "GET", "", "/payments"));
@@ -122,7 +122,7 @@ fn the_first_rule_that_matches_holds_by_method_and_prefix() {
 }
 
 #[test]
-fn a_rule_that_asks_must_keep_held_keys_for_longer_than_it_asks() {
+fn held_ttl_must_outlast_the_time_for_asking_the_service_about_an_unknown_outcome() {
     let asking = |held_ttl_s: u32| {
         let mut config = example();
         config["rules"][0]["on_ambiguous"] = json!("ask");
@@ -138,7 +138,7 @@ fn a_rule_that_asks_must_keep_held_keys_for_longer_than_it_asks() {
 }
 
 #[test]
-fn names_are_not_given_twice() {
+fn duplicate_rule_names_are_rejected() {
     let mut config = example();
     let rule = config["rules"][0].clone();
     config["rules"].as_array_mut().unwrap().push(rule);

@@ -1,4 +1,4 @@
-//! `once_per`, and the settings that would break its promise.
+//! Tests `once_per`, and the settings that could pay an order twice or block it.
 
 use serde_json::{Value, json};
 
@@ -6,7 +6,7 @@ use crate::config::{Config, Part};
 
 const DAY_US: u64 = 86_400_000_000;
 
-/// Each of `rules` adds to a rule with `once_per`.
+/// Parses a configuration of rules with `once_per`. Each item of `rules` has the further fields of one rule.
 fn read(rules: &[Value]) -> Result<Config, String> {
     let complete = |(number, fields): (usize, &Value)| {
         let mut rule = json!({
@@ -23,7 +23,7 @@ fn read(rules: &[Value]) -> Result<Config, String> {
 }
 
 #[test]
-fn an_order_has_one_part_or_several_and_stays_for_thirty_days() {
+fn an_order_id_can_have_several_request_parts_and_orders_are_kept_30_days_by_default() {
     let rule = read(&[json!({ "once_per": ["x-shop", "query:order"] })]).unwrap().rules.remove(0);
     let parts = [Part::Header("x-shop".to_owned()), Part::Query("order".to_owned())];
     assert_eq!(rule.once_per.unwrap().parts, parts);
@@ -65,7 +65,7 @@ fn a_setting_that_could_pay_an_order_twice_or_block_it_is_rejected() {
 }
 
 #[test]
-fn several_rules_say_which_of_them_share_their_orders() {
+fn several_once_per_rules_must_declare_which_of_them_share_their_orders() {
     let named = |name| json!({ "orders": name });
     assert!(
         read(&[named("payments"), json!({})]).unwrap_err().contains("rules[1].orders: is missing")
@@ -79,7 +79,7 @@ fn several_rules_say_which_of_them_share_their_orders() {
 }
 
 #[test]
-fn an_unnamed_order_belongs_to_the_rule_of_its_path_or_else_of_its_name_or_else_to_all() {
+fn an_old_order_is_assigned_to_a_rule_by_path_then_by_rule_name_or_else_to_all_rules() {
     let config = read(&[json!({ "orders": "payments" }), json!({ "orders": "refunds" })]).unwrap();
     let owners = |request, name| {
         Vec::from_iter(
@@ -92,7 +92,7 @@ fn an_unnamed_order_belongs_to_the_rule_of_its_path_or_else_of_its_name_or_else_
 }
 
 #[test]
-fn an_unnamed_order_is_foreign_only_to_rules_that_could_not_have_stored_it() {
+fn an_old_order_belongs_to_every_rule_that_could_have_stored_it() {
     let rule = |orders, matches| json!({ "orders": orders, "paths": null, "match": matches });
     let config = read(&[
         rule("of-one-host", json!({ "hosts": ["127.0.0.1"], "path_prefix": "/pay" })),

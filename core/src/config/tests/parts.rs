@@ -1,4 +1,4 @@
-//! The notation for parts, and what it finds in paths and cookies.
+//! Tests the notation for request parts, such as `path:id` and `cookie:sid`, and the values that it extracts.
 
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
@@ -17,7 +17,7 @@ fn matches(rule: &Rule, path: &str) -> bool {
 }
 
 #[test]
-fn a_path_with_a_name_matches_only_whole_paths() {
+fn a_path_template_with_a_parameter_matches_only_whole_paths() {
     let rule = rule_with(
         json!({ "paths": ["/v1.0/{Id}/pay/", "/o/{Id}:capture", "/pay/{Id}"], "once_per": "path:Id" }),
     )
@@ -42,7 +42,7 @@ fn a_path_with_a_name_matches_only_whole_paths() {
 }
 
 #[test]
-fn a_session_is_one_cookie_of_any_length_and_never_a_placeholder() {
+fn a_session_cookie_may_have_any_length_but_no_placeholder_value_such_as_undefined() {
     let rule = rule_with(json!({ "one_at_a_time": "cookie:sid" })).unwrap();
     let session = |line: &str| {
         Request { headers: &[("cookie", line)], body: b"", matches: &rule.matches }
@@ -69,7 +69,7 @@ fn a_session_is_one_cookie_of_any_length_and_never_a_placeholder() {
 }
 
 #[test]
-fn a_session_waits_as_long_as_a_request_may_take_and_has_no_key() {
+fn a_one_at_a_time_rule_waits_out_the_upstream_timeout_and_rejects_key_settings() {
     let rule =
         rule_with(json!({ "one_at_a_time": "cookie:a", "execute": { "timeout_ms": 60_000 } }))
             .unwrap();
@@ -96,12 +96,12 @@ proptest! {
     #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::with_cases(1000) })]
 
     #[test]
-    fn a_part_is_read_as_it_is_printed(text in "(header|cookie|query|path|body):[a-z0-9_.-]{1,9}") {
+    fn the_notation_for_a_request_part_round_trips_through_text(text in "(header|cookie|query|path|body):[a-z0-9_.-]{1,9}") {
         prop_assert_eq!(text.parse::<Part>().unwrap().to_string(), text);
     }
 
     #[test]
-    fn each_spelling_of_a_path_names_the_same_order(
+    fn each_equivalent_spelling_of_a_path_yields_the_same_order_id(
         path in r"(/|//|/\./|/x/\.\./|/x/%2e%2E/)(carts|CARTS|c%61rts)(;v=1)?(/|//|\\|%2F|/8/\.\./)(A|%41)(7|%37)(;v=1)?(/|//|%2f)(pay|Pay|p%61y)/?(\?id=8)?",
     ) {
         for paths in [json!({ "paths": ["/carts/{id}/pay"] }), json!({ "match": { "path_regex": "/carts/(?P<id>.+)/pay" } })] {
@@ -114,7 +114,7 @@ proptest! {
     }
 
     #[test]
-    fn other_cookies_do_not_change_a_cookie(value in "[0-9A-F%=.]{1,9}", before in "([a-z]{1,3}=[ -:<-~]{0,5}; ?){0,3}", other in "[a-z]{1,3}=é?") {
+    fn other_cookies_do_not_change_the_order_id_read_from_a_cookie(value in "[0-9A-F%=.]{1,9}", before in "([a-z]{1,3}=[ -:<-~]{0,5}; ?){0,3}", other in "[a-z]{1,3}=é?") {
         let rule = rule_with(json!({ "once_per": "cookie:cart" })).unwrap();
         let line = format!("{before}cart=x{value}");
         prop_assert_eq!(order(&rule, &[("cookie", &other), ("cookie", &line)]), Some(format!("x{value}")));

@@ -45,7 +45,7 @@ fn errors_in_a_rule_with_a_profile_name_the_field() {
 }
 
 #[test]
-fn a_rules_own_key_and_answer_to_duplicates_replace_those_of_its_source() {
+fn a_rules_own_key_and_on_conflict_override_the_defaults_of_its_webhook_source() {
     let key = |source, key| rule(&json!({ "source": source, "key": key })).unwrap().key;
     let own = key("pubsub-push", json!({ "header": "x-id" }));
     assert_eq!((own.headers, own.forms), (vec!["x-id".to_owned()], vec![]));
@@ -64,7 +64,7 @@ fn a_rules_own_key_and_answer_to_duplicates_replace_those_of_its_source() {
 }
 
 #[test]
-fn a_rule_that_names_its_own_key_requires_it() {
+fn a_rule_with_its_own_key_location_requires_a_key_even_if_its_profile_does_not() {
     for (field, name) in [("profile", "stripe"), ("source", "cloud-events"), ("source", "slack")] {
         let requires = |key| rule(&json!({ field: name, "key": key })).unwrap().key.required;
         assert!(!requires(json!({})), "{name}");
@@ -75,7 +75,7 @@ fn a_rule_that_names_its_own_key_requires_it() {
 }
 
 #[test]
-fn mistakes_in_the_parts_of_a_key_name_their_field() {
+fn errors_in_the_key_parts_setting_name_the_invalid_field() {
     for (key, field) in [
         (json!({ "parts": ["a"], "header": "b" }), "parts: does not work"),
         (json!({ "fallback": [["a"]] }), "parts: has 0 entries"),
@@ -95,7 +95,7 @@ fn mistakes_in_the_parts_of_a_key_name_their_field() {
 }
 
 #[test]
-fn a_refusal_is_for_good_if_no_retry_can_pass_or_the_sender_never_retries() {
+fn a_webhook_rejection_is_permanent_if_no_retry_can_pass_or_the_sender_never_retries() {
     let kinds = [Kind::PayloadTooLarge, Kind::StateUnavailable, Kind::RequestInProgress];
     let of =
         |source| kinds.map(|it| rule(&json!({ "source": source })).unwrap().refuses_for_good(it));
@@ -104,7 +104,7 @@ fn a_refusal_is_for_good_if_no_retry_can_pass_or_the_sender_never_retries() {
 }
 
 #[test]
-fn a_status_has_the_meaning_that_the_rule_gives_it() {
+fn a_status_in_a_rules_outcomes_overrides_the_default_of_its_profile_or_source() {
     let stripe = rule(&json!({"profile": "stripe", "outcomes": {"retryable": [500]}})).unwrap();
     assert_eq!((stripe.statuses.finals, stripe.statuses.retryable), (vec![], vec![500]));
     let events = rule(&json!({"source": "sns", "outcomes": {"final": [410]}})).unwrap().statuses;
@@ -119,7 +119,7 @@ fn fingerprint_body_ignore_needs_the_key_scope_url() {
 }
 
 #[test]
-fn no_profile_or_source_takes_a_timeout_for_a_rejection() {
+fn no_profile_or_webhook_source_lists_a_timeout_status_as_final_or_retryable() {
     let profiles = ["stripe", "acp", "ucp"].map(|it| json!({ "profile": it }));
     for fields in profiles.into_iter().chain([json!({ "source": "sns" })]) {
         let Statuses { finals, retryable, .. } = rule(&fields).unwrap().statuses;

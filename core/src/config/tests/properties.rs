@@ -42,7 +42,7 @@ fn any_json() -> impl Strategy<Value = Value> {
     })
 }
 
-/// Everything within a value, and the value itself.
+/// Collects the JSON pointers of `value` and of everything nested in it.
 fn pointers(value: &Value, pointer: &str, out: &mut Vec<String>) {
     out.push(pointer.to_owned());
     match value {
@@ -60,7 +60,7 @@ fn pointers(value: &Value, pointer: &str, out: &mut Vec<String>) {
     }
 }
 
-/// An error has a reason, and names an existing field or a missing field of an existing object.
+/// Checks that each error for `config` has a path and a reason.
 fn check(config: &Value) -> Result<(), TestCaseError> {
     if let Err(error) = Config::from_json(config.to_string().as_bytes()) {
         let is_complete =
@@ -72,17 +72,17 @@ fn check(config: &Value) -> Result<(), TestCaseError> {
 
 proptest! {
     #[test]
-    fn any_bytes_are_read_or_refused(bytes in proptest::collection::vec(any::<u8>(), 0..64)) {
+    fn random_bytes_are_rejected_as_a_configuration_without_a_panic(bytes in proptest::collection::vec(any::<u8>(), 0..64)) {
         prop_assert!(Config::from_json(&bytes).is_err());
     }
 
     #[test]
-    fn any_json_is_read_or_refused(value in any_json()) {
+    fn any_json_is_a_valid_configuration_or_gets_errors_with_path_and_reason(value in any_json()) {
         check(&value)?;
     }
 
     #[test]
-    fn a_part_of_a_configuration_may_be_anything(
+    fn replacing_or_removing_any_configuration_field_is_accepted_or_gives_a_complete_error(
         part in any::<proptest::sample::Index>(),
         value in any_json(),
         remove in any::<bool>(),
@@ -108,7 +108,7 @@ proptest! {
 
     /// A missing range check would leave a worker without limits.
     #[test]
-    fn what_was_read_is_within_its_bounds(lease_ms: u64, ttl_s: u64, timeout_ms: u32) {
+    fn an_accepted_configuration_has_a_lease_between_six_server_timeouts_and_the_ttl(lease_ms: u64, ttl_s: u64, timeout_ms: u32) {
         let mut config = documented();
         config["rules"][0]["lease_ms"] = json!(lease_ms);
         config["rules"][0]["ttl_s"] = json!(ttl_s);

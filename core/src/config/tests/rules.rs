@@ -1,4 +1,4 @@
-//! What a rule says, in the types that the filter works with.
+//! Tests how a rule's JSON is converted to the types that the filter works with.
 
 use serde_json::{Value, json};
 
@@ -32,7 +32,7 @@ fn a_rule_without_a_path_is_found_by_its_name_alone() {
 }
 
 #[test]
-fn hosts_paths_and_methods_decide_together() {
+fn a_rule_applies_only_if_host_path_and_method_all_match() {
     let matches = json!({"methods": ["PUT"], "hosts": ["*.Example"], "path_regex": "/p/[0-9]+"});
     let config = changed("/rules/0/match", matches).unwrap();
     let guarded = |method, host, path| guards(&config, method, host, path);
@@ -43,7 +43,7 @@ fn hosts_paths_and_methods_decide_together() {
 }
 
 #[test]
-fn the_fields_of_a_key_are_in_lower_case_and_the_preferred_one_first() {
+fn key_header_names_are_lowercased_and_the_preferred_header_comes_first() {
     let key = json!({"header": "Request-Id", "also": ["X-Key"], "upstream": "client"});
     let key = rule("key", key).key;
     assert_eq!(key.headers, ["request-id", "x-key"]);
@@ -51,7 +51,7 @@ fn the_fields_of_a_key_are_in_lower_case_and_the_preferred_one_first() {
 }
 
 #[test]
-fn a_client_is_named_in_one_of_four_ways() {
+fn a_client_can_be_identified_by_jwt_claim_uri_san_or_a_fixed_name() {
     let named = |client: Value| rule("client", client).client;
     let claim = |payload: &str| {
         let claim = "sub".to_owned();
@@ -84,7 +84,7 @@ fn the_current_fingerprint_recipe_comes_before_the_previous_ones() {
 }
 
 #[test]
-fn eight_fingerprints_and_secrets_together_are_recognised_and_no_more() {
+fn at_most_eight_combinations_of_fingerprint_settings_and_secrets_are_allowed() {
     let mut config = example();
     config["secrets"] = json!([{"id": "1", "env": "A"}, {"id": "2", "env": "B"}]);
     config["rules"][0]["fingerprint"] = json!({"previous": [{}, {}, {}]});
@@ -98,7 +98,7 @@ fn eight_fingerprints_and_secrets_together_are_recognised_and_no_more() {
 }
 
 #[test]
-fn execution_is_detached_unless_it_is_said_to_be_attached() {
+fn the_upstream_call_is_detached_from_the_client_unless_the_mode_is_attached() {
     let execute = |value| rule("execute", value).execute;
     let to = ExecuteTo::Direct;
     assert_eq!(
@@ -108,7 +108,7 @@ fn execution_is_detached_unless_it_is_said_to_be_attached() {
     assert_eq!(execute(json!({"mode": "attached"})), Execute::Attached);
 }
 
-/// How long the only rule waits for a late answer, with these fields.
+/// How long a rule with these `fields` waits for a late response after the upstream timeout, in ms.
 fn listen_ms(on_ambiguous: &str, fields: &Value) -> u32 {
     let mut config = example();
     config["rules"][0]["on_ambiguous"] = json!(on_ambiguous);
@@ -154,7 +154,7 @@ fn a_duplicate_is_rejected_at_once_or_waits() {
 }
 
 #[test]
-fn a_mismatch_can_have_the_statuses_that_providers_use() {
+fn the_status_for_a_reused_key_can_be_422_409_or_400() {
     for status in [422, 409, 400] {
         assert_eq!(rule("on_mismatch", json!({"status": status})).mismatch_status, status);
     }
@@ -177,7 +177,7 @@ fn requests_pass_without_the_state_only_where_keys_are_optional() {
 }
 
 #[test]
-fn re_executions_have_a_budget_unless_the_rule_says_otherwise() {
+fn retry_budgets_apply_by_default_and_a_rule_can_change_or_disable_them() {
     let retry = |value| rule("retry", value).retry;
     let limits = |ratio_permille, min_per_s, window_s| {
         Some(crate::budget::Limits { ratio_permille, min_per_s, window_s })
@@ -231,7 +231,7 @@ fn the_client_and_the_profile_say_whether_requests_may_be_unauthenticated() {
 }
 
 #[test]
-fn observing_cannot_tell_what_only_a_detached_request_would_have_learnt() {
+fn observe_mode_cannot_predict_the_outcome_after_a_timeout_hang_up_or_envoy_retry() {
     use crate::http::classify::UpstreamResponse;
     use crate::observe::{cannot_tell, is_resent};
     use crate::record::journal::CannotTell::{EnvoyRetried, HungUp, Timeout};

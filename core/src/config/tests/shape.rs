@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::*;
 
-/// Every object of the documentation's example, by its path as errors write it.
+/// Collects each object in `value`, as its path in error messages and its JSON pointer.
 fn objects(value: &Value, path: &str, pointer: &str, out: &mut Vec<(String, String)>) {
     match value {
         Value::Object(object) => {
@@ -39,7 +39,7 @@ fn unknown_fields_are_rejected_at_every_level() {
 }
 
 #[test]
-fn a_number_is_a_whole_number_and_nothing_else() {
+fn numeric_settings_reject_fractions_out_of_range_values_and_other_types() {
     let mut numbers = Vec::new();
     numbers_of(&documented(), "", "", &mut numbers);
     assert!(numbers.len() > 15, "{} numbers", numbers.len());
@@ -53,7 +53,7 @@ fn a_number_is_a_whole_number_and_nothing_else() {
     }
 }
 
-/// Every number of a configuration, by its path as errors write it.
+/// Collects each number in `value`, as its path in error messages and its JSON pointer.
 fn numbers_of(value: &Value, path: &str, pointer: &str, out: &mut Vec<(String, String)>) {
     match value {
         Value::Number(_) => out.push((path.to_owned(), pointer.to_owned())),

@@ -9,7 +9,7 @@ fn short(paths: &[&str]) -> Value {
 }
 
 #[test]
-fn a_short_rule_means_the_same_as_its_long_form() {
+fn a_minimal_rule_equals_the_rule_with_its_defaults_written_out() {
     let long = json!({
         "namespace": "default",
         "secrets": [{ "id": "1", "env": "LATCHKEY_SECRET" }],
@@ -40,7 +40,7 @@ fn a_rule_guards_each_of_its_paths_and_match_narrows_them() {
 }
 
 #[test]
-fn adding_or_reordering_paths_changes_nothing_else() {
+fn adding_or_reordering_a_rules_paths_changes_none_of_its_other_settings() {
     let before = read(&short(&["/a"])).unwrap();
     let mut after = read(&short(&["/b", "/a"])).unwrap();
     after.rules[0].matches.paths.remove(0);
@@ -83,7 +83,7 @@ fn paths_that_would_guard_nothing_are_refused() {
 }
 
 #[test]
-fn a_source_names_its_rule_and_its_client() {
+fn a_webhook_source_is_the_default_name_of_its_rule_and_its_client() {
     for source in Source::ALL {
         let config =
             read(&json!({ "rules": [{ "paths": ["/hooks"], "source": source }] })).unwrap();
@@ -94,7 +94,7 @@ fn a_source_names_its_rule_and_its_client() {
 }
 
 #[test]
-fn an_earlier_source_implies_the_earlier_client() {
+fn a_rules_previous_client_name_defaults_to_its_previous_webhook_source() {
     let earlier_client = |mut rule: Value| {
         rule["paths"] = json!(["/hooks"]);
         read(&json!({ "rules": [rule] })).unwrap().rules[0].previous[0].client.name.clone()
@@ -110,7 +110,7 @@ fn an_earlier_source_implies_the_earlier_client() {
 }
 
 #[test]
-fn a_configuration_that_names_its_cluster_sends_no_token_unasked() {
+fn a_configuration_that_sets_the_server_cluster_sends_no_bearer_token_by_default() {
     let token_env = |state| changed("/state", state).unwrap().state.token_env;
     assert_eq!(token_env(json!({ "cluster": "latchkey" })), None);
     assert_eq!(token_env(json!({ "timeout_ms": 900 })).as_deref(), Some("LATCHKEY_TOKEN"));

@@ -55,14 +55,14 @@ impl<'a> Field<'a> {
         self.require(value >= min && value <= max, reason)
     }
 
-    /// The items of a list that must not be empty, each with its place. None if there are too many.
+    /// The items of a list that must not be empty, each with its path for errors. Empty if there are more than `max`.
     pub(super) fn some_items<T>(&self, list: Vec<T>, max: usize) -> Vec<(Self, T)> {
         let reason = || format!("has {} entries. Use 1 to {max}", list.len());
         self.require((1..=max).contains(&list.len()), reason);
         self.items(list, max)
     }
 
-    /// The items of a list, each with its place. None if there are too many.
+    /// The items of a list, each with its path for errors. Empty if there are more than `max`.
     pub(super) fn items<T>(&self, list: Vec<T>, max: usize) -> Vec<(Self, T)> {
         if !self.at_most(list.len(), max) {
             return Vec::new();
@@ -78,7 +78,7 @@ impl<'a> Field<'a> {
         self.valid(check_name(name)).is_some()
     }
 
-    /// The value of `result`. Otherwise notes its error.
+    /// Returns the value of `result`, or records its error for this field.
     pub(super) fn valid<T>(&self, result: Result<T, impl Into<Mistake>>) -> Option<T> {
         let note = |Mistake { member, reason }| match member {
             Some(member) => self.at(&member).error(reason),

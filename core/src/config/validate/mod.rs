@@ -14,7 +14,7 @@ use crate::bounds::{
 use crate::network::LEASE_MIN_STATE_TIMEOUTS;
 use field::Field;
 
-/// The checks build their result from invalid values too. That result never leaves this function.
+/// Validates a configuration. The checks build a `Config` even from invalid values, but it is then discarded.
 pub(super) fn config(raw: raw::Config) -> Result<Config, Vec<ConfigError>> {
     let errors = RefCell::default();
     let config = unchecked_config(&Field::root(&errors), raw);
@@ -78,7 +78,7 @@ fn keep_realms_apart(rules: &mut [Rule]) {
     }
 }
 
-/// Each name of a rule's keys can also be in the `old` namespace.
+/// Makes the rule also look up its keys in the `old` namespace, under its current and its previous settings.
 fn add_namespace(rule: &mut Rule, old: &str) {
     let Rule { key, once_per, client, fingerprints, previous, .. } = rule.clone();
     rule.previous.push(Previous { namespace: old.to_owned(), key, once_per, client, fingerprints });
@@ -141,7 +141,7 @@ fn outlasts(field: &Field<'_>, rule: &Rule, state: &StateEndpoint) {
     }
 }
 
-/// A claim carries one fingerprint for each recipe and secret.
+/// Limits the number of fingerprints in a claim, which has one for each pair of fingerprint settings and secret.
 fn recognises(field: &Field<'_>, rule: &Rule, secrets: usize) {
     let recipes = rule.recipes().len().max(rule.fingerprints.len());
     if recipes * secrets > CANDIDATES_MAX {

@@ -91,12 +91,12 @@ impl Lock<'_> {
     }
 }
 
-/// Like [`Lock`], for arbitrary bytes such as an operator's proposal. Decryption needs the same values.
+/// The inputs for encrypting arbitrary bytes, such as an operator's proposal. Decryption needs the same values.
 #[derive(Clone, Copy, Debug)]
 pub struct BytesLock<'a> {
-    /// The name of the store's entry. The bytes do not open under another name.
+    /// The name of the store's entry. The bytes cannot be decrypted under another name.
     pub identity: &'a Identity,
-    /// What the bytes are for. They do not open for another purpose.
+    /// What the bytes are for. They cannot be decrypted with another purpose.
     pub purpose: &'a str,
     /// The deployment's secret.
     pub secret: &'a Secret,
@@ -131,7 +131,7 @@ impl BytesLock<'_> {
         }
     }
 
-    /// Plain bytes belong to no request. Requests' fingerprints have versions from 1.
+    /// A dummy fingerprint with version 0, since these bytes belong to no request. Real versions start at 1.
     fn fingerprint(self) -> Fingerprint {
         Fingerprint { version: 0, secret: self.secret.id().to_owned(), digest: [0; 32] }
     }
@@ -147,7 +147,7 @@ impl Sealed {
         key: &str,
         candidates: &[Candidate],
     ) -> Option<Outcome> {
-        // Fingerprints that differ in headers or the query have the same version.
+        // Try each match: fingerprints that cover different headers or query parameters can have the same version.
         let fingerprints = candidates.iter().map(|candidate| &candidate.fingerprint);
         let mut fitting =
             fingerprints.filter(|it| it.version == self.version && it.secret == self.secret);

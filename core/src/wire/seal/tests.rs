@@ -76,7 +76,7 @@ fn a_sealed_outcome_contains_no_plaintext() {
 }
 
 #[test]
-fn plain_bytes_are_stored_as_released_stores_have_them() {
+fn arbitrary_bytes_are_encrypted_in_the_same_format_as_in_earlier_releases() {
     let secrets = [Secret::new(String::new(), b"secret")];
     let lock = BytesLock { identity: &IDENTITY, purpose: "settlement", secret: &secrets[0] };
     let stored = lock.seal([3; 16], b"order-7").unwrap();

@@ -57,7 +57,7 @@ pub(super) fn label(field: &Field<'_>, text: &str) -> Vec<Part> {
     if ["authorization", "proxy-authorization", "cookie"].contains(&lower.as_str()) {
         field.error("is a secret, and all operators see labels. Use an order number");
     }
-    // Any other text with a colon is the name of a field, such as `dc:identifier`.
+    // Only these prefixes select a request part. Other text with a colon names a body field, such as `dc:identifier`.
     if let Some(("header" | "cookie" | "query" | "path" | "body", _)) = text.split_once(':') {
         return vec![part(field, text)];
     }

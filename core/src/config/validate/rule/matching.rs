@@ -5,7 +5,7 @@ use crate::bounds::{HOSTS_MAX, METHODS_MAX, PATH_BYTES_MAX, PATHS_MAX, PATTERN_B
 use crate::config::{Host, Match, Part, PathMatch, PathRegex, Rule, raw};
 use crate::http::condition::Condition;
 
-/// `prefixes` are the rule's `paths`.
+/// Validates a rule's `match` together with its `paths`, which are passed as `prefixes`.
 pub(super) fn matches(rule: &Field<'_>, raw: raw::Match, prefixes: Option<Vec<String>>) -> Match {
     let field = rule.at("match");
     methods(&field.at("methods"), &raw.methods);
@@ -75,7 +75,7 @@ pub(super) fn has_path_parts(field: &Field<'_>, rule: &Rule) {
             let Part::Path(name) = part else { continue };
             let has_it = |path: &&PathMatch| matches!(path, PathMatch::Regex(pattern) if pattern.has_group(name));
             let count = rule.matches.paths.iter().filter(has_it).count();
-            // A request can do without a label, an earlier name, or one of several lists of parts.
+            // One path with the parameter is enough if it is only for `label`, `previous` or a key with a fallback.
             let is_optional =
                 matches!(place, "label" | "previous") || place == key && rule.key.forms.len() > 1;
             if count == 0 || count < rule.matches.paths.len() && !is_optional {
@@ -94,7 +94,7 @@ fn methods(field: &Field<'_>, methods: &[String]) {
         if method.is_empty() || !method.bytes().all(is_upper) {
             field.error("write methods in capitals, as in [\"POST\"]");
         }
-        // A tunnel has no end, and the others change nothing. Browsers send OPTIONS automatically,
+        // A CONNECT tunnel has no end, and OPTIONS and TRACE change nothing. Browsers send OPTIONS automatically,
         // without a key (Fetch, CORS preflight).
         if matches!(method.as_str(), "CONNECT" | "OPTIONS" | "TRACE") {
             field.error(format!("{method} cannot be guarded"));
@@ -125,7 +125,7 @@ fn path(field: &Field<'_>, written: &str) {
     }
 }
 
-/// As a prefix, `/orders/*/pay` would match no request, and each retry would pay again.
+/// Rejects patterns in `paths`. As a prefix, `/orders/*/pay` would match no request, and each retry would pay again.
 fn plain_prefix(field: &Field<'_>, prefix: &str) {
     let is_pattern = prefix.contains(['*', '<', '[', '\\', '|'])
         || prefix.contains("/:")

@@ -29,7 +29,7 @@ use matching::matches;
 use orders::once_per;
 use retry::retry;
 
-/// Most examples for `jwt_authn` use this name.
+/// The default metadata key of a verified JWT's payload. Most examples for Envoy's `jwt_authn` use this name.
 const JWT_PAYLOAD: &str = "jwt_payload";
 /// The reserved rule name with which a route turns guarding off.
 const NO_RULE: &str = crate::config::NO_RULE;
@@ -52,7 +52,7 @@ pub(super) fn rule(field: &Field<'_>, raw: raw::Rule, mode: RuleMode, namespace:
     let fingerprints = fingerprints(&field.at("fingerprint"), raw.fingerprint, &key);
     let stranger_keys_max = raw.stranger_keys_max.unwrap_or(KEYS_MAX_DEFAULT);
     field.at("stranger_keys_max").range(stranger_keys_max, 1, KEYS_MAX_LIMIT);
-    // The keys of an earlier profile are only recognised with its headers.
+    // Include the profiles in `previous`: their stored fingerprints only match with their account headers.
     let profiles = raw.profile.into_iter().chain(raw.previous.iter().filter_map(|it| it.profile));
     let account_headers = profiles.map(Profile::account_headers).find(|it| !it.is_empty());
     if raw.orders.is_some() && raw.once_per.is_none() {
@@ -116,8 +116,8 @@ fn has_credential_in_label(rule: &Rule) -> bool {
     rule.label.iter().chain(of_orders).any(Part::is_credential)
 }
 
-/// Under `reexecute`, a service may rely on the hang-up at the timeout to roll back. Rules for events keep the call
-/// open anyway: otherwise a slow handler would run again for each delivery.
+/// How long a timed-out upstream call stays open by default. It is 0 under `reexecute`, where a service may rely on the
+/// hang-up to roll back. Webhook rules keep the call open anyway, or a slow handler would run for each redelivery.
 fn default_listen_ms(rule: &Rule) -> u32 {
     if rule.terms.on_ambiguous.holds() || rule.is_for_events() { LISTEN_DEFAULT_MS } else { 0 }
 }
@@ -154,7 +154,8 @@ fn on_failures(rule: &Field<'_>, raw: &raw::Rule) {
     }
 }
 
-/// Clients keep retrying while the server asks. If the key expired meanwhile, their next retry would run again.
+/// Checks that `held_ttl_s` outlasts the time in which the server asks the service about an unknown outcome. Clients
+/// keep retrying meanwhile. If the key expired, their next retry would run again.
 fn time_to_ask(field: &Field<'_>, rule: &Rule) {
     if rule.terms.on_ambiguous != OnAmbiguous::Ask {
         return;
@@ -163,7 +164,7 @@ fn time_to_ask(field: &Field<'_>, rule: &Rule) {
         Execute::Detached { listen_ms, .. } => u64::from(listen_ms) * 1_000,
         Execute::Attached => 0,
     };
-    // The server's time limit for questions, and as long again for clients to hear that they must stop.
+    // Allow the time for which the server asks the service, and as long again to tell clients to stop retrying.
     let needed_s = (listen_us + 2 * PATIENCE_US).div_ceil(1_000_000);
     let held_ttl_s = rule.terms.held_ttl_us / 1_000_000;
     if held_ttl_s < needed_s {
@@ -224,7 +225,7 @@ fn terms(rule: &Field<'_>, raw: &raw::Rule) -> Terms {
 }
 
 fn client(field: &Field<'_>, raw: Option<raw::Client>, source: Option<Source>) -> ClientRule {
-    // There is no other default, because a wrong guess would let clients get each other's responses.
+    // Only a webhook `source` gives a default client: a wrong guess would let clients get each other's responses.
     if raw.is_none() && source.is_none() {
         field.error(format!(
             "is missing. Say who the client is, such as {{ \"jwt_claim\": \"sub\" }}, and {CLIENT_CHOICES}"
@@ -301,7 +302,7 @@ fn recipe(field: &Field<'_>, raw: raw::Recipe) -> Recipe {
         let reason = "has no effect on raw bodies. Set `body` to `json`, or add `form` or `multipart` to `normalize`";
         field.at("body_exclude").error(reason);
     }
-    // Sort, so that the order in the configuration does not change the recipe.
+    // Sort, so that the order in the configuration does not change the fingerprint settings.
     body_exclude.sort_unstable();
     normalize.sort_unstable();
     normalize.dedup();
@@ -313,7 +314,7 @@ fn execute(field: &Field<'_>, raw: raw::Execute) -> Execute {
         raw::Mode::Detached => {
             let timeout_ms = raw.timeout_ms.unwrap_or(EXECUTE_TIMEOUT_DEFAULT_MS);
             field.at("timeout_ms").range(timeout_ms, 1, EXECUTE_TIMEOUT_MAX_MS);
-            // `rule` sets the default, which depends on the rule's other fields.
+            // The function `rule` sets the default of `listen_ms` later, because it depends on the rule's other fields.
             let listen_ms = raw.listen_ms.unwrap_or_default();
             field.at("listen_ms").range(listen_ms, 0, LISTEN_MAX_MS);
             if raw.direct == Some(raw.cluster.is_some()) {
@@ -378,7 +379,7 @@ fn statuses(field: &Field<'_>, raw: &raw::Outcomes) -> Statuses {
     statuses
 }
 
-/// A header that a retry must repeat, or `cookie:NAME`.
+/// Validates an entry of `fingerprint.headers`: a header's name, or `cookie:NAME`.
 fn header_or_cookie(field: &Field<'_>, text: &str) -> String {
     if text.starts_with("cookie:") {
         key::part(field, text).to_string()

@@ -1,4 +1,4 @@
-//! Checks `once_per`, and rejects each setting that would break its promise.
+//! Checks `once_per`, and rejects each setting that could pay an order twice or block it.
 
 use super::Field;
 use super::key::{form, part};
@@ -6,7 +6,7 @@ use crate::bounds::PREVIOUS_MAX;
 use crate::config::{ClientName, MissingClient, OnStateFailure, OncePer, Part, Rule, raw};
 use crate::fingerprint::BodyMode;
 
-/// `parent` is a rule, or an entry of `previous`.
+/// Validates the `once_per` and `orders` of `parent`, which is a rule or an entry of `previous`.
 pub(super) fn once_per(
     parent: &Field<'_>,
     parts: Option<raw::Parts>,
@@ -63,7 +63,7 @@ pub(in crate::config::validate) fn keeps_promise(field: &Field<'_>, rule: &Rule)
              number can block that order. Name each client, or make the numbers unguessable and set this to `false`",
         );
     }
-    // Each name of an order is also looked for among the unnamed orders.
+    // Halve the limit of `previous`, because each order is looked up both with and without the `orders` name.
     if once_per.orders.is_some() {
         field.at("previous").at_most(rule.previous.len(), PREVIOUS_MAX / 2);
     }

@@ -7,7 +7,7 @@ use crate::http::problem::ErrorFormat;
 use crate::record::OnAmbiguous;
 use crate::record::session::KEPT_US;
 
-/// The part that names a session, if the rule has one.
+/// Validates `one_at_a_time`, and returns the request part, such as a cookie, that identifies a customer's session.
 pub(super) fn part(rule: &Field<'_>, raw: &raw::Rule) -> Option<Part> {
     let text = raw.one_at_a_time.as_ref()?;
     let unwanted = [
@@ -37,7 +37,7 @@ pub(super) fn part(rule: &Field<'_>, raw: &raw::Rule) -> Option<Part> {
     Some(part)
 }
 
-/// Makes the session the rule's key. The client's own `Idempotency-Key` passes unchanged.
+/// Uses the customer's session id as the rule's key. The client's own `Idempotency-Key` passes unchanged.
 pub(super) fn apply(rule: &mut Rule, part: Part) {
     rule.key = KeyRule {
         headers: Vec::new(),
