@@ -3,15 +3,15 @@
 /// An event that is counted. Dashboards and alerts depend on the names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Metric {
-    /// A first execution was started.
+    /// A key's first attempt was sent upstream.
     FirstExecutions,
-    /// A further execution of a key was started.
+    /// A key's second or later attempt was sent upstream.
     Reexecutions,
     /// A client got a stored outcome.
     Replays,
     /// A duplicate of a running request was rejected.
     Conflicts,
-    /// A key was used for another request.
+    /// A key was reused for a different request.
     Mismatches,
     /// A request did not run, because another one has completed its order.
     OrderCompleted,
@@ -19,27 +19,27 @@ pub enum Metric {
     RuleChanged,
     /// A duplicate of a request whose outcome is unknown was rejected.
     Held,
-    /// A retry was told to come back, because the server asks the service about its key.
+    /// A retry was told to come back later, because the server is asking the service whether an attempt took effect.
     Asking,
     /// A retry came too early, or a duplicate waited for a request that failed.
     RetryLater,
     /// A retry was rejected because the key is out of attempts.
     Exhausted,
-    /// A retry was rejected because too many others were executed.
+    /// A retry was rejected because the retry budget is used up.
     OverBudget,
-    /// A request was rejected because the server could not be asked.
+    /// A key could not be claimed, because the server was unavailable or the key's record was unreadable.
     StateFailures,
     /// A request was rejected because the worker has too much to do.
     Overloads,
     /// A client got its response before it could be stored.
     Unstored,
-    /// An execution lost its claim, and its client got the record's verdict instead.
+    /// An execution lost its claim, so its client was answered from the key's record instead of by the upstream.
     Fenced,
     /// A stored response was rejected, because it was changed or belongs to another request.
     Forged,
     /// An execution's outcome is unknown.
     Ambiguous,
-    /// An answer after the timeout has told what happened to an execution.
+    /// The upstream's response came after the timeout, and has shown what happened to the request.
     LateAnswers,
     /// A call to the server failed.
     StateCallsFailed,
@@ -49,17 +49,17 @@ pub enum Metric {
     Bypassed,
     /// A request without a key passed unguarded.
     Unkeyed,
-    /// An unsafe request that no rule matches passed unguarded.
+    /// A request with an unsafe method, such as POST, passed unguarded because no rule matches it.
     Unmatched,
     /// The filter rejected a request before claiming its key.
     Rejected,
-    /// A request passed under a rule that only observes.
+    /// A request passed unchanged under a rule in observe mode.
     Observed,
-    /// The server did not get a report of such a request, of an event, or of a wait.
+    /// The server did not get a report about a request in observe mode, a webhook event, or a waiting duplicate.
     Unreported,
 }
 
-/// The gauge of requests that are claimed, executed or reported now.
+/// The gauge of requests in flight: claiming their key, running, or storing their outcome.
 pub const EXECUTIONS_IN_FLIGHT: &str = "latchkey_executions_in_flight";
 
 /// The gauge of requests that have timed out, and only wait for a late answer.
@@ -72,7 +72,7 @@ pub const STATE_REACHED_AT: &str = "latchkey_state_reached_at";
 pub const REJECTED_CONFIGURATION: &str = "latchkey_rejected_configuration";
 
 impl Metric {
-    /// All of them.
+    /// All counters of the filter.
     pub const ALL: [Self; 27] = [
         Self::FirstExecutions,
         Self::Reexecutions,
@@ -103,7 +103,7 @@ impl Metric {
         Self::Unreported,
     ];
 
-    /// Its name. Envoy shows it as `wasmcustom.<name>`, and to Prometheus as it is.
+    /// The counter's name. Envoy shows it as `wasmcustom.<name>`, and to Prometheus as it is.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -141,9 +141,9 @@ impl Metric {
 /// Counts of requests without a claim, for the server's statistics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Unguarded {
-    /// Without a key.
+    /// How many requests passed without an idempotency key.
     pub(crate) unkeyed: u64,
-    /// With a key that could not be claimed.
+    /// How many requests could not claim their key, because the server or its store failed.
     pub(crate) state_failures: u64,
 }
 

@@ -14,7 +14,7 @@ use super::{CallResult, Command, Engine};
 /// The longest time without a call to the server. Then the gateway sends a heartbeat.
 const HEARTBEAT_US: u64 = 10_000_000;
 
-/// The interval between greetings (empty calls) until the store's clock is known, in µs.
+/// The interval between the empty calls to the server that fetch the store's time, until one succeeds, in µs.
 const GREETING_AGAIN_US: u64 = 250_000;
 
 /// After a reply from an older server, how long to assume that older servers are still running.
@@ -29,7 +29,7 @@ const OPERATIONS_MAX: usize = 256;
 const BATCH_BYTES_MAX: usize = 900_000;
 
 impl Engine {
-    /// Sends the queued operations, up to each lane's limit on concurrent calls.
+    /// Sends the queued operations to the server, up to each queue's limit on concurrent calls.
     pub(super) fn flush(&mut self, now_us: u64, out: &mut Vec<Command>) {
         if self.clock.at(now_us).is_none() || self.lanes.is_empty() {
             self.greet(now_us, out);
@@ -37,7 +37,7 @@ impl Engine {
         }
         for lane in Lane::ALL {
             let mut free_calls = self.free_calls(lane, now_us);
-            // What did not fit into one call goes out with the next.
+            // Operations that do not fit into one batch go out in the next batch.
             while free_calls > 0 && !self.lanes.of(lane).is_empty() {
                 let (batch, operations) = self.gather(lane, now_us);
                 if !operations.is_empty() {
@@ -48,7 +48,8 @@ impl Engine {
         }
     }
 
-    /// A retry needs three round trips to the store, so its lane gets twice the time.
+    /// The timeout of a call to the server. It is doubled for claims of retries, which need three
+    /// round trips to the store.
     fn call_timeout_ms(&self, lane: Lane) -> u32 {
         let factor = if lane == Lane::Retries { 2 } else { 1 };
         self.config.state.timeout_ms.saturating_mul(factor)
@@ -58,7 +59,7 @@ impl Engine {
         u64::from(self.call_timeout_ms(lane)).saturating_mul(1_000)
     }
 
-    /// An empty call. It announces this gateway and fetches the store's time.
+    /// Sends an empty call to the server if one is due. The call announces this gateway and fetches the store's time.
     fn greet(&mut self, now_us: u64, out: &mut Vec<Command>) {
         let is_clock_known = self.clock.at(now_us).is_some();
         // A draining engine sends no heartbeats. It only fetches the store's time if requests need
@@ -74,7 +75,7 @@ impl Engine {
         }
     }
 
-    /// Takes the operations for one call from the front of `lane`. All of them belong to one group.
+    /// Takes the operations for one call from the front of the queue `lane`. Parts of a split batch are kept apart.
     fn gather(&mut self, lane: Lane, now_us: u64) -> (Batch, Vec<wire::Operation>) {
         let operations_max = if self.is_narrow(lane, now_us) { 1 } else { OPERATIONS_MAX };
         let group = self.lanes.first_group(lane);
@@ -103,7 +104,8 @@ impl Engine {
             return None;
         }
         let need = execution.needs(now_us);
-        // The execution was queued for a lease renewal when its large outcome arrived.
+        // A large response has arrived while the execution was queued for a lease renewal. Move the
+        // execution to the queue for large responses.
         if lane != Lane::Large && Lane::of(execution, need) == Lane::Large {
             self.enqueue(id, None, now_us);
             return None;
@@ -200,7 +202,7 @@ impl Engine {
             self.round_trip.observe(now_us.saturating_sub(batch.sent_us));
         }
         if batch.group.is_some() {
-            // A retried batch has succeeded, so the other groups no longer need separate calls.
+            // A part of a split batch has succeeded, so the remaining parts no longer need separate calls.
             self.lanes.joined_up_to = self.fresh_id();
         }
         if !reply.asks_for_deliveries {

@@ -33,8 +33,8 @@ impl Execution {
         }
     }
 
-    /// Answers the client with the server's verdict, and ends the execution. The metric counts the
-    /// verdict only if the client is still connected.
+    /// Answers the client with the server's decision, such as a replay or a conflict, and ends the
+    /// execution. The metric counts that response only if the client is still connected.
     pub(super) fn answer_with_verdict(
         &mut self,
         verdict: Verdict<Outcome>,
@@ -49,16 +49,16 @@ impl Execution {
         self.stage = Stage::Gone;
     }
 
-    /// The server says that this execution has claimed and ended. The grant was lost, so the
-    /// execution reports that it sent nothing.
+    /// Tells the client to retry, because the server says that this execution's claim was granted earlier and has
+    /// ended. The reply with that grant was lost, so the execution reports that it sent nothing upstream.
     pub(super) fn answer_spent(&mut self, rule: &Rule, out: &mut Vec<Command>) {
         self.answer_with_verdict(Verdict::Spent, rule, out);
         self.stage = Stage::Abandoning;
         self.claim_may_have_landed = true;
     }
 
-    /// Stops the client's wait for the server at its deadline. A claim is then abandoned, but a report is still
-    /// retried.
+    /// Stops the client's wait for the server at its deadline. A pending claim is then abandoned,
+    /// but storing an outcome is still retried.
     pub(super) fn lose_patience(&mut self, rule: &Rule, now_us: u64, out: &mut Vec<Command>) {
         match &mut self.stage {
             Stage::Claiming { give_up_us, .. } if now_us >= *give_up_us => {
@@ -98,7 +98,8 @@ impl Execution {
     pub(super) fn answer_with_fresh_response(&mut self, stored: Stored, out: &mut Vec<Command>) {
         let Stage::Reporting { report, answer, answer_by_us } = &mut self.stage else { return };
         let unstored = stored == Stored::NotInTime;
-        // Count this even if the client already has its response. Clearing the deadline prevents a second count.
+        // Count the unstored outcome even if the client already has its response. Clearing the
+        // deadline prevents a second count.
         if unstored && *answer_by_us != u64::MAX {
             *answer_by_us = u64::MAX;
             out.push(Command::Count(Metric::Unstored));
@@ -111,7 +112,7 @@ impl Execution {
             FreshResponse::FromFilter { mut answer, is_body_in_outcome } => {
                 if is_body_in_outcome && let Report::Complete(Outcome::Response(response)) = report
                 {
-                    // The report needs its body until the server has stored it.
+                    // Move the body out of the outcome only once the server has stored it. Until then, copy it.
                     answer.body = if stored == Stored::Yes {
                         std::mem::take(&mut response.body)
                     } else {

@@ -8,7 +8,7 @@
 /// A lower bound of the store's clock.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ClockEstimate {
-    /// (store's clock, our clock at the same moment or later), in µs.
+    /// A reading of the store's clock, and the gateway's clock at the same moment or later, in µs.
     seen: Option<(u64, u64)>,
 }
 
@@ -22,8 +22,8 @@ impl ClockEstimate {
         self.seen = Some((known.map_or(store_us, |known| known.max(store_us)), now_us));
     }
 
-    /// What the store's clock reads at least when ours reads `now_us`; `None` before the first
-    /// answer.
+    /// A lower bound of the store's time when the gateway's clock reads `now_us`. `None` before the
+    /// server's first reply.
     #[must_use]
     pub fn at(&self, now_us: u64) -> Option<u64> {
         self.seen.map(|(store, ours)| store.saturating_add(now_us.saturating_sub(ours)))

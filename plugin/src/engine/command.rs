@@ -7,53 +7,53 @@ use latchkey_core::wire::state_v1::Waited;
 use crate::metric::Metric;
 use crate::responses::HttpResponse;
 
-/// What an engine wants done.
+/// An action that the engine asks the filter to perform in Envoy.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Command {
     /// Send a batch of operations to the server.
     CallState {
-        /// Identifies the reply.
+        /// The batch's id, which comes back with the server's reply.
         batch: u64,
-        /// The request's body.
+        /// The encoded batch of operations.
         body: Vec<u8>,
-        /// In ms.
+        /// The timeout of the call to the server, in ms.
         timeout_ms: u32,
     },
     /// Call the upstream.
     CallUpstream {
-        /// Identifies the response.
+        /// The execution's id, which comes back with the upstream's response.
         execution: u64,
-        /// What to send where.
+        /// The request to send, with its cluster and timeout.
         call: Call,
     },
-    /// Answer a stream.
+    /// Send a local reply to the client of an HTTP stream.
     Answer {
-        /// The stream.
+        /// The id of the client's HTTP stream.
         stream: u32,
-        /// The response.
+        /// The response for the client.
         answer: HttpResponse,
-        /// The attempt, if the request got a claim.
+        /// The attempt's number, if the request has claimed its key.
         attempt: Option<u32>,
     },
     /// Give many streams the same response.
     AnswerAll {
-        /// The streams.
+        /// The ids of the HTTP streams of the waiting duplicates.
         streams: Vec<u32>,
-        /// The response.
+        /// The response that all waiting duplicates get.
         answer: HttpResponse,
     },
     /// Let Envoy's router send a stream's request.
     Forward {
-        /// The stream.
+        /// The id of the HTTP stream with the paused request.
         stream: u32,
-        /// Identifies the response.
+        /// The execution's id, which comes back with the upstream's response.
         execution: u64,
         /// The changes to make to the request first.
         forward: Forward,
     },
     /// Release the response that a stream has paused.
     Release {
-        /// The stream.
+        /// The id of the HTTP stream with the paused response.
         stream: u32,
         /// Whether the response could not be stored in time.
         unstored: bool,
@@ -62,16 +62,16 @@ pub enum Command {
         /// Headers that tell the client whether to retry. `None` keeps the upstream's own advice.
         hint: Option<Hint>,
     },
-    /// Let a stream's request pass unguarded.
+    /// Let a stream's request go upstream without protection against duplicates.
     Pass {
-        /// The stream.
+        /// The id of the HTTP stream with the paused request.
         stream: u32,
         /// Whether to disable Envoy's retries for the request.
         sent_once: bool,
     },
     /// Tell the server which response a duplicate got after it waited for its key's outcome.
     ReportWaited(Waited),
-    /// Count something.
+    /// Increment one of the filter's counters.
     Count(Metric),
     /// Log a warning.
     Warn(String),
@@ -82,11 +82,11 @@ pub enum Command {
 pub struct Call {
     /// Envoy's cluster.
     pub cluster: String,
-    /// With pseudo headers.
+    /// The request's headers, including pseudo headers.
     pub headers: Vec<(String, String)>,
-    /// The body.
+    /// The request's body.
     pub body: Vec<u8>,
-    /// In ms.
+    /// The timeout of the call to the upstream, in ms.
     pub timeout_ms: u32,
 }
 
@@ -101,6 +101,6 @@ pub struct Forward {
     pub set: Vec<(String, String)>,
     /// The attempt's number, starting at 1.
     pub attempt: u32,
-    /// The largest body of an answer that is buffered until it is stored, in bytes.
+    /// The largest response body that is buffered until it is stored, in bytes.
     pub response_body_max_bytes: u32,
 }

@@ -39,9 +39,10 @@ pub(super) struct Execution {
     pub(super) response: ResponseFacts,
     pub(super) earlier_attempts: EarlierAttempts,
     /// Whether the key's request has succeeded, failed or is still open, from the server's last
-    /// verdict or from this execution's own response.
+    /// reply or from this execution's own response.
     pub(super) key_standing: Option<KeyStanding>,
-    /// The client's key and the derived key, to restore the client's key in the response. Set when the request is sent.
+    /// The client's key and the key that the upstream gets instead, to restore the client's key in
+    /// the response. Set when the request is sent.
     pub(super) key_echo: Option<Box<KeyEcho>>,
     /// The claim that the execution sends to the server.
     pub(super) claim: Claim,
@@ -50,12 +51,13 @@ pub(super) struct Execution {
     /// The client's name in the first claim. Set when the server asks for a changed claim, which
     /// may name another client.
     pub(super) first_client: Option<String>,
-    /// `None` until the server has granted the claim.
+    /// The granted claim, with its fence and attempt number. `None` until the server has granted the claim.
     ticket: Option<Ticket>,
     pub(super) lease: Lease,
     /// When the last operation that was sent can no longer take effect, on our clock.
     pub(super) void_us: u64,
-    /// Whether the server has replied that a retry budget must be charged first. The claim then uses the retry lane.
+    /// Whether the server has replied that a retry budget must be charged first. The claim then
+    /// moves to the queue for retries.
     pub(super) needs_retry_token: bool,
     pub(super) failures: Failures,
     pub(super) listening: Listening,
@@ -69,7 +71,8 @@ pub(super) struct RequestFacts {
     pub(super) cross_origin: bool,
     /// Whether the request has a payment header, as in x402. Then a 402 is a result, and not a challenge.
     pub(super) has_payment: bool,
-    /// Set if the stored response must record which request it was made for.
+    /// Set if the stored response must record which request it was made for: an unauthenticated
+    /// webhook event, or JSON-RPC calls with their ids.
     pub(super) recipient: Option<Recipient>,
 }
 
@@ -89,11 +92,11 @@ pub(super) enum InternalRedirect {
     AwaitsStream {
         deadline_us: u64,
     },
-    /// The new stream has come, or its deadline has passed.
+    /// The redirect's new stream has taken over the execution, or the deadline for that has passed.
     Followed,
 }
 
-/// How often the report of a large outcome has failed, and when its backoff ends.
+/// How often sending a large response to the server has failed, and when the backoff ends.
 #[derive(Debug, Default)]
 pub(super) struct Failures {
     pub(super) count: usize,
@@ -105,14 +108,14 @@ pub(super) struct Failures {
 pub(super) enum Stage {
     /// The execution asks the server for the right to run its request.
     Claiming {
-        /// When the client stops waiting.
+        /// When the client stops waiting for the claim to be granted.
         give_up_us: u64,
         /// The request to send upstream once the claim is granted.
         request: Request,
     },
     /// The request is a duplicate, and waits for the outcome of another execution of its key.
     Waiting {
-        /// When the client stops waiting.
+        /// When the duplicate's client stops waiting for the outcome.
         until_us: u64,
         /// The request to send upstream if this duplicate gets the claim.
         request: Request,
@@ -137,7 +140,7 @@ pub(super) enum Stage {
     Gone,
 }
 
-/// What the upstream will get.
+/// The request to send upstream once its claim is granted.
 #[derive(Debug)]
 pub(super) struct Request {
     /// The cluster to call in detached mode.
@@ -172,9 +175,9 @@ pub(super) enum FreshResponse {
 pub(super) enum OperationState {
     /// No operation is queued or in flight.
     Idle,
-    /// The execution is queued in a lane. Its operation is chosen when the batch is sent.
+    /// The execution is queued for the next call to the server. Its operation is chosen when the batch is sent.
     Queued,
-    /// Under way since `at_us`.
+    /// The operation was sent to the server at `at_us`, and has no reply yet.
     Sent { need: Need, at_us: u64 },
     /// Backoff until `until_us`. The operation got no reply, or it is the claim of a waiting duplicate.
     Paused { until_us: u64, group: Option<u64> },
@@ -202,9 +205,10 @@ pub(super) enum Listening {
     BeforeTimeout { timeout_at_us: u64, until_us: u64 },
     /// The rule's timeout has passed, and the call is still open.
     AfterTimeout { until_us: u64 },
-    /// The late answer has come, and waits until the server has acknowledged the timeout.
+    /// The upstream has responded after the timeout. That response is reported once the server has
+    /// acknowledged the timeout.
     Answered(Box<Report>),
-    /// The execution reports the late answer.
+    /// The execution is reporting a response that came after the timeout.
     ReportingLate,
 }
 
@@ -313,7 +317,7 @@ impl Execution {
             Stage::Claiming { .. } | Stage::Waiting { .. } => self.bytes,
             Stage::Reporting { report, answer, .. } => {
                 let mut bytes = report.bytes();
-                // While the execution reports its timeout, the late answer can already be there.
+                // Also count a late upstream response that has arrived while the timeout is still being reported.
                 if let Listening::Answered(late_report) = &self.listening {
                     bytes = bytes.saturating_add(late_report.bytes());
                 }
@@ -350,8 +354,8 @@ impl Execution {
             && !self.claim_may_have_landed
     }
 
-    /// Whether the claim still allows sending. If the grant came too late, the execution claims
-    /// again. A renewal could restore a deleted record with an outdated fence.
+    /// Whether the claim's lease is still valid, so that the request may go upstream. If not, the execution claims
+    /// again instead of renewing: a renewal could restore a deleted record with an outdated fence.
     pub(super) fn may_send(&mut self, now_us: u64) -> bool {
         let has_claim = self.lease.is_valid(now_us);
         if !has_claim {
@@ -377,12 +381,12 @@ impl Execution {
         u64::from_be_bytes(first_bytes.unwrap_or_default())
     }
 
-    /// What the server has granted.
+    /// The claim that the server has granted, with its fence and attempt number.
     pub(super) fn ticket(&self) -> Option<&Ticket> {
         self.ticket.as_ref()
     }
 
-    /// Ends without sending anything, and reports that if the server may have a claim.
+    /// Ends the execution without sending its request upstream. Withdraws the claim if the server may have granted it.
     pub(super) fn abandon(&mut self) {
         self.stage = Stage::Abandoning;
         self.tries = 0;
@@ -391,7 +395,7 @@ impl Execution {
         }
     }
 
-    /// Adds the request's delivery digests to the claim, unless the claim already has them.
+    /// Adds the digests by which the server recognises a request that follows a redirect, unless the claim has them.
     pub(super) fn add_deliveries(&mut self, secrets: &[Secret]) {
         add_deliveries(
             &mut self.claim,

@@ -8,21 +8,21 @@ use super::lanes::Batch;
 use super::{CallResult, Command, Engine};
 use crate::metric::Metric;
 
-/// The longest pause before an operation is retried. It is a quarter of the shortest lease, so that
-/// an owner renews in time when the server comes back.
+/// The longest backoff before an operation is resent to the server. It is a quarter of the shortest
+/// lease, so that a running request renews its lease in time when the server comes back.
 const PAUSE_MAX_US: u64 = 1_000_000;
 
-/// The longest pause for an execution that only withdraws its claim, if its lease is long enough.
+/// The longest backoff for an execution that only withdraws its claim, if its lease is long enough.
 const ABANDONED_PAUSE_MAX_US: u64 = 3_000_000;
 
-/// The first pause, in µs; it doubles with each try.
+/// The base of the backoff after a failed call to the server, in µs. The backoff doubles with each failure.
 const PAUSE_MIN_US: u64 = 25_000;
 
 /// The longest pause after [`CallFailure::NotApplied`] while a client waits, in µs. By default that allows about
 /// 15 tries, and costs servers 10 connections a second for each worker if all have lost their store.
 const NOT_APPLIED_PAUSE_MAX_US: u64 = 100_000;
 
-/// What is known of a call whose operations were not answered.
+/// Whether a failed call to the server may have taken effect.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum CallFailure {
     /// The call did not reach the server, so it can be retried before its deadline has passed.
@@ -30,7 +30,8 @@ enum CallFailure {
     /// The server has lost its store and has not applied the call, so the call can be retried before its deadline has
     /// passed. If a proxy has retried the call, an earlier copy may have reached another server.
     NotApplied,
-    /// The operation arrived too late. The network may have delivered it twice, and the first copy in time.
+    /// The operation reached the server after its deadline. If the network delivered it twice, the
+    /// first copy may have taken effect.
     Void,
     /// The call may have reached the server, or may still reach it.
     Unknown,
@@ -39,12 +40,12 @@ enum CallFailure {
 /// Why a call has no reply.
 pub(super) struct CallError {
     failure: CallFailure,
-    /// For the log.
+    /// The cause of the failure, for the log.
     message: String,
 }
 
 impl Engine {
-    /// None of the operations of `batch` has a reply. Each goes out again.
+    /// Handles a failed call to the server: schedules a retry of each operation in `batch`.
     pub(super) fn batch_failed(
         &mut self,
         batch: Batch,
@@ -52,13 +53,13 @@ impl Engine {
         now_us: u64,
         out: &mut Vec<Command>,
     ) {
-        // Report the counts again: counting them twice is better than losing them.
+        // Resend the failed call's request counts with the next call: counting twice is better than losing them.
         self.unreported = self.unreported.and(batch.reported);
         out.push(Command::Count(Metric::StateCallsFailed));
-        // Released alerts tell operators to search the log for these words.
+        // Keep this wording: the alerts of released versions tell operators to search the log for it.
         self.warn(now_us, &format!("a call to the state failed: {}", error.message), out);
-        // One of the operations may be the cause. So they go out in two groups, and are halved
-        // again after each failure, until the bad operation is alone.
+        // Split the failed batch in two, because one of its operations may be the cause. Each
+        // further failure halves it again, until the bad operation is alone.
         let (first_group, second_group) = match error.failure {
             CallFailure::NeverSent | CallFailure::NotApplied | CallFailure::Void => (None, None),
             CallFailure::Unknown => (Some(self.fresh_id()), Some(self.fresh_id())),
@@ -162,7 +163,8 @@ pub(super) fn read_answer(answer: CallResult) -> Result<RawReply, CallError> {
     }
 }
 
-/// Why the server or Envoy failed. The status is 503 for a full disk, a dead store and a dead server alike.
+/// Extracts the cause from the body of an error of the server or Envoy. The status is 503 for a
+/// full disk, a dead store and a dead server alike.
 fn reason(body: &[u8]) -> Option<String> {
     const BYTES_MAX: usize = 1024;
     let body = String::from_utf8_lossy(body.get(..BYTES_MAX).unwrap_or(body));

@@ -10,35 +10,35 @@ use latchkey_core::request::redirect::Delivery;
 
 use crate::request::{Guarded, size_of};
 
-/// What happens to an engine.
+/// An event that the filter passes to the engine.
 #[derive(Debug)]
 pub enum Input {
     /// A stream submits a request and waits.
     Submit {
-        /// The stream.
+        /// The id of the client's HTTP stream.
         stream: u32,
-        /// The request.
+        /// The complete request, with the claim for its key.
         request: Box<Guarded>,
         /// The cluster that the route chose.
         cluster: Option<String>,
     },
     /// A call to the server has ended.
     StateAnswered {
-        /// The batch.
+        /// The id of the batch that the call carried.
         batch: u64,
-        /// The result.
+        /// The server's response, or how the call failed.
         answer: CallResult,
     },
     /// A call to the upstream has ended.
     UpstreamAnswered {
-        /// The execution.
+        /// The id of the execution that called the upstream.
         execution: u64,
-        /// The result.
+        /// The upstream's response, or how the call failed.
         answer: CallResult,
     },
     /// Envoy's router has the response to a forwarded request, or knows that none will come.
     Responded {
-        /// The execution.
+        /// The id of the execution whose request was forwarded.
         execution: u64,
         /// The response, with extra headers that tell an upstream's response from Envoy's local reply.
         answer: CallResult,
@@ -49,53 +49,53 @@ pub enum Input {
     },
     /// A streamed response is complete. Its last chunk is paused until the engine releases it.
     StreamingEnded {
-        /// The execution.
+        /// The id of the execution whose response was streamed.
         execution: u64,
-        /// The stream.
+        /// The id of the HTTP stream with the paused last chunk.
         stream: u32,
         /// The response, with extra headers that tell an upstream's response from Envoy's local reply.
         answer: CallResult,
     },
     /// A request was not forwarded, because its stream was gone.
     NotForwarded {
-        /// The execution.
+        /// The id of the execution whose request was not sent.
         execution: u64,
     },
     /// A forwarded request continues as another stream (an internal redirect).
     Redirected {
-        /// The execution.
+        /// The id of the execution whose request Envoy has redirected.
         execution: u64,
     },
     /// A new stream continues a redirected request.
     Adopted {
-        /// The execution.
+        /// The id of the execution whose request Envoy has redirected.
         execution: u64,
-        /// The stream.
+        /// The id of the new HTTP stream that continues the request.
         stream: u32,
     },
     /// A stream rejected its request before reading it, because the worker is full.
     Overloaded,
     /// A stream is gone; it cannot be answered any more.
     StreamGone {
-        /// The stream.
+        /// The id of the HTTP stream that has ended.
         stream: u32,
     },
-    /// Time has passed.
+    /// The periodic timer has fired.
     Tick,
 }
 
-/// How a call-out ended.
+/// How a call to the server or to the upstream has ended.
 #[derive(Debug)]
 pub enum CallResult {
     /// Envoy refused to dispatch the call, so nothing was sent.
     NotDispatched,
     /// Envoy dispatched the call. `status` is `None` if no response came.
     Ended {
-        /// `:status`.
+        /// The response's HTTP status.
         status: Option<u16>,
-        /// Names in lower case, without pseudo headers.
+        /// The response's headers, with names in lower case and without pseudo headers.
         headers: Vec<(String, Vec<u8>)>,
-        /// The body.
+        /// The response's body.
         body: Vec<u8>,
     },
 }
@@ -116,7 +116,8 @@ impl CallResult {
         Some((*status, location))
     }
 
-    /// The facts from which `core` classifies this response to a request with this `delivery`.
+    /// The facts from which `core` classifies this response. `delivery` has the request's address,
+    /// to compare with a redirect's target.
     pub(crate) fn classified_for(
         &self,
         delivery: &Delivery,

@@ -12,13 +12,13 @@ pub(super) enum Lane {
     Usual,
     /// Claims that must be charged to a retry budget first, if the server has high latency to its store.
     Retries,
-    /// Large outcomes.
+    /// Operations that store a large response.
     Large,
     /// Reports and withdrawals of claims that have failed before, and that no client waits for.
     Leftovers,
 }
 
-/// An operation that waits to go out.
+/// An operation that is queued for the next call to the server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Ready {
     pub(super) execution: u64,
@@ -28,20 +28,20 @@ pub(super) struct Ready {
 }
 
 impl Ready {
-    /// The operation's group, with all groups up to `joined_up_to` merged into one.
+    /// The part of a split batch that this operation belongs to. All parts with ids up to `joined_up_to` count as one.
     fn joined_group(&self, joined_up_to: u64) -> Option<u64> {
         self.group.map(|group| group.max(joined_up_to))
     }
 }
 
-/// A call that is under way.
+/// A batch of operations whose call to the server is in flight.
 #[derive(Debug)]
 pub(super) struct Batch {
     pub(super) executions: Vec<u64>,
     pub(super) sent_us: u64,
     pub(super) lane: Lane,
     pub(super) group: Option<u64>,
-    /// The counts of requests without a claim that the call carries.
+    /// The statistics that this call carries: counts of requests that had no key, or could not claim it.
     pub(super) reported: Unguarded,
 }
 
@@ -57,8 +57,8 @@ pub(super) struct Lanes {
     retries: VecDeque<Ready>,
     large: VecDeque<Ready>,
     leftovers: VecDeque<Ready>,
-    /// The groups with ids up to this one count as one group. An outage halves the groups until each
-    /// operation is alone, and without this each would need its own call afterwards.
+    /// The parts of split batches with ids up to this one may share a call again. An outage halves failed batches until
+    /// each operation is alone, and each would otherwise need its own call afterwards.
     pub(super) joined_up_to: u64,
     /// After a large outcome has failed to reach the server, large outcomes are sent one at a time until this time.
     pub(super) narrow_until_us: u64,
@@ -87,7 +87,8 @@ impl Lanes {
         }
     }
 
-    /// The group of the first operation in `lane`. `None` if it has no group, or the lane is empty.
+    /// The part of a split batch that the first operation in `lane` belongs to. `None` if its batch
+    /// was not split, or the queue is empty.
     pub(super) fn first_group(&mut self, lane: Lane) -> Option<u64> {
         let joined_up_to = self.joined_up_to;
         self.of(lane).front()?.joined_group(joined_up_to)
@@ -109,7 +110,7 @@ impl Lanes {
 }
 
 impl Engine {
-    /// The execution's next operation goes out as soon as its lane is free.
+    /// Queues the execution's next operation for a call to the server.
     pub(super) fn enqueue(&mut self, id: u64, group: Option<u64>, now_us: u64) {
         if let Some(execution) = self.executions.get_mut(&id) {
             execution.operation = OperationState::Queued;
@@ -118,8 +119,8 @@ impl Engine {
         }
     }
 
-    /// Requeues each execution of the slow lanes. If its lease renewal became due while it was queued there, it moves
-    /// to the usual lane for the renewal.
+    /// Requeues each execution in the queues for slow operations. If its lease renewal has become
+    /// due meanwhile, it moves to the main queue for the renewal.
     pub(super) fn sort_slow_lanes(&mut self, now_us: u64) {
         for lane in [Lane::Retries, Lane::Large, Lane::Leftovers] {
             for Ready { execution, group } in std::mem::take(self.lanes.of(lane)) {

@@ -15,7 +15,7 @@ use crate::responses;
 /// others outlast the time that Envoy needs to stop using a dead server.
 const PAUSES_US: [u64; 3] = [0, 2_000_000, 4_000_000];
 
-/// For how long after a failure large outcomes go out one at a time, in µs.
+/// How long large responses are sent to the server one at a time after one has failed, in µs.
 const NARROW_US: u64 = 10_000_000;
 
 impl Failures {
@@ -42,8 +42,8 @@ impl Execution {
 }
 
 impl Engine {
-    /// Call this when a renewal was answered. The server can be reached then, so the size of the outcome
-    /// is why its report fails.
+    /// Drops the body of a large response that has failed to reach the server too often, so that its status is stored.
+    /// Call this when a lease renewal was answered: the server is reachable then, so the size must be the cause.
     pub(super) fn drop_body_if_too_many_failures(&mut self, id: u64, out: &mut Vec<Command>) {
         let Some(execution) = self.executions.get_mut(&id) else { return };
         if !execution.failures.are_too_many() || execution.operation != OperationState::Idle {

@@ -23,14 +23,14 @@ use super::lease::Lease;
 use super::{CallResult, Command, Engine};
 use crate::metric::Metric;
 
-/// The calls that count towards `limits.listening_max`.
+/// Counts the upstream calls that may stay open for a late response, which `limits.listening_max` limits.
 #[derive(Debug, Default)]
 pub(super) struct Allowance {
-    /// This engine's executions whose calls have the long timeout.
+    /// This engine's executions whose upstream calls have an extended timeout, to get a late response.
     long_calls: BTreeSet<u64>,
     /// How many calls with an extended timeout the other engines of this Envoy have.
     elsewhere: usize,
-    /// How many of this engine's executions are in [`Stage::Listening`].
+    /// How many of this engine's executions have timed out, and only wait for a late response ([`Stage::Listening`]).
     only_listening: usize,
 }
 
@@ -52,7 +52,8 @@ impl Allowance {
 }
 
 impl Listening {
-    /// Whether a failure that is reported at `now_us` is in time, is the timeout itself, or is a late answer.
+    /// Whether a failure that is reported at `now_us` came before the rule's timeout, is that
+    /// timeout, or came after it.
     pub(super) const fn timing(&self, now_us: u64) -> Timing {
         match self {
             Self::AfterTimeout { until_us } if *until_us > now_us => {
@@ -78,19 +79,19 @@ impl Listening {
 }
 
 impl Engine {
-    /// Executions that only wait for a late answer.
+    /// How many executions have timed out, and only wait for the upstream's late response.
     #[must_use]
     pub const fn executions_listening(&self) -> usize {
         self.allowance.only_listening
     }
 
-    /// This engine's calls that count towards `limits.listening_max`.
+    /// How many of this engine's upstream calls may outlast their rule's timeout, under `limits.listening_max`.
     #[must_use]
     pub fn long_calls(&self) -> usize {
         self.allowance.long_calls.len()
     }
 
-    /// Sets how many calls of this Envoy's other engines count towards `limits.listening_max`.
+    /// Sets how many upstream calls of this Envoy's other engines may outlast their rule's timeout.
     pub const fn set_long_calls_elsewhere(&mut self, calls: usize) {
         self.allowance.elsewhere = calls;
     }
@@ -127,7 +128,7 @@ impl Engine {
         let Some(execution) = self.executions.get_mut(&id) else { return };
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
         execution.response.redirect = execution.redirect_in(&answer, &self.secrets).map(Box::new);
-        // Only the server gets this answer. The client has got the timeout instead.
+        // Only the server gets this late response. The client has already got a timeout error.
         let report = execution.interpret(rule, answer, arrival).0.report;
         if !report.is_unknown() {
             out.push(Command::Count(Metric::LateAnswers));
@@ -135,7 +136,7 @@ impl Engine {
         self.report_again(id, report, now_us);
     }
 
-    /// Reports `report` as soon as the server has acknowledged the execution's first report.
+    /// Reports the upstream's late response, as soon as the server has acknowledged the report of the timeout.
     fn report_again(&mut self, id: u64, report: Report, now_us: u64) {
         let Some(execution) = self.executions.get_mut(&id) else { return };
         if let Stage::Listening = execution.stage {
@@ -176,7 +177,7 @@ impl Engine {
 }
 
 impl Execution {
-    /// Whether the execution reports a late answer.
+    /// Whether the execution reports a response that came after the rule's timeout.
     pub(super) const fn is_late(&self) -> bool {
         matches!(self.listening, Listening::ReportingLate)
     }

@@ -7,16 +7,16 @@ use std::collections::BTreeMap;
 
 use latchkey_core::config::Limits;
 
-/// What requests use at one time.
+/// A number of requests in flight, and the memory that they use.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Usage {
-    /// Requests that are claimed, executed or reported.
+    /// How many requests are in flight: claiming their key, running, or storing their outcome.
     pub executions: u64,
-    /// Bytes of their headers and bodies.
+    /// The size of the headers and bodies that are in memory, in bytes.
     pub bytes: u64,
 }
 
-/// What all requests of a worker use.
+/// Accounts for a worker's requests in flight and their memory, in total and per client.
 #[derive(Debug, Default)]
 pub struct Ledger {
     total: Usage,
@@ -50,13 +50,13 @@ impl Limit {
 // === impl Ledger ===
 
 impl Ledger {
-    /// A ledger with a `total`, but without clients.
+    /// A ledger that starts at the usage `total`, with nothing charged to any client.
     #[must_use]
     pub fn of(total: Usage) -> Self {
         Self { total, clients: BTreeMap::new() }
     }
 
-    /// The total of all clients.
+    /// The requests in flight and their memory, summed over all clients.
     #[must_use]
     pub fn total(&self) -> Usage {
         self.total
@@ -92,14 +92,14 @@ impl Ledger {
             && bytes.allows(own.bytes, self.total.bytes, more.bytes)
     }
 
-    /// A request of `client` uses `now` bytes instead of `before`.
+    /// Updates the memory charged for a request of `client` from `before` to `now` bytes.
     pub(super) fn change(&mut self, client: &str, before: u64, now: u64) {
         for usage in self.clients.get_mut(client).into_iter().chain([&mut self.total]) {
             usage.bytes = usage.bytes.saturating_sub(before).saturating_add(now);
         }
     }
 
-    /// A request of `client` with `bytes` is over.
+    /// Stops counting a finished request of `client`, and its `bytes` of memory.
     pub(crate) fn remove(&mut self, client: &str, bytes: u64) {
         self.change(client, bytes, 0);
         for usage in self.clients.get_mut(client).into_iter().chain([&mut self.total]) {
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn clients_that_use_their_whole_share_leave_room_for_another() {
+    fn clients_that_use_their_whole_share_of_a_workers_limits_leave_room_for_another() {
         let mut ledger = Ledger::default();
         assert_eq!(fill(&mut ledger, "a", 0), 50);
         assert_eq!(fill(&mut ledger, "b", 0), 25);
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn one_client_can_get_the_whole_limit() {
+    fn with_a_share_of_100_percent_one_client_can_use_a_workers_whole_limit() {
         let mut ledger = Ledger::default();
         assert!((0..100).all(|_| ledger.add("a", 10, &limits(100))));
         assert!(!ledger.add("a", 0, &limits(100)));

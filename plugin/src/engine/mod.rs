@@ -106,9 +106,10 @@ pub struct Engine {
     last_call_us: Option<u64>,
     /// When the next call has to include the list of rules.
     next_rule_list_us: u64,
-    /// Until this time, every claim includes its delivery digests, because an older server cannot ask for them.
+    /// Until this time, every claim includes its request's redirect digests, because an older
+    /// server cannot ask for them.
     older_server_until_us: u64,
-    /// See [`Self::take_server_reached`].
+    /// Whether the latest call got a server's reply. See [`Self::take_server_reached`].
     server_reached: Option<bool>,
     last_warning_us: Option<u64>,
     unreported: Unguarded,
@@ -149,18 +150,18 @@ impl Engine {
         }
     }
 
-    /// The configuration.
+    /// The filter's configuration that this engine runs with.
     #[must_use]
     pub fn config(&self) -> &Config {
         &self.config
     }
 
-    /// Reports requests without a claim to the server, with the next call.
+    /// Adds counts of requests that had no key, or could not claim it, to the next call to the server.
     pub fn report_unguarded(&mut self, unguarded: Unguarded) {
         self.unreported = self.unreported.and(unguarded);
     }
 
-    /// Requests that are claimed, executed or reported now.
+    /// How many requests are in flight: claiming their key, running, or storing their outcome.
     #[must_use]
     pub fn executions_in_flight(&self) -> usize {
         self.executions.len().saturating_sub(self.executions_listening())
@@ -351,7 +352,7 @@ impl Engine {
         }
     }
 
-    /// A new id for an execution, a batch or a group.
+    /// A new id for an execution, a batch, or a part of a split batch.
     fn fresh_id(&mut self) -> u64 {
         let id = self.next_id;
         self.next_id = id.wrapping_add(1);

@@ -8,7 +8,7 @@ use latchkey_core::seal::Lock;
 use super::STATE_TRIES;
 use super::execution::{Execution, Need, Report, Stage};
 
-/// Changes the salt for the tombstone that follows a large response which did not get through.
+/// Changes the encryption salt when only the status is stored, after a large response has failed to reach the server.
 const DROPPED_BODY_SALT_MASK: u8 = 0xff;
 
 impl Execution {
@@ -29,13 +29,13 @@ impl Execution {
         }
     }
 
-    /// A report usually ends the lease before a renewal would matter. If the report has failed or
-    /// waits in a slow lane, the execution must keep its lease meanwhile.
+    /// Whether storing the outcome takes so long that the lease must be renewed meanwhile: the report has failed, or is
+    /// in a queue for slow operations. Usually a report ends the lease before a renewal would matter.
     fn is_report_slow(&self) -> bool {
         self.tries >= STATE_TRIES || self.is_large() || self.is_left_over()
     }
 
-    /// The operation for `need`.
+    /// Builds the operation that `need` asks for: a claim, a lease renewal, an outcome, or the withdrawal of a claim.
     pub(super) fn event(&self, need: Need, secrets: &[Secret], now_us: u64) -> Option<FilterEvent> {
         match need {
             Need::Claim if self.claim.subject.is_session => Some(FilterEvent::Claim(Claim {
@@ -83,8 +83,8 @@ impl Execution {
         Some(FilterEvent::Complete { ticket, outcome })
     }
 
-    /// A salt must never encrypt two different outcomes. The execution's random id is the salt of its
-    /// first outcome. If a tombstone has to follow that, a mask changes the salt.
+    /// The salt for encrypting the outcome: the execution's random id. A salt must never encrypt two different
+    /// outcomes, so its bits are flipped if a large response is replaced by just its status.
     fn salt(&self) -> [u8; 16] {
         let has_dropped_body = self.failures.are_too_many() && !self.is_large();
         let mask = if has_dropped_body { DROPPED_BODY_SALT_MASK } else { 0 };

@@ -4,7 +4,7 @@
 use super::Engine;
 use super::lanes::{Batch, Lane};
 
-/// Concurrent calls per lane when latency is low. More would only make batches smaller.
+/// Concurrent calls to the server per queue when latency is low. More would only make batches smaller.
 const CALLS: usize = 2;
 
 /// Pipelined calls per round trip when latency is high. An operation then waits 1/16 of a round trip on average.
@@ -23,8 +23,8 @@ const BUSY_OPERATIONS: usize = 8;
 /// Under load, how long the next batch waits for more operations, in µs.
 const GATHER_US: u64 = 1_000;
 
-/// In busy times, the clients of the last call will soon send more. The next call waits a moment for them,
-/// which saves calls.
+/// A short delay of the next batch under load. The clients that were just answered will soon send
+/// more requests, and waiting for those saves calls to the server.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Gathering {
     until_us: u64,
@@ -38,7 +38,8 @@ impl Gathering {
         if answered < BUSY_OPERATIONS {
             return Self::default();
         }
-        // Wait for only three quarters of that many operations, because not every client sends another request.
+        // Wait for only three quarters of the answered and queued operations, because not every
+        // client sends another request.
         let operations = answered.saturating_add(waiting).saturating_mul(3) / 4;
         let operations = operations.min(SECOND_CALL_OPERATIONS);
         Self { until_us: now_us.saturating_add(GATHER_US), operations }
@@ -51,7 +52,7 @@ impl Engine {
         self.has_state_stream = is_open;
     }
 
-    /// How many more calls `lane` may start now.
+    /// How many more calls to the server the queue `lane` may start now.
     pub(super) fn free_calls(&mut self, lane: Lane, now_us: u64) -> usize {
         let ready = self.lanes.of(lane).len();
         if ready == 0 || (lane == Lane::Usual && self.is_gathering(now_us)) {
@@ -87,12 +88,12 @@ impl Engine {
         executions.any(|execution| execution.stream.is_some())
     }
 
-    /// For how long a call keeps the next call of its lane waiting, in µs.
+    /// How long a call in flight to the server delays the next call of the same queue, in µs.
     fn call_spacing_us(&self) -> u64 {
         (self.round_trip.us() / CALLS_PER_ROUND_TRIP).max(SECOND_CALL_AFTER_US)
     }
 
-    /// How many calls of `lane` may be under way at one time.
+    /// The most concurrent calls to the server for the queue `lane`.
     fn calls_max(&self, lane: Lane, now_us: u64) -> usize {
         if lane == Lane::Leftovers || self.is_narrow(lane, now_us) {
             return 1;
@@ -103,7 +104,7 @@ impl Engine {
         CALLS.saturating_add((calls_per_round_trip as usize).saturating_mul(2))
     }
 
-    /// Whether large outcomes go out one at a time, because one has just failed.
+    /// Whether large responses are sent to the server one at a time, because one has just failed.
     pub(super) fn is_narrow(&self, lane: Lane, now_us: u64) -> bool {
         lane == Lane::Large && now_us < self.lanes.narrow_until_us
     }

@@ -39,7 +39,8 @@ impl Engine {
             }
             OperationResult::Failed(_) if is_refused_by_older_server => {
                 execution.add_deliveries(&self.secrets);
-                // A proxy may have given a copy of the call to another server.
+                // Retry the claim as one that may have taken effect: a proxy may have given a copy
+                // of the call to another server.
                 return self.retry_void(id, now_us);
             }
             OperationResult::Failed(mut why) => {
@@ -107,7 +108,7 @@ impl Engine {
                 self.wait(id, Verdict::Asking { last_status }, now_us, out);
                 self.seen_undecided(id, Awaited::Answer, now_us);
             }
-            // The client has its response, and this execution has no claim.
+            // The client already has its response and the claim was refused, so there is nothing to withdraw.
             Reply::NotClaimed(_) | Reply::Fenced(_)
                 if matches!(execution.stage, Stage::Abandoning) =>
             {
@@ -123,7 +124,7 @@ impl Engine {
                     execution.answer_with_verdict(verdict, rule, out);
                 }
             }
-            // A retry budget must be charged first, so resend the same claim in the retry lane.
+            // A retry budget must be charged first, so resend the same claim through the queue for retries.
             Reply::NeedsRetryToken(_) if !execution.needs_retry_token => {
                 execution.needs_retry_token = true;
             }
@@ -135,7 +136,7 @@ impl Engine {
                 self.waiter_gone(id, now_us);
             }
             Reply::Void | Reply::NeedsRetryToken(_) => self.retry_void(id, now_us),
-            // This is not a reply to the claim, so its result is still unknown.
+            // Retry the claim: this reply does not match it, so the claim may or may not have taken effect.
             Reply::Claimed(_)
             | Reply::Renewed { .. }
             | Reply::Reported
@@ -156,8 +157,8 @@ impl Engine {
         now_us: u64,
         out: &mut Vec<Command>,
     ) {
-        // An older server does not set `may_meet_open_call`, so fall back on its count of attempts
-        // since the last release.
+        // Check whether an earlier attempt still has an open upstream call. An older server does not set
+        // `may_meet_open_call`, so fall back on its count of attempts since the key was last released.
         let may_meet_open_call = claimed.may_meet_open_call || claimed.sent > 1;
         let meets_open_call = may_meet_open_call && self.has_other_open_call(id);
         let Some(execution) = self.executions.get_mut(&id) else { return };
@@ -165,8 +166,8 @@ impl Engine {
         execution.granted(claimed, sent_us);
         execution.tries = 0;
         match execution.stage {
-            // An earlier attempt is still open on this worker. The server does not know that, because the attempt has
-            // lost its lease.
+            // Answer "in progress" and withdraw the claim: an earlier attempt is still open on this
+            // worker. The server does not know that, because the attempt has lost its lease.
             Stage::Claiming { .. } | Stage::Waiting { .. } if meets_open_call => {
                 execution.key_standing =
                     Some(KeyStanding { standing: Standing::Running, status: None });
@@ -180,7 +181,7 @@ impl Engine {
             }
             Stage::Claiming { .. } => self.send(id, now_us, out),
             Stage::Waiting { .. } => {
-                // If the grant came too late, the execution still leads the waiters, and claims again.
+                // If the granted lease has already expired, this duplicate stays first in its queue, and claims again.
                 if execution.lease.is_valid(now_us) {
                     self.remove_waiter(id, now_us);
                 }
@@ -234,7 +235,7 @@ impl Engine {
             Stage::Waiting { .. } if execution.claim.terms.allows_forged_events() => {
                 self.claim_anew(id, now_us);
             }
-            // The record that the duplicates wait for is no longer there.
+            // Tell the waiting duplicates to retry, because the record that they wait for no longer exists.
             Stage::Waiting { .. } => {
                 self.answer_waiters_with_verdict(
                     id,
@@ -256,7 +257,7 @@ impl Engine {
         match reply {
             Reply::Renewed { lease_left_us } => {
                 execution.lease = Lease::new(*lease_left_us, *lease_left_us, sent_us);
-                // While the outcome is not stored, the failed tries of its report keep counting.
+                // Reset the backoff after a lease renewal, unless the outcome still has to be stored.
                 if !matches!(execution.stage, Stage::Reporting { .. }) {
                     execution.tries = 0;
                 }
@@ -291,7 +292,7 @@ impl Engine {
                 let Some(verdict) = execution.opened(verdict, &self.secrets) else {
                     return self.forged(id, now_us, out);
                 };
-                // After its timeout, an execution has no claim that it could lose.
+                // Count a lost claim, except for a late response: that execution's claim ended at its timeout.
                 if !execution.is_late() {
                     out.push(Command::Count(Metric::Fenced));
                 }
@@ -350,13 +351,14 @@ impl Execution {
         })
     }
 
-    /// The verdict with its outcome decrypted. `None` if the outcome cannot be decrypted for this request.
+    /// Decrypts the stored outcome in the server's `verdict`, if it has one. `None` if decryption
+    /// fails for this request.
     fn opened(&self, verdict: Verdict, secrets: &[Secret]) -> Option<Verdict<Outcome>> {
         let Claim { subject, candidates, .. } = &self.claim;
         verdict.open(|sealed| {
             let open = |key: &str| sealed.open(secrets, &self.identity, key, candidates);
-            // If the key is a credential, the server knows only the key's mask, and encrypts an operator's result with
-            // that mask.
+            // Also try the key's masks (keyed digests). If the key is a credential, the server
+            // knows only its mask, and encrypts a result that an operator enters with that mask.
             let mut masks = secrets
                 .iter()
                 .filter(|_| subject.mask.is_some())
@@ -371,8 +373,8 @@ impl Execution {
         is_claiming && self.stream.is_some()
     }
 
-    /// The record is unreadable, and a retry will not help. Nothing runs. If the execution already
-    /// has an outcome, its client gets it as unstored.
+    /// Handles an unreadable record, which a retry will not fix. The request is not sent. If it has
+    /// already run, its client gets the response marked `unstored`.
     fn unreadable(&mut self, rule: &Rule, out: &mut Vec<Command>) {
         match self.stage {
             Stage::Claiming { .. } | Stage::Waiting { .. } => self.give_up(rule, false, out),

@@ -33,9 +33,9 @@ pub(super) struct Arrival {
 
 /// How an execution ends.
 pub(super) struct Ending {
-    /// What the server gets.
+    /// The outcome or failure to report to the server.
     pub(super) report: Report,
-    /// What the client gets.
+    /// The response to give to the client.
     response: FreshResponse,
 }
 
@@ -49,7 +49,7 @@ struct Classified {
 }
 
 impl Engine {
-    /// The call to the upstream has ended, and execution `id` begins to report.
+    /// Handles the end of an upstream call: execution `id` starts reporting its outcome to the server.
     pub(super) fn upstream_answered(
         &mut self,
         id: u64,
@@ -67,13 +67,13 @@ impl Engine {
         execution.response.redirect = execution.redirect_in(&answer, &self.secrets).map(Box::new);
         execution.begin_reporting(rule, answer, arrival, answer_by_us, out);
         execution.recount(&mut self.memory);
-        // If a renewal is under way, the report goes out after its reply.
+        // Queue the outcome's report. If a lease renewal is in flight, the report goes out after its reply.
         if let OperationState::Idle = execution.operation {
             self.enqueue(id, None, now_us);
         }
     }
 
-    /// The circumstances in which `answer` arrives for execution `id`.
+    /// Checks whether the upstream's `answer` fits in memory, and whether its client may get it before it is stored.
     pub(super) fn arrival(
         &self,
         id: u64,
@@ -85,7 +85,8 @@ impl Engine {
         let rule = self.config.rules.get(execution.rule)?;
         let needed = Usage { executions: 0, bytes: answer.bytes() };
         let has_room = self.memory.has_room(execution.client(), needed, &self.config.limits);
-        // Without a valid lease, another execution may own the key, so the client must wait for the server's verdict.
+        // Answer before storing only with a valid lease. Otherwise another execution may own the
+        // key, and the client must wait for the server's reply.
         let may_answer_early =
             rule.store.answer == AnswerWhen::AtOnce && execution.lease.is_valid(now_us);
         let at = self.clock.at(now_us).map(StoreTime);
@@ -94,7 +95,7 @@ impl Engine {
 }
 
 impl Execution {
-    /// Where `answer` redirects the request, if the same request may follow it.
+    /// The target of a redirect in `answer`, if the client may follow it by resending the same request.
     pub(super) fn redirect_in(&self, answer: &CallResult, secrets: &[Secret]) -> Option<Redirect> {
         let (status, location) = answer.location()?;
         let secret_id = &self.ticket()?.candidate.fingerprint.secret;
@@ -119,7 +120,7 @@ impl Execution {
         self.stage = Stage::Reporting { report, answer: Some(response), answer_by_us };
         self.tries = 0;
         if !arrival.has_room {
-            // The client gets the body at once, and the server stores only a tombstone.
+            // There is no memory to keep the body, so the client gets it at once, and the body is not stored.
             self.answer_with_fresh_response(Stored::NotInTime, out);
         } else if arrival.may_answer_early && is_success && self.response.redirect.is_none() {
             // Answer early only for a success. After a decline, a client pays with a new key, so the decline must be
@@ -136,7 +137,7 @@ impl Execution {
         answer: CallResult,
         arrival: Arrival,
     ) -> (Ending, Option<KeyStanding>) {
-        // The record's policy applies. It may be stricter than the rule's.
+        // Use the policy for unknown outcomes from the key's record. It may be stricter than the rule's.
         let on_ambiguous =
             self.ticket().map_or(rule.terms.on_ambiguous, |ticket| ticket.terms.on_ambiguous);
         let Classified { origin, meaning, key, hint } =
@@ -267,7 +268,8 @@ impl Execution {
             response.described = rule.statuses.describe(status, headers, is_whole.then_some(body));
         }
         response.redirected |= self.internal_redirect.has_happened();
-        // The ticket does not count an earlier 503 as unknown, but the service may still be working after a 503 too.
+        // Check both flags: the granted claim does not count an earlier 503 as an unknown outcome,
+        // but the service may still be working after a 503 too.
         response.follows_unknown = self.earlier_attempts.may_have_succeeded
             || self.ticket().is_some_and(Ticket::follows_unknown);
         response
@@ -281,7 +283,7 @@ impl Execution {
 
 impl Ending {
     /// Reports the status that the response stands for, such as 503 for gRPC-Web's `UNAVAILABLE` in a 200. A stored
-    /// response keeps its HTTP status for replays, and gets the `meant` status when it is sealed.
+    /// response keeps its HTTP status for replays, and gets the `meant` status when it is encrypted.
     fn record_status(&mut self, meant: u16) {
         if let Report::Fail { status: Some(status), .. }
         | Report::Complete(Outcome::Tombstone { status, .. }) = &mut self.report
@@ -290,7 +292,7 @@ impl Ending {
         }
     }
 
-    /// The response is final. The server stores it, or a tombstone if the body cannot be kept.
+    /// The response is final. The server stores it, or only its status and `Location` if the body cannot be kept.
     fn completed(
         status: u16,
         headers: &[(String, Vec<u8>)],
@@ -328,7 +330,7 @@ impl Ending {
         };
         let (status, retry_after_us) = match kind {
             // Envoy's own route may have redirected the request. Report that status, so that
-            // following the redirect costs no retry token.
+            // following the redirect is not charged to the retry budget.
             FailKind::NeverSent => (matches!(status, 307 | 308).then_some(status), 0),
             FailKind::NotDone
             | FailKind::NeedsHeader

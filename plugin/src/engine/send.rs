@@ -34,7 +34,7 @@ impl Engine {
                 out.push(Command::Count(metric));
                 out.push(command);
             }
-            // Envoy's router has nothing to send any more: the client is gone.
+            // Withdraw the claim: the client has hung up, so Envoy's router has no request to send.
             None => execution.abandon(),
         }
         execution.recount(&mut self.memory);
@@ -63,7 +63,8 @@ impl Execution {
     fn command_to_send(&self, mut request: Request, rule: &Rule, id: u64) -> Option<Command> {
         let ticket = self.ticket()?;
         let mut our_headers = Vec::with_capacity(8);
-        // A service that deduplicates by our key would treat a session's next purchase as a duplicate.
+        // Send no key under `one_at_a_time`: a service that deduplicates by our key would treat the
+        // next purchase of the same login session as a duplicate.
         if !rule.key.is_session {
             our_headers.push((ours::ATTEMPT.to_owned(), ticket.attempt.to_string()));
             our_headers.push((ours::FENCE.to_owned(), ticket.fence.0.to_string()));
@@ -116,8 +117,8 @@ fn set_key_headers(
     let rule_derives_key = derives_key(rule);
     let sends_derived_key = ticket.terms.derives_key.unwrap_or(rule_derives_key);
 
-    // The request was prepared for the present rule. That is wrong if the record disagrees with the
-    // rule, and may be wrong if the client's key came in the header of a previous rule.
+    // Redo the key headers, which were prepared for the present rule. They are wrong if the record disagrees with the
+    // rule about which key to send, and may be wrong if the client's key came in the header of a previous rule.
     let may_use_previous_header = !sends_derived_key && !rule.previous.is_empty();
     if sends_derived_key != rule_derives_key || may_use_previous_header {
         match &mut request.send {

@@ -4,7 +4,7 @@ use super::execution::{Need, OperationState, Stage};
 use super::lanes::Ready;
 use super::{CallResult, Command, Engine};
 
-/// The executions that need something after a tick.
+/// The executions that a timer tick has found to need an action.
 #[derive(Default)]
 struct Due {
     /// Executions whose backoff has ended, or that have a new operation due, such as a lease renewal.

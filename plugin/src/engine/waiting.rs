@@ -41,48 +41,50 @@ use crate::metric::Metric;
 use crate::request::Guarded;
 use crate::responses::HttpResponse;
 
-/// A leader's first backoff, in µs. A fast execution has finished by then.
+/// The first backoff before waiting duplicates poll the server, in µs. A fast execution has finished by then.
 const PAUSE_MIN_US: u64 = 50_000;
 
-/// The longest backoff. A waiter sees an outcome from another worker at most this late.
+/// The longest backoff between polls. A waiting duplicate sees an outcome from another worker at most this late.
 const PAUSE_MAX_US: u64 = 1_000_000;
 
-/// How many waiters of a session claim immediately when it becomes free. The others finish their backoff.
+/// How many waiting requests of a login session claim immediately when its running request ends.
+/// The others finish their backoff.
 const WOKEN_MAX: usize = 16;
 
-/// All waiters of this worker.
+/// All duplicates on this worker that wait for the outcome of their key.
 #[derive(Debug, Default)]
 pub(super) struct Waits {
     by_key: BTreeMap<Identity, Wait>,
     waiters: usize,
 }
 
-/// The waiters of one key.
+/// The queue of duplicates that wait for the outcome of one key.
 #[derive(Debug)]
 struct Wait {
     rule: usize,
     fingerprint: Fingerprint,
-    /// The waiting executions, the leader first.
+    /// The ids of the waiting executions. The first is the leader, which polls the server for all.
     members: VecDeque<u64>,
     /// How often this queue has polled the server without getting an outcome. The backoff grows with this count.
     tries: u32,
     /// When the store last said that the key has no result yet.
     seen_us: u64,
-    /// What the key was waiting for at `seen_us`.
+    /// What the key was waiting for at the last poll: a running request, or the service's answer about an attempt.
     awaited: Awaited,
 }
 
 /// What will decide a key that duplicates wait for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Awaited {
-    /// The execution that is running.
+    /// The key's running request will decide the outcome.
     Execution,
-    /// The service's answer to the server's question.
+    /// The server is asking the service whether an earlier attempt took effect.
     Answer,
 }
 
 impl Wait {
-    /// Whether `execution` may join this queue. Only events that anyone can forge may have another fingerprint.
+    /// Whether `execution` may join this queue of duplicates. Only unauthenticated webhook events
+    /// may have another fingerprint.
     fn accepts(&self, execution: &Execution) -> bool {
         let is_same_request = execution.fingerprint() == Some(&self.fingerprint);
         self.rule == execution.rule
@@ -123,7 +125,7 @@ impl Engine {
         let Some(execution) = self.executions.get_mut(&id) else { return };
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
         if let Stage::Waiting { .. } = execution.stage {
-            // The leader has asked again, and the key still has no result.
+            // This waiting duplicate has polled again and the key still has no result, so back off.
             return self.pause_leader(id, now_us);
         }
         let has_room = self.waits.waiters < self.config.limits.waiters_max as usize;
@@ -165,7 +167,7 @@ impl Engine {
         }
     }
 
-    /// Schedules the leader's next claim, with exponential backoff and jitter.
+    /// Schedules the next poll (a repeated claim) of the first waiting duplicate, with exponential backoff and jitter.
     fn pause_leader(&mut self, id: u64, now_us: u64) {
         let Some(execution) = self.executions.get_mut(&id) else { return };
         let Some(wait) = self.waits.by_key.get_mut(&execution.line()) else { return };
@@ -178,7 +180,7 @@ impl Engine {
         execution.operation = OperationState::Paused { until_us, group: None };
     }
 
-    /// Removes a waiter. If it was the leader, the next one leads.
+    /// Removes a waiting duplicate from its queue. If it was the first, the next duplicate takes over polling.
     pub(super) fn remove_waiter(&mut self, id: u64, now_us: u64) {
         let Some(execution) = self.executions.get(&id) else { return };
         let identity = execution.line();
@@ -212,7 +214,7 @@ impl Engine {
         };
     }
 
-    /// The client of a waiter has gone.
+    /// Ends a waiting duplicate whose client has hung up or has been answered.
     pub(super) fn waiter_gone(&mut self, id: u64, now_us: u64) {
         self.remove_waiter(id, now_us);
         if let Some(execution) = self.executions.get_mut(&id) {
@@ -248,7 +250,7 @@ impl Engine {
                     }
                 };
                 // A request that waits for another key of its order is not running itself, so its
-                // error reports no standing.
+                // error says nothing about the state of its own key.
                 let is_own =
                     execution.claim.subject.order.is_none() || execution.key_standing.is_some();
                 let key = (is_own && !rule.key.is_session)
@@ -262,8 +264,8 @@ impl Engine {
         }
     }
 
-    /// The server has answered the report of execution `id`. The waiters of its key get its response.
-    /// If that response cannot be shared, their leader claims again immediately.
+    /// Gives the response of execution `id` to the duplicates that wait for it, once the server has answered its
+    /// report. If that response cannot be shared, the first duplicate polls the server immediately.
     pub(super) fn wake_waiters(&mut self, id: u64, now_us: u64, out: &mut Vec<Command>) {
         let Some(finished) = self.executions.get(&id) else { return };
         if finished.claim.subject.is_session {
@@ -301,7 +303,7 @@ impl Engine {
         }
     }
 
-    /// Answers `leader` and its waiters with the record's verdict.
+    /// Answers the polling duplicate `leader`, and those queued behind it, with the server's reply to its claim.
     pub(super) fn answer_waiters_with_verdict(
         &mut self,
         leader: u64,
@@ -316,7 +318,8 @@ impl Engine {
         self.answer_waiters(leader, answer, metric, now_us, out);
     }
 
-    /// Gives `answer` to the leader and to all waiters with the leader's fingerprint. The others go on waiting.
+    /// Gives `answer` to the polling duplicate, and to all in its queue with the same fingerprint.
+    /// The rest keep waiting.
     fn answer_waiters(
         &mut self,
         leader_id: u64,
@@ -377,7 +380,7 @@ fn line_of(identity: Identity, claim: &Claim) -> Identity {
     ]))
 }
 
-/// The id of the queue of one `execution`. All queues of a `session` share a prefix, for range scans.
+/// The id of the wait queue of one request in a login `session`. A session's queues share a prefix, for range scans.
 fn line_in(mut session: Identity, execution: [u8; 16]) -> Identity {
     if let Some(end) = session.0.last_chunk_mut() {
         *end = execution;
@@ -412,7 +415,8 @@ impl Execution {
             | Stage::Gone => stage,
         };
         self.tries = 0;
-        // A forgeable event may still run if the request that it waits for fails, because that request may be forged.
+        // An unauthenticated webhook event may still run if the request that it waits for fails,
+        // because that request may be forged.
         self.claim.waited = !self.claim.terms.allows_forged_events();
     }
 
@@ -426,7 +430,7 @@ impl Execution {
 
     /// The response for duplicates that waited for this execution. `None` if the response is gone
     /// or paused in Envoy, if the request may have been forged, or if the server asks the service.
-    /// The duplicates then get their verdict from the server.
+    /// The duplicates then poll the server for their response.
     fn answer_for_waiters(&self, rule: &Rule) -> Option<(HttpResponse, Metric)> {
         let Stage::Reporting { report, answer, .. } = &self.stage else { return None };
         let asks =

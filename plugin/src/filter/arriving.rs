@@ -15,12 +15,12 @@ use crate::engine::Ledger;
 pub(super) struct Arriving(RefCell<Ledger>);
 
 impl Arriving {
-    /// A body of `client` now has `bytes`. Returns false if there is no room.
+    /// Counts the `bytes` of an incomplete request body of `client`. Returns false if that exceeds a memory limit.
     pub(super) fn add(&self, client: &str, bytes: usize, limits: &Limits) -> bool {
         self.0.try_borrow_mut().is_ok_and(|mut it| it.add(client, bytes as u64, limits))
     }
 
-    /// Takes back what `add` has counted.
+    /// Stops counting the `bytes` of an incomplete request body of `client`.
     pub(super) fn remove(&self, client: &str, bytes: usize) {
         if let Ok(mut ledger) = self.0.try_borrow_mut() {
             ledger.remove(client, bytes as u64);

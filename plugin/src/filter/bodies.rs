@@ -8,13 +8,15 @@ use std::cell::{Cell, RefCell};
 
 use super::host::Host;
 
-/// How many requests are watched at once.
+/// The most requests that are watched at once for a body that Envoy withholds from the filter.
 const WATCHED_MAX: usize = 1024;
 
-/// How long to wait for bytes that Envoy has received. Earlier filters may hold a body while it arrives.
+/// How long to wait for body bytes that Envoy has received, before they count as withheld from the
+/// filter. Earlier filters may hold a body while it arrives.
 const PATIENCE_US: u64 = 2_000_000;
 
-/// After a withheld body, how long requests are rejected immediately. Then one request is admitted as a probe.
+/// How long requests are rejected immediately after Envoy has withheld a body from the filter. Then
+/// one request is admitted as a probe.
 const REJECTED_US: u64 = 10_000_000;
 
 /// Tracks whether Envoy hands request bodies to the filter.
@@ -32,14 +34,14 @@ struct Watched {
     rule: usize,
     /// The bytes of the request that Envoy had received at the last check.
     bytes: u64,
-    /// When `bytes` last grew.
+    /// When a check last found that Envoy had received more bytes of the request.
     more_since_us: Option<u64>,
 }
 
 // === impl Bodies ===
 
 impl Bodies {
-    /// Expects a body for the effective stream. Returns true if Envoy will withhold it.
+    /// Starts watching for the active stream's request body. Returns true if Envoy will withhold it from the filter.
     pub(super) fn expect(&self, host: &dyn Host, stream: u32, rule: usize) -> bool {
         if self.come.get() {
             return false;
@@ -55,14 +57,14 @@ impl Bodies {
         false
     }
 
-    /// A part of a body is here.
+    /// Notes that a request body has reached the filter, and stops watching for withheld bodies.
     pub(super) fn came(&self) {
         if !self.come.replace(true) {
             self.watched.take();
         }
     }
 
-    /// The streams whose bodies Envoy withholds, with their rules. Changes the effective context.
+    /// The streams whose request bodies Envoy withholds from the filter, with their rules. Changes the active context.
     pub(super) fn withheld(&self, host: &dyn Host) -> Vec<(u32, usize)> {
         let Ok(mut watched) = self.watched.try_borrow_mut() else { return Vec::new() };
         if watched.is_empty() {
@@ -89,7 +91,7 @@ impl Bodies {
     }
 }
 
-/// How many bytes Envoy has received of the effective stream's request.
+/// How many bytes Envoy has received of the active stream's request.
 fn received(host: &dyn Host) -> u64 {
     let size = host.property(&["request", "total_size"]);
     size.and_then(|bytes| Some(u64::from_le_bytes(bytes.try_into().ok()?))).unwrap_or(0)

@@ -9,11 +9,11 @@ use crate::responses::HttpResponse;
 /// Buffers of the host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Buffer {
-    /// What is buffered of the effective stream's request.
+    /// The buffered request body of the stream whose context is active.
     RequestBody = 0,
-    /// What is buffered of the effective stream's response.
+    /// The buffered response body of the stream whose context is active.
     ResponseBody = 1,
-    /// The body of the call-out that has ended.
+    /// The response body of the filter's HTTP call that has just ended.
     CallBody = 4,
     /// The message that has arrived on a gRPC stream.
     Message = 5,
@@ -35,13 +35,13 @@ pub enum Map {
 /// Metric types of the host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MetricType {
-    /// Only rises.
+    /// A metric that only rises.
     Counter = 0,
-    /// Rises and falls.
+    /// A metric that rises and falls.
     Gauge = 1,
 }
 
-/// What a callback tells the host.
+/// A callback's return value: whether Envoy continues or pauses the filter chain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Turn {
     /// Go on to the next filter.
@@ -50,7 +50,7 @@ pub enum Turn {
     Pause,
 }
 
-/// The status in a map, and its headers without pseudo headers.
+/// Splits a response's header map into its status, and its headers without pseudo headers.
 pub(super) fn response(map: Vec<(Vec<u8>, Vec<u8>)>) -> (Option<u16>, Vec<(String, Vec<u8>)>) {
     let status = map.iter().find(|(name, _)| name == b":status");
     let status = status.and_then(|(_, value)| std::str::from_utf8(value).ok()?.parse().ok());
@@ -74,7 +74,7 @@ pub trait Host {
     fn set_tick_period_ms(&self, period: u32);
     /// Up to `max` bytes of a buffer. A buffer that is not there is empty.
     fn buffer(&self, buffer: Buffer, max: usize) -> Vec<u8>;
-    /// All pairs of a map, in order. A map that is not there is empty.
+    /// All names and values of a header map, in order. A missing map is empty.
     fn map(&self, map: Map) -> Vec<(Vec<u8>, Vec<u8>)>;
     /// Sets a header, and replaces all its existing values.
     fn set_header(&self, map: Map, name: &str, value: &[u8]);
@@ -84,7 +84,7 @@ pub trait Host {
     fn remove_header(&self, map: Map, name: &str);
     /// An attribute by its path, if the host has it.
     fn property(&self, path: &[&str]) -> Option<Vec<u8>>;
-    /// Sets the effective stream's filter state `wasm.<name>`.
+    /// Sets the active stream's filter state `wasm.<name>`.
     fn set_property(&self, name: &str, value: &[u8]);
     /// Lets the filter state `wasm.<name>` outlive internal redirects.
     fn declare_for_request(&self, name: &str);
@@ -98,11 +98,11 @@ pub trait Host {
     fn set_effective_context(&self, context: u32) -> bool;
     /// Sends a local reply on the stream whose context is active.
     fn answer(&self, answer: &HttpResponse) -> bool;
-    /// Lets the effective stream's request go on.
+    /// Resumes the active stream's paused request.
     fn resume_request(&self);
-    /// Resumes the effective stream's response. Envoy 1.40 crashes if the response is not paused.
+    /// Resumes the active stream's response. Envoy 1.40 crashes if the response is not paused.
     fn resume_response(&self);
-    /// Dispatches a call-out for the context whose callback runs, and gives its token.
+    /// Sends an HTTP call for the context whose callback runs, and returns the call's id (token).
     fn call(
         &self,
         cluster: &str,
@@ -110,7 +110,7 @@ pub trait Host {
         body: &[u8],
         timeout_ms: u32,
     ) -> Option<u32>;
-    /// Opens a gRPC stream to the server for the root whose callback runs, and gives its token.
+    /// Opens a gRPC stream to the server for the root context whose callback runs, and returns the stream's id (token).
     fn open_stream(
         &self,
         cluster: &str,

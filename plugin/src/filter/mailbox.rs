@@ -10,7 +10,7 @@ use std::collections::VecDeque;
 use super::host::Host;
 use crate::engine::Input;
 
-/// What a worker's streams and root share.
+/// The queue of inputs from a worker's HTTP streams to its root context.
 #[derive(Default)]
 pub(super) struct Mailbox {
     inputs: RefCell<VecDeque<Input>>,

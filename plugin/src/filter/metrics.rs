@@ -20,7 +20,7 @@ pub(super) struct Metrics {
     in_flight: Gauge,
     listening: Gauge,
     state_reached_at: Option<u32>,
-    /// Counts for the next call to the server.
+    /// Counts of requests that had no key, or could not claim it, for the next call to the server.
     unguarded: Cell<Unguarded>,
 }
 
@@ -58,7 +58,7 @@ impl Metrics {
         }
     }
 
-    /// Takes the counts of requests without a claim.
+    /// Returns and resets the counts of requests that had no key, or could not claim it.
     pub(super) fn take_unguarded(&self) -> Unguarded {
         self.unguarded.take()
     }
@@ -71,7 +71,7 @@ impl Metrics {
         }
     }
 
-    /// Sets this root's part of the gauges.
+    /// Sets this root context's share of the gauges of requests in flight, and of those that wait for a late response.
     pub(super) fn executions(&self, in_flight: usize, listening: usize) {
         self.in_flight.set(self.host.as_ref(), in_flight);
         self.listening.set(self.host.as_ref(), listening);

@@ -15,13 +15,13 @@ const WAITING_MAX: usize = 4096;
 /// The most reports of one kind in a batch.
 const CALL_MAX: usize = 1000;
 
-/// The most bytes of observations in one call: half of what a server takes.
+/// The most bytes of observe-mode reports in one call: half of the server's size limit.
 const CALL_BYTES_MAX: usize = 2 << 20;
 
 /// The most reports about waiting duplicates in one call. Each is large, because it contains a whole claim.
 const WAITED_CALL_MAX: usize = 250;
 
-/// The shortest interval between two calls, unless a batch is full.
+/// The shortest interval between two calls with background reports, unless a batch is full.
 const GATHER_US: u64 = 1_000_000;
 
 /// How often a worker says that the server is too old.
@@ -31,26 +31,26 @@ const SERVER_TOO_OLD: &str = "latchkey: the server is too old for `once_per`. It
      requests, so it counts no order that was paid twice, and does not protect these orders once the rule \
      enforces. Upgrade all Latchkey servers";
 
-/// The most memory for copies of bodies that are not buffered, in bytes per worker.
+/// The most memory for copies of bodies that stream through the filter, in bytes per worker.
 const COPIED_BYTES_MAX: usize = 32 * 1024 * 1024;
 
-/// What a worker has observed and not reported.
+/// A worker's unsent background reports: about requests in observe mode, webhook events and waiting duplicates.
 #[derive(Default)]
 pub(super) struct Observations {
     waiting: RefCell<Vec<Observation>>,
     refused_events: RefCell<Vec<Observation>>,
     differing_events: RefCell<Vec<Observation>>,
     waited: RefCell<Vec<Waited>>,
-    /// For each rule, how many observations the server has not got.
+    /// For each rule, how many reports of requests in observe mode never reached the server.
     lost: RefCell<BTreeMap<String, u64>>,
-    /// For each call in flight, the counts to add to `lost` if the call fails.
+    /// For each call in flight, how many observe-mode reports of each rule count as lost if the call fails.
     under_way: RefCell<BTreeMap<u64, BTreeMap<String, u64>>>,
     last_call_us: Cell<u64>,
     next_warning_us: Cell<u64>,
     copied_bytes: Rc<Cell<usize>>,
 }
 
-/// How many reports a call has.
+/// How many background reports of each kind a call to the server carries.
 #[derive(Clone, Copy)]
 pub(super) struct Taken {
     /// The reports that are not retried if the call fails.
@@ -58,7 +58,7 @@ pub(super) struct Taken {
     refused_events: usize,
     pub(super) result_reports: usize,
     has_orders: bool,
-    /// The call's key in [`Observations::under_way`].
+    /// The id under which [`Observations::under_way`] tracks this call while it is in flight.
     call: u64,
 }
 
@@ -79,7 +79,7 @@ impl Observations {
         }
     }
 
-    /// Counts a dropped observation of `rule`. The next call reports the count to the server.
+    /// Counts a dropped observe-mode report of `rule`. The next call sends the count to the server.
     pub(super) fn lose(&self, metrics: &Metrics, rule: &str) {
         metrics.count(Metric::Unreported);
         self.add_lost(rule, 1);
@@ -189,7 +189,8 @@ impl Observations {
         }
     }
 
-    /// What to log about the server's `reply` to a call that has arrived.
+    /// A warning to log if `reply` shows that the server is too old for `once_per` in observe mode.
+    /// At most one a minute.
     pub(super) fn warning(&self, taken: Taken, reply: &[u8], now_us: u64) -> Option<&'static str> {
         let knows_orders = wire::ObservationsReply::decode(reply).is_ok_and(|it| it.knows_orders);
         if !taken.has_orders || knows_orders || now_us < self.next_warning_us.get() {
@@ -253,7 +254,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_server_that_ignores_orders_gets_a_warning_each_minute() {
+    fn the_filter_warns_once_a_minute_if_the_server_ignores_order_numbers_in_observe_mode() {
         let observations = Observations::default();
         let call = |order: Option<wire::ObservedOrder>, reply: &[u8], now_s: u64| {
             observations.waiting.borrow_mut().push(Observation { order, ..Observation::default() });

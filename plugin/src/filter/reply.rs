@@ -11,12 +11,12 @@ use crate::responses::HttpResponse;
 /// The name of the filter state that holds the CORS origin for error responses.
 const READER: &str = "latchkey_reader";
 
-/// Answers the effective stream. Other streams may get `answer` next, so its CORS headers are restored afterwards.
+/// Answers the active stream. Other streams may get `answer` next, so its CORS headers are restored afterwards.
 pub(super) fn send(host: &dyn Host, answer: &mut HttpResponse) {
     send_and_note(host, answer, |_| ());
 }
 
-/// As [`send`]. The callback `note` gets the answer as this stream's client should see it.
+/// Sends a local reply on the active stream, and first passes it to `note` with this client's CORS and echo headers.
 pub(super) fn send_and_note(
     host: &dyn Host,
     answer: &mut HttpResponse,
@@ -41,7 +41,7 @@ pub(super) fn keep_reader(host: &dyn Host) {
     }
 }
 
-/// Replaces the effective stream's paused response with `answer`. No filter sees the replacement,
+/// Replaces the active stream's paused response with `answer`. No filter sees the replacement,
 /// so [`keep_one_permission`] cannot repair its CORS headers.
 pub(super) fn replace(host: &dyn Host, answer: &mut HttpResponse) {
     if let Some(origin) = host.property(&[READER]).filter(|it| answer.is_problem && !it.is_empty())
@@ -54,7 +54,7 @@ pub(super) fn replace(host: &dyn Host, answer: &mut HttpResponse) {
     host.answer(answer);
 }
 
-/// Removes the duplicates that the route and later filters have added to the headers that were `sent`.
+/// Removes the duplicate headers that the route and later filters have added to a replay with the headers `sent`.
 pub(super) fn undo_doubling(host: &dyn Host, sent: &[(String, Vec<u8>)]) {
     let (_, now) = response(host.map(Map::ResponseHeaders));
     for name in doubled(sent, &now) {
@@ -62,7 +62,7 @@ pub(super) fn undo_doubling(host: &dyn Host, sent: &[(String, Vec<u8>)]) {
     }
 }
 
-/// Gives the effective stream's response exactly those lines of `name` that `headers` has.
+/// Replaces the active stream's response header `name` with all its values in `headers`.
 pub(super) fn set_lines(host: &dyn Host, name: &str, headers: &[(String, Vec<u8>)]) {
     host.remove_header(Map::ResponseHeaders, name);
     for (_, value) in headers.iter().filter(|(other, _)| other == name) {

@@ -23,13 +23,13 @@ pub(super) const ENVOY_ERROR: &str = "envoy-error";
 /// can make up any number of clients.
 const NAMED_MAX: usize = 128;
 
-/// The shortest time between two reports. Each costs the store one write.
+/// The shortest time between two reports of request counts to the server. Each costs the store one write.
 const REPORT_EVERY_US: u64 = 5_000_000;
 
 /// The most reports in the queue. While the queue is full, counts accumulate for the next report.
 const UNSENT_MAX: usize = 24;
 
-/// A call takes further reports until it has this many bytes of them.
+/// A call to the server takes further reports of request counts until it has this many bytes of them.
 const CALL_BYTES_MAX: usize = 256 * 1024;
 
 /// How often the filter asks for Envoy's log level, which operators can change at any time.
@@ -44,15 +44,15 @@ pub(super) struct Origin {
     pub(super) client: String,
 }
 
-/// The results of one worker's requests.
+/// Counts one worker's requests by what their clients got, such as a replay or an error, for the server's statistics.
 pub(super) struct Results {
     host: Rc<dyn Host>,
     rule_names: Vec<String>,
     worker: [u8; 16],
-    /// The guarded streams that have no result yet.
+    /// The rule and client of each guarded request that has not been answered and counted yet, by stream.
     open: RefCell<BTreeMap<u32, Origin>>,
     counts: RefCell<BTreeMap<(Origin, &'static str), u64>>,
-    /// When a tick first saw the counts that are not in a report yet.
+    /// When a timer tick first saw the request counts that are not in a report yet.
     counted_since_us: Cell<Option<u64>>,
     /// The reports that no server has acknowledged. While a report is queued, its `ago_us` is a
     /// timestamp on the worker's clock.
@@ -80,14 +80,14 @@ impl Results {
         }
     }
 
-    /// The request of `stream` will get its result later.
+    /// Saves the rule and client of the request on `stream`, to count the request once it is answered.
     pub(super) fn begin(&self, stream: u32, origin: Origin) {
         if let Ok(mut open) = self.open.try_borrow_mut() {
             open.insert(stream, origin);
         }
     }
 
-    /// Takes back [`Self::begin`].
+    /// Removes and returns the rule and client that [`Self::begin`] saved for `stream`, without counting the request.
     pub(super) fn cancel(&self, stream: u32) -> Option<Origin> {
         self.open.try_borrow_mut().ok()?.remove(&stream)
     }
@@ -99,7 +99,7 @@ impl Results {
         }
     }
 
-    /// Counts the request of the effective stream.
+    /// Counts the active stream's request under its rule, client and `result`.
     pub(super) fn count(&self, origin: Origin, result: &'static str) {
         if self.is_debugging.get() {
             self.log(&origin, result);
@@ -125,7 +125,7 @@ impl Results {
         origin.rule.and_then(|index| self.rule_names.get(index)).map_or("", String::as_str)
     }
 
-    /// Turns the counts into a report when that is due. A draining worker does not wait.
+    /// Turns the request counts into a report for the server when one is due. A draining worker does not wait.
     pub(super) fn tick(&self, now_us: u64, is_draining: bool) {
         if now_us >= self.next_log_level_us.get() {
             self.next_log_level_us.set(now_us.saturating_add(LOG_LEVEL_EVERY_US));
@@ -162,7 +162,7 @@ impl Results {
         self.unsent.try_borrow().is_ok_and(|unsent| !unsent.is_empty())
     }
 
-    /// Copies of the oldest reports, for one call.
+    /// Copies of the oldest unacknowledged reports of request counts, as many as fit in one call to the server.
     pub(super) fn next_reports(&self, now_us: u64) -> Vec<ResultReport> {
         let (mut reports, mut bytes) = (Vec::new(), 0_usize);
         let Ok(unsent) = self.unsent.try_borrow() else { return reports };

@@ -47,13 +47,13 @@ pub(super) enum RequestState {
 /// A forwarded request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Sent {
-    /// For which execution.
+    /// The id of the execution that the forwarded request belongs to.
     pub(super) execution: u64,
-    /// The largest answer that is buffered.
+    /// The largest response body that is buffered, in bytes.
     pub(super) response_body_max_bytes: usize,
 }
 
-/// What the streams of a root share with it.
+/// The state that a root context shares with its HTTP streams.
 pub(super) struct Shared {
     pub(super) config: Config,
     pub(super) secrets: Vec<Secret>,
@@ -65,11 +65,11 @@ pub(super) struct Shared {
     pub(super) bodies: Bodies,
     pub(super) arriving: Arriving,
     pub(super) timings: Timings,
-    /// Whether any rule guards requests.
+    /// Whether any rule is in enforce mode, and so stops duplicates.
     pub(super) guards: bool,
     /// Whether any rule uses attached mode, in which Envoy's router sends the request, and not the filter.
     pub(super) attaches: bool,
-    /// Random, so that the filter state of a redirected request (its pass) cannot be forged.
+    /// The worker's id. It is random, so that the filter state that marks a redirected request cannot be forged.
     worker: [u8; 16],
     requests: RefCell<BTreeMap<u32, RequestState>>,
     /// The content types to restore on local replies, by stream. Envoy changes some of them.
@@ -79,9 +79,10 @@ pub(super) struct Shared {
     /// The guarded streams whose clients need errors as gRPC-Web, Connect or HTML. Saved early,
     /// because later filters change the request's headers.
     readers: RefCell<BTreeMap<u32, Reader>>,
-    /// The guarded streams for which a replay must be checked or adapted first, each with the index of its rule.
+    /// The requests whose replay must be checked or adapted first (unauthenticated webhook events
+    /// and JSON-RPC), by stream. Each has the index of its rule.
     recipients: RefCell<BTreeMap<u32, (Recipient, usize)>>,
-    /// The engine's usage after it last ran, plus the requests that were submitted since.
+    /// The engine's memory use after it last ran, plus the requests that were submitted since.
     memory: RefCell<Ledger>,
     /// The jitter for the next Retry-After.
     lot: Cell<u64>,
@@ -181,7 +182,7 @@ impl Shared {
         self.recipients.try_borrow_mut().ok()?.remove(&stream)
     }
 
-    /// `answer`, adapted to the request of the effective `stream`. `None` if it needs no change.
+    /// Adapts a replay to the webhook event or JSON-RPC request on the active `stream`. `None` if it needs no change.
     pub(super) fn fitted(
         &self,
         host: &dyn Host,
@@ -245,8 +246,8 @@ impl Shared {
         }
     }
 
-    /// The next client's jitter. Multiples of the golden ratio (a Weyl sequence) spread more evenly
-    /// than random numbers.
+    /// The jitter for the next `Retry-After`. Multiples of the golden ratio (a Weyl sequence)
+    /// spread more evenly than random numbers.
     pub(super) fn lot(&self) -> u64 {
         let lot = self.lot.get();
         self.lot.set(lot.wrapping_add(GOLDEN_RATIO));
@@ -278,7 +279,7 @@ impl Shared {
     }
 }
 
-/// Has Envoy's router send the request of the effective stream at most once.
+/// Disables Envoy's retries for the active stream's request, so that the router sends it at most once.
 pub(super) fn send_once(host: &dyn Host) {
     for name in RETRY_CONTROLS {
         host.remove_header(Map::RequestHeaders, name);
@@ -306,13 +307,13 @@ pub(super) mod log {
 
     /// The rule's name.
     pub(in crate::filter) const RULE: &str = "latchkey_rule";
-    /// The key's identity, which a request shares with its retries.
+    /// The digest under which the key is stored, which a request shares with its retries.
     pub(in crate::filter) const IDENTITY: &str = "latchkey_identity";
-    /// Set if an event has got the replay of a delivery with another body.
+    /// Set if a webhook event has got the replay of an earlier delivery with another body.
     pub(in crate::filter) const BODY_DIFFERS: &str = "latchkey_body_differs";
     /// The request's outcome.
     const OUTCOME: &str = "latchkey_outcome";
-    /// `true` or `false`.
+    /// Whether the response is a replay: `true` or `false`.
     const IS_REPLAY: &str = "latchkey_replayed";
     /// The number of the attempt that this request caused.
     const ATTEMPT: &str = "latchkey_attempt";

@@ -8,7 +8,7 @@ use super::host::Host;
 /// The filter state for each step of a request, in their order.
 const STEPS: [&str; 3] = ["latchkey_claim_us", "latchkey_upstream_us", "latchkey_store_us"];
 
-/// For each stream that waits, when its steps began.
+/// For each request in flight, when its steps began: the claim, the upstream's work, and storing the outcome.
 #[derive(Default)]
 pub(super) struct Timings(RefCell<BTreeMap<u32, [Option<u64>; STEPS.len()]>>);
 

@@ -1,4 +1,5 @@
-//! The status, text and `Retry-After` of the gateway's own errors, and which error each verdict of the server gives.
+//! The status, text and `Retry-After` of the gateway's own errors, and which error a client gets
+//! for each refused claim.
 
 use latchkey_core::budget::{Denied, Scope};
 use latchkey_core::config::{ResponseRule, Rule};
@@ -11,11 +12,11 @@ use latchkey_core::time::SECOND_US;
 use super::{HttpResponse, REPLAYED};
 use crate::metric::Metric;
 
-/// The attempt to assume for the backoff if the real one is unknown.
+/// The attempt number to assume for the `Retry-After` backoff if the real number is unknown.
 const UNCOUNTED: u32 = 3;
 
-/// The shortest `Retry-After` while the server asks the service, in s. The first answer takes about a
-/// second, and some libraries retry only twice.
+/// The shortest `Retry-After` while the server asks the service whether a request took effect, in
+/// s. The first answer takes about a second, and some libraries retry only twice.
 const ASKING_RETRY_AFTER_MIN_S: u32 = 2;
 
 /// The largest integer of a structured field (RFC 9651 §3.3.1).
@@ -53,7 +54,7 @@ impl HttpResponse {
         (Self::problem(&problem, &rule.responses), metric)
     }
 
-    /// Says which budget is spent and how it refills. The record does not change.
+    /// The error for a spent retry budget. It says which budget, and how it refills. The key's record does not change.
     fn over_budget(scope: Scope, denied: Denied, window_s: u32, rule: &ResponseRule) -> Self {
         let Denied { quota, after_us } = denied;
         let seconds = seconds(after_us);
@@ -132,7 +133,7 @@ pub fn unknown_until_asked(timed_out: bool, rule: &Rule) -> Problem {
     .retry_after(while_asking(rule))
 }
 
-/// The outcome of a session's request is unknown.
+/// The error for an unknown outcome under `one_at_a_time`, where a request has a login session instead of a key.
 #[must_use]
 pub fn unknown_in_session(timed_out: bool) -> Problem {
     let detail = "The service did not send a complete response, so we could not confirm the result. Check whether \
@@ -140,7 +141,7 @@ pub fn unknown_in_session(timed_out: bool) -> Problem {
     Problem::new(Kind::OutcomeUnknown, if timed_out { 504 } else { 502 }, detail)
 }
 
-/// Nothing reached the upstream.
+/// The error for a request that did not reach the upstream.
 #[must_use]
 pub fn unreachable(again: RetryAfter) -> Problem {
     Problem::new(
@@ -163,7 +164,7 @@ pub fn state_unavailable(backoff: Backoff) -> Problem {
     .retry_after(backoff.after(UNCOUNTED))
 }
 
-/// The worker has reached its limits.
+/// The error for a worker that has reached its limit of requests or memory.
 #[must_use]
 pub fn overloaded(backoff: Backoff) -> Problem {
     Problem::new(
@@ -217,7 +218,7 @@ fn while_asking(rule: &Rule) -> RetryAfter {
     RetryAfter::spread(seconds, seconds)
 }
 
-/// In whole seconds, rounded up.
+/// Converts µs to whole seconds, rounded up and at least 1.
 fn seconds(us: u64) -> u32 {
     u32::try_from(us.div_ceil(SECOND_US)).unwrap_or(u32::MAX).max(1)
 }
@@ -274,7 +275,8 @@ fn held(rule: &Rule) -> Problem {
     )
 }
 
-/// The store has only a digest of the first request, so this cannot say which part differs.
+/// The error for a key that is reused for a different request. It cannot say which part differs,
+/// because the store has only a digest of the first request.
 fn mismatch(rule: &Rule) -> Problem {
     let recipe = rule.fingerprints.first();
     let with_account = recipe.and_then(|recipe| recipe.with_headers(rule.account_headers));

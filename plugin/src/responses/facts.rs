@@ -1,4 +1,4 @@
-//! What is stored next to an encrypted response. Enforced and observed requests share this.
+//! What is stored next to an encrypted response, in both enforce mode and observe mode.
 
 use latchkey_core::fingerprint::Secret;
 use latchkey_core::record::{FinalKind, Redirect, Sealed, Terms};
@@ -9,20 +9,20 @@ use latchkey_core::transition::stored_error::is_error_or_redirect;
 #[derive(Debug, Default)]
 pub(crate) struct ResponseFacts {
     pub(crate) kind: FinalKind,
-    /// Where the response redirects the request, if the same request may follow it.
+    /// The target of a redirect, if the client may follow it by resending the same request.
     pub(crate) redirect: Option<Box<Redirect>>,
     /// Whether the service may have done its work before this response.
     pub(crate) has_sign_of_work: bool,
 }
 
 impl ResponseFacts {
-    /// See [`Sealed::may_be_receipt`].
+    /// Whether this may be the response to a successful payment. See [`Sealed::may_be_receipt`].
     pub(crate) fn may_be_receipt(&self) -> bool {
         Sealed { kind: self.kind, redirect: self.redirect.clone(), ..Sealed::default() }
             .may_be_receipt()
     }
 
-    /// Adds these facts to the `sealed` response.
+    /// Adds what the server must read, such as the kind of result and a redirect's target, to the encrypted response.
     pub(crate) fn attach(
         &self,
         sealed: Sealed,

@@ -15,7 +15,7 @@ use latchkey_core::retention::strangers::is_event_refusal;
 use super::errors::retry_later;
 use super::{EXECUTED, HttpResponse, REPLAYED, RETRY_AFTER};
 
-/// A client that cannot read problem details.
+/// A kind of client that cannot read errors as `application/problem+json`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reader {
     /// A library for gRPC-Web or Connect.
@@ -25,7 +25,7 @@ pub enum Reader {
 }
 
 impl Reader {
-    /// `header` returns the request's value for a name in lower case.
+    /// Detects a gRPC-Web, Connect or browser client. `header` returns a request header by its name in lower case.
     #[must_use]
     pub fn of_request<'a>(header: impl Fn(&'static str) -> Option<&'a [u8]>) -> Option<Self> {
         let protocol = Protocol::of_request(&header).map(Self::Rpc);
@@ -55,8 +55,8 @@ impl HttpResponse {
         Some(Self { status, headers, body, ..self.clone() })
     }
 
-    /// Adapts a response that the service gave to another request, so that `recipient` may get it.
-    /// `None` if no change is needed.
+    /// Adapts a response that the service gave to another request: redacts it for an
+    /// unauthenticated webhook sender, or rewrites its JSON-RPC ids. `None` if no change is needed.
     #[must_use]
     pub fn for_recipient(&self, recipient: &Recipient, rule: &Rule) -> Option<Self> {
         if self.outcome == EXECUTED {
@@ -73,7 +73,8 @@ impl HttpResponse {
         let is_refusal =
             rule.is_for_events() && is_event_refusal(self.status, self.has_key_succeeded);
         if is_refusal && recipient.has_other_body(made_for) && self.outcome == REPLAYED {
-            // The stored rejection may be that of a forged event. Only an older server replays it.
+            // Tell the sender to retry: the stored rejection may be that of a forged webhook event
+            // with another body. Only an older server replays such a rejection.
             return Some(Self::problem(&retry_later(0, rule), &rule.responses));
         }
         let response = match recipient.fit(made_for, self.status, &self.headers, &self.body) {

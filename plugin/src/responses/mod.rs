@@ -28,13 +28,13 @@ use latchkey_core::request::recipient::take_note;
 /// A response to a client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HttpResponse {
-    /// 200 to 599.
+    /// The HTTP status, from 200 to 599.
     pub status: u16,
-    /// In order, with repeated names as separate entries. Retry-After is added later.
+    /// The headers in order, with repeated names as separate entries. `Retry-After` is added later.
     pub headers: Vec<(String, Vec<u8>)>,
     /// The whole body.
     pub body: Vec<u8>,
-    /// For the Retry-After field, which [`HttpResponse::draw`] adds.
+    /// The range from which [`HttpResponse::draw`] picks each client's `Retry-After`.
     pub retry_after: Option<RetryAfter>,
     /// The names of the request headers that [`HttpResponse::repeat`] copies into the response.
     pub echo: Vec<String>,
@@ -52,7 +52,7 @@ pub struct HttpResponse {
 
 const RETRY_AFTER: &str = "retry-after";
 
-/// The outcome of an execution, for the access log.
+/// The access log's outcome for a request that ran, and got the upstream's own response.
 pub const EXECUTED: &str = "executed";
 
 /// The outcome of a replay, for the access log.
@@ -75,7 +75,7 @@ impl HttpResponse {
         kind.map_or(self.outcome, Kind::slug)
     }
 
-    /// A problem, in the format of its rule.
+    /// The response for one of the gateway's own errors, in the rule's error format.
     #[must_use]
     pub fn problem(problem: &Problem, rule: &ResponseRule) -> Self {
         let is_event = rule.errors == ErrorFormat::Events;
@@ -89,7 +89,7 @@ impl HttpResponse {
             echo: rule.echo.clone(),
             outcome: problem.kind.outcome(),
             is_problem: true,
-            // A sender of webhooks needs the 503 in any protocol, so this error is never translated.
+            // A sender of webhooks needs the 503, so never convert its error to gRPC-Web, Connect or HTML.
             problem: (!is_event).then(|| Box::new(problem)),
             made_for: None,
             has_key_succeeded: false,
@@ -151,7 +151,7 @@ impl HttpResponse {
         }
     }
 
-    /// Adds `Idempotent-Replayed: false` if this is the response of an execution.
+    /// Adds `Idempotent-Replayed: false` if this is the upstream's own response, and not a replay or a gateway error.
     pub fn mark_first(&mut self) {
         if self.outcome == EXECUTED {
             self.headers.retain(|(name, _)| name != ours::REPLAYED);
@@ -178,8 +178,8 @@ impl HttpResponse {
         self
     }
 
-    /// Adds what is known about the `key`: its standing and status to an error, or retry advice to
-    /// a replay that needs it.
+    /// Adds what is known about the `key`. An error gets the key's state, such as running or
+    /// succeeded, and its status. A replay gets retry advice if it needs any.
     #[must_use]
     pub fn about(mut self, key: Option<KeyStanding>, rule: &ResponseRule) -> Self {
         let Some(key) = key else { return self };

@@ -1,4 +1,4 @@
-//! What is stored of an upstream's response: all of it, a tombstone, or only its `Retry-After`.
+//! What is stored of an upstream's response: all of it, only its status and `Location`, or only its `Retry-After`.
 
 use latchkey_core::config::{NoStore, StoreRule};
 use latchkey_core::http::retry_after::upstream_us;
@@ -10,8 +10,8 @@ use latchkey_core::time::{SECOND_US, StoreTime};
 
 use super::RETRY_AFTER;
 
-/// Types whose readers take each item as it arrives (spec.openapis.org/registry/media-type,
-/// "Sequential JSON"), with their other usual spellings.
+/// Media types whose clients read each JSON item as it arrives
+/// (spec.openapis.org/registry/media-type, "Sequential JSON"), with their other usual spellings.
 const SEQUENCES: [&str; 8] = [
     "application/x-ndjson",
     "application/ndjson",
@@ -51,8 +51,8 @@ pub fn outcome(
     Outcome::Response(Response::new(status, headers, std::mem::take(body)))
 }
 
-/// Whether a client reads this response while the service still writes it. A sequence with a length is
-/// already complete, so it can be stored.
+/// Whether a client reads this response while the service still writes it. A JSON sequence with
+/// `Content-Length` is already complete, so it can be stored.
 #[must_use]
 pub fn is_stream(headers: &[(String, Vec<u8>)]) -> bool {
     has_type(headers, "text/event-stream")

@@ -105,7 +105,7 @@ fn a_retry_whose_response_was_not_stored_gets_409_with_the_location() {
 }
 
 #[test]
-fn each_verdict_has_its_status_type_wait_and_metric() {
+fn each_kind_of_refused_claim_has_its_status_problem_type_retry_after_and_metric() {
     let expected = [
         (
             Verdict::InProgress { age_us: 1, lease_left_us: 90_000_000 },
@@ -166,7 +166,7 @@ fn an_endless_wait_gives_the_largest_retry_after() {
 }
 
 #[test]
-fn the_over_budget_response_describes_the_budget() {
+fn the_error_for_a_spent_retry_budget_describes_it_in_ratelimit_headers() {
     let fields = |denied| {
         let verdict = Verdict::OverBudget { scope: Scope::Client, denied, window_s: 10 };
         let (answer, _) = response_to(verdict);
@@ -269,7 +269,7 @@ fn the_texts_of_all_problems() {
 }
 
 #[test]
-fn an_unknown_outcome_says_whether_a_retry_executes() {
+fn the_error_for_an_unknown_outcome_says_whether_a_retry_runs_the_request_again() {
     let statuses = [(false, 502), (true, 504)];
     for (timed_out, status) in statuses {
         let reexecute = unknown(timed_out, Some(RetryAfter::spread(1, 3)));
@@ -285,7 +285,7 @@ fn fresh(status: u16, headers: &[(String, Vec<u8>)], body: &[u8]) -> HttpRespons
 }
 
 #[test]
-fn a_response_repeats_headers_of_its_own_request() {
+fn a_replay_echoes_the_configured_headers_of_the_retry_and_not_of_the_first_request() {
     let rule = ResponseRule { echo: vec!["request-id".to_owned()], ..ResponseRule::default() };
     let stored = lines(&[("request-id", "first"), ("etag", "1")]);
     let response = Response::new(201, stored, Vec::new());
@@ -350,7 +350,7 @@ fn a_stored_body_is_moved_and_one_that_is_not_stored_stays_for_the_client() {
 }
 
 #[test]
-fn what_is_stored_leaves_out_cookies_and_traces_too() {
+fn a_stored_response_leaves_out_cookies_and_tracing_headers() {
     let outcome = outcome(201, &lines(&UPSTREAM), Some(b"paid"), &store(4));
     let Outcome::Response(response) = outcome else { panic!("it fits") };
     assert_eq!((response.status, response.body.as_slice()), (201, &b"paid"[..]));
@@ -361,7 +361,7 @@ fn what_is_stored_leaves_out_cookies_and_traces_too() {
 }
 
 #[test]
-fn a_body_over_the_rules_limit_leaves_a_tombstone_with_the_first_location() {
+fn a_response_over_the_size_limit_stores_only_its_status_and_first_location_header() {
     let headers = lines(&[("location", "/a"), ("location", "/b"), ("etag", "1")]);
     let made = outcome(201, &headers, Some(b"paid!"), &store(4));
     assert_eq!(made, Outcome::Tombstone { status: 201, location: Some(b"/a".to_vec()) });
@@ -374,7 +374,7 @@ fn a_body_over_the_rules_limit_leaves_a_tombstone_with_the_first_location() {
 }
 
 #[test]
-fn an_unstored_answer_is_marked_and_otherwise_the_same() {
+fn a_response_not_stored_in_time_gets_the_unstored_header_and_no_other_change() {
     let fresh = fresh(201, &lines(&UPSTREAM), b"paid");
     let mut marked = fresh.clone().unstored();
     assert_eq!(marked.headers.pop(), Some(("idempotency-status".to_owned(), b"unstored".to_vec())));
@@ -382,7 +382,7 @@ fn an_unstored_answer_is_marked_and_otherwise_the_same() {
 }
 
 #[test]
-fn an_event_stream_is_stored_and_an_unbuffered_body_leaves_a_tombstone() {
+fn server_sent_events_are_stored_but_an_unbuffered_response_is_stored_without_its_body() {
     let events = lines(&[("content-type", "Text/Event-Stream; charset=utf-8")]);
     let made = outcome(200, &events, Some(b"data: 1"), &store(100));
     assert!(matches!(made, Outcome::Response(_)), "{made:?}");
@@ -391,7 +391,7 @@ fn an_event_stream_is_stored_and_an_unbuffered_body_leaves_a_tombstone() {
 }
 
 #[test]
-fn no_store_is_ignored_unless_the_rule_honours_it() {
+fn cache_control_no_store_is_ignored_unless_the_rule_honours_it() {
     let headers = lines(&[("cache-control", "private, No-Store"), ("location", "/payments/1")]);
     let kept = outcome(201, &headers, Some(b"paid"), &store(100));
     assert!(matches!(kept, Outcome::Response(_)));
@@ -411,7 +411,7 @@ fn each_set_cookie_header_is_stored_if_the_rule_keeps_cookies() {
 }
 
 #[test]
-fn the_error_while_the_service_is_asked_differs_from_in_progress_only_in_its_text() {
+fn the_error_while_asking_the_service_for_an_outcome_is_in_progress_with_another_text() {
     for errors in [ErrorFormat::Problem, ErrorFormat::Acp, ErrorFormat::Ucp, ErrorFormat::Events] {
         let mut rule = rule();
         rule.responses.errors = errors;
@@ -443,7 +443,7 @@ fn retry_after_is_at_least_two_seconds_while_the_server_asks_the_service() {
 }
 
 #[test]
-fn an_event_with_another_body_gets_a_stored_timeout_but_not_a_stored_refusal() {
+fn a_webhook_with_another_body_gets_the_replay_of_a_timeout_but_not_of_a_rejection() {
     let json = br#"{"rules": [{"paths": ["/"], "source": "stripe-events"}]}"#;
     let rule = Config::from_json(json).unwrap().rules.remove(0);
     let secrets = [Secret::new("s".to_owned(), b"secret")];

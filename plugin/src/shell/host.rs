@@ -16,7 +16,7 @@ use crate::filter::host::{Buffer, Host, Map, MetricType};
 use crate::request::size_of;
 use crate::responses::HttpResponse;
 
-/// Envoy.
+/// The real Envoy as the filter's host, called through the Proxy-Wasm ABI.
 pub(super) struct Envoy {
     started: Instant,
 }
@@ -32,7 +32,7 @@ const OK: u32 = 0;
 const STREAM_REQUEST: u32 = 0;
 const STREAM_RESPONSE: u32 = 1;
 
-/// The gRPC status of answers that are not gRPC.
+/// The `grpc_status` argument for a local reply that is not gRPC.
 const NOT_GRPC: i32 = -1;
 
 #[link(wasm_import_module = "env")]
@@ -162,10 +162,10 @@ fn pairs(bytes: &[u8]) -> Option<Vec<(Vec<u8>, Vec<u8>)>> {
     Some(pairs)
 }
 
-/// A map in the ABI's form.
+/// Encodes a header map in the format of the Proxy-Wasm ABI.
 fn serialized(pairs: &[(String, Vec<u8>)]) -> Vec<u8> {
     let number = |count: usize| u32::try_from(count).unwrap_or(u32::MAX).to_le_bytes();
-    // Each pair adds two lengths and two zeros.
+    // Each header adds two 4-byte lengths and two zero bytes.
     let framing = pairs.len().saturating_mul(10).saturating_add(4);
     let mut bytes = Vec::with_capacity(size_of(pairs).saturating_add(framing));
     bytes.extend(number(pairs.len()));
@@ -194,23 +194,23 @@ impl Envoy {
 // lengths, or to live variables that the host writes.
 impl Host for Envoy {
     fn warn(&self, message: &str) {
-        // SAFETY: as above.
+        // SAFETY: the host only reads live slices, during the call.
         unsafe { proxy_log(LogLevel::Warn as u32, message.as_ptr(), message.len()) };
     }
 
     fn info(&self, message: &str) {
-        // SAFETY: as above.
+        // SAFETY: the host only reads live slices, during the call.
         unsafe { proxy_log(LogLevel::Info as u32, message.as_ptr(), message.len()) };
     }
 
     fn debug(&self, message: &str) {
-        // SAFETY: as above.
+        // SAFETY: the host only reads live slices, during the call.
         unsafe { proxy_log(LogLevel::Debug as u32, message.as_ptr(), message.len()) };
     }
 
     fn is_debugging(&self) -> bool {
         let mut level = LogLevel::Info as u32;
-        // SAFETY: as above.
+        // SAFETY: the host only writes to live variables, during the call.
         unsafe { proxy_get_log_level(&raw mut level) };
         level <= LogLevel::Debug as u32
     }
@@ -221,20 +221,20 @@ impl Host for Envoy {
     }
 
     fn buffer(&self, buffer: Buffer, max: usize) -> Vec<u8> {
-        // SAFETY: as above.
+        // SAFETY: the host only writes to live variables, during the call.
         fetched(|data, size| unsafe { proxy_get_buffer_bytes(buffer as u32, 0, max, data, size) })
             .unwrap_or_default()
     }
 
     fn map(&self, map: Map) -> Vec<(Vec<u8>, Vec<u8>)> {
-        // SAFETY: as above.
+        // SAFETY: the host only writes to live variables, during the call.
         fetched(|data, size| unsafe { proxy_get_header_map_pairs(map as u32, data, size) })
             .and_then(|bytes| pairs(&bytes))
             .unwrap_or_default()
     }
 
     fn set_header(&self, map: Map, name: &str, value: &[u8]) {
-        // SAFETY: as above.
+        // SAFETY: the host only reads live slices, during the call.
         unsafe {
             proxy_replace_header_map_value(
                 map as u32,
@@ -247,7 +247,7 @@ impl Host for Envoy {
     }
 
     fn add_header(&self, map: Map, name: &str, value: &[u8]) {
-        // SAFETY: as above.
+        // SAFETY: the host only reads live slices, during the call.
         unsafe {
             proxy_add_header_map_value(
                 map as u32,
@@ -260,18 +260,18 @@ impl Host for Envoy {
     }
 
     fn remove_header(&self, map: Map, name: &str) {
-        // SAFETY: as above.
+        // SAFETY: the host only reads live slices, during the call.
         unsafe { proxy_remove_header_map_value(map as u32, name.as_ptr(), name.len()) };
     }
 
     fn property(&self, path: &[&str]) -> Option<Vec<u8>> {
         let path = path.join("\0");
-        // SAFETY: as above.
+        // SAFETY: the host reads live slices and writes to live variables, only during the call.
         fetched(|data, size| unsafe { proxy_get_property(path.as_ptr(), path.len(), data, size) })
     }
 
     fn set_property(&self, name: &str, value: &[u8]) {
-        // SAFETY: as above.
+        // SAFETY: the host only reads live slices, during the call.
         unsafe { proxy_set_property(name.as_ptr(), name.len(), value.as_ptr(), value.len()) };
     }
 
@@ -283,7 +283,7 @@ impl Host for Envoy {
         let mut arguments = vec![0x0a, length];
         arguments.extend(name.as_bytes());
         arguments.extend([0x28, SPAN_DOWNSTREAM_REQUEST]);
-        // SAFETY: as above.
+        // SAFETY: the host reads live slices and writes to live variables, only during the call.
         let _ = fetched(|data, size| unsafe {
             proxy_call_foreign_function(
                 FUNCTION.as_ptr(),
@@ -298,19 +298,19 @@ impl Host for Envoy {
 
     fn register_queue(&self, name: &str) -> Option<u32> {
         let mut id = 0;
-        // SAFETY: as above.
+        // SAFETY: the host reads live slices and writes to live variables, only during the call.
         let status = unsafe { proxy_register_shared_queue(name.as_ptr(), name.len(), &raw mut id) };
         (status == OK).then_some(id)
     }
 
     fn enqueue(&self, queue: u32) -> bool {
         let message = [0_u8];
-        // SAFETY: as above.
+        // SAFETY: the host only reads live slices, during the call.
         unsafe { proxy_enqueue_shared_queue(queue, message.as_ptr(), message.len()) == OK }
     }
 
     fn dequeue(&self, queue: u32) -> bool {
-        // SAFETY: as above.
+        // SAFETY: the host only writes to live variables, during the call.
         fetched(|data, size| unsafe { proxy_dequeue_shared_queue(queue, data, size) }).is_some()
     }
 
@@ -322,7 +322,7 @@ impl Host for Envoy {
     fn answer(&self, answer: &HttpResponse) -> bool {
         let headers = serialized(&answer.headers);
         let details = ["latchkey_", answer.outcome].concat();
-        // SAFETY: as above.
+        // SAFETY: the host only reads live slices, during the call.
         let done = unsafe {
             proxy_send_local_response(
                 u32::from(answer.status),
@@ -392,7 +392,7 @@ impl Host for Envoy {
     }
 
     fn send_message(&self, token: u32, message: &[u8]) -> bool {
-        // SAFETY: as above.
+        // SAFETY: the host only reads live slices, during the call.
         unsafe { proxy_grpc_send(token, message.as_ptr(), message.len(), false) == OK }
     }
 
@@ -413,7 +413,7 @@ impl Host for Envoy {
 
     fn define_metric(&self, kind: MetricType, name: &str) -> Option<u32> {
         let mut id = 0;
-        // SAFETY: as above.
+        // SAFETY: the host reads live slices and writes to live variables, only during the call.
         let status =
             unsafe { proxy_define_metric(kind as u32, name.as_ptr(), name.len(), &raw mut id) };
         (status == OK).then_some(id)
@@ -443,7 +443,7 @@ impl Host for Envoy {
 
     fn shared_data(&self, name: &str) -> (Vec<u8>, u32) {
         let mut version = 0;
-        // SAFETY: as above.
+        // SAFETY: the host reads live slices and writes to live variables, only during the call.
         let value = fetched(|data, size| unsafe {
             proxy_get_shared_data(name.as_ptr(), name.len(), data, size, &raw mut version)
         });
@@ -451,7 +451,7 @@ impl Host for Envoy {
     }
 
     fn set_shared_data(&self, name: &str, value: &[u8], version: u32) -> bool {
-        // SAFETY: as above.
+        // SAFETY: the host only reads live slices, during the call.
         let status = unsafe {
             proxy_set_shared_data(name.as_ptr(), name.len(), value.as_ptr(), value.len(), version)
         };

@@ -49,7 +49,7 @@ fn lost() -> CallResult {
 }
 
 #[test]
-fn a_response_is_released_once_it_is_stored() {
+fn a_paused_response_goes_to_the_client_once_it_is_stored() {
     let mut it = fixture();
     let (stream, execution) = sent_on(&mut it);
     let answer = answer(201, "via_upstream");
@@ -62,7 +62,7 @@ fn a_response_is_released_once_it_is_stored() {
 }
 
 #[test]
-fn an_unstored_response_is_marked_released_and_stored_later() {
+fn a_paused_response_not_stored_in_time_is_sent_marked_unstored_and_stored_later() {
     let mut it = fixture();
     let (stream, execution) = sent_on(&mut it);
     let answer = answer(201, "via_upstream");
@@ -88,7 +88,7 @@ fn an_unstored_response_is_marked_released_and_stored_later() {
 }
 
 #[test]
-fn the_servers_verdict_replaces_the_response_of_an_execution_that_lost_its_claim() {
+fn the_servers_reply_replaces_the_upstreams_response_if_the_claim_was_lost() {
     let mut it = fixture();
     let (stream, execution) = sent_on(&mut it);
     let answer = answer(201, "via_upstream");
@@ -123,7 +123,7 @@ fn envoys_local_reply_is_not_taken_for_the_upstreams_response() {
 }
 
 #[test]
-fn a_client_that_hangs_up_leaves_the_outcome_unknown() {
+fn a_client_that_hangs_up_on_a_forwarded_request_leaves_the_outcome_unknown() {
     let mut it = fixture();
     let (_, execution) = sent_on(&mut it);
     it.feed(Input::Responded { execution, answer: lost(), whole: true, is_paused: false });
@@ -161,7 +161,7 @@ fn a_request_that_was_not_forwarded_counts_as_never_sent() {
 }
 
 #[test]
-fn an_answer_that_streams_through_leaves_a_tombstone() {
+fn a_response_that_streams_through_unbuffered_is_stored_without_its_body() {
     let mut it = fixture();
     let (_, execution) = sent_on(&mut it);
     let answer = answer(201, "via_upstream");
@@ -205,7 +205,7 @@ fn a_redirect_to_an_unreachable_upstream_leaves_the_outcome_unknown() {
 }
 
 #[test]
-fn a_redirected_request_that_does_not_come_back_is_unknown() {
+fn the_outcome_is_unknown_if_no_new_stream_follows_an_internal_redirect() {
     let mut it = fixture();
     let (_, execution) = sent_on(&mut it);
     it.feed(Input::Redirected { execution });

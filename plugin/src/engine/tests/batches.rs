@@ -8,14 +8,14 @@ use super::replies::*;
 use crate::engine::{CallResult, Input};
 use crate::metric::{Metric, Unguarded};
 
-/// Hands over a request for each key at one moment.
+/// Submits one request for each key, all at the same moment.
 fn submit_all(it: &mut Fixture, keys: &[&str]) {
     let inputs = keys.iter().map(|key| it.submission(key, b"pay")).collect();
     it.feed_all(inputs);
 }
 
 #[test]
-fn a_reply_that_is_too_long_is_not_read() {
+fn an_oversized_reply_of_the_server_is_rejected_with_a_warning() {
     let mut it = Fixture::greeted();
     it.submit("k1");
     let call = it.call();
@@ -35,7 +35,7 @@ fn simultaneous_operations_are_batched_in_one_call() {
 }
 
 #[test]
-fn requests_without_a_claim_are_reported_until_a_call_succeeds() {
+fn counts_of_unclaimed_requests_are_resent_to_the_server_until_a_call_succeeds() {
     let counted =
         |call: &super::fixture::StateCall| (call.gateway.unkeyed, call.gateway.state_failures);
     let mut it = Fixture::greeted();
@@ -90,7 +90,7 @@ fn on_a_grpc_stream_operations_wait_for_the_call_in_flight_only_under_load() {
     }
 }
 
-/// Twelve operations were answered while four others were waiting.
+/// An engine under load: the server has just answered a batch of twelve claims, and four more are queued.
 fn after_a_busy_call() -> Fixture {
     let mut it = Fixture::greeted();
     let inputs = (0..12).map(|at| it.submission(&format!("k{at}"), b"")).collect();
@@ -160,7 +160,7 @@ fn operations_queue_for_the_next_batch_while_two_calls_are_in_flight() {
 }
 
 #[test]
-fn a_call_carries_256_operations_at_most() {
+fn a_call_to_the_server_carries_256_operations_at_most() {
     let mut it = Fixture::greeted();
     let inputs = (0..300).map(|at| it.submission(&format!("k{at}"), b"")).collect();
     it.feed_all(inputs);
@@ -212,7 +212,7 @@ fn a_bad_or_missing_result_does_not_affect_the_rest_of_its_batch() {
 }
 
 #[test]
-fn a_call_that_may_have_arrived_is_retried_in_separate_halves() {
+fn a_failed_batch_that_may_have_reached_the_server_is_retried_in_separate_halves() {
     let mut it = Fixture::greeted();
     submit_all(&mut it, &["k1", "k2", "k3", "k4"]);
     let all = it.call();
@@ -319,7 +319,7 @@ fn a_failed_call_logs_its_reason() {
 }
 
 #[test]
-fn answers_to_calls_that_are_not_under_way_do_nothing() {
+fn responses_to_unknown_or_finished_calls_are_ignored() {
     let mut it = Fixture::greeted();
     let stream = it.submit("k1");
     let call = it.call();

@@ -42,7 +42,7 @@ fn more_executions_than_allowed_are_rejected_before_they_claim() {
 }
 
 #[test]
-fn bodies_and_headers_that_do_not_fit_are_rejected_before_they_claim() {
+fn a_request_over_the_memory_limit_is_rejected_before_it_claims_its_key() {
     let room = 2 * whole(&Fixture::greeted(), 1000);
     for (bytes_max, fits) in [(room, true), (room - 1, false)] {
         let mut it = bounded(bytes_max);
@@ -111,7 +111,7 @@ fn memory_is_released_however_an_execution_ends() {
 }
 
 #[test]
-fn a_response_over_the_memory_limit_is_returned_at_once_and_leaves_a_tombstone() {
+fn a_response_over_the_memory_limit_is_returned_at_once_and_stored_without_its_body() {
     let mut it = bounded(10_000);
     let (first, second) = (it.running("k1"), it.running("k2"));
     it.upstream(first.execution, answered(200, &[b'a'; 6_000]));
@@ -146,7 +146,7 @@ fn a_failure_over_the_memory_limit_is_returned_at_once_and_still_reported() {
 }
 
 #[test]
-fn an_overload_that_a_stream_reports_is_counted() {
+fn a_request_rejected_early_by_a_full_worker_counts_in_the_overload_metric() {
     let mut it = Fixture::greeted();
     it.feed(Input::Overloaded);
     assert_eq!(it.counts, [Metric::Overloads]);

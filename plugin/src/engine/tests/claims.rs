@@ -64,7 +64,7 @@ fn nothing_is_sent_before_its_claim_is_granted() {
 }
 
 #[test]
-fn a_claim_that_is_granted_after_its_lease_is_asked_for_again_and_sends_nothing() {
+fn a_claim_granted_after_its_lease_expired_is_repeated_before_the_request_is_sent() {
     let mut it = Fixture::greeted();
     let stream = it.submit("k1");
     let first = it.call();
@@ -81,7 +81,7 @@ fn a_claim_that_is_granted_after_its_lease_is_asked_for_again_and_sends_nothing(
 }
 
 #[test]
-fn an_execution_whose_grants_are_all_late_gives_up_and_reports_it() {
+fn a_request_whose_leases_all_arrive_expired_gives_up_and_withdraws_its_claim() {
     let mut it = Fixture::greeted();
     let stream = it.submit("k1");
     let id = loop {
@@ -188,7 +188,7 @@ fn a_claim_that_may_have_arrived_is_withdrawn_until_acknowledged() {
 }
 
 #[test]
-fn an_undispatched_claim_is_retried_soon_and_dropped_in_time() {
+fn a_claim_that_cannot_reach_the_server_is_retried_until_the_clients_deadline() {
     for refused in
         [connection_refused, || local(503, "no healthy upstream"), || CallResult::NotDispatched]
     {

@@ -29,7 +29,7 @@ fn after_an_older_server_has_refused_a_claim_all_claims_include_their_redirect_d
     it.pass(50 * MS);
     let second = it.call();
     assert_eq!(second.claim().deliveries.len(), 2);
-    // Claims keep their digests even after a newer server has replied.
+    // Claims keep their redirect digests even after a newer server has replied.
     it.has_older_server = false;
     it.reply(&second, vec![claimed(&second, LEASE)]);
     it.sent();

@@ -54,7 +54,7 @@ fn a_final_answer_is_stored_before_it_is_returned() {
 }
 
 #[test]
-fn a_body_over_the_rules_limit_is_returned_whole_and_stored_as_a_tombstone() {
+fn a_response_over_the_rules_size_limit_is_returned_whole_but_stored_without_its_body() {
     let mut it = Fixture::greeted();
     let running = it.running("k1");
     it.upstream(running.execution, answered(200, &[b'a'; 1001]));
@@ -107,7 +107,7 @@ fn the_upstreams_outcome_header_decides_and_is_hidden_from_the_client() {
 }
 
 #[test]
-fn an_unsent_request_is_reported_as_unreachable() {
+fn a_request_that_never_reached_the_upstream_gets_503_and_is_reported_as_never_sent() {
     for never in
         [CallResult::NotDispatched, connection_refused(), local(503, "no healthy upstream")]
     {
@@ -119,7 +119,7 @@ fn an_unsent_request_is_reported_as_unreachable() {
 }
 
 #[test]
-fn an_ambiguous_outcome_is_reported_as_unknown() {
+fn a_call_without_a_valid_upstream_response_is_reported_as_an_unknown_outcome() {
     let nothing = CallResult::Ended { status: None, headers: vec![], body: vec![] };
     let unknown = [
         (nothing, 502),
@@ -141,7 +141,7 @@ fn an_ambiguous_outcome_is_reported_as_unknown() {
 }
 
 #[test]
-fn the_records_policy_holds_where_it_is_stricter_than_the_rules() {
+fn the_records_policy_for_unknown_outcomes_applies_if_it_is_stricter_than_the_rules() {
     let mut it =
         Fixture::greeted_with(|json| json["rules"][0]["on_ambiguous"] = "reexecute".into());
     it.submit("k1");
@@ -168,7 +168,7 @@ fn the_records_policy_holds_where_it_is_stricter_than_the_rules() {
     assert_eq!(it.call().fail().kind, FailKind::Ambiguous);
 }
 
-/// An answer through an internal listener, whose headers are for the filter only.
+/// A response through Envoy's internal listener, with the `x-latchkey-` headers that only the filter may see.
 fn inner(status: u16, details: &str, attempts: &str) -> CallResult {
     let headers = [
         ("x-envoy-upstream-service-time", "1"),

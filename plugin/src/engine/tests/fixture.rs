@@ -17,7 +17,7 @@ use crate::responses::HttpResponse;
 
 pub(super) const MS: u64 = 1_000;
 pub(super) const TIMEOUT: u64 = 500 * MS;
-/// A client waits for three time-outs.
+/// How long a client waits for the server: three call timeouts.
 pub(super) const PATIENCE: u64 = 3 * TIMEOUT;
 pub(super) const LEASE: u64 = 6_000 * MS;
 /// How far the store's clock is ahead of the engine's.
@@ -37,17 +37,17 @@ pub(super) struct Fixture {
     pub(super) answers: Vec<(u32, HttpResponse)>,
     /// Streams whose requests were forwarded by Envoy's router.
     pub(super) forwards: Vec<(u32, u64, Forward)>,
-    /// Streams whose answers were released, and whether unstored.
+    /// The streams whose paused responses were resumed, and whether each response was marked `unstored`.
     pub(super) releases: Vec<(u32, bool)>,
-    /// What each released answer tells client libraries about a retry.
+    /// For each resumed response, whether it tells client libraries to retry.
     pub(super) retry_advice: Vec<Option<bool>>,
-    /// Streams that passed unguarded.
+    /// The streams whose requests went upstream without protection against duplicates.
     pub(super) passes: Vec<u32>,
     pub(super) counts: Vec<Metric>,
     pub(super) warnings: Vec<String>,
     /// The metric that was reported for each duplicate that waited.
     pub(super) waited: Vec<String>,
-    /// Whether replies come from an older server, which cannot ask for a claim's omitted digests.
+    /// Whether replies come from an older server, which cannot ask for the redirect digests that a claim omits.
     pub(super) has_older_server: bool,
     streams: u32,
 }
@@ -86,7 +86,7 @@ pub(super) fn config(change: impl FnOnce(&mut Value)) -> Config {
 // === impl Fixture ===
 
 impl Fixture {
-    /// Does not know the store's time yet.
+    /// An engine that has not called the server yet, and so does not know the store's time.
     pub(super) fn new(change: impl FnOnce(&mut Value)) -> Self {
         let gateway = wire::Gateway { node: "gateway-1".to_owned(), ..wire::Gateway::default() };
         Self {
@@ -154,7 +154,7 @@ impl Fixture {
         }
     }
 
-    /// Time passes, in ticks.
+    /// Advances the clock by `us`, and sends the engine its timer ticks.
     pub(super) fn pass(&mut self, us: u64) {
         let until = self.now + us;
         while self.now < until {
@@ -185,7 +185,7 @@ impl Fixture {
             .unwrap()
     }
 
-    /// A new stream's request, not yet handed over.
+    /// Builds the request of a new stream, without submitting it to the engine.
     pub(super) fn submission(&mut self, key: &str, body: &[u8]) -> Input {
         self.streams += 1;
         let request = Box::new(self.request(key, body));

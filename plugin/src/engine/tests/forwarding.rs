@@ -1,4 +1,4 @@
-//! What the upstream gets.
+//! Tests of the request that the upstream gets: its cluster, headers and body.
 
 use latchkey_core::operation::{Claimed, Event, FilterEvent, Reply};
 use latchkey_core::record::Fence;
@@ -33,7 +33,7 @@ fn the_request_goes_to_the_routes_cluster_with_our_headers_once() {
 }
 
 #[test]
-fn a_further_attempt_carries_its_own_number_and_fence() {
+fn a_later_attempt_sends_its_own_attempt_number_and_fencing_token_upstream() {
     let mut it = Fixture::greeted();
     it.submit("k1");
     let claim = it.call();
@@ -73,7 +73,7 @@ fn a_claim_that_was_granted_to_another_request_sends_nothing() {
 }
 
 #[test]
-fn a_rule_that_names_a_cluster_overrides_the_routes() {
+fn a_cluster_named_in_the_rule_overrides_the_routes_cluster() {
     let mut it = Fixture::greeted_with(|json| {
         json["rules"][0]["execute"] = serde_json::json!({"cluster": "latchkey_execute"});
     });

@@ -40,7 +40,7 @@ fn has_body(call: &StateCall) -> bool {
 }
 
 #[test]
-fn a_large_outcome_that_never_arrives_is_stored_by_its_status_with_another_salt() {
+fn if_a_large_response_never_reaches_the_server_its_status_is_encrypted_with_a_new_salt() {
     let mut it = with_a_large_outcome();
     let calls = serve(&mut it, |call| !has_body(call));
     assert_eq!(calls.iter().filter(|call| has_body(call)).count(), 4);
@@ -54,7 +54,7 @@ fn a_large_outcome_that_never_arrives_is_stored_by_its_status_with_another_salt(
 }
 
 #[test]
-fn a_large_outcome_keeps_its_body_through_an_outage() {
+fn a_large_response_is_still_stored_with_its_body_after_a_server_outage() {
     let mut it = with_a_large_outcome();
     serve(&mut it, |_| false);
     assert!(has_body(serve(&mut it, |_| true).last().unwrap()));
@@ -76,7 +76,7 @@ fn the_backlog_of_an_outage_does_not_block_new_claims_and_needs_few_calls() {
 }
 
 #[test]
-fn claims_that_need_a_retry_token_are_batched_in_their_own_call() {
+fn claims_that_must_be_charged_to_a_retry_budget_are_batched_in_their_own_call() {
     let mut it = Fixture::greeted();
     let inputs = ["k1", "k2"].map(|key| it.submission(key, b""));
     it.feed_all(inputs.into());

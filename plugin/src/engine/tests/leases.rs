@@ -41,7 +41,7 @@ fn next_call(it: &mut Fixture, within_us: u64) -> StateCall {
 }
 
 #[test]
-fn a_lease_is_renewed_every_third_of_it_and_no_more_often() {
+fn a_lease_is_renewed_after_each_third_of_its_duration_and_no_more_often() {
     let mut it = Fixture::greeted();
     let start = it.now;
     it.running("k1");
@@ -51,7 +51,7 @@ fn a_lease_is_renewed_every_third_of_it_and_no_more_often() {
 }
 
 #[test]
-fn a_renewal_carries_the_key_and_fence_of_its_claim() {
+fn a_lease_renewal_carries_the_key_and_fencing_token_of_its_claim() {
     let mut it = Fixture::greeted();
     it.running("k1");
     let call = next_call(&mut it, LEASE);
@@ -84,7 +84,7 @@ fn all_leases_that_are_due_are_renewed_in_one_call() {
 }
 
 #[test]
-fn a_lost_renewal_is_retried_after_its_deadline() {
+fn a_lost_lease_renewal_is_retried_after_its_deadline() {
     let mut it = Fixture::greeted();
     it.running("k1");
     for call in [timed_out(), answered(200, b"\xff"), timed_out()] {
@@ -104,7 +104,7 @@ fn a_lost_renewal_is_retried_after_its_deadline() {
 }
 
 #[test]
-fn a_renewal_with_a_reply_of_the_wrong_kind_is_retried() {
+fn a_lease_renewal_with_a_reply_of_the_wrong_kind_is_retried() {
     for answer in [reported(), gone(), failed(), undecodable()] {
         let mut it = Fixture::greeted();
         it.running("k1");
@@ -115,7 +115,7 @@ fn a_renewal_with_a_reply_of_the_wrong_kind_is_retried() {
 }
 
 #[test]
-fn an_execution_that_is_fenced_stops_renewing_and_still_reports_its_end() {
+fn a_request_that_lost_its_claim_stops_renewing_its_lease_but_still_reports_its_outcome() {
     for answer in
         [fenced(Verdict::Held { last_status: None }), refused(Verdict::Spent), unreadable()]
     {
@@ -134,7 +134,7 @@ fn an_execution_that_is_fenced_stops_renewing_and_still_reports_its_end() {
 }
 
 #[test]
-fn a_report_waits_while_a_renewal_is_under_way() {
+fn storing_an_outcome_waits_while_a_lease_renewal_is_in_flight() {
     let mut it = Fixture::greeted();
     let running = it.running("k1");
     let renewal = next_call(&mut it, LEASE);
@@ -149,7 +149,7 @@ fn a_report_waits_while_a_renewal_is_under_way() {
 }
 
 #[test]
-fn a_report_waits_until_a_lost_renewal_can_no_longer_take_effect() {
+fn storing_an_outcome_waits_until_a_lost_lease_renewal_can_no_longer_take_effect() {
     let mut it = Fixture::greeted();
     let running = it.running("k1");
     for _ in 0..3 {
@@ -192,7 +192,7 @@ fn the_lease_is_renewed_while_the_server_fails_to_store_the_outcome() {
 }
 
 #[test]
-fn a_fenced_execution_retries_its_outcome_without_renewing() {
+fn a_request_that_lost_its_claim_retries_storing_its_outcome_without_renewing_its_lease() {
     let mut it = Fixture::greeted();
     let running = it.running("k1");
     it.upstream(running.execution, answered(201, b"paid"));

@@ -97,7 +97,7 @@ fn a_draining_gateway_sends_no_heartbeats() {
 }
 
 #[test]
-fn a_draining_gateway_is_idle_once_all_is_reported() {
+fn a_draining_gateway_is_idle_once_the_server_has_acknowledged_all_outcomes() {
     let mut it = Fixture::greeted();
     let running = it.running("k1");
     it.engine.drain();
@@ -132,7 +132,7 @@ fn draining_does_not_wait_for_the_servers_first_reply() {
 }
 
 #[test]
-fn draining_before_the_first_reply_still_executes_waiting_requests() {
+fn draining_before_the_servers_first_reply_still_executes_waiting_requests() {
     let mut it = Fixture::new(|_| {});
     let stream = it.submit("k1");
     it.engine.drain();
@@ -152,7 +152,7 @@ fn draining_before_the_first_reply_still_executes_waiting_requests() {
 }
 
 #[test]
-fn draining_before_the_first_reply_still_answers_waiting_clients() {
+fn draining_before_the_servers_first_reply_still_answers_waiting_clients() {
     let mut it = Fixture::new(|_| {});
     let stream = it.submit("k1");
     it.engine.drain();

@@ -19,7 +19,7 @@ fn listening(change: impl FnOnce(&mut Value)) -> Fixture {
     })
 }
 
-/// A request whose timeout has passed, and the report of that.
+/// Runs a request until the rule's timeout. Returns the request, and the call that reports the timeout to the server.
 fn timing_out(it: &mut Fixture, key: &str) -> (Running, StateCall) {
     let running = it.running(key);
     it.pass(u64::from(TIMEOUT_MS) * MS);
@@ -37,7 +37,7 @@ fn is_late_completion(call: &StateCall) -> bool {
 }
 
 #[test]
-fn the_client_gets_the_same_timeout_as_if_envoy_had_ended_the_call() {
+fn the_client_gets_the_usual_timeout_error_while_the_call_stays_open_for_a_late_response() {
     let mut it = listening(|_| {});
     let (running, report) = timing_out(&mut it, "k1");
     assert_eq!(running.call.timeout_ms, TIMEOUT_MS + LISTEN_MS);
@@ -58,7 +58,7 @@ fn the_client_gets_the_same_timeout_as_if_envoy_had_ended_the_call() {
 }
 
 #[test]
-fn a_late_success_is_stored_and_no_lease_is_renewed_meanwhile() {
+fn a_success_after_the_timeout_is_stored_and_no_lease_is_renewed_meanwhile() {
     let mut it = listening(|_| {});
     let running = timed_out(&mut it, "k1");
     assert_eq!((it.engine.executions_in_flight(), it.engine.executions_listening()), (0, 1));
@@ -77,7 +77,7 @@ fn a_late_success_is_stored_and_no_lease_is_renewed_meanwhile() {
 }
 
 #[test]
-fn an_answer_that_comes_while_the_timeout_is_reported_follows_that_report() {
+fn a_late_upstream_response_is_reported_only_after_the_server_acknowledges_the_timeout() {
     let mut it = listening(|_| {});
     let (running, report) = timing_out(&mut it, "k1");
     let before = it.engine.usage().bytes;
@@ -93,7 +93,7 @@ fn an_answer_that_comes_while_the_timeout_is_reported_follows_that_report() {
 }
 
 #[test]
-fn late_failures_are_reported_as_late_and_only_known_ones_are_counted() {
+fn failures_after_the_timeout_are_reported_as_late_and_counted_only_with_a_known_outcome() {
     let broken = CallResult::Ended { status: None, headers: vec![], body: vec![] };
     for (answer, kind, counted) in [
         (answered(429, b""), FailKind::NotDone, 1),

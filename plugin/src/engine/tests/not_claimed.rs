@@ -9,7 +9,7 @@ use super::replies::*;
 use crate::metric::Metric;
 
 #[test]
-fn each_verdict_is_returned_and_nothing_is_executed() {
+fn each_kind_of_refused_claim_has_its_status_and_metric_and_sends_nothing_upstream() {
     let response = Response::new(201, vec![], b"paid".to_vec());
     let verdicts = [
         (Verdict::InProgress { age_us: 1, lease_left_us: 1 }, 409, Metric::Conflicts),
@@ -84,7 +84,7 @@ fn an_outcome_of_another_key_reaches_no_client() {
 }
 
 #[test]
-fn a_claim_whose_grant_was_lost_is_withdrawn_until_acknowledged() {
+fn if_the_reply_granting_a_claim_was_lost_the_withdrawal_repeats_until_acknowledged() {
     let mut it = Fixture::greeted();
     let stream = it.submit("k1");
     let claim = it.call();
@@ -128,7 +128,7 @@ fn withdrawing_a_claim_is_retried_only_if_it_failed_or_missed_its_deadline() {
 }
 
 #[test]
-fn a_verdict_after_the_clients_timeout_ends_the_execution() {
+fn a_claim_refused_after_the_clients_timeout_needs_no_withdrawal_and_is_not_counted() {
     let mut it = Fixture::greeted();
     let stream = it.submit("k1");
     let claim = it.call();

@@ -93,7 +93,7 @@ fn steps() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// The result that `kind` selects, which need not be valid for the operation.
+/// The server's reply that the random number `kind` selects. It need not be valid for the operation.
 fn result(call: &StateCall, at: usize, kind: u8) -> wire::Result {
     let outcome = Outcome::Response(Response::new(200, vec![], vec![1]));
     match kind % 16 {
@@ -111,7 +111,7 @@ fn result(call: &StateCall, at: usize, kind: u8) -> wire::Result {
     }
 }
 
-/// Grants the claim at `at`, if it exists. A third of the grants are under `hold`.
+/// Grants the claim at index `at` of the batch, if it exists. A third of the grants have `on_ambiguous: hold`.
 fn leave(call: &StateCall, at: usize, lease_left_us: u64) -> Option<wire::Result> {
     let FilterEvent::Claim(claim) = event(call.operations.get(at)?) else { return None };
     let hold = lease_left_us.is_multiple_of(3);

@@ -57,7 +57,8 @@ fn next_claim(it: &mut Fixture) -> StateCall {
     (0..300).find_map(|_| tick(it)).expect("the leader claims again")
 }
 
-/// Runs a request that is granted with these values. Returns how it failed, and what its client gets.
+/// Runs a request whose claim is granted as attempt `sent` under `on_ambiguous`. Returns how it
+/// failed, and what its client gets.
 fn first_response(
     on_ambiguous: OnAmbiguous,
     sent: u32,
@@ -106,7 +107,7 @@ fn the_first_response_to_an_unknown_outcome_tells_the_client_to_retry() {
 }
 
 #[test]
-fn the_first_response_is_final_if_the_server_grants_the_claim_under_hold() {
+fn an_unknown_outcome_says_not_to_retry_if_the_server_holds_such_keys_for_an_operator() {
     for (answer, status) in unknown_outcomes() {
         let (_, response) = first_response(OnAmbiguous::Hold, 1, answer);
         assert_eq!(should_retry(&response), [b"false"], "{status}");
@@ -114,7 +115,7 @@ fn the_first_response_is_final_if_the_server_grants_the_claim_under_hold() {
 }
 
 #[test]
-fn the_services_advice_against_a_retry_is_replaced() {
+fn the_services_no_retry_header_is_overridden_if_it_will_be_asked_for_the_outcome() {
     let mut answer = answered(500, b"oops");
     if let CallResult::Ended { headers, .. } = &mut answer {
         headers.push(("x-should-retry".to_owned(), b"false".to_vec()));
@@ -124,13 +125,13 @@ fn the_services_advice_against_a_retry_is_replaced() {
 }
 
 #[test]
-fn under_ask_a_409_to_a_second_attempt_is_retryable_and_not_final() {
+fn with_on_ambiguous_ask_the_services_409_to_a_second_attempt_is_retryable() {
     let (kind, _) = first_response(OnAmbiguous::Ask, 2, answered(409, b"locked"));
     assert_eq!(kind, FailKind::SendAgain);
 }
 
 #[test]
-fn an_attached_response_with_an_unknown_outcome_tells_the_client_to_retry() {
+fn a_forwarded_request_with_an_unknown_outcome_tells_the_client_to_retry() {
     let mut it = asking_with(|rule| rule["execute"] = json!({"mode": "attached"}));
     it.submit("k1");
     let claim = it.call();
@@ -146,7 +147,7 @@ fn an_attached_response_with_an_unknown_outcome_tells_the_client_to_retry() {
 }
 
 #[test]
-fn a_retry_while_the_service_is_asked_gets_409_but_is_not_counted_as_a_conflict() {
+fn a_retry_while_the_service_is_asked_for_the_outcome_gets_409_but_counts_as_no_conflict() {
     let mut it = asking_with(|_| {});
     let stream = retry(&mut it);
     let response = it.response(stream);
@@ -156,7 +157,7 @@ fn a_retry_while_the_service_is_asked_gets_409_but_is_not_counted_as_a_conflict(
 }
 
 #[test]
-fn a_waiting_retry_gets_the_response_once_the_service_answers_done() {
+fn a_waiting_retry_gets_the_response_once_the_service_confirms_the_first_attempt() {
     let mut it = with_waiting();
     let stream = retry(&mut it);
     assert!(it.waits(stream));
@@ -167,7 +168,7 @@ fn a_waiting_retry_gets_the_response_once_the_service_answers_done() {
 }
 
 #[test]
-fn after_not_done_one_waiting_retry_runs_and_the_others_get_its_response() {
+fn if_the_service_reports_no_effect_one_waiting_retry_runs_and_the_rest_get_its_response() {
     let mut it = with_waiting();
     let streams = [retry(&mut it), it.submit("k1")];
     let claim = next_claim(&mut it);

@@ -46,7 +46,7 @@ pub(super) fn claimed(call: &StateCall, lease_left_us: u64) -> wire::Result {
     claimed_at(call, 0, lease_left_us)
 }
 
-/// Grants the claim at `at`.
+/// Grants the claim at index `at` of the batch.
 pub(super) fn claimed_at(call: &StateCall, at: usize, lease_left_us: u64) -> wire::Result {
     let FilterEvent::Claim(claim) = event(&call.operations[at]) else { panic!("a claim") };
     encode_reply(Reply::Claimed(Claimed {
@@ -63,7 +63,7 @@ pub(super) fn claimed_at(call: &StateCall, at: usize, lease_left_us: u64) -> wir
     }))
 }
 
-/// The key `k1` is completed with `outcome`.
+/// The server's reply that the key `k1` already has the stored `outcome`.
 pub(super) fn completed(outcome: Outcome) -> Verdict {
     let Guarded { identity, claim, .. } = Fixture::greeted().request("k1", b"pay k1");
     let (key, fingerprint) = (&claim.subject.key, &claim.candidates[0].fingerprint);
@@ -122,7 +122,7 @@ pub(super) fn unreadable() -> wire::Result {
     }
 }
 
-/// Not a result of any kind that we know.
+/// A server's reply of a kind that the filter does not know.
 pub(super) fn undecodable() -> wire::Result {
     wire::Result { kind: None, ..wire::Result::default() }
 }
@@ -141,7 +141,7 @@ pub(super) fn connection_refused() -> CallResult {
     )
 }
 
-/// Envoy's own answer.
+/// A local reply of Envoy, which no upstream has sent.
 pub(super) fn local(status: u16, text: &str) -> CallResult {
     let body = text.as_bytes().to_vec();
     CallResult::Ended { status: Some(status), headers: vec![], body }

@@ -12,7 +12,7 @@ fn is_unstored(answer: &HttpResponse) -> bool {
     answer.headers.contains(&("idempotency-status".to_owned(), b"unstored".to_vec()))
 }
 
-/// With a lease so long that no renewal comes between.
+/// An engine whose lease is so long that no renewal happens during the test.
 fn long_lease() -> Fixture {
     Fixture::greeted_with(|json| json["rules"][0]["lease_ms"] = 60_000.into())
 }
@@ -44,7 +44,7 @@ fn an_unacknowledged_outcome_is_returned_as_unstored_and_stored_later() {
     it.assert_idle();
 }
 
-/// With a rule that has `store.answer: at_once`.
+/// An engine that answers clients before their responses are stored (`store.answer: at_once`).
 fn at_once() -> Fixture {
     Fixture::greeted_with(|json| json["rules"][0]["store"]["answer"] = "at_once".into())
 }
@@ -68,7 +68,7 @@ fn a_rule_can_answer_at_once_and_store_the_outcome_meanwhile() {
 }
 
 #[test]
-fn a_new_claim_does_not_wait_for_an_outcome_that_is_stored_in_the_background() {
+fn a_claim_does_not_wait_while_another_keys_outcome_is_stored_in_the_background() {
     let mut it = at_once();
     let (_, completion) = it.completing("k1");
     it.submit("k2");
@@ -91,7 +91,7 @@ fn an_outcome_that_is_not_stored_in_time_is_counted_even_if_its_client_has_it() 
 }
 
 #[test]
-fn an_execution_that_lost_its_claim_does_not_answer_at_once() {
+fn a_request_that_lost_its_claim_is_not_answered_before_the_server_replies() {
     let mut it = at_once();
     let running = it.running("k1");
     it.pass(LEASE / 3);
@@ -144,7 +144,7 @@ fn an_outcome_stored_just_in_time_is_not_returned_as_unstored() {
 }
 
 #[test]
-fn a_failure_is_returned_at_the_deadline_and_its_report_is_still_retried() {
+fn an_upstream_failure_is_returned_at_the_clients_deadline_and_storing_it_is_retried() {
     let mut it = long_lease();
     let running = it.running("k1");
     it.upstream(running.execution, answered(429, b"slow down"));
@@ -162,7 +162,7 @@ fn a_failure_is_returned_at_the_deadline_and_its_report_is_still_retried() {
 }
 
 #[test]
-fn a_completion_that_arrived_after_its_deadline_is_retried_with_backoff() {
+fn an_outcome_that_reached_the_server_after_its_deadline_is_resent_with_backoff() {
     let mut it = Fixture::greeted();
     let (running, completion) = it.completing("k1");
     it.reply(&completion, vec![void()]);
@@ -174,7 +174,7 @@ fn a_completion_that_arrived_after_its_deadline_is_retried_with_backoff() {
 }
 
 #[test]
-fn a_fenced_execution_returns_the_records_verdict() {
+fn a_request_that_lost_its_claim_is_answered_from_the_keys_record() {
     let response = Response::new(200, vec![], b"the other's".to_vec());
     let verdicts = [
         (completed(Outcome::Response(response)), 200, Metric::Replays),
@@ -223,7 +223,7 @@ fn with_an_unreadable_record_the_outcome_is_returned_as_unstored() {
 }
 
 #[test]
-fn an_answer_is_counted_as_unstored_once() {
+fn a_response_that_could_not_be_stored_counts_only_once_in_the_unstored_metric() {
     let mut it = Fixture::greeted();
     let (running, completion) = it.completing("k1");
     it.pass(PATIENCE);

@@ -28,7 +28,7 @@ fn paid() -> Verdict {
     completed(Outcome::Response(response))
 }
 
-/// A duplicate of an execution elsewhere, which waits.
+/// Submits a duplicate that waits for a request on another worker, and returns its stream's id.
 fn waiting(it: &mut Fixture) -> u32 {
     let stream = it.submit("k1");
     let claim = it.call();
@@ -37,7 +37,7 @@ fn waiting(it: &mut Fixture) -> u32 {
     stream
 }
 
-/// The leader's next claim.
+/// Advances the clock until the first waiting duplicate polls the server again, and returns that call.
 fn state_call(it: &mut Fixture) -> super::fixture::StateCall {
     for _ in 0..300 {
         it.pass(5 * MS);
@@ -67,7 +67,7 @@ fn two_hundred_duplicates_share_one_poll_and_all_get_the_outcome() {
 }
 
 #[test]
-fn the_first_waiter_polls_with_backoff_until_its_deadline() {
+fn the_first_waiting_duplicate_polls_the_server_with_backoff_until_its_deadline() {
     let mut it = fixture();
     let stream = waiting(&mut it);
     let mut asks = 0;
@@ -89,7 +89,7 @@ fn the_first_waiter_polls_with_backoff_until_its_deadline() {
 }
 
 #[test]
-fn an_outcome_on_the_same_worker_is_returned_at_once() {
+fn waiting_duplicates_get_an_outcome_from_the_same_worker_without_polling() {
     let mut it = fixture();
     let running = it.running("k1");
     let first = waiting(&mut it);
@@ -109,7 +109,7 @@ fn an_outcome_on_the_same_worker_is_returned_at_once() {
 }
 
 #[test]
-fn when_an_execution_on_the_same_worker_fails_all_who_wait_get_its_answer() {
+fn when_a_request_on_the_same_worker_fails_all_waiting_duplicates_get_its_response() {
     let mut it = fixture();
     let running = it.running("k1");
     let leader = waiting(&mut it);
@@ -140,7 +140,7 @@ fn a_request_with_a_different_body_sends_its_own_claim_instead_of_waiting() {
 }
 
 #[test]
-fn waiters_over_the_limit_are_rejected_at_once() {
+fn duplicates_over_the_limit_of_waiting_requests_are_rejected_at_once() {
     let mut it = fixture();
     waiting(&mut it);
     let (second, third) = (it.submit("k1"), it.submit("k1"));
@@ -151,7 +151,7 @@ fn waiters_over_the_limit_are_rejected_at_once() {
 }
 
 #[test]
-fn when_the_leaders_client_hangs_up_the_next_one_leads() {
+fn when_the_polling_duplicates_client_hangs_up_the_next_duplicate_polls() {
     let mut it = fixture();
     let leader = waiting(&mut it);
     let other = it.submit("k1");
@@ -163,7 +163,7 @@ fn when_the_leaders_client_hangs_up_the_next_one_leads() {
 }
 
 #[test]
-fn a_claim_granted_after_the_waiters_client_hung_up_is_withdrawn() {
+fn a_claim_granted_after_a_waiting_duplicates_client_hung_up_is_withdrawn() {
     let mut it = fixture();
     let leader = waiting(&mut it);
     let claim = state_call(&mut it);
@@ -177,7 +177,7 @@ fn a_claim_granted_after_the_waiters_client_hung_up_is_withdrawn() {
 }
 
 #[test]
-fn a_waiter_whose_poll_gets_no_reply_times_out_and_sends_nothing_upstream() {
+fn a_waiting_duplicate_whose_poll_gets_no_reply_times_out_and_sends_nothing_upstream() {
     let mut it = fixture();
     let leader = waiting(&mut it);
     let claim = state_call(&mut it);
@@ -191,7 +191,7 @@ fn a_waiter_whose_poll_gets_no_reply_times_out_and_sends_nothing_upstream() {
 }
 
 #[test]
-fn a_waiter_gets_a_failure_without_the_first_clients_cookies() {
+fn a_waiting_duplicate_gets_a_failure_without_the_first_clients_cookies() {
     let mut it = fixture();
     let running = it.running("k1");
     let leader = waiting(&mut it);
@@ -210,14 +210,14 @@ fn a_waiter_gets_a_failure_without_the_first_clients_cookies() {
 }
 
 #[test]
-fn a_retry_does_not_join_waiters_whose_last_poll_is_stale() {
+fn a_retry_does_not_join_waiting_duplicates_whose_last_poll_is_stale() {
     let mut it = fixture();
     let first = waiting(&mut it);
     for _ in 0..6 {
         let claim = state_call(&mut it);
         it.reply(&claim, vec![refused(in_progress())]);
     }
-    // Elsewhere the execution fails, and its client retries here.
+    // The first request fails on another worker, and its client retries on this worker.
     it.pass(300 * MS);
     let retry = it.submit("k1");
     let claim = it.call();
@@ -228,7 +228,7 @@ fn a_retry_does_not_join_waiters_whose_last_poll_is_stale() {
 }
 
 #[test]
-fn a_waiter_keeps_polling_if_its_granted_lease_has_already_expired() {
+fn a_waiting_duplicate_keeps_polling_if_its_granted_lease_has_already_expired() {
     let mut it = fixture();
     let leader = waiting(&mut it);
     let claim = state_call(&mut it);

@@ -44,7 +44,7 @@ impl Running {
             if let Some(execution) = sends(&command)
                 && !self.engine.has_claim(execution, now_us)
             {
-                // The lease has run out while the command was queued, so another gateway may own the key by now.
+                // Do not send the request: its lease ran out while it was queued, so another gateway may own the key.
                 let answer = CallResult::NotDispatched;
                 rejected.push(Input::UpstreamAnswered { execution, answer });
             } else {

@@ -3,24 +3,25 @@
 //! Envoy's circuit breakers count the calls of all workers together. With a limit for each worker, a
 //! large Envoy could fill them with calls that only wait for a late response, and new payments would be rejected.
 //!
-//! So each root writes its number of long calls into Envoy's shared data, and reads those of the others.
-//! The sum can be a few calls behind. A root that dies leaves its entry, which expires.
+//! So each root context writes its number of calls with an extended timeout into Envoy's shared data, and reads those
+//! of the others. The sum can be a few calls behind. A root context that dies leaves its entry, which expires.
 
 use crate::filter::host::Host;
 
-/// The name in the shared data.
+/// The key in Envoy's shared data for each worker's count of upstream calls with an extended timeout.
 const NAME: &str = "latchkey-long-calls";
 
 /// Between two ticks, a root context publishes its count of calls only if the count has changed by this much.
 const STEP: usize = 16;
 
-/// A root with long calls renews its entry every second. An entry this old is that of a dead root.
+/// The age at which a count in Envoy's shared data belongs to a dead root context. A live root
+/// context renews its count every second while it has calls with an extended timeout.
 const EXPIRY_S: u64 = 5;
 
-/// A root, its calls, and the time, as eight bytes each.
+/// The size of an entry in Envoy's shared data: a root context's id, its call count and the time, eight bytes each.
 const ENTRY_BYTES: usize = 24;
 
-/// One root's part of the shared data.
+/// One root context's count of upstream calls with an extended timeout, in Envoy's shared data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Entry {
     root: u64,
@@ -28,11 +29,11 @@ struct Entry {
     unix_s: u64,
 }
 
-/// What this root has last written.
+/// The count of upstream calls with an extended timeout that this root context last published to the other workers.
 pub(super) struct LongCalls(Entry);
 
 impl LongCalls {
-    /// `root` is a random number.
+    /// `root` is a random number that identifies this root context in Envoy's shared data.
     pub(super) fn new(root: u64) -> Self {
         Self(Entry { root, ..Entry::default() })
     }
@@ -42,7 +43,8 @@ impl LongCalls {
         self.0.calls.abs_diff(calls as u64) >= STEP as u64
     }
 
-    /// Tells the other roots of this root's `calls`, and returns the sum of theirs.
+    /// Publishes this root context's count of `calls` with an extended timeout, and returns the sum
+    /// of all other counts.
     pub(super) fn exchange(&mut self, host: &dyn Host, calls: usize) -> usize {
         let own = Entry { root: self.0.root, calls: calls as u64, unix_s: host.unix_s() };
         let (bytes, version) = host.shared_data(NAME);
@@ -55,7 +57,7 @@ impl LongCalls {
             entries.push(own);
         }
         let bytes = || entries.iter().flat_map(Entry::bytes).collect::<Vec<_>>();
-        // If another root has written in between, the next tick tries again.
+        // If another root context has changed the shared data meanwhile, the write fails and the next tick retries.
         if is_current || host.set_shared_data(NAME, &bytes(), version) {
             self.0 = own;
         }

@@ -57,7 +57,7 @@ const SECRET_BYTES_MIN: usize = 16;
 /// The most that the filter reads of a configuration.
 const CONFIGURATION_BYTES_MAX: usize = 1024 * 1024;
 
-/// What a call-out's answer is for.
+/// The purpose of a call in flight, which decides who handles its response.
 #[derive(Clone, Copy)]
 enum Pending {
     State { batch: u64 },
@@ -65,14 +65,14 @@ enum Pending {
     Observations(Taken),
 }
 
-/// A worker's root.
+/// A worker's Proxy-Wasm root context.
 pub struct Root {
     id: u32,
     host: Rc<dyn Host>,
     running: Option<Running>,
 }
 
-/// A root that was configured.
+/// The state of a root context that has loaded a valid configuration.
 struct Running {
     id: u32,
     host: Rc<dyn Host>,
@@ -85,7 +85,7 @@ struct Running {
     is_reporting: bool,
     /// Queued actions on streams and calls to upstreams, oldest first.
     backlog: Backlog,
-    /// `on_done` has answered false, and the host waits for `done`.
+    /// Whether the root context is draining: `on_done` has returned false, and Envoy waits for a call of `done`.
     owes_done: bool,
     tick_ms: u32,
 }
@@ -93,7 +93,7 @@ struct Running {
 // === impl Root ===
 
 impl Root {
-    /// A root that has no configuration yet.
+    /// A root context that has no configuration yet.
     #[must_use]
     pub fn new(id: u32, host: Rc<dyn Host>) -> Self {
         Self { id, host, running: None }
@@ -116,7 +116,7 @@ impl Root {
         }
     }
 
-    /// A call-out has ended.
+    /// Handles the end of the filter's HTTP call to the server or to an upstream.
     pub fn call_ended(&mut self, token: u32, headers: usize, body_size: usize) {
         if let Some(running) = &mut self.running {
             running.call_ended(token, headers, body_size);
@@ -143,7 +143,7 @@ impl Root {
         }
     }
 
-    /// Streams have put something into the mailbox.
+    /// Handles the inputs that HTTP streams have queued for the root context.
     pub fn woken(&mut self, queue: u32) {
         // One callback empties the mailbox, however many messages wait.
         while self.host.dequeue(queue) {}
@@ -152,7 +152,7 @@ impl Root {
         }
     }
 
-    /// Time has passed.
+    /// Handles Envoy's periodic timer: checks deadlines and gRPC streams, and sends background reports.
     pub fn tick(&mut self) {
         if let Some(running) = &mut self.running {
             let (cluster, token) = (&running.shared.config.state.cluster, running.token.as_deref());
@@ -180,7 +180,7 @@ impl Root {
         Stream::new(id, Rc::clone(&self.host), shared)
     }
 
-    /// Requests that are claimed, executed or reported now.
+    /// How many requests are in flight: claiming their key, running, or storing their outcome.
     #[must_use]
     pub fn executions_in_flight(&self) -> usize {
         self.running.as_ref().map_or(0, |running| running.engine.executions_in_flight())
@@ -237,8 +237,8 @@ impl Running {
         })
     }
 
-    /// Runs the engine and its commands. The mailbox comes before `inputs`, so that the engine's
-    /// memory accounting includes all submitted requests.
+    /// Runs the engine and its commands. Inputs that streams have queued come before `inputs`, so
+    /// that the engine's memory accounting includes all submitted requests.
     fn feed(&mut self, inputs: impl IntoIterator<Item = Input>) {
         let now_us = self.host.now_us();
         self.engine.report_unguarded(self.shared.metrics.take_unguarded());
@@ -395,7 +395,7 @@ impl Running {
     }
 
     fn release(&self, stream: u32, unstored: bool, expose: bool, hint: Option<Hint>) {
-        // The client has the headers of a streamed response already.
+        // Resume a streamed response without changing its headers, because the client already has them.
         self.on_stream(stream, &[RequestState::Ending], |host| {
             self.shared.forget(stream);
             self.shared.results.end(stream, || EXECUTED);
@@ -453,7 +453,7 @@ impl Running {
         }
     }
 
-    /// Sends the queued observations and results to the server. No request waits for this call.
+    /// Sends the queued background reports and request counts to the server. No request waits for this call.
     fn report_observations(&mut self) {
         let Shared { config, observations, results, .. } = &*self.shared;
         let now_us = self.host.now_us();
@@ -523,7 +523,8 @@ impl Running {
             self.next_step(execution);
         } else {
             self.state_streams.http_call_ended(self.host.as_ref(), token, &headers);
-            // Heartbeats are too rare to be worth a stream and its pings.
+            // Open a gRPC stream only while requests are in flight. Heartbeats are too rare to be
+            // worth a stream and its pings.
             let has_requests = self.engine.executions_in_flight() > 0;
             if status == Some(200) && self.shared.config.state.stream && has_requests {
                 self.state_streams.want();

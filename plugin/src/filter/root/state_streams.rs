@@ -24,7 +24,7 @@ use crate::filter::host::Host;
 /// `router.cc`).
 const OVERLOADED_HEADER: &str = "x-envoy-overloaded";
 
-/// The most streams per worker. A worker rarely has more concurrent calls.
+/// The most gRPC streams to the server per worker. A worker rarely has more concurrent calls.
 const STREAMS_MAX: usize = 2;
 
 /// A stream's lifetime, so that load is rebalanced between servers. Envoy itself resets a stream when it drops the
@@ -34,14 +34,14 @@ const LIFE_US: u64 = 30_000_000;
 /// A stream that was idle for this long gets a ping. Health checks take longer to find an unresponsive server.
 const IDLE_US: u64 = 1_000_000;
 
-/// The time limit for opening, closing and pings. No request waits for them.
+/// The timeout for opening, closing or pinging a gRPC stream. No client request waits for these steps.
 const PATIENCE_US: u64 = 5_000_000;
 
-/// How long calls use HTTP after a failure.
+/// How long calls to the server use HTTP after a gRPC stream has failed.
 const PAUSE_US: u64 = 1_000_000;
 
-/// Each obstacle doubles [`PAUSE_US`], up to about four minutes. A stream that lasts for [`LIFE_US`] resets the
-/// backoff.
+/// How often repeated failures of gRPC streams double the fallback to HTTP ([`PAUSE_US`]): up to
+/// about four minutes. A stream that lasts for [`LIFE_US`] resets the backoff.
 const DOUBLINGS_MAX: u32 = 8;
 
 /// The gRPC status for HTTP's 404 (`http-grpc-status-mapping.md` in the sources of gRPC).
@@ -52,7 +52,7 @@ pub(super) type Ended = (Pending, CallResult);
 
 pub(super) struct StateStreams {
     open: Vec<StateStream>,
-    /// Whether a call has found no free stream, and has succeeded over HTTP.
+    /// Whether to open another gRPC stream, because a call has found no free stream and has succeeded over HTTP.
     is_wanted: bool,
     paused_until_us: u64,
     doublings: u32,
@@ -63,7 +63,7 @@ pub(super) struct StateStreams {
 struct StateStream {
     token: u32,
     phase: Phase,
-    /// The deadline of this phase.
+    /// When the gRPC stream's current step times out, or when an idle stream gets its next ping.
     until_us: u64,
     /// From this time on, the stream gets no new calls.
     retires_at_us: u64,
@@ -92,7 +92,7 @@ impl StateStreams {
         }
     }
 
-    /// Returns false if the call was not sent.
+    /// Sends a call to the server on a free gRPC stream. Returns false if the call was not sent.
     pub(super) fn send(
         &mut self,
         host: &dyn Host,
@@ -118,7 +118,8 @@ impl StateStreams {
         is_sent
     }
 
-    /// A call over HTTP has begun. It has no token if Envoy has rejected it.
+    /// Watches a new HTTP call for signs that gRPC streams exhaust Envoy's circuit breakers.
+    /// `token` is `None` if Envoy has rejected the call.
     pub(super) fn http_call_began(&mut self, host: &dyn Host, token: Option<u32>, timeout_ms: u32) {
         match token {
             Some(token) if !self.open.is_empty() => self.shortage.watch(host, token, timeout_ms),
@@ -127,7 +128,7 @@ impl StateStreams {
         }
     }
 
-    /// A call over HTTP has ended, with these response `headers`.
+    /// Stops watching an HTTP call. Tells all workers if its response `headers` show that a circuit breaker dropped it.
     pub(super) fn http_call_ended(
         &mut self,
         host: &dyn Host,
@@ -145,7 +146,7 @@ impl StateStreams {
         self.is_wanted = true;
     }
 
-    /// A message has arrived. It is empty if it could not be read.
+    /// Handles a message on a gRPC stream, and returns the call that it answers. An unreadable `message` is empty.
     pub(super) fn message(&mut self, token: u32, message: &[u8], now_us: u64) -> Option<Ended> {
         let stream = self.open.iter_mut().find(|it| it.token == token)?;
         let (status, body) = message.split_first_chunk().unzip();
@@ -161,7 +162,7 @@ impl StateStreams {
         } else {
             stream.enter(Phase::Free, now_us, IDLE_US);
             if !std::mem::replace(&mut stream.is_proven, true) {
-                // This stream is now usable, so do not open another for the earlier demand.
+                // This gRPC stream is now usable, so drop any pending request to open another.
                 self.is_wanted = false;
             }
         }
@@ -173,7 +174,7 @@ impl StateStreams {
 
     /// The server or Envoy has ended a stream, with this gRPC status.
     pub(super) fn closed(&mut self, host: &dyn Host, token: u32, status: u32) -> Option<Ended> {
-        // Envoy keeps its entry for the stream until both sides have ended it.
+        // Cancel our side too: Envoy keeps its entry for a gRPC stream until both sides have ended it.
         host.cancel_stream(token);
         let at = self.open.iter().position(|it| it.token == token)?;
         let stream = self.open.swap_remove(at);
@@ -212,7 +213,7 @@ impl StateStreams {
         if let Some(stream) = late.iter().find(|it| !it.is_retired(now_us)) {
             self.back_off(host, if stream.is_proven { Obstacle::Mute } else { Obstacle::Buffered });
         }
-        // Reset retired streams that have never answered a ping, because a graceful close may get no answer either.
+        // Reset outdated gRPC streams that never answered a ping, because a graceful close may get no answer either.
         for stream in self.open.extract_if(.., |it| !it.is_proven && it.is_retired(now_us)) {
             host.cancel_stream(stream.token);
         }
@@ -277,14 +278,15 @@ impl StateStreams {
         self.open.is_empty()
     }
 
-    /// Falls back to HTTP with exponential backoff, because the obstacle may persist.
+    /// Falls back from gRPC streams to HTTP with exponential backoff, because the cause of the failure may persist.
     fn back_off(&mut self, host: &dyn Host, obstacle: Obstacle) {
         obstacle.log_once(host);
         self.pause(host.now_us(), PAUSE_US.saturating_mul(2_u64.saturating_pow(self.doublings)));
         self.doublings = self.doublings.saturating_add(1).min(DOUBLINGS_MAX);
     }
 
-    /// Retires all streams, and opens none for `us`. Calls use HTTP meanwhile, so Envoy picks a server for each call.
+    /// Stops using all gRPC streams, and opens none for `us`. Calls use HTTP meanwhile, so Envoy
+    /// picks a server for each call.
     fn pause(&mut self, now_us: u64, us: u64) {
         self.paused_until_us = self.paused_until_us.max(now_us.saturating_add(us));
         for stream in &mut self.open {

@@ -16,7 +16,7 @@ pub(super) enum Obstacle {
 }
 
 impl Obstacle {
-    /// Logs the obstacle once per Envoy. This is not a warning, because HTTP works too.
+    /// Logs why gRPC streams are not used, once per Envoy. This is not a warning, because HTTP works too.
     pub(super) fn log_once(self, host: &dyn Host) {
         let name = format!("latchkey-logged-{self:?}");
         let (logged, version) = host.shared_data(&name);
@@ -74,7 +74,8 @@ impl Shortage {
         host.set_shared_data(&self.name, b"1", version);
     }
 
-    /// Whether any worker's call was rejected since the last look, or a call of this worker has become slow.
+    /// Whether Envoy has rejected any worker's HTTP call since the last check, or a call of this
+    /// worker has become slow.
     pub(super) fn has_news(&mut self, host: &dyn Host) -> bool {
         let now_us = host.now_us();
         let is_slow = self.slow_at_us.values().any(|slow_at_us| now_us >= *slow_at_us);

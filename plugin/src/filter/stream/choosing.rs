@@ -19,16 +19,16 @@ pub(super) const UNKNOWN_CLIENT: &str = "\0";
 /// A request whose rule is unknown until its body has arrived.
 pub(super) struct Choosing {
     request: Box<Undecided>,
-    /// The first of the possible rules.
+    /// The index of the first rule that may match once the body has arrived.
     rule: usize,
     /// The size of the body in Envoy's buffer.
     pub(super) buffered: usize,
-    /// A copy of the body, if all possible rules only observe and so Envoy does not buffer it.
+    /// A copy of the body, if all rules that may match are in observe mode, so that Envoy does not buffer it.
     passed: Option<Copied>,
 }
 
 impl Stream {
-    /// The request's headers are here, and its body will follow.
+    /// Starts collecting the body of a request whose headers are not enough to choose its rule.
     pub(super) fn expect_body(
         &mut self,
         shared: &Shared,
@@ -47,7 +47,8 @@ impl Stream {
         if must_wait { Turn::Pause } else { Turn::Continue }
     }
 
-    /// Envoy's buffer has `size` bytes: the whole body so far if the request is paused, and otherwise the next chunk.
+    /// Chooses the request's rule once enough of its body has arrived. Envoy's buffer has `size`
+    /// bytes: the whole body so far if the request is paused, and otherwise the next chunk.
     pub(super) fn choose(&mut self, size: usize, is_whole: bool) -> Turn {
         let state = std::mem::replace(&mut self.state, StreamState::Passed);
         let (StreamState::Choosing(mut choosing), Some(shared)) = (state, self.shared.clone())
@@ -90,7 +91,7 @@ impl Stream {
             &attributes,
             BodySoFar { arrived, bytes },
         );
-        // The request may have another rule now, or none.
+        // Drop the provisional rule from the statistics: with its body, the request may match another rule, or none.
         shared.results.cancel(self.id);
         self.follow(
             &shared,

@@ -62,7 +62,7 @@ impl Stream {
             return Turn::Continue;
         }
         let Some(body) = body else {
-            // This piece may be larger than Envoy's buffer, so it must not pause.
+            // Do not pause the response's last chunk, because it may be larger than Envoy's buffer.
             let answer = answer.with_body(Vec::new());
             let input = Input::Responded { execution, answer, whole: false, is_paused: false };
             shared.mailbox.put(host, input);
@@ -89,9 +89,10 @@ impl Stream {
     /// is unknown, unless the service is known to have finished the response.
     pub(super) fn cut_short(&self, sent: Sent, mut answer: Response) -> Input {
         let details = self.details();
-        // A service that has sent `Content-Length` already had its whole response.
+        // If only the client hung up, the status counts: a service that sent `Content-Length` had its whole response.
         let has_only_client_left = answer.length().is_some() && is_ended_by_client(&details);
-        // When a paused body continues, trailers that Envoy already has skip this filter (`commonContinue`).
+        // The response may have ended unseen: when a paused body continues, trailers that Envoy
+        // already has skip this filter (`commonContinue`).
         let has_ended_unseen =
             answer.size > sent.response_body_max_bytes && details == b"via_upstream";
         let has_result = has_only_client_left || has_ended_unseen;

@@ -11,7 +11,7 @@ use crate::request::{self, Headers};
 use crate::responses::EXECUTED;
 
 impl Stream {
-    /// Counts a result that the stream has decided without the engine.
+    /// Counts a request that was rejected or passed on without a claim, under `result` in the statistics.
     pub(super) fn count_result(&self, result: &'static str) {
         if let Some(shared) = &self.shared {
             let origin = shared.results.cancel(self.id).unwrap_or_else(|| self.origin(shared));
@@ -20,7 +20,7 @@ impl Stream {
     }
 
     /// The rule and client under which the request is counted. This copies the headers from Envoy
-    /// again, so guarded requests use their plan instead.
+    /// again, so guarded requests use the client that they have already read instead.
     pub(super) fn origin(&self, shared: &Shared) -> Origin {
         let rule = self.rule.and_then(|index| shared.config.rules.get(index));
         let client = rule.map(|rule| {
@@ -35,7 +35,7 @@ impl Stream {
         Origin { rule: self.rule, client: client.unwrap_or_default() }
     }
 
-    /// Whether the request has the usual header for a key, or that of any rule.
+    /// Whether the request has an `Idempotency-Key` header, or the key header of any rule.
     pub(super) fn has_key_header(&self) -> bool {
         let headers = Headers(self.host.map(Map::RequestHeaders));
         let rules = self.shared.iter().flat_map(|shared| &shared.config.rules);
@@ -46,7 +46,7 @@ impl Stream {
     /// The result of a guarded request whose stream has ended before the filter answered it.
     pub(super) fn result_without_answer(&self) -> &'static str {
         let details = self.details();
-        // A request that Envoy redirects has reached the service. Its next hop does not count again.
+        // Count an internal redirect as executed: the request has reached the service. Its next hop is not counted.
         if details == b"internal_redirect" {
             EXECUTED
         } else if is_ended_by_client(&details) {

@@ -11,10 +11,10 @@ use crate::filter::host::{Buffer, Map};
 use crate::filter::shared::{Shared, log};
 use crate::request::{Headers, seen};
 
-/// The most that operators see of an id, in bytes.
+/// The most bytes of a webhook event's id that are reported to operators.
 const ID_BYTES_MAX: usize = 255;
 
-/// An event's report, prepared in advance: the request's headers are gone by the time that the report is needed.
+/// A report about a webhook event, prepared in advance: the request's headers are gone when the report is needed.
 pub(super) struct Event {
     rule: usize,
     report: Observation,
@@ -31,7 +31,7 @@ impl Stream {
         self.name_event(id.as_deref());
     }
 
-    /// Looks for the id of a refused event in the `size` bytes that have arrived of its body.
+    /// Looks for the id of a rejected webhook event in the `size` bytes that have arrived of its body.
     pub(super) fn search_event(&mut self, rule: &Rule, size: usize) {
         if self.event.is_some() && rule.key.reads_body() && size > 0 {
             let headers = self.host.map(Map::RequestHeaders);

@@ -46,21 +46,21 @@ enum StreamState {
     Bypassed,
     /// The filter needs the request's body to choose a rule.
     Choosing(choosing::Choosing),
-    /// The request passes unchanged, and the filter copies the body.
+    /// Observe mode: the request passes unchanged, and the filter copies the body.
     Observing { plan: Box<Plan>, body: Copied },
-    /// The request has passed unchanged, and the outcome is still open.
+    /// Observe mode: the request has passed unchanged, and its response has not ended yet.
     Observed(Box<observe::Observed>),
     /// The filter buffers the request body.
     Buffering { plan: Box<Plan>, cluster: Option<String>, size: usize },
-    /// The root decides what happens to the request.
+    /// The root context has the complete request, and decides whether it is sent upstream.
     Submitted,
     /// The filter buffers the response.
     Responding { sent: Sent, answer: Response },
     /// The response goes to the client as it comes. The filter keeps a copy while that is small enough.
     Streaming { sent: Sent, answer: Response, body: Option<Copied> },
-    /// The filter pauses the response until the root releases or replaces it.
+    /// The filter pauses the response until the root context resumes or replaces it.
     ResponsePaused,
-    /// The client has a response. The status is set if the stream sent it, and not the root.
+    /// The client has a response. The status is set if this stream's context sent it, and not the root context.
     Answered(Option<u16>),
 }
 
@@ -87,7 +87,7 @@ pub struct Stream {
     host: Rc<dyn Host>,
     shared: Option<Rc<Shared>>,
     state: StreamState,
-    /// The bytes of the request's body that [`Shared::arriving`] has counted.
+    /// The bytes of the incomplete request body that are charged to the memory limit in [`Shared::arriving`].
     arrived: Option<usize>,
     has_origin: bool,
     /// Whether the request's rule uses attached mode, in which Envoy's router sends the request.
@@ -226,7 +226,7 @@ impl Stream {
         };
         let cluster = if direct { route_cluster(self.host.as_ref()) } else { None };
         if direct && cluster.is_none() {
-            // A redirect or a direct response: there is nothing to execute.
+            // Let the request pass: its route is a redirect or a direct response, so it reaches no upstream.
             return self.pass();
         }
         let bodies = self.shared.as_ref().map(|shared| &shared.bodies);
@@ -273,7 +273,7 @@ impl Stream {
         Turn::Continue
     }
 
-    /// Envoy must not retry the rule's unguarded requests either, unless the rule allows it.
+    /// Lets a request pass without a claim. Envoy's retries are still disabled for it, unless its rule allows them.
     fn pass_unguarded(
         &mut self,
         rule: Option<&Rule>,
@@ -294,7 +294,8 @@ impl Stream {
 
     /// The execution whose request Envoy has redirected to this stream, if it has.
     fn redirected(&self, shared: &Shared) -> Option<Sent> {
-        // The lookup would slow down every request, and only attached executions are redirected.
+        // Skip the filter state lookup, which slows every request, unless a rule lets Envoy's
+        // router send requests (attached mode). Only those are redirected internally.
         if !shared.attaches {
             return None;
         }
@@ -415,7 +416,7 @@ impl Stream {
         self.reject(problem, Some(rule))
     }
 
-    /// The request is whole: submit it.
+    /// Hands the complete request to the root context, which claims its key.
     fn submit(&mut self) -> Turn {
         let state = std::mem::replace(&mut self.state, StreamState::Submitted);
         let (StreamState::Buffering { plan, cluster, size }, Some(shared)) =
@@ -427,7 +428,7 @@ impl Stream {
             return self.reject(&responses::overloaded(Backoff::default()), None);
         };
         let has_room = shared.make_room(plan.client(), size);
-        // A truncated body would be a different request.
+        // Reject the request unless its whole body can be copied: a truncated body would be a different request.
         let Some(body) = has_room.then(|| self.body_start(size)).flatten() else {
             return self.reject_overloaded(&shared, rule);
         };
@@ -483,7 +484,8 @@ impl Stream {
             reply::keep_one_permission(self.host.as_ref());
         }
         if let StreamState::Answered(Some(status)) = self.state {
-            // Envoy answers anything that claims to be gRPC with 200, which looks like a success.
+            // Restore the error's status. Envoy answers anything that claims to be gRPC with 200,
+            // which looks like a success.
             self.host.set_header(Map::ResponseHeaders, ":status", status.to_string().as_bytes());
         }
         if let StreamState::Bypassed = self.state {
@@ -517,7 +519,7 @@ impl Stream {
     fn respond(&mut self, mut sent: Sent, end_of_stream: bool) -> Turn {
         let response = self.response();
         if response.status.is_some_and(|status| rpc::depends_on_body(status, &response.headers)) {
-            // The status of a failure is in the body, also if the rule stores no bodies.
+            // Buffer enough to read an RPC failure's status from the body, even if the rule stores no bodies.
             sent.response_body_max_bytes = sent.response_body_max_bytes.max(LAST_FRAME_MAX_BYTES);
         }
         let is_too_large = response.length().is_some_and(|it| it > sent.response_body_max_bytes);
@@ -613,7 +615,7 @@ impl Stream {
         }
     }
 
-    /// Keeps the response paused until the root has released it.
+    /// Keeps the response paused until the root context has resumed it.
     fn stay_paused(&mut self) -> Turn {
         let request_state = self.shared.as_ref().and_then(|shared| shared.request_state(self.id));
         match request_state {

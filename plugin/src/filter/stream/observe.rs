@@ -27,11 +27,11 @@ use crate::filter::shared::{Shared, log};
 use crate::request::{Headers, Plan, Watched, rejected, too_large};
 use crate::responses::{ResponseFacts, retry_after_us};
 
-/// An observed request that has gone upstream, and the part of its response that has arrived.
+/// A request that has gone upstream in observe mode, and the part of its response that has arrived.
 pub(super) struct Observed {
     rule: usize,
     request: Watched,
-    /// The time of day, so that the requests of all workers and gateways can be put in order.
+    /// When the request went upstream, as wall-clock time, so that requests of all workers and gateways can be ordered.
     began_us: u64,
     /// When the response began. Its client can send the next request before this stream has ended.
     answered_us: Option<u64>,
@@ -120,7 +120,7 @@ impl Stream {
         Turn::Continue
     }
 
-    /// Reports that `rule` would have rejected the request, whose headers are here.
+    /// Reports that `rule`, which is in observe mode, would have rejected the request. Needs the request's headers.
     pub(super) fn report_refused(&self, shared: &Shared, rule: &Rule, problem: &Problem) {
         let headers = Headers(self.host.map(Map::RequestHeaders));
         let attributes = HostAttributes(self.host.as_ref());
@@ -129,7 +129,7 @@ impl Stream {
             .put(&shared.metrics, rejected(rule, problem, headers, &attributes, &shared.secrets));
     }
 
-    /// The request is over: reports it, and what its answer means.
+    /// Classifies the response of a finished request in observe mode, and queues a report for the server.
     pub(super) fn report(&self, shared: &Shared, observed: Observed) {
         let Observed {
             rule, request, began_us, answered_us, needs_body, mut headers, body, ..
@@ -202,7 +202,7 @@ impl Stream {
     }
 }
 
-/// The answer to an observed request, under its rule.
+/// The response to a request in observe mode, with the rule that classifies it.
 struct Reading<'a> {
     answer: &'a CallResult,
     response: UpstreamResponse<'a>,
@@ -220,7 +220,7 @@ impl Reading<'_> {
         )
     }
 
-    /// The status, unless it is Envoy's own.
+    /// The response's status, unless the response is a local reply of Envoy.
     fn status(&self) -> Option<u16> {
         match observe::origin(&self.response) {
             Origin::Upstream(status) | Origin::Filter(status) => Some(status),
@@ -240,7 +240,7 @@ impl Reading<'_> {
             (!observation.ran, observe::is_resent(&self.response));
     }
 
-    /// What the gateway would have reported after `claim`. Nothing of the response is stored but its status.
+    /// The outcome that the gateway would have reported in enforce mode. Only the response's status is stored.
     fn result(
         &self,
         claim: &Claim,
