@@ -10,7 +10,7 @@ use std::hash::{BuildHasher as _, Hash, RandomState};
 use latchkey_core::time::StoreTime;
 use parking_lot::Mutex;
 
-/// The most periods at once: four for each rule that a configuration can have.
+/// The most quota periods that are tracked at once: four for each rule that a configuration can have.
 const PERIODS_MAX: usize = 1024;
 
 /// The scope of one quota.
@@ -22,7 +22,7 @@ pub(crate) struct Share<'a> {
     pub(crate) lifetime_us: u64,
 }
 
-/// The quotas for one kind of entry.
+/// The quotas for one kind of entry that unauthenticated senders cause, such as search index entries.
 #[derive(Debug, Default)]
 pub(crate) struct Allowances {
     hasher: RandomState,
@@ -32,7 +32,7 @@ pub(crate) struct Allowances {
 #[derive(Debug)]
 struct Period {
     ends_at: StoreTime,
-    /// The hashes of the keys or clients that have an entry.
+    /// The hashes of the keys or clients that have used the quota in this period.
     subjects: HashSet<u64>,
 }
 

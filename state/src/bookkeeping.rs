@@ -32,11 +32,11 @@ use crate::{Addition, Name, StoreError, Version};
 /// The writers of the side data that one server derives from its records.
 #[derive(Debug)]
 pub struct Bookkeeping {
-    /// The keys that have had each label.
+    /// The keys that have been used with each order label.
     pub labels: Arc<Labels>,
     /// Detects orders that were paid under two keys.
     pub orders: Orders,
-    /// The keys that have expired undecided.
+    /// The keys that have expired with an unknown outcome, for the audit log.
     pub expiries: ExpiryNotes,
     /// The requests that may have run twice.
     pub duplicates: Duplicates,
@@ -49,7 +49,7 @@ pub struct Bookkeeping {
 /// The updates to side data that one decision about a key causes, if that decision becomes final.
 #[derive(Default)]
 pub(crate) struct KeyNews {
-    /// The update for the history of the key's label.
+    /// The update for the list of keys that share this key's order label.
     pub(crate) label: Option<LabelNote>,
     /// The search terms of a key that has just been completed.
     pub(crate) completed: Option<KeyNames>,
@@ -72,8 +72,8 @@ impl Bookkeeping {
         }
     }
 
-    /// These keys have expired undecided, and are about to be deleted or replaced. After an error, their
-    /// records must stay.
+    /// Saves for the audit log the keys that have expired undecided, before they are deleted or replaced. After an
+    /// error, their records must stay.
     pub(crate) async fn before_expired_keys_go(
         &self,
         expiries: &[Expiry],
@@ -81,7 +81,7 @@ impl Bookkeeping {
         self.expiries.write(expiries).await
     }
 
-    /// `record` is about to be sent to the store with this `version`. The write may still fail.
+    /// Called just before `record` is sent to the store with this `version`. The write may still fail.
     pub(crate) fn before_record_is_written(
         &self,
         name: Name,
@@ -90,13 +90,13 @@ impl Bookkeeping {
         news: &mut KeyNews,
     ) {
         self.strangers.note_record(name, version, record);
-        // Unauthenticated senders must not be able to fill the index.
+        // Unauthenticated senders must not be able to fill the search index.
         if news.completed.is_some() && !self.strangers.may_index(name, record) {
             news.completed = None;
         }
     }
 
-    /// `claim` has written a pointer under `name` to the key `moved_to`.
+    /// Called after `claim` has written a pointer under `name` to the key `moved_to`.
     pub(crate) fn after_mark_is_written(
         &self,
         claim: &Claim,
@@ -108,12 +108,12 @@ impl Bookkeeping {
         self.strangers.note_mark(claim, name, version, moved_to, now);
     }
 
-    /// The store has created a label's history together with a record.
+    /// Caches an order label's key history, which the store has just created together with a record.
     pub(crate) fn after_history_is_added(&self, history: Addition) {
         self.labels.remember_created(history.name, history.value);
     }
 
-    /// Writes the label updates that must be durable before the reply. Returns one result for each update.
+    /// Writes the order label updates that must be durable before the reply. Returns one result for each update.
     pub(crate) async fn note_labels_now(
         &self,
         notes: &[LabelNote],
@@ -122,12 +122,12 @@ impl Bookkeeping {
         self.labels.write_now(notes, seen).await
     }
 
-    /// Buffers a label update for the next flush.
+    /// Buffers an update of an order label's key history for the next flush.
     pub(crate) fn note_label_later(&self, note: LabelNote) {
         self.labels.write_later(note);
     }
 
-    /// The store has written or confirmed the key's record, at `store_time`.
+    /// Updates the search index after the store has written or confirmed the key's record, at `store_time`.
     pub(crate) fn after_replies_are_final(&self, news: KeyNews, store_time: Option<StoreTime>) {
         if let Some(names) = news.completed {
             self.search.add(names);
@@ -136,7 +136,7 @@ impl Bookkeeping {
         }
     }
 
-    /// The store may have written the key's record, but has not confirmed that.
+    /// Schedules the check for an order paid twice, because an unconfirmed write may still have stored a success.
     pub(crate) fn after_write_is_unconfirmed(&self, news: &KeyNews) {
         if let Some(success) = news.label.as_ref().and_then(LabelNote::success_of_order) {
             self.labels.compare_later(success);

@@ -12,16 +12,16 @@ use latchkey_core::time::{DAY_US, MINUTE_US};
 /// How long statistics are shown after the end of their minute.
 pub const STATISTICS_KEPT_US: u64 = DAY_US;
 
-/// How long the sums of an hour are shown.
+/// How long hourly statistics are shown.
 pub const HOURS_KEPT_US: u64 = 30 * DAY_US;
 
-/// How often the store learns that a budget is still in use.
+/// How often a retry budget's stored limits are rewritten, to show that the budget is still in use.
 pub const BUDGET_REWRITTEN_US: u64 = 30 * MINUTE_US;
 
-/// How long a session lasts while its user does nothing.
+/// How long a login session lasts while its user does nothing.
 pub const SESSION_IDLE_US: u64 = 30 * MINUTE_US;
 
-/// How long a settlement and its file are kept.
+/// How long a settlement (a bulk decision on stuck keys) and its uploaded file are kept.
 pub const SETTLEMENT_KEPT_US: u64 = 7 * DAY_US;
 
 /// Makes [`Collection`] from rows of the form `Variant: "name in stores", kind, expiry;`.
@@ -37,7 +37,7 @@ macro_rules! collections {
             /// All collections, in the order of their numbers.
             pub const ALL: [Self; [$($name),+].len()] = [$(Self::$variant),+];
 
-            /// The name in stores.
+            /// The collection's name in stores.
             #[must_use]
             pub const fn name(self) -> &'static str {
                 match self {
@@ -72,8 +72,8 @@ collections! {
     /// Retry budgets.
     Accounts: "accounts", OwnLayout, StoreDrops;
 
-    /// One for each server and minute. The store drops the unlisted entries: the sums of each hour, and the
-    /// ids of the gateways' reports that are already counted.
+    /// Request statistics, one entry for each server and minute. The store itself expires the entries that are not
+    /// listed: the sums of each hour, and the ids of the gateways' reports that are already counted.
     Statistics: "statistics", OwnLayout, SweptByName { after_us: MINUTE_US + STATISTICS_KEPT_US };
 
     /// What operators did. The audit log records each deletion in its chain, which can take minutes.
@@ -93,7 +93,7 @@ collections! {
     /// The namespaces of gateways.
     Namespaces: "namespaces", Table, Never;
 
-    /// The first runs of requests that are only observed.
+    /// Recent requests in observe mode (not enforced), to compare later requests with.
     Observed: "observed", Table, StoreDrops;
 
     /// The store's id and the time of its last write, which reveal data loss. One entry for each part of the store.
@@ -102,10 +102,11 @@ collections! {
     /// The identities of completed keys with a scope. Only older versions write them.
     Aliases: "aliases", OwnLayout, StoreDrops;
 
-    /// The events that gateways have refused: one list for each namespace. Old events leave the list.
+    /// The webhook events that gateways have refused: one list for each namespace. Old events leave the list.
     Refusals: "refusals", Table, Never;
 
-    /// Files that settle stuck keys, and their results. The progress is listed, and the store drops the parts.
+    /// Uploaded files that decide stuck keys, and their results. The sweep deletes a file's progress entry, and the
+    /// store expires its other entries.
     Settlements: "settlements", Table, SweptByField {
         ends: &[End::after("started_at_us", SETTLEMENT_KEPT_US)],
         in_doubt: InDoubt::Wait,
@@ -116,18 +117,18 @@ collections! {
     /// through the index, so like these keys it does not expire while the store's clock is in doubt.
     Index: "index", OwnLayout, SweptByHook { in_doubt: InDoubt::Wait };
 
-    /// Conflicts, clients' reports, and the findings of rules that only observe.
+    /// Conflicting requests, the reports for clients' developers, and the findings of rules in observe mode.
     Rejections: "rejections", Buffered, StoreDrops;
 
     /// The limits of retry budgets, which are listed as long as the statistics that count their retries.
-    /// One unlisted entry has the operators' raises.
+    /// One more entry, which is not listed, has the limits that operators have raised.
     Budgets: "budgets", Table, SweptByField {
         ends: &[End::after("used_at_us", BUDGET_REWRITTEN_US + STATISTICS_KEPT_US)],
         in_doubt: InDoubt::Delete,
         if_damaged: IfDamaged::Delete,
     };
 
-    /// Links to a client's report.
+    /// Links that let a client's developer open the report on that client's requests.
     Links: "links", Table, SweptByField {
         ends: &[End::at("expires_at_us")],
         in_doubt: InDoubt::Wait,
@@ -148,16 +149,16 @@ collections! {
         if_damaged: IfDamaged::Delete,
     };
 
-    /// The keys that have had each label.
+    /// The keys that have been used with each order label.
     Labels: "labels", OwnLayout, StoreDrops;
 
     /// The eviction queues for the keys of unauthenticated senders.
     Strangers: "strangers", OwnLayout, ByOwner;
 
-    /// Pointers to unlisted keys that wait for a retry, and did nothing.
+    /// Pointers to keys that wait for a retry and had no effect, once they have left the list of open records.
     Waiting: "waiting", OwnLayout, ByOwner;
 
-    /// Pointers to unlisted keys that wait for a retry, and may have had an effect.
+    /// Pointers to keys that wait for a retry and may have had an effect, once they have left the list of open records.
     Unconfirmed: "unconfirmed", OwnLayout, ByOwner;
 
     /// Keys that have expired undecided, on their way into the audit log.
@@ -182,7 +183,7 @@ pub enum CollectionKind {
     Buffered,
     /// Append only. See [`crate::tables::Log`].
     Log,
-    /// The module that writes the collection says what it promises.
+    /// The collection has its own layout, and the module that writes it documents its durability.
     OwnLayout,
 }
 
@@ -191,7 +192,7 @@ pub enum CollectionKind {
 /// A store can either list an entry or drop it at a time, but not both. So listed entries need the sweep.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ExpiryRule {
-    /// The entries are listed, and stay.
+    /// The entries can be listed, and never expire.
     Never,
     /// Each entry is written with an expiry time, at which the store drops it. The entries are not listed.
     StoreDrops,
@@ -200,9 +201,9 @@ pub enum ExpiryRule {
     SweptByField {
         /// The fields that limit an entry's life.
         ends: &'static [End],
-        /// What the sweep does while the store's clock is in doubt.
+        /// What the sweep does while the store's clock is distrusted after a large jump.
         in_doubt: InDoubt,
-        /// What the sweep does with an entry that lacks one of the fields.
+        /// What the sweep does with an entry that lacks one of the time fields in `ends`.
         if_damaged: IfDamaged,
     },
     /// The entries are listed, and each name begins with a time in s. The sweep only reads the oldest entries,
@@ -213,7 +214,7 @@ pub enum ExpiryRule {
     },
     /// The collection has a layout of its own, so the sweep calls the hook of its owner.
     SweptByHook {
-        /// Whether the sweep calls the hook while the store's clock is in doubt.
+        /// Whether the sweep calls the hook while the store's clock is distrusted after a large jump.
         in_doubt: InDoubt,
     },
     /// Time alone does not decide. The module that writes the collection deletes entries as a part of its work.
@@ -225,7 +226,7 @@ pub enum ExpiryRule {
 pub struct End {
     /// A field of the entry's JSON object. It has a time in µs since the Unix epoch.
     pub field: &'static str,
-    /// How long after that time the entry expires, in µs.
+    /// How long after the time in `field` the entry expires, in µs.
     pub after_us: u64,
 }
 
@@ -251,7 +252,7 @@ pub enum InDoubt {
 /// What the sweep does with an entry that has this version's format, but no readable expiry time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum IfDamaged {
-    /// The entry stays.
+    /// The sweep keeps the damaged entry.
     Keep,
     /// The sweep deletes the entry, because servers or users simply make a new one.
     Delete,

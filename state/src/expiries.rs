@@ -35,7 +35,7 @@ pub struct Expiry {
     pub rule: String,
     /// The key's client.
     pub client: String,
-    /// The key's label. Empty if it has none.
+    /// The key's label, such as an order number. Empty if it has none.
     pub label: String,
     /// The key that the upstream got.
     pub upstream_key: String,
@@ -101,7 +101,7 @@ impl Expiry {
     }
 }
 
-/// The notes of the keys that have expired undecided.
+/// Notes for the audit log about the keys that have expired with an unknown outcome.
 ///
 /// **Promise: durable.** The store has a key's note before its record goes. The note stays until an hour after
 /// its audit entry.
@@ -115,7 +115,7 @@ impl ExpiryNotes {
         Self { side_data }
     }
 
-    /// Writes and logs the expiries that do not exist yet. After an error, the records must stay.
+    /// Stores and logs the notes of expired keys, unless they exist already. After an error, the records must stay.
     pub(crate) async fn write(&self, expiries: &[Expiry]) -> Result<(), StoreError> {
         let by_name: BTreeMap<_, _> =
             expiries.iter().map(|expiry| (expiry.name(), expiry)).collect();
@@ -144,7 +144,7 @@ impl ExpiryNotes {
         self.take_of_age(0, limit).await
     }
 
-    /// Like [`Self::take`], but leaves the expiries that are younger than `age_us`.
+    /// Takes up to `limit` expired keys that need their audit entry, and were noted at least `age_us` ago.
     ///
     /// # Errors
     /// If the store cannot be reached.

@@ -1,4 +1,4 @@
-//! A store that fails at some of its swaps: for tests.
+//! A store for tests that fails chosen compare-and-swap calls.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
@@ -12,39 +12,39 @@ use crate::{
 use async_trait::async_trait;
 use latchkey_core::record::counter::Counts;
 
-/// How swaps fail.
+/// How the test store's compare-and-swap calls fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
     /// Nothing is done, and the store says that it is unavailable.
     IsDown,
-    /// The swap is done, and its answer lost.
+    /// The store applies the write, but its answer is lost.
     LosesAnswer,
-    /// The swap is done, and there is never an answer.
+    /// The store applies the write, but never answers.
     Hangs,
-    /// The swap is done after a second.
+    /// The store applies the write after a second.
     IsSlow,
-    /// All is done, and the answer for this entry lost.
+    /// The store applies all writes, but the answer for the entry with this name is lost.
     LosesAnswerFor(Name),
-    /// All is done, but the first answer is lost, and the second entry is unreadable.
+    /// The store applies all writes, but loses the first answer, and reports the second entry as unreadable.
     FailsFirstTwo,
-    /// The swap succeeds, but other tasks may run before and after it.
+    /// The write succeeds, but other tasks may run before and after it.
     Yields,
 }
 
-/// The store in memory. Swaps fail from the number `first` to the number `last`.
+/// An in-memory store whose compare-and-swap calls fail from call number `first` to call number `last`.
 #[derive(Debug)]
 pub struct Faulty {
     /// The underlying store.
     pub store: Arc<MemoryStore>,
-    /// How swaps fail.
+    /// How the compare-and-swap calls fail.
     fault: Mutex<Fault>,
-    /// The first swap that fails.
+    /// The number of the first compare-and-swap call that fails.
     pub first: AtomicUsize,
-    /// The last swap that fails.
+    /// The number of the last compare-and-swap call that fails.
     pub last: AtomicUsize,
     /// How many calls to compare and swap this store has received.
     pub swaps: AtomicUsize,
-    /// How many values all swaps tried to write.
+    /// How many values all compare-and-swap calls have tried to write.
     pub puts: AtomicUsize,
     /// How many entries lists and look-ups have read.
     pub entries_read: AtomicUsize,
@@ -82,24 +82,24 @@ impl Faulty {
         (faulty, driver)
     }
 
-    /// Like [`Self::start`], with an empty store.
+    /// An empty store that does not fail yet, and a driver that is connected to it.
     pub async fn empty(clock: &StoreClock) -> (Arc<Self>, Arc<Driver>) {
         Self::start(Arc::new(MemoryStore::new(clock.clone())), clock.clone(), Fault::IsDown).await
     }
 
-    /// Lets these swaps fail. The first one has the number 1.
+    /// Makes the compare-and-swap calls from number `first` to `last` fail. Calls are numbered from 1.
     pub fn fail(&self, first: usize, last: usize) {
         self.first.store(first, Ordering::SeqCst);
         self.last.store(last, Ordering::SeqCst);
     }
 
-    /// Gives all swaps this fault, until [`Self::recover`].
+    /// Gives all compare-and-swap calls this fault, until [`Self::recover`].
     pub fn fail_all(&self, fault: Fault) {
         *self.fault.lock().unwrap() = fault;
         self.fail(1, usize::MAX);
     }
 
-    /// Lets all swaps succeed again.
+    /// Lets all compare-and-swap calls succeed again.
     pub fn recover(&self) {
         self.fail(0, 0);
     }

@@ -78,7 +78,8 @@ pub async fn connect(url: &StoreUrl) -> Result<Arc<dyn Inventory>, StoreError> {
     })
 }
 
-/// Like [`connect`], but first migrates a store of the first release. The migration needs the gateways' `secrets`.
+/// Opens the store at `url`, and migrates it if it has the first release's format. The migration needs the gateways'
+/// `secrets`.
 ///
 /// # Errors
 /// Those of [`open`].

@@ -20,10 +20,10 @@ use crate::{
 /// Entries in one request: few enough that claims hardly wait behind it.
 const PAGE: usize = 256;
 
-/// If the last write time in a store's stamp does not change for this long, no server is using the store.
+/// If a store's recorded last write time does not change for this long, no server is using the store.
 const QUIET: Duration = Duration::from_micros(3 * INTERVAL_US);
 
-/// An entry of the audit log gets its block within this time, in µs.
+/// An entry of the audit log is covered by a signed block of the log's chain within this time, in µs.
 const BLOCK_DELAY_US: u64 = MINUTE_US;
 
 /// All entries of a store, page by page.
@@ -41,7 +41,7 @@ pub struct Filling<'a> {
 // === impl Pages ===
 
 impl<'a> Pages<'a> {
-    /// The entries of `store`, without its stamps.
+    /// The entries of `store`, except those with its id and last write time (stamps).
     #[must_use]
     pub fn of(store: &'a dyn Inventory) -> Self {
         Self { store, next: Some(Cursor::default()) }
@@ -93,7 +93,7 @@ impl<'a> Filling<'a> {
         Ok(Some(Self { store, mark }))
     }
 
-    /// Gives the store its stamp, so that servers can use it.
+    /// Writes the store's id and last write time from `whole`, which ends the copy, so that servers can use the store.
     ///
     /// # Errors
     /// If the store cannot be written, or was emptied meanwhile.
@@ -106,7 +106,7 @@ impl<'a> Filling<'a> {
     }
 }
 
-/// The stamp for a copy of `store`, unless no server has stamped it.
+/// The id, last write time and known data loss for a copy of `store`. `None` if no server has written them.
 ///
 /// # Errors
 /// If the store cannot be read, or is incomplete.
@@ -188,7 +188,7 @@ pub fn set_record(entry: &mut Entry, record: Record) {
     entry.value.bytes = encode_record(record);
 }
 
-/// The number of the latest block of the audit log, or 0.
+/// The number of the latest block in the audit log's chain, or 0.
 ///
 /// # Errors
 /// If the store cannot be read.
@@ -210,7 +210,7 @@ pub async fn copy_log_since(
     block_number: u64,
 ) -> Result<(), StoreError> {
     let earliest = block_number.saturating_sub(BLOCK_DELAY_US);
-    // Blocks first: the entries of each block that exists now have been written.
+    // Copy the chain's blocks first: the audit entries of each block that exists now have been written.
     for collection in [Collection::Chain, Collection::Audit] {
         let mut after = None;
         loop {
@@ -231,7 +231,7 @@ pub async fn copy_log_since(
     Ok(())
 }
 
-/// Raises the store's counts to those of its source.
+/// Raises the store's counters to `wanted`, the counters of the store that it was copied from.
 ///
 /// # Errors
 /// If the store cannot be written.
@@ -245,12 +245,13 @@ pub async fn raise_counts(store: &dyn Store, wanted: Counts) -> Result<(), Store
 
 /// Adds `counts` without changing an entry, and returns the store's time.
 async fn count(store: &dyn Store, counts: Counts) -> Result<StoreTime, StoreError> {
-    // No stamp has this name.
+    // No entry has this name, so the check for its absence always passes.
     let write = Write { counts, ..Write::check(Name([1; 32]), None) };
     Ok(store.swap(Collection::Stamps, vec![write]).await.remove(0)?.now)
 }
 
-/// Gives each part the stamp `new`, unless a server or another copy has written a stamp that is not among the `seen`.
+/// Writes the stamp `new` (store id and last write time) to each part of the store. Fails if a server or another copy
+/// has written a stamp that is not among the `seen`.
 async fn replace_stamps(store: &dyn Store, seen: &[Stamp], new: &Stamp) -> Result<(), StoreError> {
     let entries = (0..store.parts()).map(|part| stamp_entry(part, new)).collect();
     let was_seen =
@@ -270,7 +271,7 @@ mod tests {
     use crate::stores::memory::MemoryStore;
 
     #[tokio::test]
-    async fn a_copy_does_not_replace_a_stamp_that_it_has_not_seen() {
+    async fn a_store_copy_does_not_overwrite_a_store_id_that_another_program_has_written() {
         let store = MemoryStore::new(StoreClock::manual(StoreTime(1)));
         let [ours, theirs, whole] = [1, 2, 3].map(|id| [Stamp::new(id, StoreTime(1))]);
         replace_stamps(&store, &[], &ours[0]).await.unwrap();

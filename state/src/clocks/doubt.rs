@@ -9,11 +9,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use latchkey_core::data_loss::{LARGE_JUMP_US, STEADY_US};
 use latchkey_core::time::StoreTime;
 
-/// Until when the store's clock is in doubt, by this server's clock.
+/// Until when the store's clock is distrusted after a large jump, by this server's clock.
 #[derive(Debug, Default)]
 pub(crate) struct ClockDoubt(AtomicU64);
 
-/// A reading of both clocks. Later readings are compared with it, so that many small jumps count as a large one.
+/// A reading of the store's and the server's clock. Later readings are compared with it, so that many small clock jumps
+/// count as a large one.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Reference {
     pub(crate) store: StoreTime,
@@ -21,7 +22,7 @@ pub(crate) struct Reference {
 }
 
 impl ClockDoubt {
-    /// Compares a new `reading` with the `reference` of its shard, and returns the shard's next reference.
+    /// Compares a clock `reading` with its shard's `reference` to detect a large jump. Returns the next reference.
     pub(crate) fn compare(&self, reference: Option<Reference>, reading: Reference) -> Reference {
         let Some(reference) = reference else { return reading };
         let elapsed_us = reading.ours.since(reference.ours);
@@ -30,16 +31,16 @@ impl ClockDoubt {
             self.extend(reading.ours, STEADY_US);
             return reading;
         }
-        // Healthy clocks drift apart too, and that must not add up over years.
+        // Renew an old reference: healthy clocks drift apart too, and that must not add up over years.
         if elapsed_us > STEADY_US { reading } else { reference }
     }
 
-    /// Doubts the clock for at least `for_us` from `ours`.
+    /// Distrusts the store's clock for at least `for_us` from the server's time `ours`.
     pub(crate) fn extend(&self, ours: StoreTime, for_us: u64) {
         self.0.fetch_max(ours.plus(for_us).0, Ordering::SeqCst);
     }
 
-    /// For how much longer the clock is in doubt at `ours`, in µs. `None` if it is trusted.
+    /// For how much longer the store's clock is distrusted at the server's time `ours`, in µs. `None` if it is trusted.
     pub(crate) fn left_us(&self, ours: StoreTime) -> Option<u64> {
         let left_us = StoreTime(self.0.load(Ordering::SeqCst)).since(ours);
         (left_us > 0).then_some(left_us)

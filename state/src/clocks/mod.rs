@@ -78,10 +78,10 @@ impl Clocks {
         let mut shards = self.shards.lock();
         let shard = &mut shards[name.shard()];
         let jumped = shard.heard(now, ours);
-        // Under the lock, so that no caller sees the new time before the clock is marked as in doubt.
+        // Under the lock, so that no caller sees a jumped time before the clock is marked as distrusted.
         shard.reference = Some(self.doubt.compare(shard.reference, Reference { store: now, ours }));
         let moment = self.with_doubt(Moment { now, ..shard.last }, ours);
-        // Shards on one machine see the same jump, one after the other.
+        // Count a clock jump once: shards on one machine see the same jump, one after the other.
         let has_followed =
             |it: &&Shard| it.has_jumped && it.estimate(ours).now.0.abs_diff(now.0) <= SILENCE_US;
         let jumped = jumped.filter(|_| shards.iter().filter(has_followed).count() == 1);
@@ -109,7 +109,7 @@ impl Clocks {
         self.with_doubt(shard.estimate(ours), ours)
     }
 
-    /// Like [`Self::estimate`], for the shard whose outage ended most recently.
+    /// The estimated store time of the shard whose outage ended most recently.
     pub(crate) fn latest(&self) -> Moment {
         let ours = self.ours.now();
         let shards = *self.shards.lock();
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn a_jump_counts_once_for_all_shards() {
+    fn a_clock_jump_counts_once_for_all_shards() {
         let clocks = Clocks::new(StoreClock::manual(START));
         for hours in [0, 1, 2, 0] {
             for shard in 0..Name::SHARDS {

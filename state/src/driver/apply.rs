@@ -23,9 +23,9 @@ use crate::{Answers, Collection, Name, StoreError, Write};
 pub struct Applied {
     /// The earliest clock that any part of the store returned.
     pub now: StoreTime,
-    /// One for each operation, in their order.
+    /// One result for each operation, in their order.
     pub results: Vec<Result<Reply, StoreError>>,
-    /// For each result with a verdict: where its key stands.
+    /// For each rejected or replayed operation: where its key stands, such as running, succeeded or declined.
     pub standings: Vec<Option<KeyStanding>>,
     /// The incidents that this batch caused or revealed.
     pub incidents: Vec<Incident>,
@@ -54,7 +54,8 @@ impl Driver {
                 incidents: Vec::new(),
             });
         }
-        // Prefetch label histories: a later try of an order needs one, and a claim does not show which try it is.
+        // Prefetch each order's key history: a later try to pay the order needs it, and a claim does not show whether
+        // it is the first try.
         let (seen, histories) = (SeenHistories::default(), histories_of_orders(&operations));
         let read_ahead = async {
             if !histories.is_empty() {
@@ -95,10 +96,10 @@ impl Driver {
         // 3. Some claims must not run after the store has lost data. Check for a loss on their behalf.
         self.look_for_data_loss(&mut turns).await;
 
-        // 4. `core` decides, and the store swaps the records. It can add a new label's history with them.
+        // 4. `core` decides, and the store writes the records. It can add a new order label's key history with them.
         self.swap_until_finished(&mut turns, seen).await;
 
-        // 5. The history of a label must have the key before the gateway hears that its claim is granted.
+        // 5. Add the key to its order label's history before the gateway hears that its claim is granted.
         //    A request that may have run twice gets its entry in the same round trip.
         let duplicates = turns.iter_mut().flat_map(Turn::take_duplicates).collect();
         join(self.write_duplicates(duplicates), self.write_labels(&mut turns, seen)).await;
@@ -127,7 +128,8 @@ impl Driver {
         if parts.is_empty() {
             return;
         }
-        // Gateways' stamps are compared with part 0, so always include it. Turns are sorted, so their parts are too.
+        // Always check part 0 of the store: gateways' reports are compared with it. The keys are sorted, so their parts
+        // are too.
         parts.insert(0, 0);
         parts.dedup();
         let stamps = Box::pin(self.inspect_stamps(&parts, Inspection::BeforeClaim)).await;
@@ -218,8 +220,9 @@ impl Driver {
         }
     }
 
-    /// A claim is granted only after the history of its label has its key. An operator waits for the
-    /// history too, because a change can extend the key's life. Other updates are written in the background.
+    /// Updates the key histories of order labels. A claim is granted only after the history has its key. An operator
+    /// waits for the history too, because a change can extend the key's life. Other updates are written in the
+    /// background.
     async fn write_labels(&self, turns: &mut [Turn<'_>], seen: &SeenHistories) {
         let mut waiting_turns = Vec::new();
         let mut notes = Vec::new();
@@ -239,17 +242,17 @@ impl Driver {
         for ((turn, note), result) in waiting_turns.into_iter().zip(notes).zip(results) {
             let Err(error) = result else { continue };
             if turn.grants_claim() {
-                // The gateway repeats its claim, as after any lost reply.
+                // Fail the claim. The gateway repeats it, as after any lost reply.
                 turn.fail(error);
             } else {
-                // The operator's change is made, so it must not look as if it had failed.
+                // Retry in the background: the operator's change is made, so it must not look as if it had failed.
                 self.bookkeeping.note_label_later(note);
             }
         }
     }
 }
 
-/// The names of the histories of the orders that `operations` claim.
+/// The names under which the store has the key histories of the orders that `operations` claim.
 fn histories_of_orders(operations: &[Operation]) -> Vec<Name> {
     let mut names = Vec::new();
     for operation in operations {

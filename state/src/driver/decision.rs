@@ -22,7 +22,8 @@ pub(super) struct BatchOperation {
     /// The index of the operation in the batch, and of its result.
     pub(super) place: usize,
     pub(super) operation: Operation,
-    /// See [`Env::void_mark`]. Only a claim with previous names can have one.
+    /// The claim ignores a stored pointer to this name, to break a cycle: see [`Env::void_mark`]. Only for a claim with
+    /// previous names.
     pub(super) void_mark: Option<Identity>,
 }
 
@@ -63,9 +64,9 @@ pub(super) struct Decision {
     pub(super) record: Option<Record>,
     pub(super) has_changed: bool,
     pub(super) counts: Counts,
-    /// One for each operation.
+    /// One reply for each operation.
     pub(super) replies: Vec<Reply>,
-    /// For each operation with a verdict: where the key stands.
+    /// For each rejected or replayed operation: where its key stands, such as running, succeeded or declined.
     pub(super) standings: Vec<Option<KeyStanding>>,
     pub(super) incidents: Vec<Incident>,
     pub(super) news: KeyNews,
@@ -75,7 +76,7 @@ impl Question<'_> {
     /// Applies the operations one after the other. The key's name holds `record`, or a pointer (`mark`), or neither.
     pub(super) fn decide(&self, mut record: Option<Record>, mark: Option<&Mark>) -> Decision {
         let progress_before = record.as_ref().map(Progress::of);
-        // A completed record no longer has the client's key, but the index needs it.
+        // A completed record no longer has the client's key, but the search index needs it.
         let stored_key = record.as_ref().map(|record| record.subject.key.clone());
 
         let mut has_changed = false;
@@ -112,10 +113,10 @@ impl Question<'_> {
             replies.push(step.reply);
         }
 
-        // A session has no label, and is gone before anybody searches for it.
+        // Skip a `one_at_a_time` session: it has no order label, and is gone before anybody searches for it.
         if let Some(record) = record.as_ref().filter(|record| !record.subject.is_session) {
-            // A lease renewal does not update the label's history. A repeated claim or report does, even if the record
-            // is unchanged: the original may have failed to update the history.
+            // A lease renewal does not update the order label's key history. A repeated claim or outcome report does,
+            // even if the record is unchanged: the original may have failed to update the history.
             if has_changed && progress_before != Some(Progress::of(record))
                 || grants_claim(&replies)
                 || replies.contains(&Reply::Reported)
@@ -123,18 +124,19 @@ impl Question<'_> {
                 news.label = LabelNote::of(self.name, record);
             }
             let names = || KeyNames::of(self.name, record, self.clients_key(stored_key.as_deref()));
-            // Operators find an order by any try, and the try before this one may have ended without a result.
+            // Index an order when another key tries to pay it: operators search by any of its keys, and the previous
+            // key may have ended without a result.
             let follows_other_try = begins_attempt(&replies) && record.tries().count() > 1;
             if has_changed && (!record.unresolved() || follows_other_try) {
                 news.completed = Some(names());
             }
-            // Versions without the search index wrote no trail either, so a record with a trail is already indexed.
-            // Index an order anyway: if a crash lost its index entry, its service could never reopen it.
+            // Index a replayed key that has no `trail` field: versions without the search index did not write that
+            // field either. Always index an order: if a crash lost its index entry, its service could never reopen it.
             if replies.iter().any(is_replay) {
                 news.replayed = if record.trail.is_none() || record.is_order() {
                     Some(names())
                 } else {
-                    // But an older server, or a crash, may have left out the name of its rule and status.
+                    // Index a stored error by rule and status: an older server or a crash may have left that out.
                     KeyNames::of_stored_error(self.name, record)
                 };
             }
@@ -164,7 +166,7 @@ impl Question<'_> {
     }
 }
 
-/// The fields of a record whose change must update the history of its label.
+/// The fields of a record whose change must update the key history of its order label.
 #[derive(PartialEq, Eq)]
 struct Progress {
     fence: Fence,

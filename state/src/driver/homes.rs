@@ -27,10 +27,10 @@ use super::marks::{Marked, Returned};
 use crate::tables::side_data::busy;
 use crate::{Name, StoreError};
 
-/// The name under which each claim of a batch must run.
+/// For each claim of a batch whose key has several names in the store: the name under which it must run.
 #[derive(Default)]
 pub(super) struct Homes {
-    /// By the claim's index in its batch. Only claims with several names have an entry.
+    /// Where each claim goes next, by its index in the batch. Only claims with several key names have an entry.
     pub(super) by_place: BTreeMap<usize, Result<Way, StoreError>>,
     /// The earliest clock in the store's answers, if it was asked and has answered.
     pub(super) store_time: Option<StoreTime>,
@@ -38,28 +38,28 @@ pub(super) struct Homes {
     pub(super) returned: BTreeMap<Identity, Returned>,
 }
 
-/// Where a claim with several names goes next.
+/// Where a claim goes next if its key has several names in the store.
 pub(super) enum Way {
     /// The claim proceeds under its own name. See [`Env::void_mark`](latchkey_core::transition::Env::void_mark).
     Here { void_mark: Option<Identity> },
-    /// The claim stops here. The gateway gets this reply, and perhaps the standing of its key.
+    /// The claim stops here. The gateway gets this reply, and perhaps the key's status in its order.
     Back(Box<Reply>, Option<KeyStanding>),
 }
 
-/// A claim with previous names, or with both an order and a key.
+/// A claim whose key has names from an earlier configuration, or that has both an order and a key.
 #[derive(Clone, Copy)]
 struct RenamedClaim<'a> {
     place: usize,
-    /// The name that the gateway prefers.
+    /// The key's name in the store that the gateway prefers.
     own_name: Identity,
     claim: &'a Claim,
 }
 
-/// Why a claim needs a name.
+/// Why a claim reads or writes the entry under a name in the store.
 enum NameUse<'a> {
     /// The claim's own name, which is only read.
     Own,
-    /// A previous name in `namespace`, which gets a pointer to the claim's own name.
+    /// The key's name under an earlier configuration, in `namespace`. It gets a pointer to the claim's own name.
     Previous { of: RenamedClaim<'a>, namespace: &'a str },
     /// A name of the key in `namespace`, which gets a pointer to the claim's order.
     KeyOfOrder { claim: &'a Claim, namespace: &'a str },
@@ -132,7 +132,7 @@ impl Driver {
         }
     }
 
-    /// Lets `core` choose among the names of `claim`, by what each of them holds now.
+    /// Lets `core` choose under which of its key's names `claim` runs, by what the store has under each name.
     async fn way_of(&self, claim: &Claim, marked: &MarkedNames) -> Result<Way, StoreError> {
         let (mut records, mut keys) = (Vec::new(), Vec::new());
         for subject in claim.subjects() {
@@ -171,7 +171,7 @@ impl Driver {
         Ok(NameInStore { name, stored })
     }
 
-    /// `None` if `stored` has expired, or is the mark of an observation in another namespace.
+    /// `None` if `stored` has expired, or is a placeholder that observe mode wrote for another namespace.
     fn unless_expired<'s>(
         &self,
         stored: Option<&'s Stored>,
@@ -196,14 +196,15 @@ fn renamed_claims(operations: &[Operation]) -> Vec<RenamedClaim<'_>> {
     claims
 }
 
-/// A name that is one claim's own name and another claim's previous name counts as a previous name.
+/// All names in the store that `claims` need. A name that is one claim's own name and another claim's previous name
+/// counts as a previous name.
 fn names_of<'a>(claims: &[RenamedClaim<'a>]) -> BTreeMap<Identity, NameUse<'a>> {
     let mut names = BTreeMap::new();
     for renamed in claims {
         names.entry(renamed.own_name).or_insert(NameUse::Own);
         for previous in &renamed.claim.previous {
             let name_use = NameUse::Previous { of: *renamed, namespace: &previous.namespace };
-            // Two requests that differ only in their keys name the same order.
+            // Never point a name at itself: two requests that differ only in their keys name the same order.
             if Identity::of(previous) != renamed.own_name {
                 names.insert(Identity::of(previous), name_use);
             }

@@ -12,15 +12,15 @@ use crate::{StoreError, SwapResult};
 
 /// A recent write to verify against the store.
 struct Asked {
-    /// The index of the write's part among the inspected parts.
+    /// Which of the checked parts of the store has the write, as an index.
     place: usize,
     at: StoreTime,
     written: Written,
 }
 
 impl Driver {
-    /// For each of `parts`: when a record was written that the part has lost since its last stamp, if there
-    /// is such a record. Looks at the latest `writes_max` writes of each part.
+    /// For each of `parts` of the store: when a record was written that the part has lost since its last timestamp, if
+    /// there is such a record. Looks at the latest `writes_max` writes of each part.
     pub(super) async fn lost_writes(
         &self,
         parts: &[usize],
@@ -32,8 +32,8 @@ impl Driver {
                 asked.push(Asked { place, at, written });
             }
         }
-        // A swap must not repeat a name. Keep a key's first execution, since a later one can hide its loss, and
-        // prefer that execution's outcome to its claim.
+        // One request to the store must not name a key twice. Keep a key's first execution, since a later one can hide
+        // its loss, and prefer that execution's outcome to its claim.
         asked.sort_by_key(|Asked { written, .. }| (written.name, written.fence, !written.is_final));
         asked.dedup_by_key(|asked| asked.written.name);
 

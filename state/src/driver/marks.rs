@@ -1,5 +1,5 @@
-//! Writes under a key's name outside of any claim or report: marks, which lead to another name, and the records
-//! of observed requests.
+//! Writes under a key's name outside of any claim or report: pointers to another name (marks), and the records of
+//! requests in observe mode.
 
 use std::collections::BTreeMap;
 
@@ -19,11 +19,11 @@ use crate::{
     Change, Collection, Kept, Name, StoreError, SwapResult, Swapped, Value, Version, Write,
 };
 
-/// What a name held, and what it holds now instead.
+/// What the store had under a key's name, and what this server has written there instead.
 #[derive(Clone, Debug)]
 pub(crate) struct Marked {
     pub(crate) before: Option<Stored>,
-    /// `None` if the name stays as it was.
+    /// The new entry. `None` if the stored entry stays as it was.
     pub(super) written: Option<Replacement>,
     /// The store's clock in its answer.
     pub(super) now: StoreTime,
@@ -52,7 +52,7 @@ impl Marked {
         Some(Returned { version, stored: self.before?, moment })
     }
 
-    /// What the name holds now.
+    /// What the store now has under the key's name.
     pub(super) fn current(&self) -> Option<&Stored> {
         match &self.written {
             Some(mark) => Some(&mark.stored),
@@ -61,10 +61,10 @@ impl Marked {
     }
 }
 
-/// What a name holds, by a guess or by an answer of the store.
+/// What the store has under a key's name, by a guess or by its answer.
 struct Found {
     identity: Identity,
-    /// Both are `None` if the name is free.
+    /// `returned` and `stored` are both `None` if the store has nothing under the name.
     returned: Option<(Version, Moment)>,
     stored: Option<Stored>,
     now: StoreTime,
@@ -104,7 +104,7 @@ impl Driver {
             let mark = decide(&names[&found.identity], found.stored.as_ref(), found.now);
             self.plan_mark(found, mark)
         };
-        // The first round guesses that all names are free.
+        // The first compare-and-swap round guesses that the store has nothing under any of the names.
         let mut next_round = Vec::new();
         for identity in names.keys() {
             let now = self.clocks.estimate(&Name(identity.0)).now;
@@ -133,7 +133,7 @@ impl Driver {
                         let is_taken = found.returned.is_some();
                         let (planned, write) = plan(found);
                         if is_taken && planned.marked.written.is_none() {
-                            // The name stays as the store has just returned it.
+                            // Nothing to write, and the store has just returned the entry, so no other round is needed.
                             Ok(planned.marked)
                         } else {
                             next_round.push((planned, write));
@@ -159,7 +159,7 @@ impl Driver {
             && now > record.expires_at()
         {
             let moment = Moment { now, ..self.moment() };
-            // While the store's clock is in doubt, some records are kept past their expiry. Never replace those.
+            // While the store's clock is distrusted, some records are kept past their expiry. Never replace those.
             if !record.has_expired(now, moment.is_clock_in_doubt) {
                 mark = None;
             }

@@ -64,7 +64,7 @@ use stamps::Stamps;
 /// How often servers call [`Driver::ping`].
 pub const PING_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Keeps a store's records, clocks and stamps. It tells its [`Bookkeeping`] what happens to records.
+/// Keeps a store's records, and watches its clocks and data losses. Tells its [`Bookkeeping`] what happens to records.
 #[derive(Debug)]
 pub struct Driver {
     store: Arc<dyn Store>,
@@ -75,7 +75,7 @@ pub struct Driver {
     stamps: Stamps,
     bookkeeping: Bookkeeping,
     proven: space::Proven,
-    /// `None`, except in a test that shows why the safeguard is needed.
+    /// The safeguard to turn off. `None`, except in a test that shows why the safeguard is needed.
     without: Option<Safeguard>,
 }
 
@@ -98,7 +98,7 @@ impl Driver {
         }
     }
 
-    /// The same driver, whose transitions lack a safeguard.
+    /// Turns off one safeguard in this driver's state transitions, for tests.
     #[cfg(feature = "faulty")]
     #[must_use]
     pub fn without(self, safeguard: Option<Safeguard>) -> Self {
@@ -131,13 +131,13 @@ impl Driver {
         Ok(earliest)
     }
 
-    /// A ping is normally a read. But a Postgres that waits for its standby still answers reads. So while stamp writes
-    /// fail, a ping takes the write path, and fails like a write.
+    /// A ping is normally a read. But a Postgres that waits for its standby still answers reads. So while the regular
+    /// timestamp writes fail, a ping takes the write path, and fails like a write.
     fn ping_question(&self, mut name: Name) -> Write {
         if !self.stamps.is_failing() {
             return Write::read(name, None);
         }
-        // Postgres is slow for a name that has many dead rows.
+        // Use a random name: Postgres is slow for a name that has many dead rows.
         fastrand::fill(&mut name.0[1..]);
         Write::check(name, None)
     }
@@ -159,7 +159,7 @@ impl Driver {
         name.shard() % self.store.parts()
     }
 
-    /// Skips the round trip if `writes` is empty.
+    /// Sends compare-and-swap `writes` of records to the store. Skips the round trip if there are none.
     async fn swap_records(&self, writes: Vec<Write>) -> Vec<Result<SwapResult, StoreError>> {
         if writes.is_empty() {
             return Vec::new();

@@ -1,4 +1,5 @@
-//! Writes observed requests into their records. [`latchkey_core::transition::observed`] decides what they mean.
+//! Stores the requests that passed in observe mode (not enforced) in their keys' records.
+//! [`latchkey_core::transition::observed`] decides what they mean.
 
 use std::collections::BTreeMap;
 
@@ -19,17 +20,17 @@ use crate::labels::LabelNote;
 use crate::search::KeyNames;
 use crate::{Name, StoreError};
 
-/// The result of applying the observed requests of one key or order.
+/// The result of storing the observe mode requests of one key or order.
 #[derive(Default)]
 pub(crate) struct Noted {
     pub(crate) news: Vec<News>,
-    /// The record afterwards.
+    /// The key's record after the observe mode requests were added.
     pub(crate) record: Option<Record>,
-    /// How many payments the record had before these requests.
+    /// How many payments the record had before the observe mode requests were added.
     pub(crate) payments_before: usize,
 }
 
-/// The observed requests for one name, and the forecasts that were made without reading its record.
+/// The observe mode requests for one key, and what enforcing would have answered, where that needs no record.
 #[derive(Default)]
 struct Pending {
     runs: Vec<ObservedRun>,
@@ -37,14 +38,14 @@ struct Pending {
 }
 
 impl Driver {
-    /// Stores `runs`, each of which comes with the name that its gateway prefers.
+    /// Stores requests that ran in observe mode. Each comes with the key name that its gateway prefers.
     pub(crate) async fn observe(
         &self,
         runs: Vec<(Identity, ObservedRun)>,
     ) -> BTreeMap<Identity, Noted> {
         let pending = self.group_by_home(runs).await;
         let names = pending.iter().map(|(name, pending)| (*name, (*name, &pending.runs))).collect();
-        // Another report can change a record at any time, so keep only the decision whose swap succeeds.
+        // Another report can change a record at any time, so keep only the decision whose compare-and-swap succeeds.
         let mut decided = BTreeMap::new();
         let writing = self.mark(&names, |(name, runs), found, now| {
             let noted = self.add_runs(found, runs, now);
@@ -65,7 +66,7 @@ impl Driver {
         decided
     }
 
-    /// Turns the marks that versions up to 0.5.0 have left for these `subjects` into records.
+    /// Turns the placeholders that observe mode wrote for these `subjects` up to version 0.5.0 into records.
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -107,7 +108,7 @@ impl Driver {
             if let Some(Ok(Way::Back(reply, _))) = homes.remove(&place) {
                 if let Some(home) = home_after(&reply, &run.claim.subject, &previous) {
                     (name, run.claim.subject) = (Identity::of(&home), home);
-                    // The gateway encrypted the response for another name, so drop it.
+                    // The gateway encrypted the response for another name of the key, so drop the response.
                     run.result.iter_mut().for_each(|outcome| outcome.text.clear());
                 } else if let Reply::NotClaimed(verdict) = &*reply {
                     news.push(News {
@@ -132,7 +133,7 @@ impl Driver {
         pending
     }
 
-    /// Applies `runs` to `found`, the entry that is stored under their name.
+    /// Applies the observe mode requests in `runs` to `found`, the entry that is stored for their key.
     fn add_runs(&self, found: Option<&Stored>, runs: &[ObservedRun], now: StoreTime) -> Noted {
         let Some(ObservedRun { claim, began_at, .. }) = runs.first() else {
             return Noted::default();
@@ -163,7 +164,8 @@ impl Driver {
         Noted { news, record, payments_before }
     }
 
-    /// Updates the search index and the label's history for the written record, including the names of `requests`.
+    /// Updates the search index and the order label's key history for the written record. Also indexes the keys and ids
+    /// of `requests`.
     fn keep_books<'s>(
         &self,
         Identity(name): Identity,

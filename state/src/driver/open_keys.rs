@@ -18,9 +18,9 @@ const CHUNK: usize = 1_000;
 pub struct ReadLimits {
     /// Keys that are stuck or running.
     pub stuck_or_running: usize,
-    /// Keys that are [`Waiting::Unconfirmed`].
+    /// Keys that wait for a retry, and may have had an effect ([`Waiting::Unconfirmed`]).
     pub unconfirmed: usize,
-    /// Keys that are [`Waiting::WithoutEffect`].
+    /// Keys that wait for a retry, and had no effect ([`Waiting::WithoutEffect`]).
     pub without_effect: usize,
 }
 
@@ -28,17 +28,18 @@ pub struct ReadLimits {
 #[derive(Debug)]
 pub struct OpenRecords<'a> {
     driver: &'a Driver,
-    /// What is left of the limits.
+    /// How many more keys of each kind may be read.
     left: ReadLimits,
     source: Source,
     after: Option<Name>,
-    /// The waiting keys that were still listed. They can have a pointer too.
+    /// The keys that wait for a retry, and were found in the list of open records. They can have a pointer too.
     listed_waiting: HashSet<Identity>,
     lacks_stuck_keys: bool,
     lacks_waiting_keys: bool,
 }
 
-/// Where the next page comes from. The list is read before the pointers, so a key that is unlisted meanwhile is found.
+/// Where the next page comes from. The list of open records is read before the pointers to waiting keys, so a key that
+/// leaves the list meanwhile is still found.
 #[derive(Clone, Copy, Debug)]
 enum Source {
     Listed,

@@ -9,13 +9,13 @@ use parking_lot::Mutex;
 use crate::Name;
 use crate::formats::records::VersionedRecord;
 
-/// How many records each of the two generations holds. A busy gateway has a few thousand executions.
+/// How many records each of the cache's two generations holds. A busy gateway has a few thousand executions.
 const GENERATION_MAX: usize = 8_192;
 
 #[derive(Debug, Default)]
 pub(super) struct Owned(Mutex<Generations>);
 
-/// The older generation is dropped when the younger one is full.
+/// The cache drops its older generation when the younger one is full.
 #[derive(Debug, Default)]
 struct Generations {
     younger: HashMap<Name, VersionedRecord>,
@@ -31,14 +31,14 @@ impl Owned {
         younger.insert(name, record);
     }
 
-    /// Takes the record out, if it waits for a retry.
+    /// Takes the record out of the cache, if it waits for a retry.
     pub(super) fn take_retryable(&self, name: &Name) -> Option<VersionedRecord> {
         let younger = &mut self.0.lock().younger;
         let is_retryable = matches!(younger.get(name)?.record.state, State::Retryable { .. });
         if is_retryable { younger.remove(name) } else { None }
     }
 
-    /// Takes the record out, and returns it if `execution` owns it.
+    /// Takes the record out of the cache, and returns it if `execution` owns it.
     pub(super) fn take(&self, name: &Name, execution: ExecutionId) -> Option<VersionedRecord> {
         let Generations { younger, older } = &mut *self.0.lock();
         let found = younger.remove(name).or_else(|| older.remove(name))?;

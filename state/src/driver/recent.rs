@@ -1,5 +1,5 @@
 //! This server's most recent claims and outcomes. They reveal [a loss of data](super::lost_writes) that is too short
-//! for the stamp to show, and after any loss, [which requests ran again](super::repeated).
+//! for the store's timestamp to show, and after any loss, [which requests ran again](super::repeated).
 
 use std::collections::VecDeque;
 
@@ -20,20 +20,20 @@ const CLAIMS_MAX: usize = 1 << 17;
 /// to check the last write before each pause.
 const PAUSE_US: u64 = 10_000;
 
-/// The most writes that are tracked for one part of the store until its next stamp.
+/// The most writes that are tracked for one part of the store until a server writes its next timestamp there.
 pub(super) const UNSTAMPED_MAX: usize = 128;
 
 /// For how long after a loss of data the server checks whether lost claims have run again, in µs.
 const SEARCH_US: u64 = HOUR_US;
 
-/// The claim or the outcome of an execution.
+/// A claim or an outcome that this server has written, remembered to detect data loss.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Written {
     pub(super) name: Name,
     version: Version,
     pub(super) execution: ExecutionId,
     pub(super) fence: Fence,
-    /// After this time the key may have expired, so a missing or new record proves no loss.
+    /// After this time the key may have expired, so a missing or new record proves no data loss.
     expires_at: StoreTime,
     /// After this, a server may have dropped the key of an unauthenticated sender, so its absence proves no loss.
     droppable_from: Option<StoreTime>,
@@ -60,9 +60,9 @@ pub(super) struct Recent(Mutex<Lists>);
 
 #[derive(Debug, Default)]
 struct Lists {
-    /// The latest first.
+    /// The claims that this server has granted, the latest first.
     claims: VecDeque<Written>,
-    /// By part, the latest last.
+    /// For each part of the store: the writes since its last timestamp, the latest last.
     unstamped: [Vec<Unstamped>; Name::SHARDS],
     /// The claims that the store may have lost, and until when the server checks them.
     wanted: VecDeque<Written>,
@@ -78,11 +78,11 @@ impl Written {
         replies: &[Reply],
     ) -> Option<Self> {
         if record.subject.is_session {
-            // Each request of a session overwrites the previous one, which would look like a loss.
+            // Each request of a `one_at_a_time` session overwrites the previous one, which would look like data loss.
             return None;
         }
-        // A record is open again when the client follows its redirect, or when the real event follows the refusal
-        // of a forgery. That is no loss.
+        // A completed record is open again when the client follows its redirect, or when the real webhook event follows
+        // a refused forgery. That is no data loss.
         let stays_completed = matches!(&record.state, State::Completed { outcome, .. }
             if outcome.redirect.is_none() && outcome.only_for.is_none());
         let is_final = stays_completed && replies.contains(&Reply::Reported);
@@ -106,7 +106,7 @@ impl Written {
 
     /// Asks whether the store still has this write.
     pub(super) fn check(&self) -> Write {
-        // The store has acknowledged the write, so no write in progress matters.
+        // A plain read is enough: the store has acknowledged the write, so no write in progress matters.
         Write::read(self.name, Some(self.version))
     }
 
@@ -122,7 +122,7 @@ impl Written {
         if let Some(value) = value {
             changed_record = VersionedRecord::read(&self.name, &value);
             if changed_record.is_none() {
-                // A pointer to another name or an unreadable record proves nothing.
+                // A pointer to another name or an unreadable record proves no data loss.
                 return no_sign_of_loss;
             }
         }
@@ -152,7 +152,8 @@ impl Recent {
         unstamped.push(Unstamped { at: now, written });
     }
 
-    /// The stamp of `part` has the time `at_us`.
+    /// Stops tracking the writes to `part` from before its timestamp `at_us`. After a new data loss, starts the search
+    /// for claims that ran again.
     pub(super) fn stamped(&self, part: usize, at_us: u64, has_new_loss: bool) {
         let mut lists = self.0.lock();
         let Lists { claims, unstamped, wanted, wanted_until } = &mut *lists;
@@ -163,7 +164,7 @@ impl Recent {
         }
     }
 
-    /// Up to `most` writes that are newer than the stamp of `part`, the latest first.
+    /// Up to `most` writes that are newer than the last timestamp in this `part` of the store, the latest first.
     pub(super) fn latest_unstamped(&self, part: usize, most: usize) -> Vec<Unstamped> {
         self.0.lock().unstamped[part].iter().rev().take(most).copied().collect()
     }

@@ -14,10 +14,10 @@ use crate::incidents::duplicates::Duplicate;
 use crate::incidents::{Incident, IncidentKind};
 use crate::{Change, SwapResult, Swapped, Value, Write};
 
-/// How many lost executions are looked for at once.
+/// How many executions are checked at once for a second run after a data loss.
 const SEARCH_STEP: usize = 256;
 
-/// A lost claim, and the record of the execution that ran after it.
+/// A claim that the store has lost, and the record of the execution that ran after it.
 struct Repetition {
     claim: Written,
     record: Record,
@@ -32,7 +32,7 @@ impl Driver {
         let mut claims: Vec<Written> = Vec::new();
         let mut for_later = Vec::new();
         for claim in wanted {
-            // A swap must not repeat a name.
+            // One request to the store must not name a key twice.
             if claims.last().is_some_and(|last| last.name == claim.name) {
                 for_later.push(claim);
             } else {
@@ -50,7 +50,7 @@ impl Driver {
                     writes.push(self.note_suspicion(&claim, &mut found));
                     repetitions.push(Repetition { claim, record: found.record });
                 }
-                // The key's retry may still come, or the store may answer next time.
+                // Check again later: the key's retry may still come, or the store may answer next time.
                 Ok(_) | Err(_) => for_later.push(claim),
             }
         }

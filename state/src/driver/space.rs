@@ -6,8 +6,8 @@ use super::Driver;
 use crate::stores::StoreRisk;
 use crate::{Collection, Kept, Name, Space, StoreError};
 
-/// Larger than a claim, but below the 2 kB from which Postgres moves a value to another table
-/// (`TOAST_TUPLE_THRESHOLD` in its `heaptoast.h`).
+/// The size of the entry that tests for free space. Larger than a claim, but below the 2 kB from which Postgres moves a
+/// value to another table (`TOAST_TUPLE_THRESHOLD` in its `heaptoast.h`).
 const PROBE_BYTES: usize = 1500;
 
 /// With less free space, the store counts as full, even if SQLite accepts an occasional entry by reusing a page.
@@ -59,7 +59,7 @@ impl Driver {
         for part in 0..self.store.parts() {
             let mut name = Name::first_in(part);
             fastrand::fill(&mut name.0[1..]);
-            // Every version knows this collection, and reads it only by name.
+            // The test entry is harmless here: every version knows this collection, and reads it only by name.
             let (collection, kept) = (Collection::Accounts, Kept::Until(self.moment().now));
             result = self
                 .side_data()

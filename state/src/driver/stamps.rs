@@ -1,4 +1,5 @@
-//! Keeps the store's [stamps](latchkey_core::data_loss), and compares them with what was seen before.
+//! Detects data loss by comparing the store's id and last write time ([stamps](latchkey_core::data_loss)) with those
+//! seen before.
 //!
 //! A gateway that is limited to namespaces can report a loss only for these namespaces.
 
@@ -15,10 +16,11 @@ use crate::formats::stamps::{self, INCOMPLETE};
 use crate::tables::side_data::Text;
 use crate::{Collection, Kept, Name, StoreError};
 
-/// The most gateway reports that are queued for the next inspection. Gateways resend the rest with their next call.
+/// The most gateway reports that are queued for the next data loss check. Gateways resend the rest with their next
+/// call.
 const REPORTS_MAX: usize = 256;
 
-/// How many of a part's latest writes are verified while a claim waits.
+/// How many of the latest writes to a part of the store are checked for data loss while a claim waits.
 const WRITES_BEFORE_CLAIM: usize = 4;
 
 /// Writes that have failed for this long are an outage, in µs. A server can see another server's last
@@ -28,9 +30,9 @@ const FAILING_WRITES_US: u64 = SILENCE_US - PING_INTERVAL.as_micros() as u64;
 /// Why the store is checked for lost data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Inspection {
-    /// A background inspection. It verifies all recent writes, and writes the time into the stamps.
+    /// A background check for data loss. It verifies all recent writes, and updates the store's last write time.
     Regular,
-    /// A claim waits for this inspection. It verifies only the latest writes, and writes only if it finds a loss.
+    /// A data loss check that a claim waits for. It verifies only the latest writes, and writes only after a loss.
     BeforeClaim,
 }
 
@@ -43,7 +45,7 @@ struct GatewayReport {
 }
 
 impl GatewayReport {
-    /// The loss that the report shows, if `stamp` lacks what the gateway has seen.
+    /// The data loss that the report shows, if the store's `stamp` lacks what the gateway has seen.
     fn loss(&self, stamp: &Stamp) -> Option<Loss> {
         let loss = stamp.lacks(&self.seen)?;
         let only = self.only_namespace.clone().map(|namespace| BTreeSet::from([namespace]));
@@ -55,14 +57,14 @@ impl GatewayReport {
     }
 }
 
-/// What the stamp of one part is compared with.
+/// What the id and last write time of one part of the store are compared with, to detect data loss.
 #[derive(Clone, Copy)]
 struct Comparison<'a> {
     inspection: Inspection,
-    /// The stamp that this server saw last. `None` at the server's start.
+    /// The store id and write time that this server saw last. `None` at the server's start.
     last_seen: Option<SeenStamp>,
     reports: &'a [GatewayReport],
-    /// When this server wrote a record that the part no longer has.
+    /// When this server wrote a record that this part of the store has since lost.
     lost_write_at: Option<StoreTime>,
 }
 
@@ -72,13 +74,13 @@ pub(super) struct Stamps(Mutex<Known>);
 
 #[derive(Debug, Default)]
 struct Known {
-    /// By part.
+    /// The id and write time that were last seen in each part of the store.
     last: BTreeMap<usize, Stamp>,
-    /// By part: when this server last saw a new time in the stamp, by its own clock.
+    /// For each part of the store: when this server last saw its write time advance, by the server's own clock.
     advanced_at: BTreeMap<usize, StoreTime>,
-    /// Whether the last regular inspection could read or write no stamp.
+    /// Whether the last background check for data loss could read or write no part of the store.
     is_failing: bool,
-    /// The gateway reports that are queued for the next inspection.
+    /// The gateway reports that are queued for the next data loss check.
     reports: Vec<GatewayReport>,
 }
 
@@ -118,7 +120,7 @@ impl Driver {
         result
     }
 
-    /// Pings only read, so only the regular write of a timestamp shows an outage of writes.
+    /// Records an outage if the regular timestamp write to `part` keeps failing. Pings only read, so they miss that.
     fn note_failed_stamp(&self, part: usize) {
         let advanced_at = self.stamps.known().advanced_at.get(&part).copied();
         if advanced_at.is_some_and(|at| self.clocks.ours.now().since(at) <= FAILING_WRITES_US) {
@@ -131,8 +133,8 @@ impl Driver {
         }
     }
 
-    /// Takes the stamp that a gateway has `seen`, and returns the stamp that the gateway should remember instead. With
-    /// `None`, the gateway keeps `seen`, because this server has not compared it with the store yet.
+    /// Takes the store id and write time that a gateway has `seen`, and returns those that it should remember instead.
+    /// With `None`, the gateway keeps `seen`, because this server has not compared it with the store yet.
     pub fn exchange_seen_stamp(
         &self,
         seen: Option<SeenStamp>,
@@ -154,20 +156,21 @@ impl Driver {
         stamp.map(Stamp::as_seen)
     }
 
-    /// The open loss at the last check. Does not call the store.
+    /// The unacknowledged data loss at the last check. Does not call the store.
     #[must_use]
     pub fn last_loss(&self) -> Option<Loss> {
         Loss::open_in(self.stamps.known().last.values())
     }
 
-    /// [`Stamp::doubts_tokens_before_us`] at the last check. Does not call the store.
+    /// Operators' tokens from before this time may have been revoked in lost data, as of the last check. See
+    /// [`Stamp::doubts_tokens_before_us`]. Does not call the store.
     #[must_use]
     pub fn doubts_tokens_before_us(&self) -> u64 {
         let known = self.stamps.known();
         known.last.values().map(|stamp| stamp.doubts_tokens_before_us).max().unwrap_or(0)
     }
 
-    /// The stamps that the store has now.
+    /// Reads the id and last write time of each part of the store.
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -175,7 +178,7 @@ impl Driver {
         stamps::stamps_of(&*self.store).await
     }
 
-    /// Changes the stamp of each part.
+    /// Applies `change` to the stamp (id, last write time and known data loss) of each part of the store.
     ///
     /// # Errors
     /// If a part of the store cannot be reached. The others are changed.
@@ -192,13 +195,14 @@ impl Driver {
         self.side_data.update_all(Collection::Stamps, &names, decide).await.into_iter().collect()
     }
 
-    /// Checks `parts` for lost data, records each loss in the part's stamp, and returns the stamps.
+    /// Checks `parts` of the store for lost data, and records each loss in the part's stamp, the entry with its id and
+    /// last write time. Returns the stamps.
     pub(super) async fn inspect_stamps(
         &self,
         parts: &[usize],
         inspection: Inspection,
     ) -> Vec<Result<Stamp, StoreError>> {
-        // Copy the reports first: a stamp that was seen after our read of the store proves no loss.
+        // Copy the gateways' reports first: a write time that was seen after our read of the store proves no data loss.
         let reports = self.stamps.known().reports.clone();
         let comparisons = self.comparisons(parts, inspection, &reports);
         let names: Vec<_> = parts.iter().copied().map(Name::first_in).collect();
@@ -216,7 +220,7 @@ impl Driver {
         for (at, (compared, lost_write)) in compared.into_iter().zip(lost_writes).enumerate() {
             let compared = match lost_write {
                 Ok(None) => compared,
-                // The stamp was compared before this loss was known, so it is compared again.
+                // The lost write was not known during the first comparison, so compare again to record it.
                 Ok(lost_write_at) => {
                     let comparison = Comparison { lost_write_at, ..comparisons[at] };
                     let compare =
@@ -246,7 +250,7 @@ impl Driver {
             comparisons.push(Comparison {
                 inspection,
                 last_seen: known.last.get(part).map(Stamp::as_seen),
-                // Gateways only see the stamp of the first part.
+                // Gateways only see the id and write time of the store's first part.
                 reports: if *part == 0 { reports } else { &[] },
                 lost_write_at: None,
             });
@@ -254,7 +258,8 @@ impl Driver {
         comparisons
     }
 
-    /// Records the losses that `comparison` shows in the stamp in `text`. Returns what to write, and the stamp.
+    /// Adds the data losses that `comparison` shows to the stored [`Stamp`] in `text`. Returns what to write, and the
+    /// updated stamp.
     fn compare_stamp(
         &self,
         text: Option<&str>,
@@ -272,7 +277,8 @@ impl Driver {
             self.clocks.doubt.extend(ours, for_us);
         }
         comparison.record_losses(&mut stamp, moment.now);
-        // A server always advances the stamp at its start, so that restoring a backup from just before shows as a loss.
+        // A server always advances the store's last write time at its start, so that restoring a backup from just
+        // before shows as data loss.
         if comparison.inspection == Inspection::Regular && (is_start || stamp.is_due(moment.now)) {
             stamp.advance(moment.now);
             stamp.clock_doubt_left_us = self.clocks.doubt.left_us(ours);
@@ -302,7 +308,7 @@ impl Driver {
 }
 
 impl Comparison<'_> {
-    /// All losses are found before the first one is recorded, because recording changes what the stamp lacks.
+    /// Records data losses in `stamp`. Finds all of them first, because recording changes what the stamp lacks.
     fn record_losses(&self, stamp: &mut Stamp, now: StoreTime) {
         let mut seen_by_server = Vec::new();
         if let Some(seen) = &self.last_seen {

@@ -8,7 +8,8 @@ use super::waiting::{Found, collection_of};
 use crate::expiries::Expiry;
 use crate::{Change, Collection, Name, StoreError, Swapped, Value, Write};
 
-/// With less than `1 / SCARCE_PART` of its capacity free, a store drops entries even while its clock is in doubt.
+/// With less than `1 / SCARCE_PART` of its capacity free, a store drops expired entries even while its clock is
+/// distrusted.
 const SCARCE_PART: u64 = 10;
 
 /// The progress of a sweep.
@@ -16,7 +17,7 @@ const SCARCE_PART: u64 = 10;
 pub struct Swept {
     /// How many entries were dropped in this step.
     pub dropped: usize,
-    /// How many keys that wait for a retry were unlisted.
+    /// How many keys that wait for a retry were moved out of the list of open records.
     pub unlisted: usize,
     /// The cursor for the next step. `None` after the last step.
     pub next: Option<Name>,
@@ -33,7 +34,7 @@ impl Driver {
     /// # Errors
     /// If the store cannot be reached.
     pub async fn drop_finished(&self, limit: usize) -> Result<usize, StoreError> {
-        // The store deletes by its own clock, which may have jumped since its last answer.
+        // Read the store's clock first: the store deletes by it, and it may have jumped since the last answer.
         self.ping().await?;
         if self.moment().is_clock_in_doubt {
             let space = self.store.space().await?.limit;
@@ -44,8 +45,8 @@ impl Driver {
         self.store.drop_expired(limit).await
     }
 
-    /// Reads up to `limit` listed records after `after`, and drops those whose retention is over. If the page is full,
-    /// it also unlists the records that wait for a retry.
+    /// Reads up to `limit` records after `after` from the list of open records, and drops the expired ones. If the page
+    /// is full, it also moves the records that wait for a retry out of that list.
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -54,13 +55,14 @@ impl Driver {
         let next = listed.last().filter(|_| listed.len() == limit).map(|(name, _)| *name);
         let mut records = listed.into_iter().filter_map(Found::read).collect();
         let dropped = self.drop_expired_records(&mut records).await?;
-        // Unlist only if the list is long: a short list is cheap to read, and older servers miss unlisted keys.
+        // Move waiting keys out of the list of open records only if it is long: a short list is cheap to read, and
+        // older servers miss the moved keys.
         let unlisted = if next.is_some() { self.unlist_waiting(&records).await? } else { 0 };
         Ok(Swept { dropped, unlisted, next })
     }
 
-    /// Looks at up to `limit` pointers of `kind` after `after`. Drops the pointers whose keys no longer
-    /// wait, and the keys whose retention is over. Their pointers go in the next sweep.
+    /// Looks at up to `limit` pointers to keys that wait for a retry, of `kind` and after `after`. Drops the pointers
+    /// whose keys no longer wait, and the keys whose retention is over. Their pointers go in the next sweep.
     ///
     /// # Errors
     /// If the store cannot be reached.

@@ -38,18 +38,19 @@ use crate::{Addition, Change, Name, StoreError, SwapResult, Swapped, Value, Vers
 /// The operations of a batch on one key. The key's record is written once for all of them.
 pub(super) struct Turn<'o> {
     pub(super) name: Name,
-    /// At least one.
+    /// The batch's operations on this key. Never empty.
     operations: &'o [BatchOperation],
     /// Whether the store has lost data, and the key's claims must take that into account.
     pub(super) has_loss: bool,
     other_keys: OtherKeys,
-    /// What the next decision starts from.
+    /// The guessed or confirmed entry that the next decision starts from.
     basis: Basis,
     /// The change that waits for the store's answer. `None` if the record is only read.
     sent: Option<SentChange>,
     /// The store's clock in its last answer.
     store_time: Option<StoreTime>,
-    /// This field and the next three come from the latest decision. They are valid only if the swap succeeds.
+    /// `replies`, `standings`, `incidents` and `news` come from the latest decision. They are valid only if the
+    /// compare-and-swap succeeds.
     replies: Vec<Reply>,
     standings: Vec<Option<KeyStanding>>,
     incidents: Vec<Incident>,
@@ -59,10 +60,10 @@ pub(super) struct Turn<'o> {
 
 /// What is known about the other keys of this key's order.
 enum OtherKeys {
-    /// The other keys are only needed before a held key runs again.
+    /// The order's other keys are only needed before a held key runs again.
     NotNeeded,
     Needed(Box<Subject>),
-    /// `None` if they are unreadable.
+    /// The order's other keys, or `None` if they are unreadable.
     Read(Option<Vec<OrderKey>>),
 }
 
@@ -70,15 +71,15 @@ enum Status {
     Unfinished,
     /// The store has written or confirmed the record that the replies rest on.
     Succeeded,
-    /// The error replaces all replies.
+    /// All operations on the key get this error instead of a reply.
     Failed(StoreError),
 }
 
 /// What is known about the entry under the key's name.
 enum Basis {
-    /// There is no guess, so the entry must be read.
+    /// The server has no guess about the stored entry, so it must read the entry.
     Unknown,
-    /// A guess, which the next swap checks.
+    /// A guess about the stored entry, which the next compare-and-swap checks.
     Assumed(Content),
     /// The store returned this content during the current batch, at this moment.
     Confirmed(Content, Moment),
@@ -108,7 +109,7 @@ struct SentChange {
 }
 
 impl<'o> Turn<'o> {
-    /// `operations` are all on one key, and not empty.
+    /// Begins the work on `operations`, which must all be on one key, and not empty.
     pub(super) fn new(operations: &'o [BatchOperation], driver: &Driver) -> Self {
         let first = &operations[0].operation;
         let name = Name(first.identity.0);
@@ -166,7 +167,7 @@ impl<'o> Turn<'o> {
             && record.looks_at_other_keys()
             && decision::begins_attempt(&replies)
         {
-            // Discard this decision, and decide again after reading the other keys.
+            // Discard this decision, and decide again after reading the order's other keys.
             self.other_keys = OtherKeys::Needed(Box::new(record.subject.clone()));
             let Some(content) = undecided else { return Some(ask_for_record) };
             self.basis = Basis::Confirmed(content, moment);
@@ -308,12 +309,12 @@ impl<'o> Turn<'o> {
                 Ok(content) => self.basis = Basis::Confirmed(content, moment),
                 Err(error) => self.fail(error),
             },
-            // The next decision knows the store's time, and so which operations came too late.
+            // The write missed its deadline. Decide again: the store's time now shows which operations came too late.
             (Swapped::Void, _) => self.basis = Basis::Unknown,
         }
     }
 
-    /// The store has made the change.
+    /// Finishes the work on this key after the store has applied the write.
     fn finish_write(&mut self, sent: SentChange, moment: Moment, driver: &Driver) {
         self.status = Status::Succeeded;
         if let Some(written) = sent.written {
@@ -323,7 +324,7 @@ impl<'o> Turn<'o> {
             for reply in &mut self.replies {
                 swap::grant_lease(reply, &record, &moment.into());
             }
-            // The execution will renew its lease or report its outcome, and then needs no read.
+            // Cache the record, so that the execution's lease renewal or outcome needs no read.
             driver.owned.put(self.name, VersionedRecord { version: sent.version, record });
         }
     }
@@ -378,7 +379,7 @@ impl<'o> Turn<'o> {
         self.sent.as_ref()?.replaced_expiry.as_ref()
     }
 
-    /// The first history of the key's label, to be created together with the write at index `write`. `None` unless
+    /// A new key history for the order label, to be created together with the write at index `write`. `None` unless
     /// that write grants a claim of a new key: the label of an older key already has a history.
     pub(super) fn new_history(&self, write: usize) -> Option<Addition> {
         let note = self.news.label.as_ref()?;
@@ -388,12 +389,12 @@ impl<'o> Turn<'o> {
         note.to_addition(write)
     }
 
-    /// The store has added the [new history](Self::new_history), so the label needs no other write.
+    /// Drops the order label's update, because the store has created its [key history](Self::new_history) already.
     pub(super) fn drop_label_note(&mut self) {
         self.news.label = None;
     }
 
-    /// The update for the history of the key's label. `None` unless the store has written or confirmed the record.
+    /// The update for the order label's key history. `None` unless the store has written or confirmed the record.
     pub(super) fn take_label_note(&mut self) -> Option<LabelNote> {
         match self.status {
             Status::Succeeded => self.news.label.take(),
@@ -447,7 +448,7 @@ impl Basis {
         };
         match owned.take(&name, execution) {
             Some(remembered) => Self::Assumed(Content::Record(remembered)),
-            // The execution has claimed through another server, or long ago.
+            // Not cached: the execution has claimed its key through another server, or long ago.
             None => Self::Unknown,
         }
     }

@@ -29,23 +29,23 @@ pub(super) struct Found {
     pub(super) record: Record,
 }
 
-/// A pointer, and what it leads to.
+/// A pointer to a key that waits for a retry, and that key's record.
 pub(super) struct Pointer {
     pub(super) name: Name,
     pub(super) value: Value,
-    /// `None` if the key no longer waits, or belongs to the other kind now.
+    /// The key's record. `None` if the key no longer waits for a retry, or its kind of [`Waiting`] has changed.
     pub(super) target: Option<Found>,
 }
 
 impl Found {
-    /// `None` for a pointer to another name, or an unreadable record.
+    /// Decodes a stored record. `None` for a pointer to another name, or an unreadable record.
     pub(super) fn read((name, value): (Name, Value)) -> Option<Self> {
         let record = read_record(&name, &value)?;
         Some(Self { name, value, record })
     }
 }
 
-/// Each kind has its own pointers, so that a flood of 429s hides no key that may have had an effect.
+/// Each kind of waiting key has its own collection, so that a flood of 429s hides no key that may have had an effect.
 pub(super) const fn collection_of(kind: Waiting) -> Collection {
     match kind {
         Waiting::Unconfirmed => Collection::Unconfirmed,
@@ -54,7 +54,7 @@ pub(super) const fn collection_of(kind: Waiting) -> Collection {
 }
 
 impl Driver {
-    /// Unlists those of `records` that wait for a retry, and returns how many.
+    /// Moves the `records` that wait for a retry out of the list of open records, and returns how many.
     pub(super) async fn unlist_waiting(&self, records: &[Found]) -> Result<usize, StoreError> {
         let mut unlisted = 0;
         for kind in [Waiting::Unconfirmed, Waiting::WithoutEffect] {
@@ -63,7 +63,7 @@ impl Driver {
             if waiting.is_empty() {
                 continue;
             }
-            // An old pointer gets a new version, since another server may be about to delete it.
+            // Rewrite an existing pointer with a new version, since another server may be about to delete it.
             let names: Vec<_> = waiting.iter().map(|found| found.name).collect();
             let put = |_, _: Option<&str>, _| (Some(Text::Put(String::new(), Kept::Listed)), ());
             for written in self.side_data().update_all(collection_of(kind), &names, put).await {
@@ -77,7 +77,8 @@ impl Driver {
         Ok(unlisted)
     }
 
-    /// The record keeps its bytes, so that fields of newer releases stay.
+    /// The write that moves a record out of the list of open records. The record keeps its bytes, so that fields of
+    /// newer releases stay.
     fn unlisting(&self, found: &Found) -> Write {
         let margin_us = if found.record.is_undecided() { REPORT_MARGIN_US } else { 0 };
         let kept = Kept::Until(found.record.expires_at().plus(margin_us));
@@ -89,7 +90,7 @@ impl Driver {
         Write { change, ..self.deletion(found.name, &found.value) }
     }
 
-    /// Up to `limit` pointers of `kind` after `after`, by name.
+    /// Up to `limit` pointers to keys that wait for a retry, of `kind` and after `after`, sorted by name.
     pub(super) async fn pointers(
         &self,
         kind: Waiting,

@@ -1,4 +1,4 @@
-//! Keeps the [history of each label](latchkey_core::label).
+//! Keeps the [history of each label](latchkey_core::label): the keys that were used with it, as with one order number.
 //!
 //! A labelled request runs only after the store has its key in the label's history, so a history has no
 //! gaps. How the request ended is written in the background. If a crash loses that note, the key's record
@@ -26,23 +26,23 @@ use crate::tables::side_data::{SideData, Text, UPDATE_ROUNDS_MAX, busy, read, va
 use crate::tables::write_buffer::WriteBuffer;
 use crate::{Addition, Collection, Kept, Name, StoreError, Value};
 
-/// The most label updates that wait for the store.
+/// The most order label updates that are buffered for the store.
 const UNWRITTEN_MAX: usize = 100_000;
 
-/// The most label updates in a request to the store. Claims wait while it writes them.
+/// The most order label updates in a request to the store. Claims wait while it writes them.
 const WRITTEN_AT_ONCE: usize = 100;
 
-// Each key changes a history about twice until the history is full. Each change can cost another server one
-// compare-and-swap round, so the round limit must cover them all.
+// Each key changes its order label's history about twice until the history is full. Each change can cost another server
+// one compare-and-swap round, so the round limit must cover them all.
 const _: () = assert!(2 * KEYS_MAX < UPDATE_ROUNDS_MAX);
 
-/// How many new histories a server remembers: 6 seconds of 5,000 payments per second.
+/// How many new key histories of order labels a server caches: 6 seconds of 5,000 payments per second.
 const CREATED_MAX: usize = 1 << 15;
 
-/// The largest history that a server remembers. A history with one key usually has 250 bytes.
+/// The largest key history of an order label that a server caches. A history with one key usually has 250 bytes.
 const CREATED_BYTES_MAX: usize = 1024;
 
-/// An update about one key for the history of its label.
+/// An update about one key, for the list of keys that share its order label.
 #[derive(Clone, Debug)]
 pub(crate) struct LabelNote {
     history: Name,
@@ -51,7 +51,7 @@ pub(crate) struct LabelNote {
 }
 
 impl LabelNote {
-    /// `None` if the key has no label.
+    /// The update for the key's order label. `None` if the key has no label.
     pub(crate) fn of(identity: Name, record: &Record) -> Option<Self> {
         let history = Name(label::history_name(&record.subject)?);
         let key = LabelledKey::of(Identity(identity.0), record);
@@ -64,7 +64,8 @@ impl LabelNote {
         Identity::from_hex(&self.key.identity).filter(|_| is_success)
     }
 
-    /// A new history with only this update, to be created together with the record's write at index `write`.
+    /// A new key history for the order label, with only this key. The store creates it together with the record's write
+    /// at index `write`.
     pub(crate) fn to_addition(&self, write: usize) -> Option<Addition> {
         let (value, end) = new_history(&self.key)?;
         Some(Addition { write, collection: Collection::Labels, name: self.history, value, end })
@@ -79,7 +80,7 @@ pub(crate) struct DroppedKey {
     pub(crate) last_seen: Seen,
 }
 
-/// The histories of all labels.
+/// The history of each order label: the keys that were used with it.
 ///
 /// **Promise: durable for a key's claim, a buffer for its result.** The store has a key in its history before
 /// the key runs. Later updates wait in memory for the next [flush](Self::flush). A crash loses them, and a full
@@ -87,26 +88,26 @@ pub(crate) struct DroppedKey {
 #[derive(Debug)]
 pub struct Labels {
     side_data: SideData,
-    /// The label updates that no request waits for.
+    /// The buffered order label updates, which no request waits for.
     unwritten: Mutex<WriteBuffer<Vec<LabelNote>, UNWRITTEN_MAX>>,
-    /// A cache of the histories that this server has created, so that their first update needs no read.
+    /// A cache of the label histories that this server has created, so that their first update needs no read.
     created: Mutex<HashMap<Name, Value>>,
     /// The keys that have succeeded, and whose order has another key that may have too.
     to_compare: Mutex<WriteBuffer<BTreeSet<Identity>, UNWRITTEN_MAX>>,
 }
 
-/// The updates to write, by the name of their history.
+/// The updates to write, grouped by the order label's key history that they change.
 type NotesByHistory<'a> = BTreeMap<Name, Vec<&'a LabelNote>>;
 
-/// The updates for one per-client history.
+/// The updates for one client's own key history, which is used once an order label's shared history is full.
 #[derive(Default)]
 struct ClientNotes<'a> {
     notes: Vec<&'a LabelNote>,
-    /// The keys of `notes`, and the client's keys in the shared history.
+    /// The keys of `notes`, and the client's keys in the label history that all clients share.
     keys: Vec<LabelledKey>,
 }
 
-/// The result of each history's write.
+/// The result of the write for each order label's key history.
 type Results = BTreeMap<Name, Result<(), StoreError>>;
 
 impl Labels {
@@ -119,19 +120,19 @@ impl Labels {
         }
     }
 
-    /// The histories of the labels of `subjects`, in their order. A history is empty if the store has none.
+    /// For each of `subjects`: the keys that were used with its order label. Empty if the store has none.
     pub async fn histories(&self, subjects: &[&Subject]) -> Vec<Result<OrderHistory, StoreError>> {
         self.histories_in_batch(subjects, &SeenHistories::default()).await
     }
 
-    /// Reads the histories with these `names` for a batch that may need them later.
+    /// Prefetches the order labels' key histories with these `names`, for a batch that may need them later.
     pub(crate) async fn read_ahead(&self, mut names: Vec<Name>, seen: &SeenHistories) {
         names.sort_unstable();
         names.dedup();
         seen.read_ahead(&self.side_data, &names).await;
     }
 
-    /// Like [`Self::histories`], for a batch that has `seen` some of them.
+    /// The key histories of the order labels of `subjects`. Reads only those that the batch has not `seen` yet.
     async fn histories_in_batch(
         &self,
         subjects: &[&Subject],
@@ -156,7 +157,7 @@ impl Labels {
             .collect()
     }
 
-    /// The histories with these names, in their order. Without a name, a history is empty.
+    /// Reads the order labels' key histories with the `wanted` names, in their order. `None` gives an empty history.
     async fn read(
         &self,
         wanted: &[Option<Name>],
@@ -182,12 +183,12 @@ impl Labels {
             .collect()
     }
 
-    /// Takes the successes that have to be compared with the other keys of their orders.
+    /// Takes the succeeded keys whose orders must be checked for a second payment.
     pub(crate) fn take_successes_to_compare(&self) -> BTreeSet<Identity> {
         self.to_compare.lock().take()
     }
 
-    /// Keeps a success for [`Self::take_successes_to_compare`], if the buffer has room.
+    /// Buffers a succeeded key, to check later whether its order was paid twice. A full buffer drops the key.
     pub(crate) fn compare_later(&self, identity: Identity) {
         if let Some(successes) = self.to_compare.lock().admit() {
             successes.insert(identity);
@@ -205,7 +206,7 @@ impl Labels {
         }
     }
 
-    /// Writes the label updates that requests wait for, and answers in their order.
+    /// Writes the order label updates that requests wait for, and returns one result for each update.
     pub(crate) async fn write_now(
         &self,
         notes: &[LabelNote],
@@ -214,14 +215,14 @@ impl Labels {
         self.write(notes, Expect::NewLabel, seen.take_existing().await).await
     }
 
-    /// Caches a history that the store has just created.
+    /// Caches an order label's key history that the store has just created.
     pub(crate) fn remember_created(&self, name: Name, history: Value) {
         if history.bytes.len() > CREATED_BYTES_MAX {
             return;
         }
         let mut created = self.created();
         if created.len() >= CREATED_MAX {
-            // Most cached histories are never used, because their keys' results went to other servers.
+            // Clear the full cache. Most entries are never used, because their keys' results went to other servers.
             created.clear();
         }
         created.insert(name, history);
@@ -234,7 +235,7 @@ impl Labels {
         }
     }
 
-    /// Writes how labelled requests have ended since the last call.
+    /// Writes how requests with an order label have ended since the last call.
     ///
     /// # Errors
     /// If the store cannot be reached. The next call writes the rest.
@@ -256,7 +257,7 @@ impl Labels {
         result
     }
 
-    /// Takes `keys` out of their histories, and deletes the histories that have no other key.
+    /// Takes evicted `keys` out of their order labels' histories, and deletes the histories that have no other key.
     pub(crate) async fn remove_dropped(&self, keys: &[DroppedKey]) -> Result<(), StoreError> {
         let mut by_history = BTreeMap::<Name, Vec<&DroppedKey>>::new();
         for key in keys {
@@ -275,8 +276,8 @@ impl Labels {
         Ok(())
     }
 
-    /// Adds `notes` to their histories, and returns one result for each update. `known` has the histories that this
-    /// batch has already read.
+    /// Adds `notes` to their order labels' key histories, and returns one result for each update. `known` has the
+    /// histories that this batch has already read.
     async fn write(
         &self,
         notes: &[LabelNote],
@@ -293,7 +294,7 @@ impl Labels {
         }
         self.extend_histories(&left, known, &mut results).await;
         let result = |note: &LabelNote| match results.get(&note.history) {
-            // Operators are warned about every key of an unreadable history, so the update is not needed.
+            // Skip the update if the order label's history is unreadable: operators are warned about all its keys.
             Some(Ok(()) | Err(StoreError::Unreadable(_))) => Ok(()),
             Some(Err(error)) => Err(error.clone()),
             None => Err(busy()),
@@ -301,7 +302,7 @@ impl Labels {
         notes.iter().map(result).collect()
     }
 
-    /// Writes each history as a new one. The histories that exist already stay in `left`, and become `known`.
+    /// Tries to create each order label's key history. Those that exist already stay in `left`, and become `known`.
     async fn create_histories(
         &self,
         left: &mut NotesByHistory<'_>,
@@ -310,7 +311,8 @@ impl Labels {
     ) {
         let mut entries = Vec::new();
         for (name, notes) in &*left {
-            // Leave several updates to `extend_histories`: they can overflow a history, or show two successes.
+            // Leave a label with several updates to `extend_histories`: they can overflow its key history, or show an
+            // order paid twice.
             let is_known = known.contains_key(name) || self.created().contains_key(name);
             if let ([note], false) = (notes.as_slice(), is_known)
                 && let Some((history, end)) = new_history(&note.key)
@@ -336,7 +338,7 @@ impl Labels {
         }
     }
 
-    /// Reads or guesses each history, and extends it.
+    /// Adds the updates in `left` to each order label's key history, which is cached or read from the store.
     async fn extend_histories(
         &self,
         left: &NotesByHistory<'_>,
@@ -373,7 +375,8 @@ impl Labels {
         }
     }
 
-    /// A failure here becomes the result of the label's shared history.
+    /// Writes the per-client key histories of order labels whose shared history is full. A failure becomes the result
+    /// of the shared history.
     async fn extend_client_histories(
         &self,
         all: &BTreeMap<Name, ClientNotes<'_>>,
@@ -411,7 +414,7 @@ impl Labels {
     }
 }
 
-/// What the store probably has. A right guess saves a round trip.
+/// Whether the store probably has a key history for the order label. A right guess saves a round trip.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Expect {
     NewLabel,
@@ -427,15 +430,15 @@ fn client_history(shared: Name, client: &str) -> Name {
     Name(label::client_history_name(&shared.0, client))
 }
 
-/// A history with only `key`, and its expiry. `None` if the key needs no history.
+/// An order label's history with only `key`, and its expiry. `None` if the key needs no history.
 fn new_history(key: &LabelledKey) -> Option<(Value, StoreTime)> {
     let (change, _) = extended(None, [key].into_iter(), LabelHistory::add);
     let Text::Put(text, Kept::Until(end)) = change? else { return None };
     Some((value(&text), end))
 }
 
-/// The change that adds `keys` to the history in `text`, and the updated history. The change is `None` if the history
-/// is already up to date. Both are `None` if `text` is unreadable.
+/// The change that adds `keys` to the order label's history in `text`, and the updated history. The change is `None` if
+/// the history is already up to date. Both are `None` if `text` is unreadable.
 fn extended<'a>(
     text: Option<&str>,
     keys: impl Iterator<Item = &'a LabelledKey>,
@@ -450,7 +453,7 @@ fn extended<'a>(
     (text.map(|text| Text::Put(text, Kept::Until(history.expires_at()))), Some(history))
 }
 
-/// The history in `text` without `keys`. `None` if it has none of them, or if `text` is unreadable.
+/// The order label's history in `text` without `keys`. `None` if it has none of them, or if `text` is unreadable.
 fn reduced(text: Option<&str>, keys: &[&DroppedKey]) -> Option<Text> {
     let mut history = parse(text).ok()?;
     let mut has_changed = false;

@@ -34,7 +34,7 @@ impl Orders {
         Self { side_data, labels, paid_twice: AtomicU64::new(0) }
     }
 
-    /// How many second successes of an order this server has listed.
+    /// How many second payments of an order this server has added to the list of duplicates.
     #[must_use]
     pub fn paid_twice(&self) -> u64 {
         self.paid_twice.load(Ordering::Relaxed)
@@ -109,7 +109,7 @@ impl Orders {
         Ok(found)
     }
 
-    /// Lists the second successes that the labels' histories have shown since the last call.
+    /// Adds to the list of duplicates the orders that were found paid twice since the last call.
     pub(crate) async fn flush(&self, duplicates: &Duplicates) -> Result<(), StoreError> {
         let mut result = Ok(());
         for identity in self.labels.take_successes_to_compare() {

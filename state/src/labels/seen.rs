@@ -1,4 +1,4 @@
-//! The histories that the store has returned during one batch, so that the batch reads none of them twice.
+//! Caches the key histories of order labels during one batch, so that the batch reads none of them twice.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -7,8 +7,8 @@ use tokio::sync::Mutex;
 use crate::tables::side_data::SideData;
 use crate::{Collection, Name, StoreError, Value};
 
-/// A batch's cache of histories, with `None` for a label that has no history. A stale entry cannot overwrite a newer
-/// one, because each write compares the cached version.
+/// A batch's cache of order labels' key histories, with `None` for a label that has no history. A stale entry cannot
+/// overwrite a newer one, because each write compares the cached version.
 #[derive(Default)]
 pub(crate) struct SeenHistories(Mutex<HashMap<Name, Option<Value>>>);
 
@@ -21,7 +21,7 @@ impl SeenHistories {
         }
     }
 
-    /// The history under each of `names`. Asks the store only after a cache miss.
+    /// The order label's key history under each of `names`. Asks the store only after a cache miss.
     pub(super) async fn read(
         &self,
         side_data: &SideData,
@@ -47,7 +47,7 @@ impl SeenHistories {
         found
     }
 
-    /// Takes the histories that exist.
+    /// Empties the cache, and returns the key histories of the order labels that have one.
     pub(super) async fn take_existing(&self) -> HashMap<Name, Value> {
         self.0.lock().await.drain().filter_map(|(name, value)| Some((name, value?))).collect()
     }

@@ -1,4 +1,4 @@
-//! Finds the events that versions without the index have completed.
+//! Finds the webhook events that were completed by versions without the search index.
 
 use std::collections::BTreeMap;
 

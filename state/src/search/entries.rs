@@ -1,4 +1,4 @@
-//! The entries of the index in the store.
+//! The entries of the search index in the store.
 //!
 //! An entry's name is its page, the time at which its last key expires, and a random number. So a list
 //! returns the entries of one page, those that expire first at the start. An entry's value is [`FORMAT`],
@@ -17,16 +17,16 @@ const TAG_BYTES: usize = 5;
 /// A prefix of a search term's digest. Terms are hashed, because a client's key can decrypt its response.
 pub(super) type Tag = [u8; TAG_BYTES];
 
-/// A tag, and then the identity of a key with that name.
+/// A hashed search term, and then the identity of a key that has this term.
 pub(super) type ItemBytes = [u8; TAG_BYTES + 32];
 
-/// The first byte of an entry.
+/// The format version, which is the first byte of an index entry.
 const FORMAT: u8 = 1;
 
 /// The most entries in a request to the store. Claims wait while it writes them.
 pub(super) const CHUNK: usize = 32;
 
-/// Names share an entry if their keys expire within the same 2^36 µs, which is 19 hours.
+/// Search terms share an index entry if their keys expire within the same 2^36 µs, which is 19 hours.
 const PERIOD_BITS: u32 = 36;
 
 /// Maps one search term to one key.
@@ -41,7 +41,7 @@ pub(super) struct Item {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Page([u8; 2]);
 
-/// An entry as the store has listed it.
+/// An entry of the search index, as read from the store.
 pub(super) struct IndexEntry {
     pub(super) name: Name,
     pub(super) value: Value,
@@ -76,15 +76,15 @@ impl Item {
 }
 
 impl Page {
-    /// The page of the entries that are not sorted yet.
+    /// The index partition for new entries, which are not sorted by search term yet.
     pub(super) const FRESH: Self = Self([0xff, 1]);
 
-    /// The page of the sorted items whose tags begin with `first_byte`.
+    /// The index partition for the search terms whose digests begin with `first_byte`.
     pub(super) const fn sorted(first_byte: u8) -> Self {
         Self([first_byte, 0])
     }
 
-    /// The name before the page's entries that expire at `until` or later.
+    /// The cursor from which a list returns this partition's entries that expire at `until` or later.
     pub(super) fn start(self, until: StoreTime) -> Name {
         self.entry_name(until, 0)
     }
@@ -117,12 +117,12 @@ impl IndexEntry {
     }
 }
 
-/// The collection that has the entries.
+/// Reads and writes the search index's entries in the store.
 #[derive(Debug)]
 pub(super) struct Entries(pub(super) SideData);
 
 impl Entries {
-    /// Up to `limit` entries that follow `after` on its page.
+    /// Up to `limit` index entries that follow `after` in its partition.
     pub(super) async fn list(
         &self,
         after: Name,
@@ -137,7 +137,7 @@ impl Entries {
         Ok(entries)
     }
 
-    /// Writes one new entry for each page and period that `items` have. Returns how many entries that took.
+    /// Writes `items` as one new index entry for each partition and expiry period. Returns how many entries that took.
     pub(super) async fn add(
         &self,
         items: &[Item],

@@ -1,4 +1,4 @@
-//! Looks names up in the index.
+//! Looks up search terms in the index of completed keys.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ use super::SearchIndex;
 use super::entries::{CHUNK, Item, Page, Tag, tag};
 use crate::StoreError;
 
-/// What a search reads at most: the names of about 400 million keys.
+/// What a search reads at most: the search terms of about 400 million keys.
 const READ_BYTES_MAX: usize = 256 << 20;
 
 /// The results of a search. Hash collisions cause rare false positives.
@@ -17,7 +17,7 @@ const READ_BYTES_MAX: usize = 256 << 20;
 pub struct Indexed {
     /// The keys, those that expire last at the end.
     pub identities: Vec<Identity>,
-    /// Whether there may be more.
+    /// Whether more keys may match the search.
     pub more: bool,
 }
 
@@ -58,7 +58,7 @@ impl SearchIndex {
         Ok(found.indexed(most, is_cut))
     }
 
-    /// Like [`Self::find`], but returns a separate result for each of `names`. An empty name has no keys.
+    /// Searches the completed keys for each of `names` separately. An empty name has no keys.
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -78,7 +78,8 @@ impl SearchIndex {
         Ok(results)
     }
 
-    /// Calls `add` with each item that has one of `tags`. Returns whether there was too much to read.
+    /// Calls `add` with each index item that has one of the hashed search terms in `tags`. Returns whether there was
+    /// too much to read.
     pub(super) async fn visit(
         &self,
         tags: &BTreeSet<Tag>,
@@ -90,7 +91,7 @@ impl SearchIndex {
         }
         let since = since.max(self.side_data().moment().now);
         let is_wanted = |item: &Item| tags.contains(&item.tag());
-        // An item moves from memory to a fresh entry, and from there to a sorted page. The search looks in
+        // An index item moves from memory to an unsorted entry, and from there to a sorted page. The search looks in
         // the same order, so it misses no item that moves meanwhile.
         for item in self.unwritten.lock().items() {
             if is_wanted(item) {

@@ -29,14 +29,14 @@ use successes::IndexedSuccess;
 pub use find::Indexed;
 pub use successes::PastSuccess;
 
-/// The most names that wait for the store, and the most in a fresh entry.
+/// The most search terms that are buffered for the store, and the most in one unsorted index entry.
 const UNWRITTEN_MAX: usize = 400_000;
 const ITEMS_MAX: usize = 1_000;
 
-/// How many fresh entries are sorted into pages at once.
+/// How many new index entries are sorted into partitions at once.
 const SORTED_AT_ONCE: usize = 256;
 
-/// How many of a page's oldest entries the sweep reads at once. They are large, and few have expired.
+/// How many of an index partition's oldest entries the sweep reads at once. They are large, and few have expired.
 const SWEPT_AT_ONCE: usize = 2;
 
 /// How many keys a server indexes on their replay within [`REPLAYED_PERIOD_US`]. Without a limit, clients
@@ -52,16 +52,16 @@ const REPLAYED_PERIOD_US: u64 = HOUR_US;
 pub struct SearchIndex {
     entries: Entries,
     unwritten: Mutex<WriteBuffer<Vec<Item>, UNWRITTEN_MAX>>,
-    /// How many fresh entries this server has written since it sorted them.
+    /// How many unsorted index entries this server has written since it last sorted them.
     unsorted_entries: tokio::sync::Mutex<usize>,
     replayed: Mutex<Replayed>,
 }
 
-/// The keys that this server has indexed on their replay, each by its first name.
+/// The keys that this server has indexed on their replay, each by its first search term.
 #[derive(Debug, Default)]
 struct Replayed {
     keys: BTreeSet<Item>,
-    /// A full `keys` is not cleared before this time.
+    /// The set of indexed replays is not cleared before this time, even if it is full.
     kept_until_us: u64,
 }
 
@@ -73,8 +73,9 @@ impl KeyNames {
     pub(crate) fn of(identity: Name, record: &Record, key: &str) -> Self {
         let Subject { label, request_id, .. } = &record.subject;
         let mut names = vec![key, label, request_id, &record.candidate.derived_key];
-        // Index the previous try too, which is missing if it ended without a result. A paid order outlives its older
-        // index items, so index all its tries again. Doing that for every try would take quadratic space.
+        // Also index the previous key that tried to pay the order: it is missing if it ended without a result. A paid
+        // order outlives its older index items, so index all its keys again. Doing that for every key would take
+        // quadratic space.
         let earlier_max = if record.has_stored_success() { usize::MAX } else { 1 };
         for earlier in record.tries().rev().skip(1).take(earlier_max) {
             let Subject { key, request_id, .. } = &earlier.subject;
@@ -93,7 +94,8 @@ impl KeyNames {
         Self(items)
     }
 
-    /// Like [`Self::of`], plus the keys and ids of observed `requests`, which need not be the record's latest attempt.
+    /// The record's search terms, plus the keys and ids of the observe mode `requests`, which need not be the record's
+    /// latest attempt.
     pub(crate) fn with_observed<'s>(
         identity: Name,
         record: &Record,
@@ -131,7 +133,7 @@ impl SearchIndex {
         }
     }
 
-    /// Adds the names of a key that a version without the index may have completed, once for all its replays.
+    /// Indexes a replayed key that a version without the search index may have completed, once for all its replays.
     pub(crate) fn add_replayed(&self, names: KeyNames, now: StoreTime) {
         let Some(first_name) = names.0.first() else { return };
         let mut replayed = self.replayed.lock();
@@ -149,7 +151,7 @@ impl SearchIndex {
         }
     }
 
-    /// Writes the names of the keys that were completed since the last call.
+    /// Writes the search terms of the keys that were completed since the last call.
     ///
     /// # Errors
     /// If the store cannot be reached. The next call writes the rest.
@@ -170,7 +172,7 @@ impl SearchIndex {
         Ok(())
     }
 
-    /// Moves the items of all servers' fresh entries to their pages.
+    /// Moves the items of all servers' unsorted index entries to their partitions.
     async fn sort_fresh_entries(&self) -> Result<(), StoreError> {
         loop {
             let start = Page::FRESH.start(StoreTime(0));
@@ -186,7 +188,7 @@ impl SearchIndex {
         }
     }
 
-    /// Drops the expired fresh entries, and those of these `pages`.
+    /// Deletes the expired index entries in the unsorted partition, and in the partitions `pages`.
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -223,7 +225,7 @@ mod tests {
     use crate::stores::memory::MemoryStore;
 
     #[test]
-    fn replays_add_a_limited_number_of_keys_in_an_hour() {
+    fn replays_add_a_limited_number_of_keys_to_the_search_index_in_an_hour() {
         let clock = StoreClock::manual(StoreTime(0));
         let store = Arc::new(MemoryStore::new(clock.clone()));
         let index = SearchIndex::new(SideData::new(store, Arc::new(Clocks::new(clock))));

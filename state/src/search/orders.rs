@@ -26,7 +26,7 @@ impl SearchIndex {
         Ok(stored.and_then(Stored::record).map(|record| (identity, record)))
     }
 
-    /// An expired pointer is returned too, because its order may still have the key's try.
+    /// Reads the record or pointer under a name. Returns an expired pointer too: its order may still have the key.
     async fn stored(&self, Identity(name): Identity) -> Result<Option<Stored>, StoreError> {
         let name = Name(name);
         let (moment, result) =

@@ -14,7 +14,7 @@ use super::entries::{Item, tag};
 use super::find::Indexed;
 use crate::StoreError;
 
-/// `None` unless the key has a stored error.
+/// The index item that finds the key by its rule and status. `None` unless the key has a stored error.
 pub(super) fn item(identity: &[u8; 32], record: &Record) -> Option<Item> {
     let name = index_name(&record.subject.rule, stored_error::status_of(record)?);
     Some(Item::new(&name, identity, record.expires_at()))

@@ -1,4 +1,4 @@
-//! Remembers for a long time that a label has succeeded.
+//! Remembers for a long time that a request with an order label has succeeded.
 //!
 //! Order 1001 is paid on Monday, and its key expires on Tuesday with the label's history. On Friday its
 //! refund gets stuck, and a file has the line "1001, paid". To keep every history for a month would make
@@ -57,7 +57,7 @@ impl PastSuccess {
     }
 }
 
-/// What the index keeps of a success.
+/// What the search index keeps of a successful request with an order label.
 pub(super) struct IndexedSuccess {
     pub(super) name: String,
     pub(super) bytes: [u8; 32],
@@ -92,7 +92,7 @@ fn short_digest(name: &str) -> [u8; 8] {
 }
 
 impl SearchIndex {
-    /// For each of `subjects`: the last `most` successes of its label within `held_ttl_s`.
+    /// For each of `subjects`: the last `most` successful keys with its order label within `held_ttl_s`.
     ///
     /// # Errors
     /// If the store cannot be reached.

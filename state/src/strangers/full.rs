@@ -1,4 +1,4 @@
-//! Finds out whether a rule has as many held events as it may keep.
+//! Finds out whether a rule has reached its limit of held webhook events, whose outcome is unknown.
 //!
 //! An event stays in its queue after an operator has decided it. So a long queue is compared with the records.
 
@@ -14,13 +14,13 @@ use super::queue::{Item, Queue, QueueId, StoredBatch};
 use super::records::{STEP_ITEMS, name_from};
 use crate::StoreError;
 
-/// How often a full queue is compared again, in µs. That reads all of its records.
+/// How often the held webhook events of a full queue are counted again, in µs. That reads all of their records.
 const LOOK_EVERY_US: u64 = 5 * SECOND_US;
 
-/// The name and the version of each item whose event is no longer held as it was queued.
+/// The name and version of each queued webhook event whose record has since changed or expired.
 pub(super) type Outdated = BTreeSet<(Vec<u8>, u64)>;
 
-/// When a queue was found full, and with how many events.
+/// When a rule's queue of held webhook events was found full, and with how many events.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Look {
     at: StoreTime,
@@ -28,8 +28,8 @@ pub(super) struct Look {
 }
 
 impl Strangers {
-    /// Whether the rule has too many held events for `claim` to create a key. Uses the claim's limit, which may have
-    /// been raised since the events were counted.
+    /// Whether the rule has too many held webhook events for `claim` to create a key. Uses the claim's limit, which may
+    /// have been raised since the events were counted.
     pub(crate) fn is_full(&self, claim: &Claim) -> bool {
         let limit = claim.terms.strangers.filter(|it| it.refuses_when_full(Leftover::Held));
         limit.is_some_and(|limit| {
@@ -38,12 +38,12 @@ impl Strangers {
         })
     }
 
-    /// Whether the queue was full a moment ago.
+    /// Whether the queue of held webhook events was full a moment ago.
     pub(super) fn was_just_full(&self, id: QueueId, now: StoreTime) -> bool {
         self.lock().full.get(&id).is_some_and(|look| now.since(look.at) < LOOK_EVERY_US)
     }
 
-    /// Notes whether a queue of held events is full, and returns the items that no longer count.
+    /// Notes whether a queue of held webhook events is full, and returns the items that no longer count.
     pub(super) async fn count_held(
         &self,
         id: QueueId,

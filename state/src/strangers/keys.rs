@@ -1,4 +1,4 @@
-//! Drops the keys whose items leave their queue, and takes them out of the histories of their labels.
+//! Deletes the keys that leave an eviction queue, and takes them out of their order labels' histories.
 
 use latchkey_core::key::identity::Identity;
 use latchkey_core::label;
@@ -22,10 +22,10 @@ impl Strangers {
         let (mut dropping, mut writes, mut gone) = (Vec::new(), Vec::new(), Vec::new());
         for key in keys {
             let now = self.side_data.clocks.estimate(&key.name).now;
-            // The sweep drops expired records, and tells operators of those that matter.
+            // Leave expired records to the sweep, which tells operators of those that matter.
             let live = found.get(&key.name).filter(|stored| now <= stored.record.expires_at());
             match live {
-                // Held events are never dropped, but an older server may have queued them for eviction.
+                // Held webhook events are never dropped, but an older server may have queued them for eviction.
                 Some(stored) if key.item.is_of(stored.version) && stored.record.is_held_event() => {
                 }
                 Some(VersionedRecord { version, record }) if key.item.is_of(*version) => {
@@ -36,7 +36,8 @@ impl Strangers {
                     dropping.push((key, record));
                 }
                 Some(VersionedRecord { record, .. }) => {
-                    // Another delivery has taken the key. It may have brought another label.
+                    // Another request has taken the key. If its order label differs, take the key out of the old
+                    // label's history.
                     let history = label::history_name(&record.subject).map(Name);
                     gone.extend(key.in_label(now).filter(|old| Some(old.history) != history));
                 }
@@ -88,7 +89,7 @@ impl Item {
 }
 
 impl Taken {
-    /// What to take out of a label's history, if the key is gone at `now`.
+    /// The key to take out of its order label's history, if its record is gone at `now`.
     fn in_label(&self, now: StoreTime) -> Option<DroppedKey> {
         let label = self.item.label.as_ref()?;
         if label.outlives_key && now.0 > self.item.due_at_us {

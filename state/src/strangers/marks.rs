@@ -12,15 +12,15 @@ use super::trim::Taken;
 use super::{GONE_US, Strangers};
 use crate::{Change, Name, StoreError, Swapped, Version, Write};
 
-/// A pointer to a key that is still needed stays in its queue at least this long before the next look, in µs.
+/// A key pointer that is still needed stays in its eviction queue at least this long before the next check, in µs.
 const MARK_PAUSE_US: u64 = 5 * SECOND_US;
 
-/// For how long a pointer (mark) is still needed by the keys that it protects.
+/// For how long a key still needs the pointer (mark) that is stored under its other name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum MarkUse {
-    /// The keys that the pointer protects are gone.
+    /// The keys that needed the pointer are gone.
     None,
-    /// A key has no confirmation yet, and will be gone at this time.
+    /// The service has not confirmed the key yet, and the key will be gone at this time.
     Until(StoreTime),
     /// A key stays for its whole retention, and so does the pointer to it.
     Lasting,

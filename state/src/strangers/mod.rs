@@ -45,13 +45,13 @@ use queue::{Batch, Item, ItemLabel, Queue, QueueId};
 /// The most buffered items. Few arrive during an outage, because a failing store accepts no new keys either.
 const UNWRITTEN_MAX: usize = 200_000;
 
-/// A server reads a queue again once it has added this fraction of the limit.
+/// A server checks an eviction queue's length again once it has added `1 / GROWTH_DIVISOR` of the queue's limit.
 const GROWTH_DIVISOR: usize = 20;
 
 /// How long after a key's expiry its record has surely left the store, in µs.
 const GONE_US: u64 = 2 * KEPT_LONGER_US;
 
-/// How many keys this server has dropped to keep one rule within one limit.
+/// How many keys of unauthenticated senders this server has evicted to keep one rule within one limit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DroppedKeys {
     /// The rule. Empty for the sum of all rules after the first 256.
@@ -71,7 +71,7 @@ pub struct Strangers {
     side_data: SideData,
     labels: Arc<Labels>,
     notes: Mutex<Notes>,
-    /// Limits how many of these senders' keys enter the search index.
+    /// Limits how many keys of unauthenticated senders enter the search index.
     indexed: Allowances,
 }
 
@@ -80,9 +80,9 @@ struct Notes {
     unwritten: WriteBuffer<Batches, UNWRITTEN_MAX>,
     /// How many items this server has written to each queue since it last read the queue.
     growth: BTreeMap<QueueId, usize>,
-    /// The queues that may be too long.
+    /// The eviction queues that may be over their limits.
     due: BTreeSet<QueueId>,
-    /// The queues of held events that were full at the last look.
+    /// The queues of held webhook events that were full at the last check.
     full: BTreeMap<QueueId, full::Look>,
     dropped: BTreeMap<String, BTreeMap<Leftover, u64>>,
 }
@@ -148,11 +148,11 @@ impl Strangers {
             keys: keys.into_iter().map(|key| key.0.to_vec()).collect(),
             label: None,
         };
-        // Room for the pointers to all three kinds of unconfirmed keys.
+        // Three times the key limit, for the pointers to refused, failed and held keys.
         self.lock().add(QueueId::of(&claim.subject, Queue::Marks), 3 * strangers.keys_max, item);
     }
 
-    /// Whether the index may get the names of a completed key.
+    /// Whether a completed key may enter the search index. Unauthenticated senders' unconfirmed keys have a quota.
     pub(crate) fn may_index(&self, name: Name, record: &Record) -> bool {
         let (Some(_), Some(strangers)) = (record.leftover(), record.terms.strangers) else {
             return true;
@@ -165,7 +165,7 @@ impl Strangers {
         self.indexed.admit(share, &name.0, strangers.keys_max, record.changed_at)
     }
 
-    /// Adds what unauthenticated senders have left since the last call to the queues in the store.
+    /// Adds unauthenticated senders' new keys and pointers to the eviction queues in the store.
     ///
     /// # Errors
     /// If the store cannot be reached. The next call writes the rest.
@@ -191,7 +191,7 @@ impl Strangers {
         result
     }
 
-    /// Trims the queues that this server has made longer. Without such queues, it does not ask the store.
+    /// Trims the eviction queues that this server has made longer. Without such queues, it does not ask the store.
     ///
     /// # Errors
     /// If the store cannot be reached. The next call goes on.
@@ -208,7 +208,7 @@ impl Strangers {
         result
     }
 
-    /// Trims all queues, also those of servers that have stopped, and removes their expired items.
+    /// Trims all eviction queues, also those of servers that have stopped, and removes their expired items.
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -218,7 +218,7 @@ impl Strangers {
         self.trim_grown().await
     }
 
-    /// The keys that this server has dropped since its start.
+    /// How many keys of unauthenticated senders this server has evicted since its start, by rule and kind.
     #[must_use]
     pub fn dropped_keys(&self) -> Vec<DroppedKeys> {
         let mut all = Vec::new();

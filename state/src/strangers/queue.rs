@@ -25,7 +25,7 @@ const PAGE_ENTRIES: usize = 100;
 
 const ID_BYTES: usize = 16;
 
-/// What a rule has queues for.
+/// The kinds of eviction queues that each rule has.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Queue {
     Keys(Leftover),
@@ -36,21 +36,21 @@ pub(super) enum Queue {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct QueueId([u8; ID_BYTES]);
 
-/// What an entry holds.
+/// The items of an eviction queue that are stored together in one entry.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct Batch {
-    /// The queue's limit. That of the latest batch counts.
+    /// The eviction queue's size limit. The value in the latest batch applies.
     #[prost(uint32, tag = "1")]
     pub(super) items_max: u32,
-    /// Oldest first.
+    /// The queued records or pointers, oldest first.
     #[prost(message, repeated, tag = "2")]
     pub(super) items: Vec<Item>,
-    /// Whether the limit refuses new keys, instead of dropping old ones. That of the latest batch counts.
+    /// Whether a full queue refuses new keys, instead of evicting old ones. The value in the latest batch applies.
     #[prost(bool, tag = "3")]
     pub(super) refuses_when_full: bool,
 }
 
-/// One version of a record or of a pointer to a key.
+/// An item in an eviction queue: one version of a record or of a pointer to a key.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct Item {
     #[prost(bytes = "vec", tag = "1")]
@@ -63,15 +63,15 @@ pub(super) struct Item {
     /// After this time the item leaves the queue, however short the queue is.
     #[prost(uint64, tag = "4")]
     pub(super) due_at_us: u64,
-    /// The identities of the keys that a pointer protects. Empty for a record.
+    /// For a pointer under a key's other name: the identities of the keys that need it. Empty for a record.
     #[prost(bytes = "vec", repeated, tag = "5")]
     pub(super) keys: Vec<Vec<u8>>,
-    /// Absent for a pointer, and for a record without a label.
+    /// Identifies the key in its order label's history. Absent for a pointer, and for a record without a label.
     #[prost(message, optional, tag = "6")]
     pub(super) label: Option<ItemLabel>,
 }
 
-/// Identifies the item's key in its label's history. Stored here, because the sweep may delete the record first.
+/// Identifies the item's key in its order label's history. Stored here, because the sweep may delete the record first.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct ItemLabel {
     #[prost(bytes = "vec", tag = "1")]
@@ -80,12 +80,12 @@ pub(super) struct ItemLabel {
     pub(super) fence: u64,
     #[prost(uint64, tag = "3")]
     pub(super) revision: u64,
-    /// Whether the history keeps the key after a normal expiry, because it may have had an effect.
+    /// Whether the order label's history keeps the key after a normal expiry, because it may have had an effect.
     #[prost(bool, tag = "4")]
     pub(super) outlives_key: bool,
 }
 
-/// An entry as it was read.
+/// An entry of an eviction queue, as read from the store.
 #[derive(Debug)]
 pub(super) struct StoredBatch {
     pub(super) name: Name,
@@ -152,7 +152,7 @@ impl Strangers {
         Ok(())
     }
 
-    /// Replaces entries. Returns for each whether it did: another server may have been first.
+    /// Rewrites entries of an eviction queue. Returns for each whether it did: another server may have been first.
     pub(super) async fn replace_batches(
         &self,
         entries: &[StoredBatch],
@@ -189,7 +189,7 @@ impl Strangers {
         }
     }
 
-    /// The queues that have entries.
+    /// The eviction queues that have entries in the store.
     pub(super) async fn queue_ids(&self) -> Result<Vec<QueueId>, StoreError> {
         let (mut ids, mut after) = (Vec::new(), None);
         while let Some((name, _)) =

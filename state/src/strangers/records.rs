@@ -1,4 +1,4 @@
-//! Reads and writes the records and pointers that the items of a queue name.
+//! Reads and writes the records and key pointers that are in an eviction queue.
 
 use std::collections::{BTreeMap, BTreeSet};
 

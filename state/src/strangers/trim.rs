@@ -1,4 +1,4 @@
-//! Takes the oldest and the expired items out of a queue, and deletes their records or pointers.
+//! Takes the oldest and the expired items out of an eviction queue, and deletes their records or pointers.
 //!
 //! Every delete compares the item's version, so several servers can trim one queue at once. Items leave
 //! the queue last, so the next try finishes a trim that has failed.
@@ -15,15 +15,15 @@ use crate::{Name, StoreError};
 /// How many requests to the store run at once. Eviction must keep up with the new keys of many gateways.
 const STEPS_AT_ONCE: usize = 4;
 
-/// A queue after a trim.
+/// Whether an eviction queue is within its limit after a trim.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Length {
     WithinLimit,
-    /// Some of the queue's oldest items cannot be dropped yet, or it is full of held events.
+    /// Some of the queue's oldest items cannot be evicted yet, or it is full of held webhook events.
     TooLong,
 }
 
-/// An item that leaves its queue.
+/// An item that leaves its eviction queue.
 #[derive(Debug)]
 pub(super) struct Taken {
     /// The place of the item's entry in [`Plan::changed_entries`].
@@ -32,10 +32,10 @@ pub(super) struct Taken {
     pub(super) item: Item,
 }
 
-/// What a trim does to a queue.
+/// What a trim removes from an eviction queue.
 struct Plan {
     taken: Vec<Taken>,
-    /// The entries that lose items, with the items that stay.
+    /// The eviction queue's stored batches that lose items, with the items that stay.
     changed_entries: Vec<StoredBatch>,
     length: Length,
 }
@@ -108,7 +108,7 @@ impl Strangers {
         Ok(if notes.full.contains_key(&id) { Length::TooLong } else { plan.length })
     }
 
-    /// Returns the pointers to keys that are still needed.
+    /// Deletes the records and key pointers in `step`. Returns the pointers that are still needed.
     async fn drop_items(&self, step: &[Taken]) -> Result<Vec<Taken>, StoreError> {
         let (keys, marks): (Vec<_>, Vec<_>) =
             step.iter().partition(|taken| taken.item.keys.is_empty());

@@ -7,7 +7,7 @@ use crate::support::{
 };
 
 #[tokio::test]
-async fn an_empty_batch_returns_the_time() {
+async fn an_empty_batch_returns_the_stores_time() {
     let world = World::start().await;
     let applied = world.driver().apply(vec![]).await.unwrap();
     assert_eq!((applied.now, applied.results), (world.now(), vec![]));

@@ -36,7 +36,7 @@ pub(crate) async fn post(accounts: &Accounts, limits: Limits, firsts: u64, entry
     accounts.post(vec![posting]).await.remove(0).unwrap()
 }
 
-/// Makes all remaining withdrawals, and returns their number.
+/// Takes all tokens that are left in the retry budget, and returns their number.
 pub(crate) async fn left(accounts: &Accounts, limits: Limits) -> u32 {
     let mut left = 0;
     while post(accounts, limits, 0, Entry::Withdraw).await == Posted::Done {
@@ -46,7 +46,7 @@ pub(crate) async fn left(accounts: &Accounts, limits: Limits) -> u32 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_missing_account_is_empty() {
+async fn a_retry_budget_that_is_not_stored_yet_allows_only_its_minimum() {
     let world = World::start().await;
     let accounts = accounts_of(&world);
     assert_eq!(accounts.post(vec![]).await, []);
@@ -58,7 +58,7 @@ async fn a_missing_account_is_empty() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn concurrent_withdrawals_never_exceed_the_budget() {
+async fn concurrent_withdrawals_never_exceed_the_retry_budget() {
     let world = World::start().await;
     post(&accounts_of(&world), LIMITS, 50, Entry::Deposit).await;
     let accounts = Arc::new(accounts_of(&world));
@@ -78,7 +78,7 @@ async fn concurrent_withdrawals_never_exceed_the_budget() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_sweep_keeps_withdrawals_until_their_window_ends() {
+async fn a_sweep_does_not_refill_a_retry_budget_before_its_window_ends() {
     let world = World::start().await;
     let accounts = accounts_of(&world);
     assert_eq!(left(&accounts, LIMITS).await, 10);
@@ -152,7 +152,7 @@ async fn a_re_execution_takes_a_retry_token_from_the_rule_and_the_client() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_denial_leaves_the_record_and_the_other_account_untouched() {
+async fn a_retry_over_the_clients_budget_leaves_the_record_and_the_rules_budget_untouched() {
     let world = World::start().await;
     let budgets = Budgets::new(world.driver());
     for n in 1..=3 {
@@ -176,7 +176,7 @@ async fn a_denial_leaves_the_record_and_the_other_account_untouched() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn unused_withdrawals_are_refunded() {
+async fn unused_retry_tokens_go_back_to_the_budget() {
     let world = World::start().await;
     execute_and_fail(&Budgets::new(world.driver()), 1, budgeted(1, LIMITS, LIMITS)).await;
     let mut retries = JoinSet::new();
@@ -192,10 +192,10 @@ async fn unused_withdrawals_are_refunded() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn thirty_two_servers_withdraw_and_refund_at_once_and_lose_nothing() {
+async fn thirty_two_servers_take_and_return_retry_tokens_at_once_and_lose_none() {
     let roomy = Limits { min_per_s: 5, ..LIMITS };
     let world = World::start().await;
-    // All swaps take equally long, so only one server wins each round.
+    // All writes take equally long, so only one server wins each compare-and-swap round.
     world.store.fail_all(Fault::IsSlow);
     let server = async |_| {
         let accounts = accounts_of(&world);
@@ -207,7 +207,7 @@ async fn thirty_two_servers_withdraw_and_refund_at_once_and_lose_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_first_execution_is_deposited_once() {
+async fn a_first_execution_adds_to_the_retry_budget_once_even_if_its_claim_is_repeated() {
     let earning = Limits { ratio_permille: 1000, min_per_s: 0, window_s: 10 };
     let world = World::start().await;
     let budgets = Budgets::new(world.driver());
@@ -239,7 +239,7 @@ async fn retries_of_one_key_in_one_batch_take_one_retry_token() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn concurrent_servers_execute_no_more_than_the_budget() {
+async fn concurrent_servers_run_no_more_retries_than_the_budget_allows() {
     let world = World::start().await;
     let servers: Vec<_> = (0..4).map(|_| Arc::new(Budgets::new(world.driver()))).collect();
     for key in 1..=60 {

@@ -1,4 +1,4 @@
-//! Claim, in every state.
+//! The reply to a claim, in every state of its key.
 
 use latchkey_core::operation::{
     Claim, Event, Fail, FailKind, FilterEvent, Operation, OperatorEvent, Reply, Verdict,
@@ -74,7 +74,7 @@ async fn a_claim_with_an_expired_lease_is_restarted_for_its_owner() {
 }
 
 #[tokio::test]
-async fn a_claim_with_an_expired_lease_is_taken_over_under_reexecute() {
+async fn a_retry_takes_over_an_expired_lease_if_the_rule_reexecutes_unknown_outcomes() {
     let world = World::start().await;
     let first = world.win(1, 1).await;
     world.pass(LEASE_US - 1).await;
@@ -95,7 +95,7 @@ async fn a_claim_with_an_expired_lease_is_taken_over_under_reexecute() {
 }
 
 #[tokio::test]
-async fn a_claim_with_an_expired_lease_is_held_under_hold() {
+async fn an_expired_lease_blocks_retries_if_the_rule_holds_unknown_outcomes() {
     let world = World::start().await;
     world.win_as(1, claim_under(1, OnAmbiguous::Hold)).await;
     world.pass(LEASE_US).await;
@@ -124,7 +124,7 @@ async fn a_completed_key_is_replayed_byte_for_byte() {
 }
 
 #[tokio::test]
-async fn a_retryable_key_waits_then_executes_and_costs_no_attempt() {
+async fn a_failure_without_effect_uses_up_no_attempt_and_runs_again_after_its_retry_delay() {
     let world = World::start().await;
     for attempt in 1..=5 {
         let ticket = world.win(1, attempt).await;
@@ -143,7 +143,7 @@ async fn a_retryable_key_waits_then_executes_and_costs_no_attempt() {
 }
 
 #[tokio::test]
-async fn executions_that_may_have_had_an_effect_exhaust_a_key() {
+async fn executions_that_may_have_had_an_effect_use_up_a_keys_attempts() {
     let world = World::start().await;
     for attempt in 1..=3 {
         let ticket = world.win(1, attempt).await;
@@ -156,7 +156,7 @@ async fn executions_that_may_have_had_an_effect_exhaust_a_key() {
 }
 
 #[tokio::test]
-async fn a_request_that_waited_for_a_failure_does_not_start_the_next_execution() {
+async fn a_duplicate_that_waited_for_an_attempt_does_not_run_when_that_attempt_fails() {
     let world = World::start().await;
     let ticket = world.win(1, 1).await;
     world.fail(1, &ticket, FailKind::Ambiguous).await;
@@ -184,7 +184,7 @@ async fn a_held_key_stays_held() {
 }
 
 #[tokio::test]
-async fn another_request_is_a_mismatch_in_every_state() {
+async fn a_different_request_with_the_same_key_is_a_mismatch_in_every_state() {
     let world = World::start().await;
     let live = 1;
     world.win(live, 1).await;
@@ -200,7 +200,7 @@ async fn another_request_is_a_mismatch_in_every_state() {
 
     for key in [live, completed, retryable, held] {
         let before = world.record(key).await;
-        // The other request has stricter settings too, which the record must not adopt.
+        // The mismatched request has stricter settings too, which the record must not adopt.
         let claim = Claim { terms: terms(OnAmbiguous::Hold), ..mismatched(7) };
         assert_eq!(world.claim_as(key, claim).await, Reply::NotClaimed(Verdict::Mismatch));
         assert_eq!(world.claim_as(key, mismatched(1)).await, Reply::NotClaimed(Verdict::Mismatch));
@@ -263,7 +263,7 @@ async fn switching_to_hold_stops_the_retry_of_an_unknown_outcome_unless_it_was_r
 }
 
 #[tokio::test]
-async fn a_long_history_drops_its_oldest_entries() {
+async fn a_record_with_many_past_executions_drops_the_oldest() {
     let world = World::start().await;
     let last = u8::try_from(HISTORY_MAX).unwrap() + 4;
     let terms = Terms { attempts_max: 100, ..terms(OnAmbiguous::Reexecute) };
@@ -283,7 +283,7 @@ async fn a_long_history_drops_its_oldest_entries() {
 }
 
 #[tokio::test]
-async fn late_operations_do_nothing() {
+async fn operations_that_miss_their_deadline_change_nothing() {
     let world = World::start().await;
     let void_after = world.now();
     let event = Event::Filter { void_after, event: FilterEvent::Claim(claim(1)) };

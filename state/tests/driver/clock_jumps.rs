@@ -25,7 +25,7 @@ struct Site {
 }
 
 impl Site {
-    /// With a held and a resolved key.
+    /// Starts a store with two keys: one held for an unknown outcome, and one that an operator has resolved.
     async fn start() -> Self {
         let (store_clock, own_clock) = (StoreClock::manual(START), StoreClock::manual(START));
         let store = Arc::new(MemoryStore::new(store_clock.clone()));
@@ -79,7 +79,7 @@ impl Site {
 }
 
 #[tokio::test]
-async fn keys_stay_after_a_large_jump_until_the_clock_has_been_steady() {
+async fn held_and_resolved_keys_outlast_a_large_clock_jump_until_the_clock_is_steady() {
     let site = Site::start().await;
     site.store_clock.advance(TWO_YEARS_US);
     assert_eq!(site.retries_that_run().await, 0);
@@ -90,14 +90,14 @@ async fn keys_stay_after_a_large_jump_until_the_clock_has_been_steady() {
 }
 
 #[tokio::test]
-async fn a_retry_that_is_the_first_to_see_the_jump_does_not_run() {
+async fn a_held_keys_retry_does_not_run_even_if_it_is_the_first_to_see_a_clock_jump() {
     let site = Site::start().await;
     site.store_clock.advance(TWO_YEARS_US);
     assert!(matches!(site.claim(HELD, 2).await, Reply::NotClaimed(_)));
 }
 
 #[tokio::test]
-async fn small_jumps_add_up() {
+async fn small_clock_jumps_add_up_until_the_clock_is_distrusted() {
     let site = Site::start().await;
     for is_in_doubt in [false, true] {
         site.store_clock.advance(LARGE_JUMP_US * 2 / 3);
@@ -107,7 +107,7 @@ async fn small_jumps_add_up() {
 }
 
 #[tokio::test]
-async fn a_jump_while_no_server_runs_counts_and_restarts_neither_end_nor_renew_the_doubt() {
+async fn a_clock_jump_during_downtime_is_detected_and_restarts_neither_end_nor_renew_the_distrust() {
     let mut site = Site::start().await;
     site.store_clock.advance(TWO_YEARS_US);
     site.restart().await;

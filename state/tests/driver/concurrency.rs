@@ -15,7 +15,7 @@ async fn one(store: Arc<Driver>, operation: latchkey_core::operation::Operation)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_of_many_claims_wins() {
+async fn exactly_one_of_many_concurrent_claims_of_a_key_wins() {
     let world = World::start().await;
     for key in 1..=5 {
         let mut claims = JoinSet::new();
@@ -53,7 +53,7 @@ async fn a_take_over_never_overwrites_a_completion() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn concurrent_batches_lose_nothing() {
+async fn concurrent_batches_run_each_key_exactly_once() {
     let world = World::start().await;
     let mut gateways = JoinSet::new();
     for gateway in 1..=8_u8 {

@@ -1,4 +1,4 @@
-//! Texts: tokens, sessions, and the audit log.
+//! Text entries in the store, as for tokens, login sessions and the audit log.
 
 use latchkey_state::tables::side_data::Text;
 use latchkey_state::{Change, Collection, Kept, Name, Store as _, StoreError, Value, Write};
@@ -9,7 +9,7 @@ use crate::support::World;
 const NAME: Name = Name([7; 32]);
 
 #[tokio::test]
-async fn a_text_is_added_once_read_and_deleted() {
+async fn a_text_entry_in_the_store_is_added_once_read_and_deleted() {
     let world = World::start().await;
     let driver = world.driver();
     let add = |text: &str| {
@@ -50,7 +50,7 @@ async fn concurrent_servers_lose_no_update() {
 }
 
 #[tokio::test]
-async fn a_text_of_a_newer_version_is_unreadable_and_can_only_be_deleted() {
+async fn a_stored_entry_in_a_newer_format_is_unreadable_and_can_only_be_deleted() {
     let world = World::start().await;
     let newer = Value::new(b"\x02{}".to_vec());
     let change = Change::Put(newer.clone(), Kept::Listed);

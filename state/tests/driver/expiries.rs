@@ -13,7 +13,7 @@ use crate::support::{
     HELD_TTL_US, SECOND_US, World, claim, claim_under, claiming, fail, identity, in_time, subject,
 };
 
-/// Holds key 1, and lets it expire.
+/// Gives key 1 an unknown outcome that blocks its retries, and lets the key expire.
 async fn world_with_expired_key() -> World {
     let world = World::start().await;
     let mut claim = claim_under(1, OnAmbiguous::Hold);
@@ -41,7 +41,7 @@ async fn the_sweep_and_a_retry_both_save_an_undecided_keys_expiry_for_the_audit_
 }
 
 #[tokio::test]
-async fn a_retry_under_a_new_name_saves_the_old_names_expiry_for_the_audit_log() {
+async fn a_retry_in_a_new_namespace_saves_the_old_records_expiry_for_the_audit_log() {
     let world = World::start().await;
     let (old, first) = (Identity::of(&subject()), claim_under(1, OnAmbiguous::Hold));
     world.driver().apply(vec![claiming(old, first)]).await.unwrap();
@@ -55,7 +55,7 @@ async fn a_retry_under_a_new_name_saves_the_old_names_expiry_for_the_audit_log()
 }
 
 #[tokio::test]
-async fn an_undecided_record_is_never_deleted_without_its_expiry_note_whichever_swap_fails() {
+async fn an_undecided_keys_expiry_is_saved_for_the_audit_log_whichever_store_call_fails() {
     for failing in 1..=4 {
         let world = world_with_expired_key().await;
         world.store.fail_all(Fault::IsDown);
@@ -102,7 +102,7 @@ async fn a_released_keys_expiry_is_not_audited_even_if_a_server_remembers_it_as_
 }
 
 #[tokio::test]
-async fn a_kept_key_keeps_the_history_of_its_label() {
+async fn extending_a_keys_retention_also_extends_its_entry_in_the_order_label_index() {
     let world = World::start().await;
     let mut claim = claim_under(1, OnAmbiguous::Hold);
     "order-7012".clone_into(&mut claim.subject.label);

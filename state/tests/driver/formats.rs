@@ -12,7 +12,7 @@ use latchkey_state::Collection;
 use latchkey_state::statistics::Statistic;
 
 #[test]
-fn a_key_with_a_scope_keeps_its_name() {
+fn the_stored_identity_of_a_scoped_key_never_changes() {
     let (namespace, client, key) = ("prod".into(), "acme".into(), "k1".into());
     let subject = Subject { namespace, client, key, scope: Some([7; 32]), ..Subject::default() };
     assert_eq!(
@@ -23,7 +23,7 @@ fn a_key_with_a_scope_keeps_its_name() {
 }
 
 #[test]
-fn marks_and_the_checksums_of_recipes_keep_their_bytes() {
+fn stored_key_pointers_and_checksums_of_fingerprint_settings_keep_their_bytes() {
     let mark = |kind| Ok(Stored::Mark(Mark { until: StoreTime(5), kind }));
     assert_eq!(
         decode_stored(&[&b"m\x08\x05\x12\x20"[..], &[7; 32]].concat()),
@@ -42,7 +42,7 @@ fn marks_and_the_checksums_of_recipes_keep_their_bytes() {
 }
 
 #[test]
-fn a_token_of_0e6f6bf_keeps_its_signature() {
+fn an_operator_token_from_commit_0e6f6bf_keeps_its_signature() {
     let token = r#"{"id":"6e906aca39b9","name":"anna","role":"operator","may_see_bodies":true,"created_at_us":1798138509549177,"expires_at_us":1805914509549177,"digest":"cef3f5081cc091c24d3a75e770988eb873d40349326a6ba3ebacd617eb3d8bdd"}"#;
     let signature = Secret::new(String::new(), b"0123456789abcdef0123456789abcdef").sign(token);
     assert_eq!(
@@ -52,7 +52,7 @@ fn a_token_of_0e6f6bf_keeps_its_signature() {
 }
 
 #[test]
-fn collections_and_statistics_keep_their_positions() {
+fn the_stored_numbers_that_identify_collections_and_statistics_never_change() {
     let collections = "records accounts statistics audit tokens sessions namespaces observed stamps \
          aliases refusals settlements index rejections budgets links revoked chain proposals labels \
          strangers waiting unconfirmed expired questions notifications duplicates";

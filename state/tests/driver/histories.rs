@@ -1,4 +1,4 @@
-//! Random histories: two servers take turns. Their replies and records must match the core's.
+//! Two servers take turns in random sequences of operations. Their replies and records must match the core's.
 //!
 //! A history is a list of steps that refer to keys and executions by number.
 
@@ -25,14 +25,14 @@ use crate::support::{
     subject, terms,
 };
 
-/// Histories of this length meet every transition but the rarest.
+/// This many random sequences of this length reach every state transition but the rarest.
 const HISTORIES: u32 = 256;
 const STEPS: std::ops::Range<usize> = 20..90;
 const SERVERS: usize = 2;
 const KEYS: u8 = 3;
 const EXECUTIONS: u8 = 5;
 
-/// One step.
+/// One step of a random test sequence.
 #[derive(Clone, Debug)]
 enum Step {
     /// Operations in one batch.
@@ -44,7 +44,7 @@ enum Step {
     /// Time passes while no server reaches the store.
     Outage(u64),
     Sweep,
-    /// Postings to accounts: the account's index, the number of first executions, and the kind of posting.
+    /// Changes to retry budgets: the budget's index, the number of first executions, and the kind of change.
     Post(Vec<(usize, u64, Entry)>),
 }
 
@@ -60,7 +60,7 @@ enum Act {
     Forget { view: View },
 }
 
-/// Which candidates a claim brings.
+/// Which request fingerprints a claim carries.
 #[derive(Clone, Copy, Debug)]
 enum Request {
     One,
@@ -69,7 +69,7 @@ enum Request {
     Another,
 }
 
-/// What an operator saw.
+/// Which version of the record an operator saw before acting.
 #[derive(Clone, Copy, Debug)]
 enum View {
     Right,
@@ -151,12 +151,12 @@ fn view() -> impl Strategy<Value = View> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn random_histories_match_the_core() {
+async fn random_sequences_of_operations_give_the_same_results_as_the_reference_model() {
     let config = Config {
         cases: HISTORIES,
         rng_seed: match std::env::var("PROPTEST_RNG_SEED") {
             Ok(seed) => RngSeed::Fixed(seed.parse().expect("PROPTEST_RNG_SEED is a number")),
-            // Every run has the same histories, so you can reproduce a failure.
+            // Every run has the same random sequences, so you can reproduce a failure.
             Err(_) => RngSeed::Fixed(0x1a7c_4ee1),
         },
         failure_persistence: None,
@@ -190,7 +190,7 @@ struct Model {
 }
 
 impl Model {
-    /// A server has an answer at `now`.
+    /// Notes that `server` got an answer from the store at `now`, and detects an outage before it.
     fn heard(&mut self, server: usize, now: StoreTime) -> Moment {
         let last = &mut self.servers[server];
         let resumed_at = if now.since(last.now) > SILENCE_US { now } else { last.resumed_at };
@@ -225,7 +225,7 @@ impl Model {
     }
 }
 
-/// The state of one history while it runs.
+/// The state of one random test sequence while it runs.
 struct Play {
     world: World,
     servers: [Arc<Driver>; SERVERS],
@@ -314,7 +314,7 @@ impl Play {
         }
     }
 
-    /// The next server, by turns.
+    /// The next server, in round-robin order.
     fn server(&mut self) -> Arc<Driver> {
         self.turn = (self.turn + 1) % SERVERS;
         Arc::clone(&self.servers[self.turn])
@@ -444,7 +444,7 @@ fn in_time(event: FilterEvent) -> Event {
     Event::Filter { void_after: StoreTime(u64::MAX), event }
 }
 
-/// A rule's account and two of one client, under limits as far apart as they can be.
+/// A rule's retry budget and two of one client, under limits as far apart as they can be.
 fn accounts() -> Vec<(AccountId, Limits)> {
     let account = |client: Option<&str>, limits: Limits| {
         let id = AccountId {

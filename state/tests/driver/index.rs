@@ -1,4 +1,4 @@
-//! Completed keys are found by each of their names.
+//! The search index finds completed keys by key, order label, request id and upstream key.
 
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{OperatorEvent, Reply};
@@ -9,7 +9,7 @@ use crate::support::{
     HELD_TTL_US, World, claim, claiming, completing, identity, mismatched, response, subject,
 };
 
-/// What another server finds.
+/// The keys that another server finds when it searches for `name`.
 async fn found(world: &World, name: &str) -> Vec<Identity> {
     world
         .another()
@@ -34,7 +34,7 @@ async fn entries(world: &World) -> usize {
 }
 
 #[tokio::test]
-async fn keys_that_a_gateway_or_an_operator_has_completed_are_found_by_each_name() {
+async fn keys_that_a_gateway_or_an_operator_has_completed_are_found_by_each_search_term() {
     let world = World::start().await;
     complete(&world, 1).await;
     world.win(2, 2).await;
@@ -78,7 +78,7 @@ async fn search_terms_are_sorted_into_pages_and_expire() {
     assert!(
         driver.bookkeeping().search.find(&[&subject().key], world.now(), 50).await.unwrap().more
     );
-    // The index remembers a label's success for `HELD_TTL_US`, so let that time pass to empty the index.
+    // The index remembers a paid order for `HELD_TTL_US`, so let that time pass to empty the index.
     world.outage(HELD_TTL_US + 1);
     driver.ping().await.unwrap();
     driver.bookkeeping().search.sweep(0..=255).await.unwrap();

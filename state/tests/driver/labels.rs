@@ -1,4 +1,4 @@
-//! The history of a label has every key that has run with it.
+//! The history of an order label has every key that has run with that label.
 
 use std::sync::atomic::Ordering;
 
@@ -20,7 +20,7 @@ fn labelled(execution: u8) -> Claim {
     Claim { subject: order(), ..claim_under(execution, OnAmbiguous::Hold) }
 }
 
-/// What another server reads.
+/// The keys with the test's order label, as another server reads them.
 async fn history(world: &World) -> OrderHistory {
     world.another().await.bookkeeping().labels.histories(&[&order()]).await.remove(0).unwrap()
 }
@@ -37,7 +37,7 @@ async fn round_trips<T>(world: &World, work: impl Future<Output = T>) -> (usize,
 }
 
 #[tokio::test]
-async fn a_new_label_costs_no_round_trip_and_its_result_no_read() {
+async fn indexing_a_new_order_label_costs_no_round_trip_and_adding_its_result_no_read() {
     for (skips_additions, expected) in [(false, 1), (true, 2)] {
         let world = World::start().await;
         world.store.skips_additions.store(skips_additions, Ordering::SeqCst);
@@ -52,7 +52,7 @@ async fn a_new_label_costs_no_round_trip_and_its_result_no_read() {
 }
 
 #[tokio::test]
-async fn a_claim_that_is_not_granted_leaves_no_history() {
+async fn a_claim_that_is_not_granted_is_not_added_to_the_order_label_index() {
     let world = World::start().await;
     world.win(1, 1).await;
     let reply = world.claim_as(1, labelled(2)).await;
@@ -62,7 +62,7 @@ async fn a_claim_that_is_not_granted_leaves_no_history() {
 }
 
 #[tokio::test]
-async fn two_claims_of_one_batch_are_both_in_the_history_of_their_label() {
+async fn two_claims_of_one_batch_are_both_indexed_under_their_shared_order_label() {
     let world = World::start().await;
     let claims = vec![claiming(identity(1), labelled(1)), claiming(identity(2), labelled(2))];
     let results = world.driver().apply(claims).await.unwrap().results;
@@ -71,7 +71,7 @@ async fn two_claims_of_one_batch_are_both_in_the_history_of_their_label() {
 }
 
 #[tokio::test]
-async fn a_result_keeps_the_key_that_another_server_has_added_meanwhile() {
+async fn updating_the_order_label_index_keeps_a_key_that_another_server_has_added_meanwhile() {
     let world = World::start().await;
     let ticket = world.win_as(1, labelled(1)).await;
     world.another().await.apply(vec![claiming(identity(2), labelled(2))]).await.unwrap();
@@ -81,7 +81,7 @@ async fn a_result_keeps_the_key_that_another_server_has_added_meanwhile() {
 }
 
 #[tokio::test]
-async fn a_key_is_in_the_history_before_it_runs_and_its_result_follows() {
+async fn a_key_is_in_the_order_label_index_before_it_runs_and_its_result_is_added_later() {
     let world = World::start().await;
     let ticket = world.win_as(1, labelled(1)).await;
     world.complete(1, &ticket, response(1)).await;
@@ -95,7 +95,7 @@ async fn a_key_is_in_the_history_before_it_runs_and_its_result_follows() {
 }
 
 #[tokio::test]
-async fn no_claim_is_granted_before_its_key_is_in_the_label_history_whichever_write_fails() {
+async fn no_claim_is_granted_before_its_key_is_in_the_order_label_index_whichever_write_fails() {
     for (fault, skips_additions) in [
         (Fault::IsDown, false),
         (Fault::IsDown, true),
@@ -127,7 +127,7 @@ async fn no_claim_is_granted_before_its_key_is_in_the_label_history_whichever_wr
 }
 
 #[tokio::test]
-async fn a_history_outlives_a_success_while_another_key_is_held() {
+async fn an_expired_success_stays_in_the_label_index_while_another_key_of_its_order_is_held() {
     let world = World::start().await;
     let held = world.win_as(1, labelled(1)).await;
     world.fail(1, &held, FailKind::Ambiguous).await;
@@ -140,7 +140,7 @@ async fn a_history_outlives_a_success_while_another_key_is_held() {
 }
 
 #[tokio::test]
-async fn payments_that_share_a_label_all_run_when_several_servers_race() {
+async fn payments_that_share_an_order_label_all_run_when_several_servers_race() {
     let world = World::start().await;
     let mut claims = tokio::task::JoinSet::new();
     for key in 0..64 {
@@ -159,7 +159,7 @@ async fn payments_that_share_a_label_all_run_when_several_servers_race() {
 }
 
 #[tokio::test]
-async fn a_key_without_a_label_has_no_history() {
+async fn a_key_without_an_order_label_is_not_added_to_the_label_index() {
     let world = World::start().await;
     let ticket = world.win(1, 1).await;
     world.complete(1, &ticket, response(1)).await;

@@ -12,7 +12,7 @@ fn heeding(execution: u8) -> Claim {
 }
 
 #[tokio::test]
-async fn the_loss_of_an_outcome_written_after_the_last_stamp_is_detected() {
+async fn the_loss_of_an_outcome_written_after_the_stores_last_timestamp_is_detected() {
     let world = World::start().await;
     let driver = world.driver();
     driver.watch().await.unwrap();
@@ -36,7 +36,7 @@ async fn the_loss_of_an_outcome_written_after_the_last_stamp_is_detected() {
 }
 
 #[tokio::test]
-async fn what_a_gateway_saw_at_another_server_is_a_loss_only_if_the_store_lacks_it() {
+async fn a_store_timestamp_seen_through_another_server_shows_data_loss_only_if_the_store_lacks_it() {
     let (world, elsewhere) = (World::start().await, World::start().await);
     let (ours, other) = (world.driver(), world.another().await);
     ours.watch().await.unwrap();
@@ -54,7 +54,7 @@ async fn what_a_gateway_saw_at_another_server_is_a_loss_only_if_the_store_lacks_
 }
 
 #[tokio::test]
-async fn a_lost_claim_that_ran_again_is_counted_once_with_or_without_its_gateway() {
+async fn a_duplicate_after_data_loss_counts_once_even_if_the_first_gateway_reports_later() {
     let world = World::start().await;
     let driver = world.driver();
     driver.watch().await.unwrap();

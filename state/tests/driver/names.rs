@@ -1,4 +1,4 @@
-//! A key has a name in each of two namespaces.
+//! Claims during a change of namespace, while a key has an old and a new name in the store.
 
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Claim, Detour, Event, FilterEvent, Operation, Reply, Verdict};
@@ -27,7 +27,7 @@ async fn ask(driver: &Driver, execution: u8, namespaces: &[&str]) -> Reply {
 }
 
 #[tokio::test]
-async fn exactly_one_of_two_gateways_with_different_names_gets_the_claim() {
+async fn exactly_one_of_two_gateways_gets_the_claim_during_a_change_of_namespace() {
     for other in [&["old"][..], &["new"], &["old", "new"], &["new", "old"]].repeat(20) {
         let world = World::start().await;
         let (a, b) = (world.driver(), world.another().await);
@@ -43,7 +43,7 @@ async fn exactly_one_of_two_gateways_with_different_names_gets_the_claim() {
 }
 
 #[tokio::test]
-async fn a_keys_old_name_is_taken_until_its_pointer_to_the_new_name_expires() {
+async fn a_key_cannot_run_in_its_old_namespace_until_its_pointer_to_the_new_one_expires() {
     let world = World::start().await;
     ask(&world.driver(), 1, &["new", "old"]).await;
     assert_eq!(ask(&world.driver(), 2, &["old"]).await, Reply::NotClaimed(Verdict::RuleChanged));

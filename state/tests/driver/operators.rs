@@ -48,7 +48,7 @@ async fn only_a_forced_release_ends_a_running_execution() {
 }
 
 #[tokio::test]
-async fn all_retries_get_the_resolved_outcome() {
+async fn all_retries_get_the_outcome_that_an_operator_has_recorded() {
     let world = World::start().await;
     let ticket = world.win(1, 1).await;
     assert_eq!(world.operate(1, resolve(true)).await, OperatorReply::Resolved);
@@ -63,7 +63,7 @@ async fn all_retries_get_the_resolved_outcome() {
 }
 
 #[tokio::test]
-async fn deleting_needs_an_outcome_or_a_retryable_key() {
+async fn only_a_completed_or_retryable_key_can_be_deleted() {
     let world = World::start().await;
     let ticket = world.win(1, 1).await;
     assert_eq!(world.operate(1, OperatorEvent::Forget).await, OperatorReply::WrongState);
@@ -86,7 +86,7 @@ async fn deleting_needs_an_outcome_or_a_retryable_key() {
 }
 
 #[tokio::test]
-async fn a_stale_view_changes_nothing() {
+async fn an_operators_action_based_on_a_stale_record_changes_nothing() {
     let world = World::start().await;
     world.win_as(1, claim_under(1, OnAmbiguous::Hold)).await;
     world.pass(LEASE_US).await;

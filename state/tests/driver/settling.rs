@@ -1,4 +1,4 @@
-//! Renew, Complete and Fail.
+//! What a gateway reports after its claim: a lease renewal, a completion or a failure.
 
 use latchkey_core::operation::{
     Fail, FailKind, FilterEvent, OperatorEvent, Reply, Ticket, Verdict,
@@ -12,7 +12,7 @@ use crate::support::{
 
 const RENEWED: Reply = Reply::Renewed { lease_left_us: LEASE_US };
 
-/// A ticket that the store does not know.
+/// The ticket (proof of a claim) of an execution that the store does not know.
 fn foreign(fence: Fence) -> Ticket {
     Ticket {
         execution: execution(9),
@@ -28,7 +28,7 @@ fn foreign(fence: Fence) -> Ticket {
 }
 
 #[tokio::test]
-async fn the_owner_renews_and_others_are_fenced() {
+async fn the_owner_renews_its_lease_and_other_executions_are_fenced_off() {
     let world = World::start().await;
     let ticket = world.win(1, 1).await;
     world.pass(LEASE_US - 1).await;
@@ -73,7 +73,7 @@ async fn a_late_renewal_by_the_owner_resumes_a_key_held_for_its_expired_lease() 
 }
 
 #[tokio::test]
-async fn a_renewal_restores_a_lost_record() {
+async fn a_lease_renewal_restores_a_record_that_the_store_has_lost() {
     let world = World::start().await;
     let ticket = foreign(Fence(world.now().0 - SECOND_US));
     assert_eq!(world.renew(1, &ticket).await, RENEWED);
@@ -134,7 +134,7 @@ async fn a_completion_restores_a_lost_record() {
 }
 
 #[tokio::test]
-async fn a_late_success_is_kept_and_counted_once() {
+async fn a_late_success_is_stored_and_counts_at_most_once_as_a_suspected_duplicate() {
     let world = World::start().await;
     let first = world.win(1, 1).await;
     world.pass(LEASE_US).await;
@@ -162,7 +162,7 @@ async fn a_late_success_is_kept_and_counted_once() {
 }
 
 #[tokio::test]
-async fn a_fenced_completion_gets_the_current_state_of_its_key() {
+async fn a_decline_from_a_superseded_attempt_gets_the_current_state_of_its_key() {
     let world = World::start().await;
     let first = world.win(1, 1).await;
     world.pass(LEASE_US).await;
@@ -235,7 +235,7 @@ async fn the_state_after_a_failure_follows_its_kind_and_the_rules_settings() {
 }
 
 #[tokio::test]
-async fn a_failure_without_a_fence_ends_only_what_was_never_sent() {
+async fn a_failure_report_without_a_fence_is_accepted_only_if_the_request_was_never_sent() {
     let world = World::start().await;
     let ticket = world.win(1, 1).await;
     let unanswered = |kind| {

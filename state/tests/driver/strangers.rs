@@ -25,7 +25,7 @@ const EVENTS: Strangers = Strangers { keys_max: LIMIT as u32, is_certain: true, 
 /// Payments with `client.fixed`, which may be authenticated.
 const FIXED_CLIENT: Strangers = Strangers { is_certain: false, are_events: false, ..EVENTS };
 
-/// Each key has its own label.
+/// A claim for `key`, with an order label that no other key has.
 fn request(key: u8, execution: u8, strangers: Option<Strangers>) -> Claim {
     let claim = claim(execution);
     let terms = Terms { strangers, ttl_us: 30 * DAY_US, held_ttl_us: 30 * DAY_US, ..claim.terms };
@@ -96,7 +96,7 @@ async fn history(world: &World, label: &str) -> OrderHistory {
 }
 
 #[tokio::test]
-async fn the_oldest_keys_of_each_kind_are_evicted_with_their_label_histories() {
+async fn the_oldest_unauthenticated_keys_of_each_kind_are_evicted_with_their_order_labels() {
     let world = World::start().await;
     let open_payments = Strangers { are_events: false, ..EVENTS };
     for key in 0..5 {
@@ -114,7 +114,7 @@ async fn the_oldest_keys_of_each_kind_are_evicted_with_their_label_histories() {
 }
 
 #[tokio::test]
-async fn held_events_stay_and_keep_new_ones_out_until_enough_are_decided() {
+async fn too_many_held_webhook_events_block_new_ones_until_an_operator_decides_enough() {
     let world = World::start().await;
     run(&world, 20, under_hold(event(20, 1)), 400).await;
     for key in 0..4 {
@@ -135,7 +135,7 @@ async fn held_events_stay_and_keep_new_ones_out_until_enough_are_decided() {
 }
 
 #[tokio::test]
-async fn a_higher_limit_lets_new_events_in_at_once() {
+async fn a_higher_limit_of_held_webhook_events_lets_new_events_in_at_once() {
     let world = World::start().await;
     for key in 0..LIMIT {
         run(&world, key, under_hold(event(key, 1)), 500).await;
@@ -146,7 +146,7 @@ async fn a_higher_limit_lets_new_events_in_at_once() {
 }
 
 #[tokio::test]
-async fn an_event_that_replaces_the_refusal_of_a_forgery_is_no_loss() {
+async fn a_real_webhook_event_that_replaces_a_refused_forgery_is_not_reported_as_data_loss() {
     let world = World::start().await;
     world.driver().watch().await.unwrap();
     world.outage(10);
@@ -165,7 +165,7 @@ async fn an_event_that_replaces_the_refusal_of_a_forgery_is_no_loss() {
 }
 
 #[tokio::test]
-async fn each_rule_has_its_own_limit() {
+async fn each_rule_has_its_own_limit_of_unauthenticated_keys() {
     let world = World::start().await;
     let mut of_other_rule = event(0, 1);
     "other".clone_into(&mut of_other_rule.subject.rule);
@@ -176,7 +176,7 @@ async fn each_rule_has_its_own_limit() {
 }
 
 #[tokio::test]
-async fn confirmed_running_and_decided_events_stay() {
+async fn succeeded_running_resolved_and_released_webhook_events_are_not_evicted() {
     for status in [400, 500] {
         let world = World::start().await;
         forge(&world, 0..4, status).await;
@@ -217,7 +217,7 @@ async fn payments_that_may_have_had_an_effect_are_evicted_only_if_surely_unauthe
 }
 
 #[tokio::test]
-async fn one_authenticated_claim_protects_a_key() {
+async fn one_authenticated_claim_protects_a_key_from_eviction() {
     let world = World::start().await;
     forge(&world, 0..1, 400).await;
     run(&world, 0, request(0, 2, None), 500).await;
@@ -228,7 +228,7 @@ async fn one_authenticated_claim_protects_a_key() {
 }
 
 #[tokio::test]
-async fn a_refusal_expires_after_minutes_unless_an_earlier_attempt_may_have_had_an_effect() {
+async fn a_refused_webhook_expires_after_minutes_unless_an_earlier_attempt_may_have_had_an_effect() {
     let world = World::start().await;
     forge(&world, 0..1, 400).await;
     forge(&world, 1..2, 500).await;
@@ -253,7 +253,7 @@ async fn a_key_is_not_evicted_right_after_its_last_change() {
 }
 
 #[tokio::test]
-async fn other_servers_finish_a_trim_that_failed_at_any_step() {
+async fn other_servers_finish_an_eviction_that_failed_at_any_step() {
     for failing_swap in 1..=6 {
         let world = World::start().await;
         forge(&world, 0..10, 500).await;
@@ -270,7 +270,7 @@ async fn other_servers_finish_a_trim_that_failed_at_any_step() {
             b.bookkeeping().strangers.trim_all()
         )
         .unwrap();
-        // These label updates come after their keys were dropped.
+        // These order label updates come after their keys were evicted.
         world.driver().bookkeeping().labels.flush().await.unwrap();
         assert_eq!(stored(&world, 0..10).await, [7, 8, 9]);
         assert_eq!(entries(&world, Collection::Labels), 3);
@@ -278,7 +278,7 @@ async fn other_servers_finish_a_trim_that_failed_at_any_step() {
 }
 
 #[tokio::test]
-async fn forgeries_that_overflow_a_label_leave_only_its_real_keys() {
+async fn evicting_forged_events_that_flooded_an_order_label_leaves_only_its_real_keys() {
     let world = World::start().await;
     run(&world, 0, labelled(request(0, 1, None), "paid"), 201).await;
     world.driver().bookkeeping().labels.flush().await.unwrap();
@@ -303,7 +303,7 @@ async fn forgeries_that_overflow_a_label_leave_only_its_real_keys() {
 }
 
 #[tokio::test]
-async fn one_id_with_many_labels_leaves_no_more_histories_than_the_limit() {
+async fn one_event_id_sent_with_many_order_labels_leaves_no_more_labels_than_the_key_limit() {
     let world = World::start().await;
     for number in 1..20 {
         let candidates = vec![candidate(number, "2026-12")];
@@ -314,7 +314,7 @@ async fn one_id_with_many_labels_leaves_no_more_histories_than_the_limit() {
 }
 
 #[tokio::test]
-async fn a_late_success_takes_its_key_back_from_a_forgery() {
+async fn a_real_webhooks_late_success_takes_its_key_back_from_a_forged_event() {
     let world = World::start().await;
     let real = run(&world, 0, event(0, 1), 500).await;
     let forged = || Claim { candidates: vec![candidate(2, "2026-12")], ..event(0, 2) };
@@ -328,7 +328,7 @@ async fn a_late_success_takes_its_key_back_from_a_forgery() {
 }
 
 #[tokio::test]
-async fn a_pointer_to_a_key_is_deleted_only_after_that_key() {
+async fn the_pointer_under_a_keys_old_name_is_evicted_only_after_that_key() {
     let world = World::start().await;
     let driver = world.driver();
     let old_name = |key: u8| Subject { key: format!("old-{key}"), ..subject() };
@@ -350,7 +350,7 @@ async fn a_pointer_to_a_key_is_deleted_only_after_that_key() {
     // Pointers that were checked before their keys were evicted are checked again.
     driver.bookkeeping().strangers.flush().await.unwrap();
     trim(&world).await;
-    // A full queue, and the pointers that wait to join it again.
+    // Allow for a full eviction queue of key pointers, and the pointers that wait to join it again.
     let (keys, marks_max) = (1 + LIMIT, 1 + 4 * LIMIT);
     assert!(entries(&world, Collection::Records) <= usize::from(keys + marks_max));
     let by_old_name = Claim { subject: old_name(0), ..event(0, 2) };
@@ -359,7 +359,7 @@ async fn a_pointer_to_a_key_is_deleted_only_after_that_key() {
 }
 
 #[tokio::test]
-async fn unlisted_keys_are_dropped_too() {
+async fn unauthenticated_keys_are_evicted_even_after_they_leave_the_list_of_open_records() {
     let world = World::start().await;
     forge(&world, 0..10, 500).await;
     forge(&world, 10..20, 400).await;
@@ -369,7 +369,7 @@ async fn unlisted_keys_are_dropped_too() {
 }
 
 #[tokio::test]
-async fn a_key_that_an_operator_keeps_is_not_dropped() {
+async fn a_key_whose_retention_an_operator_has_extended_is_not_evicted() {
     let world = World::start().await;
     let open_rule = Strangers { are_events: false, ..EVENTS };
     for key in 0..6 {
@@ -389,7 +389,7 @@ async fn a_key_that_an_operator_keeps_is_not_dropped() {
 }
 
 #[tokio::test]
-async fn failed_events_expire_without_an_audit_entry_unless_they_are_held() {
+async fn failed_webhook_events_expire_without_an_audit_entry_unless_they_are_held() {
     let world = World::start().await;
     forge(&world, 0..2, 500).await;
     run(&world, 2, under_hold(event(2, 1)), 500).await;

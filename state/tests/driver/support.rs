@@ -122,7 +122,7 @@ impl World {
         self.pass(REST_US).await;
     }
 
-    /// What an operator sees now. The key must exist.
+    /// The fence and revision of the record that an operator sees now. The key must exist.
     pub(crate) async fn seen(&self, key: u8) -> Seen {
         let record = self.record(key).await.expect("a record");
         Seen { fence: record.fence, revision: record.revision }
@@ -149,7 +149,7 @@ impl World {
         self.driver.counts().await.unwrap()
     }
 
-    /// The keys that are listed, with `limit` to the page.
+    /// The keys in the list of open records, read in pages of `limit`.
     pub(crate) async fn listed(&self, limit: usize) -> Vec<(Identity, Record)> {
         let (mut listed, mut after) = (Vec::new(), None);
         loop {
@@ -166,7 +166,7 @@ impl World {
 
 // === What operations are made of ===
 
-/// These identities are all in one shard, so they share one stamp in every store.
+/// These identities are all in one shard, so one data loss check covers them in every store.
 pub(crate) fn identity(key: u8) -> Identity {
     let mut bytes = [0x7a; 32];
     bytes[31] = key;
@@ -181,13 +181,13 @@ pub(crate) fn scattered(key: u8) -> Identity {
 }
 
 pub(crate) fn execution(n: u8) -> ExecutionId {
-    // Avoid an id of all zeros, which stands for an observed request.
+    // Avoid an id of all zeros, which stands for a request in observe mode.
     let mut id = [n.max(1); 16];
     id[0] = n;
     ExecutionId(id)
 }
 
-/// The request numbered `request` under the secret `secret`.
+/// The fingerprint and upstream key of test request number `request`, under `secret`.
 pub(crate) fn candidate(request: u8, secret: &str) -> Candidate {
     let mut digest = [request; 32];
     digest[0] = secret.len() as u8;
@@ -226,7 +226,7 @@ pub(crate) fn subject() -> Subject {
     }
 }
 
-/// A claim of request 1 under reexecute.
+/// A claim of test request 1, whose rule runs it again after an unknown outcome.
 pub(crate) fn claim(execution: u8) -> Claim {
     claim_under(execution, OnAmbiguous::Reexecute)
 }

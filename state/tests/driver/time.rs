@@ -78,7 +78,7 @@ async fn a_sweep_drops_what_has_expired_and_nothing_else() {
 }
 
 #[tokio::test]
-async fn a_sweep_keeps_to_its_limit() {
+async fn a_sweep_deletes_no_more_expired_keys_in_one_step_than_its_limit() {
     let world = World::start().await;
     for key in 1..=5 {
         world.win(key, 1).await;

@@ -100,7 +100,7 @@ async fn a_record_of_a_newer_version_is_rejected_and_left_alone() {
 }
 
 #[tokio::test]
-async fn neighbours_of_an_unreadable_record_are_served() {
+async fn an_unreadable_record_does_not_fail_the_other_keys_of_its_batch() {
     let world = World::start().await;
     world.win(2, 1).await;
     damage(&world, identity(2), Damage::Garbage).await;

@@ -1,4 +1,4 @@
-//! Keys that wait for a retry never take the place of stuck ones.
+//! Keys that wait for a retry never crowd stuck keys out of the operators' list.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -19,7 +19,7 @@ const STUCK: Range<u16> = 0..40;
 const REJECTED: Range<u16> = 40..2_040;
 const UNKNOWN: Range<u16> = 2_040..4_040;
 
-/// The kinds of keys are mixed over all shards.
+/// The identity of test key `number`. Consecutive numbers are spread over all shards.
 fn key(number: u16) -> Identity {
     let mut bytes = [0; 32];
     bytes[..2].copy_from_slice(&number.wrapping_mul(40_503).to_be_bytes());
@@ -61,7 +61,7 @@ async fn sweep(world: &World) {
     }
 }
 
-/// Fails if a key comes twice.
+/// Reads the keys without a final result. Fails if a key comes twice.
 async fn read(world: &World, limits: ReadLimits) -> BTreeSet<Identity> {
     let (driver, mut found) = (world.driver(), BTreeSet::new());
     let mut records = driver.open_records(limits);
@@ -90,7 +90,7 @@ async fn stuck_keys_are_all_found_and_after_a_sweep_without_reading_the_waiting_
 }
 
 #[tokio::test]
-async fn unlisted_keys_are_still_read_and_each_kind_has_its_own_limit() {
+async fn keys_that_wait_for_a_retry_are_still_read_after_a_sweep_with_a_limit_for_each_kind() {
     let world = crowded_world().await;
     sweep(&world).await;
     assert_eq!(read(&world, ReadLimits::with_waiting(5_000)).await, keys(0..UNKNOWN.end));
@@ -99,7 +99,7 @@ async fn unlisted_keys_are_still_read_and_each_kind_has_its_own_limit() {
 }
 
 #[tokio::test]
-async fn no_key_is_missing_or_read_twice_whichever_swap_of_a_sweep_fails() {
+async fn no_key_is_missing_or_read_twice_whichever_store_call_of_a_sweep_fails() {
     for failing in 1..=4 {
         let world = World::start().await;
         fail_keys(&world, 0..30, OnAmbiguous::Hold, FailKind::NotDone).await;
@@ -113,7 +113,7 @@ async fn no_key_is_missing_or_read_twice_whichever_swap_of_a_sweep_fails() {
 }
 
 #[tokio::test]
-async fn a_retried_key_is_listed_again_and_loses_its_pointer() {
+async fn a_retried_key_moves_from_the_waiting_list_back_to_the_list_of_open_records() {
     let world = crowded_world().await;
     sweep(&world).await;
     let retries = (REJECTED.start..UNKNOWN.end).map(|number| claiming(key(number), claim(2)));
@@ -125,7 +125,7 @@ async fn a_retried_key_is_listed_again_and_loses_its_pointer() {
 }
 
 #[tokio::test]
-async fn the_store_drops_no_unlisted_key_before_its_expiry_is_noted() {
+async fn the_store_drops_no_undecided_waiting_key_before_its_expiry_is_saved_for_the_audit_log() {
     let world = crowded_world().await;
     sweep(&world).await;
     world.pass(TTL_US + 600 * SECOND_US).await;
