@@ -2,7 +2,7 @@
 //!
 //! Each range has its reason. The published schema has the ranges too.
 
-/// Half of the 1 GiB that Envoy gives a VM.
+/// The most memory for buffered bodies: half of the 1 GiB that Envoy gives a VM.
 pub(crate) const BYTES_MAX: u64 = 512 * 1024 * 1024;
 pub(crate) const EXECUTIONS_MAX: u32 = 65_536;
 pub(crate) const WAITERS_MAX: u32 = 65_536;
@@ -10,36 +10,37 @@ pub(crate) const RULES_MAX: usize = 256;
 
 /// With a shorter timeout, most calls to the server over a network would fail.
 pub(crate) const STATE_TIMEOUT_MIN_MS: u32 = 10;
-/// With a longer timeout, a delayed copy of an operation could outlive the shortest lease.
+/// The longest timeout for calls to the server. With more, a delayed copy of a call could outlive the shortest lease.
 pub const STATE_TIMEOUT_MAX_MS: u32 = 3_000;
 
-/// Twice the longest outage that a server does not notice, plus the error of its estimate of the
+/// The shortest lease: twice the longest outage that a server does not notice, plus the error of its estimate of the
 /// store's clock. So an unnoticed outage cannot end a lease.
 pub(crate) const LEASE_MIN_MS: u64 = 5_000;
 /// 0.1.0 allowed leases this short. Such a lease is raised to [`LEASE_MIN_MS`].
 pub(crate) const LEASE_ACCEPTED_MIN_MS: u64 = 4_000;
 /// The longest lease: an hour. The keys of a dead gateway are blocked for this long.
 pub(crate) const LEASE_MAX_MS: u64 = 60 * 60 * 1_000;
-/// 90 days: twice the longest that a provider documents.
+/// The longest retention of a key, 90 days: twice the longest that a payment provider documents.
 pub(crate) const TTL_MAX_S: u64 = 90 * 24 * 60 * 60;
 
-/// Twice Envoy's default for routes, because an execution outlives its client.
+/// The default timeout for the upstream: twice Envoy's default for routes, because an execution outlives its client.
 pub const EXECUTE_TIMEOUT_DEFAULT_MS: u32 = 30_000;
-/// An hour.
+/// The longest timeout for the upstream: an hour.
 pub const EXECUTE_TIMEOUT_MAX_MS: u32 = 60 * 60 * 1_000;
-/// Five minutes: queues of application servers and calls to providers end within that time.
+/// How long a gateway waits for a response after the timeout, by default. Queues of application servers and calls to
+/// providers end within five minutes.
 pub(crate) const LISTEN_DEFAULT_MS: u32 = 5 * 60 * 1_000;
-/// An hour.
+/// The longest wait for a response after the timeout: an hour.
 pub(crate) const LISTEN_MAX_MS: u32 = 60 * 60 * 1_000;
-/// A completion carries the body in one call to the server, which is capped at 4 MiB.
+/// The largest stored response body. It travels in one call to the server, which is capped at 4 MiB.
 pub(crate) const RESPONSE_BODY_MAX_BYTES: u32 = 3 * 1024 * 1024;
 /// Envoy's call-outs return up to 32 MiB. The VM keeps whole requests in memory.
 pub(crate) const REQUEST_BODY_MAX_BYTES: u32 = 32 * 1024 * 1024;
-/// Senders of events retry for weeks.
+/// The highest `attempts_max`. Senders of webhooks retry for weeks.
 pub(crate) const ATTEMPTS_MAX: u32 = 10_000;
-/// An hour.
+/// The longest `Retry-After`: an hour.
 pub(crate) const RETRY_AFTER_MAX_S: u32 = 60 * 60;
-/// Five minutes: Envoy's default idle timeout for streams.
+/// The longest that a duplicate waits for a running request: five minutes, Envoy's default idle timeout for streams.
 pub(crate) const WAIT_MAX_MS: u32 = 5 * 60 * 1_000;
 
 /// Lower statuses are not final.
@@ -48,11 +49,12 @@ pub(crate) const STATUS_MAX: u16 = 599;
 /// Statuses for a reused key: the draft's (§2.7), and those that providers use.
 pub(crate) const MISMATCH_STATUSES: [u16; 3] = [422, 409, 400];
 
-/// Names are kept with every record and shown to people.
+/// The longest name in the configuration. Names are kept with every record and shown to people.
 pub(crate) const NAME_BYTES_MAX: usize = 128;
 /// Limited because each listed header is looked up in every request.
 pub(crate) const HEADERS_MAX: usize = 32;
-/// The parts of a key, and its lists of parts. Each is looked for in every request.
+/// The most request parts, such as headers, that form a key, and the most fallback lists of them.
+/// Each is looked for in every request.
 pub(crate) const PARTS_MAX: usize = 8;
 /// More than the number of standard HTTP methods.
 pub(crate) const METHODS_MAX: usize = 16;
@@ -62,24 +64,24 @@ pub(crate) const HOSTS_MAX: usize = 64;
 pub(crate) const PATHS_MAX: usize = 256;
 /// The longest request line that most servers accept.
 pub(crate) const PATH_BYTES_MAX: usize = 8 * 1024;
-/// A regular expression is tried on every request.
+/// The longest regular expression for a path. It is tried on every request.
 pub(crate) const PATTERN_BYTES_MAX: usize = 1024;
 
-/// The most candidates that a rule may ask for: two fingerprint versions under four secrets.
+/// The most fingerprints per request that a rule may ask for: two fingerprint versions under four secrets.
 pub const CANDIDATES_MAX: usize = 8;
 
-/// The most candidates that a claim may carry: each with and without the headers of an account, and in
-/// both ways to compare multipart bodies.
+/// The most fingerprints that a claim may carry: each with and without the headers of an account, and in both ways to
+/// compare multipart bodies.
 pub const CLAIM_CANDIDATES_MAX: usize = 4 * CANDIDATES_MAX;
 
-/// The most other names that a claim may carry.
+/// The most previous names of a key, from before its rule changed, that a claim may carry.
 pub const PREVIOUS_MAX: usize = 7;
 
-/// The choices of one part in a condition. Providers have up to a hundred codes for declines.
+/// The most values that a condition may list for one header or field. Providers have up to a hundred decline codes.
 pub(crate) const CHOICES_MAX: usize = 256;
 
-/// The conditions in a rule's `outcomes`. Each is tried on every response.
+/// The most conditions in a rule's `outcomes`. Each is tried on every response.
 pub(crate) const CONDITIONS_MAX: usize = 64;
 
-/// A rule's `outcomes` as JSON. Each claim carries them.
+/// The largest size of a rule's `outcomes` as JSON. Each claim carries them.
 pub(crate) const OUTCOMES_BYTES_MAX: usize = 8 * 1024;

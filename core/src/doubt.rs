@@ -26,11 +26,11 @@ pub enum Decision {
     Resolve(FinalKind),
 }
 
-/// The name by which a line of a file finds its key.
+/// The name by which a line of a payment provider's export finds its key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum NamedBy {
-    /// The label, which several keys can have.
+    /// The order label, which several keys can have.
     Label,
     /// The client's key, which several clients can have.
     Key,
@@ -47,31 +47,31 @@ pub struct TimeRange {
     pub latest: StoreTime,
 }
 
-/// The line of a file that asks for a decision.
+/// The line of a payment provider's export on which a decision about a stuck key is based.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Evidence {
-    /// How the line finds its key.
+    /// How the export's line finds its key.
     pub names_key_by: NamedBy,
-    /// The line's own time.
+    /// The timestamp in the export's line.
     pub line_time: Option<TimeRange>,
-    /// The earliest time at which the line's payment can have begun. `None` if the file does not show that.
+    /// The earliest time at which the exported payment can have begun. `None` if the export does not show that.
     #[serde(default)]
     pub payment_began: Option<StoreTime>,
     /// When the provider's file was exported, as the operator states it.
     pub exported_at: Option<StoreTime>,
-    /// Whether the operator states that the line is about this key's client.
+    /// Whether the operator states that the export's line is about this key's client.
     pub is_limited_to_client: bool,
-    /// Whether the operator states that the line is about this key's rule.
+    /// Whether the operator states that the export's line is about this key's rule.
     pub is_limited_to_rule: bool,
-    /// Whether the line is about a refund or the like, which is no way to pay the order.
+    /// Whether the export's line is about a refund or the like, which is no way to pay the order.
     #[serde(default)]
     pub is_other_operation: bool,
-    /// How many other payments of the order the file shows from before this request.
+    /// How many other payments of the order the provider's export shows from before this request.
     #[serde(default)]
     pub earlier_payments: usize,
 }
 
-/// Another key that has a name in common with the key in question.
+/// Another key with the same order label or key value as the key that is being decided.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OtherKey {
     /// Which name both keys have.
@@ -86,9 +86,9 @@ pub struct OtherKey {
     pub is_order: bool,
     /// Whether one request is a [later step](crate::label::second_success::are_two_steps) of the other.
     pub is_other_step: bool,
-    /// What the other key has done.
+    /// Whether the other key's request has taken effect.
     pub standing: Standing,
-    /// When the other key got that standing.
+    /// When the other key became running, succeeded, or whatever `standing` says.
     pub at: StoreTime,
     /// The other key's identity, if its record still exists.
     pub identity: Option<Identity>,
@@ -99,42 +99,42 @@ pub struct OtherKey {
 pub enum Gap {
     /// Reading the keys from the store failed.
     Unreadable,
-    /// The name has too many keys to look at.
+    /// Too many keys share the order label or key value to look at them all.
     TooManyKeys,
-    /// The name has too many keys, and at least this many of the client's keys have succeeded.
+    /// Too many keys share the order label, and at least this many of the client's keys have succeeded.
     TooManyPayments(u64),
-    /// The label has too many keys of other clients. Those of the key's own client are all there.
+    /// Too many keys of other clients share the order label. The keys of this key's own client were all found.
     OtherClients,
 }
 
-/// The keys that have a name in common with the key in question.
+/// The keys with the same order label or key value as the key that is being decided.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OtherKeys {
     /// The keys that were found.
     pub keys: Vec<OtherKey>,
-    /// Set if there may be more.
+    /// Set if there may be more keys than were found.
     pub gap: Option<Gap>,
 }
 
-/// A decision, with everything that is known about it.
+/// An operator's intended decision about a key, with the facts that it is checked against.
 #[derive(Clone, Copy, Debug)]
 pub struct Case<'a> {
-    /// The key.
+    /// The record of the key to decide.
     pub record: &'a Record,
     /// What the operator wants to do.
     pub decision: Decision,
     /// The line of a provider's file that asks for the decision. `None` if a person decides.
     pub evidence: Option<Evidence>,
-    /// The keys with the same names.
+    /// The other keys with the same order label or key value.
     pub others: &'a OtherKeys,
 }
 
-/// A fact that speaks against a decision.
+/// A warning: a fact that speaks against an operator's decision about a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Doubt {
     /// Nobody saw the end of an attempt, so the service may still be working on it.
     StillWorking {
-        /// When this doubt ends.
+        /// When the service is assumed to have stopped working on the attempt.
         until: StoreTime,
     },
     /// The service has said that this key's request has succeeded.
@@ -145,16 +145,16 @@ pub enum Doubt {
     OtherKeySucceeded(OtherKey),
     /// The same order has another key, which may have had an effect or may still run.
     OtherKeyOpen(OtherKey),
-    /// The line could be about another key.
+    /// The line of the provider's export could be about another key.
     LineFitsOtherKey(OtherKey),
-    /// The line or its file is older than the request.
+    /// The provider's export, or its line about this key, is older than the request.
     EvidenceTooOld {
-        /// The time of the line or the file.
+        /// The time of the export, or of its line.
         evidence_at: StoreTime,
         /// The earliest time that would be accepted as evidence.
         needed_at: StoreTime,
     },
-    /// Nothing shows that the line was written after the last attempt.
+    /// Nothing shows that the line of the provider's export was written after the last attempt.
     EvidenceUndated {
         /// The earliest export time that would be accepted as evidence.
         needed_at: StoreTime,
@@ -253,7 +253,8 @@ pub fn is_order_taken(record: &Record, others: &OtherKeys) -> bool {
         || others.keys.iter().any(|other| may_have_paid(other) && is_same_order(&case, other))
 }
 
-/// The doubts against deleting a completed key. None for a stored success: the operator knows that a retry pays again.
+/// The warnings against deleting a completed key. None for a stored success: the operator knows
+/// that a retry pays again.
 fn against_delete(case: &Case<'_>) -> Vec<Doubt> {
     if case.record.may_have_stored_receipt() {
         return Vec::new();
@@ -264,7 +265,7 @@ fn against_delete(case: &Case<'_>) -> Vec<Doubt> {
     doubts
 }
 
-/// The doubts against releasing a key whose next retry would run anyway. If the key was held, that retry first checks
+/// The warnings against releasing a key whose next retry would run anyway. If the key was held, that retry first checks
 /// the order's other keys, and a release or a delete would bypass that check.
 fn against_needless_release(case: &Case<'_>) -> Vec<Doubt> {
     if !case.record.looks_at_other_keys() {
@@ -275,7 +276,7 @@ fn against_needless_release(case: &Case<'_>) -> Vec<Doubt> {
     news.filter_map(|other| of_same_order(case, other)).collect()
 }
 
-/// The doubt that `other` raises against a re-execution. `None` if `other` is declined, or belongs to another order.
+/// The warning that the key `other` raises against a re-execution. `None` if it is declined, or is of another order.
 fn of_same_order(case: &Case<'_>, other: &OtherKey) -> Option<Doubt> {
     let doubt = match other.standing {
         Standing::Succeeded => Doubt::OtherKeySucceeded,
@@ -285,7 +286,7 @@ fn of_same_order(case: &Case<'_>, other: &OtherKey) -> Option<Doubt> {
     is_same_order(case, other).then(|| doubt(other.clone()))
 }
 
-/// The doubts against treating the request as if it had no effect.
+/// The warnings against treating the request as if it had no effect.
 fn against_failure(record: &Record, now: StoreTime) -> Vec<Doubt> {
     if record.is_said_done() {
         return vec![Doubt::ServiceSaidDone];
@@ -320,7 +321,7 @@ fn against_success(case: &Case<'_>) -> Vec<Doubt> {
         if matches!(other.standing, Standing::Declined | Standing::WaitsForRetry) {
             continue;
         }
-        // A line that names the client's key says nothing about other keys with the same label.
+        // An export's line that names the client's key says nothing about other keys with the same order label.
         let looks_at_label =
             case.evidence.is_none_or(|evidence| evidence.names_key_by == NamedBy::Label);
         if looks_at_label && is_same_order(case, other) {
@@ -432,7 +433,7 @@ pub const fn last_claim(record: &Record) -> StoreTime {
     StoreTime(record.fence.0)
 }
 
-/// A line that says "not paid" releases a key only if it is recent enough to cover the last attempt.
+/// A provider's "not paid" releases a key only if that line of the export is recent enough to cover the last attempt.
 ///
 /// Either the line's own times prove that, or the operator states that the file was exported after the attempt ended.
 /// Such a file would also list a successful payment.
@@ -456,7 +457,7 @@ fn too_old_to_release(case: &Case<'_>, evidence: &Evidence, now: StoreTime) -> O
     }
 }
 
-/// Whether only the last attempt can have caused the `line`. `ended` is when that attempt ended.
+/// Whether only the last attempt can have caused the `line` of the provider's export. That attempt ended at `ended`.
 ///
 /// A late line proves nothing by itself. Key `a` of order 7 gets a refusal after key `b` has paid, and the
 /// provider's next daily file begins between these two lines.
@@ -483,7 +484,8 @@ fn is_about_last_attempt(
         && evidence.payment_began.is_some_and(|began| began >= needed_at)
 }
 
-/// A payment from before the key's first attempt belongs to another request.
+/// Warns if the provider's export shows a payment from before the key's first attempt, which
+/// belongs to another request.
 fn too_old_to_resolve(record: &Record, evidence: &Evidence) -> Option<Doubt> {
     let line_at = evidence.line_time.map(|line| line.latest);
     let evidence_at = line_at.into_iter().chain(evidence.exported_at).min()?;

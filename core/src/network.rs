@@ -5,7 +5,8 @@ pub use crate::bounds::STATE_TIMEOUT_MAX_MS as TIMEOUT_MAX_MS;
 /// The default of `state.timeout_ms`.
 pub const TIMEOUT_MS: u32 = 500;
 
-/// A lease is renewed after a third of it. The rest must outlast two lost calls, and a third one.
+/// The shortest lease, in timeouts of a call to the server. A lease is renewed after a third of its time. The rest must
+/// outlast two lost calls, and a third one.
 pub const LEASE_MIN_STATE_TIMEOUTS: u64 = 6;
 
 /// How long a write may take, in µs of the store's clock. It is shorter than any outage that
@@ -26,7 +27,7 @@ impl RoundTrip {
         self.0 = Some(risen.map_or(took_us, |us| us.min(took_us)));
     }
 
-    /// In µs. 0 before the first answer.
+    /// The estimated round-trip time, in µs. 0 before the first answer.
     #[must_use]
     pub fn us(self) -> u64 {
         self.0.unwrap_or(0)

@@ -10,7 +10,7 @@ use crate::time::StoreTime;
 /// An operation on one key's record. Filters and operators ask for these, stores apply them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Operation {
-    /// The record.
+    /// The record's name in the store.
     pub identity: Identity,
     /// What to do with the record.
     pub event: Event,
@@ -41,11 +41,11 @@ pub enum Event {
 /// but never starts another attempt.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FilterEvent {
-    /// Asks to execute.
+    /// Asks for the right to send the request upstream.
     Claim(Claim),
     /// Keeps the lease of a running execution.
     Renew(Ticket),
-    /// Brings the final outcome.
+    /// Reports the execution's final outcome.
     Complete {
         /// The execution that reports the outcome.
         ticket: Ticket,
@@ -56,7 +56,7 @@ pub enum FilterEvent {
     Fail(Fail),
 }
 
-/// A request to execute.
+/// A gateway's request for the exclusive right to run a key's request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Claim {
     /// The execution that sends the claim.
@@ -78,27 +78,28 @@ pub struct Claim {
     /// Whether this request has waited for another execution. If that execution failed, this request gets a failure
     /// too: only a new retry from the client starts the next attempt.
     pub waited: bool,
-    /// For a session: the time since the request arrived at its gateway, in µs.
+    /// Under `one_at_a_time`: the time since the request arrived at its gateway, in µs.
     pub age_us: u64,
     /// Whether the request must not run while the store has an unacknowledged loss of data.
     pub heeds_loss: bool,
-    /// The request's [delivery](crate::request::redirect::Delivery) under each secret, without and with its scheme and
-    /// port. For an unauthenticated event, its [body](crate::request::recipient::Recipient::signed_body) follows.
+    /// Digests of the request's [method, address and body](crate::request::redirect::Delivery), to recognise a followed
+    /// redirect: under each secret, without and with its scheme and port. For an unauthenticated webhook, digests of
+    /// its [body](crate::request::recipient::Recipient::signed_body) follow.
     pub deliveries: Vec<[u8; 32]>,
-    /// Whether the gateway has not computed `deliveries` yet, because few records need them.
+    /// Whether the gateway has not computed the redirect digests in `deliveries` yet, because few records need them.
     pub omits_deliveries: bool,
 }
 
 impl Claim {
-    /// See [`Subject::apply_mask`].
+    /// Replaces credentials in all the key's names with their digests. See [`Subject::apply_mask`].
     pub fn apply_masks(&mut self) {
         self.previous.iter_mut().chain([&mut self.subject]).for_each(Subject::apply_mask);
     }
 
     /// Whether `stored` is a fingerprint of the same request as this claim.
     ///
-    /// If the claim has candidates with the recipe of `stored`, only those are compared. Otherwise a recipe that
-    /// ignores a header could match a different request, which lacks that header.
+    /// If the claim has fingerprints made with the same settings (`recipe`) as `stored`, only those are compared.
+    /// Otherwise settings that ignore a header could match a different request, which lacks that header.
     #[must_use]
     pub fn is_request_of(&self, stored: &Candidate) -> bool {
         let is_made_alike = |candidate: &Candidate| {
@@ -117,12 +118,13 @@ impl Claim {
         [&self.subject].into_iter().chain(&self.previous)
     }
 
-    /// Older filters report some unknown outcomes as retryable, so their attempts never free a key.
+    /// Whether an older filter sent this claim. Such filters report some unknown outcomes as retryable, so their
+    /// attempts never free a key for another request.
     pub(crate) const fn is_of_older_filter(&self) -> bool {
         self.deliveries.is_empty() && !self.omits_deliveries
     }
 
-    /// The execution's ticket, once the server has granted this claim with `claimed`.
+    /// What the execution sends with its renewals and its outcome, once the server has granted this claim.
     #[must_use]
     pub fn ticket(&self, claimed: Claimed) -> Ticket {
         let Claimed { fence, attempt, sent, candidate, terms, .. } = claimed;
@@ -166,8 +168,8 @@ pub struct Ticket {
 }
 
 impl Ticket {
-    /// Whether an earlier attempt has an unknown outcome. `sent` counts only such attempts and this
-    /// one, and a release resets it. Closed attempts count too: the service may still hold their locks.
+    /// Whether an earlier attempt has an unknown outcome. `sent` counts only such attempts and this one, and a release
+    /// resets it. Attempts that the service has called "not done" count too: it may still hold their locks.
     #[must_use]
     pub const fn follows_unknown(&self) -> bool {
         self.sent > 1
@@ -196,7 +198,7 @@ pub struct Fail {
 }
 
 impl Fail {
-    /// The failure of a request that was only observed, and so had no claim.
+    /// The failure of a request that ran in observe mode, and so had no claim.
     #[must_use]
     pub fn observed(kind: FailKind, status: Option<u16>, retry_after_us: u64) -> Self {
         let (execution, subject, timing) =
@@ -231,7 +233,7 @@ pub enum Timing {
 }
 
 impl FilterEvent {
-    /// See [`Subject::apply_mask`].
+    /// Replaces credentials in the client's name and the key with their digests. See [`Subject::apply_mask`].
     pub(crate) fn apply_masks(&mut self) {
         match self {
             Self::Claim(claim) => claim.apply_masks(),
@@ -313,7 +315,7 @@ pub enum OperatorEvent {
     },
     /// Keeps a key without a result from expiring.
     Keep {
-        /// For at least this long from now, in µs.
+        /// The key stays for at least this long from now, in µs.
         for_us: u64,
     },
     /// The service has promised that no attempt so far takes effect, so the next retry may run. Unlike after a release,
@@ -328,7 +330,7 @@ pub enum OperatorEvent {
         execution: ExecutionId,
         /// The status that the service has named, or 200.
         status: u16,
-        /// What its response says about the money.
+        /// Whether the service's response means paid, pending or unclear.
         kind: FinalKind,
         /// Whether another key has paid the same order.
         is_order_paid_twice: bool,
@@ -336,7 +338,7 @@ pub enum OperatorEvent {
     /// The service says that the pending payment of one try has failed, so its order is free again. The derived key
     /// identifies the try, so [`Seen`] is not compared.
     Reopen {
-        /// The try's derived key.
+        /// The idempotency key that the service got for the failed payment.
         derived_key: String,
         /// The latest attempt that the service had got when the payment failed.
         fence: Option<Fence>,
@@ -346,33 +348,33 @@ pub enum OperatorEvent {
 /// The reply to an operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reply {
-    /// To a claim: execute.
+    /// The claim is granted: send the request upstream.
     Claimed(Claimed),
-    /// To a claim: do not execute. The client gets this verdict.
+    /// The claim is refused: do not send the request upstream. The value says what the client gets instead.
     NotClaimed(Verdict),
     /// To a claim: the request is a retry, and may run only after these retry budgets have granted a token. A filter
     /// gets this reply without the budgets, and repeats the claim in a separate call for retries.
     NeedsRetryToken(Budget),
     /// To a claim: the request would run, but the store has lost data, so the request may have run before.
     Suspended,
-    /// To the claim of a new event: its rule has as many held events as it may keep.
+    /// To the claim of a new webhook event: refused, because its rule has reached its limit of held events.
     Full,
     /// To a claim: nothing was decided. The gateway must change the claim as described, and send it again.
     ClaimAgain(Detour),
     /// To a renewal: the lease lasts this many µs, counted from when the renewal was sent.
     Renewed {
-        /// In µs.
+        /// The remaining lease, in µs.
         lease_left_us: u64,
     },
     /// To a completion or failure: the store has the execution's report.
     Reported,
-    /// The execution no longer owns the key. Its client gets this verdict.
+    /// The execution no longer owns the key. The value says what its client gets.
     Fenced(Verdict),
-    /// To a failure: there is no record.
+    /// To the report of a failed attempt: the key has no record.
     Gone,
     /// The operation arrived too late and did nothing.
     Void,
-    /// To an operator.
+    /// The reply to an operator's action.
     Operator(OperatorReply),
 }
 
@@ -381,15 +383,16 @@ pub enum Reply {
 pub enum Detour {
     /// The record has the name with this index in [`Claim::previous`].
     Name(usize),
-    /// The record has this [`Subject::host`].
+    /// Claim again with the host spelled as in the record's [`Subject::host`].
     Host(String),
-    /// The record may have a fingerprint as the first release made it.
+    /// Claim again with the fingerprint format of Latchkey's first release, which the record may have.
     FirstFraming,
-    /// The record has to be compared with [`Claim::deliveries`], which the claim omits.
+    /// Claim again with the request's redirect digests, [`Claim::deliveries`], which this record needs.
     Deliveries,
     /// The key belongs to this order. With `None`, it has a record of its own, from before the rule had `once_per`.
     Order(Option<OrderDigest>),
-    /// Like `Name`, for an order. Unnamed orders may belong to another rule, which only the gateway can tell.
+    /// The order's record is under one of the claim's previous names. Without a group name in `orders`, it may belong
+    /// to another rule, which only the gateway can tell.
     OrderName {
         /// The index in [`Claim::previous`].
         index: usize,
@@ -400,7 +403,7 @@ pub enum Detour {
     },
 }
 
-/// The right to run.
+/// A granted claim: the right to send the request upstream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Claimed {
     /// The execution's fence.
@@ -417,7 +420,7 @@ pub struct Claimed {
     pub may_meet_open_call: bool,
     /// Whether this is a repeat of a claim that was already granted. Servers use it for counting, and do not send it.
     pub repeated: bool,
-    /// In µs, counted from when the claim was sent.
+    /// The remaining lease in µs, counted from when the claim was sent.
     pub lease_left_us: u64,
     /// The record's fingerprint and derived key.
     pub candidate: Candidate,
@@ -439,7 +442,7 @@ pub enum Verdict<O = Sealed> {
     Completed(O),
     /// The request may run, but not yet.
     RetryLater {
-        /// In how many µs.
+        /// How long until the request may run, in µs.
         after_us: u64,
     },
     /// The key is out of attempts.
@@ -461,7 +464,7 @@ pub enum Verdict<O = Sealed> {
     Mismatch,
     /// The key was stored with a name, a secret or a fingerprint that the gateway does not know.
     RuleChanged,
-    /// The request ran, but there is no response to replay: its rule only observed, or only the service reported it.
+    /// The request ran, but there is no response to replay: it ran in observe mode, or only the service reported it.
     Observed {
         /// The response's status.
         status: u16,
@@ -516,7 +519,7 @@ pub enum OperatorReply {
     Released,
     /// The key was already released.
     AlreadyReleased,
-    /// The outcome is the operator's.
+    /// The operator's outcome is now the key's result.
     Resolved,
     /// There is an outcome already.
     AlreadyCompleted,
@@ -524,13 +527,13 @@ pub enum OperatorReply {
     Forgotten,
     /// The record stays for at least as long as the operator asked.
     Kept,
-    /// The key is no longer asked about.
+    /// The server no longer asks the service about the key's outcome.
     StoppedAsking,
     /// The record knows that the service has said "done".
     NotedDone,
-    /// The try counts as declined now.
+    /// The pending payment now counts as declined, so its order can be paid again.
     Reopened,
-    /// The try counted as declined before.
+    /// The payment already counted as declined.
     AlreadyReopened,
     /// An execution is running, and `force` was not given.
     Live,

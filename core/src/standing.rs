@@ -1,4 +1,4 @@
-//! Derives a key's standing from the results of all its attempts.
+//! Derives a key's standing, such as succeeded, declined or unknown, from the results of all its attempts.
 //!
 //! Each attempt has a [`Fate`]. [`Fate::of_result`] and [`Fate::of_failure`] read it from the attempt's
 //! report, and [`Standing::of`] derives the key's standing from all of them:
@@ -45,7 +45,7 @@ impl Fate {
 }
 
 impl Standing {
-    /// The standing of the key with this `record`.
+    /// Whether the request of the key with this `record` has taken effect, judged by all its attempts.
     #[must_use]
     pub fn of(record: &Record) -> Self {
         if record.known_success().is_some() {
@@ -69,7 +69,7 @@ impl Standing {
         }
     }
 
-    /// The standing once the latest attempt has a final response.
+    /// Whether a key counts as succeeded, declined or unknown once its latest attempt has a final response.
     const fn with_result(kind: FinalKind, other_may_have_acted: bool) -> Self {
         match kind {
             FinalKind::Succeeded | FinalKind::Pending => Self::Succeeded,
@@ -81,7 +81,7 @@ impl Standing {
         }
     }
 
-    /// The standing once the latest attempt has ended without a final response.
+    /// Whether a key is unknown or waits for a retry once its latest attempt has ended without a final response.
     #[must_use]
     pub const fn without_result(any_may_have_succeeded: bool) -> Self {
         if any_may_have_succeeded { Self::Unknown } else { Self::WaitsForRetry }
@@ -89,7 +89,7 @@ impl Standing {
 }
 
 impl KeyStanding {
-    /// The standing and status that the client of this `record` gets.
+    /// What the client of this `record` learns: whether its request has taken effect, and its status.
     #[must_use]
     pub fn of(record: &Record) -> Self {
         let (standing, status) = (Standing::of(record), record.last_status());
@@ -97,7 +97,8 @@ impl KeyStanding {
             (_, Some(success)) if !record.has_stored_success() => {
                 Self { standing, status: success.said_done.or(success.status) }
             }
-            // "Declined" would make the client pay with a new key, and a label is too weak to say "paid".
+            // Answer "unknown": another key with the same order label has paid, or may have. "Declined" would make the
+            // client pay with a new key, and a shared label is too weak to say "paid".
             (State::Completed { outcome, .. }, _) if outcome.yields_to_other_key => {
                 Self { standing: Standing::Unknown, status }
             }
@@ -108,7 +109,7 @@ impl KeyStanding {
         }
     }
 
-    /// Like [`Self::of`], from a final response. A gateway calls this before the server has stored the response.
+    /// What a client learns about its key from a final response. A gateway calls this before the response is stored.
     #[must_use]
     pub fn with_result(kind: FinalKind, status: u16, other_may_have_acted: bool) -> Self {
         Self::for_client(Standing::with_result(kind, other_may_have_acted), kind, status)
@@ -116,7 +117,7 @@ impl KeyStanding {
 
     fn for_client(standing: Standing, kind: FinalKind, status: u16) -> Self {
         Self {
-            // The key can still follow its redirect, so its client must not take a new one.
+            // Answer "unknown": the key can still follow its redirect, so its client must not take a new key.
             standing: if kind == FinalKind::Moved { Standing::Unknown } else { standing },
             status: Some(if kind == FinalKind::Pending { PENDING_STATUS } else { status }),
         }
@@ -138,7 +139,7 @@ impl Sealed {
 }
 
 impl Record {
-    /// What this try of an order has done, as far as it matters to the order's other keys.
+    /// Whether this key has paid its order, as the order's other keys must see it: partial work counts as unknown.
     #[must_use]
     pub fn try_standing(&self) -> Standing {
         let standing = Standing::of(self);
@@ -146,13 +147,13 @@ impl Record {
         if is_partial { Standing::Unknown } else { standing }
     }
 
-    /// Whether this try surely has not paid and is not running, so that another try of its order may run.
+    /// Whether this key surely has not paid and is not running, so that another key of its order may run.
     #[must_use]
     pub fn frees_order(&self) -> bool {
         matches!(self.try_standing(), Standing::Declined | Standing::WaitsForRetry)
     }
 
-    /// The try that has paid this order.
+    /// The record of the key that has paid this order.
     #[must_use]
     pub fn paid_try(&self) -> Option<&Self> {
         self.tries().rfind(|tried| tried.try_standing() == Standing::Succeeded)
@@ -163,7 +164,7 @@ impl Record {
     #[must_use]
     pub fn kind_of_resolution(&self, kind: FinalKind, is_answer: bool) -> Option<FinalKind> {
         if self.is_order() {
-            // The key's client still needs its redirect, as after a direct response.
+            // Accept a redirect from the service too: the key's client still needs it, as after a direct response.
             let is_of_use = kind.is_success()
                 || kind.is_failure()
                 || is_answer && kind == FinalKind::Redirected;
@@ -186,7 +187,7 @@ impl Record {
         self.tries().map(|tried| successes(tried).max(tried.has_stored_success().into())).sum()
     }
 
-    /// When the key got its standing. The service's "done" can come long after the state has changed.
+    /// When the key last changed state, or when the service said "done" about it, which can be much later.
     #[must_use]
     pub fn standing_since(&self) -> StoreTime {
         let said_done = self.known_success().filter(|_| !self.has_stored_success());
@@ -235,13 +236,13 @@ impl Record {
         self.attempts.iter().any(|attempt| attempt.counted_fate().may_have_acted())
     }
 
-    /// Whether the service has answered a question with "done", and not with a failure such as 402.
+    /// Whether the service, asked about the key, has answered "done", and not with a failure such as 402.
     #[must_use]
     pub fn is_said_done(&self) -> bool {
         self.attempts.iter().any(|attempt| attempt.said_done.is_some())
     }
 
-    /// Whether the key waits for a retry because the service has closed its attempts.
+    /// Whether the key waits for a retry because the service has answered "not done" about its attempts.
     #[must_use]
     pub fn is_closed(&self) -> bool {
         matches!(self.state, State::Retryable { released: false, .. })
@@ -265,7 +266,7 @@ impl Record {
         self.attempts.iter().filter_map(Attempt::listens_until).max().filter(|_| self.unresolved())
     }
 
-    /// Like [`Self::listens_until`], but `None` unless a gateway is still listening at `now`.
+    /// Until when a gateway waits for a response after the timeout. `None` unless one is still waiting at `now`.
     #[must_use]
     pub fn listening_at(&self, now: StoreTime) -> Option<StoreTime> {
         self.listens_until().filter(|until| *until > now)

@@ -13,19 +13,19 @@ use std::fmt;
 use crate::key::identity::framed_digest;
 use crate::time::StoreTime;
 
-/// How many slots a window has.
+/// How many time slots a retry budget's sliding window has.
 pub const SLOTS: u64 = 10;
 
-/// One re-execution for each first execution. A higher ratio would limit nothing.
+/// A retry budget's highest ratio: one re-execution for each first execution. A higher ratio would limit nothing.
 pub const RATIO_PERMILLE_MAX: u32 = 1000;
 
 /// [`RATIO_PERMILLE_MAX`] as the configuration writes it.
 pub(crate) const RATIO_MAX: f64 = RATIO_PERMILLE_MAX as f64 / 1000.0;
 
-/// A higher rate would limit nothing. With [`WINDOW_MAX_S`], it also prevents overflow.
+/// A retry budget's highest `min_per_s`. More would limit nothing. With [`WINDOW_MAX_S`], this also prevents overflow.
 pub const MIN_PER_S_MAX: u32 = 1_000_000;
 
-/// An hour, in s: a longer window would keep a spent budget spent for longer than an outage.
+/// A retry budget's longest window, in s. A longer one would keep a spent budget spent for longer than an outage.
 pub const WINDOW_MAX_S: u32 = 60 * 60;
 
 /// What a budget allows within its window: re-executions up to
@@ -44,13 +44,13 @@ pub struct Limits {
 /// The budgets that must grant a retry token for a claim's re-execution. Without any, no token is needed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Budget {
-    /// All clients of the rule together.
+    /// The retry budget that all clients of the rule share.
     pub rule: Option<Limits>,
-    /// Each client of the rule separately.
+    /// The retry budget that each client of the rule has for itself.
     pub client: Option<Limits>,
 }
 
-/// Who owns an account.
+/// Whose retries a retry budget counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Scope {
     /// All clients of a rule together.
@@ -59,8 +59,7 @@ pub enum Scope {
     Client,
 }
 
-/// The name of an account. It includes the window, because slots of different lengths cannot be
-/// added up.
+/// The name of a retry budget's account. It includes the window, because slots of different lengths cannot be added up.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AccountId {
     /// The deployment's namespace.
@@ -76,18 +75,18 @@ pub struct AccountId {
 /// One atomic update of a retry budget's account.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Posting {
-    /// The limits in force.
+    /// The retry budget's current limits.
     pub limits: Limits,
-    /// First executions to deposit before any withdrawal.
+    /// First executions to count before a retry token is taken.
     pub firsts: u64,
-    /// The withdrawal or refund, if any.
+    /// Whether a retry token is taken or returned.
     pub entry: Entry,
 }
 
-/// The withdrawal or refund in a [`Posting`].
+/// Whether a [`Posting`] takes a token from the retry budget, or returns one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Entry {
-    /// Only deposits first executions.
+    /// Only counts first executions, which earn retry tokens.
     Deposit,
     /// Asks for one re-execution.
     Withdraw,
@@ -95,16 +94,16 @@ pub enum Entry {
     Refund,
 }
 
-/// The result of a posting.
+/// The result of an update of a retry budget.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Posted {
-    /// The posting has succeeded.
+    /// The retry budget was updated.
     Done,
-    /// Nothing was withdrawn.
+    /// The retry budget is spent, so no token was taken.
     Denied(Denied),
 }
 
-/// Why nothing was withdrawn.
+/// Why a retry budget has granted no token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Denied {
     /// How many re-executions the window currently allows.
@@ -113,25 +112,25 @@ pub struct Denied {
     pub after_us: u64,
 }
 
-/// A tenth of a window.
+/// The counts for a tenth of a retry budget's window.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Slot {
-    /// Counted from the beginning of the store's clock.
+    /// The slot's number, counted from the beginning of the store's clock.
     pub number: u64,
-    /// First executions.
+    /// How many first executions this slot has counted.
     pub firsts: u64,
-    /// Re-executions.
+    /// How many re-executions this slot has counted.
     pub retries: u64,
 }
 
-/// What was deposited and withdrawn within a window, oldest first.
+/// A retry budget's counts of first executions and re-executions within its window, oldest first.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Account(Vec<Slot>);
 
 // === impl Limits ===
 
 impl Limits {
-    /// How long a slot is, in µs.
+    /// How long one slot of the retry budget's window is, in µs.
     #[must_use]
     pub const fn slot_us(&self) -> u64 {
         // A tenth of a whole number of seconds is a whole number of µs, and never 0.
@@ -201,7 +200,7 @@ impl Account {
         slots.collect::<Option<_>>().map(Self)
     }
 
-    /// Oldest first.
+    /// The slots of the retry budget's window, oldest first.
     #[must_use]
     pub fn slots(&self) -> &[Slot] {
         &self.0
@@ -218,7 +217,7 @@ impl Account {
         counts.fold((0, 0), |sums, slot| (sums.0 + slot.firsts, sums.1 + slot.retries))
     }
 
-    /// When the account expires, for a window of `window_s`.
+    /// When the retry budget's stored counts expire, for a window of `window_s`.
     #[must_use]
     pub fn expires_at(&self, window_s: u32) -> StoreTime {
         let limits = Limits { ratio_permille: 0, min_per_s: 0, window_s };
@@ -226,7 +225,7 @@ impl Account {
         StoreTime(end.saturating_mul(limits.slot_us()))
     }
 
-    /// Posts to the account, at `now` by the store's clock.
+    /// Applies one update to the retry budget, at `now` by the store's clock.
     pub fn post(&mut self, posting: &Posting, now: StoreTime) -> Posted {
         let Posting { limits, firsts, entry } = posting;
         let current = now.0 / limits.slot_us();
@@ -259,7 +258,7 @@ impl Account {
         Posted::Denied(Denied { quota: limits.quota(sums.0), after_us })
     }
 
-    /// Counts in the slot with this number, which must be the newest.
+    /// Adds first executions and retries to the time slot with this number, which must be the newest.
     fn count(&mut self, number: u64, firsts: u64, retries: u64) {
         // If the clock went back, stay in the newest slot.
         match self.0.last_mut().filter(|slot| slot.number >= number) {

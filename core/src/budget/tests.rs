@@ -1,4 +1,4 @@
-//! Compares the account with a list of all postings.
+//! Compares a retry budget's sliding window with a plain list of all first executions and retries.
 
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -17,7 +17,7 @@ fn withdraw(account: &mut Account, limits: Limits, now_us: u64) -> Posted {
     post(account, limits, 0, Entry::Withdraw, now_us)
 }
 
-/// How many withdrawals are granted in a row.
+/// How many retries the budget grants in a row.
 fn granted(account: &mut Account, limits: Limits, now_us: u64) -> u64 {
     (0..1000).take_while(|_| withdraw(account, limits, now_us) == Posted::Done).count() as u64
 }
@@ -30,7 +30,7 @@ fn a_budget_without_first_executions_allows_its_minimum_of_retries() {
 }
 
 #[test]
-fn first_executions_earn_their_share_rounded_down() {
+fn first_executions_earn_retry_tokens_by_the_budget_ratio_rounded_down() {
     let limits = Limits { min_per_s: 0, ..LIMITS };
     for (firsts, earned) in [(9, 0), (10, 1), (19, 1), (20, 2), (1000, 100)] {
         let mut account = Account::default();
@@ -40,14 +40,14 @@ fn first_executions_earn_their_share_rounded_down() {
 }
 
 #[test]
-fn a_deposit_is_applied_before_the_withdrawal_in_the_same_posting() {
+fn one_retry_budget_update_counts_its_first_executions_before_it_takes_a_token() {
     let limits = Limits { min_per_s: 0, ..LIMITS };
     let mut account = Account::default();
     assert_eq!(post(&mut account, limits, 10, Entry::Withdraw, 0), Posted::Done);
 }
 
 #[test]
-fn a_window_slides_by_tenths() {
+fn a_retry_budget_window_slides_by_tenths_of_its_length() {
     let mut account = Account::default();
     assert_eq!(granted(&mut account, LIMITS, 0), 10);
     let denied = Denied { quota: 10, after_us: 10 * SECOND_US };
@@ -72,14 +72,14 @@ fn retry_tokens_return_one_by_one_as_the_window_slides() {
 }
 
 #[test]
-fn an_empty_quota_means_waiting_for_a_whole_window() {
+fn a_retry_budget_of_zero_tells_the_client_to_wait_for_a_whole_window() {
     let limits = Limits { ratio_permille: 0, min_per_s: 0, window_s: 2 };
     let denied = Denied { quota: 0, after_us: 2 * SECOND_US };
     assert_eq!(withdraw(&mut Account::default(), limits, 0), Posted::Denied(denied));
 }
 
 #[test]
-fn what_was_refunded_can_be_withdrawn_again_and_no_more() {
+fn a_returned_retry_token_can_be_taken_again_but_never_raises_the_budget() {
     let mut account = Account::default();
     assert_eq!(granted(&mut account, LIMITS, 0), 10);
     post(&mut account, LIMITS, 0, Entry::Refund, SECOND_US);
@@ -90,7 +90,7 @@ fn what_was_refunded_can_be_withdrawn_again_and_no_more() {
 }
 
 #[test]
-fn a_rule_and_its_clients_have_accounts_of_their_own() {
+fn a_rule_and_each_of_its_clients_have_separate_retry_budgets() {
     let short = Limits { window_s: 1, ..LIMITS };
     let budget = Budget { rule: Some(LIMITS), client: Some(short) };
     let accounts: Vec<_> = budget.accounts("prod", "payments", "acme").collect();
@@ -103,7 +103,7 @@ fn a_rule_and_its_clients_have_accounts_of_their_own() {
 }
 
 #[test]
-fn accounts_round_trip_and_invalid_text_is_rejected() {
+fn retry_budget_counters_round_trip_as_text_and_invalid_text_is_rejected() {
     let mut account = Account::default();
     post(&mut account, LIMITS, 12, Entry::Deposit, 0);
     withdraw(&mut account, LIMITS, 3 * SECOND_US);
@@ -116,7 +116,7 @@ fn accounts_round_trip_and_invalid_text_is_rejected() {
 }
 
 #[test]
-fn no_two_accounts_have_one_name() {
+fn different_retry_budgets_have_different_names_in_the_store() {
     let account = |namespace: &str, rule: &str, client: Option<&str>, window_s| AccountId {
         namespace: namespace.to_owned(),
         rule: rule.to_owned(),
@@ -135,12 +135,12 @@ fn no_two_accounts_have_one_name() {
     assert_eq!(names.len(), all.len());
 }
 
-/// Everything that was ever posted: when, and what.
+/// Every update of the retry budget: its time slot, first executions and retries.
 #[derive(Default)]
 struct Book(Vec<(u64, u64, u64)>);
 
 impl Book {
-    /// The sums of the window that ends with slot `current`.
+    /// The first executions and retries in the window that ends with slot `current`.
     fn sums(&self, current: u64) -> (u64, u64) {
         let first = (current + 1).saturating_sub(SLOTS);
         let within = self.0.iter().filter(|(slot, ..)| (first..=current).contains(slot));
@@ -158,7 +158,7 @@ fn limits() -> impl Strategy<Value = Limits> {
 
 proptest! {
     #[test]
-    fn an_account_grants_exactly_the_retries_that_the_formula_allows(
+    fn a_retry_budget_grants_exactly_the_retries_that_its_ratio_and_minimum_allow(
         limits in limits(),
         steps in vec((0..3_000_000_u64, 0..40_u64, any::<bool>()), 1..200),
     ) {

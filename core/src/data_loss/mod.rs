@@ -19,7 +19,7 @@ mod tests;
 
 pub use restore::{joined, ran_twice, replaces};
 
-/// How often the time is written, in µs.
+/// How often servers write the time into the store to detect data loss, in µs.
 pub const INTERVAL_US: u64 = 1_000_000;
 
 /// If the store's clock jumps by more than an hour, it may be wrong. Time synchronisation corrects far less.
@@ -29,32 +29,33 @@ pub const LARGE_JUMP_US: u64 = 60 * 60 * 1_000_000;
 /// time to correct it.
 pub const STEADY_US: u64 = 6 * 60 * 60 * 1_000_000;
 
-/// How many of the latest gaps are kept: for longer than an idle gateway stays silent.
+/// How many of the latest intervals between timestamp writes are kept: for longer than an idle gateway stays silent.
 const RECENT_GAPS: usize = 16;
 
-/// How many long gaps are kept besides, for gateways that were cut off.
+/// How many older, long intervals between timestamp writes are kept too, for gateways that were cut off.
 const LONG_GAPS: usize = 8;
 const LONG_GAP_US: u64 = 5 * INTERVAL_US;
 
-/// How many namespaces a loss names. A deployment has a few.
+/// How many namespaces a recorded data loss can name. A deployment has a few.
 const NAMESPACES_MAX: usize = 256;
 
 /// What a server or a gateway remembers of a [`Stamp`]: which store it was, and which time it had.
 pub type SeenStamp = state_v1::Sighting;
 
-/// A stamp in the store, with the store's id and the time of its last write. Times are µs of the store's clock.
+/// A heartbeat entry that reveals data loss, with the store's id and the time of its last write.
+/// Times are µs of the store's clock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stamp {
     /// The store's random id. A copy of the store has the same id.
     pub id: u64,
-    /// When the stamp was first written.
+    /// When the store's first heartbeat was written.
     pub born_us: u64,
-    /// When the stamp was last written. This only rises.
+    /// When the store's latest heartbeat was written. This only rises.
     pub at_us: u64,
-    /// Intervals between consecutive writes. A stamp that was seen inside an interval proves a loss, even after
-    /// later writes.
+    /// Intervals between consecutive heartbeats. A heartbeat that somebody saw inside an interval proves data loss,
+    /// even after later writes.
     gaps: Vec<(u64, u64)>,
-    /// The latest loss.
+    /// The store's latest data loss.
     pub loss: Option<Loss>,
     /// Whether a copy into this store has begun, and not ended.
     pub incomplete: bool,
@@ -85,11 +86,11 @@ pub struct Loss {
     pub only: Option<BTreeSet<String>>,
     /// Whether a restored backup has shortened the period. Gateways may still report the longer period.
     pub is_restored: bool,
-    /// Whether an operator has acknowledged the loss.
+    /// Whether an operator has acknowledged the data loss.
     pub acknowledged: bool,
 }
 
-/// How a loss was detected.
+/// How a store's data loss was detected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Cause {
@@ -101,21 +102,21 @@ pub enum Cause {
     Other,
 }
 
-/// What a store knows of an execution that has had its claim.
+/// Whether a store still knows an execution whose claim it has granted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trace {
     /// The record still has the execution.
     Kept,
-    /// The execution is lost, and the next retry would run.
+    /// The store has lost the execution, and the next retry would run.
     Missing,
-    /// The execution is lost, and the key has had another execution.
+    /// The store has lost the execution, and the key has had another execution.
     Repeated,
 }
 
 // === impl Stamp ===
 
 impl Stamp {
-    /// A store's first stamp.
+    /// A store's first heartbeat entry.
     #[must_use]
     pub const fn new(id: u64, now: StoreTime) -> Self {
         Self {
@@ -131,13 +132,13 @@ impl Stamp {
         }
     }
 
-    /// The part of the stamp that servers and gateways remember.
+    /// The part of the store's heartbeat that servers and gateways remember, to detect data loss later.
     #[must_use]
     pub const fn as_seen(&self) -> SeenStamp {
         SeenStamp { store: self.id, born_us: self.born_us, at_us: self.at_us }
     }
 
-    /// When the stamp was last written, for people. After a jump to 2028 and back, `at_us` stays in 2028.
+    /// When the heartbeat was last written, for display. After a clock jump to 2028 and back, `at_us` stays in 2028.
     #[must_use]
     pub fn written_at_us(&self) -> u64 {
         self.clock_us.unwrap_or(self.at_us)
@@ -153,13 +154,13 @@ impl Stamp {
         self.clock_doubt_left_us.map(|left_us| left_us.min(STEADY_US))
     }
 
-    /// Whether it is time to write, also after the clock has gone back.
+    /// Whether the store's next heartbeat is due, also after the clock has gone back.
     #[must_use]
     pub const fn is_due(&self, now: StoreTime) -> bool {
         now.0.abs_diff(self.at_us) >= INTERVAL_US
     }
 
-    /// Writes the time.
+    /// Moves the heartbeat's time forward, and remembers the interval since its last write.
     pub fn advance(&mut self, now: StoreTime) {
         let last = self.loss.as_ref().map_or(0, |loss| loss.until_us).max(self.at_us);
         let next = now.0.max(last.saturating_add(1));
@@ -171,7 +172,7 @@ impl Stamp {
         self.gaps.extend(long.take(LONG_GAPS));
     }
 
-    /// The loss that `seen` proves, if this stamp was read after it.
+    /// The data loss, if the store does not know the heartbeat that was `seen` in it. Read `self` after `seen`.
     #[must_use]
     pub fn lacks(&self, seen: &SeenStamp) -> Option<Loss> {
         let (cause, from_us) = if seen.store != self.id {
@@ -185,7 +186,7 @@ impl Stamp {
         Some(Loss::new(seen.store, cause, from_us, seen.at_us))
     }
 
-    /// Whether `found` is a part of the loss that is recorded.
+    /// Whether the data loss `found` is a part of the loss that is already recorded.
     #[must_use]
     pub fn knows(&self, found: &Loss) -> bool {
         self.loss.as_ref().is_some_and(|known| {
@@ -198,10 +199,10 @@ impl Stamp {
         })
     }
 
-    /// Records a loss, unless it is already known. Merges it with any unacknowledged loss.
+    /// Records a data loss, unless it is already known. Merges it with any unacknowledged loss.
     pub fn record(&mut self, mut found: Loss, now: StoreTime) {
         if found.only.is_some() {
-            // A time in the future would hide later losses.
+            // End the reported data loss at `now` at the latest. A time in the future would hide later losses.
             found.until_us = found.until_us.min(now.0);
         }
         if self.knows(&found) {
@@ -217,8 +218,8 @@ impl Stamp {
         self.advance(now);
     }
 
-    /// Records a loss that a gateway or a backup proves. If it is new, no server remembers which tokens were
-    /// revoked. A gateway with limited rights must not be able to lock operators out.
+    /// Records a data loss that a gateway or a backup proves. If it is new, operators' tokens are distrusted, because
+    /// no server remembers which were revoked. A gateway with limited rights must not be able to lock operators out.
     pub fn record_unwitnessed(&mut self, found: Loss, now: StoreTime) {
         if found.only.is_none() && !self.knows(&found) {
             self.doubts_tokens_before_us =
@@ -234,7 +235,7 @@ impl Stamp {
         self.id == backup.id || lost.map_or(self.born_us > backup.at_us, |it| it.store == backup.id)
     }
 
-    /// A backup from `at_us` was added, so the loss begins there.
+    /// Shortens the recorded data loss to begin at `at_us`, because a backup from that time was restored.
     pub fn restored(&mut self, at_us: u64) {
         let is_shorter = |it: &&mut Loss| (it.from_us..it.until_us).contains(&at_us);
         if let Some(loss) = self.loss.as_mut().filter(is_shorter) {
@@ -242,21 +243,22 @@ impl Stamp {
         }
     }
 
-    /// Ends the loss, unless it has grown beyond the `until_us` that the operator saw.
+    /// Marks the data loss as acknowledged, unless it has grown beyond the `until_us` that the operator saw.
     pub fn acknowledge(&mut self, until_us: u64) {
         if let Some(loss) = self.loss.as_mut().filter(|it| it.until_us <= until_us) {
             loss.acknowledged = true;
         }
     }
 
-    /// An operator has confirmed the tokens from before `before_us`. A doubt about later tokens stays.
+    /// After data loss, an operator has confirmed the admin tokens from before `before_us`. If later tokens are
+    /// distrusted too, nothing changes.
     pub const fn confirm_tokens(&mut self, before_us: u64) {
         if self.doubts_tokens_before_us <= before_us {
             self.doubts_tokens_before_us = 0;
         }
     }
 
-    /// The loss that no operator has acknowledged.
+    /// The data loss that no operator has acknowledged.
     #[must_use]
     pub fn open_loss(&self) -> Option<&Loss> {
         self.loss.as_ref().filter(|loss| !loss.acknowledged)
@@ -266,7 +268,7 @@ impl Stamp {
 // === impl Loss ===
 
 impl Loss {
-    /// An unacknowledged loss that affects all namespaces.
+    /// An unacknowledged data loss that affects all namespaces.
     #[must_use]
     pub const fn new(store: u64, cause: Cause, from_us: u64, until_us: u64) -> Self {
         Self {
@@ -280,12 +282,12 @@ impl Loss {
         }
     }
 
-    /// Merges the unacknowledged losses in all `stamps`.
+    /// Merges the unacknowledged data losses that the heartbeat entries in `stamps` record.
     pub fn open_in<'a>(stamps: impl IntoIterator<Item = &'a Stamp>) -> Option<Self> {
         stamps.into_iter().filter_map(Stamp::open_loss).cloned().reduce(Self::and)
     }
 
-    /// Whether the loss affects rules in `namespace`.
+    /// Whether the data loss affects rules in `namespace`.
     #[must_use]
     pub fn affects(&self, namespace: &str) -> bool {
         self.only.as_ref().is_none_or(|only| only.contains(namespace))
@@ -308,7 +310,7 @@ impl Trace {
     #[must_use]
     pub fn of(execution: ExecutionId, fence: Fence, record: Option<&Record>) -> Self {
         match record {
-            // The history is full of later executions, so this execution may have been evicted rather than lost.
+            // The record's list of executions is full of later ones, so this one may have been evicted, not lost.
             Some(record)
                 if record.history.iter().filter(|past| past.fence > fence).count()
                     == HISTORY_MAX =>

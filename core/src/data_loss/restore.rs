@@ -49,7 +49,8 @@ fn is_same_try(backup: &Record, present: &Record) -> bool {
         || present.history.iter().any(is_earlier_attempt)
 }
 
-/// Whether the backup has the better version of one try. Only a reopening undoes a success.
+/// Whether the backup has the better version of one try to pay an order. A success is undone only if the service has
+/// said that the payment has failed after all.
 fn knows_more(backup: &Record, present: &Record) -> bool {
     if backup.is_reopened() || present.is_reopened() {
         return !present.is_reopened() && backup.fence >= present.fence;

@@ -14,7 +14,7 @@ fn found(stamp: &Stamp, seen: &Stamp) -> Option<(Cause, StoreTime)> {
 }
 
 #[test]
-fn outages_and_clocks_that_jump_are_no_loss() {
+fn store_outages_and_clock_jumps_do_not_count_as_data_loss() {
     let (mut stamp, mut seen) = (Stamp::new(1, second(100)), Vec::new());
     for n in (101..140).chain([900, 901, 50, 51]).chain((1..40).map(|n| n * 1_000)) {
         seen.push(stamp.clone());
@@ -25,7 +25,7 @@ fn outages_and_clocks_that_jump_are_no_loss() {
 }
 
 #[test]
-fn empty_older_and_other_stores_are_different_losses() {
+fn emptied_rolled_back_and_replaced_stores_are_different_causes_of_data_loss() {
     let backup = served(Stamp::new(1, second(10)), 11..21);
     let seen = served(backup.clone(), 21..60);
     assert_eq!(found(&Stamp::new(2, second(70)), &seen), Some((Cause::Empty, second(10))));
@@ -35,7 +35,7 @@ fn empty_older_and_other_stores_are_different_losses() {
 }
 
 #[test]
-fn an_acknowledgement_ends_only_the_loss_that_the_operator_saw() {
+fn an_acknowledgement_covers_only_the_data_loss_that_the_operator_saw() {
     let mut stamp = Stamp::new(1, second(10));
     let loss = |until| Loss::new(1, Cause::Older, second(10).0, second(until).0);
     stamp.record(loss(20), second(30));
@@ -50,7 +50,7 @@ fn an_acknowledgement_ends_only_the_loss_that_the_operator_saw() {
 }
 
 #[test]
-fn a_limited_gateway_stops_only_its_namespace_and_hides_nothing() {
+fn data_loss_reported_for_one_namespace_affects_no_other_and_hides_no_later_loss() {
     let mut stamp = Stamp::new(1, second(10));
     let only = Some(BTreeSet::from(["cards".to_owned()]));
     stamp.record(Loss { only, ..Loss::new(1, Cause::Other, 0, u64::MAX) }, second(20));
@@ -62,7 +62,7 @@ fn a_limited_gateway_stops_only_its_namespace_and_hides_nothing() {
 }
 
 #[test]
-fn a_late_report_makes_a_loss_longer_unless_a_backup_has_that_time() {
+fn a_late_report_extends_the_period_of_data_loss_unless_a_restored_backup_covers_it() {
     let mut stamp = Stamp::new(1, second(10));
     let since = |from| Loss::new(1, Cause::Older, second(from).0, second(20).0);
     stamp.record(since(15), second(30));
@@ -74,7 +74,7 @@ fn a_late_report_makes_a_loss_longer_unless_a_backup_has_that_time() {
 }
 
 #[test]
-fn a_confirmation_of_tokens_does_not_end_a_later_doubt() {
+fn confirming_older_admin_tokens_after_data_loss_leaves_newer_ones_distrusted() {
     let mut stamp = Stamp { doubts_tokens_before_us: 9, ..Stamp::new(1, StoreTime(10)) };
     stamp.confirm_tokens(5);
     assert_eq!(stamp.doubts_tokens_before_us, 9);

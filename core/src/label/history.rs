@@ -1,4 +1,4 @@
-//! The stored histories of a label.
+//! The label index: for each order label, a stored list (its *history*) of the keys that have had that label.
 //!
 //! All clients share a label's history until it is full, so a payment usually writes one entry, and a line of a
 //! provider's file can be compared with the keys of all clients. After that, each client gets a history of its
@@ -11,30 +11,30 @@ use crate::key::identity::Identity;
 use crate::operation::Seen;
 use crate::time::StoreTime;
 
-/// The keys of one label in one namespace: of all clients, or of one.
+/// The keys that have had one order label in one namespace: the keys of all clients, or of one client.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LabelHistory {
     /// Up to [`KEYS_MAX`] keys, oldest first.
     pub keys: Vec<LabelledKey>,
-    /// Set if the label has had more than [`KEYS_MAX`] keys: until when the omitted keys need the history, in µs.
+    /// Set if the order label has had more than [`KEYS_MAX`] keys: until when the omitted keys need this list, in µs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub overflows_until_us: Option<u64>,
-    /// Whether the full history has omitted only keys with `may_be_dropped`.
+    /// Whether all keys that did not fit into this list are unauthenticated ones, with `may_be_dropped`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub overflows_by_strangers: bool,
-    /// In a full shared history: the time from which every omitted key is in its client's own history, in µs.
-    /// Unauthenticated keys get no such history. Nor do keys from older servers, which drop this field.
+    /// If the list for all clients is full: the time from which every omitted key is in its client's own list, in µs.
+    /// Unauthenticated keys get no such list. Nor do keys from older servers, which drop this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clients_complete_from_us: Option<u64>,
-    /// In a client's full history: the latest success that it had no room for.
+    /// If a client's own list of keys is full: the latest successful key that did not fit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub latest_success: Option<LabelledKey>,
-    /// How many successes the full history has omitted.
+    /// How many successful keys did not fit into this list.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub successes_left_out: u64,
 }
 
-/// A label's shared history and one client's own history, merged.
+/// The keys with one order label, merged from the list for all clients and one client's own list.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OrderHistory {
     /// The client's keys, and some or all keys of other clients.
@@ -52,7 +52,7 @@ const fn is_zero(count: &u64) -> bool {
 }
 
 impl OrderHistory {
-    /// Joins the `shared` history with the client's `own`, which is empty unless the shared one is full.
+    /// Merges an order label's `shared` list of keys with the client's `own`, which is empty unless `shared` is full.
     #[must_use]
     pub fn new(mut shared: LabelHistory, own: &LabelHistory, now: StoreTime) -> Self {
         let lacks_other_clients = shared.overflows_until_us.is_some();
@@ -73,17 +73,17 @@ impl OrderHistory {
 }
 
 impl LabelHistory {
-    /// Adds `note` to a shared history, unless that has a later entry for the key. Returns whether the history has
-    /// changed.
+    /// Adds `note` to the order label's list for all clients, unless that has a later entry for the key. Returns
+    /// whether the list has changed.
     ///
-    /// Keys that a full history leaves out change it at most once a day. So a label that all payments share,
-    /// such as a shop's name, does not make them wait for each other.
+    /// Keys that a full list leaves out change it at most once a day. So a label that all payments share, such as a
+    /// shop's name, does not make them wait for each other.
     pub fn add(&mut self, note: &LabelledKey) -> bool {
         if let Some(has_changed) = self.update(note) {
             return has_changed;
         }
         let is_full = self.overflows_until_us.is_some();
-        // The claim would have added this key. It is missing, so it was dropped while this update was queued.
+        // Skip this unauthenticated key. Its claim would have added it, so it was dropped while this update was queued.
         if note.may_be_dropped && note.standing != Standing::Running && !is_full {
             return false;
         }
@@ -105,8 +105,8 @@ impl LabelHistory {
             || before != (self.overflows_by_strangers, self.clients_complete_from_us)
     }
 
-    /// The entries to add to the client's own history after [`Self::add`]. Empty unless this shared history is full.
-    /// Includes the client's earlier keys, so that the client's history outlives them all.
+    /// The keys to add to the client's own list for the order label after [`Self::add`]. Empty unless this shared list
+    /// is full. Includes the client's earlier keys, so that the client's list outlives them all.
     #[must_use]
     pub fn for_client(&self, note: &LabelledKey) -> Vec<LabelledKey> {
         if self.overflows_until_us.is_none() || note.may_be_dropped {
@@ -117,8 +117,8 @@ impl LabelHistory {
         earlier.chain([note]).cloned().collect()
     }
 
-    /// Adds `note` to a client's history, and returns whether it has changed. A full history evicts a decline if it has
-    /// one. Otherwise it keeps only the latest omitted success, and a count.
+    /// Adds `note` to a client's own list for the order label, and returns whether it has changed. A full list evicts a
+    /// declined key if it has one. Otherwise it keeps only the latest omitted success, and a count.
     pub fn add_for_client(&mut self, note: &LabelledKey) -> bool {
         if let Some(has_changed) = self.update(note) {
             return has_changed;
@@ -157,7 +157,7 @@ impl LabelHistory {
                 && (key.rule == note.rule || key.is_order && note.is_order)
                 && key.standing != Standing::Declined
         };
-        // Ignore a key that did not fit into the history: a label with that many keys does not identify one order.
+        // Ignore a key that did not fit into the list: an order label with that many keys does not identify one order.
         matches!(note.standing, Standing::Succeeded | Standing::Unknown)
             && self.keys.iter().any(|key| key.identity == note.identity)
             && self.keys.iter().any(is_rival)
@@ -173,7 +173,7 @@ impl LabelHistory {
         Some(is_later)
     }
 
-    /// Extends the history's retention to cover a key that it omits. Returns whether the history has changed.
+    /// Extends this list's retention to cover a key that did not fit. Returns whether the list has changed.
     fn overflow(&mut self, note: &LabelledKey) -> bool {
         let is_too_short = self.overflows_until_us.is_none_or(|until_us| until_us < note.until_us);
         if is_too_short {
@@ -182,10 +182,10 @@ impl LabelHistory {
         is_too_short
     }
 
-    /// Removes an unauthenticated key that was dropped, unless its entry in the history is newer than `last_seen`.
-    /// Returns whether the history has changed.
+    /// Removes a dropped, unauthenticated key from the order label's list, unless its entry is newer than `last_seen`.
+    /// Returns whether the list has changed.
     pub fn remove_dropped(&mut self, identity: Identity, last_seen: Seen) -> bool {
-        // A history that has overflowed may have omitted this key's success, so keep the key.
+        // A list that has overflowed may have omitted this key's success, so keep the key.
         if self.overflows_until_us.is_some() && !self.overflows_by_strangers {
             return false;
         }
@@ -205,7 +205,7 @@ impl LabelHistory {
         true
     }
 
-    /// When no key needs the history any more.
+    /// When the order label's list of keys expires, because none of them needs it any more.
     #[must_use]
     pub fn expires_at(&self) -> StoreTime {
         let ends = self.keys.iter().map(|key| key.until_us).chain(self.overflows_until_us);

@@ -1,8 +1,8 @@
-//! Which keys have had the same label, and their outcomes.
+//! Which keys have had the same label, such as an order number, and their outcomes.
 //!
-//! A customer who gets no result may pay order 1001 again with a new key. The first key is still held
-//! weeks after the second one has expired. Its [doubts](crate::doubt) need to know that the order was
-//! paid, so a label's history outlives each of its keys, and ends with the last one.
+//! A customer who gets no result may pay order 1001 again with a new key. The first key is still held weeks after the
+//! second one has expired. The [warnings for operators](crate::doubt) need to know that the order was paid, so a
+//! label's list of keys (its *history*) outlives each of them, and ends with the last one.
 
 mod history;
 pub mod recheck;
@@ -17,15 +17,15 @@ use crate::key::identity::{Identity, framed_digest};
 use crate::record::{Record, Subject};
 use crate::transition::stored_error::{Obstacle, obstacle};
 
-/// How many keys a history names. A label with more keys does not name one operation.
+/// How many keys one list of the label index has. An order label with more keys does not name one operation.
 pub const KEYS_MAX: usize = 16;
 
-/// Extra retention for the history of an open key. A running key can become held some hours after its claim, and the
-/// update of the history may be lost.
+/// Extra retention in the label index for a key without a result. A running key can become held some hours after its
+/// claim, and the update of the index may be lost.
 const MARGIN_US: u64 = 86_400_000_000;
 
 impl Standing {
-    /// The standing of the key with this `record`, if another key of its order is to run again.
+    /// Whether the key with this `record` has taken effect, judged before another key of its order runs again.
     ///
     /// No operator reviews these keys one by one. So a stored error that may have had an effect counts as unknown.
     #[must_use]
@@ -37,7 +37,7 @@ impl Standing {
     }
 }
 
-/// The name of the history of `subject`'s label. `None` without a label. Case does not matter.
+/// The store's name for the list of keys with `subject`'s order label, in any letter case. `None` without a label.
 #[must_use]
 pub fn history_name(subject: &Subject) -> Option<[u8; 32]> {
     if subject.label.is_empty() {
@@ -47,13 +47,13 @@ pub fn history_name(subject: &Subject) -> Option<[u8; 32]> {
     Some(framed_digest([subject.namespace.as_bytes(), label.as_bytes()]))
 }
 
-/// The name of the history that `client` gets of its own once the label's history `shared` is full.
+/// The store's name for `client`'s own list of keys with an order label, which is used once the list `shared` is full.
 #[must_use]
 pub fn client_history_name(shared: &[u8; 32], client: &str) -> [u8; 32] {
     framed_digest([b"client".as_slice(), shared, client.as_bytes()])
 }
 
-/// One key in a label's history.
+/// An entry of the label index: one key that has had an order label.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LabelledKey {
     /// The key's identity, in hexadecimal.
@@ -62,17 +62,17 @@ pub struct LabelledKey {
     pub client: String,
     /// The key's rule.
     pub rule: String,
-    /// What the key has done.
+    /// Whether the key's request has taken effect.
     pub standing: Standing,
-    /// When the key got this standing, in µs.
+    /// When the key became running, succeeded, or whatever `standing` says, in µs.
     pub at_us: u64,
     /// With `revision`, this orders the updates of one key.
     pub fence: u64,
     /// The revision of the key's record.
     pub revision: u64,
-    /// Until when the key needs the history, in µs.
+    /// Until when the key needs its order label's list of keys, in µs.
     pub until_us: u64,
-    /// Whether the key is [unauthenticated](crate::retention::strangers), and leaves the history if it is dropped.
+    /// Whether the key is [unauthenticated](crate::retention::strangers), and leaves the label index if it is dropped.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub may_be_dropped: bool,
     /// Whether the key is an [order](crate::record::order). Two orders with one label are two operations, such as a
@@ -90,7 +90,7 @@ impl LabelledKey {
         (self.fence, self.revision, self.until_us) > (known.fence, known.revision, known.until_us)
     }
 
-    /// The history's entry for the key with this `record`.
+    /// The label index's entry for the key with this `record`.
     #[must_use]
     pub fn of(identity: Identity, record: &Record) -> Self {
         let standing = Standing::of(record);

@@ -8,12 +8,12 @@ use crate::record::Record;
 use crate::time::StoreTime;
 use crate::transition::OtherKeysVerdict;
 
-/// Another key of the same client and label.
+/// Another key of the same client, with the same order label.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OrderKey {
-    /// What the key's record says now, or else what the label's history knows.
+    /// What the key's record says now, or else what the label index knows about the key.
     pub note: LabelledKey,
-    /// Whether the key has a record without a result, so that its standing can still change.
+    /// Whether the key has a record without a result, so that it can still succeed or fail.
     pub is_open: bool,
 }
 

@@ -7,22 +7,22 @@ use crate::record::{Record, Subject};
 use crate::time::StoreTime;
 use crate::transition::duplicates::Finding;
 
-/// A key of a label, with its record unless that has expired.
+/// A key's entry in the label index, with its record unless that has expired.
 type Key<'a> = (LabelledKey, Option<&'a Record>);
 
-/// A success that is not its order's first.
+/// A successful payment of an order that was already paid.
 #[derive(Clone, Copy, Debug)]
 pub struct SecondSuccess<'a> {
     /// The key that has paid the order again.
     pub identity: Identity,
     /// That key's record.
     pub record: &'a Record,
-    /// What is listed. All servers make the same finding, whichever success they have noted.
+    /// The entry for the list of duplicates. All servers make the same entry, whichever success they have stored.
     pub finding: Finding,
 }
 
-/// The second successes under `rule` among the `keys` of one client and label.
-/// A refund under another rule has the same label, and pays nothing twice.
+/// The double payments under `rule` among one client's `keys` with the same order label. A refund under another rule
+/// has the same label, and pays nothing twice.
 #[must_use]
 pub fn second_successes<'a>(
     rule: &str,
@@ -34,8 +34,8 @@ pub fn second_successes<'a>(
         .filter(|(key, _)| key.rule == rule || key.is_order)
         .filter(|key| counts_as_payment(key))
         .collect();
-    // A "done" that finds another success lists its own key as a duplicate at once. Sort that key last, so that this
-    // function makes the same finding, and the entry is written again if it was lost.
+    // If the service says "done" about a key whose order is paid, that key is listed as a duplicate at once. Sort that
+    // key last, so that this function makes the same entry, which is written again if it was lost.
     let is_suspected_by_done = |record: &Record| record.is_said_done() && is_suspected(record);
     successes.sort_by_key(|(key, record)| {
         (record.is_some_and(is_suspected_by_done), key.fence, &key.identity)

@@ -1,4 +1,4 @@
-//! The reports of filters up to 0.5.0, and what servers of those versions read in today's reports.
+//! The observe-mode reports of filters up to 0.5.0, and what servers of those versions read in today's reports.
 
 use crate::key::identity::Identity;
 use crate::operation::FailKind;
@@ -9,12 +9,12 @@ use crate::record::{ExecutionId, FinalKind, OnAmbiguous, Redirect, Subject};
 use crate::time::StoreTime;
 use crate::wire::state_v1::{Observation, ObservedOrder, OrderResult};
 
-/// Repeats `run` in the fields that older servers read.
+/// Copies the observe-mode request `run` into the report's fields that older servers read.
 pub fn describe(observation: &mut Observation, run: &ObservedRun) {
     let (subject, terms) = (&run.claim.subject, &run.claim.terms);
     (observation.ttl_us, observation.strangers) = (terms.ttl_us, terms.strangers.map(Into::into));
     if subject.is_session {
-        // Older servers would take the session for a key, and its next purchase for a duplicate.
+        // Report no run: older servers would take the login session for a key, and its next purchase for a duplicate.
         (observation.ran, observation.failed) = (false, false);
         return;
     }
@@ -83,7 +83,8 @@ pub fn runs(
             Err(fail) if observation.failed => fail.status = Some(500),
             Ok(_) | Err(_) => {}
         }
-        // Only an unknown outcome shows whether the rule holds, and the strictest terms would count.
+        // Assume the weakest `on_ambiguous`, since a record keeps the strictest. Only the report of an unknown outcome
+        // shows whether the rule blocks retries.
         if observation.may_rerun || status.is_some() {
             run.claim.terms.on_ambiguous = OnAmbiguous::Reexecute;
         }
@@ -99,7 +100,7 @@ pub fn runs(
     if let Some(order) = &observation.order
         && matches!(order.result(), OrderResult::Paid | OrderResult::Unknown)
     {
-        // The first claim supplies the order's digest.
+        // The order's identity stands in for its digest, until the first claim supplies the real one.
         let subject = Subject {
             label: order.label.clone(),
             order: order.identity.as_slice().try_into().ok().map(OrderDigest),

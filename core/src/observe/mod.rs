@@ -1,4 +1,4 @@
-//! What a gateway reports about a request that it only observes, besides its claim and its result.
+//! What a gateway reports about a request in observe mode, besides its claim and its result.
 //!
 //! [`crate::transition::observed`] decides what enforcing would have done with those. This module has what no record
 //! can show: Envoy's own retries, requests that only look alike, and why a result may not be what enforcing would get.
@@ -52,7 +52,7 @@ pub fn cannot_tell(
     if response.was_retried() {
         return Some(CannotTell::EnvoyRetried);
     }
-    // An attached request takes the same way in both modes.
+    // In attached mode, the client's own request goes to the service, whether the rule observes or enforces.
     let Execute::Detached { timeout_ms, .. } = rule.execute else { return None };
     let is_unanswered = origin(response) == Origin::Unknown;
     if is_unanswered && response.details.is_some_and(is_ended_by_client) {
@@ -78,7 +78,7 @@ impl ObservedRun {
 }
 
 impl Observation {
-    /// What operators see of the observed request, which a gateway of `namespace` has reported.
+    /// What operators see of an observe-mode request that a gateway of `namespace` has reported.
     #[must_use]
     pub fn subject(&self, namespace: &str) -> Subject {
         let [rule, client, request, request_id] =
@@ -100,7 +100,7 @@ pub fn name_by_content(client: &Identity, fingerprint: &[u8; 32]) -> [u8; 32] {
     framed_digest([&client.0[..], fingerprint])
 }
 
-/// The latest request with some content, as the store keeps it.
+/// A client's latest request with a given fingerprint. Observe mode stores it to find retries that share no key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecentRequest {
     /// When the request ended.

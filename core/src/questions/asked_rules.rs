@@ -1,14 +1,14 @@
-//! Which rules a server asks about, and at which addresses.
+//! For which rules a server asks the service about unknown outcomes, and at which URLs.
 
 use crate::operation::{Reply, Verdict};
 use crate::record::OnAmbiguous;
 
-/// Where a server asks about the keys of one rule.
+/// Where a server asks the service about the unknown outcomes of one rule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AskedRule {
-    /// The address that gets the questions.
+    /// The service's URL that says whether a request took effect.
     pub url: String,
-    /// Whether answers are only shown, and decide nothing.
+    /// Whether the service's answers are only shown to operators, and decide no key.
     pub is_trial: bool,
 }
 
@@ -101,7 +101,7 @@ impl AskedRules {
         Ok(())
     }
 
-    /// Where to ask about `rule` in `namespace`. An address for that namespace comes before one for all.
+    /// Where to ask the service about keys of `rule` in `namespace`. A URL for that namespace overrides a general one.
     #[must_use]
     pub fn find(&self, namespace: &str, rule: &str) -> Option<&AskedRule> {
         self.entry(Some(namespace), rule).or_else(|| self.entry(None, rule))
@@ -113,7 +113,7 @@ impl AskedRules {
         self.find(namespace, rule).is_some_and(|asked| !asked.is_trial)
     }
 
-    /// Whether the server asks about no rule, not even as a trial.
+    /// Whether no rule has a URL for asking the service, in `ask` or in `ask_trial`.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
@@ -142,8 +142,8 @@ impl AskedRules {
 }
 
 impl Reply {
-    /// Makes this the reply of a rule with `hold`, for a server that does not [decide](AskedRules::decides)
-    /// the key's rule. Otherwise a client would come back for an answer that nobody asks for.
+    /// Turns `ask` into `hold` in this reply, for a server that does not let the service [decide](AskedRules::decides)
+    /// the rule's keys. Otherwise a client would come back for an answer that nobody asks for.
     ///
     /// The record keeps its stored settings, so the server asks about the key once it has an address.
     pub fn hold_instead_of_asking(&mut self) {
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_for_one_namespace_comes_before_one_for_all() {
+    fn an_ask_url_for_one_namespace_overrides_the_url_for_all_namespaces() {
         let rules =
             parse(&["pay=http://127.0.0.1/all?a=b"], &["eu/pay=https://127.0.0.2/eu"]).unwrap();
         assert_eq!(rules.find("us", "pay").unwrap().url, "http://127.0.0.1/all?a=b");
@@ -185,27 +185,27 @@ mod tests {
     }
 
     #[test]
-    fn a_rule_with_a_slash_in_its_name_is_written_with_its_namespace() {
+    fn the_ask_setting_needs_a_namespace_before_a_rule_name_with_a_slash() {
         let rules = parse(&["default/v1/pay=http://127.0.0.1/"], &[]).unwrap();
         assert!(rules.decides("default", "v1/pay"));
         assert!(!rules.decides("other", "v1/pay"));
     }
 
     #[test]
-    fn a_rule_that_is_named_like_a_path_needs_no_namespace() {
+    fn the_ask_setting_needs_no_namespace_before_a_rule_name_that_begins_with_a_slash() {
         let rules = parse(&["/v1/pay=http://127.0.0.1/"], &[]).unwrap();
         assert!(rules.decides("default", "/v1/pay"));
     }
 
     #[test]
-    fn a_wildcard_is_an_error_and_not_the_name_of_a_rule() {
+    fn the_ask_setting_rejects_a_wildcard_as_rule_or_namespace() {
         for value in ["*=http://127.0.0.1/", "*/pay=http://127.0.0.1/", "eu/*=http://127.0.0.1/"] {
             assert_eq!(parse(&[value], &[]), Err(AskedRuleError::Wildcard), "{value}");
         }
     }
 
     #[test]
-    fn invalid_values_are_rejected_without_repeating_the_address() {
+    fn an_invalid_ask_setting_is_rejected_without_its_url_in_the_error() {
         let url = "http://127.0.0.1/?token=secret";
         for name in ["", "=", "eu/=", "p y="] {
             let error = parse(&[&format!("{name}{url}")], &[]);
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rule_has_only_one_address() {
+    fn a_second_ask_url_for_the_same_rule_is_rejected() {
         let error = parse(&["pay=http://127.0.0.1/a"], &["pay=http://127.0.0.1/b"]);
         assert_eq!(error, Err(AskedRuleError::Repeated("pay".to_owned())));
     }

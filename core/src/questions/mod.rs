@@ -5,7 +5,7 @@
 //! overdue: the server tells a person, and retries hear that the outcome is unknown. But it goes on asking, once a
 //! minute, for as long as the key is held.
 //!
-//! The service is never asked about a request that was only observed, because that request had no derived key and no fence.
+//! The service is never asked about a request from observe mode, because that request had no derived key and no fence.
 
 mod asked_rules;
 
@@ -17,15 +17,16 @@ use crate::record::attempts::Attempt;
 use crate::record::{OnAmbiguous, Record, State};
 use crate::time::StoreTime;
 
-/// How long a server asks about one attempt before it tells a person, in µs.
+/// How long a server asks the service about one attempt's outcome before it notifies an operator, in µs.
 pub const PATIENCE_US: u64 = 30 * 60 * 1_000_000;
 
 const FIRST_PAUSE_US: u64 = 1_000_000;
 
-/// Short enough that clients have their result within a minute after the service is back.
+/// The longest backoff between questions to the service, so that clients have their result within a
+/// minute after the service is back.
 const LONGEST_PAUSE_US: u64 = 20_000_000;
 
-/// The pause between two questions about an overdue key.
+/// The pause between two questions to the service about a key that is still undecided after `PATIENCE_US`.
 const OVERDUE_PAUSE_US: u64 = 60_000_000;
 
 /// Why the outcome of a key is unknown.
@@ -51,12 +52,12 @@ pub struct UnknownOutcome {
     pub last_status: Option<u16>,
     /// Since when the outcome is unknown.
     pub since: StoreTime,
-    /// No question is sent before this time, because a gateway still listens for a late answer.
+    /// The service is not asked before this time, because a gateway still waits for a response after the timeout.
     pub ask_from: StoreTime,
 }
 
 impl UnknownOutcome {
-    /// Whether a server may ask at `now`.
+    /// Whether a server may ask the service about the outcome at `now`.
     #[must_use]
     pub fn may_ask(&self, now: StoreTime) -> bool {
         now >= self.ask_from
@@ -68,29 +69,30 @@ impl UnknownOutcome {
         now >= self.ask_from.plus(PATIENCE_US)
     }
 
-    /// The pause after the question with the number `count` has decided nothing at `now`, in µs.
+    /// The pause before the service is asked again, after question number `count` has decided nothing at `now`, in µs.
     #[must_use]
     pub fn pause_after_question_us(&self, count: u32, now: StoreTime) -> u64 {
         if self.is_overdue(now) { OVERDUE_PAUSE_US } else { pause_us(count) }
     }
 }
 
-/// The pause after `count` questions that have decided nothing, in µs: 1 s, 2 s, 4 s, and at most 20 s.
+/// The backoff after `count` questions to the service that have decided nothing, in µs: 1 s, 2 s, 4 s, at most 20 s.
 #[must_use]
 pub fn pause_us(count: u32) -> u64 {
     let factor = 2_u64.saturating_pow(count.saturating_sub(1));
     FIRST_PAUSE_US.saturating_mul(factor).min(LONGEST_PAUSE_US)
 }
 
-/// The pause before the retry when the service has closed `count` attempts in a row, in µs: none, 1 s, 2 s,
-/// and at most 20 s. Closed attempts have no other limit, so an outage of any length needs no person.
+/// The pause before the retry when the service has said "not done" about `count` attempts in a row, in µs: none, 1 s, 2
+/// s, and at most 20 s. Such attempts have no other limit, so an outage of any length needs no person.
 #[must_use]
 pub fn pause_after_close_us(count: u32) -> u64 {
     count.checked_sub(1).filter(|repeats| *repeats > 0).map_or(0, pause_us)
 }
 
 impl Record {
-    /// `None` unless the key [needs a decision](Self::needs_decision), whatever its rule says about asking.
+    /// Why and since when the key's outcome is unknown. `None` unless the key [needs a decision](Self::needs_decision),
+    /// whatever its rule says about asking the service.
     #[must_use]
     pub fn unknown_outcome(&self, now: StoreTime, resumed_at: StoreTime) -> Option<UnknownOutcome> {
         if !self.needs_decision(now, resumed_at) {

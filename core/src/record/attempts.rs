@@ -6,7 +6,7 @@ use crate::time::StoreTime;
 /// How long a service may go on working on a request after the last contact, in µs.
 pub const SERVICE_WORKS_US: u64 = 300_000_000;
 
-/// What an attempt has done.
+/// Whether one attempt has taken effect at the service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Fate {
     /// The attempt may still be running. After [`Attempt::may_run_until`], this means the same as `Unknown`.
@@ -26,7 +26,7 @@ pub enum Fate {
 /// What its gateway has reported about an attempt's call to the service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Call {
-    /// Nothing: the gateway was lost, or the key has moved on without its report.
+    /// Nothing was reported: the gateway was lost, or the key has moved on without its report.
     Unreported,
     /// The call has timed out, and the gateway listens for a late answer.
     Open {
@@ -55,7 +55,7 @@ pub struct Attempt {
     pub fence: Fence,
     /// The attempt's number, from 1. 0 if that is not known.
     pub number: u32,
-    /// What the attempt has done, by the reports of its gateway and the service's "done".
+    /// Whether the attempt has taken effect, according to its gateway, or to the service when it was asked.
     pub fate: Fate,
     /// The status of the response that the attempt's gateway has got.
     pub status: Option<u16>,
@@ -63,9 +63,9 @@ pub struct Attempt {
     pub call: Call,
     /// When the attempt's gateway last reported or lost its lease, or when the service said "done".
     pub at: StoreTime,
-    /// If this is set, the attempt does not count for the key's standing. A later success unsets it.
+    /// Who has declared that the attempt had no effect, which overrides `fate`. A later success unsets this.
     pub cleared_by: Option<ClearedBy>,
-    /// The status with which the service has answered a question "done", unless that was a refusal.
+    /// The status that the service named when it was asked about this attempt and said "done". `None` for a refusal.
     pub said_done: Option<u16>,
     /// Whether the attempt's response contradicted the key's result at that time, or the service's "not done".
     pub contradicts_result: bool,
@@ -78,7 +78,7 @@ pub struct Attempts {
     list: Vec<Attempt>,
     /// Whether the key has ever blocked its retries. Each further attempt then looks at the order's other keys.
     pub was_held: bool,
-    /// An operator has released the key in spite of what its order's other keys had done by then.
+    /// When an operator released the key although other keys may have paid its order. Only their later activity counts.
     pub other_keys_accepted_at: StoreTime,
 }
 
@@ -130,7 +130,7 @@ impl Attempt {
         self.cleared_by == Some(ClearedBy::Service)
     }
 
-    /// Until when the attempt's gateway listens for an answer that can still matter.
+    /// Until when the attempt's gateway waits for a response after the timeout, if that response can still matter.
     #[must_use]
     pub fn listens_until(&self) -> Option<StoreTime> {
         match self.call {
@@ -164,7 +164,7 @@ impl Attempt {
             || matches!(self.status, Some(504 | 524))
     }
 
-    /// What the attempt has done, as far as it counts for the key's standing.
+    /// The attempt's effect, or `NoEffect` if an operator or the service has declared that it had none.
     #[must_use]
     pub const fn counted_fate(&self) -> Fate {
         if self.cleared_by.is_some() { Fate::NoEffect } else { self.fate }
@@ -172,7 +172,7 @@ impl Attempt {
 }
 
 impl Attempts {
-    /// Oldest first.
+    /// The attempts, oldest first.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = &Attempt> {
         self.list.iter()
     }
@@ -208,7 +208,7 @@ impl Attempts {
         self.list.retain(|attempt| attempt.fence != fence);
     }
 
-    /// Gives the `chosen` attempts another `fate`.
+    /// Overwrites the recorded effect of the `chosen` attempts with `fate`.
     pub(crate) fn set_fate(&mut self, fate: Fate, chosen: impl Fn(&Attempt) -> bool) {
         for attempt in self.list.iter_mut().filter(|attempt| chosen(attempt)) {
             attempt.fate = fate;

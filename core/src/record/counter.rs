@@ -11,7 +11,7 @@ pub enum Counter {
     SuspectedDuplicates,
     /// A retry took over from an execution whose lease was lost.
     TakeOvers,
-    /// A key became held.
+    /// A key became held: its outcome is unknown, and its retries are blocked.
     Holds,
     /// A record's retention ended before its outcome was known.
     ExpiredUnresolved,

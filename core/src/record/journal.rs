@@ -1,31 +1,32 @@
-//! What a record keeps of the requests that its rule only observed. [`crate::transition::observed`] reads it.
+//! What a record keeps of the requests that passed in observe mode. [`crate::transition::observed`] reads it.
 
 use super::{ExecutionId, Record, Sealed};
 use crate::operation::{Claim, Fail};
 use crate::time::StoreTime;
 
-/// How many observed requests a record keeps. A report that arrives after this many newer ones counts as the oldest.
+/// How many observe-mode requests a record keeps. A request that is reported after this many newer
+/// ones counts as the oldest.
 pub const RUNS_MAX: usize = 12;
 
-/// A record's latest observed requests. Their reports come in any order, so the record is derived from all of them.
+/// A key's latest requests in observe mode. Gateways report them in any order, so the record is derived from them all.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Journal {
-    /// The record as it was before `runs`, without a journal.
+    /// The record as it was before the requests in `runs`. Its own `journal` is `None`.
     pub base: Option<Record>,
-    /// The observed requests, sorted by start time.
+    /// The requests that passed in observe mode, sorted by start time.
     pub runs: Vec<ObservedRun>,
 }
 
-/// What the gateway would have claimed and reported for a request that it only observed.
+/// What the gateway would have claimed and reported for a request that it let pass in observe mode.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ObservedRun {
-    /// The claim.
+    /// The claim that an enforcing gateway would have sent.
     pub claim: Claim,
     /// When the gateway had the whole request.
     pub began_at: StoreTime,
     /// When the response came.
     pub ended_at: StoreTime,
-    /// A final answer without its response, or a failure.
+    /// The request's final outcome, without headers or body, or else its failure.
     pub result: Result<Sealed, Fail>,
     /// Whether the response would mean "still running" if an earlier attempt had an unknown outcome, as a 409 does.
     pub may_mean_running: bool,
@@ -37,7 +38,7 @@ pub struct ObservedRun {
     pub cannot_tell: Option<CannotTell>,
 }
 
-/// Why observing does not show what enforcing would have done.
+/// Why observe mode cannot show what enforcing would have done with a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CannotTell {
     /// The client hung up. An enforcing gateway would have waited for the answer.
@@ -48,11 +49,11 @@ pub enum CannotTell {
     UnreadableBody,
     /// Envoy sent the request again, and does not show the first answer.
     EnvoyRetried,
-    /// Under `ask`, the service's answer to a question would have decided.
+    /// Under `on_ambiguous: ask`, the server would have asked the service, whose answer is unknown.
     ServiceDecides,
     /// The key was stored under another rule, name or spelling of the host.
     RuleChanged,
-    /// There were more retries than a budget always allows.
+    /// There were more retries than a retry budget's guaranteed minimum.
     RetryBudget,
     /// The gateway's report was lost.
     ReportLost,
@@ -76,14 +77,14 @@ impl CannotTell {
 }
 
 impl Record {
-    /// Whether the key's latest attempt ran while its rule only observed.
+    /// Whether the key's latest attempt ran while its rule was in observe mode.
     #[must_use]
     pub fn is_observed(&self) -> bool {
         self.execution == ExecutionId::OBSERVED
     }
 
-    /// The key by which the service knows this try. An observed request has kept the client's own key, which is
-    /// empty once the record no longer has it. A try without a key still needs a name, and has its derived key.
+    /// The idempotency key that the service got. In observe mode that is the client's own key, which is empty once the
+    /// record no longer has it. An order's request without a key still needs a name, and has its derived key.
     #[must_use]
     pub fn upstream_key(&self) -> &str {
         let has_clients_key =
@@ -91,8 +92,8 @@ impl Record {
         if has_clients_key { &self.subject.key } else { &self.candidate.derived_key }
     }
 
-    /// The upstream key for logs and lists. Empty for an observed key outside an order: a client's
-    /// key decrypts responses.
+    /// The upstream key for logs and lists. Empty in observe mode outside an order: there it is the client's own key,
+    /// which decrypts responses.
     #[must_use]
     pub fn loggable_upstream_key(&self) -> &str {
         if self.is_observed() && !self.is_order() { "" } else { self.upstream_key() }

@@ -1,11 +1,12 @@
-//! A key's standing, as stored in labels and returned to clients. [`crate::standing`] derives it.
+//! A key's standing: running, succeeded, declined and so on. The label index stores it, and clients get it.
+//! [`crate::standing`] derives it.
 
 use serde::{Deserialize, Serialize};
 
 /// The status by which clients know a pending result.
 pub const PENDING_STATUS: u16 = 202;
 
-/// What a key has done for its order.
+/// Whether a key's request has taken effect, judged by all its attempts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Standing {
@@ -21,17 +22,17 @@ pub enum Standing {
     Declined,
 }
 
-/// The standing and status that a client gets for its key.
+/// What a client learns about its key: whether the request has taken effect, and its HTTP status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyStanding {
-    /// Only [`Standing::Declined`] makes a new key safe.
+    /// Whether the request has taken effect. Only after [`Standing::Declined`] is it safe to use a new key.
     pub standing: Standing,
     /// The status of the key's result, or else of its last attempt. A pending result always has 202.
     pub status: Option<u16>,
 }
 
 impl Standing {
-    /// The standing's name in responses and in the admin API.
+    /// The variant's name in responses and in the admin API.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -43,7 +44,7 @@ impl Standing {
         }
     }
 
-    /// What this standing becomes when the key's record expires or is deleted.
+    /// What is known about the key's request once its record has expired or is deleted.
     #[must_use]
     pub const fn without_record(self) -> Self {
         match self {

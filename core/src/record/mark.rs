@@ -15,7 +15,7 @@ pub enum Stored {
     Mark(Mark),
 }
 
-/// Reserves a name for a time.
+/// A placeholder that reserves one of a key's names in the store until it expires.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mark {
     /// When the placeholder expires.
@@ -24,10 +24,10 @@ pub struct Mark {
     pub kind: MarkKind,
 }
 
-/// Why a name is taken.
+/// Why a name in the store has a placeholder instead of a record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MarkKind {
-    /// The key has this other name.
+    /// The key's record belongs under this other name.
     Moved(Identity),
     /// The key belongs to an order.
     Order {
@@ -36,7 +36,7 @@ pub enum MarkKind {
         /// The name of the order's record.
         identity: Identity,
     },
-    /// A version up to 0.5.0 has observed the request. See [`crate::transition::observed::deprecated`].
+    /// A version up to 0.5.0 has let the request pass in observe mode. See [`crate::transition::observed::deprecated`].
     Observed {
         /// The gateway's namespace. Reports have no key, so a server cannot check that the name belongs to it.
         namespace: String,

@@ -14,7 +14,7 @@ pub struct Mask {
     pub client: String,
     /// Sent by a gateway: the digest that replaces the key. Empty if the key is not a credential.
     pub key: String,
-    /// Set by the server: pairs of an identity computed from the masked values, and the real identity.
+    /// Set by the server: pairs of an identity computed from the credentials' digests, and the real identity.
     pub identities: Vec<[Identity; 2]>,
 }
 

@@ -48,7 +48,7 @@ pub const REST_US: u64 = 5_000_000;
 pub struct ExecutionId(pub [u8; 16]);
 
 impl ExecutionId {
-    /// Stands for a request that ran while its rule only observed, and so had no id.
+    /// Stands for a request that ran in observe mode, and so had no execution id.
     pub const OBSERVED: Self = Self([0; 16]);
 }
 
@@ -109,13 +109,13 @@ pub struct Terms {
     pub ttl_us: u64,
     /// How long a stuck or resolved record is kept, in µs. See [`retention`].
     pub held_ttl_us: u64,
-    /// `None` if the client is authenticated. One authenticated claim sets this to `None` for good.
+    /// The limits for unauthenticated requests. One authenticated claim sets this to `None` for good.
     pub strangers: Option<Strangers>,
     /// Whether the upstream gets the derived key. The first claim decides. `None` in older records.
     pub derives_key: Option<bool>,
     /// Whether two operators have to agree on a change. One claim that asks for it is enough.
     pub second_person: bool,
-    /// Whether different operations have the same label on purpose, as instalments do.
+    /// Whether different operations have the same order label on purpose, as instalments do.
     pub label_repeats: bool,
     /// A checksum of the rule's `outcomes`. 0 from older filters, and for a rule that enforces without orders.
     pub outcomes: u32,
@@ -124,13 +124,13 @@ pub struct Terms {
 /// The limits for unauthenticated requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Strangers {
-    /// How many unconfirmed keys of each kind the rule keeps, at least 1.
+    /// How many keys without a success the rule keeps of each kind (refused, failed, held), at least 1.
     pub keys_max: u32,
     /// Whether the rule surely has no authentication. Otherwise it may guard payments behind an
     /// authentication that the filter cannot see.
     pub is_certain: bool,
-    /// Whether the requests are events. Then a failed delivery may be forged, so it must not keep the
-    /// next delivery from running.
+    /// Whether the requests are webhook events. Then a failed delivery may be forged, so it must not keep the next
+    /// delivery from running.
     pub are_events: bool,
 }
 
@@ -171,9 +171,9 @@ pub struct Subject {
     pub order: Option<OrderDigest>,
     /// If the order has a UUID with capitals: its digest with that UUID in lower case.
     pub lower_case_order: Option<Box<OrderDigest>>,
-    /// Under `one_at_a_time`, `key` stands for a [session].
+    /// Whether `key` stands for a customer's login [session], under a rule with `one_at_a_time`.
     pub is_session: bool,
-    /// Set if `client` or `key` is a credential.
+    /// Set if `client` or `key` is a credential, which is stored only as a keyed digest.
     pub mask: Option<Box<mask::Mask>>,
     /// The rule's `outcomes` as JSON, if a status alone does not tell a success. A record with a clear result no
     /// longer needs them, and has an empty text.
@@ -183,9 +183,9 @@ pub struct Subject {
 /// An HTTP response, as it was stored and will be replayed.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Response {
-    /// 200 to 599.
+    /// The HTTP status, 200 to 599.
     pub status: u16,
-    /// In order, with repeated names as separate entries.
+    /// The headers in order, with repeated names as separate entries.
     pub headers: Vec<(String, Vec<u8>)>,
     /// The whole body.
     pub body: Vec<u8>,
@@ -217,9 +217,9 @@ impl std::fmt::Debug for Response {
 /// The final result of an operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// With a response that can be replayed.
+    /// A result whose response can be replayed.
     Response(Response),
-    /// With a response that was not kept.
+    /// A result whose response was not kept.
     Tombstone {
         /// The response's status.
         status: u16,
@@ -250,7 +250,7 @@ impl Outcome {
     }
 }
 
-/// An outcome as the store has it.
+/// An outcome as the store has it, with its response encrypted.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Sealed {
     /// The response's status, in plain text for operators. Decryption fails if it was changed.
@@ -275,8 +275,8 @@ pub struct Sealed {
     /// Whether an operator has recorded this failure while another key of the order had paid, or may have.
     /// Older servers drop it.
     pub yields_to_other_key: bool,
-    /// For the refusal of an event that may be forged: the keyed digest of the only body that gets it as a
-    /// replay. Older servers drop it.
+    /// If the service has refused a webhook that may be forged: the keyed digest of its body. Only that body gets the
+    /// refusal as a replay. Older servers drop this field.
     pub only_for: Option<Box<[u8; 32]>>,
 }
 
@@ -303,7 +303,7 @@ impl Sealed {
     }
 }
 
-/// The keyed digests of two [deliveries](crate::request::redirect::Delivery).
+/// A redirect, as keyed digests of the [request and its address](crate::request::redirect::Delivery) before and after.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Redirect {
     /// The request that was redirected.
@@ -322,9 +322,9 @@ impl std::fmt::Debug for Sealed {
 /// Who completed a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CompletedBy {
-    /// An execution.
+    /// This execution has reported the outcome.
     Execution(ExecutionId),
-    /// An operator, who resolved it.
+    /// An operator has resolved the key.
     Operator,
 }
 
@@ -341,9 +341,9 @@ pub struct Record {
     pub execution: ExecutionId,
     /// The gateway that runs or ran the latest execution.
     pub gateway: String,
-    /// That execution's fence.
+    /// The latest execution's fence.
     pub fence: Fence,
-    /// That execution's number, from 1.
+    /// The latest execution's number, from 1.
     pub attempt: u32,
     /// How many executions have reached the service since the last release, apart from those that it turned away.
     pub sent: u32,
@@ -355,22 +355,23 @@ pub struct Record {
     pub created_at: StoreTime,
     /// When the last transition was.
     pub changed_at: StoreTime,
-    /// Earlier executions, oldest first, and the present one if it is suspected.
+    /// Earlier executions, oldest first, and the present one if it is a suspected duplicate.
     pub history: History,
     /// The key's state.
     pub state: State,
-    /// `None` if the record was restored, or an older version wrote it. Then the key stays with its request.
+    /// The key's redirects, and whether it is bound to its request. `None` if the record was restored, or an older
+    /// version wrote it. Then no other request can take the key.
     pub trail: Option<Trail>,
     /// What the key's attempts have done.
     pub attempts: Attempts,
-    /// An operator has asked that the key stays at least until then. 0 if nobody has.
+    /// The time until which an operator has asked to keep the key. 0 if nobody has.
     pub kept_until: StoreTime,
     /// How many of the `sent` attempts the service has closed: it has promised that they never take effect.
     /// They do not count towards `attempts_max`.
     pub closed: u32,
     /// Set if the record is an [order], or one of its tries.
     pub of_order: Option<Box<Try>>,
-    /// Set if the last change was an observed request.
+    /// The key's latest requests in observe mode. Set only if such a request made the last change.
     pub journal: Option<Box<Journal>>,
 }
 
@@ -382,7 +383,7 @@ pub struct Trail {
     pub is_bound: bool,
     /// The redirects that the client has followed, at most [`HOPS_MAX`].
     pub hops: Vec<Hop>,
-    /// For a session: its last responses, oldest first.
+    /// For a login session under `one_at_a_time`: its last responses, oldest first.
     pub answered: Vec<session::Answered>,
 }
 
@@ -416,7 +417,7 @@ pub enum State {
     Retryable {
         /// The upstream's last status, if it gave one.
         last_status: Option<u16>,
-        /// No execution before this.
+        /// No retry runs before this time.
         not_before: StoreTime,
         /// Whether the last execution may still have succeeded.
         unknown: bool,
@@ -427,12 +428,12 @@ pub enum State {
     Held {
         /// The upstream's last status, if it gave one.
         last_status: Option<u16>,
-        /// Whether a lost lease led here, so that the owner may still bring the outcome.
+        /// Whether the key is held because its lease expired, so that its gateway may still report the outcome.
         lost_lease: bool,
     },
 }
 
-/// An execution that is no longer the latest, or that is suspected.
+/// An execution that is no longer its key's latest, or that is a suspected duplicate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Past {
     /// The execution's id.
@@ -450,19 +451,19 @@ pub struct History(Vec<Past>);
 // === impl History ===
 
 impl History {
-    /// Restores a history that a store has kept.
+    /// Rebuilds the list of past executions from its stored form.
     #[must_use]
     pub fn restore(past: Vec<Past>) -> Self {
         let excess = past.len().saturating_sub(HISTORY_MAX);
         Self(past.into_iter().skip(excess).collect())
     }
 
-    /// Oldest first.
+    /// The past executions, oldest first.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = &Past> {
         self.0.iter()
     }
 
-    /// Whether `execution` is remembered.
+    /// Whether `execution` is among the key's past executions.
     #[must_use]
     pub fn has(&self, execution: &ExecutionId) -> bool {
         self.0.iter().any(|past| past.execution == *execution)
@@ -497,8 +498,8 @@ impl History {
 impl Record {
     /// When the current lease ends. `None` without a lease.
     ///
-    /// `resumed_at` is the end of the store's last outage, or 0. After an outage, the owner has one
-    /// whole lease to come back. Nobody takes a session over, so its lease lasts until it expires.
+    /// `resumed_at` is the end of the store's last outage, or 0. After an outage, the owner has one whole lease to come
+    /// back. No request takes over a login session's lock, so that lease lasts until the record expires.
     #[must_use]
     pub fn lease_until(&self, resumed_at: StoreTime) -> Option<StoreTime> {
         match &self.state {
@@ -523,14 +524,14 @@ impl Record {
         self.lease_until(StoreTime(0)).map_or(0, |until| until.since(now))
     }
 
-    /// Whether the key is held, or has lost its lease under a rule that holds, so that the next retry would hold it.
+    /// Whether an unknown outcome blocks retries: the key is held, or its lease has expired under `hold` or `ask`.
     #[must_use]
     pub fn needs_decision(&self, now: StoreTime, resumed_at: StoreTime) -> bool {
         let is_lost = self.lease_until(resumed_at).is_some_and(|until| until <= now);
         matches!(self.state, State::Held { .. }) || is_lost && self.terms.on_ambiguous.holds()
     }
 
-    /// Whether the outcome is still open.
+    /// Whether the key has no final outcome yet.
     #[must_use]
     pub fn unresolved(&self) -> bool {
         match self.state {

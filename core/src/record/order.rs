@@ -9,7 +9,7 @@
 use super::{ExecutionId, Fence, Record, State, Subject};
 use crate::key::identity::{Identity, framed_digest};
 
-/// How many tries an order keeps. Backoff keeps an order below this limit, even with the longest retention.
+/// How many tries (keys) an order keeps. Backoff keeps an order below this limit, even with the longest retention.
 pub const TRIES_MAX: usize = 1_200;
 
 /// Names an order among those of one client.
@@ -40,23 +40,23 @@ pub(crate) fn is_uuid(value: &[u8]) -> bool {
     value.len() <= 45 && digits.clone().count() == 32 && digits.all(u8::is_ascii_hexdigit)
 }
 
-/// What an order knows about one of its tries, besides that try's record.
+/// What an order knows about one key's try to pay it, besides that key's record.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Try {
     /// The name of the client's key. `None` for a request without a key.
     pub key: Option<Identity>,
-    /// Set while the order is held only to block other keys: the state that this try's own retries see.
+    /// Set while the order is held only to block its other keys: the state that retries with this key still see.
     pub own_state: Option<State>,
     /// Whether the service has said that this payment has failed after all.
     pub is_reopened: bool,
-    /// In the current try: the order's other tries, oldest first.
+    /// The records of the other keys that have tried to pay the order, oldest first. Only the current try has them.
     pub earlier: Vec<Record>,
-    /// In the current try: how many declined tries have expired.
+    /// How many of the order's declined tries have expired. Only the current try has this count.
     pub dropped_declines: u32,
 }
 
 impl Try {
-    /// For a new record. `None` unless `subject` names an order.
+    /// The order's part of a new record. `None` unless `subject` names an order.
     pub(crate) fn new(subject: &Subject) -> Option<Box<Self>> {
         subject.order.map(|_| Box::new(Self { key: Identity::of_key(subject), ..Self::default() }))
     }
@@ -76,7 +76,7 @@ impl Identity {
         ])))
     }
 
-    /// The name of the client's key, also if it is a try of an order. `None` for a request without a key.
+    /// The identity of the client's key, even if its record is stored in an order. `None` for a request without a key.
     #[must_use]
     pub fn of_key(subject: &Subject) -> Option<Self> {
         (!subject.key.is_empty()).then(|| Self::of_plain_key(subject))
@@ -117,12 +117,12 @@ impl Record {
         self.of_order.is_some()
     }
 
-    /// An order's tries, with the current one last. A key's record is its only try.
+    /// The record of each key that has tried to pay this order, the current one last. Without an order, only `self`.
     pub fn tries(&self) -> impl DoubleEndedIterator<Item = &Self> {
         self.of_order.iter().flat_map(|current| &current.earlier).chain([self])
     }
 
-    /// The name of the key of this try. `None` without a key, or if it is no try of an order.
+    /// The identity of the key that made this try to pay an order. `None` without a key, or outside an order.
     #[must_use]
     pub fn try_key(&self) -> Option<Identity> {
         self.of_order.as_ref()?.key
@@ -134,14 +134,14 @@ impl Record {
         self.of_order.as_ref().is_some_and(|facts| facts.is_reopened)
     }
 
-    /// The try that has made the attempt with `fence`, or else the current one.
+    /// The order's try that has made the attempt with `fence`, or else its current try.
     #[must_use]
     pub fn try_with_fence(&self, fence: Fence) -> &Self {
         let has_fence = |tried: &&Self| tried.fence == fence || tried.attempts.get(fence).is_some();
         self.tries().rfind(has_fence).unwrap_or(self)
     }
 
-    /// The highest fence of all tries. An earlier try becomes the current one again if it succeeds late.
+    /// The highest fence of all the order's tries. An earlier try becomes the current one again if it succeeds late.
     #[must_use]
     pub fn latest_fence(&self) -> Fence {
         self.tries().map(|tried| tried.fence).max().unwrap_or(self.fence)
@@ -154,13 +154,13 @@ impl Record {
         matches!(tried.own_state(), State::Completed { .. })
     }
 
-    /// The state that this try's own retries see. It ignores a hold that only blocks the order's other keys.
+    /// The state that retries with this record's key see. It ignores a hold that only blocks the order's other keys.
     #[must_use]
     pub fn own_state(&self) -> &State {
         self.of_order.as_ref().and_then(|facts| facts.own_state.as_ref()).unwrap_or(&self.state)
     }
 
-    /// Whether `execution` has claimed this try.
+    /// Whether `execution` has claimed this key, as its latest attempt or an earlier one.
     pub(crate) fn knows(&self, execution: ExecutionId) -> bool {
         self.execution == execution || self.history.has(&execution)
     }

@@ -20,9 +20,9 @@ use crate::time::StoreTime;
 /// A key whose next retry runs, so that it needs no operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Waiting {
-    /// One of its attempts may have had an effect, so a provider's file can name it.
+    /// One of the key's attempts may have had an effect, so a payment provider's export can name the key.
     Unconfirmed,
-    /// None of its attempts did anything, as after a 401 or a 429.
+    /// None of the key's attempts did anything, as after a 401 or a 429.
     WithoutEffect,
 }
 
@@ -76,7 +76,7 @@ impl Record {
         if self.is_only_observed() || self.subject.is_session {
             return false;
         }
-        // Otherwise anyone could fill the audit log with forged events.
+        // Do not report this unauthenticated key's expiry, or anyone could fill the audit log with forged webhooks.
         if self.leftover().is_some() && !self.is_missed_if_dropped() {
             return false;
         }
@@ -88,7 +88,7 @@ impl Record {
         }
     }
 
-    /// Whether the key was observed without a result, and has blocked no request since. Such a key needs no operator.
+    /// Whether the key ran in observe mode without a result, and has blocked no request since. It needs no operator.
     #[must_use]
     pub fn is_only_observed(&self) -> bool {
         self.is_observed() && matches!(self.state, State::Retryable { released: false, .. })
@@ -102,7 +102,7 @@ impl Record {
         self.has_used_all_attempts() && !self.is_held_or_would_be() && !is_running
     }
 
-    /// `None` unless the key merely waits for a retry.
+    /// Whether a key that merely waits for a retry may have had an effect. `None` for any other key.
     #[must_use]
     pub fn waiting(&self) -> Option<Waiting> {
         let State::Retryable { unknown, .. } = self.state else { return None };
@@ -144,7 +144,7 @@ impl Record {
         }
     }
 
-    /// A running key counts too, because its retention begins only when its lease is lost.
+    /// Whether the key is held, or would be if its lease expired. A running key's retention begins only at that point.
     fn is_held_or_would_be(&self) -> bool {
         match self.state {
             State::Held { .. } => true,
@@ -159,8 +159,8 @@ impl Record {
 }
 
 impl Record {
-    /// Whether a claim in `namespace` must respect this record. An observed request without an effect is ignored. So is
-    /// an observed request from another namespace, since older filters report only a name.
+    /// Whether a claim in `namespace` must respect this record. A request from observe mode is ignored if it had no
+    /// effect, or if it is from another namespace, since older filters report only a name.
     pub(crate) fn counts_in(&self, namespace: &str) -> bool {
         self.tries().any(|tried| tried.try_counts_in(namespace))
     }

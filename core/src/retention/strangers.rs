@@ -16,13 +16,14 @@ use crate::operation::FailKind;
 use crate::record::{CompletedBy, FinalKind, REST_US, Record, State, Strangers, Terms};
 use crate::time::StoreTime;
 
-/// The default of `stranger_keys_max`. With the longest keys, each kind then takes about 15 MB.
+/// The default of `stranger_keys_max`, which limits a rule's unauthenticated keys. With the longest keys, each kind
+/// (refused, failed, held) then takes about 15 MB.
 pub const KEYS_MAX_DEFAULT: u32 = 10_000;
 
-/// The highest `stranger_keys_max`. A server reads a list of that many keys to find the oldest.
+/// The highest `stranger_keys_max`. A server reads a list of that many unauthenticated keys to find the oldest.
 pub const KEYS_MAX_LIMIT: u32 = 100_000;
 
-/// How long a request that did nothing is kept: long enough for an operator who is testing a webhook.
+/// How long an unauthenticated request that did nothing is kept: long enough for an operator who is testing a webhook.
 pub const REFUSED_KEPT_US: u64 = 10 * 60 * 1_000_000;
 
 /// The key of an unauthenticated request that the service has not confirmed.
@@ -37,8 +38,8 @@ pub enum Leftover {
 }
 
 impl Strangers {
-    /// Whether keys of this kind are limited. A key that may have paid is never dropped if its rule
-    /// may have authentication.
+    /// Whether the number of unauthenticated keys of this kind is limited. A key that may have paid is never dropped if
+    /// its rule may have authentication.
     pub(crate) const fn limits(self, leftover: Leftover) -> bool {
         match leftover {
             Leftover::Refused => true,
@@ -47,7 +48,7 @@ impl Strangers {
         }
     }
 
-    /// Whether the limit for this kind refuses new keys, instead of dropping old ones.
+    /// Whether the limit for this kind of unauthenticated key refuses new keys, instead of dropping old ones.
     #[must_use]
     pub const fn refuses_when_full(self, leftover: Leftover) -> bool {
         self.are_events && self.is_certain && matches!(leftover, Leftover::Held)
@@ -66,7 +67,7 @@ impl Leftover {
     }
 }
 
-/// Whether a final response says that the service has refused an event. A timeout such as 408 does not.
+/// Whether a final response says that the service has refused a webhook event. A timeout such as 408 does not.
 #[must_use]
 pub fn is_event_refusal(status: u16, is_success: bool) -> bool {
     // A 303 may lead to a login page. Any other success with a 3xx or 4xx status was declared explicitly.
@@ -75,13 +76,13 @@ pub fn is_event_refusal(status: u16, is_success: bool) -> bool {
 }
 
 impl Terms {
-    /// Whether the requests are events that anyone can forge.
+    /// Whether the requests are unauthenticated webhook events, which anyone can forge.
     #[must_use]
     pub fn allows_forged_events(&self) -> bool {
         self.strangers.is_some_and(|strangers| strangers.are_events)
     }
 
-    /// Whether a response with `status` refuses an event that may be forged.
+    /// Whether a response with `status` refuses a webhook event that may be forged.
     #[must_use]
     pub fn refuses_event(&self, status: u16, kind: FinalKind) -> bool {
         self.allows_forged_events() && is_event_refusal(status, kind.is_success())
@@ -102,7 +103,7 @@ impl Terms {
 }
 
 impl Record {
-    /// The limit that this key counts towards. `None` if the key is never dropped as it is now.
+    /// Which limit for unauthenticated keys this key counts towards. `None` if the key is never dropped as it is now.
     #[must_use]
     pub fn leftover(&self) -> Option<Leftover> {
         let strangers = self.terms.strangers.filter(|_| !self.is_kept())?;
@@ -120,7 +121,8 @@ impl Record {
             State::Completed { outcome, .. } if outcome.kind == FinalKind::Refused => {
                 Leftover::Refused
             }
-            // After a decline or a conflict, the same request can succeed later, when its customer has paid in another way.
+            // Count a decline or a conflict as held. Without its key, the same request can succeed later, when its
+            // customer has paid in another way.
             State::Completed { .. } => Leftover::Held,
             State::Retryable { unknown, .. } => {
                 let is_out_of_attempts = self.has_used_all_attempts();
@@ -138,7 +140,7 @@ impl Record {
         strangers.limits(leftover).then_some(leftover)
     }
 
-    /// Whether the key counts towards a limit, but is never dropped for it.
+    /// Whether this is a held webhook event, which counts towards `stranger_keys_max` but is never dropped for it.
     #[must_use]
     pub fn is_held_event(&self) -> bool {
         self.terms
@@ -164,7 +166,8 @@ impl Record {
         let from = match &self.state {
             State::Retryable { not_before, .. } => self.changed_at.max(*not_before),
             State::Completed { outcome, .. } if outcome.only_for.is_some() => return None,
-            // A stored error is a promise to its client, who may be a customer.
+            // Expire a stored error early only if the rule surely has no authentication. Otherwise its client may be a
+            // customer, who relies on the replay.
             State::Completed { .. } if self.terms.strangers?.is_certain => self.changed_at,
             State::Completed { .. } | State::InProgress { .. } | State::Held { .. } => return None,
         };

@@ -59,8 +59,8 @@ pub struct Finding {
 }
 
 impl Finding {
-    /// The latest attempt of `record` is the second run. The finding has the time of its claim, so all
-    /// servers that find this attempt make the same finding.
+    /// Lists the latest attempt of `record` as a possible duplicate. The entry has the time of the attempt's claim, so
+    /// all servers make the same entry.
     #[must_use]
     pub fn of_latest_attempt(record: &Record, cause: Cause, now: StoreTime) -> Self {
         let at = match record.state {
@@ -73,7 +73,7 @@ impl Finding {
         Self { cause, fence: record.fence, at }
     }
 
-    /// The finding that `event` has caused in `step`, if any. `release` is [`release_of`] the key before the step.
+    /// The possible duplicate that `event` has caused in `step`. `release` is [`release_of`] the key before the step.
     #[must_use]
     pub fn in_step(
         event: &Event,
@@ -108,19 +108,20 @@ impl Finding {
         Some(Self { cause, fence, at: now })
     }
 
-    /// Set if one try of an order has succeeded, and another may have too. That takes a wrong decision, or a loss
-    /// of data. Each operation on the order makes the same finding.
+    /// The possible double payment if one try of an order has succeeded, and another may have too. That takes a wrong
+    /// decision, or a loss of data. Each operation on the order gives the same result.
     #[must_use]
     pub fn of_order(order: &Record, now: StoreTime) -> Option<Self> {
         order.of_order.as_ref().filter(|current| !current.earlier.is_empty())?;
         let paid = order.paid_try()?;
-        // An observed request gets its entry when it is reported.
+        // Skip requests from observe mode: they enter the list of duplicates when their gateway reports them.
         let mut guarded = order.tries().filter(|tried| !tried.is_observed());
         let other = guarded.find(|tried| tried.fence != paid.fence && !tried.frees_order())?;
         Some(Self::of_second_payment(paid.fence.max(other.fence), now))
     }
 
-    /// Idempotent: a repeated report gives the same finding, so a crash before the entry is written loses nothing.
+    /// The entry for an attempt whose response contradicts the key's result. A repeated report gives the same entry, so
+    /// a crash before the entry is written loses nothing.
     fn of_contradiction(event: &Event, record: &Record) -> Option<Self> {
         let fence = match event {
             Event::Filter { event: FilterEvent::Complete { ticket, .. }, .. } => ticket.fence,
@@ -135,10 +136,10 @@ impl Finding {
         Some(Self { cause: Cause::Contradiction, fence, at: attempt.at })
     }
 
-    /// The finding for the attempt that followed the last suspected one.
+    /// The entry in the list of duplicates for the retry that followed the key's last suspected duplicate.
     ///
     /// The store can take a claim while its server crashes or stops waiting, and then no entry is written. So each
-    /// later claim of the key makes the same finding again.
+    /// later claim of the key makes the same entry again.
     fn of_earlier_retry(record: &Record, now: StoreTime) -> Option<Self> {
         let suspect = record.history.iter().filter(|past| past.suspected).last()?;
         let cause = Cause::UnknownOutcome;
@@ -150,8 +151,8 @@ impl Finding {
         })
     }
 
-    /// The finding if the service has said "done" about the attempt with `fence`, but the record could not store that.
-    /// The key was deleted while the question was in flight, so its next retry runs, or has run.
+    /// The possible duplicate if the service has said "done" about the attempt with `fence`, but the record could not
+    /// store that. The key was deleted while the service was being asked, so its next retry runs, or has run.
     #[must_use]
     pub fn of_unnoted_done(
         reply: &Reply,
@@ -165,7 +166,7 @@ impl Finding {
         Some(Self::of_done(fence, is_order_paid_twice, now))
     }
 
-    /// The finding if the service's "done" about the attempt with `fence` shows a duplicate.
+    /// The entry in the list of duplicates if the service's "done" about the attempt with `fence` shows a second run.
     fn of_done(fence: Fence, is_order_paid_twice: bool, now: StoreTime) -> Self {
         if is_order_paid_twice {
             Self::of_second_payment(fence, now)
@@ -174,16 +175,15 @@ impl Finding {
         }
     }
 
-    /// The attempt with `fence` has paid an order that another key has paid too. The finding has the time of the
-    /// attempt's claim, so every server computes the same finding.
+    /// The attempt with `fence` has paid an order that another key has paid too. The entry has the time of the
+    /// attempt's claim, so every server computes the same entry.
     #[must_use]
     pub fn of_second_payment(fence: Fence, now: StoreTime) -> Self {
         Self { cause: Cause::OrderPaidTwice, fence, at: StoreTime(fence.0).min(now) }
     }
 
-    /// The most entries per day for such findings of the key's rule. Only findings that an
-    /// unauthenticated sender can cause alone are limited: a forged event that makes the service
-    /// fail, and its retry.
+    /// How many such entries the key's rule may add to the list of duplicates per day. Only entries that an
+    /// unauthenticated sender can cause alone are limited: a forged webhook that makes the service fail, and its retry.
     #[must_use]
     pub fn daily_limit(&self, record: &Record) -> Option<u32> {
         let strangers = record.terms.strangers?;
@@ -212,7 +212,7 @@ pub fn release_of(record: &Record) -> Option<Cause> {
     }
 }
 
-/// Why this claim is a second run, if it is a new attempt.
+/// Why the attempt that this claim starts may be a duplicate. `None` if it cannot be one.
 fn cause_of_retry(claimed: &Claimed, release: Option<Cause>, step: &Step) -> Option<Cause> {
     // After a release, an order's next attempt can be the first one of another key.
     let is_order = step.record.as_ref().is_some_and(Record::is_order);

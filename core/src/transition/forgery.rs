@@ -1,20 +1,20 @@
-//! An event's unconfirmed attempts may be forgeries, so they must not keep the real event out.
+//! Deliveries of a webhook that the service has not confirmed may be forged, so they must not keep the real event out.
 //!
-//! A stranger can send the id `evt_1` with another content type. The record then has the stranger's
-//! fingerprint, and the real `evt_1` would be a mismatch. Instead, the real event takes the key over
-//! wherever a retry of the stranger's request could run.
+//! An attacker can send the id `evt_1` with another content type. The record then has the
+//! attacker's fingerprint, and the real `evt_1` would be a mismatch. Instead, the real event takes
+//! the key over wherever a retry of the attacker's request could run.
 
 use super::{Env, lease_left_us};
 use crate::operation::{Claim, Ticket};
 use crate::record::attempts::{Attempt, Call, Fate};
 use crate::record::{Record, State};
 
-/// Whether the earlier attempts in `record` may be forgeries of the event in `claim`.
+/// Whether the earlier attempts in `record` may be forgeries of the webhook event in `claim`.
 pub(super) fn may_be_forgery_of(record: &Record, claim: &Claim) -> bool {
     record.unresolved() && record.terms.allows_forged_events() && claim.terms.allows_forged_events()
 }
 
-/// Whether a delivery with another fingerprint may take the key of `record`.
+/// Whether a webhook delivery with another fingerprint may take the key of `record`.
 pub(super) fn gives_way(record: &Record, env: &Env) -> bool {
     let may_run_twice = !record.holds_on_ambiguous();
     match &record.state {
@@ -24,7 +24,7 @@ pub(super) fn gives_way(record: &Record, env: &Env) -> bool {
     }
 }
 
-/// If the stored result refuses a body other than that of `claim`, returns a copy of the record that is retryable.
+/// If the stored result refuses a webhook with another body than that of `claim`, returns a retryable copy of `record`.
 pub(super) fn without_refusal(record: &Record, claim: &Claim, env: &Env) -> Option<Record> {
     let State::Completed { outcome, .. } = &record.state else { return None };
     if claim.deliveries.contains(outcome.only_for.as_deref()?) {
@@ -49,8 +49,7 @@ pub(super) fn without_refusal(record: &Record, claim: &Claim, env: &Env) -> Opti
     Some(freed)
 }
 
-/// A success proves which delivery was real. That delivery gets the key back from a forgery
-/// that has taken the key.
+/// A success proves which webhook delivery was real. That delivery gets the key back from a forgery that has taken it.
 pub(super) fn give_back(record: &mut Record, ticket: &Ticket) {
     if record.unresolved() && record.terms.allows_forged_events() {
         record.candidate = ticket.candidate.clone();

@@ -55,7 +55,8 @@ pub(super) fn hand_over(record: &Record, claim: &Claim, env: &Env) -> Option<Rec
     Some(handed_over)
 }
 
-/// A handler may do its work before it redirects. A 302 is safe: it is followed only to another scheme or port.
+/// The effect of an attempt whose redirect the client has followed. A handler may do its work before it redirects. A
+/// 302 is safe: it is followed only to another scheme or port.
 const fn fate_once_followed(redirect: &Sealed) -> Fate {
     let may_have_acted = Fate::of_result(redirect.kind).may_have_acted() && redirect.status != 302;
     if may_have_acted { Fate::Partial } else { Fate::NoEffect }
@@ -82,7 +83,8 @@ fn may_take_key(record: &Record, claim: &Claim) -> bool {
     !has_claimed_before && !claim.waited && !claim.is_of_older_filter()
 }
 
-/// The upstream must see the same derived key as before, and the derived key depends on the secret.
+/// The claim's fingerprint under the record's secret. The upstream must see the same derived key as before, and the
+/// derived key depends on the secret.
 fn candidate_with_same_secret<'a>(record: &Record, claim: &'a Claim) -> Option<&'a Candidate> {
     let stored = &record.candidate;
     claim.candidates.iter().find(|candidate| {
@@ -105,7 +107,7 @@ fn follows_redirect(outcome: &Sealed, trail: &Trail, claim: &Claim) -> bool {
 }
 
 impl Record {
-    /// Whether any decision about this record can depend on a claim's deliveries.
+    /// Whether a claim on this record needs `deliveries`: the digests of its request's method, address and body.
     pub(super) fn needs_deliveries(&self) -> bool {
         let names_delivery = |state: &State| {
             matches!(state, State::Completed { outcome, .. }
@@ -135,15 +137,15 @@ impl Record {
 
     /// Whether `claim` is another request than the record's, although it has the same fingerprint.
     ///
-    /// Say that the fingerprint ignores the host, and `a.example/pay` redirects to `b.example/pay`.
-    /// Both requests then have one fingerprint, and only their deliveries tell them apart.
+    /// Say that the fingerprint ignores the host, and `a.example/pay` redirects to `b.example/pay`. Both requests then
+    /// have one fingerprint, and only their redirect digests (`deliveries`) tell them apart.
     pub(super) fn is_at_other_hop(&self, claim: &Claim) -> bool {
         // The key is still at `a.example`, and the claim is for `b.example`.
         let is_ahead = self.leads_to(claim) && !claim.waited;
         is_ahead || self.has_moved_past(claim)
     }
 
-    /// Whether the key has followed a redirect, and `claim` retries an earlier hop with the same fingerprint.
+    /// Whether the key has followed a redirect, and `claim` retries a request from before it with the same fingerprint.
     fn has_moved_past(&self, claim: &Claim) -> bool {
         let Some(last_hop) = self.hops().last() else { return false };
         let Some(last_redirect) = &last_hop.outcome.redirect else { return false };

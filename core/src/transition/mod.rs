@@ -51,7 +51,7 @@
 //! * A record that an **older server** has written gets its attempts back.
 //! * A **"done"** counts as a duplicate if another key has paid the order.
 //! * A **forged event** does not keep the real event out.
-//! * A request that ran while its rule only **observed** counts as an attempt. The service
+//! * A request that ran in **observe mode** counts as an attempt. The service
 //!   is not asked about it.
 //!
 //! No transition checks an operation's `void_after`. The store does.
@@ -91,7 +91,7 @@ pub struct Env {
     pub is_clock_in_doubt: bool,
     /// Whether the store has lost data, and no operator has acknowledged that.
     pub has_loss: bool,
-    /// Whether the claim's rule has as many held events as it may keep.
+    /// Whether the claim's rule has reached its limit of held, unauthenticated webhook events.
     pub is_full: bool,
     /// A claim ignores a stored pointer to this name.
     ///
@@ -99,7 +99,7 @@ pub struct Env {
     /// No claim could ever run. So [`names::locate`] chooses one name, say `old`, and the claim
     /// under `old` gets `Some(new)` here.
     pub void_mark: Option<Identity>,
-    /// What the other keys of its order mean for the next attempt of a key that was held.
+    /// Whether a key that was held may run again, given the other keys with its order label.
     pub other_keys: OtherKeysVerdict,
     /// The safeguard that the model or the simulation removes. A server never sets it.
     pub without: Option<Safeguard>,
@@ -157,13 +157,13 @@ pub enum Safeguard {
     ContradictionsKept,
     /// An attempt that the service has closed with "not done" does not count towards `attempts_max`.
     ClosedAttemptsAreFree,
-    /// While a gateway listens for a late answer, a retry is a duplicate of a running request.
+    /// While a gateway waits for a response after the timeout, a retry is a duplicate of a running request.
     OpenCallBlocksRetries,
     /// A key that was held looks at its order's other keys before it runs again.
     OtherKeysCount,
     /// A try of an order begins an attempt only while the order's other tries have surely not paid.
     OneTryAtATime,
-    /// If a key is held only because its lease was lost, its owner can return.
+    /// If a key is held only because its lease expired, the execution that had the lease can still renew or report.
     OwnerReturns,
     /// A record can be deleted only `REST_US` after its last change, so that the key's next fence is higher.
     DeletedAtRest,
@@ -204,7 +204,7 @@ pub fn apply(record: Option<Record>, event: &Event, env: &Env) -> Step {
         observed_record.clone_from(&live_record);
         live_record = live_record.and_then(|record| observed::as_found_by(record, claim));
     }
-    // Any change makes the journal stale, so the journal is put back only if the record stays unchanged.
+    // Any change makes the list of observe-mode requests stale, so it is put back only if the record stays unchanged.
     let journal = live_record.as_mut().and_then(|record| record.journal.take());
     let is_order = match (&live_record, event) {
         (Some(record), _) => record.is_order(),
@@ -226,7 +226,8 @@ pub fn apply(record: Option<Record>, event: &Event, env: &Env) -> Step {
         && let Verdict::Completed(outcome) = verdict
         && outcome.text.is_empty()
     {
-        // The request was only observed, its try was reopened, or its order had no room for the response.
+        // There is no response to replay: the request ran in observe mode, its pending payment has failed, or its order
+        // had no room for the response.
         *verdict = Verdict::Observed { status: outcome.status };
     }
     if let Some(expiry_counts) = expiry_counts {
@@ -252,7 +253,8 @@ fn apply_to_key(record: Option<Record>, event: &Event, env: &Env) -> Step {
     }
 }
 
-/// Applies `event` to a name that holds `mark`. The mark is replaced only if the step has `changed` set.
+/// Applies `event` to a name that has the placeholder `mark` instead of a record. The placeholder is replaced only if
+/// the step has `changed` set.
 #[must_use]
 pub fn apply_marked(mark: &Mark, event: &Event, env: &Env) -> Step {
     if let Event::Filter { event: FilterEvent::Claim(claim), .. } = event
@@ -268,7 +270,8 @@ pub fn apply_marked(mark: &Mark, event: &Event, env: &Env) -> Step {
             }
             MarkKind::Observed { .. } => {
                 let step = apply(mark.record_for(claim, env.now), event, env);
-                // Operators must be able to find an order that has stopped a request.
+                // Store the order's record in any case: operators must be able to find an order
+                // that has stopped a request.
                 Step { changed: step.changed || claim.subject.order.is_some(), ..step }
             }
         };
@@ -276,7 +279,8 @@ pub fn apply_marked(mark: &Mark, event: &Event, env: &Env) -> Step {
     apply(None, event, env)
 }
 
-/// The standing of the key of `event` after `step`. `None` unless the step has a record, and its reply a verdict.
+/// What the client of `event` learns about its key after `step`. `None` unless the step has a record, and its reply
+/// refuses the claim or the report.
 #[must_use]
 pub fn standing_after(event: &Event, step: &Step) -> Option<KeyStanding> {
     let record = step.record.as_ref().filter(|record| !record.subject.is_session)?;
@@ -293,7 +297,7 @@ pub fn standing_after(event: &Event, step: &Step) -> Option<KeyStanding> {
     }
 }
 
-/// The verdict for any execution except the owner. Changes nothing.
+/// What a request gets from this record if it does not own the key, such as a replay or "in progress". Changes nothing.
 #[must_use]
 pub fn verdict(record: &Record, env: &Env) -> Verdict {
     match &record.state {
@@ -344,7 +348,7 @@ fn lease_left_us(record: &Record, env: &Env) -> u64 {
 // === impl Env ===
 
 impl Env {
-    /// At `now`, in a store that last resumed at `resumed_at` (0 if never).
+    /// The environment at `now`, for a store whose last outage ended at `resumed_at` (0 if it had none).
     #[must_use]
     pub fn new(now: StoreTime, resumed_at: StoreTime) -> Self {
         Self { now, resumed_at, ..Self::default() }
@@ -385,7 +389,7 @@ impl Record {
         self.enter_as_is(state, env);
     }
 
-    /// Like `enter`, but does not add the attempt that was in progress to `attempts`.
+    /// Changes the record to `state`, without adding the attempt that was in progress to `attempts`.
     fn enter_as_is(&mut self, state: State, env: &Env) {
         if let State::Completed { by, outcome } = &state {
             self.protect_result(*by);
@@ -394,7 +398,8 @@ impl Record {
             {
                 *outcomes = Box::default();
             }
-            // Erase the client's key, because it decrypts the outcome. An observed try still needs it as its name.
+            // Erase the client's key, because it decrypts the outcome. An order's try from observe
+            // mode still needs the key as its name.
             if !(self.is_order() && self.is_observed()) {
                 self.subject.key = String::new();
             }

@@ -20,11 +20,12 @@ use crate::time::StoreTime;
 /// execution ends.
 const EXECUTION_US: u64 = EXECUTE_TIMEOUT_MAX_MS as u64 * 1_000;
 
-/// How long unauthenticated claims rely on a mark without refreshing it. So a server may delete a
-/// mark that is unchanged for [`STRANGERS_MARK_REST_US`] and has no record: no claim is in flight.
+/// How long unauthenticated claims rely on the pointer under a key's previous name without refreshing it. So a server
+/// may delete a pointer that is unchanged for [`STRANGERS_MARK_REST_US`] and has no record: no claim is in flight.
 const STRANGERS_SPARE_US: u64 = 1_000_000;
 
-/// See [`reserve_for_stranger`]. A claim's deadline passes before a mark has been unchanged for this long.
+/// How long the pointer under an unauthenticated key's previous name must be unchanged before a server deletes it. A
+/// claim's deadline passes sooner. See [`reserve_for_stranger`].
 pub const STRANGERS_MARK_REST_US: u64 = STRANGERS_SPARE_US + REST_US;
 
 /// One name of a key, and what the store has under that name.
@@ -36,7 +37,7 @@ pub struct NameInStore<'a> {
     pub stored: Option<&'a Stored>,
 }
 
-/// Under which of its names a claim belongs.
+/// Under which of a key's names, current or previous, a claim finds or creates the record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Home {
     /// Under the claim's own name.
@@ -74,12 +75,12 @@ pub fn reserve(
         }
         Some(Stored::Mark(_) | Stored::Record(_)) => return None,
     };
-    // Longer than needed, so that most retries write nothing.
+    // The pointer lasts longer than needed, so that most retries write nothing.
     Some(Mark { until: needed_until.plus(EXECUTION_US), kind: MarkKind::Moved(target) })
 }
 
-/// Like [`reserve`], for a key that may be dropped early. Nearly every claim writes the mark again,
-/// which keeps a server from deleting it just before the claim creates its record.
+/// [Reserves](reserve) a previous name of an unauthenticated key, which may be dropped early. Nearly every claim writes
+/// the pointer again, which keeps a server from deleting it just before the claim creates its record.
 #[must_use]
 pub fn reserve_for_stranger(
     found: Option<&Stored>,
@@ -132,7 +133,7 @@ pub fn locate(names: &[NameInStore<'_>]) -> Home {
     Home::Here { void_mark: follow_mark(names, winner) }
 }
 
-/// Rule 1: the name that is in use. Of two names with the same usage, the lower name wins.
+/// Rule 1: the name under which the key has had a request. Of two names with the same `Usage`, the lower name wins.
 fn name_in_use(names: &[NameInStore<'_>]) -> Option<Identity> {
     let mut best: Option<(Usage, Identity)> = None;
     for entry in names {
@@ -146,8 +147,8 @@ fn name_in_use(names: &[NameInStore<'_>]) -> Option<Identity> {
     Some(name)
 }
 
-/// Rule 2: the winner of the cycle to which the marks of all names lead. `None` if one name leads
-/// elsewhere, because the record may be there.
+/// Rule 2: if the pointers under all the key's names lead into one cycle, the lower name of that cycle. `None` if one
+/// name leads elsewhere, because the record may be there.
 fn winner_of_common_cycle(names: &[NameInStore<'_>]) -> Option<Identity> {
     let (own, previous_names) = names.split_first()?;
     let winner = winner_of_cycle_from(names, own.name)?;
@@ -159,8 +160,8 @@ fn winner_of_common_cycle(names: &[NameInStore<'_>]) -> Option<Identity> {
     Some(winner)
 }
 
-/// Follows the marks from `start`. If they lead to two names that point at each other, returns the
-/// lower name. `None` if the marks end, leave `names`, or form a longer cycle.
+/// Follows the stored pointers from the name `start`. If they lead to two names that point at each other, returns the
+/// lower name. `None` if the pointers end, leave `names`, or form a longer cycle.
 fn winner_of_cycle_from(names: &[NameInStore<'_>], start: Identity) -> Option<Identity> {
     // A walk with as many steps as there are names has visited a name twice. So it ends in a cycle.
     let mut in_cycle = start;
@@ -172,7 +173,7 @@ fn winner_of_cycle_from(names: &[NameInStore<'_>], start: Identity) -> Option<Id
     partner_points_back.then_some(in_cycle.min(partner))
 }
 
-/// The name to which the mark under `name` points. `None` if `name` has no such mark, or is not in `names`.
+/// The target of the pointer that is stored under `name`. `None` if `name` has no pointer, or is not in `names`.
 fn follow_mark(names: &[NameInStore<'_>], name: Identity) -> Option<Identity> {
     let entry = names.iter().find(|entry| entry.name == name)?;
     match entry.stored? {
@@ -181,7 +182,7 @@ fn follow_mark(names: &[NameInStore<'_>], name: Identity) -> Option<Identity> {
     }
 }
 
-/// How a name is in use. **The order of the variants decides**: an earlier one wins.
+/// How far the request under one of a key's names has come. **The order of the variants decides**: an earlier one wins.
 ///
 /// Several names are in use if an operator added `previous` only after both names had got requests.
 /// If `old` is completed and `new` waits for a retry, the retry must get the replay from `old`. So a

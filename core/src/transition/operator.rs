@@ -108,7 +108,7 @@ fn close(mut record: Record, seen: Seen, env: &Env) -> Step {
     }
     // The service knows the key with this request, so the key is not free for another request.
     record.bind_to_request();
-    // Older servers recognize a closed key by `not_before == 0`.
+    // Older servers recognize by `not_before == 0` that the service has said "not done" about a key.
     let not_before = match pause_after_close_us(record.closed) {
         0 => StoreTime(0),
         pause_us => env.now.plus(pause_us),
@@ -170,7 +170,7 @@ fn note_done(
     if is_newly_suspected { step.counting(Counter::SuspectedDuplicates) } else { step }
 }
 
-/// The revision stays, so that the server's proposal for the key remains valid.
+/// Stops asking the service about the key. The revision stays, so that the server's proposed decision remains valid.
 fn stop_asking(mut record: Record, seen: Seen, env: &Env) -> Step {
     if !record.unresolved() {
         return unchanged(record, OperatorReply::AlreadyCompleted);
@@ -197,7 +197,7 @@ fn resolve(mut record: Record, seen: Seen, outcome: &Sealed, force: bool, env: &
         State::InProgress { .. } | State::Retryable { .. } | State::Held { .. } => {}
     }
     if Fate::of_result(outcome.kind) == Fate::Unknown && record.is_order() {
-        // The next question would get the same answer, so only a person can free the order.
+        // Stop asking the service. It would give the same unclear answer, so only a person can free the order.
         record.leave_to_person();
     }
     if outcome.kind.is_failure() {

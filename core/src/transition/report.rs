@@ -131,7 +131,7 @@ pub(super) fn complete(
     step
 }
 
-/// Always true, unless a test has removed a safeguard.
+/// Whether a reported success counts. Always true, unless a test has removed a safeguard.
 fn takes_success(record: &Record, is_owner: bool, env: &Env) -> bool {
     match record.state {
         State::Completed { .. } => env.holds(Safeguard::SuccessOutranks),
@@ -156,8 +156,9 @@ pub(super) fn hold_for_known_success(
     !is_held
 }
 
-/// A filter of 0.4.0 reports the status of a streamed response first, and later the whole response.
-/// Both outcomes are encrypted, so their lengths tell them apart. A repeated report changes nothing.
+/// Whether `outcome` adds the body to `stored`. A filter of 0.4.0 reports the status of a streamed
+/// response first, and later the whole response. Both outcomes are encrypted, so their lengths tell
+/// them apart. A repeated report changes nothing.
 fn adds_body(outcome: &Sealed, stored: &Sealed) -> bool {
     outcome.status == stored.status
         && outcome.redirect == stored.redirect
@@ -189,7 +190,7 @@ pub(super) fn fail(record: Option<Record>, fail: &Fail, env: &Env) -> Step {
         State::Held { lost_lease, .. } => {
             is_late || (lost_lease && env.holds(Safeguard::OwnerReturns))
         }
-        // After a release, an operator has decided the key.
+        // A late failure does not change a released key, because an operator has decided it.
         State::Retryable { unknown, released, .. } => is_late && unknown && !released,
     };
     if is_news && is_awaited {
@@ -211,7 +212,7 @@ fn note_earlier_failure(record: &mut Record, fail: &Fail, answer: Answer, env: &
     };
     let Some(&before) = record.attempts.get(fence) else { return false };
     let is_news = record.note_answer(fence, answer, env);
-    // An attempt from before a release is not suspected, and no longer counts in `sent`.
+    // An attempt from before an operator's release is no suspected duplicate, and no longer counts in `sent`.
     if is_news
         && suspected
         && !answer.fate.may_be_success()
@@ -286,7 +287,7 @@ fn fenced(record: Record, fingerprint: Option<&Fingerprint>, env: &Env) -> Step 
 /// Restores a record that the store has lost, from its execution's ticket. The revision comes from the clock, so an
 /// operator's view from before the loss does not match.
 fn restored(ticket: &Ticket, state: State, env: &Env) -> Record {
-    // Under a rule that holds, the earlier attempts were closed. Otherwise their outcomes are unknown.
+    // Under `hold` or `ask`, the service has said "not done" about the earlier attempts. Otherwise they are unknown.
     let mut attempts = Attempts::default();
     if ticket.follows_unknown() && !ticket.terms.on_ambiguous.holds() {
         attempts.put(Attempt::unreported(Fence(ticket.fence.0.saturating_sub(1)), 0, env.now));

@@ -1,4 +1,4 @@
-//! Sessions: the requests of one session run one after the other, and nothing else is promised.
+//! Under `one_at_a_time`, the requests of one login session run one after the other, and nothing else is promised.
 //!
 //! The record is in progress while the service may work, and free in every other state. Each request starts it anew
 //! as a first attempt, so no budget, pause or limit applies. If nobody sees the end of a request, the record stays in
@@ -11,15 +11,16 @@ use crate::record::attempts::{Fate, SERVICE_WORKS_US};
 use crate::record::session::Answered;
 use crate::record::{CompletedBy, Fence, FinalKind, Record, State, Trail};
 
-/// How long a session keeps an earlier response, in µs. A waiting request polls at least once a second.
+/// How long a login session keeps an earlier response, in µs. A waiting request polls at least once a second.
 const ANSWERED_US: u64 = 10_000_000;
 
-/// Limited, because each request rewrites the earlier responses. A double click whose response was dropped runs again.
+/// How many earlier responses a login session keeps, since each request rewrites them. A double click whose response
+/// was dropped runs again.
 const ANSWERED_MAX: usize = 16;
 const ANSWERED_BYTES_MAX: usize = 1024 * 1024;
 
-/// What an answer with the service's `status` means for a session. If the work has ended, the response is stored
-/// for a double click, also if it is an error.
+/// What a response with the service's `status` means under `one_at_a_time`. If the work has ended, the response is
+/// stored for a double click, also if it is an error.
 #[must_use]
 pub fn meaning(for_key: Meaning, status: Option<u16>) -> Meaning {
     match for_key {
@@ -60,7 +61,7 @@ pub(super) fn apply(record: Option<Record>, event: &FilterEvent, env: &Env) -> S
         (Some(record), FilterEvent::Fail(fail)) if is_running(&record, fail.execution) => {
             self::fail(record, fail, env)
         }
-        // The session has moved on. The client still gets the response to its own request.
+        // This request no longer has the login session's lock, so store nothing. Its client still gets the response.
         (record, FilterEvent::Complete { .. } | FilterEvent::Fail(_)) => {
             Step::unchanged(record, Reply::Gone)
         }
@@ -110,7 +111,7 @@ fn obstacle(record: &Record, claim: &Claim, env: &Env) -> Option<Verdict> {
     }
 }
 
-/// The responses that the session keeps when its next request begins.
+/// The responses that a login session keeps for double clicks when its next request begins.
 fn last_responses(record: Record, env: &Env) -> Vec<Answered> {
     let is_observed = record.is_observed();
     let mut answered = record.trail.map(|trail| trail.answered).unwrap_or_default();
@@ -144,7 +145,7 @@ fn fail(mut record: Record, fail: &Fail, env: &Env) -> Step {
         );
         return Step::changed(Some(record), Reply::Reported);
     }
-    // The session expires five minutes after its lease, but not while its gateway waits for a late answer.
+    // The login session's lock expires five minutes after its lease, but not while its gateway waits for a late answer.
     let lease_us = match fail.timing {
         Timing::TimedOut { listens_us } => listens_us.saturating_sub(SERVICE_WORKS_US),
         Timing::InTime | Timing::HungUp => 0,

@@ -1,4 +1,4 @@
-//! Which stored errors may run again.
+//! Which keys with a stored error response an operator may delete, so that their retries run again.
 //!
 //! A bad deploy answers `order-7` with 404. That is a final outcome, so each retry gets the 404 again, also
 //! after the repair. An operator can delete such keys by rule, status and time. Nobody looks at each of
@@ -8,7 +8,7 @@ use crate::http::classify::status::{may_follow_work, may_hide_success};
 use crate::record::{CompletedBy, FinalKind, LocationDigest, Record, Sealed, State};
 use crate::time::StoreTime;
 
-/// The stored responses that an operator asks for.
+/// Which stored error responses an operator wants to delete.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Selection {
     /// Only this namespace, or else all.
@@ -19,11 +19,11 @@ pub struct Selection {
     pub status: u16,
     /// The earliest time at which the response was stored.
     pub from: StoreTime,
-    /// The latest such time.
+    /// The latest time at which the response was stored.
     pub until: StoreTime,
 }
 
-/// Why a stored response must not run again.
+/// Why a key with a stored error must not be deleted and run again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Obstacle {
     /// The key has no result, or its status may mean that the work was done.
@@ -63,21 +63,22 @@ pub const fn is_other_error(outcome: &Sealed) -> bool {
     outcome.status >= 400 && matches!(outcome.kind, FinalKind::Refused | FinalKind::Unclear)
 }
 
-/// Whether keys with `status` qualify only if the operator names their `Location`. Services answer
-/// successes with a redirect too.
+/// Whether keys with `status` can be deleted as stored errors only if the operator names their `Location`. Services
+/// answer successes with a redirect too.
 #[must_use]
 pub const fn needs_location(status: u16) -> bool {
     matches!(status, 301 | 302 | 303 | 307 | 308)
 }
 
-/// Whether any key with `status` can qualify. A rule can make 408 or 499 final, but the work may be done.
+/// Whether a key with `status` can be deleted as a stored error. A rule can make 408 or 499 final,
+/// but the work may be done.
 #[must_use]
 pub fn can_qualify(status: u16) -> bool {
     let may_have_acted = may_hide_success(status) || may_follow_work(status);
     needs_location(status) || (matches!(status, 400..=499) && !may_have_acted)
 }
 
-/// The key's stored status, if keys with that status can qualify.
+/// The key's stored status, if keys with that status can be deleted as stored errors.
 #[must_use]
 pub fn status_of(record: &Record) -> Option<u16> {
     let State::Completed { outcome, .. } = &record.state else { return None };
@@ -98,7 +99,7 @@ pub fn obstacle(record: &Record, named: Option<LocationDigest>) -> Option<Obstac
     if !can_qualify(outcome.status) || outcome.is_success() && outcome.status != 303 {
         return Some(Obstacle::NoRejection);
     }
-    // A payment redirects to its receipt, Envoy follows, and the receipt's page answers 404.
+    // An error can follow work: a payment redirects to its receipt, Envoy follows, and the receipt's page answers 404.
     let mut earlier_attempts =
         record.attempts.iter().filter(|attempt| attempt.fence != record.fence);
     let earlier_may_have_acted =

@@ -9,9 +9,9 @@ use crate::record::{Record, State};
 /// How a server knows the record that it gave to a transition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Certainty {
-    /// From the server's cache, or a guess.
+    /// The record comes from the server's cache, or is a guess.
     Assumed,
-    /// The store returned it during this request.
+    /// The store returned the record during this request.
     Confirmed,
 }
 
@@ -26,7 +26,7 @@ pub enum Next {
     Reply,
 }
 
-/// A server never replies from memory, because another server may have changed the record.
+/// Whether to write, read or reply next. A server never replies from memory: another one may have changed the record.
 #[must_use]
 pub fn next(changed: bool, certainty: Certainty, env: &Env) -> Next {
     if changed {

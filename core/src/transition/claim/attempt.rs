@@ -1,4 +1,4 @@
-//! Grants a claim: starts the key's first attempt or its next one, if attempts and budgets allow that.
+//! Grants a claim: starts the key's first or next attempt, if `attempts_max` and the retry budgets allow that.
 
 use crate::budget::Budget;
 use crate::operation::{Claim, Claimed, Reply, Verdict};
@@ -95,7 +95,7 @@ pub(super) fn next(mut record: Record, claim: &Claim, last: LastAttempt, env: &E
         OtherKeysVerdict::Run
     };
     if other_keys == OtherKeysVerdict::Hold {
-        // The service cannot know of the other key, so no question would help.
+        // Leave the key to an operator. The service cannot know of the order's other key, so asking it would not help.
         record.terms.on_ambiguous = OnAmbiguous::Hold;
     }
     if other_keys == OtherKeysVerdict::Hold || record.known_success().is_some() {
@@ -142,7 +142,7 @@ fn obstacle_to_next(record: &Record, claim: &Claim, last: LastAttempt, env: &Env
     if record.has_used_all_attempts() && env.holds(Safeguard::AttemptsLimited) {
         return Some(Reply::NotClaimed(Verdict::Exhausted { last_status: last.status }));
     }
-    // The lost data may include an attempt that succeeded.
+    // Do not run after the store has lost data, which may include an attempt that succeeded.
     if claim.heeds_loss && env.has_loss {
         return Some(Reply::Suspended);
     }
@@ -186,14 +186,14 @@ fn budgets_for_retry(record: &Record, budget: Budget) -> Budget {
         // A release allows one attempt, and an operator has approved it, so it needs no retry token.
         State::Retryable { released: true, .. } => Budget::default(),
         _ if record.invites_next_request() => Budget::default(),
-        // If only forgeries were refused so far, this is the real event's first delivery.
+        // No retry token is needed: if only forged webhooks were refused so far, this is the real one's first delivery.
         State::Retryable { last_status: Some(_), unknown: false, .. }
             if record.terms.allows_forged_events() && !record.is_bound_to_request() =>
         {
             Budget::default()
         }
-        // The last attempt was never sent, which is not the client's fault. The rule's budget still
-        // protects a service that has just come back.
+        // Skip the client's retry budget: the last attempt was never sent, which is not the client's fault. The rule's
+        // budget still protects a service that has just come back.
         State::Retryable { last_status: None, unknown: false, .. } => {
             Budget { client: None, ..budget }
         }
@@ -224,7 +224,7 @@ fn claimed(record: &Record, env: &Env) -> Claimed {
     }
 }
 
-/// At least the clock, so that a deleted or expired key never reuses a fence that is still in use.
+/// The next fence is at least the clock, so that a deleted or expired key never reuses a fence that is still in use.
 fn next_fence(previous: Fence, env: &Env) -> Fence {
     let clock = if env.holds(Safeguard::FenceNeverRestarts) { env.now } else { StoreTime(0) };
     Fence(previous.0.saturating_add(1).max(clock.0))

@@ -30,7 +30,7 @@ pub(super) fn claim(record: Option<Record>, claim: &Claim, env: &Env) -> Step {
     }
     let are_terms_stricter = tighten_terms(&mut record, &claim.terms, env);
     if are_terms_stricter {
-        // The service may be asked from now on.
+        // The server may now ask the service about this key, and needs the rule's `outcomes` to read the answer.
         record.take_outcomes_of(claim);
     }
     let mut step = decide(record, claim, env);

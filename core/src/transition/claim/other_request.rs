@@ -6,8 +6,8 @@ use crate::record::{Record, State, Subject};
 use crate::transition::handover::hand_over;
 use crate::transition::{Env, Step, forgery, lease_left_us};
 
-/// The other request changes the record only if it gets the key and runs. The one exception is an
-/// event that finds the lost lease of a forgery, and holds the key.
+/// Decides a claim that reuses a key for a different request. The record changes only if that request gets the key and
+/// runs. The one exception is a webhook that finds the expired lease of a possible forgery, and holds the key.
 pub(super) fn claim(record: Record, claim: &Claim, env: &Env) -> Step {
     if let Some(replay) = replay_of_redirect(&record, claim) {
         return Step::unchanged(Some(record), Reply::NotClaimed(replay));
@@ -34,13 +34,13 @@ pub(super) fn claim(record: Record, claim: &Claim, env: &Env) -> Step {
 fn replay_of_redirect(record: &Record, claim: &Claim) -> Option<Verdict> {
     let hop = record.hops().iter().rfind(|hop| claim.is_request_of(&hop.candidate))?;
     if record.leads_to(claim) {
-        // The claim has the fingerprint of an earlier hop, but follows the latest redirect.
+        // No replay: the claim has the fingerprint of an earlier redirected request, but follows the latest redirect.
         return None;
     }
     Some(Verdict::Completed(hop.outcome.clone()))
 }
 
-/// The key cannot pass from a possible forgery to this event now. The event is treated as a duplicate, not a mismatch.
+/// Answers a webhook that cannot take its key from a possible forgery now. It counts as a duplicate, not a mismatch.
 fn wait_behind_forgery(record: Record, env: &Env) -> Step {
     let is_in_progress = matches!(record.state, State::InProgress { .. });
     let is_lease_lost = is_in_progress && lease_left_us(&record, env) == 0;
@@ -63,7 +63,7 @@ fn reply_to_other_fingerprint(record: &Record, claim: &Claim) -> Reply {
         }
         return Reply::NotClaimed(Verdict::RuleChanged);
     };
-    // Older filters send no recipe, and cannot claim again.
+    // Older filters send no checksum of their fingerprint settings (`recipe`), and cannot change and resend a claim.
     let can_claim_again = comparable.recipe != 0;
     if can_claim_again && record.subject.host != claim.subject.host {
         // The fingerprints may differ only in how the requests spell their host.
@@ -72,8 +72,8 @@ fn reply_to_other_fingerprint(record: &Record, claim: &Claim) -> Reply {
     Reply::NotClaimed(Verdict::Mismatch)
 }
 
-/// Two rules can make different fingerprints although no rule has changed. Some rules do not store
-/// method and path, and then the rules' names decide.
+/// Whether the key is reused at another endpoint. Two rules can make different fingerprints although no rule has
+/// changed. Some rules do not store method and path, and then the rules' names decide.
 fn is_another_endpoint(stored: &Subject, claimed: &Subject) -> bool {
     let are_requests_known = !stored.request.is_empty() && !claimed.request.is_empty();
     if are_requests_known { stored.request != claimed.request } else { stored.rule != claimed.rule }

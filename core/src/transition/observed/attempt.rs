@@ -1,4 +1,4 @@
-//! Adds an observed request to its record as an attempt. The request has already run, so it cannot be rejected.
+//! Adds a request from observe mode to its record as an attempt. The request has already run, so it cannot be rejected.
 //!
 //! Such an attempt never holds its key. After an unknown outcome the key stays retryable, and the next enforced claim
 //! may hold it. So the key needs no operator until it blocks a request.
@@ -13,10 +13,11 @@ use crate::transition::handover::hand_over;
 use crate::transition::order::{is_own, rearrange, with_derived_key_of};
 use crate::transition::{Env, claim, forgery};
 
-/// Observed orders have no backoff, so their tries need a limit. Further requests count as attempts of the last try.
+/// The most tries (keys) of an order in observe mode, where no backoff limits them. Further
+/// requests count as attempts of the last try.
 const TRIES_MAX: usize = 64;
 
-/// How firmly a state stops retries. An observed request replaces only a weaker state.
+/// How firmly a key's state stops retries. A request in observe mode replaces only a weaker state.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Strength {
     RetryRuns,
@@ -60,7 +61,7 @@ impl Strength {
 }
 
 impl ObservedRun {
-    /// What the request has done.
+    /// Whether the request has taken effect at the service.
     #[must_use]
     pub fn fate(&self) -> Fate {
         match &self.result {
@@ -74,7 +75,7 @@ impl ObservedRun {
     }
 }
 
-/// The `record` after `run`.
+/// Returns `record` with the observe-mode request `run` added as an attempt.
 pub(super) fn add(record: Option<Record>, run: &ObservedRun, env: &Env) -> Option<Record> {
     let record = record.filter(|record| !record.has_expired(run.began_at, env.is_clock_in_doubt));
     // A fence is the time of its claim, and rises over all attempts.
@@ -86,7 +87,7 @@ pub(super) fn add(record: Option<Record>, run: &ObservedRun, env: &Env) -> Optio
     let fence = Fence(run.began_at.0.max(latest.unwrap_or_default().0.saturating_add(1)));
     let env = &Env { now: run.ended_at, ..*env };
     if run.claim.subject.is_session {
-        // A session knows only the request that ends last.
+        // A login session's record keeps only the request that ends last.
         let ends_later = |session: &Record| {
             session.changed_at > run.ended_at || matches!(session.state, State::InProgress { .. })
         };
@@ -146,7 +147,7 @@ fn add_to_try(tried: Option<Record>, run: &ObservedRun, fence: Fence, env: &Env)
         (tried.fence, tried.attempt) = (fence, number);
     }
     if tried.may_have_acted() {
-        // The service has got this request without an upstream key, and would answer "not done" although it has paid.
+        // Never ask the service: it got no derived key in observe mode, and would say "not done" although it has paid.
         tried.leave_to_person();
     }
     Some(tried)
@@ -157,7 +158,7 @@ fn without_attempts(run: &ObservedRun, fence: Fence) -> Option<Record> {
     let mut record =
         claim::claim(None, &run.claim, &Env { now: run.began_at, ..Env::default() }).record?;
     if record.is_order() && record.try_key().is_none() {
-        // Operators name a try by this key, which requests without a key would share.
+        // Make the derived key unique. Operators name an order's try by it, and requests without a key would share it.
         record.candidate.derived_key =
             later_derived_key(&record.candidate.derived_key, fence.0 as u32);
     }

@@ -1,6 +1,6 @@
-//! What versions up to 0.5.0 have observed. They kept only a name, a status and the digest of a fingerprint.
+//! Observe-mode data from versions up to 0.5.0. They kept only a name, a status and the digest of a fingerprint.
 //!
-//! Their marks and reports become ordinary records. The fingerprint of such a record has the version 0, until a
+//! Their placeholders and reports become ordinary records. The fingerprint of such a record has the version 0, until a
 //! claim with the same digest supplies the rest.
 
 use super::attempt;
@@ -78,7 +78,7 @@ impl ObservedRun {
 }
 
 impl Mark {
-    /// The record that an older version's placeholder for an observed request stands for. Both expire together.
+    /// Converts an older version's placeholder for an observe-mode request into a record with the same expiry.
     #[must_use]
     pub fn record(&self, subject: Subject, now: StoreTime) -> Option<Record> {
         let MarkKind::Observed { fingerprint, status, .. } = &self.kind else { return None };
@@ -95,7 +95,7 @@ impl Mark {
         Some(record)
     }
 
-    /// Like [`Self::record`], with the names and settings of the `claim` that has found this placeholder.
+    /// Converts this observe-mode placeholder into a record, with the names and settings of the `claim` that found it.
     #[must_use]
     pub fn record_for(&self, claim: &Claim, now: StoreTime) -> Option<Record> {
         let mut subject = Subject { request_id: String::new(), ..claim.subject.clone() };
@@ -113,7 +113,7 @@ impl Mark {
     }
 }
 
-/// Gives a record with only a digest what it needs to be compared with `claim`, and to be resolved.
+/// Fills in from `claim` what a record with only a fingerprint's digest needs to be compared and resolved.
 pub(super) fn complete_record(record: &mut Record, claim: &Claim) {
     let stored = &record.candidate.fingerprint;
     let is_resolved = matches!(record.state, State::Completed { by: CompletedBy::Operator, .. });
@@ -139,7 +139,7 @@ pub(super) fn complete_record(record: &mut Record, claim: &Claim) {
     record.terms.second_person |= claim.terms.second_person;
 }
 
-/// Lets a `run` with only a digest be compared with its `record`.
+/// If an older filter sent only the fingerprint's digest, copies the rest from `record`, so that both can be compared.
 pub(super) fn complete_fingerprint(run: &mut ObservedRun, record: Option<&Record>) {
     if let ([own], Some(record)) = (run.claim.candidates.as_mut_slice(), record)
         && own.fingerprint.version == UNKNOWN_VERSION

@@ -1,4 +1,4 @@
-//! What enforcing would have answered. This plays a journal's requests through [`apply`], as their gateways would have.
+//! What enforcing would have answered. This plays observe-mode requests through [`apply`], as enforcing gateways would.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,18 +15,18 @@ use crate::time::StoreTime;
 use crate::transition::order::is_own;
 use crate::transition::{Env, apply};
 
-/// What the client of an observed request would have got.
+/// What the client of an observe-mode request would have got if the rule had enforced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Answer {
     /// The service's response, provided that these retry budgets had granted a retry token.
     Runs(Budget),
-    /// An earlier response.
+    /// A replay of an earlier response.
     Replay,
-    /// This error.
+    /// This error response from the gateway.
     Error(Kind),
 }
 
-/// How statistics count an observed request.
+/// How statistics count a request in observe mode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Finding {
     /// The request ran twice. Enforcing would have prevented that.
@@ -36,11 +36,11 @@ pub enum Finding {
     /// Not a known duplicate, but enforcing would have rejected the request, or replayed an error
     /// instead of its success.
     Blocked,
-    /// Its key belongs to a different request.
+    /// The request's key belongs to a different request.
     KeyReused,
 }
 
-/// What is known about one observed request.
+/// What enforcing would have done with one request that passed in observe mode.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Forecast {
     /// Names the request.
@@ -49,7 +49,7 @@ pub struct Forecast {
     pub subject: Subject,
     /// When the request began.
     pub began_at: StoreTime,
-    /// `None` if its claim would not have reached this record.
+    /// What enforcing would have answered. `None` if the request's claim would not have reached this record.
     pub answer: Option<Answer>,
     /// If this is set, `answer` is only a guess.
     pub cannot_tell: Option<CannotTell>,
@@ -62,7 +62,7 @@ pub struct Forecast {
 }
 
 impl Answer {
-    /// What a client gets for `verdict`.
+    /// What a client gets if the server refuses its claim with `verdict`.
     #[must_use]
     pub const fn of(verdict: &Verdict) -> Self {
         Self::Error(match verdict {
@@ -90,7 +90,8 @@ impl Answer {
 }
 
 impl Forecast {
-    /// The forecast for `run`. `before` is the actual record before that request, not the simulated record.
+    /// Compares what `run` did with the `answer` that enforcing would have given. `before` is the actual record before
+    /// that request, not the simulated record.
     #[must_use]
     pub fn new(run: &ObservedRun, answer: Option<Answer>, before: Option<&Record>) -> Self {
         let subject = &run.claim.subject;
@@ -110,7 +111,7 @@ impl Forecast {
         let pays_again = was_paid && run.fate() == Fate::Succeeded;
         let has_overlapped = before.is_some_and(|session| session.changed_at > run.began_at);
         let finding = match answer {
-            // The next request of a session is no duplicate, unless it has overlapped with the last one.
+            // The next request of a login session is no duplicate, unless it has overlapped with the last one.
             Some(Answer::Error(_)) if subject.is_session => Some(Finding::Blocked),
             _ if subject.is_session => has_overlapped.then_some(Finding::Prevented),
             Some(Answer::Error(Kind::KeyReused)) => Some(Finding::KeyReused),
@@ -144,7 +145,7 @@ fn has_run_before(tried: &Record) -> bool {
         || tried.attempts.iter().any(is_unanswered)
 }
 
-/// The record after the requests of `journal`, and the forecast for each of them.
+/// The record after the observe-mode requests in `journal`, and what enforcing would have answered to each.
 pub(super) fn replay(journal: &Journal, env: &Env) -> (Option<Record>, Vec<Forecast>) {
     let answers = Rehearsal { record: journal.base.clone(), cannot_tell: None, env: *env }
         .play(&journal.runs);
@@ -160,7 +161,7 @@ pub(super) fn replay(journal: &Journal, env: &Env) -> (Option<Record>, Vec<Forec
     (record, forecasts)
 }
 
-/// At the same moment, a report comes before a claim.
+/// Orders simulated events with the same time: one request's result comes before another request's claim.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Phase {
     Report,

@@ -1,4 +1,4 @@
-//! Requests that ran while their rule only observed.
+//! Requests that ran while their rule was in observe mode, and so enforced nothing.
 //!
 //! A gateway reports such a request after its response, with the claim and the result that it would have sent. The
 //! record keeps the latest reports in its [`Journal`], and two things follow from them:
@@ -24,16 +24,17 @@ use crate::record::journal::{Journal, ObservedRun, RUNS_MAX};
 use crate::record::{CompletedBy, ExecutionId, OnAmbiguous, Record, State};
 use crate::time::StoreTime;
 
-/// A forecast that a report has added or changed. A late report can change the forecasts of other requests.
+/// A new or changed forecast of what enforcing would have answered to a request. A gateway's late report can change the
+/// forecasts of other requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct News {
-    /// The new forecast.
+    /// What enforcing would have answered, by all reports so far.
     pub forecast: Forecast,
     /// The previous forecast for the same request.
     pub replaces: Option<Forecast>,
 }
 
-/// Adds `run` to `record`. A repeated report changes nothing.
+/// Adds the observe-mode request `run` to `record`. A repeated report changes nothing.
 pub fn note(record: &mut Option<Record>, mut run: ObservedRun, env: &Env) -> Vec<News> {
     let is_known = |known: &ObservedRun| known.claim.execution == run.claim.execution;
     if record
@@ -72,7 +73,7 @@ pub fn note(record: &mut Option<Record>, mut run: ObservedRun, env: &Env) -> Vec
     after.into_iter().filter(|forecast| !before.contains(forecast)).map(with_earlier).collect()
 }
 
-/// The journal of `record`, with room for the request of `claim`.
+/// The list of observe-mode requests in `record`, with room for the request of `claim`.
 fn journal_for(mut record: Option<Record>, claim: &Claim, env: &Env) -> Journal {
     // If the rule's `outcomes` have changed, start a new journal, with the current record as its base.
     let has_same_outcomes = |journal: &Journal| {
@@ -97,7 +98,7 @@ fn set_key(journal: &mut Journal, key: &str) {
     }
 }
 
-/// Prepares a `record` with observed tries for an enforced `claim`. `None` if no try applies to that claim.
+/// Prepares a `record` from observe mode for an enforced `claim`. `None` if nothing in it applies to that claim.
 pub(super) fn as_found_by(mut record: Record, claim: &Claim) -> Option<Record> {
     let namespace = &claim.subject.namespace;
     if !record.is_order() {
@@ -125,8 +126,8 @@ fn prepare(observed: &mut Record, claim: &Claim) {
     }
 }
 
-/// Makes an observed success unknown if the rule's `outcomes` have changed since. The old rule may have been wrong, and
-/// taken a decline for a success.
+/// Makes a success from observe mode unknown if the rule's `outcomes` have changed since. The old rule may have been
+/// wrong, and taken a decline for a success.
 fn doubt_if_outcomes_changed(tried: &mut Record, claim: &Claim) {
     let (then, now) = (tried.terms.outcomes, claim.terms.outcomes);
     let State::Completed { outcome, by: CompletedBy::Execution(ExecutionId::OBSERVED) } =

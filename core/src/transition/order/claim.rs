@@ -59,9 +59,10 @@ pub(super) fn claim(tries: &mut Tries, claim: &Claim, env: &Env) -> Decided {
     tries.change(place, |_| step)
 }
 
-/// The try that `claim` belongs to. `None` if it would be a new one.
+/// The index of the order's try that `claim` belongs to. `None` if the claim would start a new try.
 fn own_place(tries: &Tries, claim: &Claim) -> Option<usize> {
-    // The network can repeat a claim. Without a key, that copy would look like the try after a decline.
+    // Look for the execution first: the network can repeat a claim, and without a key the copy would look like a new
+    // try to pay after a decline.
     tries.place_of(claim.execution).or_else(|| {
         let place = tries.last_place(|tried| is_own(tried, claim));
         // Without a key, only the current try can be retried. An earlier try may have another derived key.
@@ -93,7 +94,7 @@ fn is_same_request(claim: &Claim, stored: &Candidate) -> bool {
     with_derived_key_of(stored, claim).is_request_of(stored)
 }
 
-/// A copy of `claim` with the derived key of `stored`. Recipes are compared only if the derived keys are equal.
+/// A copy of `claim` with the derived key of `stored`. Fingerprint settings are compared only for equal derived keys.
 pub(in crate::transition) fn with_derived_key_of(stored: &Candidate, claim: &Claim) -> Claim {
     let mut claim = claim.clone();
     for candidate in &mut claim.candidates {
@@ -104,7 +105,7 @@ pub(in crate::transition) fn with_derived_key_of(stored: &Candidate, claim: &Cla
     claim
 }
 
-/// Adapts `claim` to its `own` try. `declines` is the number of the order's declined tries.
+/// Adapts the derived key and `waited` of `claim` to its `own` try of the order. `declines` counts the declined tries.
 fn as_claim_of<'c>(
     own: Option<&Record>,
     is_current: bool,
@@ -115,7 +116,7 @@ fn as_claim_of<'c>(
     let has_key = !claim.subject.key.is_empty();
     match own {
         Some(own) if !has_key => own_claim = Cow::Owned(with_derived_key_of(&own.candidate, claim)),
-        // A service that removes duplicates would answer the old derived key with the old decline.
+        // Use a new derived key. A service that removes duplicates would answer the old one with the old decline.
         None if !has_key && declines > 0 => {
             for candidate in &mut own_claim.to_mut().candidates {
                 candidate.derived_key = later_derived_key(&candidate.derived_key, declines);
@@ -124,19 +125,19 @@ fn as_claim_of<'c>(
         Some(_) | None => {}
     }
     if claim.waited && !is_current {
-        // The request has waited for a different try, so that try's failure must not stop it.
+        // The request has waited for another try to pay the order, so that try's failure must not stop it.
         own_claim.to_mut().waited = false;
     }
     own_claim
 }
 
-/// The backoff after this many `tries`, in µs.
+/// The backoff after this many `tries` to pay one order, in µs.
 pub(in crate::transition) const fn pause_us(tries: usize) -> u64 {
     let further = tries.saturating_sub(TRIES_WITHOUT_PAUSE) as u64;
     further.saturating_pow(2).saturating_mul(PAUSE_UNIT_US)
 }
 
-/// When another try than the current one may begin an attempt.
+/// When the order's backoff ends, so that a try other than the current one may begin an attempt.
 fn next_try_at(tries: &Tries) -> StoreTime {
     let pause_us = pause_us(tries.count());
     let after_pause =
@@ -153,7 +154,7 @@ fn begin_attempt(step: &mut Step, latest_fence: Fence) {
     let (Some(tried), Reply::Claimed(claimed)) = (&mut step.record, &mut step.reply) else {
         return;
     };
-    // Fences rise over all tries, also if the clock stands still.
+    // Fences rise across all keys of an order, even if the clock stands still.
     tried.fence = tried.fence.max(Fence(latest_fence.0.saturating_add(1)));
     claimed.fence = tried.fence;
 }
@@ -163,7 +164,7 @@ fn turn_away(tries: &mut Tries, place: usize, claim: &Claim, env: &Env) -> Decid
     let refused = |verdict| Decided::unchanged(Reply::NotClaimed(verdict));
     let Some(holder) = tries.get(Some(place)) else { return refused(Verdict::Spent) };
     if holder.try_standing() == Standing::Succeeded {
-        // A replay would confirm a card or an amount that was never charged.
+        // Replay only to the same request. Otherwise a replay would confirm a card or an amount that was never charged.
         if !is_same_request(claim, &holder.candidate) {
             let status = KeyStanding::of(holder).status.unwrap_or(200);
             return refused(Verdict::OrderCompleted { status });
@@ -173,7 +174,8 @@ fn turn_away(tries: &mut Tries, place: usize, claim: &Claim, env: &Env) -> Decid
     if !stuck::needs_person_for_other_keys(holder, env) {
         return refused(verdict(holder, env));
     }
-    // Only the current try can be held, and it stays the current one unless it frees the order.
+    // Answer "held" without a write. Only the order's current try can be stored as held, and it stays the current one
+    // unless it surely has not paid.
     if Some(place) != tries.current()
         && !tries.get(tries.current()).is_some_and(Record::frees_order)
     {

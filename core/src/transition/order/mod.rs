@@ -75,11 +75,12 @@ const fn execution_of(event: &FilterEvent) -> ExecutionId {
     }
 }
 
-/// A report from an unknown execution creates a new try: the store has lost that try, and its success must still count.
+/// Applies a gateway's report to its try of the order. A report from an unknown execution creates a new try: the store
+/// has lost that try, and its success must still count.
 fn apply_report(tries: &mut Tries, report: &FilterEvent, event: &Event, env: &Env) -> Decided {
     let place = tries.place_of(execution_of(report));
     if let Some(reopened) = tries.get(place).filter(|tried| tried.is_reopened()) {
-        // A late copy of the report of its success must not close the order again.
+        // The payment has failed after all. A late copy of its success report must not mark the order as paid again.
         return Decided::unchanged(Reply::Fenced(verdict(reopened, env)));
     }
     tries.change(place, |tried| {
@@ -124,7 +125,7 @@ fn apply_decision(
         if let Some(tried) = &mut step.record
             && revision_before != Some(tried.revision)
         {
-            // The decision counts for the try's own key too.
+            // The decision about the order also applies to retries with this key.
             tried.facts().own_state = None;
         }
         step
@@ -135,16 +136,16 @@ fn apply_decision(
     decided
 }
 
-/// The standing of `key`, if it is a try of `order`.
+/// Whether the request with `key` has taken effect, and its status. `None` if that key has not tried to pay `order`.
 #[must_use]
 pub fn standing_of_key(order: &Record, key: Identity) -> Option<KeyStanding> {
     order.tries().rfind(|tried| tried.try_key() == Some(key)).map(stuck::own_standing)
 }
 
-/// The standing that the client of `event` gets together with `verdict`.
+/// What the client of `event` learns about its own key's payment, together with the reply `verdict`.
 ///
-/// `None` for a key without an effect that another try blocks. The client would mistake that try's
-/// standing for its own.
+/// `None` for a key without an effect that another key of the order blocks. The client would
+/// mistake the other key's state for its own.
 pub(super) fn standing_for(
     order: &Record,
     event: &FilterEvent,

@@ -22,11 +22,11 @@ use crate::transition::names::{self, NameInStore};
 /// Why a claim does not go to the record that it names.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Obstacle {
-    /// The gateway has to claim again.
+    /// The gateway has to change its claim, and send it again.
     Detour(Detour),
     /// The key belongs to the order with this name.
     OtherOrder(Identity),
-    /// The key has a name that the gateway does not know.
+    /// The key points to a name in the store that the gateway's rule does not know.
     UnknownName,
 }
 

@@ -13,17 +13,17 @@ use crate::record::key_standing::Standing;
 use crate::record::{CompletedBy, Fence, FinalKind, Record, Sealed, State};
 use crate::transition::{Env, Step};
 
-/// The status that retries of a reopened try get.
+/// The status that a key's retries get after the service has said that its pending payment has failed.
 const REOPENED_STATUS: u16 = 402;
 
 /// An attempt that may have begun a payment.
 struct Payment {
     fence: Fence,
-    /// Whether an operator or the service has since said that it has not paid.
+    /// Whether an operator or the service has since said that the attempt has not paid.
     is_cleared: bool,
 }
 
-/// Turns the try that the service knows by `derived_key` into a decline.
+/// Marks the payment that the service knows by `derived_key` as declined, so that its order can be paid again.
 pub(super) fn reopen(
     tries: &mut Tries,
     derived_key: &str,
@@ -46,7 +46,7 @@ pub(super) fn reopen(
     let last_failed = fence.or_else(|| payments.iter().map(|payment| payment.fence).min());
     let has_failed = |payment: &&Payment| Some(payment.fence) <= last_failed;
     if !payments.iter().all(|payment| has_failed(&payment)) {
-        // Without a fence, the call could also be about the newer attempt.
+        // Without a fence, the service's call to reopen the order could also be about the newer attempt.
         let is_known =
             fence.is_some() && payments.iter().filter(has_failed).all(|payment| payment.is_cleared);
         let is_done = is_known || is_declined;
@@ -84,7 +84,7 @@ pub(super) fn reopen(
 
 fn payments(tried: &Record) -> impl Iterator<Item = Payment> {
     let listed = tried.attempts.iter().filter(|attempt| attempt.fate.may_be_success());
-    // The list lacks a running attempt, and a first one that has simply completed its key.
+    // `attempts` has no entry for a running attempt, or for a first one that has simply completed its key.
     let has_unlisted = tried.attempts.get(tried.fence).is_none()
         && matches!(
             tried.own_state(),

@@ -5,16 +5,16 @@
 //! lets operators and the service decide it like any held key. The try keeps its *own state* next to that, and
 //! A's own retries still find that state.
 //!
-//! The same goes for a try that only waits for its own next request, as under `reexecute` or after a redirect.
-//! That request usually comes at once. So such an order is held only after it has turned another key away,
-//! and so is one that was only observed.
+//! The same goes for a try that only waits for its own next request, as under `reexecute` or after a redirect. That
+//! request usually comes at once. So such an order is held only after it has turned another key away, and so is an
+//! order from observe mode.
 
 use crate::record::attempts::{Attempt, Call, Fate};
 use crate::record::key_standing::{KeyStanding, Standing};
 use crate::record::{FinalKind, Record, State};
 use crate::transition::{Env, Step, lease_left_us};
 
-/// The standing that the try's own client gets. It ignores a hold that only blocks other keys.
+/// What the client of `tried` learns about its own key. It ignores a hold that only blocks the order's other keys.
 pub(super) fn own_standing(tried: &Record) -> KeyStanding {
     match tried.own_state() {
         own if *own == tried.state => KeyStanding::of(tried),
@@ -22,7 +22,8 @@ pub(super) fn own_standing(tried: &Record) -> KeyStanding {
     }
 }
 
-/// Lets `decide` work on the try in its own state. The order stays held unless that state changes.
+/// Runs `decide` on one key's record as if its order were not held. The order stays held unless the
+/// key's state changes.
 pub(super) fn as_own_key_sees_it(
     mut tried: Option<Record>,
     decide: impl FnOnce(Option<Record>) -> Step,
@@ -42,7 +43,7 @@ pub(super) fn as_own_key_sees_it(
     step
 }
 
-/// Whether the try has a final answer that says nothing about the order, and that no client will follow.
+/// Whether the key's final response does not say if the order is paid, and is no redirect that a client would follow.
 pub(super) fn has_unclear_result(tried: &Record) -> bool {
     matches!(&tried.state, State::Completed { outcome, .. } if !matches!(outcome.kind, FinalKind::Redirected | FinalKind::Moved))
         && !tried.is_observed()
@@ -59,7 +60,7 @@ pub(super) fn needs_person_for_other_keys(holder: &Record, env: &Env) -> bool {
     }
 }
 
-/// Holds the order of the current try.
+/// Blocks the order until an operator or the service decides it. `tried` is the order's current try.
 pub(super) fn hold(tried: &mut Record, env: &Env) {
     let own = tried.state.clone();
     let last_status = tried.last_status();
@@ -73,7 +74,7 @@ pub(super) fn hold(tried: &mut Record, env: &Env) {
     }
     let lost_lease = matches!(own, State::InProgress { .. });
     tried.enter(State::Held { last_status, lost_lease }, env);
-    // Under a rule that holds, a lost lease holds the try's own key too.
+    // Keep the key's own state for its retries, unless its lease expired under `hold` or `ask`, which blocks them too.
     if !(lost_lease && tried.holds_on_ambiguous()) {
         tried.facts().own_state = Some(own);
     }

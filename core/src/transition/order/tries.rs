@@ -1,4 +1,4 @@
-//! The tries of an order, while a transition works on them.
+//! The records of all keys that have tried to pay an order, unpacked into a list while a transition works on them.
 
 use super::{Decided, stuck};
 use crate::record::counter::{Counter, Counts};
@@ -11,12 +11,12 @@ use crate::transition::{Env, Step};
 const EARLIER_RESPONSES_BYTES_MAX: usize = 64 * 1024;
 
 pub(super) struct Tries {
-    /// Oldest first, but the current one is last. None of them carries earlier tries.
+    /// The order's tries, oldest first, but with the current one last. Their own `earlier` lists are empty.
     list: Vec<Record>,
     dropped_declines: u32,
     /// The revision of the stored order.
     revision: u64,
-    /// Whether another try than the current one has changed.
+    /// Whether a try other than the order's current one has changed.
     has_other_changed: bool,
 }
 
@@ -33,7 +33,7 @@ impl Tries {
         tries
     }
 
-    /// The order to store. `None` if it has no try.
+    /// Packs the order's tries into the one record that is stored. `None` if there are none.
     pub(super) fn close(mut self) -> Option<Record> {
         let mut current = self.list.pop()?;
         if self.has_other_changed {
@@ -65,12 +65,13 @@ impl Tries {
         self.list.iter().rposition(is_wanted)
     }
 
-    /// The try that `execution` has claimed.
+    /// The index of the order's try that `execution` has claimed.
     pub(super) fn place_of(&self, execution: ExecutionId) -> Option<usize> {
         self.last_place(|tried| tried.knows(execution))
     }
 
-    /// The index of another try that blocks the try at `place`. Prefers a try that has succeeded.
+    /// The index of another try that may pay or have paid the order, and so blocks the try at
+    /// `place`. Prefers a success.
     pub(super) fn holder_besides(&self, place: Option<usize>) -> Option<usize> {
         let others = self.list.iter().enumerate().filter(|(other, _)| Some(*other) != place);
         let holders = others.filter(|(_, tried)| !tried.frees_order());
@@ -89,7 +90,7 @@ impl Tries {
         self.dropped_declines.saturating_add(kept.count() as u32)
     }
 
-    /// Lets `decide` change the try at `place`, or make a new one. That try does not become the current one yet.
+    /// Lets `decide` change the order's try at index `place`, or add one. That try does not become the current one yet.
     pub(super) fn change(
         &mut self,
         place: Option<usize>,
@@ -127,7 +128,7 @@ impl Tries {
         self.list.push(current);
     }
 
-    /// Drops earlier tries that free the order, if they have expired or the order has too many tries.
+    /// Drops earlier tries that surely have not paid the order, if they have expired or the order has too many tries.
     fn drop_expired(&mut self, env: &Env) {
         let mut too_many = self.list.len().saturating_sub(TRIES_MAX - 1);
         self.list.retain(|tried| {
@@ -181,7 +182,7 @@ pub(crate) fn rearrange(
 }
 
 impl Record {
-    /// What the order knows about this try.
+    /// The fields that this record has only as part of an order. Creates them if they are missing.
     pub(super) fn facts(&mut self) -> &mut Try {
         self.of_order.get_or_insert_default()
     }
