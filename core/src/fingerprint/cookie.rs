@@ -6,7 +6,7 @@ pub(crate) fn cookie_values<'a>(
     lines: impl Iterator<Item = &'a [u8]>,
     name: &str,
 ) -> Vec<&'a [u8]> {
-    // The filter ends a line that is not UTF-8 with a NUL.
+    // Also split at NUL, which the filter appends to a header value that is not UTF-8.
     let pairs = lines.flat_map(|line| line.split(|byte| matches!(byte, b';' | 0)));
     let value_of = |pair: &'a [u8]| {
         let value = pair

@@ -1,4 +1,4 @@
-//! The first release hashed large bodies and JSON in another way. Its keys are still recognised.
+//! Computes fingerprints of large bodies and JSON as the first release did, so that its stored keys still match.
 
 use super::{Candidate, Framed, VERSION_JSON, VERSION_LARGE, VERSION_RAW, json};
 
@@ -21,13 +21,13 @@ impl Candidate {
 }
 
 impl Framed {
-    /// Whether the first release framed the request in another way.
+    /// Whether the first release computed this request's fingerprint in another way.
     #[must_use]
     pub const fn has_changed(&self) -> bool {
         first_version(self.version).is_some()
     }
 
-    /// The request with its `body`, framed as the first release did.
+    /// The hash input that the first release built for this request and its `body`.
     #[must_use]
     pub fn as_at_first(&self, body: &[u8]) -> Option<Self> {
         let version = first_version(self.version)?;

@@ -53,7 +53,7 @@ impl Format {
     }
 }
 
-/// The stream with a blank header (RFC 1952 §2.3). Inflating it would let a small body keep a worker busy.
+/// The gzip stream with a blank header (RFC 1952 §2.3). Inflating it would let a small body keep a worker busy.
 fn gzip(body: &[u8]) -> Option<Vec<u8>> {
     const HAS_NAME: u8 = 8;
     let stream = match body.split_first_chunk::<10>()? {
@@ -64,10 +64,10 @@ fn gzip(body: &[u8]) -> Option<Vec<u8>> {
     Some([&[0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff][..], stream].concat())
 }
 
-/// The same form, sorted by name. Values of one name keep their order.
+/// The URL-encoded form without its `excluded` fields, sorted by name. Values of one name keep their order.
 fn form(body: &[u8], excluded: &[String]) -> Option<Vec<u8>> {
-    // `curl -d` sends JSON with this content type, and there `+` is not a space. Some parsers also
-    // split at `;` (HTML 4.01, B.2.2).
+    // Do not normalize JSON: `curl -d` sends it with a form's content type, and there `+` is not a
+    // space. Skip bodies with `;` too, because some parsers split there (HTML 4.01, B.2.2).
     if body.len() > FORM_MAX_BYTES
         || body.contains(&b';')
         || matches!(body.trim_ascii_start(), [b'{' | b'[', ..])
@@ -82,7 +82,7 @@ fn form(body: &[u8], excluded: &[String]) -> Option<Vec<u8>> {
     let excluded = field_names(excluded);
     fields
         .retain(|(name, _)| !excluded.iter().any(|excluded_name| excluded_name.as_bytes() == name));
-    // In `items[][id]=1&items[][count]=2`, the order says which fields belong together.
+    // Do not sort if a name has `[]`: in `items[][id]=1&items[][count]=2`, the order says which fields belong together.
     if !fields.iter().any(|(name, _)| name.windows(2).any(|pair| pair == b"[]")) {
         fields.sort_by(|(one, _), (other, _)| one.cmp(other));
     }

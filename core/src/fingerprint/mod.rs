@@ -36,7 +36,7 @@ use crate::key::identity::{Identity, framed_digest};
 /// a new number.
 const VERSION_RAW: u32 = 1;
 
-/// The version of a fingerprint with the body's JSON value in it. 2 was another framing.
+/// The version of a fingerprint with the body's JSON value in it. Version 2 was the first release's way to hash JSON.
 const VERSION_JSON: u32 = 3;
 
 /// The version of a fingerprint with the BLAKE3 digest of a large body in it.
@@ -55,9 +55,9 @@ const LARGE_BYTES: usize = 4096;
 /// Shows whether two requests are the same.
 #[derive(Clone, Debug)]
 pub struct Fingerprint {
-    /// Which parts and framing it was made with.
+    /// The fingerprint's format: which parts of the request were hashed, and how.
     pub version: u32,
-    /// The id of the secret it was made with.
+    /// The id of the secret that keyed the digest.
     pub secret: String,
     /// The keyed digest.
     pub digest: [u8; 32],
@@ -74,20 +74,20 @@ impl PartialEq for Fingerprint {
 
 impl Eq for Fingerprint {}
 
-/// A fingerprint, and the derived key that goes with its secret.
+/// A request's fingerprint, and the upstream's idempotency key that is derived with the same secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Candidate {
     /// The request's fingerprint.
     pub fingerprint: Fingerprint,
     /// What every execution of the key sends to the upstream as `Idempotency-Key`.
     pub derived_key: String,
-    /// The [`Recipe::checksum`], or 0 if an older version made it.
+    /// The [`Recipe::checksum`] of the fingerprint's settings, or 0 if an older version made the fingerprint.
     pub recipe: u32,
 }
 
 impl Candidate {
     /// Whether both fingerprints belong to the same key, and were made with the same secret and
-    /// recipe. An unknown recipe matches any.
+    /// settings (recipe). An unknown recipe matches any.
     pub(crate) fn is_comparable(&self, other: &Self) -> bool {
         // Comparing the derived keys detects two different secrets with the same id.
         (&self.fingerprint.secret, &self.derived_key)
@@ -126,7 +126,7 @@ pub enum HostMode {
     Ignore,
 }
 
-/// What has to be the same in a retry.
+/// The settings of a fingerprint: what has to be the same in a retry.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Recipe {
     /// How the body is compared.
@@ -137,9 +137,9 @@ pub struct Recipe {
     pub query_exclude: Vec<String>,
     /// Whether the host is compared.
     pub host: HostMode,
-    /// Fields of the body that can differ, sorted.
+    /// Fields of the body that can differ in a retry, sorted.
     pub body_exclude: Vec<String>,
-    /// Formats whose encoding can differ, sorted.
+    /// Body formats that are normalized before hashing, so that their encoding can differ in a retry. Sorted.
     pub normalize: Vec<Format>,
     /// How `body_exclude` treats member names with a dot. Only [`Self::variants`] sets this field.
     pub dotted_names: DottedNames,
@@ -148,13 +148,14 @@ pub struct Recipe {
 /// What `body_exclude: ["meta.ts"]` does with the member in `{"meta.ts": 1}`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DottedNames {
-    /// Whether the fingerprint leaves the member out.
+    /// Whether the fingerprint leaves out an excluded JSON member whose name has a dot.
     are_excluded: bool,
-    /// Whether the recipe's checksum marks this variant. 0.5.0 left the member out, but stored the checksum of 0.4.0.
+    /// Whether the checksum of the fingerprint's settings records that members with dotted names
+    /// are excluded. 0.5.0 excluded them, but stored the same checksum as 0.4.0.
     is_in_checksum: bool,
 }
 
-/// The parts of a request that a recipe can use.
+/// The parts of a request that a fingerprint can cover.
 #[derive(Clone, Copy, Debug)]
 pub struct Parts<'a> {
     /// `:method`.
@@ -167,7 +168,7 @@ pub struct Parts<'a> {
     pub query: &'a [u8],
     /// `content-type`, as sent.
     pub content_type: &'a [u8],
-    /// `content-encoding`, as sent: a coded body is hashed coded.
+    /// `content-encoding`, as sent. A compressed body is hashed without decompressing it.
     pub content_encoding: &'a [u8],
     /// All headers, names in lower case.
     pub headers: &'a [(String, String)],
@@ -228,13 +229,14 @@ impl Framed {
         RequestDigest { version: self.version, digest: hash.finalize().into() }
     }
 
-    /// Drops the body, to save memory. Then it is only good for [`Self::as_at_first`].
+    /// Drops the body from the hash input, to save memory. The rest serves only
+    /// [`Self::as_at_first`], which rebuilds the first release's hash input.
     pub fn drop_body(&mut self) {
         self.bytes.truncate(self.body_at);
         self.bytes.shrink_to_fit();
     }
 
-    /// The memory that the framed request uses, in bytes.
+    /// The memory that the request's hash input uses, in bytes.
     #[must_use]
     pub const fn size(&self) -> usize {
         self.bytes.len()
@@ -244,7 +246,7 @@ impl Framed {
 // === impl Recipe ===
 
 impl Recipe {
-    /// A copy of this recipe that also compares `headers`. `None` if that changes nothing.
+    /// A copy of these fingerprint settings that also compares `headers`. `None` if that changes nothing.
     #[must_use]
     pub fn with_headers(&self, headers: &[&str]) -> Option<Self> {
         let missing = headers.iter().filter(|name| self.headers.iter().all(|known| known != *name));
@@ -277,8 +279,8 @@ impl Recipe {
         if are_excluded {
             variants.splice(..0, [variant(true), variant(false)]);
         } else {
-            // The key's first request may have had such a member. Without that checksum, this request would
-            // look like a change of the rule, and not like a reused key.
+            // Offer this variant too, because the key's first request may have had a member with a dotted name. Without
+            // the variant's checksum, this request would look like a change of the rule, and not like a reused key.
             variants.push(variant(true));
         }
         variants
@@ -298,7 +300,7 @@ impl Recipe {
         }
     }
 
-    /// Tells recipes apart (FNV-1a). It is stored with keys, and never 0.
+    /// A checksum (FNV-1a) that tells fingerprint settings apart. It is stored with keys, and never 0.
     ///
     /// Whatever changes a fingerprint must change the checksum. Otherwise a filter that lacks the change takes an
     /// identical retry for a reused key.
@@ -312,7 +314,7 @@ impl Recipe {
             .chain(query_exclude.iter().map(|name| (name, 1)))
             .chain(body_exclude.iter().map(|path| (path, 2)));
         let bytes = names.flat_map(|(name, end)| name.bytes().chain([end])).chain([*body as u8]);
-        // Defaults add nothing, so stored checksums stay valid.
+        // Default settings add no bytes to the checksum, so stored checksums stay valid.
         bytes
             .chain(normalize.iter().map(|format| 0xf8 | *format as u8))
             .chain((*host == HostMode::Ignore).then_some(0xff))
@@ -331,8 +333,8 @@ impl Recipe {
         self.frame(request, self.counted_body(request).as_ref()).digest(request.authority)
     }
 
-    /// What [`Self::digest`] hashes, for each of `recipes`. Recipes that count the body in the same way
-    /// share one pass over it.
+    /// Builds the fingerprint's hash input for each of `recipes`. Recipes with the same body
+    /// settings share one pass over the body.
     #[must_use]
     pub fn frame_all(recipes: &[Cow<'_, Self>], request: &Parts<'_>) -> Vec<Framed> {
         let mut bodies = Vec::<(Self, Option<CountedBody<'_>>)>::new();
@@ -350,7 +352,7 @@ impl Recipe {
         frames
     }
 
-    /// The recipe without what it says about headers, query and host.
+    /// A copy with only the fingerprint's body settings, and defaults for headers, query and host.
     fn for_body(&self) -> Self {
         let (headers, query_exclude) = (Vec::new(), Vec::new());
         let dotted_names = DottedNames { is_in_checksum: false, ..self.dotted_names };
@@ -436,7 +438,7 @@ impl Recipe {
 }
 
 impl Secret {
-    /// A secret of any length by its public id.
+    /// Creates a secret from its public `id` and key material of any length.
     #[must_use]
     pub fn new(id: String, secret: &[u8]) -> Self {
         // Hashed first, so that a secret of any length fills HMAC's fixed block (RFC 2104 §2).
@@ -505,8 +507,8 @@ impl Secret {
     }
 }
 
-/// The derived key of an order's requests without a key, after the order has had this many `declines`. `first` is
-/// the one before any decline.
+/// The upstream's idempotency key for an order whose client sends no key, after this many
+/// `declines` of the order. `first` is the upstream's key before any decline.
 #[must_use]
 pub fn later_derived_key(first: &str, declines: u32) -> String {
     uuid(framed_digest([first.as_bytes(), &declines.to_be_bytes()]))

@@ -40,7 +40,7 @@ fn every_part_of_a_request_changes_its_fingerprint() {
 }
 
 #[test]
-fn hashing_recipes_together_gives_the_same_digests_as_hashing_each_alone() {
+fn computing_several_fingerprints_together_gives_the_same_digests_as_each_alone() {
     let recipes = [
         Recipe::default(),
         Recipe { headers: vec!["x-account".to_owned()], ..Recipe::default() },
@@ -62,7 +62,7 @@ fn hashing_recipes_together_gives_the_same_digests_as_hashing_each_alone() {
 }
 
 #[test]
-fn an_excluded_member_can_have_dots_and_keys_that_counted_it_are_still_recognised() {
+fn a_dotted_json_member_can_be_excluded_and_older_fingerprints_with_it_still_match() {
     let recipe = Recipe { body_exclude: vec!["meta.com.example/at".to_owned()], ..json() };
     let digests = |body| -> Vec<_> {
         let request = Parts { body, ..BASE };
@@ -75,7 +75,7 @@ fn an_excluded_member_can_have_dots_and_keys_that_counted_it_are_still_recognise
 }
 
 #[test]
-fn a_fingerprint_without_a_dotted_member_has_a_checksum_of_its_own() {
+fn excluding_a_dotted_json_member_changes_the_checksum_of_the_fingerprint_settings() {
     let recipe = Recipe { body_exclude: vec!["meta.ts".to_owned()], ..json() };
     let offered = |body| -> Vec<_> {
         let request = Parts { body, ..BASE };
@@ -89,7 +89,7 @@ fn a_fingerprint_without_a_dotted_member_has_a_checksum_of_its_own() {
 }
 
 #[test]
-fn chosen_headers_count_and_others_do_not() {
+fn only_configured_headers_change_the_fingerprint() {
     let recipe = Recipe { headers: vec!["x-version".to_owned()], ..Recipe::default() };
     let of = |lines: &[(&str, &str)]| {
         let line = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
@@ -103,14 +103,14 @@ fn chosen_headers_count_and_others_do_not() {
 }
 
 #[test]
-fn moving_bytes_between_parts_changes_the_fingerprint() {
+fn moving_bytes_from_the_query_to_the_path_changes_the_fingerprint() {
     let left = Parts { path: b"/a", query: b"bc", ..BASE };
     let right = Parts { path: b"/ab", query: b"c", ..BASE };
     assert_ne!(digest(&left), digest(&right));
 }
 
 #[test]
-fn json_is_compared_by_value_where_the_recipe_says_so_and_by_its_bytes_elsewhere() {
+fn json_is_compared_by_value_if_configured_and_otherwise_by_its_bytes() {
     let one = Parts { body: br#"{"a":1,"b":2}"#, ..BASE };
     let other = Parts { body: br#"{"b":2,"a":1}"#, ..BASE };
     assert_eq!(json().digest(&one), json().digest(&other));
@@ -134,14 +134,14 @@ fn invalid_json_is_compared_by_its_bytes_and_never_equals_a_json_value() {
     let twice = Parts { body: br#"{"a":1,"a":2}"#, ..BASE };
     assert_eq!(json().digest(&twice), digest(&twice));
     assert_ne!(json().digest(&BASE), digest(&BASE));
-    // A body that is the canonical form of another.
+    // A body whose raw bytes are another body's canonical JSON must get a different digest.
     let value =
         super::json::canonical(&BASE, super::json::Numbers::AsWritten, &Recipe::default()).unwrap();
     assert_ne!(json().digest(&Parts { body: &value, ..BASE }), json().digest(&BASE));
 }
 
 #[test]
-fn excluded_parameters_do_not_count() {
+fn the_fingerprint_ignores_excluded_query_parameters() {
     let recipe = Recipe { query_exclude: vec!["nonce".to_owned()], ..Recipe::default() };
     let of = |query: &'static str| recipe.digest(&Parts { query: query.as_bytes(), ..BASE });
     assert_eq!(of("a=1&nonce=1"), of("nonce=2&a=1"));
@@ -149,7 +149,7 @@ fn excluded_parameters_do_not_count() {
 }
 
 #[test]
-fn a_changed_rule_recognises_fingerprints_of_its_previous_recipe() {
+fn a_changed_rule_recognises_fingerprints_made_with_its_previous_settings() {
     let secret = Secret::new("a".into(), b"one");
     let identity = Identity([7; 32]);
     let before = secret.candidate(&identity, &digest(&BASE));
@@ -179,7 +179,7 @@ fn the_derived_key_is_a_uuid_of_version_8() {
 }
 
 #[test]
-fn the_framings_of_versions_never_change() {
+fn the_digests_of_existing_fingerprint_versions_never_change() {
     let made_of = |recipe: &Recipe, request: &Parts<'_>| {
         let digest = recipe.digest(request);
         let made = Secret::new("a".into(), b"one").candidate(&Identity([7; 32]), &digest);
@@ -203,7 +203,7 @@ fn the_framings_of_versions_never_change() {
 }
 
 #[test]
-fn every_byte_of_a_large_body_counts() {
+fn the_fingerprint_covers_every_byte_of_a_large_body() {
     let of = |body: &[u8]| digest(&Parts { body, ..BASE });
     let mut body = vec![b'x'; 100_000];
     let before = of(&body);

@@ -1,4 +1,4 @@
-//! A condition on a request or a response: an object of parts, all of which must fit.
+//! A condition on a request or a response: the values that its headers, body fields and other parts must all match.
 //!
 //! Values are compared as text, because headers, queries and forms have no types. So `7` fits `"7"`.
 
@@ -16,7 +16,7 @@ const DOTS: &str = "write names and indexes with dots between them, such as `bod
 /// What is wrong with a value in a rule.
 #[derive(Debug)]
 pub(crate) struct Mistake {
-    /// Set if the value is a condition, and the mistake is in this member.
+    /// If the invalid value is a condition: the name of its member that has the mistake.
     pub(crate) member: Option<String>,
     pub(crate) reason: String,
 }
@@ -27,29 +27,29 @@ impl From<String> for Mistake {
     }
 }
 
-/// What a message must have.
+/// What a request or a response must have to match.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Condition {
     /// A response has one of these statuses. Empty if the condition names none.
     pub statuses: Vec<u16>,
-    /// Each part fits one of its choices.
+    /// The message's parts to test, such as headers or body fields. Each must have one of its accepted values.
     pub parts: Vec<(Part, Vec<Choice>)>,
 }
 
 /// One accepted value of a part in a condition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Choice {
-    /// This text. A boolean is `true` or `false`.
+    /// Matches exactly this text. A boolean's text is `true` or `false`.
     Text(String),
-    /// This number, also with zeros at the end of its fraction.
+    /// Matches this number, also with zeros at the end of its fraction.
     Number(String),
-    /// A text that starts with this.
+    /// Matches any text with this prefix.
     Prefix(String),
     /// Whether the part must be present or absent. Null and an empty array count as absent.
     Present(bool),
 }
 
-/// Whether a body fits.
+/// Whether a body matches a condition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fit {
     No,
@@ -67,7 +67,7 @@ impl Condition {
     /// Reads a condition on a response.
     pub(crate) fn on_response(written: &Value) -> Result<Self, Mistake> {
         Self::parse(written, |part| match part? {
-            // Such a field would always be missing, which `present: false` would take for a result.
+            // Reject paths like `errors[0]`. Such a field would always be missing, so `present: false` would match.
             Part::Field(path) if path.iter().any(|step| step.ends_with(']')) => Some(DOTS),
             Part::Header(_) | Part::Field(_) => None,
             Part::Cookie(_) | Part::Query(_) | Part::Path(_) | Part::Body => Some(
@@ -128,7 +128,8 @@ impl Condition {
         self.parts.iter().filter_map(|(part, _)| part.path())
     }
 
-    /// Whether all parts outside the body fit. If a part has several `values`, one of them is enough.
+    /// Whether the condition's parts outside the body, such as headers, all match. If a part has
+    /// several `values`, one match is enough.
     pub(crate) fn fits_head<V: AsRef<[u8]>>(&self, values: impl Fn(&Part) -> Vec<V>) -> bool {
         self.parts.iter().filter(|(part, _)| part.path().is_none()).all(|(part, choices)| {
             let values = values(part);
@@ -139,7 +140,7 @@ impl Condition {
         })
     }
 
-    /// Whether the body fits. It has `fields` at `paths`, which include [`Self::fields`].
+    /// Whether a body matches the condition. `fields` are the body's values at `paths`, which include [`Self::fields`].
     pub(crate) fn fits_body(&self, paths: &[&[String]], fields: &[Field]) -> Fit {
         let mut fit = Fit::Yes;
         for (part, choices) in &self.parts {

@@ -1,7 +1,7 @@
-//! What the gateway adds to a service's response, so that no client takes it for more than it is.
+//! The headers that the gateway adds to a service's response, so that no client misreads its status.
 //!
 //! A client reads a plain 402 as "declined", and pays with a new key. It reads a plain 200 as "paid". So a
-//! response gets a [`Hint`] whenever its status alone would say something else than the key's standing.
+//! response gets a [`Hint`] whenever its status alone would misstate what the key's request has done.
 
 use crate::http::classify::status::only_redirects;
 use crate::http::classify::{AddressCorrection, UpstreamResponse, Word};
@@ -11,23 +11,25 @@ use crate::record::OnAmbiguous;
 use crate::record::key_standing::{KeyStanding, PENDING_STATUS, Standing};
 use crate::record::success::is_success;
 
-/// The headers that tell a client where it stands.
+/// The response headers that tell a client whether its request took effect, and whether to retry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Hint {
     /// Whether a retry with the same key can get further.
     pub should_retry: bool,
-    /// The key's standing.
+    /// What the key's request has done so far, such as succeeded, declined or unknown.
     pub standing: Standing,
     /// Whether the result is pending, although its status is not 202.
     pub is_pending: bool,
 }
 
 impl Hint {
-    /// For a refusal that the server has not stored yet. If the server never gets it, the key may run again.
+    /// Says "unknown, retry" on a service's refusal that Latchkey's server has not stored yet. If
+    /// the server never gets the refusal, the request may run again.
     pub const UNSTORED_FAILURE: Self =
         Self { should_retry: true, standing: Standing::Unknown, is_pending: false };
 
-    /// For the response that is the key's result, and for its replays. The client gets it with `sent_status`.
+    /// The retry and outcome headers for a key's final response and its replays, which the client
+    /// gets with `sent_status`. `None` if the status alone is clear.
     #[must_use]
     pub fn for_result(key: KeyStanding, sent_status: u16) -> Option<Self> {
         let status = key.status?;
@@ -41,8 +43,8 @@ impl Hint {
         (!is_plain).then_some(Self { should_retry: false, standing: key.standing, is_pending })
     }
 
-    /// For a `response` that does not end its key. `None` if it asks the client to do something first, such as
-    /// to sign in or to wait: clients know those, and a hint would override what they do.
+    /// The retry and outcome headers for a `response` that is not final. `None` if it asks the client to do something
+    /// first, such as to sign in or to wait: clients handle those responses, and the headers would override that.
     #[must_use]
     pub fn for_failure(
         response: &UpstreamResponse<'_>,
@@ -55,19 +57,19 @@ impl Hint {
             || response.challenge.is_some()
             || response.correction == Some(AddressCorrection::Transport);
         let should_retry = match (kind, on_ambiguous) {
-            // The server asks the service, and the client must retry to get that result.
+            // Latchkey's server will ask the service for the unknown outcome, and the client must retry to get it.
             (FailKind::Ambiguous, OnAmbiguous::Ask) => true,
             (FailKind::Ambiguous, OnAmbiguous::Hold) => false,
             _ if asks_client_to_act && kind != FailKind::Ambiguous => return None,
-            // Envoy's own rejection, such as a 404 without a route, would come again.
+            // Advise a retry only for transient statuses: Envoy's 404 for a missing route, for example, would repeat.
             (FailKind::NeverSent, _) => libraries_retry(status),
             _ => !response.advice.forbids_retry(),
         };
         Some(Self { should_retry, standing, is_pending: false })
     }
 
-    /// For a response that streams to its client before the gateway has judged it. `None` unless a client
-    /// could mistake it for a decline or a success.
+    /// The "outcome unknown" headers for a response that streams to its client before the gateway has classified it.
+    /// `None` unless a client could mistake the response for a decline or a success.
     #[must_use]
     pub fn for_stream(response: &UpstreamResponse<'_>) -> Option<Self> {
         let status = response.status?;
@@ -83,7 +85,7 @@ impl Hint {
         })
     }
 
-    /// The hint's headers. They replace the service's own.
+    /// The retry and outcome headers to add to the response. They replace the service's headers of the same names.
     pub fn headers(self) -> impl Iterator<Item = (String, Vec<u8>)> {
         let key = KeyStanding {
             standing: self.standing,

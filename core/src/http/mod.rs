@@ -1,4 +1,4 @@
-//! How the parts of a message are read, what responses mean, and how Latchkey's own are written. None of it needs a rule.
+//! Reads HTTP messages, classifies responses, and writes Latchkey's own responses. None of this code needs a rule.
 
 pub(crate) mod body_fields;
 pub mod classify;

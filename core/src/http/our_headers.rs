@@ -15,7 +15,7 @@ macro_rules! headers {
 }
 
 headers! {
-    /// From a client, its key. To the upstream, the derived key.
+    /// From a client: its idempotency key. To the upstream: the key that the gateway derives from the client's.
     KEY = "idempotency-key",
     /// To the upstream: the derived key, if [`KEY`] has the client's own key or is left out.
     OPERATION = "idempotency-operation",
@@ -29,7 +29,7 @@ headers! {
     REPLAYED = "idempotent-replayed",
     /// To a client: what was unusual about a response, `unstored` or `bypassed`.
     STATUS = "idempotency-status",
-    /// To a client: the standing of its key, such as `succeeded`.
+    /// To a client: what its key's request has done so far, such as `succeeded`.
     STANDING_HEADER = "idempotency-key-standing",
     /// To a client: the status of its key's result, or else of the key's last attempt.
     KEY_STATUS_HEADER = "idempotency-key-status",

@@ -1,4 +1,4 @@
-//! The gateway's errors as a page, for a person who has sent a plain form.
+//! The gateway's errors as an HTML page, for a person who has submitted a form in a browser.
 
 use super::problem::{Kind, Problem};
 
@@ -14,7 +14,7 @@ pub fn is_navigation<'a>(header: impl Fn(&'static str) -> Option<&'a [u8]>) -> b
     }
 }
 
-/// The page's own headers. It loads nothing, and runs nothing.
+/// The headers of the HTML error page, which loads no resources and runs no scripts.
 pub const HEADERS: [(&str, &str); 3] = [
     ("content-type", "text/html; charset=utf-8"),
     ("content-security-policy", "default-src 'none'; style-src 'unsafe-inline'"),
@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_browser_that_navigates_gets_a_page() {
+    fn only_a_browser_navigation_gets_an_html_error_page() {
         let navigates = |headers: &[(&str, &'static str)]| {
             is_navigation(|name| Some(headers.iter().find(|it| it.0 == name)?.1.as_bytes()))
         };

@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use crate::bounds::NAME_BYTES_MAX;
 
-/// The valid forms, for errors.
+/// The valid ways to name a part of a message in a rule, for error messages.
 pub(crate) const FORMS: &str =
     "`header:NAME`, `cookie:NAME`, `query:NAME`, `path:NAME` or `body:FIELD`";
 
@@ -65,7 +65,7 @@ impl Part {
     }
 }
 
-/// Whether `name` is that of a credential, wherever it stands.
+/// Whether `name` looks like a credential's name, be it in a header, the query, the path or the body.
 pub(crate) fn is_credential_name(name: &str) -> bool {
     ends_with_any(name, &CREDENTIALS)
 }
@@ -104,7 +104,8 @@ pub(crate) fn check_name(name: &str) -> Result<(), String> {
     }
 }
 
-/// Reads `PLACE:NAME`. What a bare word means depends on the rule's field, so it is an error here.
+/// Parses `PLACE:NAME`, such as `header:x-id`. A name without a place is an error here, because its
+/// meaning depends on the rule's field.
 impl FromStr for Part {
     type Err = String;
 

@@ -15,7 +15,8 @@ pub const TYPE_BASE: &str = "https://latchkey.dev/problems/";
 /// The media type of a problem (RFC 9457 §3).
 pub const MEDIA_TYPE: &str = "application/problem+json";
 
-/// Client libraries look at these before the status: Stripe's at the second, many others at the first.
+/// Headers that client libraries check before the status, to decide on a retry. Stripe's libraries
+/// read the second, and many others the first.
 pub const SHOULD_RETRY: [&str; 2] = ["x-should-retry", "stripe-should-retry"];
 
 /// The headers of an error about an existing `key`.
@@ -115,7 +116,7 @@ kinds! {
     /// Another request has completed the order.
     OrderCompleted: "idempotency-order-completed", "order_completed",
         "Another request has completed this order", retryable: false;
-    /// The client has no name to keep its keys under.
+    /// The gateway cannot identify the client, and keys are stored per client.
     ClientUnknown: "idempotency-client-unknown", "client_unknown",
         "Unknown client", retryable: false;
     /// The key may be tried again, but not yet.
@@ -136,7 +137,7 @@ kinds! {
     /// The gateway has reached one of its limits.
     GatewayOverloaded: "idempotency-gateway-overloaded", "gateway_overloaded",
         "The gateway is overloaded", retryable: true;
-    /// The rule has as many held events as it may keep.
+    /// The rule has reached its limit of webhook events that wait for an operator's decision.
     TooManyHeld: "idempotency-too-many-held", "too_many_held",
         "Too many events wait for a decision", retryable: true;
     /// The body is larger than the rule allows.
@@ -165,7 +166,7 @@ kinds! {
 /// An error response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
-    /// Which kind.
+    /// The kind of error, which gives its `type` and title.
     pub kind: Kind,
     /// The HTTP status.
     pub status: u16,
@@ -175,7 +176,7 @@ pub struct Problem {
     pub retry_after: Option<RetryAfter>,
     /// Whether the same request with the same key may succeed later without a change.
     pub retryable: bool,
-    /// Where the key stands, if it exists.
+    /// What the key's request has done so far, such as running or succeeded. `None` if the key does not exist.
     pub key: Option<KeyStanding>,
     /// The status with which another request has completed the order.
     pub order_status: Option<u16>,
@@ -199,7 +200,7 @@ struct Body<'a> {
     error: Error<'a>,
 }
 
-/// Some libraries take a response without this member for a success, whatever its status is.
+/// The `error` member of an error's body. Some libraries take a response without it for a success, whatever its status.
 #[derive(Serialize)]
 struct Error<'a> {
     r#type: &'a str,
@@ -210,7 +211,7 @@ struct Error<'a> {
 // === impl Kind ===
 
 impl Kind {
-    /// What commerce protocols call the error.
+    /// The error's code in the Agentic Commerce Protocol and the Universal Commerce Protocol.
     fn commerce_code(self) -> String {
         let known = [
             (Self::KeyMissing, "idempotency_key_required"),
@@ -246,7 +247,7 @@ impl Problem {
         self
     }
 
-    /// With a Retry-After.
+    /// Sets the range from which the error's `Retry-After` is picked.
     #[must_use]
     pub const fn retry_after(mut self, range: RetryAfter) -> Self {
         self.retry_after = Some(range);
@@ -318,7 +319,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_kind_has_its_own_uri_and_title() {
+    fn every_error_kind_has_its_own_uri_and_title() {
         let uris: BTreeSet<_> = Kind::ALL.iter().map(|kind| kind.uri()).collect();
         let titles: BTreeSet<_> = Kind::ALL.iter().map(|kind| kind.title()).collect();
         assert_eq!(uris.len(), Kind::ALL.len());
@@ -343,7 +344,7 @@ mod tests {
     }
 
     #[test]
-    fn the_body_has_the_format_that_clients_expect() {
+    fn an_errors_body_has_the_format_that_clients_expect() {
         let problem = Problem::new(Kind::RequestInProgress, 409, "Try again.");
         let body = |format| serde_json::from_slice::<Value>(&problem.body(format)).unwrap();
         let code = "idempotency-request-in-progress";

@@ -15,15 +15,16 @@ pub const AGE: &str = "age";
 /// Greater ages are capped at this value (RFC 9111 §1.2.2).
 const AGE_MAX_S: i128 = 1 << 31;
 
-/// Notes the time in a response that arrives at `now_s`. A cache on its way may have given it an age.
+/// Adds a header with the time when the response was made: its arrival at `now_s`, minus any `Age` from a cache.
 pub fn note_arrival(headers: &mut Vec<(String, Vec<u8>)>, now_s: u64) {
-    // A great age leads to a time before the epoch, which is negative.
+    // The time is signed, because a very large `Age` puts it before the Unix epoch.
     let made_at_s = i128::from(now_s) - seconds(headers, AGE).unwrap_or(0).clamp(0, AGE_MAX_S);
     headers.retain(|(name, _)| name != MADE_AT_HEADER);
     headers.push((MADE_AT_HEADER.to_owned(), made_at_s.to_string().into_bytes()));
 }
 
-/// Turns the stored time into the `Age` at `now_s`. Operators and older versions store no time.
+/// Replaces a replay's stored creation time with its `Age` at `now_s`. Responses that operators or
+/// older versions have stored have no such time.
 pub fn set_age(headers: &mut Vec<(String, Vec<u8>)>, now_s: u64) {
     let Some(made_at_s) = seconds(headers, MADE_AT_HEADER) else { return };
     let age_s = i128::from(now_s).saturating_sub(made_at_s).clamp(0, AGE_MAX_S);
@@ -44,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_age_counts_from_when_the_response_was_made() {
+    fn a_replays_age_header_counts_from_when_the_response_was_made() {
         for (name, value, now_s, age) in [
             (AGE, "7", 1003, "10"),
             (AGE, "old", 1003, "3"),

@@ -1,4 +1,4 @@
-//! Which pages may read the responses that the service does not send itself (Fetch, "CORS protocol").
+//! Which web pages may read replays and the gateway's own errors (Fetch, "CORS protocol").
 //!
 //! The gateway has no policy of its own. It only repeats what the page was already allowed.
 

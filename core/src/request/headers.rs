@@ -20,7 +20,7 @@ pub const EXPOSE: (&str, &str) = (
 /// The origin that may read a response, or `*`.
 pub const ALLOW_ORIGIN: &str = "access-control-allow-origin";
 
-/// Whether it may also read the response to a request with cookies.
+/// Whether the allowed origin may also read the response to a request with cookies.
 pub const ALLOW_CREDENTIALS: &str = "access-control-allow-credentials";
 
 /// Envoy's headers that describe a request, and control nothing (`conn_manager_utility.cc`).
@@ -63,7 +63,7 @@ pub const REPEATED_BY_GO: [&str; 2] = [ours::KEY, "x-idempotency-key"];
 /// count as retries.
 pub const SENT_ONCE: (&str, &str) = ("x-envoy-max-retries", "0");
 
-/// Asks for a response that every retry can read. Without this header, any encoding is allowed.
+/// Asks for an uncompressed response, whose replay every client can read. Without this header, any encoding is allowed.
 pub const NOT_ENCODED: (&str, &str) = ("accept-encoding", "identity");
 
 /// Fields that belong to one connection (RFC 9110 §7.6.1).
@@ -119,7 +119,8 @@ const NOT_STORED: [&str; 28] = [
 const NOT_STORED_PREFIXES: [&str; 6] =
     ["access-control-", "ratelimit", "x-ratelimit", "x-b3-", "x-envoy-", "x-latchkey-"];
 
-/// Whether an upstream's response may not have `name`, in lower case. It may repeat the key.
+/// Whether the header `name`, in lower case, is reserved for Latchkey in responses. An upstream may
+/// echo the key header.
 #[must_use]
 pub fn is_ours_in_responses(name: &str) -> bool {
     name != ours::KEY && is_ours(name)
@@ -130,8 +131,8 @@ fn hyphenated(name: &str) -> Cow<'_, str> {
     if name.contains('_') { name.replace('_', "-").into() } else { name.into() }
 }
 
-/// Whether a client may not send the header `name`, in lower case: upstreams trust the gateway's
-/// own. The client's key is its own.
+/// Whether a client may not send the header `name`, in lower case, because upstreams trust that the
+/// gateway has set it. `Idempotency-Key` is allowed.
 #[must_use]
 pub fn is_forged(name: &str) -> bool {
     name != ours::KEY && is_ours(&hyphenated(name))
@@ -158,16 +159,15 @@ fn is_client(name: &str, rule: &Rule) -> bool {
     rule.clients().any(|client| matches!(&client.name, ClientName::Header(it) if it == name))
 }
 
-/// Whether a detached call forwards the request header `name`, in lower case. Envoy's controls
-/// never pass: a client could cause retries with them. The call sets `content-length`, pseudo
-/// headers and [`NOT_ENCODED`] itself. The derived key replaces the client's, unless the rule says
-/// otherwise.
+/// Whether the gateway's own call to the upstream (detached mode) forwards the request header `name`, in lower case.
+/// Envoy's control headers never pass: a client could cause retries with them. The call sets `content-length`, pseudo
+/// headers and [`NOT_ENCODED`] itself. The derived key replaces the client's, unless the rule says otherwise.
 #[must_use]
 pub fn forwarded(name: &str, key: &KeyRule) -> bool {
     if is_key(name, key) {
         return keeps_key(key);
     }
-    // The call outlives its client, so the client's deadline must not cancel it.
+    // Drop the client's deadline headers: the gateway's call outlives its client, and must not be cancelled by them.
     is_end_to_end(name) && !DEADLINES.contains(&name)
 }
 
@@ -184,8 +184,8 @@ pub fn is_end_to_end(name: &str) -> bool {
         || is_ours(name))
 }
 
-/// Whether an attached request keeps the header `name`, in lower case. The router handles
-/// connection headers itself, and other filters may need harmless `x-envoy-` headers.
+/// Whether a request that Envoy's router forwards (attached mode) keeps the header `name`, in lower case. The router
+/// handles connection headers itself, and other filters may need harmless `x-envoy-` headers.
 #[must_use]
 pub fn kept_attached(name: &str, key: &KeyRule) -> bool {
     if is_key(name, key) {
@@ -199,7 +199,8 @@ pub fn kept_attached(name: &str, key: &KeyRule) -> bool {
         || is_ours(name))
 }
 
-/// A sender of events can sign an `Idempotency-Key` that the rule does not read.
+/// Whether the header `name` carries an idempotency key. `Idempotency-Key` counts even if the rule
+/// reads another header, because a webhook's sender can sign it.
 fn is_key(name: &str, key: &KeyRule) -> bool {
     name == ours::KEY || key.headers.iter().any(|header| header == name) || is_withheld(name, key)
 }
@@ -222,7 +223,7 @@ pub fn with_derived_key(
     let standard: &[&str] = match rule.key.upstream {
         UpstreamKey::Derived => &[ours::KEY],
         UpstreamKey::Operation => &[ours::OPERATION],
-        // The key's first attempt ran before the rule changed, under one of the other two.
+        // Send both headers: the key's first attempt ran before the rule changed, under `Derived` or `Operation`.
         UpstreamKey::Client => &[ours::KEY, ours::OPERATION],
     };
     let mut headers: Vec<_> =
@@ -241,7 +242,7 @@ pub fn with_derived_key(
         add(preferred, derived);
     }
     for (name, _) in client_key {
-        // An attempt before a change has shown the upstream the derived key in the old header.
+        // Also fill a previous rule's key header, where an earlier attempt may have sent the derived key.
         let had_derived = |old: &KeyRule| !keeps_key(old) && old.headers.contains(name);
         if rule.key.headers.contains(name) || rule.keys().any(had_derived) {
             add(name, derived);
@@ -268,7 +269,7 @@ pub fn answered(name: &str) -> bool {
         ["connection", "keep-alive", "proxy-connection", "transfer-encoding", "upgrade"];
     !(name.starts_with(':')
         || name == "content-length"
-        // The gateway's own call adds it, even if the listener's router is told not to.
+        // Drop the service time: the gateway's own call adds it, even if the listener's router is told not to.
         || name == crate::http::classify::SERVICE_TIME_HEADER
         || REMOVED_BY_ENVOY.contains(&name)
         || is_ours_in_responses(name))
@@ -288,7 +289,7 @@ pub fn stored(name: &str, set_cookie: bool) -> bool {
     if matches!(name, "set-cookie" | "set-cookie2") {
         return set_cookie;
     }
-    // A replay has them only for the origin that they name.
+    // Store these CORS headers. A replay has them only if they allow the retry's origin.
     if [ALLOW_ORIGIN, ALLOW_CREDENTIALS, EXPOSE.0].contains(&name) {
         return true;
     }
@@ -338,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn headers_named_in_connection_belong_to_it() {
+    fn headers_named_in_the_connection_header_are_hop_by_hop() {
         let named = connection_names(b"close, X-Hop");
         assert!(is_hop_by_hop("x-hop", &named));
         assert!(!is_hop_by_hop("x-other", &named));
@@ -387,7 +388,7 @@ mod tests {
     }
 
     #[test]
-    fn only_attached_requests_keep_the_routers_headers() {
+    fn connection_and_envoy_headers_are_kept_only_if_envoys_router_forwards_the_request() {
         let rule = key("idempotency-key", UpstreamKey::Derived);
         for name in ["content-length", "connection", "te", "x-envoy-original-url", ":path"] {
             assert!(kept_attached(name, &rule) && !forwarded(name, &rule), "{name}");
@@ -395,7 +396,7 @@ mod tests {
     }
 
     #[test]
-    fn neither_a_client_nor_a_service_can_send_the_headers_of_our_errors() {
+    fn neither_a_client_nor_a_service_can_forge_the_key_and_order_status_headers() {
         for name in [ours::STANDING_HEADER, ours::KEY_STATUS_HEADER, ours::ORDER_STATUS_HEADER] {
             assert!(is_forged(name) && is_ours_in_responses(name), "{name}");
         }

@@ -1,4 +1,4 @@
-//! Gives a client its own key back where the service repeats the derived key.
+//! Restores the client's own key in response headers where the service echoes the key that the gateway derived.
 //!
 //! Some services repeat the key for clients to verify (Adyen, "API idempotency"). The service got the derived
 //! key, which the client has never seen. Only headers for keys change: in `Location`, in `X-Payment-Id` or in
@@ -6,14 +6,14 @@
 
 use crate::http::syntax::is_valid;
 
-/// The two keys of one request.
+/// The idempotency key that a client sent, and the derived key that the service got instead.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KeyEcho {
-    /// What the service got.
+    /// The derived idempotency key that the service got.
     pub derived: String,
     /// The headers in which the rule reads keys.
     pub headers: Vec<String>,
-    /// What the client sent, in its own spelling.
+    /// The idempotency key exactly as the client sent it.
     pub sent: Vec<u8>,
 }
 
@@ -31,7 +31,7 @@ impl KeyEcho {
             }
             changed.push(name.clone());
             value.clone_from(&self.sent);
-            // A key from a body may not fit into a header.
+            // Drop the header if the client's key is not a valid header value, which can happen to a key from a body.
             is_valid(name, value)
         });
         changed.sort_unstable();
@@ -39,19 +39,20 @@ impl KeyEcho {
         changed
     }
 
-    /// Services also use names such as `X-Idempotency-Key` and `Idempotent-Key`.
+    /// Whether the header `name` is for idempotency keys. Services also use `X-Idempotency-Key` or `Idempotent-Key`.
     fn is_for_keys(&self, name: &str) -> bool {
         name.contains("idempoten") || self.headers.iter().any(|header| header == name)
     }
 
-    /// A service may add quotes, or print the UUID in capitals. Envoy may join two lines with a comma.
+    /// Whether a header value has the derived key. A service may add quotes, or print the UUID in
+    /// capitals. Envoy may join two lines with a comma.
     fn is_derived(&self, line: &[u8]) -> bool {
         let key = self.derived.as_bytes();
         let mut words = line.split(|byte| b"\",; \t".contains(byte));
         words.any(|word| !word.is_empty() && word.eq_ignore_ascii_case(key))
     }
 
-    /// As bytes, which Envoy keeps with a request through its redirects.
+    /// Serializes both keys and the header names, so that Envoy can keep them with a request through its redirects.
     #[must_use]
     pub fn to_bytes(&self) -> Vec<u8> {
         [self.derived.as_bytes(), self.headers.join(",").as_bytes(), &self.sent].join(&b'\n')
@@ -81,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_derived_key_in_a_header_for_keys_is_replaced() {
+    fn the_clients_key_replaces_an_echoed_upstream_key_only_in_idempotency_headers() {
         for (name, value, wanted) in [
             ("idempotency-key", "ab-12", "k1"),
             ("x-idempotency-key", "\"AB-12\"", "k1"),
@@ -98,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_that_no_header_can_hold_is_left_out() {
+    fn an_echoed_key_header_is_dropped_if_the_clients_key_is_not_a_valid_header_value() {
         let echo = KeyEcho::from_bytes(&echo("a\nb").to_bytes()).unwrap();
         assert_eq!((echo.sent.as_slice(), echo.headers.len()), (&b"a\nb"[..], 1));
         let mut headers = vec![("idempotency-key".to_owned(), b"ab-12".to_vec())];

@@ -20,18 +20,20 @@ use crate::http::classify::AddressCorrection;
 use crate::key::identity::framed_digest;
 use crate::record::Redirect;
 
-/// Every request is hashed, so only this much of the body and its length are included. Replays
-/// still need the whole fingerprint.
+/// How much of a body is hashed, along with its length, to recognise a request after a redirect.
+/// The limit is low because every request is hashed. Replays still need the whole fingerprint.
 const BODY_BYTES_MAX: usize = 16 * 1024;
 
-/// How much of its host, path and query an execution keeps, to resolve a relative `Location` and to compute its digest.
+/// How much of a request's host, path and query is kept, to resolve a relative `Location` and to
+/// hash the address later.
 const BASE_BYTES_MAX: usize = 1024;
 
-/// What a request sends, and where to.
+/// A request's method, body and address, by which the request that follows a redirect is recognised.
 #[derive(Clone, Debug, Default)]
 pub struct Delivery {
     content: [u8; 32],
-    /// Few requests need the digest. So it is computed in advance only if the address is too long to keep.
+    /// The digest of method, body and address. Few requests need it, so it is computed in advance
+    /// only if the address is too long to keep.
     digest: Option<[u8; 32]>,
     host: Vec<u8>,
     path: Vec<u8>,
@@ -49,7 +51,7 @@ struct Transport {
 /// Where a `Location` leads a request.
 struct Destination {
     digest: [u8; 32],
-    /// The digest with a final slash added to the path, or removed from it.
+    /// The redirected request's digest if a trailing slash is added to its path, or removed from it.
     with_other_slash: [u8; 32],
     transport: Transport,
 }
@@ -61,7 +63,7 @@ impl Transport {
         Self { is_https, port: port.unwrap_or(if is_https { 443 } else { 80 }) }
     }
 
-    /// The keyed digest of a delivery by exactly this transport.
+    /// A keyed digest that binds a request's `digest` to this scheme and port.
     fn signed(self, digest: &[u8; 32], secret: &Secret) -> [u8; 32] {
         let parts = [digest.as_slice(), &[u8::from(self.is_https)], &self.port.to_be_bytes()];
         secret.keyed(b"delivery", &framed_digest(parts))
@@ -69,7 +71,8 @@ impl Transport {
 }
 
 impl Delivery {
-    /// Ignores the rule's fingerprint recipe, because a redirect can lead to another rule. `scheme` is the client's.
+    /// Records the request's method, body and address. Ignores the rule's fingerprint settings,
+    /// because a redirect can lead to another rule. `scheme` is the client's.
     #[must_use]
     pub fn of(request: &Parts<'_>, scheme: &[u8]) -> Self {
         let Parts { method, authority, path, query, body, .. } = *request;
@@ -89,8 +92,8 @@ impl Delivery {
         self.digest.unwrap_or_else(|| digest(&self.content, &self.host, &self.path, &self.query))
     }
 
-    /// The request's keyed digests for a claim: under each secret, and then the same with its scheme and port, for the
-    /// request that follows a 302.
+    /// The keyed digests by which the server recognises that this request follows a stored redirect: one for each
+    /// secret, and then one for each secret that also covers the scheme and port, for a 302.
     #[must_use]
     pub fn signed(&self, secrets: &[Secret]) -> Vec<[u8; 32]> {
         let digest = self.digest();
@@ -177,7 +180,7 @@ impl Delivery {
     }
 }
 
-/// Clients differ in which characters of a `Location` they encode.
+/// Hashes a request's `content` and decoded address. Clients differ in which characters of a `Location` they encode.
 fn digest(content: &[u8; 32], authority: &[u8], path: &[u8], query: &[u8]) -> [u8; 32] {
     framed_digest([content.as_slice(), &plain_host(authority), &decoded(path), &decoded(query)])
 }
@@ -230,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn a_redirect_that_changes_only_the_scheme_or_the_port_is_no_result() {
+    fn a_redirect_that_changes_only_the_scheme_or_port_is_an_address_correction() {
         let first = delivery("127.0.0.1", "/pay?a=1", b"1");
         for (location, changes) in [
             ("https://127.0.0.1/pay?a=1", true),
@@ -251,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn a_redirect_changes_the_slash_only_if_host_and_query_stay() {
+    fn a_trailing_slash_redirect_is_recognised_only_if_host_and_query_stay_the_same() {
         for (target, location, changes) in [
             ("/pay?a=1", "/pay/?a=1", true),
             ("/pay/", "https://127.0.0.1:8443/pay", true),
@@ -270,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_request_with_the_new_scheme_or_port_follows_a_302() {
+    fn a_request_counts_as_following_a_302_only_if_it_uses_the_new_scheme_or_port() {
         let secret = Secret::new("1".to_owned(), b"secret");
         let first = delivery("127.0.0.1", "/pay", b"1");
         let to = first.redirect(302, b"https://127.0.0.1/pay", &secret).unwrap().to;
@@ -283,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn a_location_is_resolved_as_clients_do() {
+    fn a_redirects_location_is_resolved_as_http_clients_do() {
         let secret = Secret::new("1".to_owned(), b"secret");
         let (here, there) = ("127.0.0.1:81", "127.0.0.2");
         let first = delivery(here, "/a/b/pay?q", b"1");
@@ -306,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn a_redirect_from_https_down_to_http_is_a_result() {
+    fn a_redirect_from_https_to_http_is_a_final_outcome_and_not_an_address_correction() {
         let secret = Secret::new("1".to_owned(), b"secret");
         let first = delivery_by("https", "127.0.0.1", "/pay", b"1");
         for location in ["http://127.0.0.1/pay", "HTTP://127.0.0.1:8080/pay"] {
@@ -323,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn all_of_a_long_address_counts() {
+    fn a_redirect_is_matched_by_its_whole_url_even_if_the_url_is_long() {
         let secret = Secret::new("1".to_owned(), &[1; 32]);
         let target = |end| format!("/pay?note={}{end}", "x".repeat(BASE_BYTES_MAX));
         let signed = |end| delivery("shop", &target(end), b"1").signed(from_ref(&secret));

@@ -26,7 +26,7 @@ pub fn doubled<'a>(sent: &'a [(String, Vec<u8>)], now: &[(String, Vec<u8>)]) -> 
     doubled
 }
 
-/// Envoy joins the lines of some headers with commas, such as those of `cache-control`.
+/// Counts each header's comma-separated values, because Envoy joins the lines of some headers, such as `cache-control`.
 fn count_values(headers: &[(String, Vec<u8>)]) -> BTreeMap<&str, usize> {
     let mut counts = BTreeMap::new();
     for (name, line) in headers {
@@ -47,7 +47,7 @@ mod tests {
     }
 
     #[test]
-    fn only_stored_headers_that_have_grown_are_doubled() {
+    fn a_replays_header_counts_as_duplicated_only_if_it_was_stored_and_gained_values() {
         let sent = lines(&[
             ("x-frame-options", "DENY"),
             ("cache-control", "no-store"),

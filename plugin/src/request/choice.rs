@@ -22,18 +22,19 @@ pub struct BodySoFar<'a> {
     pub bytes: &'a [u8],
 }
 
-/// A request whose body decides about its rule.
+/// A request whose rule cannot be chosen until its body has arrived.
 #[derive(Debug)]
 pub struct Undecided {
     /// The request's headers, as the client has sent them.
     pub headers: Headers,
-    /// Whether a rule that may apply enforces. Otherwise the request must not be delayed.
+    /// Whether a rule that may apply is in enforce mode. In observe mode, the request must not be delayed.
     pub must_wait: bool,
     /// The largest `request_body_max_bytes` of the rules that may apply.
     pub bytes_max: usize,
 }
 
-/// The rule that the route names in its metadata, or the first that matches. Otherwise what to do instead.
+/// The rule that the route names in its metadata, or the first that matches. If no rule can be
+/// chosen, `Err` says what to do with the request.
 pub(super) fn rule<'a>(
     config: &'a Config,
     headers: &Headers,
@@ -111,14 +112,14 @@ fn by_condition<'a>(
         if rule.mode == RuleMode::Enforce {
             return Err(Admission { rule: Some(index), decision: Decision::Reject(problem) });
         }
-        // A rule that only observes must not let the request past a later one that enforces.
+        // Keep looking: a rule in observe mode must not let the request past a later rule in enforce mode.
         observed_refusal.get_or_insert(Admission {
             rule: Some(index),
             decision: Decision::ObserveRefused(problem),
         });
     }
     let Some((index, _)) = possible.first() else {
-        // The path has a rule, so `on_unmatched` does not reject its other operations.
+        // No `match.when` fits, so the request passes. `on_unmatched` does not reject it, because its path has a rule.
         return Err(
             observed_refusal.unwrap_or(Admission { rule: None, decision: Decision::Unmatched })
         );

@@ -4,7 +4,7 @@ use latchkey_core::config::{REQUEST_BYTES_MAX, Rule};
 
 use super::value::MARK;
 
-/// The longest id, in bytes.
+/// The longest request id that is stored, in bytes.
 const ID_BYTES_MAX: usize = 64;
 
 /// The request's method and path, without the query, which may hold secrets. A webhook event also
@@ -51,7 +51,7 @@ mod tests {
     use crate::request::tests::config;
 
     #[test]
-    fn the_request_id_is_envoys_or_the_traces() {
+    fn the_request_id_comes_from_x_request_id_or_else_from_traceparent() {
         let line = |name: &str, value: &str| (name.to_owned(), value.to_owned());
         let mut rule = config(&json!({})).rules.remove(0);
         let trace = line("traceparent", "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01");

@@ -23,7 +23,8 @@ const COPIED_BYTES_MAX: usize = 64 * 1024;
 pub struct Digests {
     /// One digest for each way of computing the fingerprint (recipe).
     digests: Vec<Digest>,
-    /// For the key's current name and then each previous name, the indexes into `digests`.
+    /// The indexes into `digests` for each name under which the key may be stored: the current name
+    /// first, and then those from before the rule changed.
     by_name: Vec<Vec<usize>>,
     host: Vec<u8>,
     /// A copy of the body in attached mode, in case the key's record has a fingerprint in the first release's format.
@@ -39,14 +40,14 @@ struct Digest {
 }
 
 impl Digests {
-    /// Hashes `request`. `names` has the fingerprint recipes for the key's current name, and then
-    /// for each previous name.
+    /// Hashes `request`. `names` has the fingerprint settings for each name under which the key may
+    /// be stored: the current name first, and then those from before the rule changed.
     pub(super) fn new(request: &Parts<'_>, names: &[Vec<&Recipe>], rule: &Rule) -> Self {
         let (mut recipes, mut by_name) = (Vec::<Cow<'_, Recipe>>::new(), Vec::new());
         for name in names {
             let mut indexes = Vec::new();
-            // New keys get the first recipe. The recipes without account headers match keys that
-            // were stored without those headers.
+            // New keys are stored with the first fingerprint variant. The variants without the
+            // headers that select an account match keys that were stored without those headers.
             let mut variants: Vec<_> =
                 name.iter().flat_map(|recipe| recipe.variants(request)).collect();
             // Under `once_per`, the fingerprint leaves out the key. Other rules add that variant
@@ -81,8 +82,8 @@ impl Digests {
             Digest { recipe: recipe.checksum(), value, framed, has_body }
         };
         let mut frames = Recipe::frame_all(&recipes, request);
-        // Envoy may have normalised the path of the first attempt: every Envoy configuration that
-        // 0.3.0 generated did so.
+        // Also hash the normalised path, because Envoy may have normalised that of the first
+        // attempt: every Envoy configuration that 0.3.0 generated did so.
         if let Some(path) = normalized_path(request.path) {
             frames.extend(Recipe::frame_all(&recipes, &Parts { path: &path, ..*request }));
             for indexes in &mut by_name {
@@ -107,7 +108,8 @@ impl Digests {
         identity: Identity,
         secrets: &[Secret],
     ) -> Vec<Candidate> {
-        // A key has the same derived key with and without `once_per`.
+        // Derive the upstream's key from the client's key and not from the order, so that
+        // `once_per` does not change it.
         let identity = &subject.order.and_then(|_| Identity::of_key(subject)).unwrap_or(identity);
         let digests = self.by_name.iter().take(1).flatten().filter_map(|at| self.digests.get(*at));
         let candidates = digests.flat_map(|Digest { recipe, value, .. }| {
@@ -118,7 +120,8 @@ impl Digests {
         candidates.take(CLAIM_CANDIDATES_MAX).collect()
     }
 
-    /// Changes `claim` as the server asks, and returns its new identity. `None` if the change is impossible.
+    /// Changes `claim` as the server's reply asks, and returns the digest under which to claim
+    /// again. `None` if the change is impossible.
     pub(crate) fn follow(
         &mut self,
         detour: Detour,
@@ -142,7 +145,7 @@ impl Digests {
                 other.host.clone_from(&claim.subject.host);
                 std::mem::swap(&mut claim.subject, other);
             }
-            // The execution adds the delivery digests itself.
+            // Nothing to change here: the caller adds the redirect digests that the server asks for.
             Detour::Deliveries => {}
             Detour::FirstFraming => {
                 let body = if let Send::Detached { body, .. } = send {
@@ -174,7 +177,8 @@ impl Digests {
         Some(identity)
     }
 
-    /// Takes the previous name with this `index` out of `claim`. `None` if it has no such name.
+    /// Removes from `claim` one of the names under which its key may have been stored earlier.
+    /// `None` if there is no name at `index`.
     pub(crate) fn drop_previous(&mut self, index: usize, claim: &mut Claim) -> Option<()> {
         let place = index.checked_add(1).filter(|place| *place < self.by_name.len())?;
         claim.previous.get(index)?;

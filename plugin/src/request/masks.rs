@@ -4,7 +4,7 @@ use latchkey_core::config::{ClientRule, Rule};
 use latchkey_core::fingerprint::Secret;
 use latchkey_core::record::mask::Mask;
 
-/// What operators see of a `client`.
+/// The client's name as operators see it: a keyed digest if the name is a credential.
 pub(super) fn shown_client(rule: &ClientRule, client: &str, secrets: &[Secret]) -> String {
     client_mask(rule, client, secrets).unwrap_or_else(|| client.to_owned())
 }
@@ -30,7 +30,8 @@ pub(super) fn of_subject(
     })
 }
 
-/// The client's name as a keyed digest, after its readable realm. `None` if the name is not a credential, or is empty.
+/// The client's name as a keyed digest. Its issuer prefix (realm) stays readable. `None` if the
+/// name is not a credential, or is empty.
 fn client_mask(rule: &ClientRule, client: &str, secrets: &[Secret]) -> Option<String> {
     let secret = secrets.first().filter(|_| rule.is_credential)?;
     let (realm, name) = client

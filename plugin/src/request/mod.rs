@@ -53,9 +53,9 @@ impl Attributes for () {
 /// What to do with a request whose headers are here, and the index of its rule where it has one.
 #[derive(Debug)]
 pub struct Admission {
-    /// The rule.
+    /// The index of the request's rule in the configuration.
     pub rule: Option<usize>,
-    /// What to do.
+    /// What to do with the request, such as to pass or reject it.
     pub decision: Decision,
 }
 
@@ -74,7 +74,7 @@ pub enum Decision {
     Reject(Problem),
     /// Decide again when the request's body has arrived.
     ReadBody(Box<Undecided>),
-    /// Buffer the body, then guard the request.
+    /// Buffer the body, then claim the request's idempotency key.
     Guard(Box<Plan>),
     /// Let the request pass unchanged, and report what the rule would have done.
     Observe(Box<Plan>),
@@ -82,12 +82,12 @@ pub enum Decision {
     ObserveRefused(Problem),
 }
 
-/// A request that will be guarded once its body is here.
+/// A request whose idempotency key will be claimed once its body has arrived.
 #[derive(Debug)]
 pub struct Plan {
     rule: usize,
-    /// The client's name. An error is kept until the body shows whether the request needs a client. `None` if only a
-    /// rule in `previous` finds a name.
+    /// The client's name. An error is kept until the body shows whether the request needs a client.
+    /// `None` if only a previous version of the rule finds a name.
     client: Result<Option<String>, Problem>,
     previous_clients: Vec<Option<String>>,
     headers: Vec<(String, String)>,
@@ -121,14 +121,14 @@ pub struct Guarded {
 /// How a guarded request is sent, without Latchkey's headers.
 #[derive(Debug)]
 pub enum Send {
-    /// By the gateway's own HTTP call.
+    /// The gateway sends the request with an HTTP call of its own.
     Detached {
-        /// With pseudo headers.
+        /// The headers to send upstream, including pseudo headers.
         headers: Vec<(String, String)>,
         /// The body.
         body: Vec<u8>,
     },
-    /// By Envoy's router, which already has the request.
+    /// Envoy's router, which already has the request, forwards it.
     Attached {
         /// The headers that have to be taken out.
         remove: Vec<String>,
@@ -157,7 +157,7 @@ pub fn admit(config: &Config, headers: Headers, attributes: &dyn Attributes) -> 
     admit_with(config, headers, attributes, BodySoFar { arrived: Arrived::Headers, bytes: &[] })
 }
 
-/// Like [`admit`], but with the part of the `body` that has arrived, which `match.when` may need.
+/// Decides on a request by its headers, its attributes and the `body` so far, which `match.when` may need.
 #[must_use]
 pub fn admit_with(
     config: &Config,
@@ -237,7 +237,7 @@ fn plan(
     let client = match client::name(&rule.client, &headers, attributes) {
         Ok(None) if previous_clients.iter().all(Option::is_none) => return bypass(rule, &headers),
         Ok(client) => Ok(client),
-        // Only a request with a key needs a client.
+        // Defer the error: only a request with a key needs a client, and the body may have no key either.
         Err(problem) if !has_key => Err(problem),
         Err(problem) => return Err(problem),
     };
@@ -249,7 +249,7 @@ fn plan(
     Ok(Decision::Guard(Box::new(Plan { rule: index, client, previous_clients, headers })))
 }
 
-/// A request without a client passes unguarded, unless its key looks like a [`key::template`].
+/// Lets a request from an unidentified client pass unguarded, unless its key looks like an unfilled [`key::template`].
 fn bypass(rule: &Rule, headers: &Headers) -> Result<Decision, Problem> {
     let request = find_key::Request { headers: &headers.0, body: &[], matches: &rule.matches };
     if !rule.key.reads_body()
@@ -295,7 +295,8 @@ fn is_grpc(headers: &Headers) -> bool {
         .is_some_and(|rest| rest.is_empty() || rest.starts_with(b"+") || rest.starts_with(b";"))
 }
 
-/// Operators read methods, hosts and paths, so these must be UTF-8. Other values can have any bytes.
+/// Converts headers to text. Operators read methods, hosts and paths, so these must be UTF-8. Other
+/// values can have any bytes.
 fn text(headers: Headers) -> Result<Vec<(String, String)>, Problem> {
     let line = |(name, value): (Vec<u8>, Vec<u8>)| {
         let name = String::from_utf8(name).map_err(|error| not_text(error.as_bytes()))?;
@@ -408,7 +409,7 @@ fn name(key: &KeyRule) -> String {
     }
 }
 
-/// A body is larger than its rule allows.
+/// The 413 error for a body that is larger than its rule allows.
 #[must_use]
 pub fn too_large(rule: &Rule) -> Problem {
     let detail = format!(
@@ -434,7 +435,8 @@ impl Guarded {
     }
 }
 
-/// Computes the delivery digests of `claim`, unless it has them already.
+/// Adds to `claim` the digests by which the server recognises a followed redirect or a webhook's
+/// body, unless the claim has them already.
 pub(crate) fn add_deliveries(
     claim: &mut Claim,
     delivery: &Delivery,
@@ -474,10 +476,10 @@ impl Plan {
         masks::shown_client(&rule.client, client, secrets)
     }
 
-    /// The request, now that its `body` is here. `None` if it has no key and needs none.
+    /// Prepares the request and its claim, now that its `body` has arrived. `None` if it has no key and needs none.
     ///
     /// # Errors
-    /// The response if it is rejected.
+    /// The error to send to the client if the request is rejected.
     pub fn complete(
         mut self,
         config: &Config,
@@ -491,8 +493,8 @@ impl Plan {
         Ok(self.guarded(rule, names, secrets, execution, gateway, body))
     }
 
-    /// Builds the guarded request and its claim from the key's current and previous `names`. `None`
-    /// if `names` is empty.
+    /// Builds the guarded request and its claim from the `names` under which its key may be stored,
+    /// the current one first. `None` if `names` is empty.
     fn guarded(
         self,
         rule: &Rule,
@@ -611,7 +613,7 @@ fn send(rule: &Rule, mut headers: Vec<(String, String)>, body: Vec<u8>) -> Send 
     }
 }
 
-/// Whether the upstream gets the derived key.
+/// Whether the upstream gets an idempotency key that the gateway derives, instead of the client's own.
 #[must_use]
 pub fn derives_key(rule: &Rule) -> bool {
     match rule.key.upstream {

@@ -1,4 +1,4 @@
-//! The names of a request's key or order: the present one, and those from before the rule changed.
+//! The names under which a request's key or order may be stored: the current one, and those from before a rule change.
 //!
 //! If a rule sets `orders`, the order is also looked up as it was stored without that setting.
 
@@ -17,13 +17,13 @@ const HOST_BYTES_MAX: usize = 260;
 
 /// The inputs for a record's name in the store, under the current rule or a previous version of it.
 struct Naming<'a, 'r> {
-    /// `None` only under `once_per`, where a request may have no key.
+    /// The request's idempotency key. `None` only under `once_per`, where a request may have no key.
     key: Option<Found>,
     namespace: &'a str,
     client: Option<&'a str>,
     named_by: &'a ClientRule,
     scope: KeyScope,
-    /// The parameters of the query that are no part of the scope.
+    /// The query parameters that are ignored if keys are scoped by URL.
     query_exclude: &'r [String],
     orders: OrderDigests,
     recipes: &'r [Recipe],
@@ -32,7 +32,7 @@ struct Naming<'a, 'r> {
 #[derive(Clone, Copy, Default)]
 struct OrderDigests {
     own: Option<OrderDigest>,
-    /// The order's digest from before the rule had `orders`.
+    /// The order id's digest without the group name in the rule's `orders`, as it was stored before that setting.
     unnamed: Option<OrderDigest>,
     lower_case: Option<OrderDigest>,
 }
@@ -130,8 +130,8 @@ impl Plan {
             let former_names = naming.key.iter().flat_map(Found::former_names);
             others.extend(former_names.map(|key| Naming { key: Some(key), ..*naming }));
             if naming.scope == KeyScope::Url {
-                // Also look under older scopes: earlier recipes excluded other query parameters,
-                // and 0.4.0 excluded none.
+                // Also look for the key under older forms of its URL scope: earlier fingerprint
+                // settings excluded other query parameters, and 0.4.0 excluded none.
                 let earlier = naming.recipes.iter().map(|recipe| recipe.query_exclude.as_slice());
                 for query_exclude in
                     earlier.chain([&[][..]]).filter(|excluded| *excluded != naming.query_exclude)

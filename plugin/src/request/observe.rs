@@ -18,7 +18,7 @@ use super::{
     plan, text,
 };
 
-/// What to do under a rule that only observes. Returns the problem that the client would have got.
+/// Decides on a request in observe mode. `Err` has the error that enforce mode would have sent to the client.
 pub(super) fn decide(
     index: usize,
     rule: &Rule,
@@ -47,7 +47,7 @@ pub(super) fn decide(
     Ok(Decision::Observe(plan))
 }
 
-/// What is reported of a request that `rule` would have rejected.
+/// The observe mode report for a request that `rule` would have rejected.
 #[must_use]
 pub fn rejected(
     rule: &Rule,
@@ -62,7 +62,7 @@ pub fn rejected(
     }
 }
 
-/// What operators see of a request, by its headers.
+/// Describes a request for operators from its headers: its rule, client, method, path and request id.
 pub(crate) fn seen(
     rule: &Rule,
     headers: Headers,
@@ -73,7 +73,7 @@ pub(crate) fn seen(
     Observation { client, ..about(rule, &text(headers).unwrap_or_default()) }
 }
 
-/// What operators see of a request.
+/// Describes a request for operators: its rule, method, path and request id.
 fn about(rule: &Rule, headers: &[(String, String)]) -> Observation {
     Observation {
         rule: rule.name.clone(),
@@ -84,10 +84,10 @@ fn about(rule: &Rule, headers: &[(String, String)]) -> Observation {
     }
 }
 
-/// An observed request whose response has not ended yet.
+/// A request that has passed in observe mode, and whose response has not ended yet.
 pub(crate) struct Watched {
     pub(crate) observation: Observation,
-    /// What the gateway would have claimed. `None` if the request has neither a key nor an order.
+    /// The claim that enforce mode would have sent. `None` if the request has neither a key nor an order id.
     pub(crate) claim: Option<Claim>,
     pub(crate) recipient: Option<Recipient>,
     pub(crate) delivery: Delivery,
@@ -95,7 +95,7 @@ pub(crate) struct Watched {
 }
 
 impl Plan {
-    /// What is known of the request, now that its `body` is here.
+    /// Collects what observe mode reports about the request, now that its `body` has arrived.
     pub(crate) fn observe(
         mut self,
         config: &Config,
@@ -131,7 +131,7 @@ impl Plan {
                 .and_then(|rule| self.names(config, rule, body, secrets).ok())
                 .unwrap_or_default()
         });
-        // Equal content only suggests a retry, so rules with orders or sessions do not match requests by content.
+        // Equal content only suggests a retry, so rules with `once_per` or `one_at_a_time` do not match by content.
         let client = (rule.once_per.is_none() && !rule.key.is_session)
             .then(|| identity(config, &observation.client));
         if names.is_empty() {
@@ -151,7 +151,7 @@ impl Plan {
         }
         let Guarded { mut claim, recipient, delivery, has_payment, .. } =
             self.guarded(rule, names, secrets, execution, gateway, body.to_vec())?;
-        // Add the delivery digests now, because the server cannot ask for them later.
+        // Add the redirect digests to the claim now, because in observe mode the server cannot ask for them later.
         super::add_deliveries(&mut claim, &delivery, recipient.as_ref(), secrets);
         if let Some(key) = Identity::of_key(&claim.subject) {
             let fingerprint = claim.candidates.first()?.fingerprint.digest;
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn an_observed_request_is_identified_by_its_key_and_fingerprinted_by_its_content() {
+    fn observe_mode_identifies_a_request_by_its_key_and_fingerprints_its_content() {
         let seen = |body: &[u8]| observe(&json!({}), request(&[]), body);
         let (first, other) = (seen(b"1"), seen(b"2"));
         assert_eq!(first, seen(b"1"));
@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn an_observed_request_without_a_key_is_identified_by_client_and_content() {
+    fn observe_mode_identifies_a_request_without_a_key_by_client_and_content() {
         let headers = || without("idempotency-key", &[]);
         let seen = |client: &str, body: &[u8]| {
             observe(&json!({ "client": { "fixed": client } }), headers(), body)
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn an_order_is_observed_even_if_the_key_is_missing_or_invalid() {
+    fn observe_mode_records_the_order_id_even_if_the_key_is_missing_or_invalid() {
         let fields = json!({ "once_per": "x-order", "open_to_strangers": false });
         let order = [("x-order", &b"1001"[..])];
         let with_key = observe(&fields, request(&order), b"1");
@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_that_the_rule_would_reject_are_reported() {
+    fn observe_mode_reports_requests_that_the_rule_would_reject() {
         let long = "k".repeat(300);
         let invalid = observe(&json!({}), request(&[("idempotency-key", long.as_bytes())]), b"");
         assert_eq!((invalid.rejected.as_str(), invalid.name.len()), ("key_invalid", 0));

@@ -30,7 +30,7 @@ mod tests {
     use super::{bytes, text};
 
     #[test]
-    fn every_value_keeps_its_bytes() {
+    fn any_header_value_survives_the_round_trip_through_text() {
         for value in (0..=u16::MAX).map(u16::to_be_bytes) {
             assert_eq!(*bytes(&text(value.to_vec())), value);
         }

@@ -1,9 +1,9 @@
 //! Compares JSON by its value: the order of members, white space and escapes do not count.
 //!
 //! Numbers count as they are written, since `1`, `1.0` and `1e0` can differ for an upstream. A rule
-//! can compare their exact values instead. Never as doubles: 2^53 and 2^53+1 would be the same amount. JSON that two readers could understand
-//! differently is compared by its bytes: duplicate names, lone surrogates, and everything that RFC
-//! 8259 does not allow.
+//! can compare their exact values instead. They are never compared as doubles: 2^53 and 2^53+1
+//! would be the same amount. JSON that two parsers could understand differently is compared by its
+//! bytes: duplicate names, lone surrogates, and everything that RFC 8259 does not allow.
 
 mod reader;
 
@@ -15,7 +15,7 @@ use reader::Reader;
 /// The largest body that is read as JSON, in bytes: the worker's other requests wait meanwhile.
 const BODY_MAX_BYTES: usize = 1024 * 1024;
 
-/// Ends a string or a number. UTF-8 has no such byte.
+/// Ends a string or a number in the canonical form of JSON. UTF-8 has no such byte.
 const END: u8 = 0xff;
 
 /// A parsed JSON value, without white space, escapes or the original order of members.
@@ -70,7 +70,7 @@ pub(crate) fn steps_in(name: &[u8], path: &[impl AsRef<str>]) -> Option<usize> {
 
 /// Whether `body` may have a member whose dotted name spans several segments of `path`.
 pub(super) fn may_have_dotted_name(body: &[u8], path: &str) -> bool {
-    // Only the letters next to a dot count, because JSON can escape the others, such as `/`.
+    // Search only for the letters and digits next to each dot, because JSON can escape other characters, such as `/`.
     let is_other = |letter: char| !letter.is_ascii_alphanumeric();
     path.split('.').zip(path.split('.').skip(1)).any(|(before, after)| {
         let end = before.rsplit(is_other).next().unwrap_or_default();
@@ -91,7 +91,7 @@ pub(super) fn media_type(content_type: &[u8]) -> Vec<u8> {
     media_type.trim_ascii().to_ascii_lowercase()
 }
 
-/// The value's digest in the first release.
+/// The digest of a JSON body as the first release computed it.
 pub(super) fn tree_digest(body: &[u8]) -> Option<[u8; 32]> {
     Some(Reader::read(body)?.tree_digest())
 }
@@ -132,7 +132,7 @@ impl Value<'_> {
         hash.finalize().into()
     }
 
-    /// Appends the canonical form. The reader has bounded the depth.
+    /// Appends the value's canonical form to `out`. The parser's depth limit bounds the recursion.
     fn write(&self, numbers: Numbers, out: &mut Vec<u8>) {
         match self {
             Self::Plain(text) => {

@@ -16,7 +16,7 @@ pub(super) struct Reader<'a> {
 impl<'a> Reader<'a> {
     /// Parses `body`. `None` if it is invalid, ambiguous, or exceeds a limit.
     pub(super) fn read(body: &'a [u8]) -> Option<Value<'a>> {
-        // Checked once for all strings, which are cut between characters only.
+        // Validate UTF-8 once for the whole body. Its strings are then valid too, because no cut splits a character.
         std::str::from_utf8(body).ok()?;
         let mut reader = Self { rest: body, values: 0 };
         reader.space();
@@ -89,7 +89,7 @@ impl<'a> Reader<'a> {
         Some(Value::Array(items))
     }
 
-    /// Everything from the opening bracket to the closing one.
+    /// Parses an array or an object from its opening bracket to `end`, and calls `item` for each element.
     fn items(&mut self, end: u8, mut item: impl FnMut(&mut Self) -> Option<()>) -> Option<()> {
         self.next()?;
         self.space();
@@ -172,7 +172,7 @@ impl<'a> Reader<'a> {
         u16::from_str_radix(std::str::from_utf8(digits).ok()?, 16).ok()
     }
 
-    /// RFC 8259 §6.
+    /// Consumes a JSON number (RFC 8259 §6).
     fn number(&mut self) -> Option<()> {
         let _ = self.takes(b"-");
         if self.takes(b"0").is_none() {

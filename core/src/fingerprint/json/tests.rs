@@ -37,7 +37,7 @@ fn not_understood(body: &[u8]) {
 }
 
 #[test]
-fn the_order_of_members_and_white_space_do_not_count() {
+fn json_comparison_ignores_member_order_and_white_space() {
     equal(r#"{"a":1,"b":[true,null]}"#, " {\n\t\"b\" : [ true , null ] ,\r \"a\" : 1 } ");
     equal(r#"{"x":{"b":1,"a":2}}"#, r#"{"x":{"a":2,"b":1}}"#);
     equal("[]", "[ ]");
@@ -45,14 +45,14 @@ fn the_order_of_members_and_white_space_do_not_count() {
 }
 
 #[test]
-fn the_order_of_an_array_counts() {
+fn json_arrays_with_another_order_or_nesting_differ() {
     differ("[1,2]", "[2,1]");
     differ("[[1],2]", "[1,[2]]");
     differ("[1,2]", "[[1,2]]");
 }
 
 #[test]
-fn numbers_count_as_they_are_written() {
+fn json_numbers_are_compared_as_they_are_written() {
     for (one, other) in [
         ("1", "1.0"),
         ("1", "1e0"),
@@ -66,7 +66,7 @@ fn numbers_count_as_they_are_written() {
 }
 
 #[test]
-fn strings_count_by_value_and_are_not_normalised() {
+fn json_strings_are_compared_unescaped_but_without_unicode_normalisation() {
     equal(r#""caf\u00e9\n\/""#, "\"caf\u{e9}\\n/\"");
     equal(r#""\ud83d\ude00""#, "\"\u{1f600}\"");
     equal(r#"{"\u0061":1}"#, r#"{"a":1}"#);
@@ -119,7 +119,7 @@ fn ambiguous_json_is_not_parsed() {
 }
 
 #[test]
-fn hashing_json_costs_as_much_as_hashing_the_body() {
+fn canonical_json_is_at_most_one_byte_longer_than_the_body() {
     let deepest = format!("{}{}", "[".repeat(DEPTH_MAX - 1), "]".repeat(DEPTH_MAX - 1));
     let items = ["[]", "{}", "1", "[1]", "\"\"", r#"{"a":1}"#, r#"{"a":{"a":{}}}"#, &deepest];
     for item in items {
@@ -129,14 +129,14 @@ fn hashing_json_costs_as_much_as_hashing_the_body() {
 }
 
 #[test]
-fn the_number_of_values_is_limited() {
+fn json_with_too_many_values_is_not_parsed() {
     let values = |count: usize| format!("[{}]", vec!["[]"; count - 1].join(","));
     assert!(of(&values(VALUES_MAX)).is_some());
     not_understood(values(VALUES_MAX + 1).as_bytes());
 }
 
 #[test]
-fn depth_and_size_are_limited() {
+fn json_that_is_too_deep_or_too_large_is_not_parsed() {
     let nested = |depth: usize| format!("{}{}", "[".repeat(depth), "]".repeat(depth));
     assert!(of(&nested(DEPTH_MAX)).is_some());
     not_understood(nested(DEPTH_MAX + 1).as_bytes());
@@ -160,7 +160,7 @@ fn only_json_without_a_content_encoding_is_parsed() {
     assert_eq!(form_of("application/json", "gzip", b"{}"), None);
 }
 
-/// A value, and its text with members in another order.
+/// Writes `value` as JSON, with its members in an order that depends on `seed`.
 fn shuffled(value: &Value, seed: u64, out: &mut String) {
     match value {
         Value::Object(members) => {
@@ -208,7 +208,7 @@ fn values() -> impl Strategy<Value = Value> {
 
 proptest! {
     #[test]
-    fn any_order_of_members_is_one_value(value in values(), seed in any::<u64>()) {
+    fn any_order_of_json_members_gives_the_same_canonical_form(value in values(), seed in any::<u64>()) {
         let mut text = String::new();
         shuffled(&value, seed, &mut text);
         let form = of(&value.to_string());
@@ -217,11 +217,11 @@ proptest! {
     }
 
     #[test]
-    fn different_values_have_different_forms(one in values(), other in values()) {
+    fn different_json_values_have_different_canonical_forms(one in values(), other in values()) {
         prop_assert_eq!(one == other, of(&one.to_string()) == of(&other.to_string()));
     }
 
-    /// Other parsers accept what this one accepts, and nothing panics.
+    /// `serde_json` accepts every body that the fingerprint's parser accepts, and nothing panics.
     #[test]
     fn everything_that_the_parser_accepts_is_valid_json(body in proptest::collection::vec(any::<u8>(), 0..64)) {
         if form_of("application/json", "", &body).is_some() {

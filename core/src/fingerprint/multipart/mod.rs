@@ -26,7 +26,7 @@ pub(super) fn is_flat(content_type: &[u8], body: &[u8], excluded: &[String]) -> 
         let is_nested = HeaderValue::parse(part.header("content-type")).is_multipart();
         !is_nested && !is_excluded(part, &excluded)
     };
-    // An invalid body has no parts to compare.
+    // An invalid multipart body counts as flat, because it has no parts to compare.
     parts(&HeaderValue::parse(content_type), body).unwrap_or_default().iter().all(is_plain)
 }
 

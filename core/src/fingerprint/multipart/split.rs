@@ -17,9 +17,9 @@ pub(crate) struct HeaderValue {
 
 /// A parameter of a [`HeaderValue`] (RFC 9110 §5.6.6).
 pub(super) struct Parameter {
-    /// In lower case.
+    /// The parameter's name, in lower case.
     pub(super) name: Vec<u8>,
-    /// Without quotes and escapes.
+    /// The parameter's value, without quotes and escapes.
     pub(super) value: Vec<u8>,
 }
 
@@ -31,7 +31,7 @@ pub(crate) struct BodyPart<'a> {
 
 /// A header of a [`BodyPart`].
 pub(super) struct Header<'a> {
-    /// In lower case.
+    /// The header's name, in lower case.
     pub(super) name: Vec<u8>,
     pub(super) value: &'a [u8],
 }
@@ -66,7 +66,7 @@ impl HeaderValue {
         self.kind.starts_with(b"multipart/")
     }
 
-    /// `None` also if the parameter is repeated, because servers could read either.
+    /// The value of the parameter `name`. `None` if it is missing, or repeated: servers could then read either value.
     pub(crate) fn parameter(&self, name: &str) -> Option<&[u8]> {
         let mut named =
             self.parameters.iter().filter(|parameter| parameter.name == name.as_bytes());
@@ -127,7 +127,8 @@ pub(crate) fn parts<'a>(content_type: &HeaderValue, body: &'a [u8]) -> Option<Ve
         let is_line_start = before.is_empty() || before.ends_with(b"\n");
         let next_line = after_line_break(after).or((is_last && after.is_empty()).then_some(after));
         let Some(next_line) = next_line.filter(|_| is_line_start) else {
-            // In a part, this is content. Before the first part, a lenient server could start here.
+            // The boundary is not on a line of its own. Inside a part, treat it as content. Before
+            // the first part, give up, because a lenient server could start a part here.
             part_start?;
             continue;
         };
@@ -151,7 +152,7 @@ fn after_line_break(text: &[u8]) -> Option<&[u8]> {
     text.strip_prefix(b"\r\n").or_else(|| text.strip_prefix(b"\n"))
 }
 
-/// A header goes on in each line that begins with white space (RFC 5322 §2.2.3).
+/// The length of the first header, including continuation lines, which begin with white space (RFC 5322 §2.2.3).
 fn header_length(head: &[u8]) -> usize {
     let mut line_ends = memchr::memchr_iter(b'\n', head).map(|at| at + 1);
     line_ends.find(|end| !matches!(head.get(*end), Some(b' ' | b'\t'))).unwrap_or(head.len())

@@ -30,7 +30,7 @@ fn wrap(boundary: &str, parts: &[&str]) -> String {
 }
 
 #[test]
-fn the_boundary_can_differ_in_every_subtype() {
+fn the_fingerprint_ignores_the_boundary_of_every_multipart_subtype() {
     for subtype in ["form-data", "mixed", "related", "alternative", "signed", "x-own"] {
         for name in ["boundary", "Boundary"] {
             let of = |boundary: &str, content: &str| {
@@ -44,7 +44,7 @@ fn the_boundary_can_differ_in_every_subtype() {
 }
 
 #[test]
-fn what_receivers_ignore_can_differ() {
+fn a_multipart_fingerprint_ignores_preamble_epilogue_and_header_formatting() {
     let first = stored("multipart/mixed; a=1; b=2; boundary=x", &wrap("x", &["a: 1\r\n\r\npay"]));
     for body in
         ["Preamble\r\n--y \r\nA:1\r\n\r\npay\r\n--y--\r\nEpilogue", "--y\na: 1\n\npay\n--y--"]
@@ -54,7 +54,7 @@ fn what_receivers_ignore_can_differ() {
 }
 
 #[test]
-fn the_boundaries_of_nested_bodies_can_differ() {
+fn the_fingerprint_ignores_the_boundaries_of_nested_multipart_bodies() {
     for subtype in ["mixed", "form-data"] {
         let of = |outer: &str, inner: &str, content: &str| {
             let head = format!("Content-Type: multipart/mixed;\r\n boundary={inner}");
@@ -67,7 +67,7 @@ fn the_boundaries_of_nested_bodies_can_differ() {
 }
 
 #[test]
-fn other_differences_between_multipart_bodies_change_the_fingerprint() {
+fn a_multipart_fingerprint_covers_the_subtype_and_each_parts_order_headers_and_content() {
     let mixed = |body: &str| stored("multipart/mixed; boundary=x", body);
     let two = wrap("x", &["\r\n1", "\r\n2"]);
     let all = [
@@ -89,7 +89,7 @@ fn other_differences_between_multipart_bodies_change_the_fingerprint() {
 }
 
 #[test]
-fn excluded_fields_of_an_upload_can_differ() {
+fn the_fingerprint_ignores_excluded_fields_of_an_upload() {
     let of = |name: &str, value: &str| {
         let field = format!("Content-Disposition: form-data; name=\"{name}\"\r\n\r\n{value}");
         stored("multipart/form-data; boundary=x", &wrap("x", &[&field, "\r\nfile"]))
@@ -100,14 +100,14 @@ fn excluded_fields_of_an_upload_can_differ() {
 }
 
 #[test]
-fn the_boundary_of_a_large_upload_can_differ() {
+fn the_fingerprint_ignores_the_boundary_of_a_large_upload() {
     let file = format!("\r\n{}", "x".repeat(5 << 20));
     let of = |it: &str| stored(&format!("multipart/form-data; boundary={it}"), &wrap(it, &[&file]));
     assert_eq!(of("one"), of("other"));
 }
 
 #[test]
-fn keys_of_the_last_release_are_recognised_and_its_uploads_are_stored_as_before() {
+fn multipart_fingerprints_of_0_3_0_still_match_and_flat_uploads_keep_that_format() {
     let (recipe, body) = (recipe(), wrap("x", &["\r\n1"]));
     for (content_type, place) in [
         ("multipart/form-data; boundary=x", 0),

@@ -1,11 +1,11 @@
-//! Reads bodies for conditions: the JSON of a response, and the members of a batch of requests.
+//! Reads the body fields that a rule's conditions test: in a JSON response, and in each request of a batch.
 
 use serde_json::value::RawValue;
 
 use super::field::{Field, INVALID};
 use super::{Body, Fields, decode, json};
 
-/// The worker's other requests wait while the members of a batch are read.
+/// The most members of a JSON batch. The worker's other requests wait while the members are read.
 const BATCH_MAX: usize = 10_000;
 
 impl Body<'_> {

@@ -8,10 +8,10 @@ use flate2::bufread::{DeflateDecoder, MultiGzDecoder, ZlibDecoder};
 use crate::http::inflate::{InflateError, inflate};
 use crate::key::FieldError;
 
-/// A few kilobytes can expand to this much, and the worker's other requests wait meanwhile.
+/// The largest decompressed body. A few kilobytes can expand to this much, while the worker's other requests wait.
 pub(super) const INFLATED_BYTES_MAX: usize = 4 * 1024 * 1024;
 
-/// The most codings of one body.
+/// The most layers of `Content-Encoding` that are decoded for one body.
 const CODINGS_MAX: usize = 2;
 
 /// `body` without the codings that its `Content-Encoding` lists (RFC 9110 §8.4).
@@ -32,7 +32,7 @@ pub(super) fn decompress<'a>(codings: &[u8], body: &'a [u8]) -> Result<Cow<'a, [
         };
         match inflated {
             Ok(inflated) => content = Cow::Owned(inflated),
-            // Some senders write `Content-Encoding: UTF-8`, and compress nothing.
+            // Use a plain text body as it is: some senders write `Content-Encoding: UTF-8`, and compress nothing.
             Err(_) if is_plain_text(body) => return Ok(Cow::Borrowed(body)),
             Err(error) => return Err(error),
         }
@@ -79,8 +79,8 @@ pub(super) fn narrow(bytes: &[u8]) -> Cow<'_, str> {
     }
 }
 
-/// JSON in Shift JIS, GBK or Big5, as Latin-1. The second byte of a character can look like a backslash
-/// there, so it gets an escape. `None` for other charsets, and for UTF-8 that is declared wrongly.
+/// Decodes JSON in Shift JIS, GBK or Big5 as if it were Latin-1, and escapes a character's second byte if it looks like
+/// a backslash. `None` for other charsets, and for UTF-8 that is declared wrongly.
 pub(super) fn escape_second_bytes(charset: &[u8], json: &[u8]) -> Option<String> {
     let mut charset = charset.to_ascii_lowercase();
     charset.retain(u8::is_ascii_alphanumeric);

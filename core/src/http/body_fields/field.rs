@@ -1,11 +1,11 @@
-//! What a body has at a path.
+//! The result of looking up one field in a body.
 
 use crate::key::FieldError;
 
 pub(super) const TWICE: Field = Field::Unread(FieldError::Twice);
 pub(super) const INVALID: Field = Field::Unread(FieldError::Invalid);
 
-/// What a body has at a path.
+/// What a body has at a field path, such as `order.id`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Field {
     #[default]

@@ -68,7 +68,8 @@ fn root<'p, 'b>(content_type: &HeaderValue, parts: &'p [BodyPart<'b>]) -> Option
     }
 }
 
-/// HTTP has no use for base64 in parts, and only some servers decode it (RFC 7578 §4.7).
+/// The content of a multipart part. A transfer encoding such as base64 is an error: HTTP has no use
+/// for it, and only some servers decode it (RFC 7578 §4.7).
 fn content<'b>(part: &BodyPart<'b>) -> Result<&'b [u8], FieldError> {
     match part.header("content-transfer-encoding").to_ascii_lowercase().as_slice() {
         b"" | b"7bit" | b"8bit" | b"binary" => Ok(part.content),
@@ -95,10 +96,10 @@ struct Search<'a> {
 /// A field of a form in which the value of a path can be. For `data.id`, these are `data.id`, `data[id]`,
 /// and `data` with JSON in it.
 struct Place<'a> {
-    /// The index of the path.
+    /// The index of the path among the requested field paths.
     index: usize,
     name: String,
-    /// The rest of the path, in the field's JSON. Empty if the field is the value.
+    /// The rest of the path, to look up in the JSON that the form field holds. Empty if the field itself is the value.
     in_json: &'a [String],
 }
 

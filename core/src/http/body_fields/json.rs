@@ -17,14 +17,15 @@ pub(super) struct Found {
     pub(super) nested: Vec<Field>,
     /// Values found through a member whose dotted name spans several segments: `_meta.com.example/key`.
     dotted: Vec<Field>,
-    /// The indexes of paths that lead through a dotted name to an object or an array. Keys ignore them.
+    /// The indexes of paths that reach an object or an array through a member with a dotted name.
+    /// Such values are ignored when an idempotency key is read.
     pub(super) dotted_objects: Vec<usize>,
     pub(super) is_valid: bool,
 }
 
 impl Found {
-    /// The fields, and whether all are from [`Self::nested`]. Nested values take precedence,
-    /// because stored keys use them.
+    /// The value at each path, and whether all are from [`Self::nested`]. For `a.b`, a nested
+    /// member wins over a member named `a.b`, because stored keys were read that way.
     pub(super) fn fields(self) -> (Vec<Field>, bool) {
         let (mut fields, mut is_nested) = (self.nested, true);
         for (field, dotted) in fields.iter_mut().zip(self.dotted) {
@@ -57,7 +58,7 @@ pub(super) fn read_leniently(json: &[u8], paths: &[&[String]]) -> Option<Vec<Fie
     found.is_valid.then(|| found.fields().0)
 }
 
-/// Whether each line of `text` is a document.
+/// Whether each line of `text` is a JSON document.
 pub(super) fn is_lines(text: &[u8]) -> bool {
     let mut lines = text.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii);
     lines.all(|line| line.is_empty() || read(line, &[]).is_valid)
@@ -80,10 +81,10 @@ pub(super) fn has_items(text: &[u8]) -> bool {
 #[derive(Deserialize)]
 struct Name<'a>(#[serde(borrow)] Cow<'a, str>);
 
-/// A path that has led to a value.
+/// A requested field path whose first segments have led to the current JSON value.
 #[derive(Clone, Copy)]
 struct Wanted<'a> {
-    /// The path's index.
+    /// The index of the path among the requested field paths.
     at: usize,
     rest: &'a [String],
     is_dotted: bool,
@@ -143,7 +144,7 @@ impl<'de> DeserializeSeed<'de> for Value<'_> {
         if self.wanted.iter().all(|it| !it.rest.is_empty()) {
             return reader.deserialize_any(self);
         }
-        // Raw, because parsing would round long numbers.
+        // Take the value's raw text, because parsing would round long numbers.
         let json = <&RawValue>::deserialize(reader)?.get();
         let deeper: Vec<_> = self.wanted.extract_if(.., |it| !it.rest.is_empty()).collect();
         self.set(&match json.as_bytes().first() {

@@ -5,10 +5,11 @@
 
 use memchr::{memchr2, memmem};
 
-/// How much longer the result can be, because an escape has six bytes in place of one.
+/// How much a body may grow when it is rewritten as strict JSON, where an escape has six bytes in place of one.
 const GROWTH_BYTES_MAX: usize = 4 * 1024 * 1024;
 
-/// `None` if a string or a comment has no end, or if the result is too long. Other mistakes stay.
+/// Rewrites lenient JSON as strict JSON. `None` if a string or a comment has no end, or if the
+/// result is too long. Other syntax errors stay in the result.
 pub(super) fn to_strict(text: &[u8]) -> Option<Vec<u8>> {
     let length_max = text.len().saturating_add(GROWTH_BYTES_MAX);
     let mut strict = Vec::with_capacity(text.len());
@@ -58,7 +59,7 @@ fn copy_word(word: &[u8], is_name: bool, strict: &mut Vec<u8>) {
         strict.extend_from_slice(word);
         strict.push(b'"');
     } else if matches!(word, b"NaN" | b"Infinity" | b"+Infinity" | b"-Infinity") {
-        // Write an empty object: like a non-finite number, it cannot be a key.
+        // Replace `NaN` and `Infinity` with an empty object, which cannot be an idempotency key either.
         strict.extend_from_slice(b"{}");
     } else {
         strict.extend_from_slice(word);

@@ -38,14 +38,14 @@ pub(crate) struct Body<'a> {
     pub(crate) bytes: &'a [u8],
 }
 
-/// What a body has at some paths.
+/// The values that a body has at the requested field paths.
 pub(crate) struct Fields<'a> {
     /// One value for each path. For invalid JSON, the values before the syntax error.
     pub(crate) values: Vec<Field>,
     pub(crate) reading: Reading,
     /// The body without its compression.
     pub(crate) content: Cow<'a, [u8]>,
-    /// Whether [`Body::read_plain`] is known to return the same values.
+    /// Whether the simpler parser of 0.3.0 ([`Body::read_plain`]) is known to return the same values.
     pub(crate) is_plain: bool,
 }
 
@@ -140,7 +140,8 @@ impl<'a> Body<'a> {
     ) -> Fields<'a> {
         let fields = |values, reading| Fields { values, ..self.without_fields(paths, reading) };
         let kind = &content_type.kind;
-        // Under another content type, a service may read only the first line, and find a key there.
+        // Without a content type such as NDJSON, lines of JSON count as a series only if the first
+        // has no requested field: a service may read only that line, and find a key there.
         let is_series = JSON_SERIES.iter().any(|end| kind.ends_with(end.as_bytes()))
             || (!has_any(&values) && json::is_lines(text));
         if is_series {
@@ -178,13 +179,13 @@ impl<'a> Body<'a> {
     }
 }
 
-/// `curl -d` sends JSON with the content type of a form.
+/// Whether a body that is declared as a form really is one. `curl -d` sends JSON with that content type.
 fn is_form(body: &[u8], fields_as_form: &[Field]) -> bool {
     !body.trim_ascii_start().starts_with(b"{") || has_any(fields_as_form)
 }
 
-/// Some senders call plain text JSON, as the input transformers of `EventBridge` do. No parser finds a field in
-/// text without a bracket. But a service may read `key=1` as a form.
+/// Whether invalid JSON could still have fields. Some senders declare plain text as JSON, as the input transformers of
+/// `EventBridge` do. No parser finds a field in text without a bracket. But a service may read `key=1` as a form.
 fn may_hold_fields(text: &[u8]) -> bool {
     text.iter().any(|byte| matches!(byte, b'{' | b'[' | b'='))
 }
@@ -194,7 +195,7 @@ fn has_any(fields: &[Field]) -> bool {
 }
 
 impl Fields<'_> {
-    /// The text of the body's only field. `None` if the field is missing.
+    /// The text of the only requested field. `None` if the body lacks that field.
     pub(crate) fn text(&self) -> Result<Option<String>, FieldError> {
         match (self.values.first().unwrap_or(&Field::Missing), self.reading) {
             (Field::Unread(error), _) => Err(*error),

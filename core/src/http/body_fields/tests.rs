@@ -16,7 +16,7 @@ fn json(body: &str, path: &str) -> Result<Option<String>, FieldError> {
 }
 
 #[test]
-fn finds_members_at_any_depth() {
+fn finds_json_members_at_any_depth() {
     let found = |text: &str| Ok(Some(text.to_owned()));
     assert_eq!(json(r#"{"a": [1, {"id": "no"}], "id": "yes"}"#, "id"), found("yes"));
     let pushed = r#"{"message": {"data": "", "messageId": "17"}, "messageId": "no"}"#;
@@ -25,7 +25,7 @@ fn finds_members_at_any_depth() {
 }
 
 #[test]
-fn a_name_can_have_dots_and_nested_members_come_first() {
+fn a_field_path_matches_dotted_json_names_but_prefers_nested_members() {
     let found = |text: &str| Ok(Some(text.to_owned()));
     let path = "_meta.com.example/key";
     assert_eq!(json(r#"{"_meta": {"com": 1, "com.example\/key": "k"}}"#, path), found("k"));
@@ -35,7 +35,7 @@ fn a_name_can_have_dots_and_nested_members_come_first() {
 }
 
 #[test]
-fn plain_text_that_is_called_json_has_no_fields() {
+fn plain_text_with_a_json_content_type_has_no_fields() {
     let path = ["id".to_owned()];
     let reading = |bytes| {
         Body { content_type: b"application/json", codings: b"", bytes }.read(&[&path]).reading
@@ -45,14 +45,14 @@ fn plain_text_that_is_called_json_has_no_fields() {
 }
 
 #[test]
-fn numbers_are_taken_as_written() {
+fn a_numeric_json_field_keeps_its_exact_text() {
     for number in ["600000000001", "123456789012345678901234567890", "-1.50", "1e3"] {
         assert_eq!(json(&format!(r#"{{"id": {number} }}"#), "id"), Ok(Some(number.to_owned())));
     }
 }
 
 #[test]
-fn a_number_in_a_path_is_an_index_or_a_name() {
+fn a_number_in_a_field_path_is_an_array_index_or_a_member_name() {
     let found = |text: &str| Ok(Some(text.to_owned()));
     assert_eq!(json(r#"[{"id": "a"}, {"id": "b"}, 7]"#, "1.id"), found("b"));
     assert_eq!(json(r#"{"1": {"id": "b"}}"#, "1.id"), found("b"));
@@ -60,7 +60,7 @@ fn a_number_in_a_path_is_an_index_or_a_name() {
 }
 
 #[test]
-fn paths_that_fail_do_not_affect_the_others() {
+fn an_unreadable_json_field_does_not_affect_the_other_fields() {
     let paths = ["a", "a.id", "b.id", "c", "c.id", "d"];
     let paths = paths.map(|it| it.split('.').map(str::to_owned).collect::<Vec<_>>());
     let paths: Vec<_> = paths.iter().map(Vec::as_slice).collect();
@@ -72,14 +72,14 @@ fn paths_that_fail_do_not_affect_the_others() {
 }
 
 #[test]
-fn a_missing_field_is_no_key() {
+fn a_missing_or_null_json_field_gives_no_key_and_no_error() {
     for body in ["{}", "", r#"{"id": null}"#, r#"{"other": {"id": "x"}}"#] {
         assert_eq!(json(body, "id"), Ok(None), "{body}");
     }
 }
 
 #[test]
-fn rejects_what_servers_could_read_differently() {
+fn rejects_json_that_servers_could_read_differently() {
     assert_eq!(json(r#"{"id": "a", "id": "b"}"#, "id"), Err(FieldError::Twice));
     for body in [r#"{"id": true}"#, "[]"] {
         assert_eq!(json(body, "id"), Err(FieldError::Invalid), "{body}");
@@ -101,7 +101,7 @@ fn reads_forms() {
     assert_eq!(form("idempotency_key=1&idempotency_key=1"), Err(FieldError::Twice));
 }
 
-/// The field `a.id`.
+/// Reads the field `a.id` from a body.
 fn id(content_type: &str, codings: &str, bytes: &[u8]) -> Result<Option<String>, FieldError> {
     let body = Body { content_type: content_type.as_bytes(), codings: codings.as_bytes(), bytes };
     body.read(&[&["a".to_owned(), "id".to_owned()]]).text()
@@ -163,7 +163,7 @@ fn a_body_that_cannot_be_decompressed_is_an_error() {
 }
 
 #[test]
-fn a_path_leads_into_brackets_and_into_the_json_of_a_field() {
+fn a_dotted_path_finds_bracketed_form_fields_and_json_inside_a_form_field() {
     for body in ["a[id]=k%E9", "a%5Bid%5D=k%C3%A9", "b=1&a=%7B%22id%22:%22ké%22%7D"] {
         assert_eq!(id(FORM, "", body.as_bytes()), Ok(Some("ké".to_owned())), "{body}");
     }
@@ -201,7 +201,7 @@ fn reads_multipart_bodies() {
 }
 
 #[test]
-fn reads_what_lenient_parsers_accept() {
+fn reads_json_that_only_lenient_parsers_accept() {
     for body in [
         r#"{"b": [NaN, Infinity, -Infinity], "a": {"id": "k"}}"#,
         "{\"b\": \"tab\t line\r\n \x01 \\\" \\\\\", \"a\": {\"id\": \"k\"}}",
@@ -220,13 +220,13 @@ fn reads_what_lenient_parsers_accept() {
 }
 
 #[test]
-fn lenient_json_cannot_grow_without_limit() {
+fn lenient_json_is_rejected_if_escaping_makes_it_too_large() {
     let body = format!(r#"{{"id": 1, "b": "{}"}}"#, "\t".repeat(1 << 20));
     assert_eq!(json(&body, "id"), Err(FieldError::Malformed));
 }
 
 #[test]
-fn a_series_of_documents_is_another_format() {
+fn newline_delimited_json_counts_as_an_unsupported_format() {
     let reading = |content_type: &str, text: &str| {
         let body =
             Body { content_type: content_type.as_bytes(), codings: b"", bytes: text.as_bytes() };
@@ -243,7 +243,7 @@ fn a_series_of_documents_is_another_format() {
 }
 
 #[test]
-fn the_second_byte_of_a_character_is_no_backslash() {
+fn the_second_byte_of_a_shift_jis_gbk_or_big5_character_is_not_a_json_escape() {
     for (charset, text) in [
         ("Shift_JIS", &b"\x95\x5c"[..]),
         ("windows-31j", b"\xb1\\\"\x95\x5c"),
@@ -257,7 +257,7 @@ fn the_second_byte_of_a_character_is_no_backslash() {
 }
 
 #[test]
-fn a_form_needs_no_content_type() {
+fn a_url_encoded_form_is_read_even_without_a_content_type() {
     assert_eq!(id("", "", b"b=1&a[id]=k"), Ok(Some("k".to_owned())));
     for body in ["<a>/?b=1&a.id=k&c</a>", "see /?b=1&a.id=k"] {
         assert_eq!(id("", "", body.as_bytes()), Err(FieldError::Invalid), "{body}");

@@ -11,7 +11,7 @@ const TRANSIENT_ERROR: &str = "transient-error";
 /// What the headers of a response say about a retry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Advice {
-    /// `None` if the service does not say.
+    /// Whether a header such as `x-should-retry` asks for a retry. `None` if the service does not say.
     should_retry: Option<bool>,
     has_retry_after: bool,
 }
@@ -43,7 +43,7 @@ impl Advice {
         self.should_retry == Some(false)
     }
 
-    /// Whether a response with this advice and `status` asks for the same request again.
+    /// Whether a response with these retry headers and `status` asks the client to send the same request again.
     pub(super) fn asks_again(self, status: u16) -> bool {
         if !(400..=499).contains(&status) {
             return false;
@@ -70,12 +70,12 @@ impl Advice {
 
 /// Whether `status` only asks for another header or a fresh form, and so comes before any work.
 pub(super) const fn needs_header(status: u16) -> bool {
-    // With `Content-Length`, without `Expect`, or after `Upgrade` (RFC 9110 §15.5.12, §15.5.18, §15.5.22).
-    // With `If-Match`, or with fewer cookies (RFC 6585 §3, §5).
+    // These statuses ask for a retry with `Content-Length`, without `Expect`, or after `Upgrade` (RFC 9110 §15.5.12,
+    // §15.5.18, §15.5.22), or else with `If-Match` or with fewer cookies (RFC 6585 §3, §5).
     let is_standard = matches!(status, 411 | 417 | 426 | 428 | 431);
-    // A fresh CSRF token (Laravel's `Exceptions/Handler.php`), a new session (IIS, "Login Time-out"), what the
-    // response names (IIS, "Retry With"), fewer cookies (nginx's `NGX_HTTP_REQUEST_HEADER_TOO_LARGE`), or a new
-    // token (Esri, "Invalid Token").
+    // Vendors' statuses ask for a fresh CSRF token (Laravel's `Exceptions/Handler.php`), a new login session (IIS,
+    // "Login Time-out"), what the response names (IIS, "Retry With"), fewer cookies (nginx's
+    // `NGX_HTTP_REQUEST_HEADER_TOO_LARGE`), or a new token (Esri, "Invalid Token").
     is_standard || matches!(status, 419 | 440 | 449 | 494 | 498)
 }
 
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn retry_headers_apply_to_every_4xx_and_false_wins() {
+    fn should_retry_headers_apply_to_every_4xx_and_false_wins_over_true() {
         for name in ["x-should-retry", "stripe-should-retry", "transient-error"] {
             assert_eq!(asking(&[(name, " True")]), Vec::from_iter(400..=499), "{name}");
             let refusal =

@@ -21,24 +21,25 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 
 use crate::http::rpc::inflated;
 
-/// A larger body is not read.
+/// The largest response body that is searched for an authentication or payment challenge.
 pub const BODY_BYTES_MAX: usize = 16 * 1024;
 
 /// With a token, these schemes end a successful login in the response to any request (RFC 4559 §5).
 const MUTUAL_SCHEMES: [&[u8]; 3] = [b"Negotiate", b"Kerberos", b"NTLM"];
 
-/// These show that a payment was processed: in the scheme `Payment`, and in both versions of x402.
+/// Response headers that show that a payment was processed: in the scheme `Payment`, and in both versions of x402.
 const RECEIPTS: [&str; 3] = ["payment-receipt", "payment-response", "x-payment-response"];
 
 /// Statuses that are results of the work, even with `WWW-Authenticate`: some services add that header to every error.
 const RESULTS_OF_WORK: [u16; 4] = [409, 410, 422, 423];
 
-/// Whether a challenge proves that the service has not processed the request.
+/// Whether an authentication or payment challenge proves that the service has not processed the request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Challenge {
-    /// The protocol says that the work has not begun, so the key is free.
+    /// The challenge's protocol says that the service has not begun the work, so the key can be used again.
     BeforeWork,
-    /// Another rejection, such as a 404, which credentials might change. Only the same request may run again.
+    /// An authentication challenge on a rejection such as a 404, which other credentials might
+    /// change. Only the same request may run again.
     WithRejection,
 }
 
@@ -67,20 +68,21 @@ pub fn has_receipt(headers: &[(String, Vec<u8>)]) -> bool {
     headers.iter().any(|(name, _)| RECEIPTS.contains(&name.as_str()))
 }
 
-/// Whether the body of a response with `status` can make it a challenge.
+/// Whether the body is needed to tell if a response with `status` is an authentication or payment challenge.
 #[must_use]
 pub fn depends_on_body(status: u16, headers: &[(String, Vec<u8>)]) -> bool {
     status == 402 || status == 400 && headers.iter().any(|(name, _)| name == "dpop-nonce")
 }
 
-/// A `body` without its `encoding`, as an enforcing gateway would have got it. `None` if it cannot be decoded.
+/// Decompresses a response's `body` in observe mode. In enforce mode, the gateway asks for an
+/// uncompressed body. `None` if the body cannot be decoded.
 #[must_use]
 pub fn decoded(body: &[u8], encoding: &[u8]) -> Option<Vec<u8>> {
     inflated(body, encoding).ok().map(Cow::into_owned)
 }
 
 impl Challenge {
-    /// The challenge in a response, if it has one.
+    /// The authentication or payment challenge in a response, if it has one.
     #[must_use]
     pub fn of(status: u16, headers: &[(String, Vec<u8>)], body: &[u8]) -> Option<Self> {
         let has = |wanted: &str| headers.iter().any(|(name, _)| name == wanted);
@@ -140,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn every_scheme_is_a_challenge_but_only_in_a_rejection() {
+    fn every_authentication_scheme_is_a_challenge_but_only_in_a_4xx_rejection() {
         for name in ["www-authenticate", "proxy-authenticate"] {
             for value in ["Payment id=\"1\"", "bearer", "Negotiate", "NTLM abc, Basic", "New\ta=b"]
             {
@@ -154,14 +156,14 @@ mod tests {
     }
 
     #[test]
-    fn a_declined_payment_after_a_login_is_a_result() {
+    fn a_402_whose_www_authenticate_only_completes_a_login_is_not_a_challenge() {
         for value in ["", " ", "Negotiate oRQwEqADCgEA", "kerberos YIGZ=="] {
             assert_eq!(of(402, "www-authenticate", value, "declined"), None, "{value}");
         }
     }
 
     #[test]
-    fn some_protocols_have_a_challenge_of_their_own() {
+    fn challenges_of_x402_cashu_dpop_and_aws_waf_are_recognised() {
         let offer = "\u{feff}{\"x402Version\":1,\"accepts\":[{}]}";
         for (status, name, value, body) in [
             (402, "payment-required", "e30=", ""),

@@ -9,7 +9,7 @@
 
 use super::{Origin, local_text};
 
-/// How the details of Envoy's own rejections begin.
+/// Prefixes of `%RESPONSE_CODE_DETAILS%` for Envoy's own rejections.
 const REJECTIONS: &[&str] = &[
     // The route leads to no service.
     "route_not_found",
@@ -72,7 +72,7 @@ const REJECTIONS: &[&str] = &[
     "fault_filter_abort",
 ];
 
-/// How the details begin if Envoy gave up on the request. A filter may still wait for its own call.
+/// Prefixes of `%RESPONSE_CODE_DETAILS%` if Envoy gave up on the request. A filter may still wait for its own call.
 ///
 /// A client's reset of an HTTP/2 or HTTP/3 stream needs no entry. It has no status, so its outcome is always unknown.
 const INTERRUPTIONS: &[&str] = &[
@@ -95,7 +95,8 @@ pub fn is_ended_by_client(details: &[u8]) -> bool {
 /// Who has sent a response with this `status` and these `details`.
 pub(super) fn origin(status: u16, details: &[u8]) -> Origin {
     let is_in = |list: &[&str]| list.iter().any(|name| details.starts_with(name.as_bytes()));
-    // An authorization service runs your code too, and Envoy passes its 201 on as a denial.
+    // A 2xx from `ext_authz` may have done the work: that service runs your code, and Envoy reports
+    // its 201 as a denial.
     let is_authorizers_success = details == b"ext_authz_denied" && status < 300;
     if (is_in(REJECTIONS) && !is_authorizers_success) || is_processor_unreached(details) {
         Origin::NeverSent

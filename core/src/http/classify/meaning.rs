@@ -1,8 +1,9 @@
 //! Classifies a response. The record stores that meaning, and no other code reads a status to learn
 //! whether money has moved.
 //!
-//! [`meaning`] reads what a gateway has got: in time, late, or while it only observed. A service's "done" and an
-//! operator's result are final by nature, so they need only its last step, [`FinalKind::of`].
+//! [`meaning`] classifies a response that a gateway has got: in time, after the timeout, or in
+//! observe mode. A result that the service reports when asked, or that an operator enters, is
+//! always final, so it needs only the last step, [`FinalKind::of`].
 
 use super::status::{self, may_follow_work, may_hide_success, only_redirects};
 use super::{
@@ -13,7 +14,7 @@ use crate::operation::FailKind;
 use crate::record::key_standing::PENDING_STATUS;
 use crate::record::{FinalKind, OnAmbiguous, Outcome, Response};
 
-/// What an answer means.
+/// What a response means for its idempotency key: a final outcome, or a failed attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Meaning {
     /// The outcome is final: store it and replay it.
@@ -43,8 +44,8 @@ pub enum Word {
 
 /// What `response` of `origin` means under a rule's `on_ambiguous` and `statuses`.
 ///
-/// The upstream's header comes first, then the rule's conditions and statuses, then the upstream's [`Advice`](super::Advice), then
-/// the usual meaning.
+/// The upstream's `Idempotency-Outcome` header comes first, then the rule's conditions and statuses, then the
+/// upstream's retry headers ([`Advice`](super::Advice)), then the status's default meaning.
 #[must_use]
 pub fn meaning(
     origin: Origin,
@@ -59,7 +60,7 @@ pub fn meaning(
     };
     let said = response.word();
     let meaning = match said.or_else(|| statuses.word_for(status, response.described)) {
-        // After a redirect, "declined" comes from a later hop, and the first hop may have done the work.
+        // Do not trust "declined" after a redirect: it comes from a later hop, and the first may have done the work.
         Some(Word::Declined) if response.redirected => Meaning::Final(FinalKind::Unclear),
         Some(word) => word.meaning(status),
         None if response.described.is_unclear() => Meaning::Final(FinalKind::Unclear),
@@ -102,7 +103,7 @@ fn without_word(
     response: &UpstreamResponse<'_>,
     on_ambiguous: OnAmbiguous,
 ) -> Meaning {
-    // After a payment or an earlier hop, the upstream may have done its work before this response.
+    // Ignore a challenge if the request had a payment header or was redirected: the work may already be done.
     let is_first_contact = !response.payment.was_sent && !response.redirected;
     let challenge =
         response.challenge.filter(|_| is_first_contact && !response.advice.forbids_retry());
@@ -112,11 +113,12 @@ fn without_word(
         return Meaning::Failed(FailKind::NotDone);
     }
     if let Origin::Filter(500..) = origin {
-        // A filter often says 503 if its own call to the service has timed out.
+        // The outcome is unknown, because a filter often says 503 if its own call to the service has timed out.
         return Meaning::Failed(FailKind::Ambiguous);
     }
     if response.ending == Some(Ending::Failed(Code::RESOURCE_EXHAUSTED)) {
-        // Unlike a 429, this can follow the work: gRPC's libraries send it if a response is too large.
+        // Treat `RESOURCE_EXHAUSTED` as a 503. Unlike a 429, it can follow the work: gRPC's
+        // libraries send it if a response is too large.
         return status::usual(Code::UNAVAILABLE.status, on_ambiguous);
     }
     let usual = status::usual(status, on_ambiguous);
@@ -124,7 +126,7 @@ fn without_word(
     // The service may still be working on the earlier attempt. It says so with 409 (the draft, §2.7),
     // or with 423. That is not the operation's result, whatever its headers advise.
     let is_still_running = response.follows_unknown && matches!(status, 409 | 423);
-    // After a redirect, a retry would also go to the first hop, which has not asked for it.
+    // Ignore retry advice after a redirect: a retry would also go to the first hop, which has not asked for it.
     let asks_again = !response.redirected && response.advice.asks_again(status);
     let only_needs_header = if asks_again {
         advice::needs_header(status)
@@ -141,7 +143,7 @@ fn without_word(
 }
 
 impl FinalKind {
-    /// What a final answer with `status` and the service's `word` says about the money.
+    /// Whether a final response means that money has moved, by its `status` and its explicit classification (`word`).
     #[must_use]
     pub fn of(status: u16, word: Option<Word>) -> Self {
         match (word, status) {
@@ -161,7 +163,8 @@ impl FinalKind {
 }
 
 impl Outcome {
-    /// The status that operators and labels see. A declined gRPC-Web call has 200, but is no success.
+    /// The status that is stored in the key's record, for operators and order labels. A failed RPC
+    /// gets the status of its gRPC code: a declined gRPC-Web call has HTTP 200, but is no success.
     #[must_use]
     pub fn recorded_status(&self) -> u16 {
         if let Self::Response(Response { status, headers, body, .. }) = self
@@ -173,7 +176,7 @@ impl Outcome {
         self.status()
     }
 
-    /// Classifies an outcome that an operator or a service's "done" has supplied.
+    /// Classifies an outcome that an operator has entered, or that the service has reported when asked.
     #[must_use]
     pub fn kind(&self) -> FinalKind {
         let headers =
@@ -186,7 +189,7 @@ impl Outcome {
 impl Word {
     /// Reads the value of [`OUTCOME_HEADER`].
     ///
-    /// A word that lets a request run again, or ends a key that would be held, must be in lower case. The other words
+    /// A value that lets a request run again, or ends a key that would be held, must be in lower case. The other values
     /// are case-insensitive, because ignoring one could turn a failure into a success, or the reverse.
     #[must_use]
     pub fn read(value: &[u8]) -> Option<Self> {
@@ -199,7 +202,7 @@ impl Word {
         })
     }
 
-    /// All classifications, which are also the lists of `outcomes`.
+    /// All classifications of a response. A rule's `outcomes` can have a list for each.
     pub const ALL: [Self; 7] = [
         Self::Succeeded,
         Self::Pending,
@@ -210,7 +213,7 @@ impl Word {
         Self::Ambiguous,
     ];
 
-    /// The spelling in the header and in `outcomes`.
+    /// The classification's spelling in `Idempotency-Outcome` and in a rule's `outcomes`.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -224,7 +227,7 @@ impl Word {
         }
     }
 
-    /// Whether an answer with this word is its key's result.
+    /// Whether a response with this classification is stored as its key's final result.
     #[must_use]
     pub const fn is_final(self) -> bool {
         matches!(self, Self::Succeeded | Self::Pending | Self::Declined | Self::Final)
@@ -243,8 +246,8 @@ impl Word {
 }
 
 impl FailKind {
-    /// The kind of a `retryable` response. The inbox library sends 503 with `retryable` even after
-    /// a step that has charged.
+    /// The kind of failure for a response that is classified as `retryable`. A status such as 503 does not mean "not
+    /// done": Latchkey's inbox library for services sends it even after a step that has charged.
     pub(crate) fn of_retryable(status: u16) -> Self {
         if may_hide_success(status) { Self::SendAgain } else { Self::NotDone }
     }

@@ -66,20 +66,20 @@ pub struct PaymentHeaders {
     pub has_receipt: bool,
 }
 
-/// The parts of a call-out's response that say what it means.
+/// The parts of an upstream's response that are needed to classify it.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct UpstreamResponse<'a> {
     /// `:status`; `None` where the call-out ended without headers.
     pub status: Option<u16>,
-    /// [`DETAILS_HEADER`].
+    /// Envoy's response code details, from [`DETAILS_HEADER`].
     pub details: Option<&'a [u8]>,
-    /// [`ATTEMPTS_HEADER`].
+    /// How often Envoy's router has tried the upstream, from [`ATTEMPTS_HEADER`].
     pub attempts: Option<&'a [u8]>,
     /// Whether Envoy has followed a redirect, so that the response is that of a later hop.
     pub redirected: bool,
-    /// Whether [`SERVICE_TIME_HEADER`] is there.
+    /// Whether the response has [`SERVICE_TIME_HEADER`], which Envoy adds only to an upstream's responses.
     pub service_time: bool,
-    /// [`OUTCOME_HEADER`].
+    /// The service's own classification of the response, from [`OUTCOME_HEADER`].
     pub outcome: Option<&'a [u8]>,
     /// Which of the rule's `outcomes` conditions match the response.
     pub described: Described,
@@ -93,20 +93,20 @@ pub struct UpstreamResponse<'a> {
     pub advice: Advice,
     /// Whether an earlier attempt of the key has an unknown outcome that no operator has cleared.
     pub follows_unknown: bool,
-    /// How a call with gRPC's codes has ended. Set it with [`Self::with_ending`].
+    /// How a gRPC-Web, Connect or transcoded call has failed, if it has. Set it with [`Self::with_ending`].
     pub ending: Option<Ending>,
     /// The body. In a local reply it is a short text.
     pub body: &'a [u8],
 }
 
 impl UpstreamResponse<'_> {
-    /// The same response, with the status that its `ending` stands for.
+    /// This response, with the HTTP status that corresponds to the RPC failure in `ending`.
     #[must_use]
     pub fn with_ending(self, ending: Option<Ending>) -> Self {
         Self { status: ending.map(Ending::status).or(self.status), ending, ..self }
     }
 
-    /// What [`OUTCOME_HEADER`] says.
+    /// The service's own classification in [`OUTCOME_HEADER`], such as `declined`.
     #[must_use]
     pub fn word(&self) -> Option<Word> {
         self.outcome.and_then(Word::read)
@@ -137,11 +137,11 @@ impl UpstreamResponse<'_> {
 /// Who responded, and whether the upstream got the request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Origin {
-    /// The upstream, with this status.
+    /// The upstream responded, with this status.
     Upstream(u16),
-    /// A later filter, with this status. It may have done the work in place of the upstream.
+    /// A later Envoy filter responded, with this status. It may have done the work in place of the upstream.
     Filter(u16),
-    /// Envoy. The request did not reach the upstream.
+    /// Envoy itself responded. The request did not reach the upstream.
     NeverSent,
     /// It is unknown whether the upstream got the request.
     Unknown,
@@ -157,7 +157,7 @@ pub fn origin(route: Route, response: &UpstreamResponse<'_>) -> Origin {
         Route::Direct => local_text(status, response.body),
         Route::Internal => match response.details {
             Some(details) => by_details(status, details, response.attempts),
-            // A filter need not give details, and Envoy adds no empty header.
+            // Treat a missing details header as empty: a filter need not give details, and Envoy adds no empty header.
             None if response.attempts == Some(b"0") => local::origin(status, b""),
             // The internal listener itself could not be reached, or its routes do not add the details header.
             None if response.service_time => Origin::Unknown,
@@ -165,7 +165,7 @@ pub fn origin(route: Route, response: &UpstreamResponse<'_>) -> Origin {
         },
     };
     match origin {
-        // The hop that redirected got the request.
+        // After a redirect, "never sent" is wrong: the upstream that redirected got the request.
         Origin::NeverSent if response.redirected => Origin::Unknown,
         // The service's sidecar lost its connection during the request.
         Origin::Upstream(503) if is_reset(response.body) => Origin::Unknown,
@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn any_other_response_before_the_router_may_have_done_the_work() {
+    fn a_custom_filter_that_responds_before_the_router_may_have_done_the_work() {
         for details in ["lua_response", "ext_authz_denied", "something_new", ""] {
             assert_eq!(internal(201, details, "0"), Origin::Filter(201), "{details}");
         }
@@ -306,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn a_processor_has_done_nothing_only_if_envoy_could_not_connect_to_it() {
+    fn an_ext_proc_error_means_never_sent_only_if_envoy_could_not_connect_to_the_processor() {
         let failed = |message: &str, attempts| {
             internal(500, &format!("ext_proc_error_gRPC_error_14{{{message}}}"), attempts)
         };
@@ -346,7 +346,7 @@ mod tests {
     }
 
     #[test]
-    fn a_connection_refused_on_a_second_try_says_nothing_about_the_first() {
+    fn a_connection_refused_on_envoys_retry_does_not_prove_that_the_request_was_never_sent() {
         assert_eq!(internal(503, REFUSED, "2"), Origin::Unknown);
         let response = UpstreamResponse {
             status: Some(503),
@@ -365,7 +365,7 @@ mod tests {
     }
 
     #[test]
-    fn an_inner_route_that_does_not_say_who_answered_is_not_believed() {
+    fn an_internal_listeners_response_without_the_details_header_has_an_unknown_origin() {
         let response = UpstreamResponse {
             status: Some(201),
             service_time: true,
@@ -375,7 +375,7 @@ mod tests {
     }
 
     #[test]
-    fn a_direct_answer_is_the_upstreams_only_with_its_service_time() {
+    fn a_direct_calls_response_is_from_the_upstream_only_with_envoys_service_time_header() {
         let text = "upstream connect error or disconnect/reset before headers. reset reason: ";
         assert_eq!(direct(201, true, ""), Origin::Upstream(201));
         assert_eq!(direct(201, false, ""), Origin::Unknown);
@@ -399,13 +399,13 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_without_headers_may_have_been_executed() {
+    fn a_call_that_ends_without_response_headers_may_have_been_executed() {
         assert_eq!(origin(Route::Direct, &UpstreamResponse::default()), Origin::Unknown);
         assert_eq!(origin(Route::Internal, &UpstreamResponse::default()), Origin::Unknown);
     }
 
     #[test]
-    fn statuses_have_their_default_meanings() {
+    fn http_statuses_are_classified_as_final_not_done_or_unknown_by_default() {
         use FailKind::{Ambiguous, NotDone};
         let means = |status, policy| {
             meaning(Origin::Upstream(status), &saying(None), policy, &Statuses::default())
@@ -472,7 +472,7 @@ mod tests {
     }
 
     #[test]
-    fn whatever_came_before_an_error_is_a_sign_of_work() {
+    fn a_retry_redirect_payment_header_or_rpc_message_shows_that_work_may_be_done() {
         let first_try = UpstreamResponse { attempts: Some(b"1"), ..UpstreamResponse::default() };
         assert!(!first_try.has_sign_of_work());
         assert!(!first_try.with_ending(Some(Ending::Failed(Code::UNKNOWN))).has_sign_of_work());
@@ -494,7 +494,7 @@ mod tests {
     }
 
     #[test]
-    fn a_call_that_has_sent_a_message_never_frees_its_key() {
+    fn an_rpc_that_fails_after_a_response_message_never_counts_as_not_done() {
         let statuses = Statuses { retryable: vec![404], ..Statuses::default() };
         let unknown = Meaning::Failed(FailKind::Ambiguous);
         for policy in [OnAmbiguous::Hold, OnAmbiguous::Reexecute] {
@@ -511,7 +511,7 @@ mod tests {
     }
 
     #[test]
-    fn a_challenge_that_forbids_a_retry_is_a_result() {
+    fn an_authentication_or_payment_challenge_with_should_retry_false_is_final() {
         let advice = Advice::of(|name| (name == "x-should-retry").then_some("false"));
         for (status, challenge) in [(402, Challenge::BeforeWork), (404, Challenge::WithRejection)] {
             let means = |it| {

@@ -12,23 +12,24 @@ use crate::record::FinalKind;
 /// The statuses and conditions for each classification, such as `declined`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Statuses {
-    /// [`Word::Succeeded`].
+    /// The statuses that the rule classifies as [`Word::Succeeded`].
     pub succeeded: Vec<u16>,
-    /// [`Word::Pending`].
+    /// The statuses that the rule classifies as [`Word::Pending`].
     pub pending: Vec<u16>,
-    /// [`Word::Declined`].
+    /// The statuses that the rule classifies as [`Word::Declined`].
     pub declined: Vec<u16>,
-    /// [`Word::Final`].
+    /// The statuses that the rule classifies as [`Word::Final`].
     pub finals: Vec<u16>,
-    /// [`Word::NotDone`].
+    /// The statuses that the rule classifies as [`Word::NotDone`].
     pub not_done: Vec<u16>,
-    /// [`Word::Retryable`].
+    /// The statuses that the rule classifies as [`Word::Retryable`].
     pub retryable: Vec<u16>,
-    /// [`Word::Ambiguous`].
+    /// The statuses that the rule classifies as [`Word::Ambiguous`].
     pub ambiguous: Vec<u16>,
     /// A matching condition takes precedence over the lists of statuses.
     pub conditions: Vec<(Word, Condition)>,
-    /// All of this as JSON, for servers, which have no rules. Empty unless it [redefines success](Self::redefines_success).
+    /// The rule's `outcomes` as JSON, for servers, which do not know the rules. Empty unless the
+    /// rule [redefines success](Self::redefines_success).
     pub json: String,
 }
 
@@ -55,7 +56,8 @@ impl Described {
 }
 
 impl Statuses {
-    /// Reads [`Self::json`]. `None` if it is invalid, or has a notation of a later version.
+    /// Parses a rule's `outcomes` from [`Self::json`]. `None` if the JSON is invalid, or has a
+    /// later version's notation.
     #[must_use]
     pub fn from_json(json: &str) -> Option<Self> {
         let mut statuses = Self { json: json.to_owned(), ..Self::default() };
@@ -67,7 +69,7 @@ impl Statuses {
         Some(statuses)
     }
 
-    /// Adds a status or a condition to the list of `word`, or says what is wrong with it.
+    /// Adds a status or a condition to the classification `word`, or says what is wrong with the entry.
     pub(crate) fn add(&mut self, word: Word, entry: &Value) -> Result<(), Mistake> {
         if entry.is_object() {
             let condition = Condition::on_response(entry)?;
@@ -123,7 +125,7 @@ impl Statuses {
         }
     }
 
-    /// Whether the rule itself makes `response` its key's result.
+    /// Whether the rule's `outcomes` explicitly classify `response` as a final result.
     #[must_use]
     pub fn calls_final(&self, response: &UpstreamResponse<'_>) -> bool {
         response
@@ -132,7 +134,7 @@ impl Statuses {
             .is_some_and(Word::is_final)
     }
 
-    /// Whether the rule has `succeeded`. No other response is then a success.
+    /// Whether the rule has `outcomes.succeeded`. Only the responses listed there are then successes.
     #[must_use]
     pub fn names_success(&self) -> bool {
         !self.succeeded.is_empty()
@@ -144,7 +146,7 @@ impl Statuses {
         described.is_unclear() || usual.is_success() && self.names_success()
     }
 
-    /// Whether a reader without the rule could take a failure for a success, or the reverse.
+    /// Whether code that does not know the rule's `outcomes` could take a failure for a success, or the reverse.
     #[must_use]
     pub fn redefines_success(&self) -> bool {
         let mut failures = self.not_done.iter().chain(&self.retryable).chain(&self.ambiguous);
@@ -208,7 +210,7 @@ impl Statuses {
         fitting.map_or(Described::Nothing, Described::As)
     }
 
-    /// A checksum of the lists that ignores the order of their entries. Records store it, and it is never 0.
+    /// A checksum of the rule's `outcomes` that ignores the order of entries. Records store it, and it is never 0.
     #[must_use]
     pub fn checksum(&self) -> u32 {
         let mut hash = blake3::Hasher::new();
@@ -231,7 +233,8 @@ fn reads_body(condition: &Condition) -> bool {
 
 fn fits_head(condition: &Condition, status: u16, headers: &[(String, Vec<u8>)]) -> bool {
     let fits_status = if condition.statuses.is_empty() {
-        // An error page must not fit by accident. 204 and 205 never have a body (RFC 9110 §15.3.5, §15.3.6).
+        // A body condition that names no status applies only to 2xx, so that no error page matches
+        // by accident. 204 and 205 never have a body (RFC 9110 §15.3.5, §15.3.6).
         !reads_body(condition) || matches!(status, 200..=203 | 206..300)
     } else {
         condition.statuses.contains(&status)
@@ -261,7 +264,7 @@ fn without_origin(url: &[u8]) -> Option<&[u8]> {
         .filter(|path| path.starts_with(b"/"))
 }
 
-/// A text that is the same for each order of parts and choices.
+/// A condition as canonical text, which does not depend on the order of its parts or their accepted values.
 fn canonical(word: Word, condition: &Condition) -> String {
     let statuses = condition.statuses.iter().map(u16::to_string);
     let choices = condition.parts.iter().flat_map(|(part, choices)| {

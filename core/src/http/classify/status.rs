@@ -37,7 +37,7 @@ fn failure(status: u16, on_ambiguous: OnAmbiguous) -> Option<FailKind> {
     match status {
         // HTTP: not authenticated, forbidden, misdirected, too early or rate-limited.
         401 | 403 | 407 | 421 | 425 | 429 | 511 => NOT_DONE,
-        // HTTP: the request did not arrive. But tower-http sends it if its handler is too slow.
+        // In HTTP, 408 means that the request did not arrive. But tower-http sends 408 if its handler is too slow.
         408 => UNKNOWN,
         // A connection was closed or a call cancelled: nginx (444, 499), AWS (460), gRPC (499).
         444 | 460 | 499 => UNKNOWN,
@@ -53,15 +53,15 @@ fn failure(status: u16, on_ambiguous: OnAmbiguous) -> Option<FailKind> {
         500 | 502..=504 | 506..=508 => UNKNOWN,
         // No valid response in time: Cloudflare (520, 522, 524), other proxies (598).
         520 | 522 | 524 | 598 => UNKNOWN,
-        // Not done if Cloudflare (521, 523, 525, 526), AWS (561), cPanel (509), Qualys (529) or
-        // Pantheon (530) sent it. The gateway cannot know that.
+        // These statuses mean "not done" if Cloudflare (521, 523, 525, 526), AWS (561), cPanel
+        // (509), Qualys (529) or Pantheon (530) sent them. But the gateway cannot know the sender.
         509 | 521 | 523 | 525 | 526 | 529 | 530 | 561 => UNKNOWN,
         // Any other failure of a server, such as 599, is like 500.
         _ => UNKNOWN,
     }
 }
 
-/// Whether `status` usually ends a request, so that retries get it again.
+/// Whether a response with `status` is final by default, and so is replayed to retries.
 #[must_use]
 pub fn is_usually_final(status: u16) -> bool {
     failure(status, OnAmbiguous::Hold) == FINAL

@@ -1,12 +1,12 @@
-//! What a rule's `outcomes` say about a response that no gateway has seen: a service's "done", or an operator's result.
+//! Applies a rule's `outcomes` to a response that no gateway has seen: one that the service reports
+//! when asked about a key, or that an operator enters.
 
 use super::{OUTCOME_HEADER, Statuses, Word};
 use crate::record::{FinalKind, Outcome, Subject};
 
 impl Subject {
-    /// Classifies the response in a service's "done" by the rule's `outcomes`, as the gateway would
-    /// have. An unclear response gives [`Word::Ambiguous`]. `None` if the status has its default
-    /// meaning.
+    /// Classifies a response that the service reports when asked about a key. Uses the rule's `outcomes`, as the
+    /// gateway would have. An unclear response gives [`Word::Ambiguous`]. `None` if the status has its default meaning.
     #[must_use]
     pub fn word_for(
         &self,
@@ -21,7 +21,7 @@ impl Subject {
         statuses.word_for(status, described).or(is_unclear.then_some(Word::Ambiguous))
     }
 
-    /// What an operator's `outcome` says about the money. `None` if its status and the rule say the opposite.
+    /// Classifies an `outcome` that an operator has entered. `None` if its status and the rule disagree about success.
     ///
     /// The operator may not know the rule. Whoever records a bare 200 means "paid", also if the shop declines with 200.
     #[must_use]

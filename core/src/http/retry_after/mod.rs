@@ -9,21 +9,21 @@ mod tests;
 
 use crate::time::StoreTime;
 
-/// A range of whole seconds, both ends included.
+/// The range from which a `Retry-After` is picked, in whole seconds, both ends included.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RetryAfter {
-    /// At least 1.
+    /// The shortest wait, at least 1 s.
     pub least_s: u32,
-    /// At least `least_s`.
+    /// The longest wait, at least `least_s`.
     pub most_s: u32,
 }
 
 /// How waits grow with attempts: full jitter, from 1 s to `base_s` × 2^attempt, at most `cap_s`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Backoff {
-    /// In s, at least 1.
+    /// The wait that doubles with each attempt, at least 1 s.
     pub base_s: u32,
-    /// In s, at least `base_s`.
+    /// The longest wait, at least `base_s`.
     pub cap_s: u32,
 }
 
@@ -41,7 +41,7 @@ impl RetryAfter {
     #[must_use]
     pub fn draw(&self, lot: u64) -> u32 {
         let seconds = u64::from(self.most_s.saturating_sub(self.least_s)) + 1;
-        // The high half of the product: `lot` as a fraction of its range, times `seconds`.
+        // Scale the random `lot` down to `0..seconds`, by taking the high half of their product.
         let drawn = (u128::from(lot) * u128::from(seconds)) >> u64::BITS;
         self.least_s.saturating_add(u32::try_from(drawn).unwrap_or(0))
     }
@@ -50,7 +50,7 @@ impl RetryAfter {
 // === impl Backoff ===
 
 impl Default for Backoff {
-    /// The base and the cap of most clients.
+    /// The backoff that most clients use.
     fn default() -> Self {
         Self { base_s: 1, cap_s: 60 }
     }
@@ -73,7 +73,8 @@ impl Backoff {
 pub fn upstream_us(retry_after: &[u8], date: Option<&[u8]>, now: Option<StoreTime>) -> Option<u64> {
     let text = std::str::from_utf8(retry_after).ok()?.trim_ascii();
     let then = if !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit()) {
-        // No service asks for 31 years, so these are Unix times. A number that overflows means a long time.
+        // Read numbers of 10 or 13 digits as Unix times, because no service asks for a wait of 31
+        // years. A number that overflows means a long wait.
         match text.parse().unwrap_or(u64::MAX) {
             seconds @ 1_000_000_000..10_000_000_000 => StoreTime(seconds * 1_000_000),
             ms @ 1_000_000_000_000..10_000_000_000_000 => StoreTime(ms * 1_000),

@@ -3,7 +3,7 @@ use proptest::prelude::*;
 use super::*;
 
 #[test]
-fn a_wait_grows_with_the_attempts_up_to_its_cap() {
+fn the_retry_backoff_grows_with_the_attempts_up_to_its_cap() {
     let backoff = Backoff { base_s: 1, cap_s: 60 };
     let most = [0, 1, 2, 3, 5, 6, 31, 32, u32::MAX].map(|attempt| {
         let RetryAfter { least_s, most_s } = backoff.after(attempt);
@@ -47,7 +47,7 @@ fn an_absolute_retry_after_is_relative_to_the_date_header_or_else_the_stores_clo
 
 proptest! {
     #[test]
-    fn what_is_drawn_is_within_the_range(least in 0_u32.., spread in 0_u32.., lot in 0_u64..) {
+    fn a_random_retry_after_is_within_its_range(least in 0_u32.., spread in 0_u32.., lot in 0_u64..) {
         let range = RetryAfter::spread(least, spread);
         let drawn = range.draw(lot);
         prop_assert!(range.least_s >= 1);
@@ -55,7 +55,7 @@ proptest! {
     }
 
     #[test]
-    fn whatever_an_upstream_says_is_read_without_a_panic(
+    fn any_retry_after_from_an_upstream_is_parsed_without_a_panic(
         retry_after in proptest::collection::vec(any::<u8>(), 0..40),
         date in proptest::option::of(proptest::collection::vec(any::<u8>(), 0..40)),
     ) {
@@ -64,7 +64,7 @@ proptest! {
 }
 
 #[test]
-fn the_ends_of_a_range_are_drawn_as_often_as_its_middle() {
+fn a_random_retry_after_is_uniform_over_its_range_including_both_ends() {
     let range = RetryAfter::spread(3, 9);
     let mut counts = [0_u32; 10];
     for lot in (0..1000_u64).map(|at| at * (u64::MAX / 1000)) {

@@ -1,4 +1,4 @@
-//! Finds the code with which a call has ended.
+//! Finds the gRPC status code with which a gRPC-Web, Connect or transcoded call has ended.
 
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -11,14 +11,14 @@ use crate::http::inflate::InflateError;
 
 type Headers = [(String, Vec<u8>)];
 
-/// How a call has ended, where its HTTP status does not tell.
+/// How an RPC has failed, where its HTTP status does not tell.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ending {
-    /// With this code, which is not OK.
+    /// The call failed with this gRPC code, which is not OK.
     Failed(Code),
-    /// Like `Failed`, but the service has sent a message first, so its work has begun.
+    /// The call failed with this gRPC code after the service had sent a message, so its work has begun.
     FailedAfterMessage(Code),
-    /// The response has no status that can be read, so the call may have been cut off.
+    /// The response has no readable gRPC status, so the call may have been cut off.
     Missing,
 }
 
@@ -38,7 +38,7 @@ struct StreamError {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct ErrorBody<'a> {
-    /// A name or a number.
+    /// The gRPC code, as a name or a number.
     #[serde(borrow)]
     code: &'a RawValue,
     /// grpc-gateway 1 repeats the message here.
@@ -51,7 +51,7 @@ struct ErrorBody<'a> {
 }
 
 impl Ending {
-    /// Reads a response. Returns `None` if its HTTP `status` says it all.
+    /// Finds an RPC failure in a response. Returns `None` if the HTTP `status` alone gives the result.
     ///
     /// `body` is `None` if it was too large to keep. The service has then sent a message, so the call
     /// has run, and only the headers can say more.
@@ -66,7 +66,7 @@ impl Ending {
         }
     }
 
-    /// The HTTP status that means the same.
+    /// The HTTP status that corresponds to this RPC failure.
     #[must_use]
     pub const fn status(self) -> u16 {
         match self {
@@ -115,7 +115,7 @@ impl Ending {
     }
 }
 
-/// Whether [`Ending::of`] needs the body of such a response.
+/// Whether [`Ending::of`] needs the response's body to find its gRPC code.
 #[must_use]
 pub fn depends_on_body(status: u16, headers: &Headers) -> bool {
     status == Code::RESOURCE_EXHAUSTED.status || (status == 200 && framing(headers).is_some())

@@ -16,7 +16,7 @@ pub(super) const END_OF_STREAM: u8 = 0x02;
 
 const COMPRESSED: u8 = 0x01;
 
-/// Enough for a failure without a message. gRPC's libraries allow 8 to 16 KiB of trailers.
+/// Enough bytes for the body of a failed RPC that has only trailers. gRPC's libraries allow 8 to 16 KiB of them.
 pub const LAST_FRAME_MAX_BYTES: usize = 24 * 1024;
 
 /// The most that is decompressed.

@@ -24,7 +24,7 @@ pub enum Protocol {
     GrpcWebText(&'static str),
     /// A Connect call with one message each way.
     ConnectUnary,
-    /// Any other Connect call.
+    /// A streaming Connect call.
     ConnectStream(&'static str),
 }
 
@@ -79,7 +79,7 @@ impl Protocol {
         let error = json!({ "code": code.name, "message": message });
         let line = |name: &str, value: &str| (name.to_owned(), value.as_bytes().to_vec());
         match self {
-            // Retry policies ignore an error that follows the headers (gRFC A6), so there is no frame.
+            // Put the error in the headers, and send no frame: retry policies ignore a later error (gRFC A6).
             Self::GrpcWeb(media_type) | Self::GrpcWebText(media_type) => {
                 let mut headers = vec![
                     line("content-type", media_type),
@@ -90,7 +90,7 @@ impl Protocol {
                         "grpc-status, grpc-message, grpc-retry-pushback-ms",
                     ),
                 ];
-                // A negative time stops every retry policy (gRFC A6).
+                // A negative `grpc-retry-pushback-ms` stops every retry policy (gRFC A6).
                 let pushback_ms = if problem.retryable {
                     retry_after_s.map(|seconds| i64::from(seconds).saturating_mul(1000))
                 } else {

@@ -55,7 +55,7 @@ fn a_failure_is_found_in_each_encoding_of_grpc_web() {
 }
 
 #[test]
-fn frames_that_cannot_be_unpacked_have_no_ending() {
+fn an_rpc_response_that_cannot_be_decompressed_has_no_grpc_status() {
     let paid = frame(0x80, b"grpc-status: 0");
     for encoding in ["br", "zstd", "gzip"] {
         for protocol in [WEB, TEXT, STREAM] {
@@ -66,7 +66,7 @@ fn frames_that_cannot_be_unpacked_have_no_ending() {
 }
 
 #[test]
-fn only_a_message_shows_that_the_work_has_begun() {
+fn a_failed_rpc_counts_as_begun_only_if_its_response_has_a_message_frame() {
     let failed = Some(Ending::Failed(Code::UNAVAILABLE));
     let trailers = frame(0x80, b"grpc-status: 14");
     let end = frame(0x02, br#"{"error": {"code": "unavailable"}}"#);
@@ -80,7 +80,7 @@ fn only_a_message_shows_that_the_work_has_begun() {
 }
 
 #[test]
-fn a_message_that_looks_like_trailers_is_no_failure() {
+fn a_grpc_web_message_that_looks_like_trailers_is_no_failure() {
     let lookalike = frame(0, &frame(0x80, b"grpc-status: 14\r\n"));
     let body = [lookalike, frame(0x80, b"grpc-status: 0\r\n")].concat();
     assert_eq!(ending(200, &[WEB], &body), None);
@@ -89,7 +89,7 @@ fn a_message_that_looks_like_trailers_is_no_failure() {
 }
 
 #[test]
-fn a_call_without_a_readable_status_is_no_success() {
+fn a_call_without_a_readable_grpc_status_is_no_success() {
     let whole = after_message(0x80, b"grpc-status: 0");
     for length in 0..whole.len() {
         assert_eq!(ending(200, &[WEB], &whole[..length]), MISSING, "{length}");
@@ -105,7 +105,7 @@ fn a_call_without_a_readable_status_is_no_success() {
 }
 
 #[test]
-fn a_connect_stream_ends_with_its_last_frame() {
+fn the_result_of_a_connect_rpc_stream_is_read_from_its_last_frame() {
     let ends = |json: &str| ending(200, &[STREAM], &after_message(0x02, json.as_bytes()));
     assert_eq!(ends("{}"), None);
     assert_eq!(ends(r#"{"error": null, "metadata": {"error": ["x"]}}"#), None);
@@ -116,7 +116,7 @@ fn a_connect_stream_ends_with_its_last_frame() {
 }
 
 #[test]
-fn only_a_429_from_grpc_can_follow_the_work() {
+fn a_429_counts_as_resource_exhausted_only_if_it_carries_that_grpc_code() {
     let exhausted = Some(Ending::Failed(Code::RESOURCE_EXHAUSTED));
     assert_eq!(ending(429, &[("grpc-status", "8")], b""), exhausted);
     for body in [
@@ -133,7 +133,7 @@ fn only_a_429_from_grpc_can_follow_the_work() {
 }
 
 #[test]
-fn each_error_of_the_gateway_is_unavailable_exactly_if_a_retry_can_succeed() {
+fn a_gateway_error_has_the_grpc_code_unavailable_exactly_if_a_retry_can_succeed() {
     for kind in Kind::ALL {
         let problem = Problem::new(kind, 409, "100 % of\n`é`");
         for (_, media_type) in [WEB, TEXT, STREAM] {
@@ -148,7 +148,7 @@ fn each_error_of_the_gateway_is_unavailable_exactly_if_a_retry_can_succeed() {
 
 proptest! {
     #[test]
-    fn no_body_makes_the_reader_panic(body in prop::collection::vec(any::<u8>(), 0..40)) {
+    fn the_rpc_response_parser_never_panics(body in prop::collection::vec(any::<u8>(), 0..40)) {
         for media_type in [WEB, TEXT, STREAM] {
             let _ = ending(200, &[media_type, ("grpc-encoding", "gzip")], &body);
         }

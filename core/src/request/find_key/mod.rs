@@ -18,15 +18,15 @@ use crate::http::body_fields::{Body, Field, Fields, Reading, pairs};
 use crate::key::identity::framed_digest;
 use crate::key::{FieldError, Key, KeyError, checked, parse, printable};
 
-/// The longest label, in bytes.
+/// The longest label (a searchable name such as an order number), in bytes.
 const LABEL_BYTES_MAX: usize = 128;
 
-/// What a key is read from.
+/// The request data in which an idempotency key is looked for.
 #[derive(Clone, Copy, Debug)]
 pub struct Request<'a, T> {
-    /// With names in lower case.
+    /// The request's headers, with names in lower case.
     pub headers: &'a [(T, T)],
-    /// Empty if it has not arrived.
+    /// The request's body. Empty if it has not arrived.
     pub body: &'a [u8],
     /// The rule's path patterns, which define the named path parameters.
     pub matches: &'a Match,
@@ -35,16 +35,16 @@ pub struct Request<'a, T> {
 /// A request's key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Found {
-    /// The key, or its last part.
+    /// The idempotency key, or the last part of a composite key.
     pub key: Key,
-    /// The other parts, for people.
+    /// The parts of a composite key before its last one, as text for operators.
     pub other_parts: String,
-    /// The digest of the other parts.
+    /// The digest of the parts of a composite key before its last one.
     within: Option<[u8; 32]>,
-    /// Whether 0.2.0 stored this event under its last part alone.
+    /// Whether 0.2.0 stored this webhook event under only the last part of its composite key.
     had_one_part: bool,
-    /// The key as 0.3.0 read it, if that differs. 0.3.0 could parse fewer bodies, and then fell
-    /// back to a later list of parts.
+    /// The key as 0.3.0 read it, if that differs. 0.3.0 could parse fewer bodies, and then used the
+    /// rule's `key.fallback`.
     former: Option<Box<Self>>,
 }
 
@@ -53,7 +53,7 @@ impl Found {
         Self { key, other_parts: String::new(), within: None, had_one_part: false, former: None }
     }
 
-    /// The digest of what the key belongs to: its rule's `scope`, and its other parts.
+    /// The digest of what the key is unique within: its rule's `scope`, and the leading parts of a composite key.
     #[must_use]
     pub fn scope(&self, scope: Option<&str>) -> Option<[u8; 32]> {
         match &self.within {
@@ -62,7 +62,7 @@ impl Found {
         }
     }
 
-    /// The key as earlier releases read it, where that gave it another name.
+    /// The keys that earlier releases read from this request, where they differ from the current key.
     #[must_use]
     pub fn former_names(&self) -> Vec<Self> {
         self.former.as_deref().cloned().into_iter().chain(self.with_one_part()).collect()
@@ -87,7 +87,7 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
             return self.session(rule);
         }
         if !rule.forms.is_empty() {
-            // If the headers name the request, a large body is not read.
+            // First try the key locations outside the body, so that a large body is parsed only if they have no key.
             let in_headers =
                 rule.forms.iter().take_while(|form| form.iter().all(|part| part.path().is_none()));
             let (first, others) = rule.forms.split_at(in_headers.count());
@@ -107,7 +107,7 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
             });
         }
         let mut lines: Vec<_> = rule.headers.iter().flat_map(|name| self.lines(name)).collect();
-        // A Latchkey in front of this one puts its derived key into several headers.
+        // Accept identical key headers from another Latchkey in front: it puts its derived key into several headers.
         if lines.len() > 1 && self.lines(ours::FENCE).next().is_some() {
             lines.dedup();
         }
@@ -138,13 +138,14 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         })
     }
 
-    /// The first of `parts` that has a value, as one line. A label never makes a request invalid.
+    /// The request's searchable label, such as an order number: the first of `parts` that has a
+    /// value, as one line. A label never makes a request invalid.
     #[must_use]
     pub fn label(&self, parts: &[Part]) -> String {
         self.label_as(parts, one_line)
     }
 
-    /// Like [`Self::label`], but `show` formats the value.
+    /// The request's searchable label: the first of `parts` that has a value, formatted by `show`.
     pub fn label_as(&self, parts: &[Part], show: impl Fn(&[u8]) -> String) -> String {
         let value = |part: &Part| {
             let field = self.with_body(|body| body.read(part.path().as_slice()).values.pop());
@@ -155,8 +156,8 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         parts.iter().find_map(value).unwrap_or_default()
     }
 
-    /// The key that `find` makes of the fields at `paths`. A request that had a key in 0.3.0 keeps it, at
-    /// least as a former name.
+    /// The key that `find` builds from the body fields at `paths`. If the parser of 0.3.0 finds a
+    /// different key, that key is kept too, so that its record is still found.
     fn key_in(
         &self,
         paths: &[&[String]],
@@ -178,7 +179,8 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         })
     }
 
-    /// `fields` has a value for each field in `forms`.
+    /// Builds the key from the first list in `forms` whose parts are all in the request. `fields`
+    /// has a value for each body field in `forms`.
     fn key_of_parts(
         &self,
         rule: &KeyRule,
@@ -187,7 +189,7 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
     ) -> Result<Option<Found>, KeyError> {
         let mut next_fields = fields.values.iter();
         for form in forms {
-            // Compressing the same event again can give other bytes.
+            // If the key reads body fields, use the decompressed body: compressing an event again can give other bytes.
             let has_fields = form.iter().any(|part| part.path().is_some());
             let body = if has_fields { &*fields.content } else { self.body };
             let mut values = Vec::new();
@@ -209,7 +211,7 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         }
     }
 
-    /// `None` if the part is missing or empty.
+    /// The value of one `part` of the request, such as a header or a body field. `None` if it is missing or empty.
     fn value<'a>(
         &'a self,
         part: &'a Part,
@@ -241,7 +243,7 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         (!value.is_empty()).then_some(Ok(value))
     }
 
-    /// All values of a part outside the body.
+    /// All values of a header, cookie, query parameter or path parameter.
     fn head_values(&self, part: &Part) -> Vec<Vec<u8>> {
         match part {
             Part::Header(name) => {
@@ -261,7 +263,8 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         }
     }
 
-    /// A client that sends `?requestid=` has failed to make its key, and must not pass unguarded.
+    /// Whether the key's query parameter is present but empty, as in `?requestid=`. The client has
+    /// then failed to make its key, and its request must not pass unguarded.
     fn has_empty_parameter(&self, rule: &KeyRule) -> bool {
         rule.forms.iter().any(|form| match form.last() {
             Some(Part::Query(name)) => self.parameters(name).any(|value| value.is_empty()),
@@ -292,7 +295,7 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
     }
 }
 
-/// `value` as a label.
+/// `value` as one trimmed line of text, cut to the length limit of labels.
 fn one_line(value: &[u8]) -> String {
     let value = value.trim_ascii();
     let text = String::from_utf8_lossy(value.get(..2 * LABEL_BYTES_MAX).unwrap_or(value));
@@ -301,7 +304,7 @@ fn one_line(value: &[u8]) -> String {
     text.trim().to_owned()
 }
 
-/// The key of a request that has these `values` for all parts of `form`.
+/// Builds a key from `values`, one for each request part (header, body field and so on) that `form` lists.
 fn found(rule: &KeyRule, form: &[Part], values: &[&[u8]]) -> Result<Option<Found>, KeyError> {
     let Some((id, others)) = values.split_last() else { return Ok(None) };
     let shown =
@@ -316,7 +319,7 @@ fn found(rule: &KeyRule, form: &[Part], values: &[&[u8]]) -> Result<Option<Found
         others.extend((text.len() != id.len()).then_some(id));
         Some(checked(text, rule.length_max)?)
     };
-    // A part can be a large body, and BLAKE3 is much faster than SHA-256 in the filter.
+    // Hash the key's parts with BLAKE3: one can be a large body, and SHA-256 is much slower in the filter.
     let digests: Vec<_> = others.into_iter().map(blake3::hash).collect();
     let within =
         (!digests.is_empty()).then(|| framed_digest(digests.iter().map(|it| &it.as_bytes()[..])));
@@ -324,8 +327,8 @@ fn found(rule: &KeyRule, form: &[Part], values: &[&[u8]]) -> Result<Option<Found
     Ok(key.map(|key| Found { key, other_parts, within, had_one_part, former: None }))
 }
 
-/// With `%XX` for bytes that keys cannot have, as `CloudEvents` writes an id in a header (HTTP binding,
-/// "HTTP Header Values"). It ends where it is too long for any key.
+/// `id` with `%XX` for bytes that keys cannot have, as `CloudEvents` writes an id in a header (HTTP
+/// binding, "HTTP Header Values"). A long id is cut one byte past the longest valid key.
 fn escaped(id: &[u8]) -> String {
     let byte = |byte: &u8| match byte {
         b' '..=b'~' => char::from(*byte).to_string(),

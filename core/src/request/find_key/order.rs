@@ -1,4 +1,4 @@
-//! Finds the order that a request pays under a rule with `once_per`, and says how its tries are compared.
+//! Finds the order that a request pays under a rule with `once_per`, and says how requests for one order are compared.
 
 use super::{Field, Reading, Request, one_line};
 use crate::config::{KeyRule, OncePer, Part};
@@ -6,20 +6,21 @@ use crate::fingerprint::{BodyMode, Format, Recipe, Secret};
 use crate::key::{FieldError, KeyError, placeholder};
 use crate::record::order::{OrderDigest, is_uuid};
 
-/// A request's order: the value of each part of `once_per`. A number is its text, so `1001` is `"1001"`.
+/// The id of the order that a request pays: one value for each part of `once_per`. A number is read
+/// as text, so `1001` equals `"1001"`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Order(Vec<Vec<u8>>);
 
-/// Why a request has no order.
+/// Why the order id cannot be read from a request.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OrderError {
-    /// This part has no value.
+    /// The request lacks this part of the order id.
     #[error("the request lacks it")]
     Missing(Part),
-    /// This part has a placeholder, such as `undefined`.
+    /// This part of the order id has a placeholder, such as `undefined`.
     #[error("`{1}` is a placeholder, which different orders would share")]
     Placeholder(Part, &'static str),
-    /// Servers could read this part differently.
+    /// This part of the order id is invalid or ambiguous, so servers could read it differently.
     #[error("{1}")]
     Unreadable(Part, KeyError),
 }
@@ -34,7 +35,7 @@ impl OrderError {
 }
 
 impl Order {
-    /// The order's digest among the orders with this name.
+    /// The digest of the order id, within the group of orders that the rule's `orders` setting names.
     #[must_use]
     pub fn digest(&self, orders: Option<&str>) -> OrderDigest {
         OrderDigest::new(orders, &self.0)
@@ -54,14 +55,14 @@ impl Order {
             .then(|| Self(self.0.iter().map(lower).collect()).digest(orders))
     }
 
-    /// The order's values as a label.
+    /// The order id as one line of text, by which operators can search.
     #[must_use]
     pub fn label(&self) -> String {
         let values: Vec<_> = self.0.iter().map(|value| one_line(value)).collect();
         one_line(values.join(" ").as_bytes())
     }
 
-    /// Like [`Self::label`], but replaces each credential among `parts` with its keyed digest.
+    /// The order id as one line of text for operators, with each credential among `parts` replaced by its keyed digest.
     #[must_use]
     pub fn masked_label(&self, parts: &[Part], secret: &Secret) -> String {
         let shown = |(value, part): (&Vec<u8>, &Part)| {
@@ -72,7 +73,7 @@ impl Order {
 }
 
 impl<T: AsRef<[u8]>> Request<'_, T> {
-    /// The request's order.
+    /// Reads the id of the order that the request pays.
     ///
     /// # Errors
     /// If a part has no value, or one that servers could read differently.
@@ -111,8 +112,9 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
 }
 
 impl KeyRule {
-    /// `recipe` without the key, so that two tabs with two keys send the same request. `None` if it ignores the key
-    /// already. A key of several parts still counts, because one of them may be the amount.
+    /// The fingerprint settings in `recipe`, changed to ignore the idempotency key. Then two browser tabs with
+    /// different keys send the same request. `None` if `recipe` ignores the key already. A composite key stays in the
+    /// fingerprint, because one of its parts may be the amount.
     #[must_use]
     pub fn left_out_of(&self, recipe: &Recipe) -> Option<Recipe> {
         let is_key_header = |name: &String| self.headers.contains(name);

@@ -1,4 +1,4 @@
-//! Finds a request's session, under a rule with `one_at_a_time`.
+//! Finds a request's session cookie or token, under a rule with `one_at_a_time`.
 
 use super::{Field, Found, Reading, Request};
 use crate::config::{KeyRule, Part};
@@ -7,7 +7,8 @@ use crate::key::{KEY_LENGTH_MAX_BYTES, KeyError, checked, placeholder};
 use crate::record::order::OrderDigest;
 
 impl<T: AsRef<[u8]>> Request<'_, T> {
-    /// The session as a key. It is a digest, so a cookie can have any length and any bytes.
+    /// The key for the request's session cookie or token. It is a digest, so a cookie can have any
+    /// length and any bytes.
     pub(super) fn session(&self, rule: &KeyRule) -> Result<Option<Found>, KeyError> {
         let Some(part) = rule.forms.iter().flatten().next() else { return Ok(None) };
         let mut values = self.head_values(part);
@@ -27,7 +28,8 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
             }
             values.extend(self.value(part, &field, self.body).transpose()?.map(Vec::from));
         }
-        // All visitors who send `Bearer null`, or PHP's `deleted`, would share one session, and get each other's cookies.
+        // Ignore placeholders such as `Bearer null` and PHP's `deleted`. All visitors who send one
+        // would share a session, and get each other's cookies.
         values.retain(|value| {
             let text = String::from_utf8_lossy(value);
             let token = text.strip_prefix("Bearer").unwrap_or(&text).trim();

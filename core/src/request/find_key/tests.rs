@@ -29,7 +29,7 @@ fn find(key: &Value, headers: &[(&str, &str)], body: &str) -> Result<Option<Foun
 }
 
 #[test]
-fn a_label_is_a_header_or_a_field_and_never_an_error() {
+fn an_order_label_is_read_from_a_header_or_body_field_and_is_empty_if_unreadable() {
     let label = |name: &str, headers: &[(&str, &str)], body: &str| {
         let parts = whole_rule(json!({ "label": name })).unwrap().label;
         Request { headers, body: body.as_bytes(), matches: Match::NONE }.label(&parts)
@@ -80,7 +80,7 @@ fn a_key_with_one_part_equals_a_plain_header_or_body_key() {
 }
 
 #[test]
-fn the_first_complete_list_of_parts_gives_the_key() {
+fn a_composite_key_uses_its_fallback_only_if_a_primary_part_is_missing() {
     let key = json!({ "parts": ["x-source", "x-id"], "fallback": [["body:source", "body:id"]] });
     let headers = [("x-source", "/a"), ("x-id", "1")];
     let in_headers = find(&key, &headers, r#"{"source": "/b", "id": "2", "id": "3"}"#).unwrap();
@@ -94,7 +94,7 @@ fn the_first_complete_list_of_parts_gives_the_key() {
 }
 
 #[test]
-fn a_repeated_part_is_an_error() {
+fn a_repeated_header_or_field_of_a_composite_key_is_an_error() {
     let key = json!({ "parts": ["x-source", "body:id"] });
     let twice = [("x-source", "a"), ("x-source", "b")];
     assert_eq!(find(&key, &twice, r#"{"id": 1}"#), Err(KeyError::SeveralLines(2)));
@@ -102,14 +102,14 @@ fn a_repeated_part_is_an_error() {
 }
 
 #[test]
-fn batches_that_begin_alike_are_different_requests() {
+fn a_key_that_includes_the_body_differs_for_batches_with_the_same_first_id() {
     let key = json!({ "parts": ["body", "body:0.id"] });
     let of = |body| find(&key, &[], body).unwrap().unwrap();
     assert_ne!(of(r#"[{"id": 1}]"#), of(r#"[{"id": 1}, {"id": 2}]"#));
 }
 
 #[test]
-fn only_events_that_the_last_release_read_have_its_name_too() {
+fn only_events_that_0_2_0_could_read_are_also_looked_up_by_their_id_alone() {
     let old = |rule: &KeyRule, headers: &[(&str, &str)], body: &str| {
         Request { headers, body: body.as_bytes(), matches: Match::NONE }
             .key(rule)
@@ -128,7 +128,7 @@ fn only_events_that_the_last_release_read_have_its_name_too() {
 }
 
 #[test]
-fn operators_see_the_id_of_a_body_that_is_cut_short() {
+fn operators_see_the_event_id_even_if_the_body_is_truncated() {
     let rule = rule(json!({ "key": { "parts": ["x-id"], "fallback": [["body:a", "body:id"]] } }));
     let shown = |headers: &[(&str, &str)], body: &str| {
         Request { headers, body: body.as_bytes(), matches: Match::NONE }.shown_id(&rule)
@@ -156,7 +156,7 @@ fn a_key_can_be_in_the_query() {
 }
 
 #[test]
-fn a_parameter_can_be_a_part_or_a_label() {
+fn a_query_parameter_can_be_part_of_a_composite_key_or_an_order_label() {
     let key = json!({ "parts": ["query:shop", "body:id"] });
     let of = |path| find(&key, &[(":path", path)], r#"{"id": 1}"#).unwrap().unwrap();
     assert_ne!(of("/?shop=a"), of("/?shop=b"));
@@ -176,7 +176,7 @@ fn a_parameter_can_be_a_part_or_a_label() {
 }
 
 #[test]
-fn an_unreadable_body_is_not_a_body_without_a_key() {
+fn an_unreadable_body_is_an_error_even_if_the_key_in_it_is_optional() {
     let key = json!({ "parts": ["body:id"], "fallback": [["x-id"]], "required": false });
     for body in [r#"{"id": "1""#, r#"{"id": "1", "rate": }"#, r#"[{"id": 1},"#] {
         assert_eq!(find(&key, &[], body), Err(FieldError::Malformed.into()), "{body}");
@@ -190,7 +190,7 @@ fn an_unreadable_body_is_not_a_body_without_a_key() {
 }
 
 #[test]
-fn a_body_that_the_last_release_could_not_read_keeps_its_name_too() {
+fn a_body_that_0_3_0_could_not_parse_is_also_looked_up_by_its_fallback_key() {
     let key = json!({ "parts": ["body:id"], "fallback": [["x-id"]] });
     let of = |body| find(&key, &[("x-id", "delivery")], body).unwrap().unwrap();
     let marked = of("\u{feff}{\"id\": \"event\"}");
@@ -200,14 +200,14 @@ fn a_body_that_the_last_release_could_not_read_keeps_its_name_too() {
 }
 
 #[test]
-fn ids_in_latin_1_stay_apart() {
+fn different_ids_in_latin_1_give_different_keys() {
     let form = [("content-type", "application/x-www-form-urlencoded")];
     let of = |body| find(&json!({ "parts": ["body:id"] }), &form, body).unwrap().unwrap();
     assert_ne!(of("id=M%FCller").key, of("id=M%F6ller").key);
     assert_eq!(of("id=M%FCller").former_names(), [of("id=M%EF%BF%BDller")]);
 }
 
-/// JSON with so few names that most paths lead somewhere.
+/// Random JSON with so few member names that most random field paths find a value.
 fn any_json() -> impl Strategy<Value = Value> {
     let leaf = prop_oneof![
         Just(Value::Null),
@@ -227,7 +227,7 @@ proptest! {
     #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::with_cases(5000) })]
 
     #[test]
-    fn fields_are_those_that_a_json_pointer_finds(
+    fn a_field_path_finds_the_same_value_as_a_json_pointer(
         body in any_json(),
         paths in vec(vec("[a01]", 1..4), 1..6),
     ) {

@@ -14,7 +14,7 @@ const SMALL_BYTES: u64 = 64 * 1024;
 /// How much of a request has arrived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Arrived {
-    /// Only its headers.
+    /// Only the request's headers have arrived.
     Headers,
     /// The start of a body that is too large to read.
     TooMuch,
@@ -35,7 +35,7 @@ pub enum Selection {
     TooLarge,
     /// The condition needs the body, which is invalid or ambiguous.
     Unreadable(FieldError),
-    /// A batch with a member that may match. The batch's single response cannot give that member's outcome.
+    /// A JSON batch with an operation that may match. The batch's single response cannot give that operation's outcome.
     Batch,
 }
 
@@ -106,7 +106,8 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
     }
 }
 
-/// A `form` often has a hidden field and a button with one name. As in a query, one value that fits is enough.
+/// Of a repeated `form` field, picks a value that matches the condition: as in a query, one match
+/// is enough. Forms often have a hidden field and a button with one name.
 fn choose_among_repeated(when: &Condition, form: &[u8], fields: &mut [Field]) {
     let wanted = when.parts.iter().filter_map(|(part, choices)| Some((part.path()?, choices)));
     for ((path, choices), field) in

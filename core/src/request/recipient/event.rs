@@ -10,7 +10,7 @@ use crate::fingerprint::{Parts, Secret};
 use crate::hex;
 use crate::record::Response;
 
-/// A header proves who the sender is if its name has one of these.
+/// A header counts as a sender's credential if its name contains one of these words.
 const CREDENTIAL_WORDS: [&str; 9] =
     ["auth", "cookie", "hash", "hmac", "key", "password", "secret", "sig", "token"];
 
@@ -24,16 +24,16 @@ const CONFIRMATION_BYTES_MAX: usize = 64;
 /// How much of each digest is stored with the response.
 const DIGEST_BYTES: usize = 16;
 
-/// One delivery of an event.
+/// The digests that identify one HTTP request with a webhook event.
 #[derive(Clone, Debug)]
 pub struct Delivery {
-    /// What identifies the delivery, under each secret: the keyed digest of its body, and then that of its query and
-    /// credentials.
+    /// What identifies the webhook request, under each secret: the keyed digest of its body, and
+    /// then that of its query and credentials.
     notes: Vec<String>,
-    /// What 0.5.0 stored to identify the delivery. Never store it: without a key, its digests confirm a guessed
-    /// password.
+    /// The unkeyed digests that 0.5.0 stored to identify the webhook request. Never store them:
+    /// without a secret, they confirm a guessed password.
     unkeyed_note: String,
-    /// Whether the event's rule has compared nothing but the id.
+    /// Whether the rule, now or in a previous version, compares webhook events only by id, and ignores their bodies.
     is_named_by_id: bool,
 }
 
@@ -62,8 +62,9 @@ impl Delivery {
         self.notes.iter().chain([&self.unkeyed_note]).map(String::as_bytes)
     }
 
-    /// If the rule compares bodies, a filter of 0.5.0 replays a response without a note to any sender of that
-    /// body. A note that fits no delivery makes that filter send only a confirmation.
+    /// A value for `x-latchkey-made-for` that matches no request, so that a filter of 0.5.0 replays
+    /// only a confirmation. Needed if the rule compares bodies: without the header, that filter
+    /// replays the whole response to any sender of the same body.
     pub(super) fn header_for_0_5(&self) -> Option<&[u8]> {
         (!self.is_named_by_id).then_some(b"-")
     }
@@ -105,7 +106,7 @@ fn note_of(digests: [[u8; 32]; 2]) -> String {
     digests.map(|digest| hex::encode(digest.get(..DIGEST_BYTES).unwrap_or_default())).join(" ")
 }
 
-/// The part of a delivery's `note` that stands for its body.
+/// The body's digest, which is the first of the two digests in `note`.
 fn body_part(note: &[u8]) -> &[u8] {
     note.get(..2 * DIGEST_BYTES).unwrap_or(note)
 }

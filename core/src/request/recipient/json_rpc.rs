@@ -2,8 +2,8 @@
 //!
 //! A JSON-RPC client finds the call of a response by its `id` (JSON-RPC 2.0, §5), and gives a retry a new one.
 //! With the old `id`, the replay would answer no call, or another one. So each `id` in a replay becomes that of
-//! the call at the same place in the retry. A batch's responses can come in any order (§6), so the note has the
-//! first request's ids. All other bytes stay as they are.
+//! the call at the same place in the retry. A batch's responses can come in any order (§6), so the
+//! first request's ids are stored with the response. All other bytes stay as they are.
 
 use std::collections::BTreeMap;
 
@@ -26,14 +26,15 @@ const SEALS: [&str; 6] =
 
 const NULL: &str = "null";
 
-/// The calls of one request.
+/// The JSON-RPC calls in one HTTP request.
 #[derive(Clone, Debug)]
 pub struct Calls {
-    /// The calls' ids as a JSON array, with `null` for a notification. Or a digest, which only the same calls have.
+    /// The JSON-RPC ids as a JSON array, with `null` for a notification. If they cannot be stored
+    /// that way, a digest that only the same calls have.
     note: String,
 }
 
-/// A request, a notification or a response.
+/// A JSON-RPC request, notification or response.
 #[derive(Deserialize)]
 struct Message<'a> {
     #[serde(borrow)]
@@ -46,16 +47,16 @@ struct Message<'a> {
     error: Option<IgnoredAny>,
 }
 
-/// A result can be `null`.
+/// Returns `true` for any member that is present, because a JSON-RPC `result` can be `null`.
 fn is_there<'de, D: Deserializer<'de>>(member: D) -> Result<bool, D::Error> {
     IgnoredAny::deserialize(member).map(|_| true)
 }
 
-/// Gives a response the id of its call in the retry.
+/// Maps each stored JSON-RPC response to the id of its call in the retry.
 enum NewIds<'a> {
     /// The retry has one call, so every response is for that call.
     Only(&'a str),
-    /// By the id in the first request.
+    /// The retry's JSON-RPC ids, by the id of the same call in the first request.
     ByOld(BTreeMap<String, &'a str>),
 }
 
@@ -65,7 +66,7 @@ impl<'a> Message<'a> {
         is_object(json).then(|| serde_json::from_str(json).ok()).flatten()
     }
 
-    /// Version 1.0 has no member `jsonrpc`.
+    /// Whether the message is a JSON-RPC call. Version 1.0 has no member `jsonrpc`, so `params` counts too.
     const fn is_call(&self) -> bool {
         self.method.is_some() && (self.jsonrpc.is_some() || self.params.is_some())
     }
@@ -101,7 +102,7 @@ impl Calls {
         self.note.as_bytes()
     }
 
-    /// Rewrites the ids in a response that was stored for other ids, or without a list of ids.
+    /// Rewrites the JSON-RPC ids in a response that was stored for other ids, or without a list of ids.
     pub(super) fn fit(
         &self,
         made_for: Option<&[u8]>,
@@ -125,7 +126,7 @@ impl Calls {
                 let headers = headers.iter().filter(|(name, _)| name != "etag").cloned().collect();
                 Fit::Changed(Response::new(status, headers, changed.into_bytes()))
             }
-            // No client finds an id in a text without an object, such as an error page.
+            // Replay a body without a JSON object unchanged, such as an error page: no client finds an id in it.
             None if body.is_empty() => Fit::Whole,
             None if !has("content-encoding") && text.is_some_and(|it| !it.contains('{')) => {
                 Fit::Whole
@@ -134,7 +135,7 @@ impl Calls {
         }
     }
 
-    /// `None` if the calls cannot be paired with those of the first request.
+    /// Pairs the retry's JSON-RPC ids with the first request's ids in `made_for`. `None` if they cannot be paired.
     fn new_ids(&self, made_for: Option<&[u8]>) -> Option<NewIds<'_>> {
         let own: Vec<&RawValue> = serde_json::from_str(&self.note).ok()?;
         let Some(made_for) = made_for else {
@@ -159,7 +160,7 @@ impl Calls {
 }
 
 impl NewIds<'_> {
-    /// `json` with the new ids. `None` if it is no JSON, or has a response to an unknown call.
+    /// `json` with the retry's JSON-RPC ids. `None` if it is invalid, or has a response to an unknown call.
     fn in_json(&self, json: &str) -> Option<String> {
         let (mut changed, mut copied) = (String::with_capacity(json.len()), 0);
         for message in messages(json)? {
@@ -177,7 +178,7 @@ impl NewIds<'_> {
         Some(changed)
     }
 
-    /// Server-sent events with the new ids. Each message must be on one line.
+    /// Server-sent events with the retry's JSON-RPC ids. Each message must be on one line.
     fn in_events(&self, events: &str) -> Option<String> {
         let mut changed = String::with_capacity(events.len());
         for line in events.split_inclusive(['\n', '\r']) {
@@ -192,7 +193,7 @@ impl NewIds<'_> {
     }
 }
 
-/// The one message of `json`, or those of its batch. `None` for a batch that is no JSON.
+/// Splits `json` into its JSON-RPC messages: one, or those of a batch. `None` for a batch that is invalid JSON.
 fn messages(json: &str) -> Option<Vec<&str>> {
     if !json.trim_start().starts_with('[') {
         return Some(vec![json]);
@@ -205,7 +206,7 @@ fn is_object(json: &str) -> bool {
     json.trim_start().starts_with('{')
 }
 
-/// One spelling for an id, because a service can escape a string in another way than its client.
+/// The canonical spelling of a JSON-RPC id, because a service can escape a string in another way than its client.
 fn plain(id: &RawValue) -> Option<String> {
     if !id.get().starts_with('"') {
         return Some(id.get().to_owned());

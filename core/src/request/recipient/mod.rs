@@ -1,8 +1,8 @@
 //! Fits a replay to the request that gets it, where a rule lets that request differ from the first one.
 //!
-//! The first request leaves a note in its stored response. A later request compares
-//! itself with that note: see [`event`] and [`json_rpc`]. Responses of older versions, of operators and of
-//! questions have no note.
+//! A stored response has a note that identifies the first request: a webhook's digests ([`event`]),
+//! or JSON-RPC ids ([`json_rpc`]). A later request is compared with that note. There is no note if
+//! an older version or an operator stored the response, or if the service reported it when asked.
 
 mod event;
 mod json_rpc;
@@ -11,31 +11,33 @@ use crate::config::Rule;
 use crate::fingerprint::{BodyMode, Parts, Secret};
 use crate::record::{Response, Terms};
 
-/// Where filters of 0.5.0 store and expect the note. Filters of 0.4.0 send this header to their clients.
+/// The stored header in which filters of 0.5.0 record which request a response has answered.
+/// Filters of 0.4.0 send this header to their clients.
 pub const MADE_FOR_HEADER: &str = "x-latchkey-made-for";
 
 /// A request whose replay may have to be rewritten or redacted.
 #[derive(Clone, Debug)]
 pub enum Recipient {
-    /// A delivery by a sender who is not authenticated.
+    /// A request, such as a webhook, from a sender who is not authenticated.
     Stranger(event::Delivery),
     /// JSON-RPC under a rule that ignores `id`.
     JsonRpc(json_rpc::Calls),
 }
 
-/// What a recipient gets of a response.
+/// Whether a stored response is replayed to a request unchanged, changed, or not at all.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fit {
-    /// The response as it is.
+    /// Replay the stored response unchanged.
     Whole,
-    /// This response instead.
+    /// Send this rewritten or redacted response instead of the stored one.
     Changed(Response),
-    /// No replay, because the response may belong to another call.
+    /// No replay, because the response may belong to another JSON-RPC call.
     Refused,
 }
 
 impl Recipient {
-    /// `None` for an ordinary request, which gets its replay unchanged.
+    /// Detects an unauthenticated webhook or a JSON-RPC call, whose replay may need changes. `None`
+    /// for an ordinary request, which gets its replay unchanged.
     #[must_use]
     pub fn of(rule: &Rule, terms: &Terms, request: &Parts<'_>, secrets: &[Secret]) -> Option<Self> {
         let earlier = rule.previous.iter().flat_map(|it| &it.fingerprints);
@@ -68,13 +70,14 @@ impl Recipient {
                 response.made_for = Some(delivery.note().to_vec());
                 delivery.header_for_0_5()
             }
-            // The ids of calls are no secret. Without them, a filter of 0.5.0 refuses the retry of a batch.
+            // Store the JSON-RPC ids in a header: they are no secret, and without them a filter of
+            // 0.5.0 refuses the retry of a batch.
             Self::JsonRpc(calls) => Some(calls.note()),
         };
         response.headers.extend(header.map(|value| (MADE_FOR_HEADER.to_owned(), value.to_vec())));
     }
 
-    /// Adapts a stored response to this recipient. `made_for` is the note that identifies the original request.
+    /// Adapts a stored response for its replay to this request. `made_for` identifies the original request.
     #[must_use]
     pub fn fit(
         &self,

@@ -42,7 +42,7 @@ fn sender(headers: Lines<'_>, body: &str) -> Recipient {
     recipient(&json!({ "paths": ["/"], "source": "stripe-events" }), headers, body).unwrap()
 }
 
-/// A batch with these ids.
+/// A JSON-RPC batch whose calls have these ids.
 fn calls(ids: &[&str]) -> Recipient {
     let call = |id: &&str| format!(r#"{{"jsonrpc":"2.0","method":"pay","id":{id}}}"#);
     caller(&format!("[{}]", ids.iter().map(call).collect::<Vec<_>>().join(","))).unwrap()
@@ -64,7 +64,7 @@ fn replay(
 }
 
 #[test]
-fn only_the_id_of_a_response_changes() {
+fn a_json_rpc_replay_changes_only_the_responses_id() {
     let body = |id: &str| format!(r#" {{"result": {{"id": 1, "sum": 1.10}}, "id" : {id}}}"#);
     for first in [Some(&calls(&["1"])), None] {
         for id in ["7", r#""a\"b""#, "18446744073709551617"] {
@@ -74,7 +74,7 @@ fn only_the_id_of_a_response_changes() {
 }
 
 #[test]
-fn each_response_of_a_batch_gets_the_id_of_its_own_call() {
+fn each_response_in_a_replayed_json_rpc_batch_gets_the_id_of_its_own_call() {
     let (first, retry) = (calls(&["1", "null", r#""\u0062""#]), calls(&[r#""b""#, "null", "1"]));
     let body = r#"[{"id":"b","error":{}},{"id":null,"error":{}},{"id":1,"result":"paid"}]"#;
     let wanted = r#"[{"id":1,"error":{}},{"id":null,"error":{}},{"id":"b","result":"paid"}]"#;
@@ -82,7 +82,7 @@ fn each_response_of_a_batch_gets_the_id_of_its_own_call() {
 }
 
 #[test]
-fn odd_members_do_not_let_a_call_get_another_calls_result() {
+fn invalid_members_of_a_json_rpc_batch_do_not_let_a_call_get_another_calls_result() {
     let batch = |first: u8, odd: &str| {
         let call = |id: u8| format!(r#"{{"jsonrpc":"2.0","method":"pay","id":{id}}}"#);
         caller(&format!("[{},{odd},{}]", call(first), call(first + 1))).unwrap()
@@ -101,7 +101,7 @@ fn odd_members_do_not_let_a_call_get_another_calls_result() {
 }
 
 #[test]
-fn a_response_in_an_event_stream_gets_the_id_and_the_services_own_request_does_not() {
+fn a_replayed_event_stream_changes_json_rpc_ids_in_responses_but_not_in_requests() {
     let events = |id: u8| {
         format!(
             ": ping\r\n\r\ndata: {{\"id\":1,\"method\":\"ask\"}}\n\nid: 1\ndata:{{\"id\":{id},\"result\":0}}\n\n"
@@ -112,7 +112,7 @@ fn a_response_in_an_event_stream_gets_the_id_and_the_services_own_request_does_n
 }
 
 #[test]
-fn a_replay_that_may_answer_another_call_is_refused() {
+fn a_replay_that_may_answer_another_json_rpc_call_is_refused() {
     type Ids<'a> = &'a [&'a str];
 
     let paid = r#"[{"id":1,"result":"paid"}]"#;
@@ -142,7 +142,7 @@ fn a_replay_that_may_answer_another_call_is_refused() {
 }
 
 #[test]
-fn other_requests_get_their_replays_unchanged() {
+fn replays_are_unchanged_except_for_json_rpc_ids_and_unauthenticated_webhooks() {
     assert!(caller(r#"{"id": 1, "method": "card"}"#).is_none());
     assert_eq!(replay(Some(&calls(&["1"])), &calls(&["2"]), &[], "paid").as_deref(), Some("paid"));
     let rule = json!({ "paths": ["/"], "client": { "header": "x" } });
@@ -152,7 +152,7 @@ fn other_requests_get_their_replays_unchanged() {
 }
 
 #[test]
-fn only_a_delivery_with_the_same_body_and_credentials_gets_the_stored_content() {
+fn only_a_webhook_with_the_same_body_and_credentials_gets_the_stored_content() {
     let (event, secret) = (r#"{"id":"evt_1","text":"a"}"#, ("x-bot-secret-token", "s3"));
     let first = sender(&[secret, ("x-request-id", "1")], event);
     let content = |first, retry: &Recipient| replay(first, retry, &[], "code 551203").unwrap();
@@ -174,7 +174,7 @@ fn only_a_delivery_with_the_same_body_and_credentials_gets_the_stored_content() 
 }
 
 #[test]
-fn a_body_that_only_confirms_goes_to_every_delivery() {
+fn a_body_that_only_acknowledges_a_webhook_is_replayed_to_any_sender() {
     let retry = sender(&[], "{}");
     for body in ["[accepted]", "success", "OK\n", r#"{"notificationResponse": "[accepted]"}"#] {
         assert_eq!(replay(None, &retry, &[], body).as_deref(), Some(body));
@@ -199,8 +199,8 @@ fn an_events_stored_digest_is_keyed_survives_secret_rotation_and_is_not_a_header
 }
 
 #[test]
-fn an_event_that_0_5_has_stored_is_replayed_whole_to_the_same_delivery() {
-    // The body, and the length of an empty query.
+fn a_webhook_response_stored_by_0_5_0_is_replayed_whole_only_to_an_identical_request() {
+    // 0.5.0 stored two unkeyed digests: one of the body, and here one of the empty query's length.
     let digests = [&b"{}"[..], &[0; 8]].map(|part| blake3::hash(part).to_hex()[..32].to_owned());
     let header = (MADE_FOR_HEADER.to_owned(), digests.join(" ").into_bytes());
     let mut stored = Response::new(200, vec![header], Vec::new());

@@ -25,7 +25,7 @@ fn what_no_rule_matches_passes_whatever_its_headers_are() {
 }
 
 #[test]
-fn a_method_is_guarded_in_any_case_and_as_an_override() {
+fn a_rule_matches_its_method_case_insensitively_and_in_override_headers() {
     assert_eq!(of_a_plain_rule(&request(&[(":method", b"post")])), GUARDED);
     for name in ["x-http-method-override", "x_http_method", "x-method-override"] {
         let overridden = |method| request(&[(":method", b"PUT"), (name, method)]);
@@ -35,7 +35,7 @@ fn a_method_is_guarded_in_any_case_and_as_an_override() {
 }
 
 #[test]
-fn an_unsafe_request_without_a_rule_passes_visibly_or_is_rejected() {
+fn an_unsafe_method_without_a_rule_passes_as_unmatched_or_is_rejected_as_configured() {
     let mut config = config(&json!({}));
     let refund = request(&[(":path", b"/refunds")]);
     let read = request(&[(":path", b"/refunds"), (":method", b"GET")]);
@@ -54,7 +54,7 @@ fn an_unsafe_request_without_a_rule_passes_visibly_or_is_rejected() {
 }
 
 #[test]
-fn the_first_rule_that_matches_holds() {
+fn the_first_matching_rule_applies() {
     let mut config = config(&json!({}));
     let mut wider = config.rules[0].clone();
     wider.matches.paths = vec![PathMatch::Prefix("/".to_owned())];
@@ -126,7 +126,7 @@ fn a_client_without_a_name_is_rejected_or_bypassed_as_the_rule_says() {
 }
 
 #[test]
-fn a_client_whose_name_is_unclear_is_rejected_and_never_bypassed() {
+fn a_repeated_or_invalid_client_header_is_rejected_and_never_bypassed() {
     let long = [b'a'; 513];
     let unclear = [
         request(&[("x-client", b"acme"), ("x-client", b"acme")]),
@@ -170,7 +170,7 @@ fn grpc_is_rejected_by_exactly_the_media_types_that_envoy_takes_for_it() {
 }
 
 #[test]
-fn an_upgrade_is_rejected_only_where_connection_asks_for_it_too() {
+fn an_upgrade_is_rejected_only_if_the_connection_header_asks_for_it_too() {
     let upgrade = |connection: &[&'static [u8]]| {
         let mut lines: Vec<(&str, &[u8])> = vec![("upgrade", b"websocket")];
         lines.extend(connection.iter().map(|value| ("connection", *value)));
@@ -186,7 +186,7 @@ fn an_upgrade_is_rejected_only_where_connection_asks_for_it_too() {
 }
 
 #[test]
-fn connect_passes_in_both_its_forms() {
+fn plain_and_extended_connect_requests_pass_unguarded() {
     assert_eq!(of_a_plain_rule(&without(":path", &[(":method", b"CONNECT")])), PASSES);
     let extended = request(&[(":method", b"CONNECT"), (":protocol", b"websocket")]);
     assert_eq!(of_a_plain_rule(&extended), PASSES);
@@ -201,7 +201,7 @@ fn a_request_whose_method_or_path_cannot_be_read_does_not_go_unguarded() {
 }
 
 #[test]
-fn the_texts_of_all_errors() {
+fn error_texts_for_invalid_keys_clients_and_headers_match_the_snapshot() {
     let config = config(&json!({"client": {"header": "x-client"}}));
     let rejected = [
         without("idempotency-key", &[]),
@@ -265,7 +265,7 @@ fn a_route_names_its_rule_and_the_path_does_not_matter_then() {
 }
 
 #[test]
-fn a_route_may_have_no_rule() {
+fn route_metadata_can_turn_all_rules_off_for_a_route() {
     let off = Known(&[(ROUTE, b"off")]);
     assert_eq!(admitted_with(&config(&json!({})), &request(&[]), &off), PASSES);
     let empty = Known(&[(ROUTE, b"")]);

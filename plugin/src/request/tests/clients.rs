@@ -35,7 +35,7 @@ fn a_token_claim_that_is_not_text_is_always_rejected() {
 }
 
 #[test]
-fn unnamed_clients_can_share_a_name_that_no_other_client_has() {
+fn anonymous_clients_share_keys_with_each_other_but_not_with_any_named_client() {
     let rule = json!({"header": "x-client", "missing": "anonymous"});
     let config = config(&json!({"client": rule}));
     let of = |lines: &[(&str, &[u8])]| complete(&config, &request(lines), b"").identity;

@@ -1,4 +1,5 @@
-//! With the body: identity, fingerprint, and what the upstream will get.
+//! What the filter computes once a request's body has arrived: the key's identity, the fingerprint,
+//! and what the upstream will get.
 
 use super::*;
 
@@ -190,7 +191,7 @@ fn the_response_to_a_large_body_names_the_limit() {
 }
 
 #[test]
-fn an_attached_request_loses_forbidden_headers_and_keeps_no_body() {
+fn in_attached_mode_the_filter_removes_forbidden_headers_and_copies_no_large_body() {
     let config = config(&json!({"execute": {"mode": "attached"}}));
     let lines: [(&str, &[u8]); 6] = [
         ("content-length", b"5"),
@@ -230,7 +231,7 @@ fn a_claim_lists_the_rules_previous_fingerprints_after_the_current_ones() {
 }
 
 #[test]
-fn a_key_can_belong_to_its_endpoint() {
+fn with_endpoint_scope_the_same_key_on_another_path_is_a_different_key() {
     let config = config(&json!({"key": {"scope": "endpoint"}, "match": {"path_prefix": "/"}}));
     let of = |path: &[u8]| complete(&config, &request(&[(":path", path)]), b"").identity;
     assert_eq!(of(b"/payments"), of(b"/payments/?a=1"), "servers read them alike");
@@ -263,7 +264,7 @@ fn keys_of_the_first_release_are_recognised_with_large_bodies_and_json() {
     use latchkey_core::operation::{Event, FilterEvent, Reply, Verdict};
     use latchkey_core::transition::{Env, apply};
     let large = format!("\"{}\"", "a".repeat(20_000));
-    // Computed by the code of ee00a7c.
+    // These fingerprints are in the first release's format, computed by the code of commit ee00a7c.
     let stored = [
         (&*large, "raw", 1, "4ecc6105e7093e15d19bf0d5c1bd88459e5e6bb091765134ebfcb4b2d4935084"),
         (&*large, "json", 2, "1d20adf3894946dffc152e4c0a95a305f5b142f25e206f5376c5a1092262e9ab"),

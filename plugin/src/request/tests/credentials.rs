@@ -73,7 +73,7 @@ fn credentials_are_never_stored_and_masking_them_does_not_change_a_keys_identity
 }
 
 #[test]
-fn a_gateway_cannot_choose_an_identity_through_its_mask() {
+fn a_gateway_cannot_point_a_claim_at_another_record_through_masked_credentials() {
     let mut claim = claim(&json!({ "client": { "header": "authorization" } }), "");
     let identity = Identity::of(&claim.subject);
     claim.subject.mask.as_mut().unwrap().identities = vec![[identity, Identity([7; 32])]];

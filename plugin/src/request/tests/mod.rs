@@ -99,7 +99,7 @@ impl Attributes for Known {
     }
 }
 
-/// What a detached call sends.
+/// The headers and body of the gateway's own call to the upstream (detached mode).
 fn sent(guarded: Guarded) -> (Vec<(String, String)>, Vec<u8>) {
     let Send::Detached { headers, body } = guarded.send else { panic!("it is detached") };
     (headers, body)

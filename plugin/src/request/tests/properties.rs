@@ -36,7 +36,7 @@ fn lines() -> impl Strategy<Value = Vec<(Vec<u8>, Vec<u8>)>> {
 proptest! {
     /// A guarded request has one key and one client, is valid text, and has no forged headers.
     #[test]
-    fn no_headers_break_the_filter_and_what_is_guarded_is_fit_to_be_sent(
+    fn arbitrary_headers_never_panic_and_a_guarded_request_has_one_key_and_one_client(
         lines in lines(),
         whole in any::<bool>(),
         body in vec(any::<u8>(), 0..40),
