@@ -1,4 +1,4 @@
-//! What speaks against a decision, for records that real transitions have made.
+//! Warnings (doubts) against an operator's decision on a stuck key, for records that real transitions have made.
 
 use super::fixture::{
     HOLD, REEXECUTE, SECOND, Store, completed, failure, held_by_lost_lease, live, lost, retryable,
@@ -45,7 +45,7 @@ fn alone(store: &Store, decision: Decision) -> Vec<&'static str> {
     against(store, decision, None, &OtherKeys::default())
 }
 
-/// A key of the same client, rule and label, which got its standing just now.
+/// Another key with the same client, rule and order label, which reached `standing` just now.
 fn sibling(store: &Store, standing: Standing) -> OtherKey {
     OtherKey {
         shares: NamedBy::Label,
@@ -64,7 +64,7 @@ fn only(key: OtherKey) -> OtherKeys {
     OtherKeys { keys: vec![key], gap: None }
 }
 
-/// A line of a provider's file that has no timestamp, and finds its key by the label.
+/// A line of a payment provider's export that has no timestamp, and matches its key by the order label.
 const UNDATED: Evidence = Evidence {
     names_key_by: NamedBy::Label,
     line_time: None,
@@ -92,7 +92,7 @@ fn held_after(timing: Timing, status: Option<u16>) -> Store {
     store
 }
 
-/// Held after a 500, so the service no longer works on it.
+/// A key that is held after a 500, so the service no longer works on its request.
 fn held() -> Store {
     held_after(Timing::InTime, Some(500))
 }
@@ -126,7 +126,7 @@ fn the_still_working_warning_lasts_while_a_gateway_waits_for_a_late_answer() {
 }
 
 #[test]
-fn a_release_raises_no_doubt_after_the_service_has_answered_500() {
+fn a_release_raises_no_warning_after_the_service_has_answered_500() {
     assert!(alone(&held_after(Timing::InTime, Some(500)), Decision::Release).is_empty());
 
     let (mut store, ticket) = live(HOLD);
@@ -138,7 +138,7 @@ fn a_release_raises_no_doubt_after_the_service_has_answered_500() {
 }
 
 #[test]
-fn another_key_of_the_order_counts_by_what_it_has_done() {
+fn warnings_against_a_decision_depend_on_the_state_of_the_orders_other_key() {
     let store = held();
     let table: [(Standing, &[&str], &[&str]); 5] = [
         (Standing::Succeeded, &["other succeeded"], &["other succeeded"]),
@@ -156,7 +156,7 @@ fn another_key_of_the_order_counts_by_what_it_has_done() {
 }
 
 #[test]
-fn another_clients_order_with_the_same_number_raises_a_doubt_only_for_a_providers_file() {
+fn another_clients_order_with_the_same_number_warns_only_when_deciding_from_an_export() {
     let store = held();
     let others = only(OtherKey { is_same_client: false, ..sibling(&store, Standing::Succeeded) });
     assert!(against(&store, Decision::Release, None, &others).is_empty());
@@ -166,7 +166,7 @@ fn another_clients_order_with_the_same_number_raises_a_doubt_only_for_a_provider
 }
 
 #[test]
-fn labels_that_repeat_are_no_doubt_but_a_line_must_be_later_than_the_earlier_instalment() {
+fn an_earlier_instalment_raises_a_warning_only_if_the_export_line_could_be_about_it() {
     let mut store = held();
     store.record.as_mut().unwrap().terms.label_repeats = true;
     let now = store.env.now.0;
@@ -182,7 +182,7 @@ fn labels_that_repeat_are_no_doubt_but_a_line_must_be_later_than_the_earlier_ins
 }
 
 #[test]
-fn a_providers_line_with_the_upstream_key_resolves_without_doubts() {
+fn a_provider_export_line_with_the_upstream_key_resolves_a_key_without_warnings() {
     let store = held();
     let keys = vec![sibling(&store, Standing::Succeeded)];
     let others = OtherKeys { keys, gap: Some(Gap::Unreadable) };
@@ -192,7 +192,7 @@ fn a_providers_line_with_the_upstream_key_resolves_without_doubts() {
 }
 
 #[test]
-fn a_release_needs_evidence_that_is_surely_not_older_than_the_attempt() {
+fn a_release_from_a_provider_export_warns_if_the_line_may_be_older_than_the_attempt() {
     let mut store = held();
     let began = store.the_record().fence.0;
     store.pass(HOUR);
@@ -215,7 +215,7 @@ fn a_release_needs_evidence_that_is_surely_not_older_than_the_attempt() {
 }
 
 #[test]
-fn a_late_failure_releases_only_if_nothing_else_can_have_caused_it() {
+fn a_later_failure_in_an_export_releases_a_key_only_if_no_other_payment_can_explain_it() {
     let mut store = held();
     let began = store.the_record().fence.0;
     store.pass(HOUR);
@@ -236,7 +236,7 @@ fn a_late_failure_releases_only_if_nothing_else_can_have_caused_it() {
 }
 
 #[test]
-fn a_providers_line_about_the_first_attempt_does_not_release_the_second() {
+fn a_provider_export_line_about_the_first_attempt_does_not_release_the_second() {
     let mut store = held();
     let about_first = line_between(store.env.now.0, store.env.now.0);
     store.pass(HOUR);
@@ -248,7 +248,7 @@ fn a_providers_line_about_the_first_attempt_does_not_release_the_second() {
 }
 
 #[test]
-fn a_payment_from_before_the_key_does_not_resolve_it() {
+fn an_exported_payment_that_is_older_than_the_key_does_not_resolve_the_key() {
     let store = held();
     let yesterday = store.env.now.0 - 24 * HOUR;
     for evidence in [line_between(yesterday, yesterday), exported_at(yesterday)] {
@@ -257,7 +257,7 @@ fn a_payment_from_before_the_key_does_not_resolve_it() {
 }
 
 #[test]
-fn keys_that_cannot_be_checked_are_a_doubt() {
+fn a_decision_raises_a_warning_if_the_orders_other_keys_cannot_be_checked() {
     let store = held();
     for gap in [Gap::Unreadable, Gap::TooManyKeys] {
         let others = OtherKeys { keys: Vec::new(), gap: Some(gap) };
@@ -267,7 +267,7 @@ fn keys_that_cannot_be_checked_are_a_doubt() {
 }
 
 #[test]
-fn a_release_that_changes_nothing_has_no_doubts() {
+fn a_release_that_changes_nothing_raises_no_warning() {
     for (store, _) in [completed(), retryable(HOLD), retryable(REEXECUTE)] {
         let others = only(sibling(&store, Standing::Succeeded));
         assert!(against(&store, Decision::Release, None, &others).is_empty());
@@ -275,7 +275,7 @@ fn a_release_that_changes_nothing_has_no_doubts() {
 }
 
 #[test]
-fn a_labels_history_keeps_the_latest_update_even_if_updates_are_reordered() {
+fn the_order_label_index_keeps_a_keys_latest_state_even_if_updates_are_reordered() {
     let (mut store, ticket) = live(HOLD);
     let running = LabelledKey::of(Identity([1; 32]), store.the_record());
     store.complete(&ticket);
@@ -290,7 +290,7 @@ fn a_labels_history_keeps_the_latest_update_even_if_updates_are_reordered() {
 }
 
 #[test]
-fn a_label_that_all_payments_share_stops_changing() {
+fn the_index_of_an_order_label_that_all_payments_share_stops_changing_once_full() {
     let (store, _) = live(HOLD);
     let mut history = LabelHistory::default();
     let mut changes = 0;

@@ -33,14 +33,14 @@ pub(super) const HOLD: OnAmbiguous = OnAmbiguous::Hold;
 pub(super) struct Store {
     pub(super) record: Option<Record>,
     pub(super) env: Env,
-    /// Everything counted so far.
+    /// The sum of the counter increments of all operations so far.
     pub(super) counts: Counts,
     /// Whether the last operation changed the record.
     pub(super) changed: bool,
 }
 
 pub(super) fn execution(number: u8) -> ExecutionId {
-    // Zeros stand for an observed request.
+    // Avoid an id of all zeros, which stands for a request that passed in observe mode.
     let mut id = [number.max(1); 16];
     id[0] = number;
     ExecutionId(id)
@@ -116,7 +116,7 @@ pub(super) fn claim(number: u8, on_ambiguous: OnAmbiguous) -> Claim {
     }
 }
 
-/// Execution `number` claims an order, with this `key` and `card`. An empty key is none.
+/// Execution `number` claims an order, with this `key` and `card`. An empty `key` means a request without a key.
 pub(super) fn order_claim(number: u8, key: &str, card: u8, on_ambiguous: OnAmbiguous) -> Claim {
     let order = Some(OrderDigest::new(None, &[b"1001".to_vec()]));
     Claim {
@@ -127,7 +127,7 @@ pub(super) fn order_claim(number: u8, key: &str, card: u8, on_ambiguous: OnAmbig
     }
 }
 
-/// The ticket of execution `number` after `claimed`.
+/// The details of the granted claim that execution `number` sends with each later report.
 pub(super) fn ticket(number: u8, claimed: &Claimed) -> Ticket {
     Ticket {
         execution: execution(number),
@@ -142,7 +142,7 @@ pub(super) fn ticket(number: u8, claimed: &Claimed) -> Ticket {
     }
 }
 
-/// The end of an execution that had its claim answered.
+/// The failure report of an execution whose claim was granted.
 pub(super) fn failure(ticket: &Ticket, kind: FailKind) -> Fail {
     Fail {
         execution: ticket.execution,
@@ -156,7 +156,7 @@ pub(super) fn failure(ticket: &Ticket, kind: FailKind) -> Fail {
     }
 }
 
-/// The end of an execution that got no reply to its claim.
+/// The "never sent" report of an execution that got no reply to its claim.
 pub(super) fn unheard(number: u8) -> Fail {
     Fail {
         execution: execution(number),
@@ -182,7 +182,7 @@ impl Store {
         Self { record: None, env, counts: Counts::default(), changed: false }
     }
 
-    /// Time goes by.
+    /// Advances the store's clock by `us` microseconds.
     pub(super) fn pass(&mut self, us: u64) {
         self.env.now = self.env.now.plus(us);
     }
@@ -193,7 +193,7 @@ impl Store {
         self.env.resumed_at = self.env.now;
     }
 
-    /// The store loses what it knew.
+    /// Simulates data loss: the store drops its record.
     pub(super) fn lose(&mut self) {
         self.record = None;
     }
@@ -218,7 +218,7 @@ impl Store {
         self.filter(FilterEvent::Claim(claim))
     }
 
-    /// A claim that has to be granted.
+    /// Claims the key for execution `number`. Panics unless the claim is granted.
     pub(super) fn claimed(&mut self, number: u8, on_ambiguous: OnAmbiguous) -> Ticket {
         let claimed = granted(self.claim(claim(number, on_ambiguous)));
         ticket(number, &claimed)
@@ -228,7 +228,7 @@ impl Store {
         self.filter(FilterEvent::Renew(ticket.clone()))
     }
 
-    /// The execution brings its own response.
+    /// The execution reports a 201 response that is tagged with its number.
     pub(super) fn complete(&mut self, ticket: &Ticket) -> Reply {
         let outcome = outcome(ticket.execution.0[0]);
         self.filter(FilterEvent::Complete { ticket: ticket.clone(), outcome })
@@ -238,7 +238,7 @@ impl Store {
         self.filter(FilterEvent::Fail(failure(ticket, kind)))
     }
 
-    /// The execution brings a final response with `status`.
+    /// The execution reports a final response with `status`.
     pub(super) fn answer(&mut self, ticket: &Ticket, status: u16) -> Reply {
         let outcome =
             Sealed { status, kind: FinalKind::of(status, None), ..outcome(ticket.execution.0[0]) };
@@ -281,7 +281,7 @@ impl Store {
         }
     }
 
-    /// The operator acts on what there is right now.
+    /// An operator releases the key, with an up-to-date view of its record.
     pub(super) fn release(&mut self, force: bool) -> OperatorReply {
         self.operator(self.seen(), release(force))
     }
@@ -295,12 +295,12 @@ impl Store {
         self.operator(self.seen(), OperatorEvent::Resolve { outcome, force: false })
     }
 
-    /// The service answers "not done".
+    /// Asked whether the request took effect, the service answers "not done".
     pub(super) fn close(&mut self) -> OperatorReply {
         self.operator(self.seen(), OperatorEvent::Close)
     }
 
-    /// The service answers "done".
+    /// Asked whether the attempt of `ticket` took effect, the service answers "done".
     pub(super) fn note_done(&mut self, ticket: &Ticket) -> OperatorReply {
         let (execution, fence) = (ticket.execution, ticket.fence);
         let event = OperatorEvent::NoteDone {
@@ -316,13 +316,13 @@ impl Store {
         Standing::of(self.the_record())
     }
 
-    /// The operator waits until the record can be deleted.
+    /// An operator waits until the record is old enough to be deleted, and deletes it.
     pub(super) fn forget(&mut self) -> OperatorReply {
         self.pass(REST_US);
         self.operator(self.seen(), OperatorEvent::Forget)
     }
 
-    /// The one-word name of the record's state.
+    /// The name of the record's state.
     pub(super) fn state(&self) -> &'static str {
         use crate::record::State;
         match self.record.as_ref().map(|record| &record.state) {
@@ -344,7 +344,7 @@ impl Store {
     }
 }
 
-/// The grant in a claim's answer.
+/// Returns the granted claim in `reply`. Panics on any other reply.
 #[track_caller]
 pub(super) fn granted(reply: Reply) -> Claimed {
     match reply {
@@ -367,16 +367,16 @@ pub(super) fn replay(number: u8) -> Verdict {
     Verdict::Completed(outcome(number))
 }
 
-// === stores in each state, of execution 1 ===
+// === stores whose key execution 1 has claimed, one for each state ===
 
-/// In progress, with its lease alive.
+/// A key that is in progress, with a live lease.
 pub(super) fn live(on_ambiguous: OnAmbiguous) -> (Store, Ticket) {
     let mut store = Store::new();
     let ticket = store.claimed(1, on_ambiguous);
     (store, ticket)
 }
 
-/// In progress, past its lease.
+/// A key that is in progress, and whose lease has expired.
 pub(super) fn lost(on_ambiguous: OnAmbiguous) -> (Store, Ticket) {
     let (mut store, ticket) = live(on_ambiguous);
     store.pass(LEASE);
@@ -389,21 +389,21 @@ pub(super) fn completed() -> (Store, Ticket) {
     (store, ticket)
 }
 
-/// Retryable, since the upstream said so.
+/// A key that is retryable, because the upstream said that it did nothing.
 pub(super) fn retryable(on_ambiguous: OnAmbiguous) -> (Store, Ticket) {
     let (mut store, ticket) = live(on_ambiguous);
     assert_eq!(store.fail(&ticket, FailKind::NotDone), Reply::Reported);
     (store, ticket)
 }
 
-/// Held, since the execution itself said that it does not know.
+/// A key that is held, because its execution reported an unknown outcome.
 pub(super) fn held() -> (Store, Ticket) {
     let (mut store, ticket) = live(HOLD);
     assert_eq!(store.fail(&ticket, FailKind::Ambiguous), Reply::Reported);
     (store, ticket)
 }
 
-/// Held, since execution 2 found the lease of execution 1 lost.
+/// A key that is held, because execution 2 found that the lease of execution 1 had expired.
 pub(super) fn held_by_lost_lease() -> (Store, Ticket) {
     let (mut store, ticket) = lost(HOLD);
     let held = Verdict::Held { last_status: None };

@@ -1,4 +1,4 @@
-//! Keys that pass to a different request, and keys that must not.
+//! When a different request may take over a used key, and when it must not.
 
 use super::fixture::*;
 use crate::budget::{Budget, Limits};
@@ -49,7 +49,7 @@ fn redirect(store: &mut Store, ticket: &Ticket, to: u8) -> Verdict {
 }
 
 #[test]
-fn a_claim_is_asked_for_its_deliveries_only_after_a_redirect() {
+fn a_claim_is_asked_for_its_redirect_digests_only_after_a_redirect() {
     let omitting = |number, request| Claim {
         deliveries: Vec::new(),
         omits_deliveries: true,
@@ -57,7 +57,8 @@ fn a_claim_is_asked_for_its_deliveries_only_after_a_redirect() {
     };
     let asked = Reply::ClaimAgain(Detour::Deliveries);
     let mut store = Store::new();
-    // Unlike that of an older filter, its attempt can free the key.
+    // A 400 frees the key for another request, although the claim omits its redirect digests.
+    // With an older filter's claim, the key would stay bound.
     reject(&mut store, omitting(1, 3), 400);
     let first = run(&mut store, omitting(2, 1));
     redirect(&mut store, &first, 2);
@@ -67,7 +68,7 @@ fn a_claim_is_asked_for_its_deliveries_only_after_a_redirect() {
 }
 
 #[test]
-fn late_copies_and_waiters_do_not_take_a_key_back() {
+fn a_delayed_or_waiting_claim_does_not_take_a_key_back_from_a_different_request() {
     let mut store = Store::new();
     reject(&mut store, of(1, 1), 400);
     reject(&mut store, of(2, 2), 400);
@@ -76,7 +77,7 @@ fn late_copies_and_waiters_do_not_take_a_key_back() {
 }
 
 #[test]
-fn a_possible_effect_outlasts_releases_and_the_history() {
+fn a_key_that_may_have_had_an_effect_rejects_other_requests_despite_releases_and_retries() {
     let doubts: [fn(&mut Store); 6] = [
         |store| reject(store, of(1, 1), 503),
         |store| reject(store, claim(1, REEXECUTE), 400),
@@ -111,7 +112,7 @@ fn a_possible_effect_outlasts_releases_and_the_history() {
 }
 
 #[test]
-fn a_different_request_waits_needs_a_retry_token_and_keeps_the_derived_key() {
+fn a_request_that_takes_over_a_key_obeys_retry_limits_and_keeps_the_upstream_key() {
     let mut store = Store::new();
     let fail = failure(&run(&mut store, of(1, 1)), FailKind::NotDone);
     store.filter(FilterEvent::Fail(Fail { retry_after_us: SECOND, ..fail }));
@@ -128,7 +129,7 @@ fn a_different_request_waits_needs_a_retry_token_and_keeps_the_derived_key() {
 }
 
 #[test]
-fn challenges_and_redirects_need_no_budget_up_to_a_limit() {
+fn retries_after_a_402_challenge_or_a_redirect_need_no_retry_budget_up_to_a_limit() {
     let (mut challenged, mut redirected, last) = (Store::new(), Store::new(), HOPS_MAX as u8 + 1);
     for number in 1..=last {
         reject(&mut challenged, priced(of(number, 1)), 402);
@@ -140,7 +141,7 @@ fn challenges_and_redirects_need_no_budget_up_to_a_limit() {
 }
 
 #[test]
-fn every_status_of_a_followed_redirect_needs_no_budget() {
+fn a_retry_after_a_301_302_307_or_308_needs_no_retry_budget() {
     for (status, is_free) in [(301, true), (302, true), (307, true), (308, true), (400, false)] {
         let mut store = Store::new();
         reject(&mut store, of(1, 1), status);
@@ -168,7 +169,7 @@ fn a_redirected_request_never_runs_again() {
 }
 
 #[test]
-fn hops_with_one_fingerprint_run_once_each() {
+fn each_redirect_hop_runs_once_even_with_the_same_fingerprint() {
     let moved = |number| Claim { deliveries: vec![[2; 32]], ..of(number, 1) };
     let mut store = Store::new();
     let first = run(&mut store, of(1, 1));
@@ -232,7 +233,7 @@ fn following_a_redirect_does_not_clear_an_earlier_unknown_attempt() {
 }
 
 #[test]
-fn the_refusal_of_a_forgery_stays_in_the_timeline_of_the_real_event() {
+fn a_refused_forged_webhook_stays_in_the_attempt_list_of_the_real_webhook() {
     let mut store = Store::new();
     let ticket = run(&mut store, of(1, 1));
     let (fence, only_for) = (ticket.fence, Some(Box::new([1; 32])));
@@ -254,7 +255,7 @@ fn event(mut claim: Claim) -> Claim {
 }
 
 #[test]
-fn an_event_costs_no_budget_after_a_refused_forgery() {
+fn a_webhook_needs_no_retry_budget_after_a_forgery_with_its_id_was_refused() {
     for (status, is_free) in [(400, true), (503, false)] {
         let mut store = Store::new();
         reject(&mut store, event(of(1, 1)), status);
@@ -267,7 +268,7 @@ fn an_event_costs_no_budget_after_a_refused_forgery() {
 }
 
 #[test]
-fn an_event_waits_for_a_running_forgery_and_is_held_only_after_its_lease() {
+fn a_webhook_waits_for_a_running_forgery_and_is_held_only_after_the_lease_expires() {
     let delivery = |number| event(Claim { terms: terms(HOLD), ..of(number, number) });
     let mut store = Store::new();
     run(&mut store, delivery(1));
@@ -277,7 +278,7 @@ fn an_event_waits_for_a_running_forgery_and_is_held_only_after_its_lease() {
 }
 
 #[test]
-fn a_request_for_another_host_is_compared_again_unless_its_filter_cannot_do_that() {
+fn a_request_for_another_host_is_compared_using_the_stored_host_if_its_filter_supports_it() {
     for (recipe, reply) in [(7, Reply::ClaimAgain(Detour::Host(subject().host))), (0, MISMATCH)] {
         let (mut store, mut first, mut second) = (Store::new(), of(1, 1), of(2, 2));
         (first.candidates[0].recipe, second.candidates[0].recipe) = (recipe, recipe);
@@ -308,7 +309,7 @@ fn an_authenticated_claim_removes_the_limits_for_unauthenticated_keys() {
 }
 
 #[test]
-fn to_follow_a_redirect_clears_no_earlier_unknown_outcome() {
+fn the_claim_that_follows_a_redirect_keeps_an_earlier_unknown_outcome_in_the_record() {
     let mut store = Store::new();
     let first = run(&mut store, of(1, 1));
     store.fail(&first, FailKind::Ambiguous);

@@ -1,4 +1,4 @@
-//! What a client hears besides the service's status.
+//! Hint headers on the service's response, which tell a client its key's state and whether to retry.
 
 use super::fixture::{ASK, HOLD, REEXECUTE};
 use crate::http::classify::challenge::Challenge;
@@ -13,7 +13,7 @@ fn response(status: u16) -> UpstreamResponse<'static> {
 }
 
 #[test]
-fn a_result_gets_a_hint_only_if_its_status_would_mislead() {
+fn a_final_response_gets_retry_hint_headers_only_if_its_status_would_mislead() {
     let table = [
         (Succeeded, 201, false),
         (Declined, 402, false),
@@ -35,7 +35,7 @@ fn a_result_gets_a_hint_only_if_its_status_would_mislead() {
 }
 
 #[test]
-fn a_response_that_does_not_end_its_key_says_whether_a_retry_helps() {
+fn a_non_final_response_tells_the_client_whether_a_retry_helps() {
     let challenge = Some(Challenge::BeforeWork);
     let advice = Advice::of(|name| (name == "x-should-retry").then_some("false"));
     let table = [
@@ -65,7 +65,7 @@ fn a_response_that_does_not_end_its_key_says_whether_a_retry_helps() {
 }
 
 #[test]
-fn a_stream_gets_a_hint_if_it_could_pass_for_a_decline_or_a_success() {
+fn a_streamed_response_gets_hint_headers_if_it_could_be_mistaken_for_a_decline_or_success() {
     let accepted = |outcome| UpstreamResponse { outcome: Some(outcome), ..response(202) };
     for plain in [response(200), response(401), response(503), accepted(b"final")] {
         assert_eq!(Hint::for_stream(&plain), None, "{plain:?}");
@@ -77,7 +77,7 @@ fn a_stream_gets_a_hint_if_it_could_pass_for_a_decline_or_a_success() {
 }
 
 #[test]
-fn a_hint_has_the_headers_that_client_libraries_obey() {
+fn a_retry_hint_has_the_headers_that_client_libraries_obey() {
     let expected = [
         ("x-should-retry", "true"),
         ("stripe-should-retry", "true"),

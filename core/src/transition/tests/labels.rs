@@ -1,4 +1,4 @@
-//! Several keys of one order: their histories, a held key that runs again, and second successes.
+//! Keys that share an order label: the label index, a held key that runs again, and second payments of the order.
 
 use super::fixture::*;
 use crate::key::identity::Identity;
@@ -12,7 +12,7 @@ use crate::time::StoreTime;
 use crate::transition::OtherKeysVerdict::{Hold, Run, Wait};
 use crate::transition::duplicates::Finding;
 
-/// A key that has run and got its standing `number` seconds after the start.
+/// The label index's entry for a key that ran and reached `standing` `number` seconds after the start.
 fn note(number: u8, standing: Standing) -> LabelledKey {
     let at_us = START.0 + u64::from(number) * SECOND;
     LabelledKey {
@@ -30,7 +30,7 @@ fn note(number: u8, standing: Standing) -> LabelledKey {
     }
 }
 
-/// A labelled key that an operator has released ten seconds after the start.
+/// A key with an order label, which an operator has released ten seconds after the start.
 fn released(accepts_other_keys: bool) -> Store {
     let (mut store, _) = held();
     store.record.as_mut().unwrap().subject.label = "order-1001".to_owned();
@@ -64,7 +64,7 @@ fn a_held_key_runs_again_only_if_no_other_key_may_have_paid() {
 }
 
 #[test]
-fn a_payment_outweighs_a_running_key_and_counts_from_when_it_became_known() {
+fn a_payment_learned_of_after_a_release_holds_the_key_even_if_a_third_key_is_running() {
     let running = OrderKey { note: note(15, Running), is_open: true };
     let paid_late = LabelledKey { at_us: START.0 + 20 * SECOND, ..note(5, Succeeded) };
     let others = [running, OrderKey { note: paid_late, is_open: false }];
@@ -82,13 +82,13 @@ fn another_keys_success_dates_from_the_services_done_answer() {
 }
 
 #[test]
-fn unreadable_keys_hold_a_key_unless_its_operator_has_overridden_a_doubt() {
+fn a_released_key_is_held_if_its_orders_keys_are_unreadable_unless_an_operator_overrode_it() {
     assert_eq!(recheck::verdict(released(false).the_record(), None), Hold);
     assert_eq!(recheck::verdict(released(true).the_record(), None), Run);
 }
 
 #[test]
-fn the_claim_of_a_key_that_was_held_follows_the_verdict_on_other_keys() {
+fn a_released_keys_retry_waits_or_is_held_depending_on_the_orders_other_keys() {
     let mut store = released(false);
     store.env.other_keys = Wait;
     assert!(matches!(store.claim(claim(2, HOLD)), Reply::NotClaimed(Verdict::RetryLater { .. })));
@@ -97,7 +97,7 @@ fn the_claim_of_a_key_that_was_held_follows_the_verdict_on_other_keys() {
 }
 
 #[test]
-fn other_keys_do_not_stop_a_key_that_was_never_held_or_whose_labels_repeat() {
+fn an_orders_other_keys_do_not_stop_an_instalment_or_a_key_that_was_never_held() {
     let (mut never_held, _) = retryable(HOLD);
     never_held.record.as_mut().unwrap().subject.label = "order-1001".to_owned();
     let mut instalment = released(false);
@@ -108,10 +108,10 @@ fn other_keys_do_not_stop_a_key_that_was_never_held_or_whose_labels_repeat() {
     }
 }
 
-// --- second successes ---
+// --- second payments of one order ---
 
 #[test]
-fn each_success_after_the_first_under_one_rule_is_listed_in_any_order() {
+fn each_further_payment_of_an_order_under_one_rule_is_a_duplicate_however_keys_are_sorted() {
     let (store, _) = completed();
     let record = Some(store.the_record());
     let refund = LabelledKey { rule: "refunds".to_owned(), ..note(3, Succeeded) };
@@ -133,7 +133,7 @@ fn each_success_after_the_first_under_one_rule_is_listed_in_any_order() {
 }
 
 #[test]
-fn the_label_check_and_a_done_answer_report_the_same_second_payment() {
+fn the_order_label_check_and_the_services_done_answer_report_the_same_second_payment() {
     let (paid, _) = completed();
     let (mut asked, ticket) = held();
     let execution = ticket.execution;
@@ -153,7 +153,7 @@ fn the_label_check_and_a_done_answer_report_the_same_second_payment() {
 }
 
 #[test]
-fn a_refusal_after_a_503_may_hide_a_second_success() {
+fn a_422_after_a_503_is_listed_as_a_possible_second_payment_of_the_order() {
     let (paid, _) = completed();
     for (status, listed) in [(422, 1), (402, 0)] {
         let (mut store, first) = live(REEXECUTE);
@@ -172,7 +172,7 @@ fn a_refusal_after_a_503_may_hide_a_second_success() {
     }
 }
 
-// --- histories ---
+// --- the index of keys by order label ---
 
 fn history_of_client(standings: impl IntoIterator<Item = Standing>) -> LabelHistory {
     let mut history = LabelHistory::default();
@@ -183,7 +183,7 @@ fn history_of_client(standings: impl IntoIterator<Item = Standing>) -> LabelHist
 }
 
 #[test]
-fn other_clients_that_fill_a_history_do_not_hide_a_clients_keys() {
+fn other_clients_that_fill_an_order_labels_index_do_not_hide_a_clients_keys() {
     let (early, late) = (note(1, Unknown), note(100, Succeeded));
     let mut shared = LabelHistory::default();
     shared.add(&early);
@@ -204,7 +204,7 @@ fn other_clients_that_fill_a_history_do_not_hide_a_clients_keys() {
 }
 
 #[test]
-fn keys_that_an_older_server_has_left_out_are_missing_until_they_have_expired() {
+fn a_label_index_is_incomplete_until_the_keys_that_an_older_server_left_out_have_expired() {
     let until = START.plus(TTL);
     let mut shared = LabelHistory { overflows_until_us: Some(until.0), ..LabelHistory::default() };
     let lacks_own_keys = |shared: &LabelHistory, now: StoreTime| {
@@ -216,14 +216,14 @@ fn keys_that_an_older_server_has_left_out_are_missing_until_they_have_expired() 
 }
 
 #[test]
-fn declines_make_room_in_a_clients_history() {
+fn a_clients_full_order_label_index_evicts_a_decline_to_add_a_success() {
     let history = history_of_client([Declined; 2 * KEYS_MAX].into_iter().chain([Succeeded]));
     assert_eq!(history.keys.last().map(|key| key.standing), Some(Succeeded));
     assert_eq!((history.keys.len(), history.overflows_until_us), (KEYS_MAX, None));
 }
 
 #[test]
-fn a_clients_full_history_keeps_its_latest_success_and_a_count() {
+fn a_clients_full_order_label_index_keeps_the_latest_success_and_counts_omitted_ones() {
     let mut history = history_of_client([Unknown; KEYS_MAX].into_iter().chain([Succeeded; 3]));
     let latest = note(KEYS_MAX as u8 + 3, Succeeded);
     for repeated in [&latest, &note(KEYS_MAX as u8 + 1, Succeeded)] {

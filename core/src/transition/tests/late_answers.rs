@@ -1,4 +1,4 @@
-//! What an answer after the timeout does to a key.
+//! What a response that the service sends after the timeout (a late answer) does to a key.
 
 use super::fixture::*;
 use crate::operation::{
@@ -123,7 +123,7 @@ fn a_late_success_after_a_release_and_a_retry_is_a_suspected_duplicate() {
 }
 
 #[test]
-fn after_a_later_attempt_has_started_no_other_late_answer_counts() {
+fn a_late_failure_or_redirect_does_not_decide_the_key_once_a_newer_attempt_has_started() {
     let answers: [fn(&mut Store, &Ticket) -> Reply; 4] = [
         |store, first| late_outcome(store, first, 402),
         |store, first| {
@@ -171,7 +171,7 @@ fn a_late_answer_does_not_replace_what_an_operator_has_resolved() {
 }
 
 #[test]
-fn a_streamed_response_replaces_only_the_tombstone_of_its_own_execution() {
+fn a_streamed_response_replaces_only_the_placeholder_that_its_own_execution_stored() {
     let (mut store, ticket) = live(HOLD);
     let (tombstone, whole) = (outcome(1), Sealed { text: vec![1; 8], ..outcome(1) });
     let late = Ticket { is_late: true, ..ticket.clone() };
@@ -198,7 +198,7 @@ fn a_streamed_response_replaces_only_the_tombstone_of_its_own_execution() {
 }
 
 #[test]
-fn a_call_is_open_until_it_ends_or_an_operator_accepts_it() {
+fn a_timed_out_call_counts_as_open_until_the_wait_ends_or_an_operator_releases_the_key() {
     let (mut store, _) = timed_out(HOLD);
     let (now, end) = (store.env.now, store.env.now.plus(LISTENS));
     let may_be_open =
@@ -210,7 +210,7 @@ fn a_call_is_open_until_it_ends_or_an_operator_accepts_it() {
 }
 
 #[test]
-fn a_late_answer_leaves_the_attempts_in_their_order() {
+fn a_late_answer_does_not_reorder_the_keys_attempts() {
     let (mut store, first) = timed_out(HOLD);
     store.release(false);
     let second = store.claimed(2, HOLD);
@@ -233,7 +233,7 @@ fn a_late_decline_of_a_replaced_attempt_is_recorded_once_and_keeps_the_revision(
 }
 
 #[test]
-fn a_replaced_attempt_stops_counting_once_it_reports_that_it_did_nothing() {
+fn a_replaced_attempt_that_reports_no_effect_stops_counting_towards_the_attempt_limit() {
     for (kind, reporter, sent) in
         [(FailKind::NotDone, 1, 1), (FailKind::Ambiguous, 1, 2), (FailKind::NotDone, 9, 2)]
     {
@@ -245,7 +245,7 @@ fn a_replaced_attempt_stops_counting_once_it_reports_that_it_did_nothing() {
 }
 
 #[test]
-fn a_late_error_or_a_close_ends_the_wait_for_a_late_answer() {
+fn a_late_500_or_the_services_not_done_answer_ends_the_wait_for_a_late_response() {
     let (mut store, ticket) = live(HOLD);
     store.unknown(&ticket, Timing::TimedOut { listens_us: 60 * SECOND }, None);
     let attempt = |store: &Store| store.the_record().attempts.get(ticket.fence).copied().unwrap();
@@ -257,7 +257,7 @@ fn a_late_error_or_a_close_ends_the_wait_for_a_late_answer() {
 }
 
 #[test]
-fn a_failure_that_comes_after_an_operators_result_is_written_down() {
+fn a_failure_after_an_operators_resolve_is_recorded_and_the_key_stays_completed() {
     let (mut store, ticket) = live(HOLD);
     store.resolve(true);
     store.fail(&ticket, FailKind::NotDone);

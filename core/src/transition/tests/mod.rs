@@ -1,5 +1,5 @@
-//! Tests of the transitions: every cell of the table, every safeguard, every run that once went
-//! wrong, random histories, and an exhaustive model with gateways, servers and a store.
+//! Tests of a record's state transitions: each event in each state, every safeguard, every run that once went
+//! wrong, random sequences of events, and an exhaustive model with gateways, servers and a store.
 
 mod doubts;
 mod fixture;

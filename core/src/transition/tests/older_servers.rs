@@ -1,4 +1,4 @@
-//! Records that an older server has written, which drops their attempts.
+//! Records that an older server version has rewritten. Such a server drops a record's list of attempts.
 
 use super::fixture::*;
 use crate::doubt::{Case, Decision, Doubt, OtherKeys, doubts};
@@ -9,7 +9,7 @@ use crate::wire::{Message, decode_record, encode_record, record_v1};
 
 const TIMED_OUT: Timing = Timing::TimedOut { listens_us: 60 * SECOND };
 
-/// The same store after an older server has written its record.
+/// A copy of `store` after an older server has rewritten the record, and so dropped its list of attempts.
 fn rewritten(store: &Store) -> Store {
     let bytes = encode_record(store.the_record().clone());
     assert_eq!(decode_record(&bytes).as_ref(), Ok(store.the_record()));
@@ -41,7 +41,7 @@ fn standing_after_refused_retry(mut store: Store) -> Standing {
 }
 
 #[test]
-fn a_key_keeps_its_standing_its_doubts_and_the_reply_to_its_retry() {
+fn a_key_rewritten_by_an_older_server_keeps_its_state_warnings_and_reply_to_retries() {
     let table = [
         (completed().0, Succeeded),
         (after(live(HOLD), |store, ticket| store.answer(ticket, 422)), Declined),
@@ -80,7 +80,7 @@ fn a_key_keeps_its_standing_its_doubts_and_the_reply_to_its_retry() {
 }
 
 #[test]
-fn a_refusal_is_a_decline_only_if_the_earlier_attempt_has_had_no_effect() {
+fn after_an_older_servers_write_a_422_is_a_decline_only_if_earlier_attempts_had_no_effect() {
     assert_eq!(standing_after_refused_retry(lost(REEXECUTE).0), Unknown);
     assert_eq!(standing_after_refused_retry(unknown(REEXECUTE, Timing::HungUp, None)), Unknown);
     assert_eq!(standing_after_refused_retry(retryable(REEXECUTE).0), Declined);
@@ -89,7 +89,7 @@ fn a_refusal_is_a_decline_only_if_the_earlier_attempt_has_had_no_effect() {
 }
 
 #[test]
-fn a_refusal_after_a_503_is_no_decline() {
+fn a_422_after_a_503_is_not_a_decline_even_after_an_older_servers_write() {
     let store = after(live(REEXECUTE), |store, ticket| {
         let fail = Fail { status: Some(503), ..failure(ticket, FailKind::Unavailable) };
         store.filter(FilterEvent::Fail(fail))
@@ -101,7 +101,7 @@ fn a_refusal_after_a_503_is_no_decline() {
 }
 
 #[test]
-fn done_after_a_resolve_as_failed_still_outranks_the_failure() {
+fn the_services_done_answer_outranks_a_resolve_as_failed_after_an_older_servers_write() {
     let (mut store, ticket) = held();
     store.resolve_as_failed();
     store.note_done(&ticket);
@@ -109,7 +109,7 @@ fn done_after_a_resolve_as_failed_still_outranks_the_failure() {
 }
 
 #[test]
-fn the_rejection_of_a_closed_attempt_is_still_not_the_result() {
+fn a_409_for_an_attempt_answered_not_done_is_not_the_result_after_an_older_servers_write() {
     let (mut store, first) = lost(ASK);
     store.close();
     let mut store = rewritten(&store);
@@ -117,14 +117,14 @@ fn the_rejection_of_a_closed_attempt_is_still_not_the_result() {
 }
 
 #[test]
-fn a_released_key_still_looks_at_what_other_keys_have_done_since() {
+fn a_released_key_still_checks_its_orders_other_keys_after_an_older_servers_write() {
     let store = rewritten(&after(held(), |store, _| store.release(false)));
     let attempts = &store.the_record().attempts;
     assert_eq!((attempts.was_held, attempts.other_keys_accepted_at), (true, store.env.now));
 }
 
 #[test]
-fn the_usual_record_stores_no_attempts() {
+fn a_record_whose_only_attempt_is_running_or_has_succeeded_stores_no_attempt_list() {
     for (store, _) in [live(HOLD), completed()] {
         let bytes = encode_record(store.the_record().clone());
         assert_eq!(record_v1::Record::decode(&bytes[1..]).unwrap().attempts, None);

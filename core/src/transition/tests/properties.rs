@@ -1,4 +1,4 @@
-//! Random histories of a few keys: what holds after every step, whatever came before.
+//! Random sequences of operations on a few keys, and the invariants that hold after every step.
 
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -27,7 +27,7 @@ enum Step {
     Unheard(u8),
     Look,
     Operate(OperatorEvent),
-    /// A server that has asked looks at the key, and acts at once.
+    /// A server reads the key, and at once applies the service's answer about an unknown outcome.
     Follow(OperatorEvent),
 }
 
@@ -76,7 +76,7 @@ fn steps() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// The last execution is of another request.
+/// Which request an execution sends: the last execution sends request 2, and all others request 1.
 fn request_of(execution: u8) -> u8 {
     if execution + 1 == EXECUTIONS { 2 } else { 1 }
 }
@@ -92,7 +92,7 @@ impl Key {
         }
     }
 
-    /// The event that `step` stands for, and by which execution, where it is an event.
+    /// The number of the execution that takes `step`, and the event that it sends. `None` if it sends no event.
     fn event(&self, step: &Step) -> Option<(u8, Event)> {
         let ticket = |by: &u8| self.tickets[usize::from(*by)].clone();
         let (by, event) = match step {
@@ -202,7 +202,7 @@ impl Key {
         self.grants += 1;
     }
 
-    /// The same operation again, at once: same answer, nothing changes, nothing is counted.
+    /// Checks that repeating a gateway's operation at once gets the same reply, and changes no record or counter.
     fn check_repeat(&self, event: &Event, reply: &Reply) {
         if let Event::Operator { .. } = event {
             return;
@@ -219,8 +219,8 @@ impl Key {
     }
 }
 
-/// A response only goes to its own request. A rejected or fenced execution gets the record's
-/// verdict.
+/// Checks that a response replayed to a rejected or fenced execution is the stored one,
+/// and belongs to that execution's request.
 fn check_told(by: u8, before: Option<&Record>, reply: &Reply) {
     let (Reply::NotClaimed(told) | Reply::Fenced(told)) = reply else { return };
     let Verdict::Completed(outcome) = told else { return };
@@ -234,7 +234,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 256, ..ProptestConfig::default() })]
 
     #[test]
-    fn random_histories_keep_the_invariants(history in vec((0..KEYS, steps()), 1..80)) {
+    fn random_sequences_of_operations_keep_a_records_invariants(history in vec((0..KEYS, steps()), 1..80)) {
         let mut keys: [Key; KEYS] = std::array::from_fn(|_| Key::new());
         for (at, step) in &history {
             keys[*at].take(step);
@@ -246,7 +246,7 @@ proptest! {
     }
 
     #[test]
-    fn the_verdict_matches_the_state_after_every_step(history in vec(steps(), 1..40)) {
+    fn the_reply_to_a_duplicate_matches_the_records_state_after_every_step(history in vec(steps(), 1..40)) {
         let mut key = Key::new();
         for step in &history {
             key.take(step);

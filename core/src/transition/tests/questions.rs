@@ -1,4 +1,5 @@
-//! A rule that asks: the table's rows *Close* and *Stop asking*, when a server asks, and what retries hear.
+//! Rules that ask the service whether a request took effect: the operations *Close* and *Stop asking*,
+//! when a server asks, and what retries get meanwhile.
 
 use super::fixture::*;
 use crate::budget::{Budget, Limits};
@@ -54,10 +55,10 @@ fn unknown(store: &Store) -> Option<UnknownOutcome> {
     store.the_record().unknown_outcome(store.env.now, store.env.resumed_at)
 }
 
-// --- Close ---
+// --- Close: the service answers "not done" ---
 
 #[test]
-fn only_a_key_with_an_unknown_outcome_is_closed() {
+fn the_services_not_done_answer_frees_only_a_key_with_an_unknown_outcome() {
     let cases = [
         (live(ASK), OperatorReply::Live),
         (lost(ASK), OperatorReply::Released),
@@ -76,7 +77,7 @@ fn only_a_key_with_an_unknown_outcome_is_closed() {
 }
 
 #[test]
-fn an_answer_about_one_attempt_does_nothing_to_the_next() {
+fn the_services_answer_about_one_attempt_does_not_affect_the_next_attempt() {
     let (mut store, _) = asking();
     let first = store.seen();
     store.close();
@@ -89,7 +90,7 @@ fn an_answer_about_one_attempt_does_nothing_to_the_next() {
 }
 
 #[test]
-fn a_payment_that_always_fails_gets_growing_pauses_and_never_runs_out_of_attempts() {
+fn a_payment_always_answered_not_done_gets_growing_backoff_and_never_runs_out_of_attempts() {
     let mut store = Store::new();
     for (number, pause_s) in (1..).zip([0, 1, 2, 4, 8, 16, 20, 20]) {
         let ticket = store.claimed(number, ASK);
@@ -109,7 +110,7 @@ fn a_payment_that_always_fails_gets_growing_pauses_and_never_runs_out_of_attempt
 }
 
 #[test]
-fn the_retry_of_a_closed_key_uses_only_the_rules_budget() {
+fn a_retry_after_a_not_done_answer_uses_the_rules_retry_budget_but_not_the_clients() {
     let limits = Some(Limits { ratio_permille: 100, min_per_s: 1, window_s: 10 });
     let budget = Budget { rule: limits, client: limits };
     let (mut store, _) = closed();
@@ -118,7 +119,7 @@ fn the_retry_of_a_closed_key_uses_only_the_rules_budget() {
 }
 
 #[test]
-fn one_waiting_retry_runs_after_a_close_and_the_others_do_not_follow_its_failure() {
+fn one_waiting_retry_runs_after_a_not_done_answer_and_the_others_do_not_run_if_it_fails() {
     let waiting = |number| Claim { waited: true, ..claim(number, ASK) };
     let (mut store, _) = closed();
     let second = ticket(2, &granted(store.claim(waiting(2))));
@@ -127,7 +128,7 @@ fn one_waiting_retry_runs_after_a_close_and_the_others_do_not_follow_its_failure
 }
 
 #[test]
-fn a_closed_key_does_not_pass_to_another_request() {
+fn a_not_done_answer_does_not_free_the_key_for_a_different_request() {
     let request = |number| Claim {
         candidates: vec![candidate(number)],
         deliveries: vec![[number; 32]],
@@ -141,7 +142,7 @@ fn a_closed_key_does_not_pass_to_another_request() {
 }
 
 #[test]
-fn the_rejection_of_a_closed_attempt_is_not_the_result_of_the_key() {
+fn a_409_for_an_attempt_already_answered_not_done_is_not_the_keys_result() {
     for is_late in [false, true] {
         let (mut store, first) = lost(ASK);
         let rejection = FilterEvent::Complete {
@@ -161,7 +162,7 @@ fn the_rejection_of_a_closed_attempt_is_not_the_result_of_the_key() {
 }
 
 #[test]
-fn the_attempt_after_a_close_can_be_declined() {
+fn the_attempt_after_the_services_not_done_answer_can_be_declined() {
     let (mut store, _) = closed();
     let ticket = store.claimed(2, ASK);
     store.filter(FilterEvent::Complete {
@@ -172,7 +173,7 @@ fn the_attempt_after_a_close_can_be_declined() {
 }
 
 #[test]
-fn a_success_counts_although_the_service_has_closed_its_attempt() {
+fn a_success_counts_although_the_service_has_answered_not_done_for_its_attempt() {
     let (mut store, first) = closed();
     let mut retried = store.clone();
     assert_eq!(store.complete(&first), Reply::Reported);
@@ -184,7 +185,7 @@ fn a_success_counts_although_the_service_has_closed_its_attempt() {
 }
 
 #[test]
-fn a_closed_key_waits_for_a_retry_and_expires_without_a_report() {
+fn a_key_answered_not_done_waits_for_a_retry_and_does_not_expire_as_unresolved() {
     let (mut store, _) = closed();
     assert_eq!(Standing::of(store.the_record()), Standing::WaitsForRetry);
     assert!(!store.the_record().is_undecided());
@@ -204,7 +205,7 @@ fn unauthenticated_senders_cannot_fill_the_store_with_keys_answered_not_done() {
 }
 
 #[test]
-fn a_restored_record_keeps_its_attempts_and_is_asked_about() {
+fn a_record_restored_after_data_loss_keeps_its_attempt_count_and_the_service_is_still_asked() {
     let (mut store, _) = closed();
     let second = store.claimed(2, ASK);
     store.lose();
@@ -214,7 +215,7 @@ fn a_restored_record_keeps_its_attempts_and_is_asked_about() {
     assert_eq!(store.claim(claim(3, ASK)), ASKING);
 }
 
-// --- StopAsking, and what retries hear ---
+// --- StopAsking leaves a key to an operator; what retries get before and after ---
 
 #[test]
 fn a_key_that_is_left_to_a_person_stays_held_and_keeps_its_revision() {
@@ -229,7 +230,7 @@ fn a_key_that_is_left_to_a_person_stays_held_and_keeps_its_revision() {
 }
 
 #[test]
-fn stop_asking_changes_no_key_that_does_not_ask() {
+fn stop_asking_changes_nothing_if_the_keys_rule_does_not_ask_the_service() {
     let cases = [
         (completed(), OperatorReply::AlreadyCompleted),
         (held(), OperatorReply::StoppedAsking),
@@ -241,7 +242,7 @@ fn stop_asking_changes_no_key_that_does_not_ask() {
 }
 
 #[test]
-fn retries_are_told_to_come_back_for_a_limited_time_even_if_no_server_asks() {
+fn retries_are_told_to_come_back_for_a_limited_time_even_if_no_server_asks_the_service() {
     let (mut store, _) = asking();
     store.pass(PATIENCE_US - SECOND);
     assert_eq!(store.claim(claim(2, ASK)), ASKING);
@@ -260,7 +261,7 @@ fn ask_is_stricter_than_reexecute_and_hold_is_stricter_than_ask() {
 }
 
 #[test]
-fn the_service_is_not_asked_about_a_request_that_was_only_observed() {
+fn the_service_is_not_asked_about_a_request_that_ran_in_observe_mode() {
     let kind = MarkKind::Observed {
         namespace: subject().namespace,
         fingerprint: candidate(1).fingerprint.digest.to_vec(),
@@ -274,10 +275,10 @@ fn the_service_is_not_asked_about_a_request_that_was_only_observed() {
     assert_eq!(step.record.unwrap().terms.on_ambiguous, HOLD);
 }
 
-// --- when a server asks ---
+// --- when a server asks the service about an unknown outcome ---
 
 #[test]
-fn the_question_says_why_the_outcome_is_unknown() {
+fn the_question_to_the_service_says_why_the_outcome_is_unknown() {
     let cases = [
         (live(ASK), None),
         (closed(), None),
@@ -308,7 +309,7 @@ fn the_service_is_not_asked_while_a_gateway_waits_for_a_late_answer() {
 }
 
 #[test]
-fn an_outage_of_the_store_is_no_reason_to_ask_or_close() {
+fn a_store_outage_is_no_reason_to_ask_the_service_about_a_running_key_or_to_free_it() {
     let (mut store, _) = live(ASK);
     store.outage(10 * LEASE);
     assert_eq!(unknown(&store), None);
@@ -316,15 +317,15 @@ fn an_outage_of_the_store_is_no_reason_to_ask_or_close() {
 }
 
 #[test]
-fn pauses_double_up_to_twenty_seconds() {
+fn the_backoff_between_questions_to_the_service_doubles_up_to_twenty_seconds() {
     let pauses = [0, 1, 2, 3, 5, 6, u32::MAX].map(|count| pause_us(count) / SECOND);
     assert_eq!(pauses, [1, 1, 2, 4, 16, 20, 20]);
 }
 
-// --- done ---
+// --- the service answers "done" ---
 
 #[test]
-fn a_done_answer_holds_a_closed_key_again() {
+fn the_services_done_answer_holds_a_key_that_its_not_done_answer_had_freed() {
     let (mut store, ticket) = closed();
     assert_eq!(store.note_done(&ticket), OperatorReply::NotedDone);
     assert_eq!(store.filter(FilterEvent::Claim(claim(2, ASK))), ASKING);
@@ -335,7 +336,7 @@ fn a_done_answer_holds_a_closed_key_again() {
 }
 
 #[test]
-fn a_second_done_does_not_undo_the_release_of_an_operator_who_knew_of_the_first() {
+fn a_second_done_answer_does_not_undo_the_release_of_an_operator_who_knew_of_the_first() {
     let (mut store, ticket) = asking();
     store.note_done(&ticket);
     assert_eq!(store.release(false), OperatorReply::Released);
@@ -352,10 +353,10 @@ fn a_done_answer_about_another_request_changes_nothing() {
     assert!(!store.the_record().is_said_done());
 }
 
-// --- doubts ---
+// --- warnings against acting on the service's answer ---
 
 #[test]
-fn an_answer_ends_the_doubt_that_the_service_still_works_unless_a_call_is_open() {
+fn the_services_answer_ends_the_still_working_warning_unless_a_gateways_call_is_open() {
     let others = OtherKeys::default();
     for decision in [Decision::Release, Decision::Resolve(FinalKind::Declined)] {
         for ((store, _), remaining) in [(lost(ASK), 0), (listening(), 1)] {
@@ -368,7 +369,7 @@ fn an_answer_ends_the_doubt_that_the_service_still_works_unless_a_call_is_open()
 }
 
 #[test]
-fn other_keys_of_the_order_raise_doubts_for_a_not_done_answer_but_not_for_done() {
+fn other_keys_of_the_order_raise_warnings_for_a_not_done_answer_but_not_for_done() {
     let (store, _) = asking();
     let paid = OtherKey {
         shares: NamedBy::Label,
@@ -391,10 +392,10 @@ fn other_keys_of_the_order_raise_doubts_for_a_not_done_answer_but_not_for_done()
     assert_eq!(against(Decision::Resolve(FinalKind::Succeeded)), []);
 }
 
-// --- the wire ---
+// --- wire compatibility with older versions ---
 
 #[test]
-fn an_older_server_reads_hold_and_counts_closed_attempts_as_unknown() {
+fn an_older_server_reads_the_ask_policy_as_hold_and_attempts_answered_not_done_as_unknown() {
     let record = closed().0.the_record().clone();
     let bytes = encode_record(record.clone());
     assert_eq!(decode_record(&bytes), Ok(record));
@@ -408,7 +409,7 @@ fn an_older_server_reads_hold_and_counts_closed_attempts_as_unknown() {
 }
 
 #[test]
-fn an_older_filter_reads_asking_as_held() {
+fn an_older_filter_sees_a_key_as_held_while_the_service_is_asked_about_it() {
     let reply = Reply::NotClaimed(Verdict::Asking { last_status: Some(503) });
     let message = encode_reply(reply.clone());
     assert_eq!(decode_result(message.clone()), Ok(OperationResult::Reply(reply)));
@@ -419,7 +420,7 @@ fn an_older_filter_reads_asking_as_held() {
 }
 
 #[test]
-fn done_contradicts_an_earlier_not_done() {
+fn the_services_done_answer_after_its_not_done_answer_is_recorded_as_a_contradiction() {
     let (mut store, ticket) = live(ASK);
     store.fail(&ticket, FailKind::Ambiguous);
     store.close();

@@ -9,10 +9,10 @@ use crate::retention::Waiting;
 use crate::time::StoreTime;
 
 #[test]
-fn retention_runs_from_the_last_transition_and_leaves_nothing() {
+fn retention_runs_from_the_last_state_change_and_an_expired_key_counts_as_new() {
     let stores = [
         (completed(), TTL, 0),
-        // The claim below runs again, and is then lost.
+        // The claim below starts a new attempt that never reports, so the key expires unresolved.
         (retryable(REEXECUTE), TTL, 1),
         (live(REEXECUTE), LEASE + TTL, 1),
         (live(HOLD), LEASE + HELD_TTL, 1),
@@ -85,7 +85,7 @@ fn retention_us(store: &Store) -> u64 {
     store.the_record().expires_at().since(store.the_record().changed_at)
 }
 
-/// The rule of 0.3.0, which knows no `kept_until`.
+/// When the record expires on a server of version 0.3.0, which does not know `kept_until`.
 fn expiry_on_older_server(store: &Store) -> StoreTime {
     let record = store.the_record();
     match record.state {
@@ -142,7 +142,7 @@ fn a_key_out_of_attempts_stays_as_long_as_a_held_one_also_on_older_servers() {
 }
 
 #[test]
-fn a_last_attempt_protects_its_key_only_if_its_gateway_is_lost() {
+fn the_last_allowed_attempt_extends_its_keys_retention_only_if_its_gateway_is_lost() {
     let (mut lost, only) = on_last_attempt();
     let mut completed = lost.clone();
     assert!(!lost.the_record().is_out_of_attempts(lost.env.now, StoreTime(0)));
@@ -157,7 +157,7 @@ fn a_last_attempt_protects_its_key_only_if_its_gateway_is_lost() {
 }
 
 #[test]
-fn a_kept_key_outlasts_every_later_change_also_on_older_servers() {
+fn retention_extended_by_an_operator_survives_every_later_change_also_on_older_servers() {
     let changes: [fn(&mut Store); 4] = [
         |_| {},
         |store| assert_eq!(store.resolve(false), OperatorReply::Resolved),
@@ -182,7 +182,7 @@ fn a_kept_key_outlasts_every_later_change_also_on_older_servers() {
 }
 
 #[test]
-fn a_key_that_has_changed_or_has_its_result_is_not_kept() {
+fn an_operator_cannot_extend_the_retention_of_a_key_that_has_changed_or_completed() {
     let (mut store, _) = held();
     let seen = store.seen();
     store.release(false);
@@ -217,7 +217,7 @@ fn only_keys_that_may_have_had_an_effect_expire_undecided() {
 }
 
 #[test]
-fn stuck_and_resolved_keys_block_retries_while_the_clock_is_in_doubt() {
+fn stuck_and_resolved_keys_do_not_expire_while_the_stores_clock_is_distrusted() {
     let (mut resolved, _) = held();
     resolved.resolve(false);
     for mut store in [held().0, lost(HOLD).0, out_of_attempts().0, resolved] {
@@ -227,10 +227,10 @@ fn stuck_and_resolved_keys_block_retries_while_the_clock_is_in_doubt() {
     }
 }
 
-// --- what a restored record is ---
+// --- records that a gateway's report restores after data loss ---
 
 #[test]
-fn a_restored_record_goes_on_where_its_execution_was() {
+fn a_record_restored_by_a_lease_renewal_keeps_its_owner_fence_and_attempt_count() {
     let (mut store, _) = lost(REEXECUTE);
     let second = store.claimed(2, REEXECUTE);
     store.lose();

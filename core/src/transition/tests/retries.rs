@@ -7,7 +7,7 @@ use crate::transition::forgery::gives_way;
 use crate::transition::swap::grant_lease;
 
 #[test]
-fn a_data_loss_suspends_only_the_retries_that_heed_it() {
+fn data_loss_suspends_a_retry_only_if_its_rule_is_configured_to_stop_after_data_loss() {
     for (heeds_loss, has_loss) in [(true, true), (true, false), (false, true)] {
         let (mut store, _) = retryable(REEXECUTE);
         store.env.has_loss = has_loss;
@@ -32,7 +32,7 @@ fn a_fingerprint_with_another_secret_is_a_mismatch_only_at_another_endpoint() {
 }
 
 #[test]
-fn a_retry_stores_its_rules_outcomes_and_never_erases_them() {
+fn a_retry_stores_its_rules_outcomes_setting_and_never_erases_the_stored_setting() {
     let outcomes = Some(r#"{"declined":[200]}"#.into());
     let (mut store, _) = retryable(REEXECUTE);
     let subject = Subject { outcomes: outcomes.clone(), ..subject() };
@@ -43,7 +43,7 @@ fn a_retry_stores_its_rules_outcomes_and_never_erases_them() {
 }
 
 #[test]
-fn a_possible_forgery_gives_way_only_where_its_own_retry_would_run() {
+fn a_webhook_takes_the_key_of_a_possible_forgery_only_if_the_forgerys_retry_could_run() {
     for (place, ((store, _), expected)) in [
         (retryable(HOLD), true),
         (lost(REEXECUTE), true),
@@ -69,7 +69,7 @@ fn a_key_remembers_that_it_was_held_after_the_service_has_freed_it() {
 }
 
 #[test]
-fn only_a_running_key_sets_the_lease_of_a_reply() {
+fn a_reply_takes_its_remaining_lease_from_the_record_only_if_the_key_is_running() {
     for ((store, _), lease_left_us) in [(live(HOLD), LEASE), (completed(), 5)] {
         let mut reply = Reply::Renewed { lease_left_us: 5 };
         grant_lease(&mut reply, store.the_record(), &store.env);

@@ -1,4 +1,4 @@
-//! The safeguards of the transitions.
+//! Single cases for the safety rules (`Safeguard`) of a record's state transitions.
 
 use super::fixture::*;
 use crate::fingerprint::Candidate;
@@ -21,7 +21,7 @@ fn other_request(number: u8) -> Claim {
     other
 }
 
-// --- mismatch first ---
+// --- the fingerprint is compared before anything else ---
 
 #[test]
 fn another_request_under_the_key_is_a_mismatch_in_every_state_and_changes_nothing() {
@@ -74,7 +74,7 @@ fn a_record_is_matched_by_any_of_the_secrets_that_a_gateway_knows_and_keeps_its_
     );
 }
 
-// --- claims once ---
+// --- an execution is granted a claim only once ---
 
 #[test]
 fn a_replaced_execution_never_claims_again() {
@@ -88,7 +88,7 @@ fn a_replaced_execution_never_claims_again() {
 }
 
 #[test]
-fn an_execution_that_was_refused_may_ask_again() {
+fn an_execution_whose_claim_was_refused_may_claim_again() {
     let (mut store, first) = live(REEXECUTE);
     store.claim(claim(2, REEXECUTE));
     store.fail(&first, FailKind::NotDone);
@@ -136,10 +136,10 @@ fn the_fence_rises_where_the_clock_stands_still_or_goes_back() {
     assert_eq!(store.claimed(2, REEXECUTE).fence, Fence(first.fence.0 + 1));
 }
 
-// --- operators compare what they saw ---
+// --- an operator's change needs the fence and revision that the operator saw ---
 
 #[test]
-fn an_operator_who_saw_another_fence_gets_changed() {
+fn an_operators_action_is_rejected_if_the_fence_has_changed_since_they_looked() {
     let (mut store, _) = lost(REEXECUTE);
     let seen = store.seen();
     store.claimed(2, REEXECUTE);
@@ -155,7 +155,7 @@ fn an_operator_who_saw_another_fence_gets_changed() {
 }
 
 #[test]
-fn an_operator_who_saw_another_state_of_the_same_execution_gets_changed() {
+fn an_operators_action_is_rejected_if_the_state_has_changed_even_with_the_same_fence() {
     let (mut store, first) = live(HOLD);
     let seen = store.seen();
     store.fail(&first, FailKind::Ambiguous);
@@ -187,7 +187,7 @@ fn every_transition_but_a_renewal_raises_the_revision() {
     assert_eq!(store.seen().revision, 8, "resolved");
 }
 
-// --- strictest terms ---
+// --- a key keeps the strictest settings of all its claims ---
 
 #[test]
 fn later_claims_only_make_a_keys_settings_stricter() {
@@ -215,7 +215,7 @@ fn later_claims_only_make_a_keys_settings_stricter() {
 }
 
 #[test]
-fn a_claim_that_brings_hold_holds_a_lease_that_was_lost_under_reexecute() {
+fn a_claim_with_the_hold_policy_holds_a_key_whose_lease_was_lost_under_reexecute() {
     let (mut store, _) = lost(REEXECUTE);
     let held = Reply::NotClaimed(Verdict::Held { last_status: None });
     assert_eq!(store.claim(claim(2, HOLD)), held);
@@ -223,7 +223,7 @@ fn a_claim_that_brings_hold_holds_a_lease_that_was_lost_under_reexecute() {
 }
 
 #[test]
-fn a_claim_that_brings_hold_holds_an_unknown_outcome_that_was_left_to_be_repeated() {
+fn a_claim_with_the_hold_policy_holds_an_unknown_outcome_that_reexecute_left_retryable() {
     let (mut store, first) = live(REEXECUTE);
     let fail =
         Fail { status: Some(504), retry_after_us: SECOND, ..failure(&first, FailKind::Ambiguous) };
@@ -251,7 +251,7 @@ fn a_claim_does_not_change_the_settings_of_a_completed_key() {
 }
 
 #[test]
-fn the_latest_claim_sets_the_durations() {
+fn the_latest_claim_sets_the_keys_lease_and_retention() {
     let (mut store, _) = retryable(REEXECUTE);
     let mut shorter = claim(2, REEXECUTE);
     shorter.terms.lease_us = SECOND;
@@ -305,10 +305,10 @@ fn an_outage_does_not_shorten_a_lease() {
     assert_eq!(left, Some(store.env.now.plus(LEASE)));
 }
 
-// --- Fenced carries the present verdict ---
+// --- a `Fenced` reply carries the key's current state ---
 
 #[test]
-fn a_fenced_execution_gets_the_same_verdict_as_a_claim() {
+fn a_fenced_execution_is_told_the_keys_current_state_like_a_refused_claim() {
     let (mut store, first) = lost(REEXECUTE);
     let second = store.claimed(2, REEXECUTE);
     for kind in [FailKind::NotDone, FailKind::Ambiguous] {
@@ -323,7 +323,7 @@ fn a_fenced_execution_gets_the_same_verdict_as_a_claim() {
 }
 
 #[test]
-fn a_late_completion_of_another_request_after_forget_neither_completes_nor_sees_the_answer() {
+fn after_a_key_is_deleted_and_reused_the_old_request_cannot_set_or_read_its_response() {
     // Execution 2 took over from 1. Then the key was deleted, and another request has it now.
     let (mut store, first) = lost(REEXECUTE);
     let second = store.claimed(2, REEXECUTE);
@@ -342,14 +342,14 @@ fn a_late_completion_of_another_request_after_forget_neither_completes_nor_sees_
 }
 
 #[test]
-fn a_failure_without_a_fingerprint_never_gets_a_response() {
+fn a_failure_report_without_a_fingerprint_never_gets_the_stored_response() {
     let (mut store, _) = completed();
     let fenced = Reply::Fenced(Verdict::Mismatch);
     assert_eq!(store.filter(FilterEvent::Fail(unheard(2))), fenced);
 }
 
 #[test]
-fn a_held_key_needs_a_second_person_once_any_claim_has_asked_for_one() {
+fn a_held_key_needs_a_second_persons_approval_once_any_claim_has_required_it() {
     let (mut store, _) = held();
     for (number, second_person) in [(2, true), (3, false)] {
         let mut retry = claim(number, HOLD);
@@ -369,7 +369,7 @@ fn a_slow_write_shortens_the_lease_in_the_reply() {
 }
 
 #[test]
-fn a_loss_suspends_only_the_new_keys_of_rules_that_heed_it() {
+fn data_loss_suspends_a_new_key_only_if_its_rule_is_configured_to_stop_after_data_loss() {
     for (heeds_loss, has_loss, is_suspended) in
         [(true, true, true), (true, false, false), (false, true, false)]
     {

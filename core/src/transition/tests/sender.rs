@@ -1,4 +1,4 @@
-//! The safeguards of gateways that records depend on.
+//! Test versions of two gateway rules: how long a claimed request may be forwarded, and which response a client gets.
 
 use crate::operation::{Claimed, Reply, Verdict};
 use crate::seal::Sealed;
@@ -12,14 +12,14 @@ pub(super) fn good_until(dispatched: StoreTime, claimed: &Claimed) -> StoreTime 
     dispatched.plus(claimed.lease_left_us)
 }
 
-/// What a client gets.
+/// The response that a client gets after its gateway has reported an outcome.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum ClientGets {
-    /// The outcome of its own execution.
+    /// The outcome of the client's own execution.
     Own(Sealed),
-    /// What the record says.
+    /// The stored response or current state from the key's record.
     Record(Verdict),
-    /// Nothing yet: its gateway asks again.
+    /// No response yet: the gateway repeats its report.
     Nothing,
 }
 

@@ -1,4 +1,5 @@
-//! Sessions: which request runs, and which one gets the response of an identical request, as after a double click.
+//! Login sessions whose requests run one at a time: which request runs, and which one gets
+//! the response of an identical request, as after a double click.
 
 use super::fixture::{
     HOLD, SECOND, Store, candidate, claim, granted, live, outcome, replay, subject,
@@ -31,7 +32,7 @@ fn after_first_request() -> Store {
 }
 
 #[test]
-fn an_identical_request_runs_again_unless_it_overlapped_with_the_first() {
+fn an_identical_request_in_a_login_session_runs_again_unless_it_overlapped_with_the_first() {
     let mut store = after_first_request();
     assert_eq!(store.claim(waiting(of(2, 1), SECOND)), Reply::NotClaimed(replay(1)));
     run(&mut store, &of(3, 1));
@@ -56,7 +57,7 @@ fn a_double_click_gets_the_first_clicks_response_even_after_another_request() {
 }
 
 #[test]
-fn a_session_stores_at_most_16_earlier_responses_and_1_mib_in_total() {
+fn a_login_session_stores_at_most_16_earlier_responses_and_1_mib_in_total() {
     for (bytes, kept) in [(1, 16), (512 * 1024, 2)] {
         let mut store = Store::new();
         for number in 1..=20 {
@@ -69,13 +70,13 @@ fn a_session_stores_at_most_16_earlier_responses_and_1_mib_in_total() {
 }
 
 #[test]
-fn a_failure_without_a_response_is_not_stored() {
+fn a_login_session_does_not_store_a_failure_that_has_no_response() {
     let never_sent = Meaning::Failed(FailKind::NeverSent);
     assert_eq!(session::meaning(never_sent, None), never_sent);
 }
 
 #[test]
-fn a_reply_has_a_standing_for_a_key_but_not_for_a_session() {
+fn the_reply_to_a_claim_has_a_payment_state_for_a_key_but_not_for_a_login_session() {
     let mut busy = Store::new();
     run(&mut busy, &of(1, 1));
     for (store, claim, has_standing) in

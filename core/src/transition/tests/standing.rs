@@ -1,4 +1,5 @@
-//! The rule for attempts: a key's standing, how long an attempt may run, and contradictions.
+//! What follows from a key's attempts: whether the key has paid (its standing), how long
+//! an attempt may still run, and which responses contradict the stored result.
 
 use super::fixture::*;
 use crate::http::classify::Word;
@@ -30,11 +31,12 @@ fn contradicts_result(store: &Store, ticket: &Ticket) -> bool {
     store.the_record().attempts.get(ticket.fence).is_some_and(|it| it.contradicts_result)
 }
 
-// --- the standing ---
+// --- whether a key counts as succeeded, declined or unknown ---
 
 #[test]
-fn a_result_gives_the_standing_unless_an_earlier_attempt_may_have_paid() {
-    // The status, whether the service says `declined`, and the standing alone and after an unknown attempt.
+fn the_final_response_decides_whether_a_key_paid_unless_an_earlier_attempt_may_have_paid() {
+    // Columns: the status, whether the service says `declined`, what the key counts as
+    // if this is its only attempt, and what it counts as after an unknown attempt.
     let table = [
         (201, false, Succeeded, Succeeded),
         (303, false, Succeeded, Succeeded),
@@ -65,7 +67,7 @@ fn a_result_gives_the_standing_unless_an_earlier_attempt_may_have_paid() {
 }
 
 #[test]
-fn a_client_hears_neither_paid_nor_declined_of_a_redirect() {
+fn a_client_is_told_that_a_redirects_outcome_is_unknown_except_that_303_is_a_success() {
     for (status, standing) in
         [(301, Unknown), (302, Unknown), (303, Succeeded), (307, Unknown), (308, Unknown)]
     {
@@ -101,7 +103,7 @@ fn an_attempt_without_a_result_leaves_the_key_unknown_if_any_attempt_may_have_pa
 }
 
 #[test]
-fn a_refusal_becomes_a_decline_once_the_earlier_attempt_is_known_to_have_done_nothing() {
+fn a_422_becomes_a_decline_once_the_earlier_attempt_is_known_to_have_done_nothing() {
     let (mut store, first, second) = after_unknown();
     assert!(granted(store.claim(claim(2, REEXECUTE))).earlier_may_have_succeeded);
     store.answer(&second, 422);
@@ -112,7 +114,7 @@ fn a_refusal_becomes_a_decline_once_the_earlier_attempt_is_known_to_have_done_no
 }
 
 #[test]
-fn a_released_or_closed_attempt_does_not_count_for_the_standing() {
+fn an_attempt_that_was_released_or_answered_not_done_no_longer_makes_its_key_unknown() {
     for clear in [|store: &mut Store| store.release(false), Store::close] {
         let (mut store, _) = held();
         assert_eq!(store.standing(), Unknown);
@@ -125,7 +127,7 @@ fn a_released_or_closed_attempt_does_not_count_for_the_standing() {
 }
 
 #[test]
-fn a_needless_release_does_not_clear_an_attempt_that_may_still_run() {
+fn releasing_an_already_retryable_key_leaves_it_unknown_if_its_attempt_may_still_run() {
     for (waited_us, expected) in [(0, Unknown), (SERVICE_WORKS_US, WaitsForRetry)] {
         let (mut store, first) = live(REEXECUTE);
         store.fail(&first, FailKind::Ambiguous);
@@ -144,7 +146,7 @@ fn the_failure_of_an_earlier_attempt_is_not_the_result() {
 }
 
 #[test]
-fn no_attempt_starts_after_done_and_no_failure_is_stored() {
+fn after_the_services_done_answer_no_attempt_starts_and_no_failure_is_stored() {
     for decline in [None, Some(402)] {
         let (mut store, first, second) = after_unknown();
         store.note_done(&first);
@@ -158,7 +160,7 @@ fn no_attempt_starts_after_done_and_no_failure_is_stored() {
 }
 
 #[test]
-fn a_failure_is_no_longer_replayed_after_done() {
+fn a_failure_is_no_longer_replayed_after_the_services_done_answer() {
     let (mut store, first) = held();
     store.resolve_as_failed();
     store.note_done(&first);
@@ -168,7 +170,7 @@ fn a_failure_is_no_longer_replayed_after_done() {
 }
 
 #[test]
-fn a_refusal_after_an_unknown_attempt_is_no_decline_in_a_restored_record() {
+fn a_422_after_an_unknown_attempt_is_not_a_decline_in_a_record_restored_after_data_loss() {
     let (mut store, _, second) = after_unknown();
     store.lose();
     store.answer(&second, 422);
@@ -176,7 +178,7 @@ fn a_refusal_after_an_unknown_attempt_is_no_decline_in_a_restored_record() {
 }
 
 #[test]
-fn a_late_refusal_from_before_a_release_gives_no_further_attempt() {
+fn a_late_refusal_from_before_a_release_does_not_lower_the_new_attempt_count() {
     let (mut store, first) = live(REEXECUTE);
     store.unknown(&first, TIMED_OUT, None);
     store.pass(LISTENS);
@@ -200,7 +202,7 @@ fn a_full_list_of_attempts_keeps_those_that_may_have_paid() {
     assert!([1, 2, 39].iter().all(|fence| attempts.get(Fence(*fence)).is_some()));
 }
 
-// --- five minutes from the last contact ---
+// --- the service may work on an attempt for five minutes after the last contact ---
 
 #[test]
 fn an_attempt_may_run_for_five_minutes_after_any_unknown_outcome_but_a_500() {
@@ -244,7 +246,7 @@ fn a_late_503_extends_how_long_an_attempt_may_run_but_a_repeated_report_does_not
 }
 
 #[test]
-fn an_attempt_may_still_run_after_a_release_but_not_after_a_close() {
+fn an_attempt_may_still_run_after_a_release_but_not_after_the_services_not_done_answer() {
     let (mut released, _) = held();
     let mut closed = released.clone();
     released.release(false);
@@ -252,10 +254,10 @@ fn an_attempt_may_still_run_after_a_release_but_not_after_a_close() {
     assert_eq!((may_run_for(&released), may_run_for(&closed)), (Some(SERVICE_WORKS_US - 1), None));
 }
 
-// --- an open call ---
+// --- a gateway still waits for a response after its timeout ---
 
 #[test]
-fn a_retry_is_a_duplicate_of_a_running_request_while_the_call_is_open() {
+fn a_retry_gets_in_progress_while_the_gateway_still_waits_for_a_timed_out_call() {
     let ends: [fn(&mut Store, &Ticket); 3] = [
         |store, _| store.pass(LISTENS),
         |store, first| drop(store.unknown(first, Timing::Late, None)),
@@ -271,7 +273,7 @@ fn a_retry_is_a_duplicate_of_a_running_request_while_the_call_is_open() {
     }
 }
 
-// --- contradictions ---
+// --- responses that contradict the stored result ---
 
 #[test]
 fn a_success_replaces_a_stored_failure_and_is_marked_as_a_contradiction() {
@@ -288,7 +290,7 @@ fn a_success_replaces_a_stored_failure_and_is_marked_as_a_contradiction() {
 }
 
 #[test]
-fn a_decline_contradicts_an_operators_paid_and_does_not_replace_it() {
+fn a_decline_after_a_resolve_as_paid_is_marked_as_a_contradiction_and_keeps_the_result() {
     let (mut store, first) = held_by_lost_lease();
     store.resolve(false);
     let seen = store.seen();
@@ -298,7 +300,7 @@ fn a_decline_contradicts_an_operators_paid_and_does_not_replace_it() {
 }
 
 #[test]
-fn a_decline_contradicts_nothing_if_another_attempt_may_have_paid() {
+fn a_decline_does_not_contradict_a_stored_success_if_another_attempt_may_have_paid() {
     let successes: [fn(&mut Store, &Ticket); 2] = [
         |store, first| drop(store.complete(first)),
         |store, _| assert_eq!(store.resolve(true), OperatorReply::Resolved),
@@ -312,7 +314,7 @@ fn a_decline_contradicts_nothing_if_another_attempt_may_have_paid() {
 }
 
 #[test]
-fn the_stored_success_of_an_earlier_attempt_is_a_success() {
+fn a_key_counts_as_succeeded_even_if_its_stored_success_is_from_an_earlier_attempt() {
     let (mut store, _) = completed();
     store.record.as_mut().unwrap().execution = execution(2);
     assert_eq!(store.standing(), Succeeded);

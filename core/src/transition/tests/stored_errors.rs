@@ -1,4 +1,4 @@
-//! Which stored errors may run again.
+//! Which stored error responses an operator may delete in bulk, so that retries of their keys run again.
 
 use super::fixture::{HOLD, Store, claim, granted, outcome, ticket};
 use crate::operation::{Claim, FailKind, FilterEvent, OperatorEvent, OperatorReply, Ticket};
@@ -33,7 +33,7 @@ fn is_deleted(mut store: Store, location: Option<LocationDigest>) -> bool {
 }
 
 #[test]
-fn only_a_rejection_runs_again() {
+fn a_stored_error_is_deleted_for_a_rerun_only_if_its_status_rules_out_an_effect() {
     for status in [400, 402, 404, 405, 413, 422] {
         assert!(is_deleted(stored(with_status(status)), None), "{status}");
     }
@@ -43,7 +43,7 @@ fn only_a_rejection_runs_again() {
 }
 
 #[test]
-fn a_redirect_runs_again_only_with_its_exact_location() {
+fn a_stored_redirect_is_deleted_for_a_rerun_only_if_the_operator_names_its_exact_location() {
     let to_login = || stored(Sealed { location: Some(Box::new(LOGIN)), ..with_status(302) });
     assert!(is_deleted(to_login(), Some(LOGIN)));
     assert!(!is_deleted(to_login(), Some(RECEIPT)));
@@ -52,7 +52,7 @@ fn a_redirect_runs_again_only_with_its_exact_location() {
 }
 
 #[test]
-fn an_error_after_an_unknown_attempt_stays_even_after_a_release() {
+fn a_stored_error_after_an_unknown_attempt_is_not_deleted_even_after_a_release() {
     for (kind, runs_again) in [(FailKind::Ambiguous, false), (FailKind::NeverSent, true)] {
         let mut store = Store::new();
         let first = attempt(&mut store, 1);
@@ -65,12 +65,12 @@ fn an_error_after_an_unknown_attempt_stays_even_after_a_release() {
 }
 
 #[test]
-fn an_error_stays_unless_its_gateway_has_seen_no_sign_of_work() {
+fn a_stored_error_is_not_deleted_unless_its_gateway_saw_no_sign_of_an_effect() {
     assert!(!is_deleted(stored(Sealed { shows_no_work: false, ..with_status(404) }), None));
 }
 
 #[test]
-fn a_resolved_key_never_runs_again() {
+fn deleting_stored_errors_skips_a_key_that_an_operator_has_resolved() {
     let mut store = Store::new();
     attempt(&mut store, 1);
     let resolve = OperatorEvent::Resolve { outcome: with_status(404), force: true };
@@ -79,7 +79,7 @@ fn a_resolved_key_never_runs_again() {
 }
 
 #[test]
-fn an_error_stays_if_its_record_cannot_rule_out_an_earlier_effect() {
+fn a_stored_error_is_not_deleted_if_its_record_cannot_rule_out_an_earlier_effect() {
     let mut store = Store::new();
     let ticket = store.claimed(1, HOLD);
     store.filter(FilterEvent::Complete { ticket, outcome: with_status(404) });
@@ -87,7 +87,7 @@ fn an_error_stays_if_its_record_cannot_rule_out_an_earlier_effect() {
 }
 
 #[test]
-fn a_redirect_that_the_service_calls_a_success_never_runs_again() {
+fn a_stored_redirect_that_counts_as_a_success_is_deleted_for_a_rerun_only_if_it_is_a_303() {
     for (status, runs_again) in [(302, false), (303, true)] {
         let outcome = Sealed {
             kind: FinalKind::Succeeded,
@@ -99,7 +99,7 @@ fn a_redirect_that_the_service_calls_a_success_never_runs_again() {
 }
 
 #[test]
-fn a_selection_has_a_key_only_if_all_its_parts_fit() {
+fn a_selection_of_stored_errors_must_match_a_keys_namespace_rule_status_and_time() {
     let record = stored(with_status(405)).record.unwrap();
     let at = record.changed_at;
     let fitting = || Selection {
@@ -121,7 +121,7 @@ fn a_selection_has_a_key_only_if_all_its_parts_fit() {
 }
 
 #[test]
-fn successes_redirects_and_declines_do_not_count_as_other_errors() {
+fn successes_redirects_and_declines_do_not_count_as_errors_that_point_to_a_fault() {
     let statuses = [201, 302, 402, 405];
     assert_eq!(statuses.map(is_error_or_redirect), [false, true, true, true]);
     assert_eq!(

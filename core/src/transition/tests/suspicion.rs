@@ -7,7 +7,7 @@ use crate::transition::apply;
 use crate::transition::duplicates::{Cause, Finding};
 
 #[test]
-fn an_execution_is_suspected_once_however_often_it_shows() {
+fn an_execution_counts_as_a_suspected_duplicate_once_however_often_it_reports() {
     let (mut store, first) = lost(REEXECUTE);
     let second = store.claimed(2, REEXECUTE);
     assert_eq!(store.counts.suspected_duplicates, 1, "taken over");
@@ -20,7 +20,7 @@ fn an_execution_is_suspected_once_however_often_it_shows() {
 }
 
 #[test]
-fn a_repeated_success_of_an_unsuspected_execution_is_counted_once() {
+fn a_repeated_late_success_of_a_replaced_execution_counts_as_one_suspected_duplicate() {
     let (mut store, first) = retryable(REEXECUTE);
     store.claimed(2, REEXECUTE);
     assert_eq!(store.counts.suspected_duplicates, 0);
@@ -33,7 +33,7 @@ fn a_repeated_success_of_an_unsuspected_execution_is_counted_once() {
 }
 
 #[test]
-fn each_suspected_execution_is_counted() {
+fn each_takeover_of_a_lost_lease_counts_as_one_suspected_duplicate() {
     let (mut store, first) = lost(REEXECUTE);
     let second = store.claimed(2, REEXECUTE);
     store.pass(LEASE);
@@ -46,7 +46,7 @@ fn each_suspected_execution_is_counted() {
 }
 
 #[test]
-fn a_retry_is_listed_with_its_cause_and_again_by_a_copy_of_its_claim() {
+fn a_retry_is_reported_as_a_suspected_duplicate_with_its_cause_and_again_on_a_resent_claim() {
     let (mut unknown, first) = live(REEXECUTE);
     unknown.fail(&first, FailKind::Ambiguous);
     for (Store { record, env, .. }, cause) in
@@ -74,7 +74,7 @@ fn only_duplicates_that_unauthenticated_senders_can_cause_have_a_daily_limit() {
 }
 
 #[test]
-fn done_is_a_suspected_duplicate_only_if_a_retry_has_run_since() {
+fn the_services_done_answer_counts_a_suspected_duplicate_only_if_a_retry_has_run_since() {
     let (mut store, first) = held();
     store.note_done(&first);
     assert_eq!(store.counts.suspected_duplicates, 0);

@@ -100,7 +100,7 @@ fn a4b_the_fence_at_the_upstream_does_not_fall() {
     let claimed = granted(store.claim(claim(1, REEXECUTE)));
     store.pass(LEASE);
     let second = store.claimed(2, REEXECUTE);
-    // Execution 2 is forwarded. Execution 1 may not be: its claim is not good any more.
+    // Execution 2 is forwarded. Execution 1 must not be, because its lease has expired.
     assert!(second.fence > claimed.fence);
     assert!(store.env.now >= good_until(dispatched, &claimed));
     assert!(matches!(store.renew(&ticket(1, &claimed)), Reply::Fenced(_)));
@@ -108,7 +108,7 @@ fn a4b_the_fence_at_the_upstream_does_not_fall() {
     assert!(matches!(again, Reply::NotClaimed(Verdict::InProgress { .. })), "{again:?}");
 }
 
-/// Execution 1 has succeeded and the store is away for longer than its lease.
+/// Execution 1 has succeeded, and the store is down for longer than the execution's lease.
 fn success_in_an_outage() -> (Store, crate::operation::Ticket) {
     let mut store = Store::new();
     let first = store.claimed(1, REEXECUTE);
@@ -131,7 +131,7 @@ fn a5_an_unstored_response_is_stored_after_the_outage() {
     let unstored = outcome(1);
     let refused = store.claim(claim(2, REEXECUTE));
     assert!(matches!(refused, Reply::NotClaimed(Verdict::InProgress { .. })), "{refused:?}");
-    // The gateway keeps trying to store it after the client has its response.
+    // The gateway keeps trying to store the response after the client has received it.
     store.pass(LEASE / 2);
     let reply = store.complete(&first);
     assert_eq!(client_gets(unstored.clone(), &reply), ClientGets::Own(unstored.clone()));
@@ -149,7 +149,7 @@ fn a5_clients_get_one_outcome_after_an_outage() {
 }
 
 #[test]
-fn a6_the_execution_also_gets_the_operators_outcome() {
+fn a6_the_client_of_a_running_request_gets_the_outcome_that_an_operator_forced() {
     let mut store = Store::new();
     let first = store.claimed(1, REEXECUTE);
     assert_eq!(store.resolve(true), OperatorReply::Resolved);
@@ -159,7 +159,7 @@ fn a6_the_execution_also_gets_the_operators_outcome() {
 }
 
 #[test]
-fn a6b_a_fenced_execution_returns_the_records_verdict() {
+fn a6b_a_fenced_execution_answers_its_client_from_the_record_not_with_its_own_response() {
     let mut store = Store::new();
     let first = store.claimed(1, REEXECUTE);
     store.pass(LEASE);

@@ -1,4 +1,4 @@
-//! Everything that can happen next.
+//! The actions that can happen next in a state of the model.
 
 use super::Config;
 use super::actors::driver::{Answer, At};
@@ -13,11 +13,11 @@ use crate::transition::Safeguard;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Action {
-    /// A request arrives, and its gateway claims; or it claims again.
+    /// A gateway claims the key for a new request, or repeats its claim.
     Claim(u8),
     Renew(u8),
     GiveUp(u8),
-    /// The gateway stops reporting what was not answered.
+    /// The gateway stops resending an outcome report that got no reply.
     StopReporting(u8),
     Forward(u8),
     UpstreamEnds(u8, End),
@@ -28,12 +28,12 @@ pub(super) enum Action {
     WriteArrives(At, Answer),
     /// The network repeats a message.
     Copied(At),
-    /// A write is void, and gets lost after all.
+    /// A write that is past its deadline is lost before it reaches the store.
     Lost(At),
     OperatorLooks,
     OperatorAsks(Acting),
     ActArrives,
-    /// A request takes effect at the service, in a world with a ledger.
+    /// A request takes effect at the service. Only in scenarios that track real effects.
     ServiceCommits(u8),
     ServerAsks,
     ServiceAnswers(Statement),
@@ -100,7 +100,7 @@ impl Config {
             .map(|end| Action::UpstreamEnds(by, end));
         match world.executions[number].phase {
             Phase::Idle => {
-                // Equal executions start in order.
+                // Executions with identical plans start in index order, which avoids symmetric states.
                 let is_alike = |other: usize| {
                     world.executions[other].phase == Phase::Idle
                         && self.plan(other) == self.plan(number)
@@ -208,7 +208,7 @@ impl Config {
         }
     }
 
-    /// What a server may assume without asking the store.
+    /// Adds an action for each record and clock offset that a server may assume without reading the store.
     fn assumptions(&self, world: &World, at: At, message: &Message, into: &mut Vec<Action>) {
         let is_claim = message.operation == Operation::Claim;
         let is_owned = world.record.is_some_and(|record| {

@@ -1,8 +1,8 @@
-//! A record's attempts without their fences and times, and back again.
+//! Packs a record's attempts into a compact form without fences and times, and unpacks them.
 //!
 //! The transitions only ask whether two attempts' fences are equal, so an attempt is named by its execution.
-//! Its times are always long ago. A gateway's time to listen is then over, although its late answer may still
-//! come, and so are the five minutes of the service. Both times only forbid steps, so no run is lost.
+//! Its times are always long ago. A gateway's wait for a late response is then over, although the response may still
+//! come, and so are the five minutes in which the service may still work. Both only forbid steps, so no run is lost.
 
 use super::execution::Execution;
 use super::time::PackedFence;
@@ -13,7 +13,7 @@ use crate::time::StoreTime;
 
 const LONG_AGO: StoreTime = StoreTime(0);
 
-/// No claim gets a fence from here on within the clock's first tick.
+/// The first placeholder fence. No claim gets a fence this high within the clock's first tick.
 const UNUSED_FENCES: u64 = 100;
 
 /// The attempt of each execution, if the record has an entry for it.
@@ -39,7 +39,8 @@ enum PackedCall {
 /// The fence that stands for each execution's attempt in an unpacked record.
 pub(super) type Fences = [Fence; EXECUTIONS];
 
-/// An earlier attempt has the fence that its execution reports. If the execution knows none, any other will do.
+/// The fence of each execution's attempt. An earlier attempt has the fence that its execution reports,
+/// or an unused placeholder if the execution knows none.
 pub(super) fn fences(
     owner: u8,
     fence: PackedFence,
@@ -67,7 +68,8 @@ impl PackedAttempts {
             };
             let Some(execution) = execution else { continue };
             let call = match attempt.call {
-                // A further report can only say the same, or say how the attempt has ended.
+                // Treat an earlier attempt that may still run as unreported: a further report
+                // can only say the same, or say how the attempt has ended.
                 _ if !is_latest && attempt.fate == Fate::MayRun => PackedCall::Unreported,
                 Call::Unreported => PackedCall::Unreported,
                 Call::Open { .. } => PackedCall::Open,
@@ -108,8 +110,8 @@ impl PackedAttempts {
         self.0.iter().flatten().any(|attempt| attempt.is_said_done)
     }
 
-    /// `execution` reports nothing more, so its attempt only matters for the key's standing. An unknown
-    /// attempt changes that standing only after a decline.
+    /// `execution` reports nothing more, so keep its attempt only if it affects whether the key counts as paid.
+    /// An unknown attempt affects that only after a decline.
     pub(super) fn end_reports(&mut self, execution: usize, has_declines: bool) {
         let Some(attempt) = self.0[execution] else { return };
         let counts = attempt.cleared_by.is_none()

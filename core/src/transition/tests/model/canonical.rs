@@ -8,14 +8,14 @@ use super::time::{PackedFence, TICK_US};
 use super::world::{EXECUTIONS, World};
 use crate::record::REST_US;
 
-/// How many fences a world has: of executions, records, the past, the operator's view and questions.
+/// How many fence values a model state has: in executions, records, `Past`, the operator's view and questions.
 const FENCES: usize = EXECUTIONS + 8;
-/// Records are at rest after so many ticks.
+/// How many ticks a record must stay unchanged before it can be deleted.
 const REST: i8 = REST_US.div_ceil(TICK_US) as i8;
 
 impl Config {
-    /// How old the clock of a write may be, in ticks. Writes live for a second, which is at most two
-    /// ticks in part.
+    /// How old the clock reading behind a write may be, in ticks. A write is valid for a second,
+    /// which overlaps at most two ticks.
     pub(super) fn oldest_write(&self) -> i8 {
         let is_short = self.keeps(ServerSafeguard::WritesAreShortLived)
             && self.keeps(ServerSafeguard::OperatorsWritesToo)
@@ -32,7 +32,7 @@ impl Config {
 // === impl World ===
 
 impl World {
-    /// Drops what cannot matter any more, and renames what only matters by its order.
+    /// Makes the state canonical: drops data that no later step reads, and renumbers fences and revisions by rank.
     pub(super) fn simplify(&mut self, config: &Config) {
         let old = config.oldest_write();
         for (execution, messages) in self.executions.iter_mut().zip(&mut self.messages) {
@@ -76,7 +76,7 @@ impl World {
         });
     }
 
-    /// An operator's view whose fence no longer exists can never match a record again.
+    /// Resets the operator's view if its fence no longer exists, because it can never match a record again.
     fn blur_view(&mut self) {
         let Some(view) = &mut self.view else { return };
         let is_record = self.record.is_some_and(|record| record.fence == view.fence);
@@ -86,7 +86,7 @@ impl World {
         }
     }
 
-    /// Old fences only matter by their order, younger ones by their tick too.
+    /// Replaces fences with their ranks. Old fences only matter by their order, but recent ones also keep their tick.
     fn rank_fences(&mut self, old: i8) {
         let mut known = [PackedFence::NONE; FENCES];
         let mut at = 0;
@@ -121,7 +121,7 @@ impl World {
         record.revision = 1;
     }
 
-    /// Every fence that any part of the world knows.
+    /// Calls `each` on every fence in the model's state.
     pub(super) fn fences(&mut self, mut each: impl FnMut(&mut PackedFence)) {
         for execution in &mut self.executions {
             each(&mut execution.fence);

@@ -1,4 +1,4 @@
-//! What this world asks of the shipped transitions.
+//! Builds the events that the model passes to the production transition code.
 
 use super::execution::Execution;
 use super::message::Operation;
@@ -10,7 +10,7 @@ use crate::operation::{Claim, Event, Fail, FailKind, FilterEvent, Ticket, Timing
 use crate::record::{ExecutionId, FinalKind, OnAmbiguous, Redirect, Sealed, Subject, Terms};
 use crate::time::StoreTime;
 
-/// The number of the operator who resolves a key.
+/// Stands in for an execution's number when an operator has resolved the key.
 pub(super) const OPERATOR: u8 = 7;
 
 pub(super) fn execution_id(execution: u8) -> ExecutionId {

@@ -7,13 +7,13 @@ use super::time::PackedFence;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Execution {
     pub(super) phase: Phase,
-    /// From the execution's claim.
+    /// The fence that the execution got with its claim.
     pub(super) fence: PackedFence,
     pub(super) sent: u8,
     pub(super) hold: bool,
     /// For how many more ticks the execution may be forwarded.
     pub(super) lease_left: u8,
-    /// The execution has timed out, so its end is a late answer.
+    /// The execution has timed out, so it reports the upstream's response as late.
     pub(super) is_late: bool,
     pub(super) facts: Facts,
 }
@@ -28,7 +28,7 @@ pub(super) enum Phase {
     Claimed,
     /// The upstream is processing the request.
     Running,
-    /// The execution reports its end to the store.
+    /// The execution reports its outcome to the store.
     Reporting(End),
     /// The timeout was reported, and the upstream is still processing the request.
     Listening,
@@ -47,7 +47,7 @@ pub(super) enum End {
     Refused,
     NeverSent,
     Ambiguous,
-    /// Not the last end: the gateway goes on listening.
+    /// The call has timed out, but the gateway keeps waiting for a late response.
     TimedOut,
 }
 
@@ -77,7 +77,7 @@ pub(super) struct Facts {
 // === impl Execution ===
 
 impl Execution {
-    /// Drops what cannot matter any more.
+    /// Resets the execution's fields that no later step reads, so that equivalent states compare equal.
     pub(super) fn simplify(&mut self, has_messages: bool, asks: bool) {
         let may_be_late = match self.phase {
             Phase::Running | Phase::Reporting(End::Success) => true,
@@ -99,7 +99,7 @@ impl Execution {
             self.lease_left = 0;
         }
         if !self.phase.is_live() && !has_messages {
-            // The service still compares the fence with those of questions.
+            // Keep the fence while the service needs it to answer whether the attempt took effect.
             if !asks || self.facts.effect == Effect::None {
                 self.fence = PackedFence::NONE;
             }
@@ -115,7 +115,7 @@ impl Execution {
 // === impl End ===
 
 impl End {
-    /// The operation that reports this end to the store.
+    /// The operation that reports this outcome to the store.
     pub(super) fn operation(self) -> Operation {
         match self {
             Self::Success => Operation::Complete,

@@ -8,13 +8,13 @@ use super::safeguards::{ServerSafeguard, StoreSafeguard};
 use super::time::PackedFence;
 use super::world::{Outage, World};
 
-/// A write is void after so many ticks.
+/// A write in flight expires after this many ticks.
 const WRITES_LIVE: i8 = 1;
-/// What happened longer ago, in ticks, is only known to be old.
+/// The cap on ages, in ticks. The model does not tell older times apart.
 const OLDEST: i8 = 20;
 
 impl Config {
-    /// For how many ticks after it was sent a message counts at the store. Gateways go by the store's
+    /// For how many ticks after it was sent the store accepts a message. Gateways go by the store's
     /// clock, and do not know that it went back.
     pub(super) fn counts_for(&self) -> u8 {
         self.timeout + self.late
@@ -68,7 +68,7 @@ impl Config {
         Some(message)
     }
 
-    /// A clock that was read a tick earlier.
+    /// Ages a server's clock reading by one tick.
     fn later(&self, Clock { off, resumed }: Clock) -> Clock {
         let off = (off - 1).max(-self.oldest_write() - 1);
         Clock { off, resumed: (resumed + 1).min(self.long_ago()) }
@@ -89,7 +89,7 @@ impl Config {
         });
     }
 
-    /// Writes live for less time than it takes to notice an outage: none lasts longer than one.
+    /// Servers notice the store's outage. Writes in flight fail, because they expire before an outage can be noticed.
     fn outage_is_noticed(&self, world: &mut World) {
         world.down = Some(Outage::Noticed);
         if self.keeps(ServerSafeguard::WritesAreShortLived) {

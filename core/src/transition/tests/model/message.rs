@@ -14,9 +14,9 @@ pub(super) struct Message {
 pub(super) enum Operation {
     Claim,
     Renew,
-    /// With a success.
+    /// Completes the key with a success.
     Complete,
-    /// With a final failure.
+    /// Completes the key with a final failure.
     Decline,
     FailRetryable,
     FailNeverSent,
@@ -26,7 +26,7 @@ pub(super) enum Operation {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(super) enum Stage {
-    /// On its way to a server, or with one that asks the store for the record.
+    /// The message is on its way to a server, or that server is reading the record from the store.
     Sent,
     /// A server has decided, and its write is on the way to the store.
     Writing(Write),
@@ -54,7 +54,7 @@ pub(super) enum Expected {
 /// The time by which a server decides.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(super) struct Clock {
-    /// In ticks from now.
+    /// The offset of the server's clock reading from the store's current time, in ticks.
     pub(super) off: i8,
     /// How many ticks ago the store was reachable again after an outage.
     pub(super) resumed: u8,

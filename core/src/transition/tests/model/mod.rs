@@ -44,7 +44,7 @@
 //! an outcome was lost under `reexecute`. `tests/limits.rs` shows what the safeguards do not cover.
 //!
 //! [`names`] is a second, smaller model. It checks that gateways with different names for a key
-//! create one record only, and do not block each other. Its marks never expire. [`orders`] is a third
+//! create one record only, and do not block each other. Its pointers between names never expire. [`orders`] is a third
 //! one, in which two keys pay one order.
 //!
 //! # What it does not check
@@ -52,20 +52,20 @@
 //! The gateways, the servers and the store are imitations. Only the transitions are the shipped code.
 //! And [`events`] gives the transitions only some of their inputs:
 //!
-//! * **Claims** have never `waited`, have no budget, and do not heed a loss of data. Each has one
+//! * **Claims** have never `waited`, have no retry budget, and do not stop after data loss. Each has one
 //!   fingerprint, made with one secret and one recipe.
-//! * **Terms** have no strangers, so no event is forged. All have the same durations and number of
+//! * **Rules** have no unauthenticated senders, so no webhook is forged. All have the same durations and number of
 //!   attempts, and `held_ttl_us` equals `ttl_us`.
 //! * **Outcomes** have no body, so none is streamed. Their status is 201, or the one decline of their
 //!   world. None has `Idempotency-Outcome: declined`.
 //! * **Failures** have no status and no `Retry-After`. None is `SendAgain`, `Unavailable` or `HungUp`.
 //! * **Attempts** have [no times](attempts). No open call blocks a retry or a question, and no pause follows
-//!   a close. Keys have no label.
-//! * **Operators** release, resolve and delete, but never keep a key. They see no doubts.
+//!   the service's "not done". Keys have no order label.
+//! * **Operators** release, resolve and delete, but never extend a key's retention. They see no warnings.
 //! * **Worlds that ask or decline** have one request and exact clocks, and their store keeps the record.
 //!   The network has only the latest question and the latest answer, and no "done" names a decline. A server
 //!   notes a "done" in one step. In another, it reads the record and applies the answer, without doubts.
-//! * **The store's clock** is never in doubt, and no name has the mark of an observed request.
+//! * **The store's clock** is never distrusted, and no key was used in observe mode.
 //!
 //! Tests of single cases check these: those next to the model, and those of `state` and `plugin`.
 //!
@@ -99,25 +99,25 @@ mod world;
 use checks::violation::Violation;
 use safeguards::AnySafeguard;
 
-/// In a world with this request, every success of request 0 is a redirect to it.
+/// The number of the request that follows a redirect. If a scenario has it, every success of request 0 redirects to it.
 const FOLLOWER: u8 = 2;
 
-/// The world that is searched. Times are in ticks.
+/// A scenario (world) whose states the model searches. Times are in ticks.
 #[derive(Clone, Copy, Debug)]
 struct Config {
-    /// At most [`world::EXECUTIONS`].
+    /// The executions that compete for the key: at most [`world::EXECUTIONS`].
     executions: &'static [Plan],
     /// How often the upstream may get the request.
     attempts_max: u8,
-    /// At least 1.
+    /// The length of a lease, in ticks. At least 1.
     lease: u8,
-    /// How long gateways wait for an answer.
+    /// How many ticks a gateway waits for the server's reply.
     timeout: u8,
     /// How far a server's estimate of the store's clock may be behind.
     behind: i8,
     /// How far the store's clock may have gone back without the servers and gateways knowing.
     ahead: i8,
-    /// For how many ticks a message may count after its gateway has given it up, since the clock went back.
+    /// For how many ticks after a gateway's timeout the store still accepts its message, because the clock went back.
     late: u8,
     /// Whether servers restart.
     restarts: bool,
@@ -125,19 +125,19 @@ struct Config {
     copies: u8,
     /// How often the store is unreachable.
     outages: u8,
-    /// How many executions time out, and listen for a late answer.
+    /// How many executions time out, and keep waiting for the service's late response.
     timeouts: u8,
     /// How many gateways die.
     deaths: u8,
     /// How often the operator changes something.
     acts: u8,
-    /// How often retention ends.
+    /// How many times the record may expire.
     retentions: u8,
     /// How often the store loses the record.
     losses: u8,
     /// Whether a refused execution may claim again.
     claims_again: bool,
-    /// Whether rules that hold ask the service.
+    /// Whether rules that hold a key after an unknown outcome also ask the service whether the request took effect.
     asks: bool,
     /// The status with which the service may end an attempt that has had no effect: 402 or 422.
     decline: Option<u16>,
@@ -150,7 +150,7 @@ struct Config {
 /// The gateway, rule and request of one execution in the model.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Plan {
-    /// 0 or 1.
+    /// The gateway that runs the execution: 0 or 1.
     gateway: u8,
     /// Whether the execution's rule holds on ambiguous outcomes.
     hold: bool,
@@ -165,12 +165,13 @@ impl Config {
         self.without != Some(safeguard.into())
     }
 
-    /// With one request, no key can pass on. Such worlds keep no trail, and so have fewer states.
+    /// Whether different requests use the key. If not, no request can take the key over,
+    /// so records need no `Trail` and the model has fewer states.
     fn has_requests(&self) -> bool {
         self.executions.iter().any(|plan| plan.request != 0)
     }
 
-    /// Whether the world knows what each attempt has really done. Without that, it has fewer states.
+    /// Whether the model tracks each attempt's real effect at the service. Without that, it has fewer states.
     fn has_ledger(&self) -> bool {
         self.asks || self.decline.is_some()
     }

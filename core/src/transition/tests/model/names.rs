@@ -1,6 +1,6 @@
-//! One request at gateways that name its key differently, with each step of the store in any order. A
+//! A model of one request at gateways that store its key under different names, with store operations in any order. A
 //! gateway may stop at any step, and begin again. Only one name ever gets a record, so the rest of the
-//! model holds for that one.
+//! model holds for that name.
 
 use std::collections::HashSet;
 
@@ -22,11 +22,11 @@ enum Safeguard {
 #[derive(Debug, PartialEq)]
 enum Violation {
     RunsTwice,
-    /// A gateway that knows all names is rejected, however often it asks.
+    /// A gateway that knows all of the key's storage names is rejected, however often it claims.
     Stuck,
 }
 
-/// A claim's names, its own first, with what each held once the store has answered.
+/// The storage names that a gateway has for the key, its preferred one first, each with its content once read.
 type Gateway = Vec<(u8, Option<Held>)>;
 type Held = Option<Stored>;
 
@@ -56,7 +56,7 @@ impl World {
         gateway[at].1 = Some(held.clone());
     }
 
-    /// Claims if all names have answered. Otherwise the gateway gives up. Then it begins again.
+    /// Claims the key if the gateway has read all its storage names, or else gives up. The gateway then starts over.
     fn claim(&mut self, by: usize) -> Option<Reply> {
         let gateway = &mut self.gateways[by];
         let found: Vec<_> =
@@ -112,7 +112,7 @@ impl World {
     }
 }
 
-/// The first gateway knows all names.
+/// Searches all interleavings of `gateways`. The first gateway must know all of the key's storage names.
 fn search(gateways: &[&[u8]], without: Option<Safeguard>) -> Result<(), Violation> {
     let gateways =
         gateways.iter().map(|names| names.iter().map(|it| (*it, None)).collect()).collect();
@@ -145,11 +145,11 @@ fn gateways_with_the_old_and_the_new_configuration_never_both_run_a_request() {
     for [old, new, newer] in [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]] {
         let fleets: [&[&[u8]]; 5] = [
             &[&[new, old], &[new, old], &[old]],
-            // `previous` is removed.
+            // One gateway's configuration no longer has the old name under `previous`.
             &[&[new, old], &[new, old], &[new]],
-            // The change is taken back.
+            // The configuration change is rolled back.
             &[&[new, old], &[old, new], &[old]],
-            // A second change follows.
+            // A second configuration change gives the key a third name.
             &[&[newer, new, old], &[new, old], &[old]],
             &[&[newer, new, old], &[new, newer, old], &[old]],
         ];
@@ -168,6 +168,6 @@ fn without_a_pointer_under_the_keys_old_name_a_request_runs_twice() {
 }
 
 #[test]
-fn gateways_that_prefer_different_names_need_a_rule_for_ties() {
+fn gateways_that_prefer_different_storage_names_for_a_key_get_stuck_without_a_tie_break() {
     assert_eq!(search(&[&[1, 0], &[0, 1]], Some(Safeguard::TiesAreBroken)), Err(Violation::Stuck));
 }

@@ -3,14 +3,14 @@
 //! Three executions claim, run and report in any order. Claims and reports can come twice, reports late or never,
 //! and leases can end. An operator and the service decide stuck orders. The search checks six invariants:
 //!
-//! 1. At most one try is running, unknown or succeeded.
+//! 1. At most one of the order's payment tries is running, unknown or succeeded.
 //! 2. Under `hold` and `ask`, the order takes effect at most once.
 //! 3. No attempt starts after a reported success.
 //! 4. No key that took effect hears a plain decline.
 //! 5. A response reaches only its own request, and a decline only its own key.
 //! 6. If no attempt has had an effect and all have said so, a fresh key runs.
 //!
-//! 1, 2 and 4 need true decisions. The others hold with a wrong one too.
+//! Invariants 1, 2 and 4 need the operator and the service to decide correctly. The others hold in any case.
 
 use std::collections::{HashSet, VecDeque};
 
@@ -26,7 +26,7 @@ use crate::transition::tests::fixture::{
 use crate::transition::{Env, Safeguard, apply, standing_after};
 use crate::wire::{decode_record, encode_record};
 
-/// The key and the card of each execution. An empty key is none.
+/// The key and the card of each execution. An empty key means a request without a key.
 type Requests = [(&'static str, u8); 3];
 
 #[derive(Debug, PartialEq)]
@@ -164,7 +164,7 @@ impl World {
         Ok(Some(next))
     }
 
-    /// An operator or the service decides the current try.
+    /// The states that can follow when an operator or the service decides the order's current payment try.
     fn after_decisions(&self, setting: Setting) -> Vec<Self> {
         let Some(order) = self.order.as_ref().filter(|order| order.unresolved()) else {
             return Vec::new();
@@ -240,7 +240,7 @@ impl World {
     }
 }
 
-/// Returns how many states there are.
+/// Checks the invariants in every reachable state, and returns the number of states.
 fn search(setting: Setting) -> Result<usize, Violation> {
     let (mut queue, mut seen) = (VecDeque::from([World::default()]), HashSet::new());
     while let Some(world) = queue.pop_front() {
@@ -284,14 +284,14 @@ fn two_keys_pay_an_order_once_in_every_order_of_events() {
 }
 
 #[test]
-fn after_a_wrong_decision_a_reported_success_still_closes_the_order() {
+fn after_an_operators_wrong_decision_a_reported_success_still_blocks_further_payments() {
     let setting =
         Setting { requests: ANOTHER_CARD, policy: HOLD, decisions_are_true: false, without: None };
     assert_eq!(search(setting).map(|count| count > 1_000), Ok(true));
 }
 
 #[test]
-fn without_the_rule_of_one_try_at_a_time_a_paid_order_runs_again() {
+fn without_the_rule_of_one_payment_try_at_a_time_a_paid_order_runs_again() {
     let without = Some(Safeguard::OneTryAtATime);
     let setting =
         Setting { requests: ANOTHER_CARD, policy: HOLD, decisions_are_true: true, without };

@@ -17,18 +17,18 @@ pub(super) struct Packed {
     pub(super) asks: bool,
     pub(super) execution: u8,
     pub(super) fence: PackedFence,
-    /// Without the closed attempts, since only the difference counts.
+    /// The attempts that count towards the limit: those sent, minus those that the service answered with "not done".
     pub(super) sent: u8,
     pub(super) may_have_acted: Option<bool>,
     /// The execution that returned the redirect, once the client has followed it.
     pub(super) hop: Option<u8>,
     pub(super) revision: u16,
-    /// One bit for each execution.
+    /// One bit for each execution that has had a claim on this record.
     pub(super) history: u8,
     /// One bit for each execution that was counted as a suspected duplicate.
     pub(super) suspected: u8,
     pub(super) attempts: PackedAttempts,
-    /// Whether the key's standing is `Declined`.
+    /// Whether the key counts as `Declined`, given all its attempts.
     pub(super) is_declined: bool,
     /// Ticks since the last transition.
     pub(super) age: i8,
@@ -40,11 +40,11 @@ pub(super) struct Packed {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum PackedState {
     InProgress {
-        /// In ticks; negative once the lease is lost.
+        /// The remaining lease, in ticks. Negative once the lease is lost.
         lease_left: i8,
     },
     Completed {
-        /// An execution, or [`OPERATOR`].
+        /// Who completed the key: an execution's number, or [`OPERATOR`].
         by: u8,
         is_success: bool,
     },

@@ -1,8 +1,8 @@
-//! The question about a held key, and the service's answer.
+//! A server's question whether a held key's request took effect, and the service's answer.
 
 use super::time::PackedFence;
 
-/// What servers have asked, and what the service has said. Worlds that do not ask keep the default.
+/// What servers have asked the service about the key, and its answer. Stays at the default if the rule does not ask.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Questions {
     /// The latest question. The service may get it at any time, several times, or never.
@@ -31,17 +31,17 @@ pub(super) enum Statement {
     /// No attempt up to the fence has taken effect, and none ever will.
     NotDone,
     StillWorking,
-    /// A 404: nothing has taken effect so far. That promises nothing.
+    /// A 404: nothing has taken effect so far, but an attempt still may.
     NotFound,
 }
 
 pub(super) const STATEMENTS: [Statement; 4] =
     [Statement::Done, Statement::NotDone, Statement::StillWorking, Statement::NotFound];
 
-/// What a forwarded request has done at the service. Only worlds with a ledger keep track of it.
+/// What a forwarded request has done at the service. Tracked only if the service is asked, or can decline.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) enum Effect {
-    /// The request was not forwarded, or the service has refused or closed it.
+    /// The request was not forwarded, or the service has refused it or answered "not done" for it.
     #[default]
     None,
     /// The request is on its way, or the service works on it. It can commit long after its gateway has given up.

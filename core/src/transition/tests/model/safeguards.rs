@@ -11,10 +11,10 @@ pub(super) enum AnySafeguard {
     Stores(StoreSafeguard),
 }
 
-/// The rules for gateways.
+/// The safety rules that gateways follow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum GatewaySafeguard {
-    /// An execution sends its next operation when the last one was answered or is void.
+    /// An execution sends its next operation only when the last one was answered or is past its deadline.
     OneInFlight,
     /// An execution is forwarded only within its lease, counted from when its claim was sent.
     ForwardedWithinLease,
@@ -22,28 +22,28 @@ pub(super) enum GatewaySafeguard {
     ExpiredClaimsClaimAgain,
     /// An execution is forwarded only after its claim was acknowledged.
     AcknowledgedFirst,
-    /// A fenced execution returns what the record says.
+    /// A fenced execution answers its client from the record, not with its own response.
     FencedReturnsRecord,
     /// An execution that ends without being forwarded reports that until it gets an answer.
     NeverSentIsReported,
     /// An execution whose claim gets `Spent` reports "never sent", because the answer to an earlier copy was lost.
     SpentIsReported,
-    /// Outcomes are sent until they are answered.
+    /// A gateway resends an outcome until the server replies.
     OutcomesAreRepeated,
     /// Proxies do not repeat a claim that was refused.
     RefusedClaimsAreNotRepeated,
 }
 
-/// The rules for servers.
+/// The safety rules that servers follow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ServerSafeguard {
-    /// A server remembers a record only for the execution that owns it.
+    /// A server uses a cached record only for the execution that owns it.
     RemembersForOwners,
     /// Once the store has answered, only the clock in its answer counts.
     ClockOfAnswer,
     /// Only the store decides that an operation came too late.
     StoreDecidesVoid,
-    /// A write is void soon after the time by which it was decided.
+    /// A write expires soon after the clock reading that it is based on.
     WritesAreShortLived,
     /// An operator's write also expires soon after it was decided.
     OperatorsWritesToo,
@@ -53,16 +53,16 @@ pub(super) enum ServerSafeguard {
     CountsWithTheWrite,
     /// Only an explicit "not done" lets a retry run. "Not found" does not.
     OnlyNotDoneReleases,
-    /// An answer counts only while the record has the fence of its question.
+    /// The service's answer about an attempt counts only while the record still has that attempt's fence.
     AnswersCountForTheirFence,
 }
 
 /// What stores promise.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum StoreSafeguard {
-    /// No version comes twice for a name, also not after a delete.
+    /// The store never reuses a version number for an entry, even after a delete.
     UniqueVersions,
-    /// A write cannot appear after its `void_after`.
+    /// A write cannot take effect after its deadline, `void_after`.
     VoidWritesFail,
     /// A request from before a failover never runs after it.
     FailoversEndRequests,

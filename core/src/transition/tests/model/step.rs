@@ -1,4 +1,4 @@
-//! What the world is after an action.
+//! Computes the model's next state after an action, and checks its invariants.
 
 use super::Config;
 use super::actions::Action;

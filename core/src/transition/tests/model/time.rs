@@ -1,22 +1,22 @@
-//! Time in this world. The store's clock always reads [`NOW`]: everything else moves instead.
+//! Time in the model. The store's clock always reads [`NOW`]: each tick moves all other times into the past instead.
 
 use crate::record::Fence;
 use crate::time::StoreTime;
 
-/// A tick, in µs. Clocks differ by less, and no server notices a shorter outage.
+/// The length of the model's time step, in µs. Clock skew is smaller, and no server notices a shorter outage.
 pub(super) const TICK_US: u64 = 2_000_000;
-/// The store's clock, in ticks. Longer ago than anything that still matters.
+/// The store's clock, in ticks. Large enough that every past time that still matters is above zero.
 pub(super) const NOW: u16 = 2_000;
-/// Longer than any run, in ticks.
+/// The retention of records, in ticks. It is longer than any run of the model.
 pub(super) const RETENTION: u16 = 500;
 /// How many fences there can be within a tick.
 const FENCES_PER_TICK: u16 = 16;
 
-/// Fences are times: a tick, and a number within it.
+/// A fence in compact form. Fences are timestamps, so this is a tick and a sequence number within that tick.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct PackedFence(pub(super) u16);
 
-/// So many ticks from now, at the start of the tick.
+/// The store's time at the start of the tick that is `ticks` from now.
 pub(super) fn from_now(ticks: i32) -> StoreTime {
     StoreTime((i32::from(NOW) + ticks) as u64 * TICK_US)
 }

@@ -4,7 +4,7 @@ use super::message::Clock;
 use super::packed::{Packed, PackedState};
 use super::time::PackedFence;
 
-/// What the operator saw.
+/// The record as the operator last saw it, which may be stale.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct View {
     pub(super) fence: PackedFence,
@@ -23,7 +23,7 @@ pub(super) enum Shown {
     Held,
 }
 
-/// A server writes what the operator asked for. It has decided by this clock, and by the record that
+/// An operator's change on its way to the store. A server has computed it from `clock`, and from the record that
 /// the store has now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Acting {
@@ -39,7 +39,7 @@ pub(super) enum Act {
     Resolve {
         force: bool,
     },
-    /// Resolves the key as failed. Only in worlds with declines.
+    /// Resolves the key as failed. Only in scenarios whose service can decline.
     Decline,
     Delete,
 }

@@ -1,4 +1,4 @@
-//! One state of the world, small enough to keep millions.
+//! One state of the model, small enough to keep millions in memory.
 
 use super::Config;
 use super::execution::{Execution, Phase};
@@ -16,7 +16,7 @@ pub(super) const SLOTS: usize = 2;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct World {
     pub(super) record: Option<Packed>,
-    /// The record before the last delete, if versions can come again.
+    /// The record before the last delete, if the store may reuse version numbers.
     pub(super) deleted: Option<Packed>,
     /// Suspected duplicates that were counted for this record.
     pub(super) counted: u8,
@@ -39,12 +39,12 @@ pub(super) struct World {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Outage {
-    /// Over before any server notices.
+    /// The store's outage ends before any server notices it.
     Short,
     Noticed,
 }
 
-/// How many faults are left.
+/// How many more faults of each kind the model may inject.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Left {
     pub(super) copies: u8,
@@ -56,7 +56,7 @@ pub(super) struct Left {
     pub(super) losses: u8,
 }
 
-/// What is needed to recognise violations. No part of the system knows it.
+/// Facts about earlier steps that the model needs to recognise violations. No part of the system knows them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Past {
     /// One bit for each outcome of this record that a client got.
@@ -118,7 +118,7 @@ impl World {
         self.messages.iter_mut().flatten().flatten()
     }
 
-    /// Whatever is on its way to the store does not arrive there. Servers ask again.
+    /// Drops all writes that are on their way to the store. Their servers retry.
     pub(super) fn writes_fail(&mut self) {
         for message in self.messages_mut() {
             if let Stage::Writing(_) = message.stage {

@@ -1,4 +1,4 @@
-//! Which pairs of successes with the same label are reported as duplicates.
+//! Which pairs of successes with the same order label are reported as duplicates.
 
 use super::*;
 use crate::label::LabelledKey;
@@ -7,7 +7,7 @@ use crate::record::Record;
 use crate::record::order::{OrderDigest, is_uuid};
 use crate::transition::tests::fixture::completed;
 
-/// The places of the second successes. The first record has expired unless `has_first`.
+/// The indices of the `records` that count as second payments. The first record has expired unless `has_first`.
 fn alarms(records: &[Record], has_first: bool) -> Vec<u8> {
     let key = |(record, place)| {
         (LabelledKey::of(Identity([place; 32]), record), (has_first || place > 0).then_some(record))

@@ -1,4 +1,4 @@
-//! What each answer means for its key and for another key of its order.
+//! What each response of the service means for its key and for another key of its order.
 
 use super::*;
 use crate::http::classify::{
@@ -14,7 +14,7 @@ fn means(response: UpstreamResponse<'_>, status: u16) -> Meaning {
     meaning(Origin::Upstream(status), &response, HOLD, &Statuses::default())
 }
 
-/// A status, and perhaps a word, as in `503 retryable`.
+/// Parses and classifies a status with an optional `Idempotency-Outcome` value, as in `503 retryable`.
 pub(super) fn read(answer: &str) -> (u16, Meaning) {
     let (status, word) = answer.split_at(3);
     let status = status.parse().unwrap();
@@ -23,14 +23,14 @@ pub(super) fn read(answer: &str) -> (u16, Meaning) {
     (status, means(UpstreamResponse { outcome, correction, ..<_>::default() }, status))
 }
 
-/// A 307 leads to the request with card 7.
+/// A final response with `status`. A 307 redirects to the request with card 7.
 pub(super) fn result(status: u16, kind: FinalKind) -> Sealed {
     let redirect = (status == 307).then(|| Box::new(Redirect { from: [1; 32], to: [7; 32] }));
     Sealed { status, kind, redirect, shows_no_work: true, ..outcome(1) }
 }
 
 impl Store {
-    /// The report and the record both round-trip through their wire formats.
+    /// Reports `answer` as the attempt's response. The report and the record round-trip through their wire formats.
     pub(super) fn gets(&mut self, ticket: &Ticket, answer: &str) {
         let event = match read(answer) {
             (status, Meaning::Final(kind)) => {
@@ -48,7 +48,7 @@ impl Store {
         assert_eq!(decode_record(&encode_record(self.the_record().clone())).ok(), self.record);
     }
 
-    /// What a new key with another card gets.
+    /// Claims the order with a new key and another card. Returns "paid", "pending", "unknown" or "runs".
     pub(super) fn other_key(&mut self) -> &'static str {
         let reply = self.claim(order_claim(99, "other", 9, HOLD));
         if let Reply::NotClaimed(Verdict::OrderCompleted { status }) = reply {
@@ -63,7 +63,7 @@ impl Store {
     }
 }
 
-/// The answers to one key's requests, and what another key then gets.
+/// The service's responses to one key's requests, and what another key of the same order then gets.
 pub(super) const HISTORIES: [(&[&str], &str); 29] = [
     (&["201"], "paid"),
     (&["303"], "paid"),
@@ -96,7 +96,7 @@ pub(super) const HISTORIES: [(&[&str], &str); 29] = [
     (&["307", "405"], "unknown"),
 ];
 
-/// Each answer with the claim of key `a` that gets it.
+/// Pairs each response in `answers` with the claim of the request that gets it. All claims use key `a`.
 pub(super) fn claims<'a>(answers: &[&'a str]) -> Vec<(Claim, &'a str)> {
     let claim = |(place, answer): (usize, &&'a str)| {
         let is_redirected = answers[..place].iter().any(|earlier| earlier.starts_with("307"));
@@ -115,7 +115,7 @@ fn after(answers: &[&str]) -> Store {
 }
 
 #[test]
-fn another_key_runs_only_if_no_attempt_may_have_acted() {
+fn another_key_of_an_order_runs_only_if_no_attempt_may_have_had_an_effect() {
     for (answers, expected) in HISTORIES {
         let mut store = after(answers);
         assert_eq!(store.other_key(), expected, "{answers:?}");
@@ -130,7 +130,7 @@ fn another_key_runs_only_if_no_attempt_may_have_acted() {
 }
 
 #[test]
-fn many_later_attempts_do_not_push_out_the_one_that_may_have_acted() {
+fn many_later_attempts_do_not_evict_the_attempt_that_may_have_had_an_effect() {
     let answers = [&["503 retryable"], &["429"; 40][..], &["422"]].concat();
     assert_eq!(after(&answers).other_key(), "unknown");
 }
@@ -174,7 +174,7 @@ fn an_error_after_a_retry_redirect_or_receipt_does_not_prove_that_nothing_ran() 
 }
 
 #[test]
-fn a_client_knows_each_pending_result_by_202() {
+fn the_key_status_that_a_client_gets_is_202_for_any_pending_result() {
     for (answer, has_hint) in [("202", false), ("200 pending", true)] {
         let store = after(&[answer]);
         let key = KeyStanding::of(store.the_record());
@@ -189,7 +189,7 @@ fn a_client_knows_each_pending_result_by_202() {
 }
 
 #[test]
-fn a_redirect_in_a_done_answer_leaves_the_order_to_an_operator() {
+fn an_order_stays_held_if_the_services_done_answer_contains_a_redirect() {
     let (mut store, ticket) = first_try(ASK);
     store.gets(&ticket, "500");
     let (execution, status, kind) = (ticket.execution, 302, FinalKind::Redirected);
@@ -208,7 +208,7 @@ fn a_redirect_in_a_done_answer_leaves_the_order_to_an_operator() {
 }
 
 #[test]
-fn a_late_redirect_to_a_receipt_undoes_a_release() {
+fn a_late_302_that_may_lead_to_a_receipt_holds_a_released_order_again() {
     let (mut store, first) = first_try(HOLD);
     store.gets(&first, "504");
     store.release(false);
@@ -220,7 +220,7 @@ fn a_late_redirect_to_a_receipt_undoes_a_release() {
 }
 
 #[test]
-fn orders_of_the_last_release_get_their_meaning_when_they_are_read() {
+fn order_results_stored_by_the_previous_version_are_classified_when_read() {
     type Change = fn(&mut record_v1::Record, &mut crate::wire::state_v1::Sealed);
     let cases: [(&[&str], Change, &str); 6] = [
         (&["202"], |_, _| {}, "pending"),
@@ -251,7 +251,7 @@ fn orders_of_the_last_release_get_their_meaning_when_they_are_read() {
 }
 
 #[test]
-fn a_resolution_must_decide_an_order_and_a_persons_error_declines_a_key() {
+fn an_unclear_error_cannot_resolve_an_order_but_from_an_operator_it_declines_a_plain_key() {
     use FinalKind::{Declined, Redirected, Refused, Succeeded, Unclear};
     let (order, key) = (answered(409), crate::transition::tests::fixture::completed().0);
     for (kind, is_answer, of_order, of_key) in [
@@ -269,7 +269,7 @@ fn a_resolution_must_decide_an_order_and_a_persons_error_declines_a_key() {
 }
 
 #[test]
-fn a_supplied_response_means_what_a_direct_one_means() {
+fn a_response_supplied_to_resolve_a_key_is_classified_like_an_upstream_response() {
     for answer in ["201", "202", "302", "422", "200 declined", "200 pending", "302 succeeded"] {
         let (status, direct) = read(answer);
         let headers = vec![("idempotency-outcome".to_owned(), answer.as_bytes()[3..].to_vec())];

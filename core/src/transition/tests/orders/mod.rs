@@ -52,7 +52,7 @@ impl Store {
     }
 }
 
-/// Key `a` has run with card 1.
+/// An order that key `a` has claimed with card 1. The attempt is still running.
 fn first_try(policy: OnAmbiguous) -> (Store, Ticket) {
     let mut store = Store::new();
     let ticket = store.runs(order_claim(1, "a", 1, policy));
@@ -131,7 +131,7 @@ fn the_service_is_asked_about_an_unclear_result() {
 }
 
 #[test]
-fn a_try_that_waits_for_its_retry_after_a_possible_effect_blocks_other_keys_but_not_itself() {
+fn a_retryable_key_that_may_have_paid_blocks_the_orders_other_keys_but_not_its_own_retry() {
     for kind in [FailKind::Ambiguous, FailKind::Unavailable, FailKind::SendAgain] {
         let (mut store, ticket) = first_try(REEXECUTE);
         store.fail(&ticket, kind);
@@ -220,13 +220,13 @@ fn backoff_grows_with_an_orders_declines_but_never_blocks_it_for_good() {
 }
 
 #[test]
-fn the_pauses_let_no_order_reach_the_limit_of_tries_within_the_longest_retention() {
+fn backoff_keeps_an_order_below_its_limit_of_payment_tries_for_the_longest_retention() {
     let total_us: u64 = (0..TRIES_MAX).map(crate::transition::order::pause_us).sum();
     assert!(total_us > crate::bounds::TTL_MAX_S * SECOND);
 }
 
 #[test]
-fn a_decline_that_expires_still_counts_for_the_derived_key() {
+fn a_keyless_order_never_reuses_the_upstream_key_of_an_expired_decline() {
     let mut store = Store::new();
     let mut derived_keys = std::collections::BTreeSet::new();
     for number in 1..=4 {
@@ -239,7 +239,7 @@ fn a_decline_that_expires_still_counts_for_the_derived_key() {
 }
 
 #[test]
-fn a_late_success_of_a_released_try_closes_the_order_and_is_listed_if_another_has_run() {
+fn a_released_keys_late_success_pays_the_order_and_is_a_duplicate_if_another_key_has_paid() {
     for (second_status, is_listed) in [(201, true), (402, false)] {
         let (mut store, first) = first_try(HOLD);
         store.pass(LEASE);
@@ -258,7 +258,7 @@ fn a_late_success_of_a_released_try_closes_the_order_and_is_listed_if_another_ha
 }
 
 #[test]
-fn a_success_that_the_store_has_lost_still_closes_the_order() {
+fn a_success_marks_the_order_paid_even_if_the_store_has_lost_its_claim() {
     let (mut store, first) = first_try(HOLD);
     store.lose();
     let second = store.runs(order_claim(2, "b", 2, HOLD));
@@ -271,14 +271,14 @@ fn a_success_that_the_store_has_lost_still_closes_the_order() {
 }
 
 #[test]
-fn reopening_frees_the_order_once_and_never_a_newer_try() {
+fn reopening_makes_an_order_payable_again_and_repeating_it_never_undoes_a_newer_payment() {
     let (mut store, first) = first_try(HOLD);
     assert_eq!(store.reopen("derived-a"), OperatorReply::Live);
     store.answer(&first, 202);
     assert_eq!(store.reopen("derived-x"), OperatorReply::NotFound);
     assert_eq!(store.reopen("derived-a"), OperatorReply::Reopened);
 
-    // Late copies of the old success.
+    // Delayed copies of the old success must not make the reopened order count as paid.
     store.answer(&first, 202);
     store.note_done(&first);
     assert_eq!(store.refuses(order_claim(2, "a", 1, HOLD)), Verdict::Observed { status: 402 });
@@ -293,7 +293,7 @@ fn reopening_frees_the_order_once_and_never_a_newer_try() {
 }
 
 #[test]
-fn a_late_call_to_reopen_never_undoes_a_newer_attempt_of_the_same_try() {
+fn a_late_call_to_reopen_an_order_never_undoes_a_newer_attempt_with_the_same_upstream_key() {
     // Without keys, a request with another card has the same derived key too.
     for (key, card) in [("a", 1), ("", 1), ("", 2)] {
         let mut store = Store::new();
@@ -316,7 +316,7 @@ fn a_late_call_to_reopen_never_undoes_a_newer_attempt_of_the_same_try() {
 }
 
 #[test]
-fn a_decided_try_is_reopened_too_so_that_its_late_answer_does_not_close_the_order() {
+fn reopening_a_released_or_failed_key_keeps_its_late_202_from_blocking_the_order() {
     let failed = OperatorEvent::Resolve {
         outcome: Sealed { status: 402, kind: FinalKind::of(402, None), ..outcome(1) },
         force: false,
@@ -332,7 +332,7 @@ fn a_decided_try_is_reopened_too_so_that_its_late_answer_does_not_close_the_orde
 }
 
 #[test]
-fn an_observed_key_that_would_run_again_respects_its_paid_order() {
+fn a_key_from_observe_mode_is_checked_against_its_paid_order_before_it_runs_again() {
     let order = Stored::Record(answered(201).record.unwrap());
     for (policy, status, goes_to_order) in
         [(REEXECUTE, None, true), (REEXECUTE, Some(402), false), (HOLD, None, false)]
@@ -363,7 +363,7 @@ fn a_retryable_status_that_can_hide_a_success_lets_only_its_own_key_run() {
 }
 
 #[test]
-fn a_try_with_a_shorter_retention_does_not_shorten_that_of_its_order() {
+fn a_key_with_a_shorter_retention_does_not_shorten_its_orders_retention() {
     let mut store = answered(402);
     let mut short = order_claim(2, "b", 2, HOLD);
     short.terms.ttl_us = TTL / 10;
@@ -397,7 +397,7 @@ fn an_order_that_a_redirect_has_made_stuck_can_be_reopened() {
 }
 
 #[test]
-fn only_a_paid_order_raises_a_doubt_against_its_deletion() {
+fn deleting_an_order_raises_a_warning_only_if_the_order_is_paid() {
     for (status, expected) in [(201, vec![Doubt::OrderPaid]), (402, Vec::new())] {
         let (store, others) = (answered(status), OtherKeys::default());
         let record = store.the_record();
@@ -407,7 +407,7 @@ fn only_a_paid_order_raises_a_doubt_against_its_deletion() {
 }
 
 #[test]
-fn a_stored_error_runs_again_without_the_orders_earlier_declines() {
+fn deleting_a_stored_error_lets_its_key_run_again_and_keeps_the_orders_earlier_declines() {
     let mut store = answered(402);
     let ticket = store.runs(order_claim(2, "b", 2, HOLD));
     let outcome =
@@ -421,7 +421,7 @@ fn a_stored_error_runs_again_without_the_orders_earlier_declines() {
 }
 
 #[test]
-fn an_earlier_try_is_no_sign_of_a_loss_and_a_backups_success_replaces_a_free_order() {
+fn a_superseded_key_is_not_data_loss_and_a_backups_payment_is_restored_to_an_unpaid_order() {
     let (mut store, first) = first_try(HOLD);
     store.answer(&first, 402);
     let declined = store.the_record().clone();
@@ -436,7 +436,7 @@ fn an_earlier_try_is_no_sign_of_a_loss_and_a_backups_success_replaces_a_free_ord
 }
 
 #[test]
-fn an_older_server_finds_no_operation_and_no_record_that_it_knows() {
+fn an_older_server_cannot_decode_the_operations_or_records_of_orders() {
     let claim = order_claim(1, "a", 1, HOLD);
     let identity = Identity::of(&claim.subject);
     let event = Event::Filter { void_after: START, event: FilterEvent::Claim(claim) };
@@ -460,7 +460,7 @@ fn a_clients_key_encrypts_its_response_except_in_an_order() {
 }
 
 #[test]
-fn a_key_gets_its_own_standing_and_none_if_another_try_blocks_it() {
+fn a_reply_has_the_keys_own_state_or_none_if_another_key_of_the_order_blocks_it() {
     for (is_declined, expected) in [(true, Some(Standing::Declined)), (false, None)] {
         let (mut store, first) = first_try(HOLD);
         if is_declined {

@@ -1,4 +1,4 @@
-//! Under which name an order belongs while its rule changes.
+//! Which storage name has an order's record while a rule change gives the order an old and a new name.
 
 use super::*;
 use crate::transition::names::{Home, locate, reserve, reserve_for_stranger};
@@ -16,7 +16,7 @@ fn home(under_new: &Stored, under_old: &Stored) -> Home {
 }
 
 #[test]
-fn an_order_that_may_be_paid_wins_over_a_declined_one() {
+fn an_order_stored_under_two_names_uses_the_possibly_paid_record_not_the_declined_one() {
     let [declined, held] =
         [402, 409].map(|status| Stored::Record(answered(status).record.unwrap()));
     assert_eq!(home(&declined, &held), Home::Previous(0));
@@ -24,7 +24,7 @@ fn an_order_that_may_be_paid_wins_over_a_declined_one() {
 }
 
 #[test]
-fn of_two_names_that_point_at_each_other_the_lower_one_wins() {
+fn of_two_storage_names_that_point_at_each_other_the_lower_one_gets_the_record() {
     let moved = |to| Stored::Mark(Mark { until: START, kind: MarkKind::Moved(to) });
     assert_eq!(home(&moved(OLD), &moved(NEW)), Home::Here { void_mark: Some(OLD) });
 }
@@ -41,7 +41,7 @@ fn a_pointer_to_a_record_is_extended_only_if_it_would_expire_first() {
 }
 
 #[test]
-fn nothing_runs_under_a_name_that_points_to_another_unless_the_pointer_is_void() {
+fn nothing_runs_under_a_storage_name_that_points_to_another_unless_the_pointer_is_ignored() {
     let mark = Mark { until: START.plus(TTL), kind: MarkKind::Moved(OLD) };
     let event = Event::Filter {
         void_after: START,
@@ -60,7 +60,7 @@ fn the_pointer_under_an_unauthenticated_keys_old_name_is_rewritten_after_a_secon
 }
 
 #[test]
-fn a_key_that_has_moved_to_an_unknown_name_does_not_run() {
+fn a_key_that_has_moved_to_a_storage_name_unknown_to_the_gateway_does_not_run() {
     let moved = Stored::Mark(Mark { until: START, kind: MarkKind::Moved(OLD) });
     let names =
         [NameInStore { name: NEW, stored: Some(&moved) }, NameInStore { name: OLD, stored: None }];

@@ -1,4 +1,5 @@
-//! What observed requests leave behind. The simulation compares their forecasts with enforcing.
+//! What requests in observe mode (not enforced) leave in their records. The simulation checks
+//! their forecasts, which say what enforcing would have answered.
 
 use super::meanings::{HISTORIES, claims, read, result};
 use super::*;
@@ -12,7 +13,7 @@ use crate::transition::observed::{self, Answer, Finding, News};
 use crate::transition::tests::fixture::{claim, subject};
 use crate::wire::decode_record;
 
-/// Execution 3 begins in second 3, and takes half a second.
+/// A request in observe mode that got `answer`. Execution n begins in second n, and takes half a second.
 fn run(claim: Claim, answer: &str) -> ObservedRun {
     let began_at = START.plus(u64::from(claim.execution.0[0]) * SECOND);
     let result = match read(answer) {
@@ -52,7 +53,7 @@ impl Store {
 }
 
 #[test]
-fn an_observed_order_stops_what_an_enforced_one_stops_and_needs_nobody_until_then() {
+fn an_order_from_observe_mode_blocks_keys_like_an_enforced_one_but_is_not_held_until_then() {
     for (answers, expected) in HISTORIES {
         for is_reversed in [false, true] {
             let (mut store, mut reports) = (Store::new(), claims(answers));
@@ -77,7 +78,7 @@ fn an_observed_order_stops_what_an_enforced_one_stops_and_needs_nobody_until_the
 }
 
 #[test]
-fn an_observed_key_keeps_the_response_closest_to_a_success() {
+fn a_key_in_observe_mode_keeps_the_response_closest_to_a_success() {
     let weakest_first = ["429", "402", "500", "302", "202", "201"];
     for (place, weak) in weakest_first.iter().enumerate() {
         for strong in &weakest_first[place..] {
@@ -99,7 +100,7 @@ fn an_observed_key_keeps_the_response_closest_to_a_success() {
 }
 
 #[test]
-fn an_observed_retry_is_classified_by_its_forecast_and_its_actual_result() {
+fn a_retry_in_observe_mode_is_classified_by_its_result_and_what_enforcing_would_answer() {
     let unknown = Some("idempotency-outcome-unknown");
     for (policy, first, second, code, finding) in [
         (HOLD, "201", "201", Some("replay"), Some(Finding::Prevented)),
@@ -122,7 +123,7 @@ fn an_observed_retry_is_classified_by_its_forecast_and_its_actual_result() {
 }
 
 #[test]
-fn a_second_success_pays_an_order_again_with_any_key_or_none() {
+fn observe_mode_counts_an_orders_second_success_as_a_second_payment_with_any_key_or_none() {
     for (first, second) in [("a", "a"), ("a", "b"), ("a", ""), ("", "")] {
         for (card, answer) in [(1, "201"), (2, "201"), (1, "302"), (2, "402")] {
             let mut store = Store::new();
@@ -146,7 +147,7 @@ fn a_second_success_pays_an_order_again_with_any_key_or_none() {
 }
 
 #[test]
-fn what_follows_a_hang_up_or_a_question_is_only_a_guess() {
+fn an_observe_mode_forecast_is_uncertain_after_a_hang_up_or_if_the_service_would_be_asked() {
     let hung_up = Some(CannotTell::HungUp);
     for (policy, cannot_tell, expected) in [
         (REEXECUTE, hung_up, hung_up),
@@ -166,7 +167,7 @@ fn what_follows_a_hang_up_or_a_question_is_only_a_guess() {
 }
 
 #[test]
-fn an_observed_success_becomes_unknown_when_the_rules_outcomes_change() {
+fn a_success_from_observe_mode_becomes_unknown_when_the_rules_outcomes_setting_changes() {
     let under = |outcomes, mut claim: Claim| {
         claim.terms.outcomes = outcomes;
         claim
@@ -197,7 +198,7 @@ fn an_observed_success_becomes_unknown_when_the_rules_outcomes_change() {
 }
 
 #[test]
-fn an_observed_payment_counts_also_in_an_order_that_was_enforced() {
+fn a_payment_in_observe_mode_also_counts_for_an_order_that_was_enforced_before() {
     for key in ["a", "b"] {
         for answer in ["402", "429", "500", "302"] {
             let (mut store, ticket) = first_try(HOLD);
@@ -227,7 +228,7 @@ fn an_order_stays_small_and_keeps_its_payment_however_many_requests_are_observed
 }
 
 #[test]
-fn an_observed_attempt_without_an_effect_leaves_nothing_and_an_unknown_one_counts() {
+fn an_attempt_in_observe_mode_counts_towards_the_limit_if_unknown_but_not_if_it_did_nothing() {
     for (answer, attempt, sent) in [("429", 1, 1), ("419", 2, 1), ("500", 2, 2)] {
         let mut store = Store::new();
         store.observes(run(key_claim(1, REEXECUTE), answer));
@@ -237,7 +238,7 @@ fn an_observed_attempt_without_an_effect_leaves_nothing_and_an_unknown_one_count
 }
 
 #[test]
-fn an_order_that_an_older_version_observed_becomes_a_record_that_can_be_reopened() {
+fn an_order_from_an_older_versions_observe_mode_becomes_a_record_that_can_be_reopened() {
     let kind = MarkKind::Observed {
         namespace: "prod".to_owned(),
         fingerprint: vec![1; 32],
@@ -270,7 +271,7 @@ fn an_order_that_an_older_version_observed_becomes_a_record_that_can_be_reopened
 }
 
 #[test]
-fn the_decline_of_another_card_with_the_same_key_erases_no_charge() {
+fn in_observe_mode_another_cards_decline_does_not_erase_the_same_keys_possible_charge() {
     for later in [&["402"][..], &["429", "402"], &["503 retryable", "402"]] {
         for (card, is_free) in [(1, true), (2, false)] {
             let mut store = Store::new();
@@ -284,7 +285,7 @@ fn the_decline_of_another_card_with_the_same_key_erases_no_charge() {
 }
 
 #[test]
-fn a_running_request_keeps_its_response_and_an_observed_success_outranks_its_decline() {
+fn a_success_in_observe_mode_outranks_a_running_requests_decline_but_not_its_success() {
     for claim in [|number| key_claim(number, HOLD), |number| order_claim(number, "a", 1, HOLD)] {
         for status in [201, 402] {
             let mut store = Store::new();
@@ -297,7 +298,7 @@ fn a_running_request_keeps_its_response_and_an_observed_success_outranks_its_dec
 }
 
 #[test]
-fn an_observed_key_has_its_clients_key_as_upstream_key_but_not_in_logs() {
+fn in_observe_mode_the_upstream_key_is_the_clients_key_and_is_logged_only_for_orders() {
     for (claim, shown, logged) in
         [(key_claim(1, HOLD), "k1", ""), (order_claim(1, "a", 1, HOLD), "a", "a")]
     {
@@ -309,7 +310,7 @@ fn an_observed_key_has_its_clients_key_as_upstream_key_but_not_in_logs() {
 }
 
 #[test]
-fn an_observed_key_keeps_its_first_time_and_its_strictest_settings() {
+fn a_key_in_observe_mode_keeps_its_creation_time_and_its_strictest_settings() {
     let (mut store, mut first) = (Store::new(), run(key_claim(1, HOLD), "500"));
     first.claim.terms.second_person = true;
     store.observes(first.clone());
@@ -322,7 +323,7 @@ fn an_observed_key_keeps_its_first_time_and_its_strictest_settings() {
 }
 
 #[test]
-fn a_duplicate_would_have_waited_for_a_result_but_not_have_run_after_an_unknown_one() {
+fn observe_mode_forecasts_a_replay_for_a_waiting_duplicate_only_if_a_result_came_in_time() {
     for (answer, wait_ms, code) in [
         ("201", 1_001, "replay"),
         ("201", 1_000, "idempotency-request-in-progress"),
@@ -339,7 +340,7 @@ fn a_duplicate_would_have_waited_for_a_result_but_not_have_run_after_an_unknown_
 }
 
 #[test]
-fn a_restored_payment_outlasts_the_next_observed_request() {
+fn a_payment_restored_from_a_backup_survives_the_next_request_in_observe_mode() {
     let (mut backup, mut store) = (Store::new(), Store::new());
     backup.observes(run(order_claim(1, "a", 1, HOLD), "201"));
     store.observes(run(order_claim(2, "b", 2, HOLD), "202"));
@@ -349,7 +350,7 @@ fn a_restored_payment_outlasts_the_next_observed_request() {
 }
 
 #[test]
-fn an_enforced_attempt_and_its_observed_retry_are_both_listed_as_ended() {
+fn an_enforced_attempt_and_its_retry_in_observe_mode_are_both_recorded_as_ended() {
     let mut store = answered(402);
     store.observes(run(order_claim(2, "a", 1, HOLD), "201"));
     let listed: Vec<_> = store
@@ -365,7 +366,7 @@ fn an_enforced_attempt_and_its_observed_retry_are_both_listed_as_ended() {
 }
 
 #[test]
-fn a_rule_with_one_attempt_keeps_an_observed_decline() {
+fn a_decline_in_observe_mode_stays_a_decline_under_a_limit_of_one_attempt() {
     let (mut store, mut only) = (Store::new(), key_claim(1, HOLD));
     only.terms.attempts_max = 1;
     store.observes(run(only, "402"));
@@ -373,7 +374,7 @@ fn a_rule_with_one_attempt_keeps_an_observed_decline() {
 }
 
 #[test]
-fn the_forecast_of_a_retry_names_the_budgets_that_it_would_have_used() {
+fn observe_mode_reports_which_retry_budgets_a_retry_would_have_used() {
     let budget = Budget {
         rule: Some(Limits { ratio_permille: 0, min_per_s: 1, window_s: 10 }),
         client: None,
@@ -385,7 +386,7 @@ fn the_forecast_of_a_retry_names_the_budgets_that_it_would_have_used() {
 }
 
 #[test]
-fn a_report_that_comes_late_replaces_the_forecast_of_the_request_after_it() {
+fn a_late_report_in_observe_mode_corrects_the_forecast_for_the_following_request() {
     let mut store = Store::new();
     let before = store.observes(run(key_claim(2, HOLD), "201")).remove(0).forecast;
     let news = store.observes(run(key_claim(1, HOLD), "201"));
@@ -393,7 +394,7 @@ fn a_report_that_comes_late_replaces_the_forecast_of_the_request_after_it() {
 }
 
 #[test]
-fn a_conflict_after_an_attempt_that_may_still_run_is_no_result() {
+fn in_observe_mode_a_409_after_an_attempt_that_may_still_run_is_not_a_final_result() {
     let mut lost = Store::new();
     lost.observes(run(key_claim(1, REEXECUTE), NO_RESPONSE));
     let mut closed = Store::new();
@@ -408,7 +409,7 @@ fn a_conflict_after_an_attempt_that_may_still_run_is_no_result() {
 }
 
 #[test]
-fn an_observed_session_keeps_the_request_that_ends_last() {
+fn a_login_session_in_observe_mode_keeps_the_request_that_ends_last() {
     let of = |number| Claim {
         subject: Subject { is_session: true, ..subject() },
         ..key_claim(number, HOLD)
@@ -420,7 +421,7 @@ fn an_observed_session_keeps_the_request_that_ends_last() {
 }
 
 #[test]
-fn a_request_that_an_old_version_saw_without_a_result_has_ended() {
+fn an_old_versions_observe_mode_entry_without_a_status_becomes_an_ended_unknown_attempt() {
     let kind =
         MarkKind::Observed { namespace: "prod".to_owned(), fingerprint: vec![1; 32], status: None };
     let record = Mark { until: START.plus(TTL), kind }.record(subject(), START).unwrap();
@@ -429,7 +430,7 @@ fn a_request_that_an_old_version_saw_without_a_result_has_ended() {
 }
 
 #[test]
-fn an_old_filters_report_of_a_retry_is_compared_by_its_digest() {
+fn a_retry_that_an_old_filter_reports_in_observe_mode_is_matched_by_its_fingerprint_digest() {
     let mut store = Store::new();
     store.observes(run(key_claim(1, HOLD), "201"));
     let retry = ObservedRun::of_digest(subject(), [1; 32], Some(201), TTL, START.plus(9 * SECOND));
@@ -437,7 +438,7 @@ fn an_old_filters_report_of_a_retry_is_compared_by_its_digest() {
 }
 
 #[test]
-fn the_reasons_why_latchkey_cannot_tell_have_the_names_of_the_manual() {
+fn the_reasons_for_an_uncertain_observe_mode_forecast_are_named_as_in_the_docs() {
     let manual = include_str!("../../../../../docs/observe.md");
     for reason in [CannotTell::HungUp, CannotTell::RetryBudget, CannotTell::ReportLost] {
         assert!(manual.contains(&format!("| `{}` |", reason.name())), "{reason:?}");
@@ -445,7 +446,7 @@ fn the_reasons_why_latchkey_cannot_tell_have_the_names_of_the_manual() {
 }
 
 #[test]
-fn a_decline_leaves_the_possible_payments_of_a_full_order_as_they_are() {
+fn a_decline_in_observe_mode_evicts_no_possible_payment_from_an_order_at_its_key_limit() {
     let mut store = Store::new();
     for number in 1..=64 {
         store.observes(run(order_claim(number, &format!("key-{number}"), 1, HOLD), "500"));

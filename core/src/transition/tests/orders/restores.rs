@@ -1,11 +1,11 @@
-//! A restore joins the tries of the backup with those that have run since the loss.
+//! Restoring a backup merges an order's payment tries from the backup with those that have run since the data loss.
 
 use super::*;
 use crate::data_loss::{ran_twice, suspect};
 use crate::transition::tests::fixture::{claim, completed, live};
 
 #[test]
-fn a_restored_payment_stays_when_a_newer_try_fails() {
+fn a_payment_restored_from_a_backup_stays_when_a_newer_payment_of_the_order_fails() {
     for key in ["a", "b"] {
         for (answer, may_have_paid) in
             [("202", true), ("500", true), ("402", false), ("429", false)]
@@ -28,7 +28,7 @@ fn a_restored_payment_stays_when_a_newer_try_fails() {
 }
 
 #[test]
-fn a_lost_payment_that_a_server_has_already_suspected_is_restored_and_listed() {
+fn a_lost_payment_is_restored_and_reported_as_a_duplicate_even_if_already_suspected() {
     let mut store = answered(201);
     let backup = store.record.take().unwrap();
     let second = store.runs(order_claim(2, "b", 2, HOLD));
@@ -39,7 +39,7 @@ fn a_lost_payment_that_a_server_has_already_suspected_is_restored_and_listed() {
 }
 
 #[test]
-fn of_two_versions_of_one_try_the_later_one_counts() {
+fn restoring_a_backup_keeps_the_later_of_two_versions_of_an_orders_key() {
     let (mut store, first) = first_try(HOLD);
     let mut versions = vec![store.the_record().clone()];
     store.gets(&first, "500");
@@ -80,7 +80,7 @@ fn a_restore_replaces_a_keys_result_only_with_a_success() {
 }
 
 #[test]
-fn a_key_that_began_again_has_run_twice_however_many_attempts_it_took() {
+fn a_key_that_succeeds_again_after_data_loss_has_run_twice_however_many_attempts_it_took() {
     let (mut store, _) = completed();
     let backup = store.record.take().unwrap();
     let second = store.claimed(2, HOLD);
@@ -91,7 +91,7 @@ fn a_key_that_began_again_has_run_twice_however_many_attempts_it_took() {
 }
 
 #[test]
-fn an_attempts_result_replaces_the_hold_that_its_loss_has_caused() {
+fn a_result_restored_from_a_backup_ends_the_hold_that_losing_the_result_caused() {
     let (mut store, first) = live(HOLD);
     let mut before_loss = store.clone();
     before_loss.complete(&first);

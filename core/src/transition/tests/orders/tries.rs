@@ -1,4 +1,4 @@
-//! What an order keeps of each try, and what that try's own key finds.
+//! What an order stores about each key that tries to pay it, and what retries with that key get.
 
 use super::*;
 use crate::record::attempts::{Call, Fate};
@@ -17,7 +17,7 @@ fn a_key_without_an_effect_gets_order_completed_after_another_key_has_paid() {
 }
 
 #[test]
-fn a_waiting_retry_does_not_follow_the_failure_of_its_own_try() {
+fn a_retry_that_waited_for_its_own_key_in_an_order_does_not_run_after_that_key_fails() {
     let (mut store, first) = first_try(HOLD);
     store.fail(&first, FailKind::NotDone);
     let verdict = store.refuses(Claim { waited: true, ..order_claim(2, "a", 1, HOLD) });
@@ -25,7 +25,7 @@ fn a_waiting_retry_does_not_follow_the_failure_of_its_own_try() {
 }
 
 #[test]
-fn a_second_card_needs_no_pause_also_if_the_clock_has_gone_back() {
+fn an_orders_second_card_needs_no_backoff_even_if_the_clock_has_gone_back() {
     let mut store = answered(402);
     store.env.now = StoreTime(START.0 - SECOND);
     store.runs(order_claim(2, "b", 2, HOLD));
@@ -40,7 +40,7 @@ fn a_held_order_lists_its_unclear_answer_as_an_unknown_attempt() {
 }
 
 #[test]
-fn a_retryable_key_keeps_its_own_standing_while_its_order_is_held() {
+fn a_retryable_key_still_shows_as_waiting_for_a_retry_while_its_order_is_held() {
     let (mut store, first) = first_try(HOLD);
     store.fail(&first, FailKind::SendAgain);
     store.refuses(order_claim(2, "b", 2, HOLD));
@@ -69,7 +69,7 @@ fn an_earlier_decline_keeps_a_response_of_up_to_64_kib() {
 }
 
 #[test]
-fn an_order_drops_its_oldest_declines_at_the_limit_of_tries() {
+fn an_order_drops_its_oldest_declines_at_the_limit_of_payment_tries() {
     let (mut store, ticket) = first_try(HOLD);
     let mut declined = answered(402).record.unwrap();
     (declined.execution, declined.fence) =
@@ -80,7 +80,7 @@ fn an_order_drops_its_oldest_declines_at_the_limit_of_tries() {
 }
 
 #[test]
-fn a_request_without_a_key_that_follows_a_redirect_keeps_the_upstream_key_of_its_try() {
+fn a_keyless_request_for_an_order_keeps_its_upstream_key_when_it_follows_a_redirect() {
     let mut store = Store::new();
     let declined = store.runs(order_claim(1, "", 1, HOLD));
     store.answer(&declined, 402);
@@ -92,7 +92,7 @@ fn a_request_without_a_key_that_follows_a_redirect_keeps_the_upstream_key_of_its
 }
 
 #[test]
-fn news_about_an_earlier_try_finds_that_try_and_changes_the_orders_revision() {
+fn a_late_report_finds_an_orders_earlier_key_and_raises_the_orders_revision() {
     let (mut store, first) = first_try(HOLD);
     store.fail(&first, FailKind::NotDone);
     store.runs(order_claim(2, "b", 2, HOLD));

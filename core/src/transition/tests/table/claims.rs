@@ -1,4 +1,4 @@
-//! The table's row *Claim*, cell by cell.
+//! What *Claim* does in each state of a record.
 
 use crate::budget::{Budget, Limits};
 use crate::operation::{Claim, FailKind, FilterEvent, Reply, Verdict};
@@ -68,7 +68,7 @@ fn the_owner_of_a_lost_lease_gets_its_claim_back_with_a_new_lease() {
 }
 
 #[test]
-fn a_lost_lease_is_taken_over_under_reexecute_and_the_loser_is_suspected() {
+fn a_lost_lease_is_taken_over_under_reexecute_and_counts_as_a_suspected_duplicate() {
     let (mut store, ticket) = lost(REEXECUTE);
     let next = granted(store.claim(claim(2, REEXECUTE)));
     assert!(next.fence > ticket.fence);
@@ -79,7 +79,7 @@ fn a_lost_lease_is_taken_over_under_reexecute_and_the_loser_is_suspected() {
 }
 
 #[test]
-fn a_lost_lease_is_held_under_hold() {
+fn a_key_with_a_lost_lease_is_held_under_the_hold_policy() {
     let (mut store, ticket) = held_by_lost_lease();
     assert_eq!(store.the_record().state, State::Held { last_status: None, lost_lease: true });
     assert_eq!(store.owner(), (execution(1), ticket.fence), "the owner may still come back");
@@ -161,7 +161,7 @@ fn a_key_that_was_sent_often_enough_is_exhausted() {
     assert!(!store.changed);
 }
 
-/// A claim whose re-execution needs a retry token.
+/// A claim under a retry budget: any attempt after the key's first needs a retry token.
 fn under_budget(number: u8, on_ambiguous: OnAmbiguous) -> Claim {
     let limits = Limits { ratio_permille: 0, min_per_s: 1, window_s: 10 };
     let budget = Budget { rule: Some(limits), client: Some(limits) };
@@ -193,7 +193,7 @@ fn only_a_re_execution_needs_a_retry_token_and_changes_nothing_without_one() {
 }
 
 #[test]
-fn a_rejected_claim_needs_no_budget() {
+fn a_rejected_claim_needs_no_retry_budget() {
     let (mut store, _) = live(REEXECUTE);
     granted(store.claim(under_budget(1, REEXECUTE)));
     let Reply::NotClaimed(Verdict::InProgress { .. }) = store.claim(under_budget(2, REEXECUTE))
@@ -206,7 +206,7 @@ fn a_rejected_claim_needs_no_budget() {
 }
 
 #[test]
-fn a_lost_lease_that_was_sent_often_enough_is_exhausted_too() {
+fn a_lost_lease_is_not_taken_over_once_the_key_has_reached_its_attempt_limit() {
     let mut store = Store::new();
     let mut once = claim(1, REEXECUTE);
     once.terms.attempts_max = 1;
@@ -229,7 +229,7 @@ fn a_held_key_stays_held() {
 }
 
 #[test]
-fn the_retry_of_an_unsent_request_uses_only_the_rules_budget() {
+fn the_retry_of_an_unsent_request_uses_the_rules_retry_budget_but_not_the_clients() {
     let limits = Some(Limits { ratio_permille: 0, min_per_s: 1, window_s: 10 });
     let both = Budget { rule: limits, client: limits };
     let retry = |kind, status, budget| {

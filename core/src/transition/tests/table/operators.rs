@@ -1,4 +1,4 @@
-//! The table's rows *Release*, *Resolve* and *Forget*, cell by cell.
+//! What an operator's *Release*, *Resolve* and *Forget* do in each state of a record.
 
 use crate::operation::{FailKind, OperatorEvent, OperatorReply, Reply, Seen, Verdict};
 use crate::record::{CompletedBy, Fence, REST_US, State};
@@ -63,7 +63,7 @@ fn a_lost_lease_is_released_or_resolved_without_force() {
 }
 
 #[test]
-fn a_released_key_executes_again_and_is_suspected_only_after_a_late_success() {
+fn a_released_key_executes_again_and_is_a_suspected_duplicate_only_after_a_late_success() {
     let (mut store, first) = held();
     assert_eq!(store.release(false), OperatorReply::Released);
     assert_eq!(store.counts.suspected_duplicates, 0);
@@ -87,7 +87,7 @@ fn a_completed_key_is_neither_released_nor_resolved() {
 }
 
 #[test]
-fn releasing_a_retryable_key_clears_its_wait_and_its_count() {
+fn releasing_a_retryable_key_clears_its_retry_after_and_its_attempt_count() {
     let (mut store, ticket) = live(REEXECUTE);
     let fail = crate::operation::Fail {
         retry_after_us: 600 * SECOND,

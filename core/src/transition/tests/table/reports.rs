@@ -1,4 +1,4 @@
-//! The table's rows *Renew*, *Complete* and *Fail*, cell by cell.
+//! What a gateway's *Renew*, *Complete* and *Fail* do in each state of a record.
 
 use crate::operation::{Fail, FailKind, FilterEvent, Reply, Ticket, Verdict};
 use crate::record::{CompletedBy, Sealed, State};
@@ -6,7 +6,7 @@ use crate::transition::tests::fixture::*;
 
 const EVERY_KIND: [FailKind; 3] = [FailKind::NeverSent, FailKind::NotDone, FailKind::Ambiguous];
 
-/// Execution 2 in the place of execution 1, whose ticket is returned with it.
+/// A key that execution 2 has taken over after the lease of execution 1 expired, with the tickets of both.
 fn taken_over() -> (Store, Ticket, Ticket) {
     let (mut store, first) = lost(REEXECUTE);
     let second = store.claimed(2, REEXECUTE);
@@ -73,7 +73,7 @@ fn a_replaced_execution_cannot_renew() {
 }
 
 #[test]
-fn an_owner_with_another_fence_is_not_the_owner() {
+fn a_report_with_the_owners_execution_id_but_another_fence_is_rejected() {
     let (mut store, mut first) = live(REEXECUTE);
     first.fence.0 -= 1;
     assert_eq!(store.renew(&first), running(&store));
@@ -105,7 +105,7 @@ fn the_owner_of_a_key_held_for_its_lost_lease_comes_back_by_renewing() {
 }
 
 #[test]
-fn only_the_owner_comes_back_by_renewing() {
+fn only_the_owner_can_resume_a_held_key_by_renewing_its_lost_lease() {
     let (mut store, mut other) = held_by_lost_lease();
     other.execution = execution(2);
     assert_eq!(store.renew(&other), Reply::Fenced(Verdict::Held { last_status: None }));
@@ -124,7 +124,7 @@ fn completing_a_record_that_the_store_lost_restores_it() {
 }
 
 #[test]
-fn the_owner_completes_live_or_lost() {
+fn the_owner_completes_its_key_whether_its_lease_is_live_or_lost() {
     for (mut store, first) in [live(HOLD), lost(HOLD), live(REEXECUTE), lost(REEXECUTE)] {
         assert_eq!(store.complete(&first), Reply::Reported);
         assert_eq!(completed_by(&store), (&outcome(1), CompletedBy::Execution(execution(1))));
@@ -133,7 +133,7 @@ fn the_owner_completes_live_or_lost() {
 }
 
 #[test]
-fn a_decline_while_another_runs_is_fenced_and_counted_once() {
+fn a_replaced_executions_decline_is_fenced_and_counts_no_second_suspected_duplicate() {
     let (mut store, first, second) = taken_over();
     assert_eq!(store.counts.suspected_duplicates, 1, "by the take-over");
     assert_eq!(store.answer(&first, 402), running(&store));
@@ -142,7 +142,7 @@ fn a_decline_while_another_runs_is_fenced_and_counted_once() {
 }
 
 #[test]
-fn a_success_while_another_runs_is_stored_and_counted_once() {
+fn a_replaced_executions_success_is_stored_and_counts_no_second_suspected_duplicate() {
     let (mut store, first, second) = taken_over();
     assert_eq!(store.complete(&first), Reply::Reported);
     assert_eq!(store.complete(&second), Reply::Fenced(replay(1)));
@@ -185,8 +185,8 @@ fn a_late_success_of_the_last_execution_is_stored_and_is_not_a_duplicate() {
 }
 
 #[test]
-fn a_late_success_of_an_earlier_execution_is_stored_and_counted_once() {
-    // Not unknown, so that the next claim does not suspect it already.
+fn a_late_success_of_an_earlier_execution_is_stored_and_counts_as_one_suspected_duplicate() {
+    // Start with a known failure. After an unknown outcome, the next claim would already count a suspected duplicate.
     let (mut store, first) = retryable(HOLD);
     let second = store.claimed(2, HOLD);
     for kind in [FailKind::NotDone, FailKind::Ambiguous] {
@@ -213,7 +213,7 @@ fn failing_where_there_is_no_record_is_answered_gone() {
 }
 
 #[test]
-fn an_owner_whose_upstream_did_nothing_makes_the_key_retryable_live_or_lost() {
+fn an_owner_whose_upstream_did_nothing_makes_the_key_retryable_even_after_a_lost_lease() {
     for (mut store, first) in [live(HOLD), lost(HOLD), live(REEXECUTE), lost(REEXECUTE)] {
         let fail = Fail {
             status: Some(429),
@@ -244,7 +244,7 @@ fn an_execution_that_was_never_sent_does_not_count_as_sent() {
 }
 
 #[test]
-fn an_unknown_outcome_is_retried_under_reexecute_and_suspected_then() {
+fn an_unknown_outcome_is_retried_under_reexecute_and_the_retry_is_a_suspected_duplicate() {
     for (mut store, first) in [live(REEXECUTE), lost(REEXECUTE)] {
         assert_eq!(store.fail(&first, FailKind::Ambiguous), Reply::Reported);
         assert_eq!(store.state(), "retryable");
@@ -255,7 +255,7 @@ fn an_unknown_outcome_is_retried_under_reexecute_and_suspected_then() {
 }
 
 #[test]
-fn an_unknown_outcome_is_held_under_hold() {
+fn a_key_with_an_unknown_outcome_is_held_under_the_hold_policy() {
     for (mut store, first) in [live(HOLD), lost(HOLD)] {
         let fail = Fail { status: Some(504), ..failure(&first, FailKind::Ambiguous) };
         assert_eq!(store.filter(FilterEvent::Fail(fail)), Reply::Reported);

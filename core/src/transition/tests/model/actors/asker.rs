@@ -12,7 +12,7 @@ use crate::transition::tests::model::safeguards::ServerSafeguard;
 use crate::transition::tests::model::world::World;
 
 impl Config {
-    /// Whether a server may ask about the key now, or give up asking.
+    /// Whether a server may now ask the service if the key's request took effect, or give up asking.
     pub(in crate::transition::tests::model) fn may_ask(&self, world: &World) -> bool {
         let now = self.env_by(world, exact_clock(world)).now;
         world.record.is_some_and(|record| record.asks)
@@ -73,7 +73,7 @@ impl Config {
         for execution in &mut world.executions {
             execution.facts.ran = false;
         }
-        // Closed attempts do not count towards the limit.
+        // Attempts that the service has answered with "not done" do not count towards the attempt limit.
         world.past.sent = 0;
         self.asker_writes(world, OperatorEvent::Close)
     }

@@ -1,4 +1,4 @@
-//! Servers: they take the record that they expect, let the transitions decide, and swap.
+//! The model's servers: they apply a transition to the record that they expect, and write it with compare-and-swap.
 
 use crate::operation::Reply;
 use crate::transition::Step;
@@ -10,14 +10,14 @@ use crate::transition::tests::model::packed::Packed;
 use crate::transition::tests::model::safeguards::GatewaySafeguard;
 use crate::transition::tests::model::world::World;
 
-/// Which message of which execution.
+/// Identifies a message in flight by its execution and its slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::transition::tests::model) struct At {
     pub(in crate::transition::tests::model) by: u8,
     pub(in crate::transition::tests::model) slot: u8,
 }
 
-/// What happens to an answer.
+/// Whether the reply to a gateway's message arrives, and what the gateway does after a rejection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::transition::tests::model) struct Answer {
     /// Whether the answer reaches the server and the gateway.
@@ -40,7 +40,7 @@ impl Config {
         let step = self.decide_message(world, at, message, Write { expected, clock });
         match swap::next(step.changed, Certainty::Assumed, &self.env()) {
             Next::Write => world.set_stage(at, Stage::Writing(Write { expected, clock })),
-            // The message waits for `server_reads`.
+            // The server must read the store before it replies. That is a later step, `server_reads`.
             Next::Confirm => {}
             Next::Reply => {
                 let answer = Answer { arrives: true, claims_again: false };
@@ -101,7 +101,7 @@ impl Config {
             Expected::Deleted => world.deleted,
         };
         let mut step = self.decide(world, record, &event, write.clock);
-        // A write that notes only what this world leaves out would add states, and no new run.
+        // Skip a write that changes only fields that the model omits: it would add states, but no new behaviour.
         if step.changed && !matches!(message.operation, Operation::Claim | Operation::Renew) {
             step.changed = step.record.as_ref().map(|after| Packed::pack(after, self)) != record;
         }

@@ -1,4 +1,4 @@
-//! Gateways: what they do with an execution, and with the answers that it gets.
+//! The model's gateways: how they run an execution, and handle the server's replies.
 
 use crate::operation::{Claimed, Reply, Verdict};
 use crate::record::Sealed;
@@ -13,12 +13,12 @@ use crate::transition::tests::model::world::World;
 use crate::transition::tests::sender::{ClientGets, client_gets};
 
 impl Config {
-    /// Whether the gateway still waits for the answer.
+    /// Whether the gateway still waits for the server's reply to `message`.
     pub(in crate::transition::tests::model) fn is_awaited(&self, message: &Message) -> bool {
         !message.answered && message.age <= self.timeout
     }
 
-    /// Whether the execution waits for an answer.
+    /// Whether the execution waits for a reply from the server.
     pub(in crate::transition::tests::model) fn is_waiting(
         &self,
         world: &World,
@@ -48,7 +48,7 @@ impl Config {
         }
     }
 
-    /// The execution claims, for the first time or as if it never had.
+    /// The execution sends a claim, and discards what it knows from any earlier claim.
     pub(in crate::transition::tests::model) fn claim_now(&self, world: &mut World, number: usize) {
         let Execution { facts, .. } = world.executions[number];
         world.executions[number] =
@@ -56,7 +56,7 @@ impl Config {
         self.send(world, number, Operation::Claim);
     }
 
-    /// Sends or repeats the execution's end. Sending later needs no extra step, because the message
+    /// Sends or resends the execution's outcome report. Sending later needs no extra step, because the message
     /// may arrive later or never.
     pub(in crate::transition::tests::model) fn report(&self, world: &mut World, number: usize) {
         if let Phase::Reporting(end) = world.executions[number].phase
@@ -133,7 +133,7 @@ impl Config {
             (Phase::Reporting(end), operation) if end.operation() == operation => {
                 return self.reported(world, number, end, reply);
             }
-            // An answer to something that the execution has left behind.
+            // Ignore a reply that no longer matters in the execution's current phase.
             (
                 Phase::Idle
                 | Phase::Claiming
@@ -169,7 +169,7 @@ impl Config {
             | Reply::Operator(_) => return Ok(()),
         }
         let execution = &mut world.executions[number];
-        // A late answer has no client.
+        // No client waits for a response that comes after the timeout.
         let has_client = !execution.is_late;
         execution.is_late |= end == End::TimedOut;
         execution.phase =
@@ -180,7 +180,7 @@ impl Config {
         Ok(())
     }
 
-    /// The client gets a response.
+    /// Responds to the client, and checks that clients never get two different successes for the key.
     fn respond(&self, world: &mut World, number: usize, reply: &Reply) -> Result<(), Violation> {
         let own = Sealed { redirect: None, ..self.outcome(number as u8, true) };
         let succeeded = world.executions[number].phase == Phase::Over(Some(End::Success));

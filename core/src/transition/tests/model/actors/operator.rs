@@ -11,7 +11,7 @@ use crate::transition::tests::model::view::{Act, Acting, View};
 use crate::transition::tests::model::world::World;
 
 impl Config {
-    /// A server decides about what the operator asks for.
+    /// A server evaluates the operator's request, and starts a write if the request changes the record.
     pub(in crate::transition::tests::model) fn operator_asks(
         &self,
         world: &mut World,
@@ -38,7 +38,7 @@ impl Config {
         self.decide(world, world.record, &Event::Operator { seen, event }, clock)
     }
 
-    /// The write arrives at the store.
+    /// The write with the operator's change arrives at the store.
     pub(in crate::transition::tests::model) fn act_arrives(
         &self,
         world: &mut World,

@@ -1,4 +1,4 @@
-//! The upstream of a world with a ledger.
+//! The model's service, in scenarios that track what each attempt has really done.
 //!
 //! If the rule holds or asks, the service keeps the promise of "not done", and no more than that: it does not
 //! remove duplicates, so every attempt that it has not closed can take effect. Under `reexecute`, it lets
@@ -67,7 +67,7 @@ impl World {
         Ok(())
     }
 
-    /// Whether `statement` is a true answer to the latest question.
+    /// Whether `statement` is a true answer to the server's latest question, "Did this request take effect?".
     pub(in crate::transition::tests::model) fn service_may_say(
         &self,
         statement: Statement,
@@ -75,7 +75,7 @@ impl World {
         let Some(asked) = self.questions.asked else { return false };
         match statement {
             Statement::Done => self.has_effect(Effect::Committed),
-            // The promise says nothing about later attempts.
+            // "Not done" covers only attempts up to the question's fence, and says nothing about later ones.
             Statement::NotDone => !self.executions.iter().any(|execution| {
                 execution.facts.effect == Effect::Committed && execution.fence <= asked.fence
             }),
@@ -99,7 +99,7 @@ impl World {
         }
     }
 
-    /// Whether an attempt has taken effect, apart from those that an operator has misjudged.
+    /// Whether an attempt has taken effect, apart from those that an operator has wrongly treated as without effect.
     pub(in crate::transition::tests::model) fn is_paid(&self) -> bool {
         self.executions.iter().any(|it| it.facts.effect == Effect::Committed && !it.facts.misjudged)
     }

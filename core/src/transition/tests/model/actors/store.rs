@@ -1,4 +1,4 @@
-//! The store, and the shipped transitions that servers decide by.
+//! The model's store, and the calls from its servers into the production transition code.
 
 use crate::operation::Event;
 use crate::time::StoreTime;
@@ -14,7 +14,7 @@ use crate::transition::tests::model::{Config, FOLLOWER};
 use crate::transition::{self, Env, Step};
 
 impl Config {
-    /// The store's clock, and the safeguard that is removed. It is the end of this tick, because
+    /// The store's clock, and the safeguard that is removed. The clock reads the end of this tick, because
     /// the model's gateways round leases up to whole ticks.
     pub(in crate::transition::tests::model) fn env(&self) -> Env {
         let mut env = Env::new(StoreTime(from_now(1).0 - 1), StoreTime(0));
@@ -24,7 +24,7 @@ impl Config {
         env
     }
 
-    /// What a server decides by `clock`.
+    /// Applies `event` to `record`, as a server whose time is `clock` would.
     pub(in crate::transition::tests::model) fn decide(
         &self,
         world: &World,
@@ -55,8 +55,8 @@ impl Config {
         })
     }
 
-    /// Writes that expect the record so far will fail. Their servers get the new one, and decide
-    /// again.
+    /// Replaces the stored record. Writes in flight that expect the old record will fail, so their servers
+    /// read the new record and decide again.
     pub(in crate::transition::tests::model) fn replace_record(
         &self,
         world: &mut World,
@@ -81,7 +81,7 @@ impl Config {
         world.acting = None;
     }
 
-    /// The store makes the change. `is_answered`: its answer reaches the server.
+    /// Stores the record of `step`, and checks the change. `is_answered`: the store's reply reaches the server.
     pub(in crate::transition::tests::model) fn write(
         &self,
         world: &mut World,
@@ -107,7 +107,7 @@ impl Config {
             && by != OPERATOR
             && by != before.execution
         {
-            // The owner cannot know that its attempt is no longer needed.
+            // An earlier attempt's success has completed the key. The owner cannot know that, so it may still run.
             world.executions[usize::from(before.execution)].facts.forced = true;
         }
         match (before.state, world.record) {
@@ -140,8 +140,8 @@ impl Config {
     }
 }
 
-/// What a clock reads. Time goes on within a tick, too, so the store's clock is past every fence so
-/// far. A clock that is off may be before them.
+/// The time on a clock that is `off` ticks wrong. Time also passes within a tick, so an exact clock is past
+/// every fence (a timestamp) so far. A skewed clock may be before them.
 fn read_clock(world: &World, off: i8) -> StoreTime {
     let tick = PackedFence::from_now(off.into());
     let mut last = tick;

@@ -1,4 +1,4 @@
-//! The upstream.
+//! The model's upstream: forwarding a request to it, and how that call ends.
 
 use crate::transition::tests::model::checks::violation::Violation;
 use crate::transition::tests::model::execution::{End, Phase};
@@ -55,7 +55,7 @@ impl Config {
         if self.has_ledger() && execution.fence > world.questions.closed_up_to {
             execution.facts.effect = Effect::Pending;
         }
-        // Until it reaches the store again, its lease may end although nothing went wrong.
+        // Until the execution reaches the store again, its lease may end although nothing went wrong.
         execution.facts.silent = true;
         execution.facts.heard = false;
         if !execution.facts.forced {

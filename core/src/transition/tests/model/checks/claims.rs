@@ -77,7 +77,7 @@ impl Config {
     }
 }
 
-/// Execution `by` may run, and could not before.
+/// Checks the invariants for a claim that was newly granted to execution `by`.
 fn check_new_claim(
     world: &mut World,
     by: usize,

@@ -1,4 +1,4 @@
-//! What must be true once everything has come to rest.
+//! Invariants that must hold once no message is in flight and no gateway has work left.
 
 use super::violation::Violation;
 use crate::transition::tests::model::Config;
@@ -7,7 +7,7 @@ use crate::transition::tests::model::packed::PackedState;
 use crate::transition::tests::model::world::World;
 
 impl Config {
-    /// Whether `world` may stay as it is, if nothing is under way.
+    /// Checks that `world` is a valid final state, if nothing is in flight.
     pub(in crate::transition::tests::model) fn check_rest(
         &self,
         world: &World,
@@ -33,7 +33,7 @@ impl Config {
             }
             PackedState::Held { .. } => {
                 let died = world.executions.iter().any(|execution| execution.phase == Phase::Dead);
-                // After a delete, "done" can be about an attempt of the earlier record.
+                // After a delete, the service's "done" answer can be about an attempt of the earlier record.
                 let waits_for_response = record.attempts.is_said_done();
                 if !died && !waits_for_response && ended(End::Ambiguous).next().is_none() {
                     let ran = [End::Refused, End::Declined, End::Success]

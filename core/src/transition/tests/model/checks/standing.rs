@@ -1,11 +1,11 @@
-//! Checks of the rule for attempts: what a success and a failure make of a key.
+//! Checks that a paid key never counts as declined, and that an earlier attempt's failure is never its result.
 
 use super::violation::Violation;
 use crate::transition::tests::model::events::OPERATOR;
 use crate::transition::tests::model::packed::{Packed, PackedState};
 use crate::transition::tests::model::world::World;
 
-/// The store has replaced `before` with `after`.
+/// Checks that the write from `before` to `after` does not store an earlier attempt's failure as the result.
 pub(in crate::transition::tests::model) fn check_result(
     before: &Packed,
     after: &Packed,
@@ -20,7 +20,7 @@ pub(in crate::transition::tests::model) fn check_result(
     Ok(())
 }
 
-/// This holds in every state, so it also finds a key that is declined first and paid later.
+/// Checks that no paid key counts as declined. Runs in every state, so it also finds a payment after the decline.
 pub(in crate::transition::tests::model) fn check_standing(world: &World) -> Result<(), Violation> {
     if !world.record.is_some_and(|record| record.is_declined && !record.expired) {
         return Ok(());

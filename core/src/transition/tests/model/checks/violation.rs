@@ -1,4 +1,4 @@
-//! What must never happen.
+//! The invariant violations that the model searches for.
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::transition::tests::model) enum Violation {
@@ -16,7 +16,7 @@ pub(in crate::transition::tests::model) enum Violation {
     HeldNeverRan,
     /// A key stays held although every outcome is known.
     HeldAllKnown,
-    /// An operator changed another state than the one on the screen.
+    /// An operator's change was applied to a state other than the one that the operator saw.
     OperatorOutdated,
     /// The upstream gets the request more often than allowed.
     TooManyAttempts,
@@ -38,11 +38,11 @@ pub(in crate::transition::tests::model) enum Violation {
     TwoRequestsRan,
     /// Two attempts took effect at a service that removes no duplicates.
     TookEffectTwice,
-    /// A key needs a decision, but the transitions refuse the server that has asked about it.
+    /// A key needs a decision, but the transitions reject the change from the server that asked the service about it.
     AskerRefused,
     /// A claim is granted although a success has reached the record.
     RanAfterSuccess,
-    /// A key that took effect has the standing `Declined`.
+    /// A key whose request took effect counts as `Declined`.
     PaidKeyDeclined,
     /// The failure of an attempt that is not the latest became the key's result.
     EarlierFailureStored,

@@ -1,4 +1,4 @@
-//! Worlds with every safeguard.
+//! Model scenarios with every safeguard enabled. No run may violate an invariant.
 
 use super::*;
 
@@ -15,7 +15,7 @@ fn invariants_hold_with_three_executions_of_different_rules_and_requests() {
 }
 
 #[test]
-fn a_free_key_passes_on_among_faults() {
+fn invariants_hold_under_faults_if_a_different_request_takes_over_a_key_without_an_effect() {
     let two = Config { executions: REQUESTS_2, ..EXACT };
     holds(Config { copies: 1, timeout: 1, ..two });
     holds(Config { acts: 1, deaths: 1, ..two });
@@ -23,7 +23,7 @@ fn a_free_key_passes_on_among_faults() {
 }
 
 #[test]
-fn a_client_follows_a_redirect_while_it_retries() {
+fn invariants_hold_if_a_client_follows_a_redirect_while_it_retries() {
     const PLANS: &[Plan] =
         &[plan(0, true), Plan { request: FOLLOWER, ..plan(1, true) }, plan(0, true)];
     holds(Config { executions: PLANS, ..EXACT });
@@ -86,7 +86,7 @@ fn invariants_hold_with_many_faults_at_once() {
 
 #[test]
 #[ignore = "takes minutes: run `cargo test -p latchkey-core -- --ignored`"]
-fn larger_worlds() {
+fn invariants_hold_in_larger_scenarios_with_clock_skew_and_combined_faults() {
     let off = Config { restarts: false, ..OFF };
     holds(Config { executions: MIXED_3, ..off });
     holds(Config { executions: MIXED_2, acts: 1, outages: 1, ..OFF });

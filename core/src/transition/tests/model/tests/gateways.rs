@@ -1,4 +1,4 @@
-//! Worlds without a safeguard of gateways.
+//! Each test removes one gateway safeguard from the model, and expects a violation.
 
 use super::super::safeguards::GatewaySafeguard;
 use super::*;
@@ -35,7 +35,7 @@ fn not_reporting_an_unsent_request_orphans_its_claim() {
 }
 
 #[test]
-fn not_reporting_a_spent_claim_holds_a_key_that_never_ran() {
+fn not_reporting_never_sent_after_an_already_used_claim_holds_a_key_that_never_ran() {
     let config = Config { executions: HOLD_2, ..EXACT };
     needs(GatewaySafeguard::SpentIsReported, config, Violation::HeldNeverRan);
 }

@@ -1,4 +1,4 @@
-//! What the safeguards do not cover.
+//! Known limits: violations that the model finds even with every safeguard.
 
 use super::*;
 

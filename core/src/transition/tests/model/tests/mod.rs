@@ -15,7 +15,7 @@ use std::sync::Mutex;
 use super::search::search;
 use super::{AnySafeguard, Config, FOLLOWER, Plan, Violation};
 
-/// Clocks agree, and answers come within a tick.
+/// The base scenario: no faults, no clock skew, and replies come within a tick.
 const EXACT: Config = Config {
     executions: REEXECUTE_2,
     attempts_max: 3,
@@ -39,10 +39,10 @@ const EXACT: Config = Config {
     without: None,
 };
 
-/// Servers are wrong about the time, and may have just started. Leases last longer than that.
+/// A scenario in which servers have clock skew, and may have just started. Leases are longer than the skew.
 const OFF: Config = Config { lease: 3, behind: 1, ahead: 1, restarts: true, ..EXACT };
 
-/// Clock skew for the largest worlds, only in a full-size run. Smaller worlds cover skew in every run.
+/// Clock skew for the largest scenarios, only if `LATCHKEY_FULL_SIZE` is set. Smaller ones cover skew in every run.
 fn off_at_full_size() -> Config {
     if std::env::var_os("LATCHKEY_FULL_SIZE").is_some() { OFF } else { EXACT }
 }
@@ -60,10 +60,10 @@ const MIXED_3: &[Plan] = &[plan(0, false), plan(1, false), plan(0, true)];
 const REQUESTS_2: &[Plan] = &[plan(0, false), Plan { request: 1, ..plan(1, false) }];
 const REQUESTS_3: &[Plan] = &[plan(0, false), Plan { request: 1, ..plan(1, true) }, plan(1, false)];
 
-/// Searches the whole world and finds nothing.
+/// Asserts that no reachable state of the scenario violates an invariant.
 #[track_caller]
 fn holds(config: Config) {
-    // Many tests share a world. If it has a violation, the first of them fails.
+    // Search each scenario only once, since many tests share one. If it has a violation, the first of them fails.
     static SEARCHED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
     if !SEARCHED.lock().unwrap().insert(format!("{config:?}")) {
         return;
@@ -75,7 +75,7 @@ fn holds(config: Config) {
     }
 }
 
-/// Finds `expected`, but only without `safeguard`.
+/// Asserts that the model finds the violation `expected` without `safeguard`, and no violation with it.
 #[track_caller]
 fn needs(safeguard: impl Into<AnySafeguard>, config: Config, expected: Violation) {
     let safeguard = safeguard.into();

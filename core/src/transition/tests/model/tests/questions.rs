@@ -1,9 +1,9 @@
-//! Worlds whose rule asks the service.
+//! Model scenarios whose rule asks the service whether a request with an unknown outcome took effect.
 
 use super::super::safeguards::ServerSafeguard;
 use super::*;
 
-/// Two executions that overlap as they like.
+/// A scenario that asks the service about unknown outcomes, with two executions that may overlap in any way.
 const ASKING: Config = Config { executions: HOLD_2, asks: true, ..EXACT };
 
 /// A client that retries only after its last request has ended.
@@ -21,42 +21,42 @@ fn nothing_takes_effect_twice_if_a_request_commits_after_its_timeout() {
 }
 
 #[test]
-fn nothing_takes_effect_twice_among_faults() {
+fn asking_the_service_lets_nothing_take_effect_twice_despite_outages_or_repeated_messages() {
     holds(Config { outages: 1, ..ASKING_IN_TURN });
     holds(Config { copies: 1, ..ASKING_IN_TURN });
 }
 
 /// The service finds no payment, the server releases the key, and then both attempts commit.
 #[test]
-fn releasing_on_not_found_pays_twice() {
+fn releasing_a_key_when_the_service_answers_not_found_pays_twice() {
     needs(ServerSafeguard::OnlyNotDoneReleases, ASKING, Violation::TookEffectTwice);
 }
 
 /// "Not done" for attempt 1 arrives again while attempt 2 is held, and lets attempt 3 run.
 #[test]
-fn an_answer_for_an_earlier_fence_pays_twice() {
+fn applying_a_not_done_answer_about_an_earlier_attempt_pays_twice() {
     let config = Config { executions: HOLD_3, ..ASKING_IN_TURN };
     needs(ServerSafeguard::AnswersCountForTheirFence, config, Violation::TookEffectTwice);
 }
 
 #[test]
-fn attempts_stay_within_the_limit_between_two_closes() {
+fn attempts_stay_within_the_limit_between_two_not_done_answers() {
     holds(Config { attempts_max: 1, ..ASKING });
 }
 
-/// The service also rejects an attempt that it has closed.
+/// The service also returns a 422 to an attempt for which it has already answered "not done".
 #[test]
-fn a_paid_key_is_never_declined_among_questions() {
+fn a_paid_key_is_never_declined_if_the_service_is_asked_about_unknown_outcomes() {
     holds(Config { decline: Some(422), ..ASKING });
 }
 
 #[test]
-fn an_operator_decides_while_a_question_is_under_way() {
+fn invariants_hold_if_an_operator_decides_a_key_while_the_service_is_asked_about_it() {
     holds(Config { acts: 1, decline: Some(402), ..ASKING_IN_TURN });
 }
 
 #[test]
 #[ignore = "takes long: run `cargo test -p latchkey-core -- --ignored`"]
-fn a_larger_world_with_a_timeout() {
+fn invariants_hold_if_the_service_is_asked_while_executions_overlap_and_one_times_out() {
     holds(Config { timeouts: 1, ..ASKING });
 }

@@ -1,4 +1,4 @@
-//! Worlds without a safeguard of servers.
+//! Each test removes one server safeguard from the model, and expects a violation.
 
 use super::super::safeguards::ServerSafeguard;
 use super::*;

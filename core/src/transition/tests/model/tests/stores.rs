@@ -1,4 +1,4 @@
-//! Worlds without a promise of stores.
+//! Each test removes one guarantee of the store from the model, and expects a violation.
 
 use super::super::safeguards::StoreSafeguard;
 use super::*;

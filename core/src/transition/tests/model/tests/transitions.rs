@@ -1,4 +1,4 @@
-//! Worlds without a safeguard of the transitions.
+//! Each test removes one safeguard of the state transitions from the model, and expects a violation.
 
 use super::*;
 use crate::transition::Safeguard;
@@ -25,7 +25,7 @@ fn granting_an_execution_a_second_claim_can_orphan_it() {
 }
 
 #[test]
-fn fence_never_restarts() {
+fn the_fence_must_not_restart_after_a_key_expires_or_is_deleted() {
     needs(Safeguard::FenceNeverRestarts, Config { retentions: 1, ..EXACT }, Violation::FenceFalls);
     needs(Safeguard::FenceNeverRestarts, Config { acts: 1, ..EXACT }, Violation::FenceFalls);
 }
@@ -43,7 +43,7 @@ fn unless_a_key_keeps_its_strictest_settings_another_rule_breaks_a_hold() {
 }
 
 #[test]
-fn outage_is_not_a_lost_lease() {
+fn treating_a_store_outage_as_a_lost_lease_can_repeat_a_known_success() {
     let config = Config { outages: 1, ..EXACT };
     needs(Safeguard::OutageIsNotALostLease, config, Violation::KnownSuccessRepeated);
 }
