@@ -46,13 +46,15 @@ fn without_output(text: &str, line: usize) -> String {
 /// Runs a copy of `page`. It must fail at each excused command, and pass once their outputs are blank.
 fn follow_with_exceptions(source: &Path, page: &str, exceptions: &str) -> anyhow::Result<()> {
     let folder = tempfile::tempdir()?;
-    let copy = folder.path().join("page.md");
+    // The runner recognises the README by its name.
+    let name = page.trim_start_matches("docs/");
+    let copy = folder.path().join(name);
     fs::copy(source.join(page), &copy)?;
     for line in excused_lines(exceptions, page)? {
         let error = follow_in(source, &copy).err();
         let error =
             error.with_context(|| format!("remove the exception for line {line}: it works"))?;
-        let fails_there = format!("{error:#}").contains(&format!("page.md:{line}: "));
+        let fails_there = format!("{error:#}").contains(&format!("{name}:{line}: "));
         ensure!(fails_there, "the exception is for line {line}, but: {error:#}");
         fs::write(&copy, without_output(&fs::read_to_string(&copy)?, line))?;
     }
