@@ -42,17 +42,17 @@ const NAMESPACES_MAX: usize = 256;
 /// What a server or a gateway remembers of a [`Stamp`]: which store it was, and which time it had.
 pub type SeenStamp = state_v1::Sighting;
 
-/// A heartbeat entry that reveals data loss, with the store's id and the time of its last write.
+/// A timestamp entry that reveals data loss, with the store's id and the time of its last write.
 /// Times are µs of the store's clock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stamp {
     /// The store's random id. A copy of the store has the same id.
     pub id: u64,
-    /// When the store's first heartbeat was written.
+    /// When the store's first timestamp was written.
     pub born_us: u64,
-    /// When the store's latest heartbeat was written. This only rises.
+    /// When the store's latest timestamp was written. This only rises.
     pub at_us: u64,
-    /// Intervals between consecutive heartbeats. A heartbeat that somebody saw inside an interval proves data loss,
+    /// Intervals between consecutive timestamps. A timestamp that somebody saw inside an interval proves data loss,
     /// even after later writes.
     gaps: Vec<(u64, u64)>,
     /// The store's latest data loss.
@@ -116,7 +116,7 @@ pub enum Trace {
 // === impl Stamp ===
 
 impl Stamp {
-    /// A store's first heartbeat entry.
+    /// A store's first timestamp entry.
     #[must_use]
     pub const fn new(id: u64, now: StoreTime) -> Self {
         Self {
@@ -132,13 +132,13 @@ impl Stamp {
         }
     }
 
-    /// The part of the store's heartbeat that servers and gateways remember, to detect data loss later.
+    /// The part of the store's timestamp entry that servers and gateways remember, to detect data loss later.
     #[must_use]
     pub const fn as_seen(&self) -> SeenStamp {
         SeenStamp { store: self.id, born_us: self.born_us, at_us: self.at_us }
     }
 
-    /// When the heartbeat was last written, for display. After a clock jump to 2028 and back, `at_us` stays in 2028.
+    /// When the timestamp was last written, for display. After a clock jump to 2028 and back, `at_us` stays in 2028.
     #[must_use]
     pub fn written_at_us(&self) -> u64 {
         self.clock_us.unwrap_or(self.at_us)
@@ -154,13 +154,13 @@ impl Stamp {
         self.clock_doubt_left_us.map(|left_us| left_us.min(STEADY_US))
     }
 
-    /// Whether the store's next heartbeat is due, also after the clock has gone back.
+    /// Whether the store's next timestamp is due, also after the clock has gone back.
     #[must_use]
     pub const fn is_due(&self, now: StoreTime) -> bool {
         now.0.abs_diff(self.at_us) >= INTERVAL_US
     }
 
-    /// Moves the heartbeat's time forward, and remembers the interval since its last write.
+    /// Moves the store's timestamp forward, and remembers the interval since its last write.
     pub fn advance(&mut self, now: StoreTime) {
         let last = self.loss.as_ref().map_or(0, |loss| loss.until_us).max(self.at_us);
         let next = now.0.max(last.saturating_add(1));
@@ -172,7 +172,7 @@ impl Stamp {
         self.gaps.extend(long.take(LONG_GAPS));
     }
 
-    /// The data loss, if the store does not know the heartbeat that was `seen` in it. Read `self` after `seen`.
+    /// The data loss, if the store does not know the timestamp that was `seen` in it. Read `self` after `seen`.
     #[must_use]
     pub fn lacks(&self, seen: &SeenStamp) -> Option<Loss> {
         let (cause, from_us) = if seen.store != self.id {
@@ -282,7 +282,7 @@ impl Loss {
         }
     }
 
-    /// Merges the unacknowledged data losses that the heartbeat entries in `stamps` record.
+    /// Merges the unacknowledged data losses that the timestamp entries in `stamps` record.
     pub fn open_in<'a>(stamps: impl IntoIterator<Item = &'a Stamp>) -> Option<Self> {
         stamps.into_iter().filter_map(Stamp::open_loss).cloned().reduce(Self::and)
     }

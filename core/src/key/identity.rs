@@ -57,7 +57,7 @@ mod tests {
     }
 
     #[test]
-    fn every_part_counts_and_parts_cannot_shift_into_each_other() {
+    fn a_keys_identity_covers_each_input_and_the_boundaries_between_them() {
         let base = Identity::new("prod", "acme", &key("k1"));
         assert_eq!(base, Identity::new("prod", "acme", &key("\"k1\"")));
         assert_ne!(base, Identity::new("prod", "acme", &key("k2")));

@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn escapes_are_undone_and_parameters_ignored() {
+    fn a_quoted_key_is_unescaped_and_its_parameters_are_ignored() {
         assert_eq!(lenient(br#""a\"b\\c";v=1"#), Ok(Some("a\"b\\c".to_owned())));
     }
 
@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn two_lines_are_an_error_even_if_they_would_join_to_a_string() {
+    fn two_key_headers_are_an_error_even_if_they_would_join_to_a_valid_key() {
         let lines: [&[u8]; 2] = [b"\"foo", b"bar\""];
         assert_eq!(parse(&lines, KeySyntax::Lenient, 255), Err(KeyError::SeveralLines(2)));
         let equal: [&[u8]; 2] = [b"abc", b"abc"];

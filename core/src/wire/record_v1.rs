@@ -26,11 +26,11 @@ pub struct Record {
     /// The gateway of the latest execution.
     #[prost(string, tag = "16")]
     pub gateway: ::prost::alloc::string::String,
-    /// Older servers drop it. Without it, the key never passes to a different request.
+    /// The key's redirects. Older servers drop this field. Without it, the key never passes to a different request.
     #[prost(message, optional, tag = "17")]
     pub trail: ::core::option::Option<Trail>,
     /// This field, `timed_out_at_us` and `is_said_done` repeat a part of `attempts` for older servers.
-    /// The calls on which gateways listen for a late answer.
+    /// The upstream calls that gateways keep open for a response after the timeout.
     #[prost(message, repeated, tag = "18")]
     pub listening: ::prost::alloc::vec::Vec<OpenCall>,
     /// When an attempt last timed out without a later answer, or 0.
@@ -39,19 +39,19 @@ pub struct Record {
     /// Until when an operator keeps the key. Older servers drop it, and honour the raised terms.
     #[prost(uint64, tag = "21")]
     pub kept_until_us: u64,
-    /// How many of the sent attempts the service has closed. Older servers drop it, and then count them as unknown.
+    /// How many attempts the service has confirmed as not done. Older servers drop it, and count them as unknown.
     #[prost(uint32, tag = "22")]
     pub closed: u32,
     /// Whether the service has answered that an attempt has succeeded.
     #[prost(bool, tag = "23")]
     pub is_said_done: bool,
-    /// Older servers drop it. It is then derived from the other fields, as it is for a key's only attempt.
+    /// What each attempt has done. If absent, as after an older server's write, it is derived from the other fields.
     #[prost(message, optional, tag = "24")]
     pub attempts: ::core::option::Option<Attempts>,
-    /// Only in an order, whose format older servers refuse.
+    /// Set if this record is one key's try to pay an order. Older servers refuse the format of orders.
     #[prost(message, optional, tag = "25")]
     pub of_order: ::core::option::Option<Try>,
-    /// Older servers drop it, as does any change but an observed request.
+    /// The key's latest requests in observe mode. Older servers drop them, and so does any other change.
     #[prost(message, optional, tag = "26")]
     pub journal: ::core::option::Option<Journal>,
     #[prost(oneof = "record::State", tags = "12, 13, 14, 15")]
@@ -71,7 +71,7 @@ pub mod record {
         Held(super::Held),
     }
 }
-/// The latest observed requests of a record.
+/// A key's latest requests in observe mode.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Journal {
     /// The encoded `Record` before these requests. Empty if there was none.
@@ -80,7 +80,7 @@ pub struct Journal {
     #[prost(message, repeated, tag = "2")]
     pub runs: ::prost::alloc::vec::Vec<super::state_v1::ObservedRun>,
 }
-/// What an order knows about one of its tries, besides that try's record.
+/// What an order knows about one key's try to pay it, besides that key's record.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Try {
     /// The identity of the client's key. Empty for a request without a key.
@@ -91,18 +91,18 @@ pub struct Try {
     pub is_unfinished: bool,
     #[prost(bool, tag = "6")]
     pub is_reopened: bool,
-    /// Only the current try has these two. Each earlier try is an encoded `Record`.
+    /// The encoded `Record` of each earlier key that tried to pay the order. Only the current try has them.
     #[prost(bytes = "vec", repeated, tag = "7")]
     pub earlier: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
     #[prost(uint32, tag = "8")]
     pub dropped_declines: u32,
-    /// While the order is held: what the try's own retries find.
+    /// While the order is held to block its other keys: the state that retries with this key still see.
     #[prost(oneof = "r#try::OwnState", tags = "2, 3, 4")]
     pub own_state: ::core::option::Option<r#try::OwnState>,
 }
 /// Nested message and enum types in `Try`.
 pub mod r#try {
-    /// While the order is held: what the try's own retries find.
+    /// While the order is held to block its other keys: the state that retries with this key still see.
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
     pub enum OwnState {
         #[prost(message, tag = "2")]
@@ -147,7 +147,7 @@ pub struct Attempt {
     pub said_done: u32,
     #[prost(bool, tag = "11")]
     pub contradicts_result: bool,
-    /// It may have done a part of the work. `fate` then has the nearest value that 0.5.0 knows.
+    /// The attempt may have done a part of the work. `fate` then has the nearest value that 0.5.0 knows.
     #[prost(bool, tag = "12")]
     pub is_partial: bool,
 }
@@ -167,7 +167,7 @@ pub struct Trail {
     #[prost(message, repeated, tag = "3")]
     pub answered: ::prost::alloc::vec::Vec<Answered>,
 }
-/// An earlier request of a session.
+/// The response to an earlier request of a login session, kept for a double click.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Answered {
     #[prost(message, optional, tag = "1")]
@@ -205,7 +205,7 @@ pub struct InProgress {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Completed {
-    /// Empty where an operator resolved the key.
+    /// The execution that completed the key. Empty if an operator resolved the key.
     #[prost(bytes = "vec", tag = "2")]
     pub by: ::prost::alloc::vec::Vec<u8>,
     #[prost(message, optional, tag = "3")]
@@ -229,7 +229,7 @@ pub struct Held {
     #[prost(bool, tag = "2")]
     pub lost_lease: bool,
 }
-/// What a key's name holds instead of a record.
+/// A placeholder that is stored instead of a record, such as a pointer to the key's other name.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Mark {
     #[prost(uint64, tag = "1")]
@@ -247,7 +247,7 @@ pub struct Mark {
     #[prost(bytes = "vec", tag = "6")]
     pub order: ::prost::alloc::vec::Vec<u8>,
 }
-/// A value of a newer version reads as the first one, which claims the least.
+/// Whether an attempt has taken effect. A newer version's value reads as the first one, which claims the least.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum Fate {

@@ -74,7 +74,7 @@ fn at<'a>(value: &'a mut Value, path: &str) -> Vec<&'a mut Value> {
 }
 
 #[test]
-fn the_published_schema_is_that_of_the_types() {
+fn the_published_json_schema_matches_the_configuration_types() {
     let mut made = serde_json::to_string_pretty(&Config::json_schema()).unwrap();
     made.push('\n');
     let published = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/filter.schema.json");

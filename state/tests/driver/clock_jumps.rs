@@ -107,7 +107,8 @@ async fn small_clock_jumps_add_up_until_the_clock_is_distrusted() {
 }
 
 #[tokio::test]
-async fn a_clock_jump_during_downtime_is_detected_and_restarts_neither_end_nor_renew_the_distrust() {
+async fn a_clock_jump_during_downtime_is_detected_and_restarts_neither_end_nor_renew_the_distrust()
+{
     let mut site = Site::start().await;
     site.store_clock.advance(TWO_YEARS_US);
     site.restart().await;

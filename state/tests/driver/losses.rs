@@ -36,7 +36,8 @@ async fn the_loss_of_an_outcome_written_after_the_stores_last_timestamp_is_detec
 }
 
 #[tokio::test]
-async fn a_store_timestamp_seen_through_another_server_shows_data_loss_only_if_the_store_lacks_it() {
+async fn a_store_timestamp_seen_through_another_server_shows_data_loss_only_if_the_store_lacks_it()
+{
     let (world, elsewhere) = (World::start().await, World::start().await);
     let (ours, other) = (world.driver(), world.another().await);
     ours.watch().await.unwrap();

@@ -228,7 +228,8 @@ async fn one_authenticated_claim_protects_a_key_from_eviction() {
 }
 
 #[tokio::test]
-async fn a_refused_webhook_expires_after_minutes_unless_an_earlier_attempt_may_have_had_an_effect() {
+async fn a_refused_webhook_expires_after_minutes_unless_an_earlier_attempt_may_have_had_an_effect()
+{
     let world = World::start().await;
     forge(&world, 0..1, 400).await;
     forge(&world, 1..2, 500).await;

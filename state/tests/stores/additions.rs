@@ -16,7 +16,11 @@ async fn stored(store: &dyn Store, name: Name) -> Option<Value> {
     store.look_up(Collection::Labels, vec![name]).await.unwrap().pop().map(|(_, value)| value)
 }
 
-pub(crate) async fn an_extra_entry_is_created_only_if_its_write_succeeds_and_its_name_is_free<F: Fixture>(fixture: F) {
+pub(crate) async fn an_extra_entry_is_created_only_if_its_write_succeeds_and_its_name_is_free<
+    F: Fixture,
+>(
+    fixture: F,
+) {
     let store = fixture.store();
     // Keep all names in one shard, because a Redis cluster skips extra entries outside the shard of their write.
     let near = |n: u8| {
@@ -66,7 +70,9 @@ pub(crate) async fn an_extra_entry_is_created_only_if_its_write_succeeds_and_its
     assert_eq!(listed(&*store, Collection::Labels, 10).await, [(near(13), old)]);
 }
 
-pub(crate) async fn a_write_batch_reports_which_extra_entries_it_created_in_any_shard<F: Fixture>(
+pub(crate) async fn a_write_batch_reports_which_extra_entries_it_created_in_any_shard<
+    F: Fixture,
+>(
     fixture: F,
 ) {
     let store = fixture.store();

@@ -4,7 +4,9 @@ use latchkey_state::{Driver, StoreClock};
 
 use crate::support::Fixture;
 
-pub(crate) async fn trimming_the_audit_log_drops_only_entries_before_the_given_number(fixture: impl Fixture) {
+pub(crate) async fn trimming_the_audit_log_drops_only_entries_before_the_given_number(
+    fixture: impl Fixture,
+) {
     let driver = Driver::new(fixture.store(), StoreClock::system());
     driver.ping().await.unwrap();
     let texts = ["one", "two", "three", "four"].map(str::to_owned).to_vec();

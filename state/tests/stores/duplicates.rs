@@ -42,7 +42,9 @@ async fn all(driver: &Driver, list: List) -> Vec<Duplicate> {
     }
 }
 
-pub(crate) async fn suspected_duplicates_survive_a_server_restart_until_they_are_trimmed_by_age(fixture: impl Fixture) {
+pub(crate) async fn suspected_duplicates_survive_a_server_restart_until_they_are_trimmed_by_age(
+    fixture: impl Fixture,
+) {
     let first_server = start_server(&fixture).await;
     let then_us = first_server.moment().now.0 - 40 * DAY_US;
     let newest_first: Vec<_> =

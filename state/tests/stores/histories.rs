@@ -62,7 +62,9 @@ fn batch() -> impl Strategy<Value = Vec<Step>> {
     })
 }
 
-pub(crate) async fn random_write_sequences_give_the_same_results_as_the_in_memory_store<F: Fixture + Send + 'static>(
+pub(crate) async fn random_write_sequences_give_the_same_results_as_the_in_memory_store<
+    F: Fixture + Send + 'static,
+>(
     fixture: F,
 ) {
     let config = Config {

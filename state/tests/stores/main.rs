@@ -47,7 +47,7 @@ macro_rules! suite_of_all {
             }
             races {
                 only_one_of_many_concurrent_writers_creates_an_entry,
-                swaps_of_one_entry_happen_one_after_the_other,
+                concurrent_compare_and_swaps_of_one_entry_are_serialized,
                 batches_that_write_entries_in_opposite_order_do_not_deadlock,
             }
             audit { trimming_the_audit_log_drops_only_entries_before_the_given_number }

@@ -43,7 +43,9 @@ struct Call {
 
 /// Every change replaces the version that it expected, so the versions form one chain. The compare-and-swaps are
 /// linearizable if no caller sees an earlier version than another had seen before it began.
-pub(crate) async fn swaps_of_one_entry_happen_one_after_the_other(fixture: impl Fixture) {
+pub(crate) async fn concurrent_compare_and_swaps_of_one_entry_are_serialized(
+    fixture: impl Fixture,
+) {
     let time = Arc::new(AtomicU64::new(0));
     let mut callers = JoinSet::new();
     for _ in 0..8 {
@@ -102,7 +104,9 @@ async fn call(
     Call { began, ended, after: *known, replaced: changed.then_some(before) }
 }
 
-pub(crate) async fn batches_that_write_entries_in_opposite_order_do_not_deadlock(fixture: impl Fixture) {
+pub(crate) async fn batches_that_write_entries_in_opposite_order_do_not_deadlock(
+    fixture: impl Fixture,
+) {
     let mut servers = JoinSet::new();
     for server in 0..6 {
         let store = fixture.store();

@@ -23,7 +23,9 @@ pub(crate) async fn an_entry_is_written_only_if_it_has_the_expected_version(fixt
     assert_eq!(get(&*store, 2).await, None);
 }
 
-pub(crate) async fn a_version_check_returns_the_stored_value_on_a_mismatch_and_changes_nothing(fixture: impl Fixture) {
+pub(crate) async fn a_version_check_returns_the_stored_value_on_a_mismatch_and_changes_nothing(
+    fixture: impl Fixture,
+) {
     let store = fixture.store();
     let first = value("1");
     assert_eq!(swap(&*store, Write::check(name(1), None)).await, Swapped::Done);
@@ -174,7 +176,9 @@ pub(crate) async fn list_pages_are_sorted_by_name_without_gaps_or_overlaps(fixtu
     assert_eq!(after.first(), expected.iter().find(|(name, _)| *name > between));
 }
 
-pub(crate) async fn listing_a_collection_omits_an_entry_once_it_gets_an_expiry(fixture: impl Fixture) {
+pub(crate) async fn listing_a_collection_omits_an_entry_once_it_gets_an_expiry(
+    fixture: impl Fixture,
+) {
     let store = fixture.store();
     let (first, second, third) = (value("1"), value("2"), value("3"));
     swap(&*store, put(1, None, &first, Kept::Listed)).await;
@@ -200,7 +204,9 @@ pub(crate) async fn entries_are_dropped_after_their_expiry_and_not_before(fixtur
     assert_eq!(left, [true, false, true, true]);
 }
 
-pub(crate) async fn the_stores_clock_is_near_system_time_and_never_goes_back(fixture: impl Fixture) {
+pub(crate) async fn the_stores_clock_is_near_system_time_and_never_goes_back(
+    fixture: impl Fixture,
+) {
     let store = fixture.store();
     let system = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap();
     let mut last = now(&*store).await;

@@ -29,7 +29,9 @@ fn names<T>(entries: Vec<(Name, T)>) -> Vec<Name> {
     entries.into_iter().map(|(name, _)| name).collect()
 }
 
-pub(crate) async fn the_shared_sweep_deletes_expired_rows_of_every_table_that_declares_an_expiry_field(fixture: impl Fixture) {
+pub(crate) async fn the_shared_sweep_deletes_expired_rows_of_every_table_that_declares_an_expiry_field(
+    fixture: impl Fixture,
+) {
     let (driver, store) = (start_driver(&fixture).await, fixture.store());
     let in_an_hour_us = driver.moment().now.plus(HOUR_US).0;
     let is_expired = |number: u8| number.is_multiple_of(4);
@@ -59,7 +61,9 @@ pub(crate) async fn the_shared_sweep_deletes_expired_rows_of_every_table_that_de
     }
 }
 
-pub(crate) async fn an_entry_in_a_newer_storage_format_survives_the_expiry_sweep(fixture: impl Fixture) {
+pub(crate) async fn an_entry_in_a_newer_storage_format_survives_the_expiry_sweep(
+    fixture: impl Fixture,
+) {
     let (driver, store) = (start_driver(&fixture).await, fixture.store());
     // Both entry names begin with the timestamp 0, so they count as expired where the name holds the time.
     let (newer_name, mut expired_name) = (Name([0; 32]), Name([0; 32]));

@@ -11,7 +11,7 @@ fn rule(field: &str, value: Value) -> Rule {
 }
 
 #[test]
-fn methods_are_those_that_http_does_not_call_idempotent() {
+fn rules_guard_the_non_idempotent_http_methods_by_default() {
     assert_eq!(rule("match", json!({"path_exact": "/x"})).matches.methods, ["POST", "PATCH"]);
 }
 
@@ -168,7 +168,7 @@ fn outcomes_can_override_the_meaning_of_a_status() {
 }
 
 #[test]
-fn requests_pass_without_the_state_only_where_keys_are_optional() {
+fn requests_may_pass_during_a_server_outage_only_if_keys_are_optional() {
     let mut config = example();
     config["rules"][0]["on_state_failure"] = json!("pass");
     assert!(read(&config).is_err());

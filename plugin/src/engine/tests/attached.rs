@@ -215,7 +215,7 @@ fn the_outcome_is_unknown_if_no_new_stream_follows_an_internal_redirect() {
 }
 
 #[test]
-fn without_the_state_a_request_passes_where_its_rule_lets_it_and_its_claim_is_given_back() {
+fn in_a_server_outage_a_request_passes_if_its_rule_allows_and_withdraws_its_claim() {
     let mut it = Fixture::greeted_with(|config| {
         config["rules"][0]["key"] = json!({"required": false});
         config["rules"][0]["on_state_failure"] = json!("pass");

@@ -51,7 +51,7 @@ async fn a_version_check_waits_for_uncommitted_writes_to_its_entry() {
 }
 
 #[tokio::test]
-async fn a_write_that_waited_until_it_was_too_late_does_nothing() {
+async fn a_write_that_waited_past_its_deadline_changes_nothing() {
     let (store, session) = store_and_session(&new_schema()).await;
     let (old, new) = (value("old"), value("new"));
     swap(&*store, put(2, None, &old, Kept::Listed)).await;

@@ -135,7 +135,7 @@ async fn replica_of(master: &RedisServer) -> RedisServer {
 }
 
 #[tokio::test]
-async fn a_replica_does_not_answer() {
+async fn a_store_replica_is_not_used_for_requests() {
     let master = RedisServer::start(&[]).await;
     let store = connect(&master.url("")).await.unwrap();
     swap(&*store, put(1, None, &value("1"), Kept::Listed)).await;

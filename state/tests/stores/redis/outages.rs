@@ -34,7 +34,7 @@ async fn start(settings: &[&str]) -> (RedisServer, Arc<dyn Store>) {
 }
 
 #[tokio::test]
-async fn forgotten_scripts_are_loaded_again() {
+async fn lua_scripts_that_redis_has_lost_are_loaded_again() {
     let (server, store) = start(&[]).await;
     let () = server.ask(redis::cmd("SCRIPT").arg("FLUSH")).await;
     let first = value("1");
@@ -79,7 +79,7 @@ async fn a_connection_that_redis_closed_costs_no_request() {
 }
 
 #[tokio::test]
-async fn a_frozen_server_is_an_error_and_late_writes_do_nothing() {
+async fn a_frozen_store_is_an_error_and_late_writes_do_nothing() {
     let (server, store) = start(&[]).await;
     let impatient = until_some("it connects", async || connect(&server.url("")).await.ok()).await;
     let calls = async || {
@@ -102,7 +102,7 @@ async fn a_frozen_server_is_an_error_and_late_writes_do_nothing() {
 }
 
 #[tokio::test]
-async fn a_full_server_refuses_new_entries_and_lets_others_end() {
+async fn a_full_store_refuses_new_keys_and_lets_running_keys_finish() {
     let (server, store) = start(&[]).await;
     let [first, second, third] = ["1", "2", "3"].map(value);
     for n in [1, 2] {

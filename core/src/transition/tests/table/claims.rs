@@ -149,7 +149,7 @@ fn a_client_that_waited_for_an_execution_that_failed_does_not_start_the_next() {
 }
 
 #[test]
-fn a_key_that_was_sent_often_enough_is_exhausted() {
+fn a_key_at_its_attempt_limit_does_not_run_again() {
     let mut store = Store::new();
     let mut once = claim(1, REEXECUTE);
     once.terms.attempts_max = 1;
