@@ -17,7 +17,7 @@ pub(crate) fn run(arguments: &[String]) -> Outcome<ExitCode> {
         "postgres" => Some((POSTGRES_PROGRAM, postgres()?)),
         _ => None,
     };
-    eprintln!("xtask: building the demo, about 6 minutes on two cores for the first time");
+    eprintln!("xtask: building the demo, 6 to 12 minutes on two cores for the first time");
     let envoy = std::thread::spawn(envoy);
     let built = everything(Profile::Demo);
     let (envoy, built) = (envoy.join().map_err(|_| fail!("could not fetch Envoy"))??, built?);

@@ -85,7 +85,7 @@ impl Engine {
         self.allowance.only_listening
     }
 
-    /// How many of this engine's upstream calls may outlast their rule's timeout, under `limits.listening_max`.
+    /// How many open upstream calls of this engine have an extended timeout, and so count towards `limits.listening_max`.
     #[must_use]
     pub fn long_calls(&self) -> usize {
         self.allowance.long_calls.len()

@@ -8,8 +8,8 @@
 //!
 //! * **Missing:** the store has no entry.
 //! * **Expired:** the end that the [collection declares](crate::collections) has passed. The row counts as
-//!   missing, also while it waits for the sweep. So a limit that counts rows counts only live ones. An
-//!   unlisted row can still be read until the store drops it, so its reader must check the time.
+//!   missing, also while it waits for the sweep. So a limit that counts rows counts only live ones. A
+//!   row with a TTL in the store can still be read until the store drops it, so its reader must check the time.
 //! * **Damaged:** the entry has this version's format, but the encoding cannot decode it. The row counts as
 //!   missing, and a write replaces it.
 //! * **Unreadable:** a newer version wrote the entry. To read or change it is a [`StoreError::Unreadable`],

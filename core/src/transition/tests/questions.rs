@@ -215,7 +215,7 @@ fn a_record_restored_after_data_loss_keeps_its_attempt_count_and_the_service_is_
     assert_eq!(store.claim(claim(3, ASK)), ASKING);
 }
 
-// --- StopAsking leaves a key to an operator; what retries get before and after ---
+// --- the server stops asking the service about a key, and leaves the key to an operator ---
 
 #[test]
 fn a_key_that_is_left_to_a_person_stays_held_and_keeps_its_revision() {

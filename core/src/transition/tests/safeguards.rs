@@ -236,7 +236,7 @@ fn a_claim_with_the_hold_policy_holds_an_unknown_outcome_that_reexecute_left_ret
 }
 
 #[test]
-fn a_claim_under_hold_does_not_hold_a_released_key() {
+fn a_released_key_runs_although_its_rule_blocks_retries_of_unknown_outcomes() {
     let (mut store, first) = live(REEXECUTE);
     store.fail(&first, FailKind::Ambiguous);
     store.release(false);
