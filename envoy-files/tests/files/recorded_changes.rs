@@ -106,6 +106,21 @@ fn a_draining_listener_counts_as_unguarded_if_only_the_new_rule_has_once_per() {
 }
 
 #[test]
+fn a_draining_listeners_wider_rule_does_not_count_behind_a_rule_that_only_observes() {
+    let mut dump = Dump::of("envoy-gateway", "installed");
+    let listener = dump.listener("default/eg/http");
+    listener["draining_state"] = listener["active_state"].clone();
+    let text = &mut find(&mut listener["draining_state"], "configuration").unwrap()["value"];
+    let mut config: Value = serde_json::from_str(text.as_str().unwrap()).unwrap();
+    let [mut observing, mut wider] = [(); 2].map(|()| config["rules"][0].clone());
+    (observing["name"], observing["mode"]) = (json!("payments"), json!("observe"));
+    (wider["name"], wider["paths"]) = (json!("others"), json!(["/"]));
+    config["rules"] = json!([observing, wider]);
+    *text = config.to_string().into();
+    assert_eq!(dump.errors(), ["draining-unguarded"]);
+}
+
+#[test]
 fn check_fails_after_envoy_has_rejected_an_update_of_a_guarded_listener() {
     let mut dump = Dump::of("envoy-gateway", "installed");
     let listener = dump.listener("default/eg/http");

@@ -81,6 +81,10 @@ fn the_manual_of_the_last_release_works_with_todays_program() -> anyhow::Result<
 
     let file = folder("LATCHKEY_RELEASE_RECORDING")?.join("manual-exceptions.txt");
     let exceptions = fs::read_to_string(file).unwrap_or_default();
+    for exception in exceptions.lines() {
+        let has_page = pages.iter().any(|page| exception.starts_with(&format!("{page}:")));
+        ensure!(has_page, "the release tests no such page: {exception}");
+    }
 
     let (waiting, failures) = (Mutex::new(pages), Mutex::new(BTreeMap::new()));
     let next_page = || waiting.lock().unwrap().pop();

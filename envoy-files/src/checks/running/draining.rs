@@ -60,13 +60,15 @@ pub(super) fn check<'a>(
 /// Whether the filter of an old listener guards the requests of `rule`. A filter that has not loaded rejects them.
 fn enforces(filter: &Filter<'_>, rule: &Rule) -> bool {
     let Some(rules) = filter.our_rules() else { return filter.is_ours_without_plugin() };
-    let guards_as_much = |old: &Rule| {
-        old.mode == RuleMode::Enforce
-            && (old.matches == rule.matches || covers(&old.matches, &rule.matches))
-            && (old.once_per.is_some() || rule.once_per.is_none())
+    let Ok(config) = Config::from_json(rules.to_string().as_bytes()) else { return false };
+    let guards_as_much = |old: &&Rule| {
+        old.mode == RuleMode::Enforce && (old.once_per.is_some() || rule.once_per.is_none())
     };
-    Config::from_json(rules.to_string().as_bytes())
-        .is_ok_and(|config| config.rules.iter().any(guards_as_much))
+    let has_same_match =
+        config.rules.iter().filter(guards_as_much).any(|old| old.matches == rule.matches);
+    // The first rule that matches applies, so a weaker rule may take the requests of a wider rule after it.
+    let mut leading = config.rules.iter().take_while(guards_as_much);
+    has_same_match || leading.any(|old| covers(&old.matches, &rule.matches))
 }
 
 /// Envoy counts the connections of the old and the new listener together.
