@@ -140,7 +140,7 @@ fn check_health(case: &Case<'_>, cluster: &Node<'_>, found: &mut Findings) {
         !cluster.items("health_checks").is_empty() || cluster.get("outlier_detection").is_some();
     if servers > 1 && !notices {
         let place = case.gateway.place(&cluster.path_of("health_checks"), None);
-        let what = format!("the cluster of the server has {servers} servers and no health check");
+        let what = format!("Latchkey's cluster has {servers} servers and no health check");
         let instead = "the health_checks and common_lb_config that `latchkey envoy-config` prints";
         found.add(Lint::StateWithoutHealthChecks, place, what, instead);
     }
