@@ -176,10 +176,25 @@ impl Request {
     /// # Errors
     /// When no connection can be made, or a response comes before that.
     pub async fn send_and_hang_up(&self, to: SocketAddr, patience: Duration) -> anyhow::Result<()> {
-        match tokio::time::timeout(patience, self.exchange(to)).await {
-            Err(_) => Ok(()),
-            Ok(Err(error)) => Err(error),
-            Ok(Ok(response)) => bail!("got {} before the client hung up", response.status),
+        let impatience = async {
+            tokio::time::sleep(patience).await;
+            Ok(())
+        };
+        self.send_and_hang_up_after(to, impatience).await
+    }
+
+    /// Sends the request, and closes the connection once `event` has happened. The gateway notices that a little later.
+    ///
+    /// # Errors
+    /// If `event` fails, or the request ends before it.
+    pub async fn send_and_hang_up_after(
+        &self,
+        to: SocketAddr,
+        event: impl Future<Output = anyhow::Result<()>>,
+    ) -> anyhow::Result<()> {
+        tokio::select! {
+            happened = event => happened,
+            response = self.exchange(to) => bail!("got {} before the client hung up", response?.status),
         }
     }
 

@@ -190,11 +190,7 @@ impl<'a> Act<'a> {
     /// # Errors
     /// When it has not in time, or has begun more often.
     pub async fn begun(&self, reference: &str, times: usize) -> anyhow::Result<()> {
-        let stage = &*self.stage;
-        until("the upstream has begun to execute", async || {
-            Ok((stage.executions(reference).await?.len() >= times).then_some(()))
-        })
-        .await?;
+        self.stage.wait_for_executions(reference, times).await?;
         self.executed(reference, times).await.map(drop)
     }
 

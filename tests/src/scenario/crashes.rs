@@ -25,7 +25,6 @@ pub async fn a_gateway_that_dies_leaves_its_key_held(act: &mut Act<'_>) -> anyho
     let is_held = |response: &Response| response.problem().as_deref() == Some(OUTCOME_UNKNOWN);
     let held = killed_in_mid_payment(act, &request, name, is_held).await?;
     check_problem(&held, 409, OUTCOME_UNKNOWN)?;
-    act.stage.approve(name).await?;
     check_problem(&act.send(&request).await?, 409, OUTCOME_UNKNOWN)?;
     act.executed(name, 1).await.map(drop)
 }
@@ -39,7 +38,7 @@ pub async fn a_gateway_that_dies_is_replaced_if_the_rule_says_so(
     act: &mut Act<'_>,
 ) -> anyhow::Result<()> {
     let name = "gateway-dies-orders";
-    let request = pay("/orders/slow?ms=1000", name);
+    let request = pay("/orders/on-approval", name);
     let before = act.stage.counted(SUSPECTED).await?;
     let second =
         killed_in_mid_payment(act, &request, name, |response| response.status == 201).await?;
@@ -64,6 +63,7 @@ async fn killed_in_mid_payment(
     act.stage.gateway_process().kill();
     let killed = Instant::now();
     drop(first);
+    act.stage.approve(name).await?;
     act.stage.gateway_process().start_again().await?;
     let response = act.retry_until(request, wanted, is_in_progress).await?;
     // The gateway renews a lease after a third of it, so at least two thirds were left.

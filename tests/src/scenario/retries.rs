@@ -1,7 +1,5 @@
 //! Retries while nothing is broken.
 
-use std::time::Duration;
-
 use anyhow::{Context as _, ensure};
 use tokio::task::JoinSet;
 
@@ -71,8 +69,7 @@ pub async fn each_client_has_its_own_keys(act: &mut Act<'_>) -> anyhow::Result<(
     act.executed(name, 2).await.map(drop)
 }
 
-/// A client that gives up after 300 ms of a payment that takes 2 s: the payment goes on, and the
-/// retry gets its response.
+/// A client that gives up while its payment runs: the payment goes on, and the retry gets its response.
 ///
 /// # Errors
 /// When a check fails.
@@ -80,9 +77,12 @@ pub async fn a_client_that_hangs_up_gets_its_response_later(
     act: &mut Act<'_>,
 ) -> anyhow::Result<()> {
     let name = "hangs-up";
-    let request = pay("/payments/slow?ms=2000", name);
-    act.sends(format_args!("{request}  (hangs up after 300 ms)"));
-    request.send_and_hang_up(act.gateway(), Duration::from_millis(300)).await?;
+    let request = pay("/payments/on-approval", name);
+    act.sends(format_args!("{request}  (hangs up while the payment runs)"));
+    request.send_and_hang_up_after(act.gateway(), act.begun(name, 1)).await?;
+    check_problem(&act.send(&request).await?, 409, IN_PROGRESS)?;
+    act.does("approves the payment");
+    act.stage.approve(name).await?;
     let again =
         act.retry_until(&request, |response| response.status == 201, is_in_progress).await?;
     ensure!(again.is_replayed(), "the retry was not a replay: {again}");

@@ -39,6 +39,7 @@ use crate::payments::{Execution, WEBHOOK_SECRET};
 use crate::ports;
 use crate::processes::Watchdog;
 use crate::tools::{Tools, program};
+use crate::wait::until;
 use service::Ready;
 use store::Store;
 
@@ -360,6 +361,17 @@ impl Stage {
     /// When it does not respond.
     pub async fn executions(&self, reference: &str) -> anyhow::Result<Vec<Execution>> {
         self.read_ledger(&format!("/executions?reference={reference}")).await
+    }
+
+    /// Waits until the upstream has begun `count` executions of `reference`.
+    ///
+    /// # Errors
+    /// After a timeout.
+    pub async fn wait_for_executions(&self, reference: &str, count: usize) -> anyhow::Result<()> {
+        until("the upstream has begun to execute", async || {
+            Ok((self.executions(reference).await?.len() >= count).then_some(()))
+        })
+        .await
     }
 
     /// Everything that the payments service executed, in order.

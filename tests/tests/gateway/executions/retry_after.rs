@@ -1,7 +1,6 @@
 //! `Retry-After`: the gateway enforces the upstream's, and spreads its own.
 
 use std::collections::BTreeMap;
-use std::time::Instant;
 
 use anyhow::{Context as _, ensure};
 use latchkey_tests::client::{Request, Response};
@@ -10,7 +9,6 @@ use latchkey_tests::scenario::{
 };
 use latchkey_tests::scripted::{path, response};
 use latchkey_tests::stage::Setup;
-use latchkey_tests::wait::DEADLINE;
 use serde_json::json;
 
 const RETRY_LATER: &str = "idempotency-retry-later";
@@ -79,14 +77,12 @@ async fn a_retry_after_that_time_is_executed() {
     .await;
 }
 
-/// A rule that can cause each kind of rejection.
-#[expect(clippy::unnecessary_wraps, reason = "a change may fail")]
+/// Rules that reject duplicates of running requests, and nearly all retries.
 fn refuses(setup: &mut Setup) -> anyhow::Result<()> {
     setup.rule("payments")["on_conflict"] = json!({ "reject": { "retry_after_s": 5 } });
     let hardly_any = json!({ "ratio": 0.001, "min_per_s": 0, "window_s": 10 });
     setup.rule("orders")["retry"] = json!({ "budget": hardly_any });
-    setup.filter["state"]["timeout_ms"] = json!(100);
-    Ok(())
+    setup.be_patient()
 }
 
 /// Gets all clients rejected, and checks when they will retry. No second may have more than 1.5
@@ -103,17 +99,7 @@ async fn check_spread(
         let crowd: Vec<_> = (from..from + AT_A_TIME)
             .map(|at| {
                 let request = request(at);
-                let what = what.to_owned();
-                tokio::spawn(async move {
-                    // On a busy machine, the state can miss its short timeout.
-                    let is_late = |it: String| it != what && it.ends_with("state-unavailable");
-                    let mut response = request.send(gateway).await?;
-                    let started = Instant::now();
-                    while response.problem().is_some_and(is_late) && started.elapsed() < DEADLINE {
-                        response = request.send(gateway).await?;
-                    }
-                    anyhow::Ok(response)
-                })
+                tokio::spawn(async move { request.send(gateway).await })
             })
             .collect();
         for refused in crowd {
@@ -145,8 +131,18 @@ async fn a_thousand_rejected_clients_get_different_retry_times() {
 
         let failed = pay("/orders/flaky?status=503&times=1", "failed");
         check_status(&act.send(&failed).await?, 503)?;
-        check_spread(act, "idempotency-over-budget", |_| failed.clone()).await?;
+        check_spread(act, "idempotency-over-budget", |_| failed.clone()).await
+    })
+    .await;
+}
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_thousand_clients_get_different_retry_times_while_the_server_is_down() {
+    let gives_up_soon = |setup: &mut Setup| {
+        setup.filter["state"]["timeout_ms"] = json!(100);
+        Ok(())
+    };
+    play(gives_up_soon, async |act| {
         act.stage.server.kill();
         let each = |at| pay("/payments", &format!("new-{at}"));
         check_spread(act, "idempotency-state-unavailable", each).await

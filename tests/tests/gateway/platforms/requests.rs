@@ -46,13 +46,7 @@ pub(crate) async fn is_guarded(stage: &Stage, to: SocketAddr, name: &str) -> any
 
     let slow = format!("{name}-slow");
     let request = as_client(pay("/payments/on-approval", &slow));
-    let hanging = request.clone();
-    let client = tokio::spawn(async move { hanging.send(to).await });
-    until("the payment has begun", async || {
-        Ok((stage.executions(&slow).await?.len() == 1).then_some(()))
-    })
-    .await?;
-    client.abort();
+    request.send_and_hang_up_after(to, stage.wait_for_executions(&slow, 1)).await?;
     stage.approve(&slow).await?;
     let again = until("the retry gets the response", async || {
         let response = request.send(to).await?;

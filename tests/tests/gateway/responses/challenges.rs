@@ -107,7 +107,7 @@ async fn the_request_at_another_scheme_or_port_runs_once() {
 async fn observe_mode_finds_nothing_in_challenges_and_followed_redirects() {
     let observe = |setup: &mut Setup| {
         setup.filter["mode"] = json!("observe");
-        Ok(())
+        setup.be_patient()
     };
     play_scripted(&[(Mode::Attached, StoreKind::Sqlite)], observe, async |act, upstream, _| {
         let mut first_responses = vec![

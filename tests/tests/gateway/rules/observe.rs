@@ -1,7 +1,5 @@
 //! Observe mode: requests pass unchanged, and operators see what the rules would have done.
 
-use std::time::Duration;
-
 use anyhow::{Context as _, ensure};
 use futures_util::future::try_join_all;
 use hyper::Method;
@@ -12,11 +10,11 @@ use latchkey_tests::stage::{Options, Setup, Stage, StoreKind};
 use latchkey_tests::wait::until;
 use serde_json::{Value, json};
 
-#[expect(clippy::unnecessary_wraps, reason = "a change may fail")]
 fn observe(setup: &mut Setup) -> anyhow::Result<()> {
     setup.filter["mode"] = json!("observe");
     setup.filter["on_unmatched"] = json!("reject");
-    Ok(())
+    // If a report times out, its requests also count as lost.
+    setup.be_patient()
 }
 
 /// What the dashboard says after [`a_day`].
@@ -87,11 +85,17 @@ async fn a_day(day: &Day<'_>) -> anyhow::Result<u64> {
     try_join_all((0..3).map(|attempt| day.send(attempt, &doubled))).await?;
 
     // The client hangs up, and the payment goes through all the same.
-    for path in ["/payments/slow?ms=600", "/orders/slow?ms=600"] {
-        let impatient = pay(path, &format!("impatient-{}", path.len()));
-        let gateway = day.stage.gateway();
-        impatient.send_and_hang_up(gateway, Duration::from_millis(200)).await?;
-        day.paid(1, &impatient).await?;
+    let impatient = [("/payments", "impatient"), ("/orders", "impatient-order")]
+        .map(|(path, name)| (name, pay(&format!("{path}/on-approval"), name)));
+    for (name, request) in &impatient {
+        let has_begun = day.stage.wait_for_executions(name, 1);
+        request.send_and_hang_up_after(day.stage.gateway(), has_begun).await?;
+    }
+    // A retry that overtakes the hang-up counts differently, so wait until Envoy has reported both hang-ups.
+    day.findings(200 + 40 + 3 + 2).await?;
+    for (name, request) in &impatient {
+        day.stage.approve(name).await?;
+        day.paid(1, request).await?;
     }
 
     // The response is lost. `orders` may run again after that, and `payments` may not.
@@ -127,7 +131,7 @@ async fn a_day(day: &Day<'_>) -> anyhow::Result<u64> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_days_duplicates_are_found_without_a_false_alarm() {
-    let options = Options { gateways: 2, ..Options::on(StoreKind::Redis) };
+    let options = Options { gateways: 2, durable: false, ..Options::on(StoreKind::Redis) };
     Stage::prove_with(options, observe, async |stage| {
         let browser = Browser::start().await?;
         let page = browser.page().await?;
@@ -166,6 +170,33 @@ async fn a_days_duplicates_are_found_without_a_false_alarm() {
         let fits = "document.documentElement.scrollWidth <= innerWidth";
         page.until("the table scrolls in its card", fits).await?;
         Ok(())
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_retry_that_overtakes_a_hang_up_would_certainly_have_been_stopped() {
+    Stage::prove_with(Options::on(StoreKind::Sqlite), observe, async |stage| {
+        let (day, name) = (Day::new(stage)?, "overtaken");
+        let request = pay("/payments/on-approval", name);
+        let first = async {
+            let retry_has_begun = stage.wait_for_executions(name, 2);
+            request.send_and_hang_up_after(stage.gateway(), retry_has_begun).await?;
+            day.findings(1).await?;
+            stage.approve(name).await
+        };
+        let retry = async {
+            stage.wait_for_executions(name, 1).await?;
+            day.paid(1, &request).await
+        };
+        tokio::try_join!(first, retry)?;
+        // Only the first request's result is unknown. The retry would have found the key in progress.
+        let expected = json!({
+            "requests": 2, "prevented": 1, "stopped": 1, "cannot_tell": 1,
+            "allowed": 0, "blocked": 0, "alike": 0, "key_reused": 0, "rejected": 0, "resent": 0,
+            "orders_paid_twice": 0,
+        });
+        day.findings_with(&expected).await.map(drop)
     })
     .await;
 }
