@@ -57,6 +57,8 @@ pub struct Forecast {
     pub finding: Option<Finding>,
     /// Whether the request has paid an order that was paid already.
     pub pays_again: bool,
+    /// Whether Envoy itself has retried the request, and the service has answered that retry.
+    pub is_resent: bool,
     /// The id of the request that had its key or order before. Empty if there is none.
     pub earlier_request_id: String,
 }
@@ -129,6 +131,7 @@ impl Forecast {
             cannot_tell: None,
             finding,
             pays_again,
+            is_resent: run.cannot_tell == Some(CannotTell::EnvoyRetried) && run.status().is_some(),
             earlier_request_id: same_key
                 .or(before)
                 .map(|tried| tried.subject.request_id.clone())

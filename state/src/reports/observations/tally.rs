@@ -69,8 +69,7 @@ impl Tally<'_> {
             let what = if observation.may_resend { What::Allowed } else { What::Prevented };
             let listed = Listed { resent: true, ..self.entry(what, observation) };
             self.add(&observation.name, listed, &[Statistic::ObservedResent, what.statistic()]);
-            self.counted
-                .extend([What::Allowed, What::Prevented].map(|what| (execution, what.statistic())));
+            self.note_counted_as_duplicate(execution);
             let (identity, subject) = named.unwrap_or((Identity([0; 32]), &subject));
             let at = StoreTime(self.now.0.saturating_sub(observation.ago_us));
             self.add_duplicate(identity, subject, Cause::UnknownOutcome, at, at);
@@ -109,6 +108,10 @@ impl Tally<'_> {
             self.counted.extend(
                 replaces.iter().flat_map(statistics).map(|counted| (forecast.execution, counted)),
             );
+            if replaces.is_some() && forecast.is_resent {
+                // The request counted as a duplicate when it was reported, because of Envoy's retry.
+                self.note_counted_as_duplicate(forecast.execution);
+            }
             for statistic in statistics(&forecast) {
                 if self.counted.insert((forecast.execution, statistic)) {
                     self.count(&forecast.subject, statistic, 1);
@@ -140,6 +143,11 @@ impl Tally<'_> {
             let (key, listed) = (hex::encode(&identity.0[..12]), ListedOrder::of(&order, self.now));
             self.lists.orders.add(&[], self.now, |list| list.put(key, listed));
         }
+    }
+
+    fn note_counted_as_duplicate(&mut self, execution: ExecutionId) {
+        self.counted
+            .extend([What::Allowed, What::Prevented].map(|what| (execution, what.statistic())));
     }
 
     /// Lists a finding of observe mode, and counts it in these `statistics`.

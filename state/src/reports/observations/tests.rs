@@ -1,13 +1,14 @@
-//! Tests of observe mode when reports of several gateways of 0.5.0 reach the store at the same time.
+//! Tests of observe mode when reports of several gateways reach the store at the same time, or out of order.
 
 use futures_util::future::join_all;
+use latchkey_core::record::journal::CannotTell;
 use latchkey_core::time::StoreTime;
 use latchkey_core::wire::state_v1::{ObservedOrder, OrderResult};
 
 use super::*;
 use crate::StoreClock;
 use crate::faulty::{Fault, Faulty};
-use crate::statistics::Statistic;
+use crate::statistics::{self, Statistic, Width};
 
 /// A gateway's report that a request ran in observe mode. The key is fixed, and `address` stands for the URL.
 fn run(address: u8, redirects: bool) -> Observation {
@@ -62,6 +63,33 @@ async fn observe_mode_counts_only_one_concurrent_retry_as_allowed_after_an_unkno
     let unknown = Observation { may_rerun: true, status: 0, ..run(1, false) };
     let found = findings(unknown, vec![run(1, false); 3]).await;
     assert_eq!(found, [(Statistic::ObservedAllowed, 1), (Statistic::ObservedPrevented, 2)].into());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_clients_retry_that_envoy_also_retried_counts_once_whichever_gateway_reports_first() {
+    let now = StoreTime(1_800_000_000_000_000);
+    for ages_s in [[2, 1], [1, 2]] {
+        let (_, driver) = Faulty::empty(&StoreClock::manual(now)).await;
+        let (observations, counts) = (Observations::default(), Statistics::default());
+        for age_s in ages_s {
+            let (namespace, execution) = ("default".to_owned(), ExecutionId([age_s; 16]));
+            let resent =
+                Observation { resent: true, ago_us: u64::from(age_s) * 1_000_000, ..run(1, false) };
+            let (_, mut request) =
+                observe::deprecated::runs(&resent, &namespace, execution, now).remove(0);
+            request.cannot_tell = Some(CannotTell::EnvoyRetried);
+            let reported = Reported {
+                namespace,
+                observations: vec![(resent, Some(request))],
+                ..Reported::default()
+            };
+            observations.note(&driver, &counts, reported).await.unwrap();
+        }
+        counts.flush(&driver).await.unwrap();
+        let rows = statistics::read(&driver, Width::Minute, 0, u64::MAX).await.unwrap();
+        let prevented = rows.iter().filter(|row| row.what == Statistic::ObservedPrevented);
+        assert_eq!(prevented.map(|row| row.n).sum::<u64>(), 2, "{ages_s:?}");
+    }
 }
 
 /// A success of order 1001 with the key `key`.
