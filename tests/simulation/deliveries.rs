@@ -18,6 +18,10 @@ const TIMEOUT_US: u64 = 10 * SECOND;
 /// The status with which the service refuses an event for good. The rule lists it as final.
 const INVALID: u16 = 422;
 
+/// The statuses with which the service ends a valid event. The rule lists 409 as a success, and 408 and 499 as final.
+/// None is a refusal, so a delivery with another body gets its replay.
+const EVENT_RESULTS: [u16; 5] = [201, 409, 201, 408, 499];
+
 /// Only the real sender may read this.
 const RECEIPT: &str = "receipt";
 
@@ -37,6 +41,8 @@ pub(crate) struct Deliveries {
 #[derive(Default)]
 struct Message {
     is_call: bool,
+    /// The status of the service's result, unless the message is invalid.
+    status: u16,
     /// Whether the service refuses the real event.
     is_invalid: bool,
     /// Whether the service has seen the real one.
@@ -73,10 +79,18 @@ pub(crate) fn rules(payments: &Value) -> Value {
         })
     };
     let (mut events, mut calls) = (rule("events"), rule("calls"));
-    (events["profile"], events["outcomes"]) = (json!("events"), json!({"final": [INVALID]}));
+    (events["profile"], events["outcomes"]) =
+        (json!("events"), json!({"succeeded": [201, 409], "final": [INVALID, 408, 499]}));
     calls["fingerprint"] = json!({"body": "json", "body_exclude": ["id"]});
     calls["retry"] = json!({"attempts_max": 1_000, "budget": null});
     json!([events, calls])
+}
+
+impl Message {
+    /// Whether `response` tells a sender that the service has processed the message.
+    const fn is_confirmed_by(&self, response: &ClientResponse) -> bool {
+        matches!(response.status, 200..=299) || response.status == self.status
+    }
 }
 
 impl Deliveries {
@@ -95,7 +109,13 @@ impl World {
         for message in 0..MESSAGES {
             let is_call = message % 3 == 0;
             let is_invalid = !is_call && self.chance(self.plan.declines);
-            self.deliveries.messages.push(Message { is_call, is_invalid, ..Message::default() });
+            let status = if is_call { 201 } else { EVENT_RESULTS[message % EVENT_RESULTS.len()] };
+            self.deliveries.messages.push(Message {
+                is_call,
+                status,
+                is_invalid,
+                ..Message::default()
+            });
             let forgers: &[Role] =
                 if is_call { &[] } else { &[Role::Forger, Role::Forger, Role::GuessingForger] };
             let start_us = self.random.u64(..BUSY_US);
@@ -150,7 +170,13 @@ impl World {
                 json!({"jsonrpc": "2.0", "id": id, "method": "pay", "params": {"message": message}}),
             )
         } else {
-            ("/events", json!({"params": {"message": message}, "is_made_up": role == Role::Forger}))
+            // Some providers change the body between deliveries, as Stripe does with `pending_webhooks`.
+            let version = if role == Role::Real && message % 4 != 0 { sender % 2 } else { 0 };
+            let is_made_up = role == Role::Forger;
+            (
+                "/events",
+                json!({"params": {"message": message}, "is_made_up": is_made_up, "version": version}),
+            )
         };
         let name = format!("message-{message}");
         let mut request = Model::post(path, Some(&name));
@@ -194,7 +220,7 @@ impl World {
             Upstream::answer(INVALID, b"invalid")
         } else {
             let result = json!({"jsonrpc": "2.0", "id": body["id"], "result": RECEIPT});
-            Upstream::answer(201, result.to_string().as_bytes())
+            Upstream::answer(message.status, result.to_string().as_bytes())
                 .with("content-type", b"application/json")
         };
         let response = match has_trouble.then(|| self.random.u8(..4)) {
@@ -240,7 +266,10 @@ impl World {
             self.tell_of_message(message, format!("{role:?} gets {}: {body}", response.status));
             self.judge_delivery(sender, response);
         }
-        let has_result = response.is_some_and(|it| matches!(it.status, 200..=299 | INVALID));
+        let has_result = response.is_some_and(|response| {
+            response.status == INVALID
+                || self.deliveries.messages[message].is_confirmed_by(response)
+        });
         if has_result || role != Role::Real {
             self.deliveries.senders[sender].is_done = true;
             return;
@@ -255,7 +284,7 @@ impl World {
         let Sender { message, role, id, .. } = self.deliveries.senders[sender];
         let Message { is_call, is_invalid, is_handled, .. } = self.deliveries.messages[message];
         let body: Value = serde_json::from_slice(&response.body).unwrap_or_default();
-        let is_success = matches!(response.status, 200..=299);
+        let is_success = self.deliveries.messages[message].is_confirmed_by(response);
         if role != Role::Real {
             if String::from_utf8_lossy(&response.body).contains(RECEIPT) {
                 self.broken_for_sender(
