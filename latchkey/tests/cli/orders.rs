@@ -74,6 +74,19 @@ fn show_and_list_have_the_headline() {
 }
 
 #[test]
+fn the_headline_follows_the_label_at_a_terminal_and_is_the_last_row_in_a_pipe() {
+    let world = World::start();
+    world.hold("order-17");
+    let command = ["keys", "show", "order-17"];
+    let row_before_headline = |output: &str| {
+        let row = output.lines().take_while(|line| !line.starts_with("headline")).last().unwrap();
+        row.split_whitespace().next().unwrap().to_owned()
+    };
+    assert_eq!(row_before_headline(&world.shown_at_terminal(&command)), "label");
+    assert_eq!(row_before_headline(&world.run(&command).ok().out), "revision");
+}
+
+#[test]
 fn tables_end_with_the_headline_at_a_terminal_and_keep_their_columns_in_a_pipe() {
     let world = World::start();
     world.try_order("card-a", 1, 402);

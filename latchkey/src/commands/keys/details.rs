@@ -116,10 +116,9 @@ fn facts(detail: &KeyDetail) -> String {
         Some(meaning) => format!("{}: {meaning}", key.headline_label()),
         None => key.headline_label().to_owned(),
     };
-    fields(&[
+    let mut rows = vec![
         ("key", name),
         ("label", key.label.clone()),
-        ("headline", headline),
         ("state", format!("{}{too_long}: {}", key.state_label_without_proposal(), meaning(key))),
         ("why", key.why().unwrap_or_default()),
         ("request", key.request.clone()),
@@ -150,7 +149,11 @@ fn facts(detail: &KeyDetail) -> String {
         ("fingerprint", format!("{}…", detail.fingerprint_prefix)),
         ("fence", key.fence.to_string()),
         ("revision", key.revision.to_string()),
-    ])
+    ];
+    // Scripts may find a row by its number, so a pipe gets the headline last.
+    let place = if is_for_people() { 2 } else { rows.len() };
+    rows.insert(place, ("headline", headline));
+    fields(&rows)
 }
 
 /// What a state means, in few words.
