@@ -61,6 +61,18 @@ pub use write::{
     prints_api_keys, variables,
 };
 
+/// Like [`check_files_against`], with nothing to compare the files with.
+#[must_use]
+#[deprecated = "use `check_files_against`"]
+pub fn check_files(
+    filter: Option<&Path>,
+    envoy: Option<&Path>,
+    strict: bool,
+    as_json: bool,
+) -> Output {
+    check_files_against(filter, envoy, &[], None, Network::default(), strict, as_json)
+}
+
 /// Checks files, and returns what `latchkey check` prints. `strict` makes warnings errors.
 /// The files are compared with the configuration in `old` and with `network`.
 /// `resources` are the files from which `envoy` loads listeners, routes and clusters.
