@@ -88,36 +88,48 @@ fn a_draining_listener_counts_as_unguarded_if_its_rules_guard_less() {
         (json!({ "paths": ["/payments", "/refunds"] }), &[]),
         (json!({ "ttl_s": 90_000 }), &[]),
     ] {
-        let mut dump = Dump::of("envoy-gateway", "installed");
-        let listener = dump.listener("default/eg/http");
-        listener["draining_state"] = listener["active_state"].clone();
-        change_rule(&mut listener["draining_state"], &old_rule);
-        assert_eq!(dump.errors(), expected, "{old_rule}");
+        assert_eq!(errors_while_draining(&[&old_rule], &[&json!({})]), expected, "{old_rule}");
     }
 }
 
-#[test]
-fn a_draining_listener_counts_as_unguarded_if_only_the_new_rule_has_once_per() {
+/// The errors while a listener with the `old` rules drains. Each rule is a change of the recorded rule.
+fn errors_while_draining(old: &[&Value], new: &[&Value]) -> Vec<String> {
     let mut dump = Dump::of("envoy-gateway", "installed");
     let listener = dump.listener("default/eg/http");
     listener["draining_state"] = listener["active_state"].clone();
-    change_rule(&mut listener["active_state"], &json!({ "once_per": "body:order" }));
-    assert_eq!(dump.errors(), ["draining-unguarded"]);
+    for (state, changes) in [("draining_state", old), ("active_state", new)] {
+        let text = &mut find(&mut listener[state], "configuration").unwrap()["value"];
+        let mut config: Value = serde_json::from_str(text.as_str().unwrap()).unwrap();
+        let changed = |change: &&Value| {
+            let mut rule = config["rules"][0].as_object().unwrap().clone();
+            rule.extend(change.as_object().unwrap().clone());
+            rule
+        };
+        config["rules"] = changes.iter().map(changed).collect();
+        *text = config.to_string().into();
+    }
+    dump.errors().iter().map(ToString::to_string).collect()
 }
 
 #[test]
-fn a_draining_listeners_wider_rule_does_not_count_behind_a_rule_that_only_observes() {
-    let mut dump = Dump::of("envoy-gateway", "installed");
-    let listener = dump.listener("default/eg/http");
-    listener["draining_state"] = listener["active_state"].clone();
-    let text = &mut find(&mut listener["draining_state"], "configuration").unwrap()["value"];
-    let mut config: Value = serde_json::from_str(text.as_str().unwrap()).unwrap();
-    let [mut observing, mut wider] = [(); 2].map(|()| config["rules"][0].clone());
-    (observing["name"], observing["mode"]) = (json!("payments"), json!("observe"));
-    (wider["name"], wider["paths"]) = (json!("others"), json!(["/"]));
-    config["rules"] = json!([observing, wider]);
-    *text = config.to_string().into();
-    assert_eq!(dump.errors(), ["draining-unguarded"]);
+fn a_draining_listener_counts_as_unguarded_if_it_finds_no_order_or_another() {
+    let by_order = json!({ "once_per": "body:order" });
+    for old in [json!({}), json!({ "once_per": "body:cart" })] {
+        assert_eq!(errors_while_draining(&[&old], &[&by_order]), ["draining-unguarded"], "{old}");
+    }
+    assert!(errors_while_draining(&[&by_order], &[&by_order]).is_empty());
+}
+
+#[test]
+fn a_draining_listeners_rule_does_not_count_behind_an_observing_rule_that_was_removed() {
+    let observing = json!({ "name": "cards", "paths": ["/payments/cards"], "mode": "observe" });
+    let same = json!({ "name": "payments" });
+    let wider = json!({ "name": "payments", "paths": ["/"] });
+    for rule in [&same, &wider] {
+        let old = [&observing, rule];
+        assert_eq!(errors_while_draining(&old, &[&same]), ["draining-unguarded"], "{rule}");
+        assert!(errors_while_draining(&old, &[&observing, &same]).is_empty(), "{rule}");
+    }
 }
 
 #[test]

@@ -30,7 +30,8 @@ pub(super) fn check<'a>(
         for rule in config.rules.iter().filter(|it| it.mode == RuleMode::Enforce) {
             let olds = gateway.draining.iter().filter(|it| it.takes_connections_of(guard.manager));
             for old in olds {
-                let guarding: Vec<_> = old.filters.iter().filter(|it| enforces(it, rule)).collect();
+                let guarding: Vec<_> =
+                    old.filters.iter().filter(|it| enforces(it, rule, &config.rules)).collect();
                 let is_open = |route: &Route<'_>| {
                     route.forwards() && !guarding.iter().any(|filter| route.runs(filter))
                 };
@@ -57,18 +58,28 @@ pub(super) fn check<'a>(
     }
 }
 
-/// Whether the filter of an old listener guards the requests of `rule`. A filter that has not loaded rejects them.
-fn enforces(filter: &Filter<'_>, rule: &Rule) -> bool {
+/// Whether the filter of an old listener guards the requests of `rule`, which is one of `new_rules`. A filter that has
+/// not loaded rejects them.
+fn enforces(filter: &Filter<'_>, rule: &Rule, new_rules: &[Rule]) -> bool {
     let Some(rules) = filter.our_rules() else { return filter.is_ours_without_plugin() };
     let Ok(config) = Config::from_json(rules.to_string().as_bytes()) else { return false };
-    let guards_as_much = |old: &&Rule| {
-        old.mode == RuleMode::Enforce && (old.once_per.is_some() || rule.once_per.is_none())
+    let includes = |outer: &Rule, inner: &Rule| {
+        outer.matches == inner.matches || covers(&outer.matches, &inner.matches)
     };
-    let has_same_match =
-        config.rules.iter().filter(guards_as_much).any(|old| old.matches == rule.matches);
-    // The first rule that matches applies, so a weaker rule may take the requests of a wider rule after it.
-    let mut leading = config.rules.iter().take_while(guards_as_much);
-    has_same_match || leading.any(|old| covers(&old.matches, &rule.matches))
+    for old in &config.rules {
+        let has_same_orders = rule.once_per.is_none() || old.once_per == rule.once_per;
+        let is_weaker = old.mode != RuleMode::Enforce || !has_same_orders;
+        if !is_weaker && includes(old, rule) {
+            return true;
+        }
+        // The first rule that matches applies. So a weaker rule may take requests of `rule`, unless the new listener
+        // gives those requests to an earlier rule too.
+        let mut earlier_rules = new_rules.iter().take_while(|earlier| earlier.name != rule.name);
+        if is_weaker && !earlier_rules.any(|earlier| includes(earlier, old)) {
+            return false;
+        }
+    }
+    false
 }
 
 /// Envoy counts the connections of the old and the new listener together.
