@@ -112,8 +112,9 @@ lints! {
         => "Use `reexecute` for webhooks. If an earlier filter authenticates the senders, set \
          `open_to_strangers` to `false`.";
     AskWithOneAttempt = ("ask-with-one-attempt", Warning):
-        "An attempt that your service has not done still counts. So the key is out of attempts, and needs a person."
-        => "Set `retry.attempts_max` to 2 or more.";
+        "A server of 0.4.0 also counts an attempt that your service has not done. The key is then out of attempts, \
+         and needs a person."
+        => "Set `retry.attempts_max` to 2 or more. You can ignore this finding if all your servers are newer.";
     OrderNumbersGuessable = ("order-numbers-guessable", Warning):
         "An order belongs to a client name. If shoppers share that name, one of them can send another's \
          order number first, and the real payment is then rejected."
@@ -505,8 +506,8 @@ lints! {
         "The filter calls this cluster, but it does not exist."
         => "Correct the name, or add the cluster with `latchkey envoy-config --into envoy.yaml`.";
     StateWithoutTls = ("state-without-tls", Warning):
-        "Anyone on the network between Envoy and the server can read the token and the stored \
-         responses, and answer payments that never ran."
+        "Anyone on the network between Envoy and the server can read the token and your clients' \
+         keys, and can let a retry run again."
         => "Add the `transport_socket` that `latchkey envoy-config --state-tls` prints. You can ignore \
          this finding if a mesh encrypts the connection.";
     StateTokenMissing = ("state-token-missing", Warning):

@@ -18,6 +18,14 @@ use settings::{Kind, OTHER_VARIABLES, Row, SETTINGS};
 /// The options that all commands have which call the server. The page explains them once, as `me` has them.
 const SERVER_OPTIONS: [&str; 4] = ["server", "ca-file", "token-file", "json"];
 
+/// Further options that the page explains once: their title, a command that has them, and their names.
+const OPTION_GROUPS: [(&str, &str, &[&str]); 4] = [
+    ("Store options", "store check", &["config", "store", "data-dir", "json"]),
+    ("Order options", "up", &["once-per", "label", "one-at-a-time", "credential"]),
+    ("Key filters", "keys list", &["state", "cause", "rule", "client", "gateway", "older-than"]),
+    ("Confirmation options", "keys release", &["reason", "yes"]),
+];
+
 /// Text from the help, as Markdown. Outside of backticks, `<file>` would be a tag.
 fn markdown(text: &str) -> String {
     let mut parts: Vec<String> = text.split('`').map(str::to_owned).collect();
@@ -105,9 +113,39 @@ struct CommandsPage {
     text: String,
     /// The end of the help of the commands that call the server.
     server_help: String,
+    /// The link to each group of shared options, and the rows of its table.
+    groups: Vec<(String, Vec<String>)>,
 }
 
 impl CommandsPage {
+    fn add_option_groups(&mut self, command_line: &Command) {
+        for (title, path, names) in OPTION_GROUPS {
+            let command = path
+                .split(' ')
+                .fold(command_line, |outer, name| outer.find_subcommand(name).unwrap());
+            let mut options = shown_options(command);
+            options.retain(|option| option.get_long().is_some_and(|long| names.contains(&long)));
+            assert_eq!(options.len(), names.len(), "`{path}` lacks one of {names:?}");
+            self.text += &format!("## {title}\n\n{}", options_table(&options));
+            let name = title.to_lowercase();
+            let link = format!("[{name}](#{})", name.replace(' ', "-"));
+            self.groups.push((link, options.into_iter().map(option_row).collect()));
+        }
+    }
+
+    /// Removes each group that `options` has whole and with the same texts. Returns the links to those groups.
+    fn take_groups(&self, options: &mut Vec<&Arg>) -> Vec<String> {
+        let mut links = Vec::new();
+        for (link, rows) in &self.groups {
+            let is_shared = |option: &Arg| rows.contains(&option_row(option));
+            if options.iter().filter(|option| is_shared(option)).count() == rows.len() {
+                options.retain(|option| !is_shared(option));
+                links.push(link.clone());
+            }
+        }
+        links
+    }
+
     /// Adds a command and its subcommands. `parent_help` is on the page already.
     fn add(&mut self, command: &Command, line: &str, parent_help: &str) {
         let level = "#".repeat(line.split(' ').count() + 1);
@@ -121,16 +159,18 @@ impl CommandsPage {
 
         let mut options = shown_options(command);
         let calls_server = options.iter().any(|it| it.get_long() == Some("server"));
-        let mut shared = "";
+        let mut links = self.take_groups(&mut options);
         if calls_server {
             options.retain(|it| !it.get_long().is_some_and(|long| SERVER_OPTIONS.contains(&long)));
-            shared = "It [calls the server](#commands-that-call-the-server).\n\n";
+            links.push("[server options](#commands-that-call-the-server)".to_owned());
         } else if line == "latchkey serve" {
             options.retain(|it| !SETTINGS.iter().any(|row| it.get_id() == row.name));
-            shared = "Each [setting of the server](settings.md) is an option too.\n\n";
+            links.push("[all server settings](settings.md)".to_owned());
         }
         self.text += &options_table(&options);
-        self.text += shared;
+        if !links.is_empty() {
+            self.text += &format!("Shared: {}.\n\n", links.join(", "));
+        }
 
         let help = text(command.get_after_long_help());
         if !help.is_empty() && help != self.server_help && help != parent_help {
@@ -148,8 +188,11 @@ fn the_manual_has_every_command() {
     command_line.build();
     let command = |name: &str| command_line.find_subcommand(name).unwrap();
     let server_help = text(command("me").get_after_long_help());
-    let mut page =
-        CommandsPage { text: "| command | what it does |\n|---|---|\n".to_owned(), server_help };
+    let mut page = CommandsPage {
+        text: "| command | what it does |\n|---|---|\n".to_owned(),
+        server_help,
+        groups: Vec::new(),
+    };
     for name in GROUPS.iter().flat_map(|(_, names)| names.iter()) {
         let about = sentences(&text(command(name).get_about()));
         page.text += &format!("| [`{name}`](#latchkey-{name}) | {about} |\n");
@@ -157,6 +200,7 @@ fn the_manual_has_every_command() {
     page.text += "\n## Commands that call the server\n\nThese commands share four options, and their exit codes.\n\n";
     page.text += &options_table(&shown_options(command("me")));
     page.text += &format!("```text\n{}\n```\n\n", page.server_help);
+    page.add_option_groups(&command_line);
     for (title, names) in GROUPS {
         page.text += &format!("## {title}\n\n");
         for name in names {

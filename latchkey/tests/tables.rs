@@ -24,7 +24,7 @@ fn the_manual_has_every_endpoint_and_problem_code() {
     for (path, methods) in api["paths"].as_object().unwrap() {
         for (method, it) in methods.as_object().unwrap() {
             let call = format!("`{} {}`", method.to_uppercase(), path.replace("/api/v1", ""));
-            rows.push([call, format!("{}. {}", text(&it["summary"]), text(&it["description"]))]);
+            rows.push([call, format!("{}.", text(&it["summary"]))]);
         }
     }
     assert_table("api.md", "openapi.json", ["endpoint", "what it does"], rows);

@@ -20,7 +20,7 @@ pub(super) fn check(rule: &Rule, place: &dyn Fn(&str) -> Place, found: &mut Find
         found.add(Lint::AskOpenToStrangers, place(".on_ambiguous"), what, instead);
     }
     if rule.terms.attempts_max == 1 {
-        let what = format!("the rule `{name}` allows no retry after the answer `not_done`");
+        let what = format!("the rule `{name}` asks your service, and allows only one attempt");
         found.add(Lint::AskWithOneAttempt, place(".retry.attempts_max"), what, "2 or more");
     }
 }
