@@ -1,4 +1,5 @@
-//! The allowed ranges of the configuration's fields, and the default timeouts for executing and listening.
+//! The allowed ranges of the configuration's fields, and the default timeouts for the upstream call and for
+//! awaiting its late response.
 //!
 //! Each range has its reason. The published schema has the ranges too.
 
@@ -34,7 +35,8 @@ pub(crate) const LISTEN_DEFAULT_MS: u32 = 5 * 60 * 1_000;
 pub(crate) const LISTEN_MAX_MS: u32 = 60 * 60 * 1_000;
 /// The largest stored response body. It travels in one call to the server, which is capped at 4 MiB.
 pub(crate) const RESPONSE_BODY_MAX_BYTES: u32 = 3 * 1024 * 1024;
-/// Envoy's call-outs return up to 32 MiB. The VM keeps whole requests in memory.
+/// The highest limit for a request body. The Wasm VM keeps whole requests in memory, and Envoy's HTTP calls
+/// from a filter return up to 32 MiB.
 pub(crate) const REQUEST_BODY_MAX_BYTES: u32 = 32 * 1024 * 1024;
 /// The highest `attempts_max`. Senders of webhooks retry for weeks.
 pub(crate) const ATTEMPTS_MAX: u32 = 10_000;
@@ -43,10 +45,11 @@ pub(crate) const RETRY_AFTER_MAX_S: u32 = 60 * 60;
 /// The longest that a duplicate waits for a running request: five minutes, Envoy's default idle timeout for streams.
 pub(crate) const WAIT_MAX_MS: u32 = 5 * 60 * 1_000;
 
-/// Lower statuses are not final.
+/// The lowest HTTP status that a configuration may list. A 1xx is only an interim response.
 pub(crate) const STATUS_MIN: u16 = 200;
 pub(crate) const STATUS_MAX: u16 = 599;
-/// Statuses for a reused key: the draft's (§2.7), and those that providers use.
+/// HTTP statuses for a reused key: 422 from the IETF Idempotency-Key draft (§2.7), and those that payment
+/// providers use.
 pub(crate) const MISMATCH_STATUSES: [u16; 3] = [422, 409, 400];
 
 /// The longest name in the configuration. Names are kept with every record and shown to people.
@@ -70,11 +73,11 @@ pub(crate) const PATTERN_BYTES_MAX: usize = 1024;
 /// The most fingerprints per request that a rule may ask for: two fingerprint versions under four secrets.
 pub const CANDIDATES_MAX: usize = 8;
 
-/// The most fingerprints that a claim may carry: each with and without the headers of an account, and in both ways to
-/// compare multipart bodies.
+/// The most fingerprints that a claim may carry. Each has up to four variants: with and without account headers
+/// such as `Stripe-Account`, times two ways to compare multipart bodies.
 pub const CLAIM_CANDIDATES_MAX: usize = 4 * CANDIDATES_MAX;
 
-/// The most previous names of a key, from before its rule changed, that a claim may carry.
+/// The most earlier store names of a key that a claim may carry, to find records from before a rule change.
 pub const PREVIOUS_MAX: usize = 7;
 
 /// The most values that a condition may list for one header or field. Providers have up to a hundred decline codes.

@@ -2,10 +2,10 @@
 //!
 //! A decision can cost money in two ways. After a release, the customer may pay twice. After a resolve,
 //! the customer may hear "paid" for a request that never ran. [`doubts`] lists the facts that point to
-//! either. The key's page, the command line, selections, files and approvals all ask it.
+//! either. The dashboard's key page, the command line, bulk decisions, file uploads and approvals all call it.
 //!
-//! Doubts must be rare, or nobody reads them. So a declined key raises no doubt. Nor does another client's order with
-//! the same number, unless a line of a provider's file could refer to that order.
+//! Warnings must be rare, or nobody reads them. So a declined key raises none. Nor does another client's order
+//! with the same number, unless a line of a payment provider's export could refer to that order.
 
 use serde::{Deserialize, Serialize};
 
@@ -26,44 +26,45 @@ pub enum Decision {
     Resolve(FinalKind),
 }
 
-/// The name by which a line of a payment provider's export finds its key.
+/// Which identifier matches a line of a payment provider's export to a stored key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum NamedBy {
     /// The order label, which several keys can have.
     Label,
-    /// The client's key, which several clients can have.
+    /// The idempotency key as the client sent it. Several clients can use the same value.
     Key,
-    /// The upstream's key, which is exact.
+    /// The idempotency key that was sent to the upstream, which identifies exactly one stored key.
     UpstreamKey,
 }
 
 /// A time that is not known exactly. A date without a zone covers more than a day.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TimeRange {
-    /// The lower bound.
+    /// The lower bound of the time range.
     pub earliest: StoreTime,
-    /// The upper bound.
+    /// The upper bound of the time range.
     pub latest: StoreTime,
 }
 
 /// The line of a payment provider's export on which a decision about a stuck key is based.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Evidence {
-    /// How the export's line finds its key.
+    /// Which identifier matches this line of the payment provider's export to a stored key.
     pub names_key_by: NamedBy,
-    /// The timestamp in the export's line.
+    /// The timestamp in the line of the payment provider's export.
     pub line_time: Option<TimeRange>,
-    /// The earliest time at which the exported payment can have begun. `None` if the export does not show that.
+    /// The earliest time at which the payment can have begun, according to the payment provider's export. `None` if
+    /// the export does not show that.
     #[serde(default)]
     pub payment_began: Option<StoreTime>,
     /// When the provider's file was exported, as the operator states it.
     pub exported_at: Option<StoreTime>,
-    /// Whether the operator states that the export's line is about this key's client.
+    /// Whether the operator states that the line of the payment provider's export is about this key's client.
     pub is_limited_to_client: bool,
-    /// Whether the operator states that the export's line is about this key's rule.
+    /// Whether the operator states that the line of the payment provider's export is about this key's rule.
     pub is_limited_to_rule: bool,
-    /// Whether the export's line is about a refund or the like, which is no way to pay the order.
+    /// Whether the line of the payment provider's export is about an operation other than paying, such as a refund.
     #[serde(default)]
     pub is_other_operation: bool,
     /// How many other payments of the order the provider's export shows from before this request.
@@ -74,7 +75,7 @@ pub struct Evidence {
 /// Another key with the same order label or key value as the key that is being decided.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OtherKey {
-    /// Which name both keys have.
+    /// Which identifier the two keys share, such as the order label or the key value.
     pub shares: NamedBy,
     /// Whether both keys are in the same namespace.
     pub is_same_namespace: bool,
@@ -84,11 +85,12 @@ pub struct OtherKey {
     pub is_same_rule: bool,
     /// Whether the other key is an [order](crate::record::order).
     pub is_order: bool,
-    /// Whether one request is a [later step](crate::label::second_success::are_two_steps) of the other.
+    /// Whether one key's request is a [follow-up](crate::label::second_success::are_two_steps) to the other key's,
+    /// so that the two cannot be the same operation.
     pub is_other_step: bool,
     /// Whether the other key's request has taken effect.
     pub standing: Standing,
-    /// When the other key became running, succeeded, or whatever `standing` says.
+    /// When the other key reached its current state, such as running or succeeded.
     pub at: StoreTime,
     /// The other key's identity, if its record still exists.
     pub identity: Option<Identity>,
@@ -110,9 +112,9 @@ pub enum Gap {
 /// The keys with the same order label or key value as the key that is being decided.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OtherKeys {
-    /// The keys that were found.
+    /// The keys that were found with the same order label or key value.
     pub keys: Vec<OtherKey>,
-    /// Set if there may be more keys than were found.
+    /// Why the search for keys with the same order label or key value may be incomplete. `None` if it is complete.
     pub gap: Option<Gap>,
 }
 
@@ -123,7 +125,7 @@ pub struct Case<'a> {
     pub record: &'a Record,
     /// What the operator wants to do.
     pub decision: Decision,
-    /// The line of a provider's file that asks for the decision. `None` if a person decides.
+    /// The line of a payment provider's export on which the decision is based. `None` if a person decides.
     pub evidence: Option<Evidence>,
     /// The other keys with the same order label or key value.
     pub others: &'a OtherKeys,
@@ -149,21 +151,21 @@ pub enum Doubt {
     LineFitsOtherKey(OtherKey),
     /// The provider's export, or its line about this key, is older than the request.
     EvidenceTooOld {
-        /// The time of the export, or of its line.
+        /// The time of the payment provider's export, or of its line about this key.
         evidence_at: StoreTime,
-        /// The earliest time that would be accepted as evidence.
+        /// The earliest time at which a payment provider's export, or its line, would be recent enough for the key.
         needed_at: StoreTime,
     },
     /// Nothing shows that the line of the provider's export was written after the last attempt.
     EvidenceUndated {
-        /// The earliest export time that would be accepted as evidence.
+        /// The earliest time at which a payment provider's export would be recent enough to decide the key.
         needed_at: StoreTime,
     },
-    /// Other keys could not be checked.
+    /// The other keys with the same order label or key value could not be checked.
     CannotCheck(Gap),
 }
 
-/// What speaks against the decision in `case`, at the time `now`.
+/// The warnings against the operator's decision about a key in `case`, at the time `now`.
 #[must_use]
 pub fn doubts(case: &Case<'_>, now: StoreTime) -> Vec<Doubt> {
     let is_paid_order = case.record.is_order() && case.record.paid_try().is_some();
@@ -186,10 +188,10 @@ pub fn doubts(case: &Case<'_>, now: StoreTime) -> Vec<Doubt> {
     }
 }
 
-/// What speaks against the decision in `case` if the service itself has answered for the key.
+/// The warnings against the decision in `case` if the upstream itself has reported the key's outcome.
 ///
-/// The question names the upstream's key, so "done" is about this very request. And an answer ends the
-/// service's work on it. But the service does not know that another key has paid the same order.
+/// The server asks by the upstream's idempotency key, so the answer "done" is about this very request. An
+/// answer also ends the upstream's work on it. But the upstream does not know if another key paid the order.
 #[must_use]
 pub fn doubts_after_answer(case: &Case<'_>, now: StoreTime) -> Vec<Doubt> {
     if matches!(case.decision, Decision::Resolve(kind) if kind.may_be_receipt()) {
@@ -214,12 +216,13 @@ pub fn has_other_key_paid(record: &Record, others: &OtherKeys) -> bool {
         .any(|other| has_paid(other) && !other.is_other_step && is_same_order(&case, other))
 }
 
-/// What speaks against a new run of a [stored error](crate::transition::stored_error).
+/// The warning, if any, against re-executing a key with a [stored error](crate::transition::stored_error).
 ///
-/// `order-7` got 404, and its client has since paid with a new key. A late retry of the first key must not pay again.
+/// `order-7` got 404, and its client has since paid with a new key. A late retry of the first key must not pay
+/// again.
 ///
-/// If the new key got 404 too, only one of both may run again. That is the later key, which the client
-/// still uses. But if the earlier key was deleted, its retry can run already, and the later key stays.
+/// If the new key got 404 too, only one of the two may run again: the later key, which the client still uses.
+/// But if the earlier key was deleted, its retry can already run, so the later key keeps its stored error.
 #[must_use]
 pub fn against_rerun(record: &Record, others: &OtherKeys) -> Option<Doubt> {
     let case = Case { record, decision: Decision::Release, evidence: None, others };
@@ -265,8 +268,8 @@ fn against_delete(case: &Case<'_>) -> Vec<Doubt> {
     doubts
 }
 
-/// The warnings against releasing a key whose next retry would run anyway. If the key was held, that retry first checks
-/// the order's other keys, and a release or a delete would bypass that check.
+/// The warnings against releasing a key whose next retry would run anyway. If an unknown outcome once blocked
+/// the key, that retry first checks the order's other keys, and a release or a delete would bypass that check.
 fn against_needless_release(case: &Case<'_>) -> Vec<Doubt> {
     if !case.record.looks_at_other_keys() {
         return Vec::new();
@@ -321,7 +324,8 @@ fn against_success(case: &Case<'_>) -> Vec<Doubt> {
         if matches!(other.standing, Standing::Declined | Standing::WaitsForRetry) {
             continue;
         }
-        // An export's line that names the client's key says nothing about other keys with the same order label.
+        // If a line of the payment provider's export is matched by idempotency key, it says nothing about other keys
+        // with the same order label.
         let looks_at_label =
             case.evidence.is_none_or(|evidence| evidence.names_key_by == NamedBy::Label);
         if looks_at_label && is_same_order(case, other) {
@@ -341,9 +345,10 @@ fn against_success(case: &Case<'_>) -> Vec<Doubt> {
     doubts
 }
 
-/// Whether `other` stands for the same operation as the key in question. One order can be paid under
-/// two rules, by card and by wallet, so the rule only matters if the operator says so. Even then, a
-/// release would pay the order again, unless the request is a refund or the like.
+/// Whether the key `other` pays the same order as the key that is being decided. One order can be paid under
+/// two rules, by card and by wallet, so keys of other rules count unless the operator limits the payment
+/// provider's export to one rule. Even then they count for a release, which would pay the order again, unless
+/// the request is a refund or the like.
 fn is_same_order(case: &Case<'_>, other: &OtherKey) -> bool {
     let waives_other_rules = case.evidence.is_some_and(|evidence| {
         evidence.is_limited_to_rule
@@ -362,11 +367,11 @@ const fn is_same_series(other: &OtherKey) -> bool {
     other.is_same_namespace && other.is_same_client && other.is_same_rule
 }
 
-/// Whether the line of the provider's file could refer to the key `other`.
+/// Whether the line of the payment provider's export could refer to the key `other`.
 ///
 /// Instalment 1 succeeded in May, and instalment 2 got stuck in June. If their rule says that labels
 /// repeat, a line that is dated in June is about instalment 2. A line without a date fits both.
-/// So does a paid line, unless the file shows instalment 1 too: it may have been settled in June.
+/// So does a "paid" line, unless the export also lists instalment 1, which may have been settled in June.
 fn line_fits(case: &Case<'_>, other: &OtherKey) -> bool {
     let Some(evidence) = &case.evidence else { return false };
     let is_named = other.shares == evidence.names_key_by
@@ -386,23 +391,25 @@ fn line_fits(case: &Case<'_>, other: &OtherKey) -> bool {
     is_named && !is_earlier_instalment
 }
 
-/// Whether the provider's file has another payment for each instalment that is known to have succeeded.
+/// Whether the payment provider's export shows an earlier payment for each instalment of the order that is
+/// known to have succeeded.
 fn shows_earlier_instalments(case: &Case<'_>, evidence: &Evidence) -> bool {
     let series = case.others.keys.iter().filter(|other| is_same_series(other));
     let succeeded = series.filter(|other| other.standing == Standing::Succeeded);
     evidence.earlier_payments >= succeeded.count()
 }
 
-/// Whether a file whose export time is given only as "now" may release the key.
+/// Whether a payment provider's export may release the key for a retry if the operator gives its export time
+/// only as "now".
 ///
-/// If the key has run again, this same file may have released it. An operator who repeats the command passes "now"
-/// again, although the file is older than the last attempt.
+/// If the key has run again, this same export may have released it. An operator who repeats the command passes
+/// "now" again, although the export is older than the last attempt.
 #[must_use]
 pub fn accepts_export_from_now(record: &Record) -> bool {
     !has_run_before(record)
 }
 
-/// Whether the key has had an earlier attempt, or its order another try.
+/// Whether the key has had an earlier attempt, or its order has had another payment attempt.
 fn has_run_before(record: &Record) -> bool {
     record.attempt > 1 || record.tries().count() > 1
 }
@@ -427,7 +434,7 @@ fn still_working(record: &Record, now: StoreTime) -> Option<Doubt> {
     Some(Doubt::StillWorking { until })
 }
 
-/// When the last attempt began. A fence is the time of its claim, or a little later.
+/// When the last attempt began, read from its fencing token: the time of its claim, or a little later.
 #[must_use]
 pub const fn last_claim(record: &Record) -> StoreTime {
     StoreTime(record.fence.0)
@@ -457,10 +464,11 @@ fn too_old_to_release(case: &Case<'_>, evidence: &Evidence, now: StoreTime) -> O
     }
 }
 
-/// Whether only the last attempt can have caused the `line` of the provider's export. That attempt ended at `ended`.
+/// Whether only the key's last attempt, which ended at `ended`, can have caused a line of the payment
+/// provider's export. `line` is that line's time.
 ///
-/// A late line proves nothing by itself. Key `a` of order 7 gets a refusal after key `b` has paid, and the
-/// provider's next daily file begins between these two lines.
+/// A recent time alone proves nothing. Say that key `b` pays order 7, and the provider then refuses key `a`. A
+/// daily export that begins between the two shows only the refusal.
 fn is_about_last_attempt(
     case: &Case<'_>,
     evidence: &Evidence,

@@ -11,9 +11,9 @@
 //! | [`key`], [`fingerprint`] | What a key may be, and its name in the store. Whether two requests are the same. |
 //! | [`budget`], [`record`], [`operation`] | How many retries a budget allows. What the store has for a key or an order, and what can be asked of a record. |
 //! | [`http`] | Parts of messages and conditions on them, what a response means, and the errors and hints that clients get. |
-//! | [`standing`] | The rule for what a key's attempts mean. |
+//! | [`standing`] | Whether a key's request has taken effect, judged from its attempts. |
 //! | [`retention`] | When a record expires, and what requests without authentication may leave in the store. |
-//! | [`questions`] | When a server asks the service about a held key. |
+//! | [`questions`] | When a server asks the service about a key's unknown outcome. |
 //! | [`transition`] | What each operation does to a record. |
 //! | [`label`], [`doubt`] | Which keys an order has had, and what speaks against an operator's decision. |
 //! | [`wire`], [`data_loss`] | The messages between filter and server, the stored formats, and the encryption of outcomes ([`seal`]). Whether a store has lost data. |

@@ -20,25 +20,25 @@ pub struct Operation {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(clippy::large_enum_variant, reason = "nearly all are the large one: filters' events")]
 pub enum Event {
-    /// What a filter does.
+    /// An operation that a gateway's filter requests, such as a claim.
     Filter {
         /// The deadline, on the store's clock. A later operation does nothing, so that a delayed copy cannot take
         /// effect after its sender has given up.
         void_after: StoreTime,
-        /// The operation.
+        /// The filter's operation on the record, such as a claim.
         event: FilterEvent,
     },
-    /// What an operator does.
+    /// An operation that an operator requests, such as releasing a key.
     Operator {
-        /// The fence and revision that the operator saw.
+        /// The version of the record that the operator saw, for optimistic locking.
         seen: Seen,
-        /// The operation.
+        /// The operator's action on the record, such as a release.
         event: OperatorEvent,
     },
 }
 
-/// What filters do. An execution can safely repeat each operation. A repeat may extend its lease,
-/// but never starts another attempt.
+/// The operations that a gateway's filter applies to a key's record. An execution can safely repeat each one. A
+/// repeat may extend its lease, but never starts another attempt.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FilterEvent {
     /// Asks for the right to send the request upstream.
@@ -68,9 +68,9 @@ pub struct Claim {
     pub terms: Terms,
     /// How operators identify the key.
     pub subject: Subject,
-    /// Other names that the key can have, since its rule has changed.
+    /// Other identities under which the key may be stored, from earlier settings of its rule.
     pub previous: Vec<Subject>,
-    /// Which gateway asks.
+    /// The gateway that sends the claim.
     pub gateway: String,
     /// The retry budgets that must grant a token for a re-execution. Empty if none is needed, or it
     /// was granted already.
@@ -82,16 +82,18 @@ pub struct Claim {
     pub age_us: u64,
     /// Whether the request must not run while the store has an unacknowledged loss of data.
     pub heeds_loss: bool,
-    /// Digests of the request's [method, address and body](crate::request::redirect::Delivery), to recognise a followed
-    /// redirect: under each secret, without and with its scheme and port. For an unauthenticated webhook, digests of
-    /// its [body](crate::request::recipient::Recipient::signed_body) follow.
+    /// Digests of the request's [method, URL and body](crate::request::redirect::Delivery), to recognise a followed
+    /// redirect. Each gateway secret gives two: without and with the URL's scheme and port. For an unauthenticated
+    /// webhook, digests of its [body](crate::request::recipient::Recipient::signed_body) are appended.
     pub deliveries: Vec<[u8; 32]>,
-    /// Whether the gateway has not computed the redirect digests in `deliveries` yet, because few records need them.
+    /// Whether the gateway has skipped computing `deliveries`, the digests that recognise a request which follows a
+    /// redirect. Few records need them.
     pub omits_deliveries: bool,
 }
 
 impl Claim {
-    /// Replaces credentials in all the key's names with their digests. See [`Subject::apply_mask`].
+    /// Replaces credentials with their digests in the key's current and previous identifiers. See
+    /// [`Subject::apply_mask`].
     pub fn apply_masks(&mut self) {
         self.previous.iter_mut().chain([&mut self.subject]).for_each(Subject::apply_mask);
     }
@@ -113,7 +115,7 @@ impl Claim {
         deciding.any(|candidate| candidate.fingerprint == stored.fingerprint)
     }
 
-    /// The key's current name, followed by the names that it had before its rule changed.
+    /// How the key is identified under its rule's current settings, and then under the rule's earlier settings.
     pub fn subjects(&self) -> impl Iterator<Item = &Subject> {
         [&self.subject].into_iter().chain(&self.previous)
     }
@@ -148,13 +150,14 @@ impl Claim {
 pub struct Ticket {
     /// The execution's id.
     pub execution: ExecutionId,
-    /// The fence that the claim was granted.
+    /// The fencing token that the execution got with its claim.
     pub fence: Fence,
     /// The execution's number, from 1.
     pub attempt: u32,
-    /// Executions that were sent, this one included.
+    /// How many of the key's executions have reached the service since an operator last released the key, this one
+    /// included. Those that the service turned away do not count.
     pub sent: u32,
-    /// The record's fingerprint and derived key.
+    /// The record's request fingerprint, and the derived idempotency key that is sent upstream.
     pub candidate: Candidate,
     /// The rule's settings, as stored in the record.
     pub terms: Terms,
@@ -168,8 +171,9 @@ pub struct Ticket {
 }
 
 impl Ticket {
-    /// Whether an earlier attempt has an unknown outcome. `sent` counts only such attempts and this one, and a release
-    /// resets it. Attempts that the service has called "not done" count too: it may still hold their locks.
+    /// Whether an earlier attempt has an unknown outcome. `sent` counts only such attempts and this one, and an
+    /// operator's release resets it. Attempts that the service later reported as not done count too, because the
+    /// service may still hold their locks.
     #[must_use]
     pub const fn follows_unknown(&self) -> bool {
         self.sent > 1
@@ -181,7 +185,7 @@ impl Ticket {
 pub struct Fail {
     /// The execution's id.
     pub execution: ExecutionId,
-    /// The execution's fence; `None` only where its claim was never answered.
+    /// The execution's fencing token. `None` only if its claim was never answered.
     pub fence: Option<Fence>,
     /// The execution's fingerprint; `None` only where its claim was never answered.
     pub fingerprint: Option<Fingerprint>,
@@ -193,7 +197,8 @@ pub struct Fail {
     pub retry_after_us: u64,
     /// How operators identify the key.
     pub subject: Subject,
-    /// Whether this report is the execution's only one, its timeout, or its late answer.
+    /// Whether the execution reports a call that ended in time, a timeout, or the upstream's answer after a
+    /// timeout.
     pub timing: Timing,
 }
 
@@ -219,14 +224,14 @@ impl Fail {
 /// An execution that times out reports twice: first the timeout, and then the upstream's late answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Timing {
-    /// The call to the upstream is over, and nothing follows this report.
+    /// The call to the upstream is over, so the gateway will report no late answer to the server.
     InTime,
     /// The execution has timed out, but the gateway still listens for the upstream's answer.
     TimedOut {
         /// How much longer the gateway waits for a late answer, in µs.
         listens_us: u64,
     },
-    /// The execution has timed out, and the gateway has hung up. Nothing follows this report.
+    /// The execution has timed out, and the gateway has hung up. It will report no late answer to the server.
     HungUp,
     /// The call ended after its timeout, while the gateway waited for a late answer.
     Late,
@@ -274,7 +279,7 @@ pub enum FailKind {
 }
 
 impl FailKind {
-    /// Whether only the same request may use the key afterwards.
+    /// Whether, after this kind of failure, only a retry of the same request may use the key.
     pub(crate) const fn binds_key(self) -> bool {
         !matches!(self, Self::NeverSent | Self::NotDone)
     }
@@ -283,20 +288,20 @@ impl FailKind {
 /// The version of a record that an operator saw, for optimistic locking.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Seen {
-    /// The record's fence.
+    /// The record's fencing token, which rises with each attempt.
     pub fence: Fence,
     /// The record's revision.
     pub revision: u64,
 }
 
-/// What operators do.
+/// The operations that operators can apply to a key's record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum OperatorEvent {
     /// Lets the next retry execute.
     Release {
         /// Release even while an execution is running. The request may then run twice.
         force: bool,
-        /// Whether the retry may run in spite of what the order's other keys have done until now.
+        /// Whether the retry may run even though other keys may have paid the same order before this release.
         accepts_other_keys: bool,
     },
     /// Stores the operator's outcome as the key's result.
@@ -308,7 +313,7 @@ pub enum OperatorEvent {
     },
     /// Deletes a finished record.
     Forget,
-    /// Deletes a record whose stored error shows no sign of an effect, and no other record.
+    /// Deletes the record only if its outcome is an error response with no sign that the request took effect.
     ForgetError {
         /// For a redirect: the `Location` that the operator has named.
         location: Option<LocationDigest>,
@@ -323,24 +328,25 @@ pub enum OperatorEvent {
     Close,
     /// Stops asking the service about the key, so that an operator must decide it.
     StopAsking,
-    /// The service has said that the attempt with the seen fence is done, and has not failed. That stays true whatever
-    /// has happened to the key since the question, so the seen revision does not matter.
+    /// Records the service's confirmation that the attempt with the fencing token in [`Seen`] is done, and has not
+    /// failed. That stays true however the key has changed since the service was asked, so revisions are not
+    /// compared.
     NoteDone {
-        /// The execution of that attempt.
+        /// The execution whose attempt the service has confirmed as done.
         execution: ExecutionId,
-        /// The status that the service has named, or 200.
+        /// The HTTP status that the service has reported for the completed attempt, or 200 if it gave none.
         status: u16,
         /// Whether the service's response means paid, pending or unclear.
         kind: FinalKind,
         /// Whether another key has paid the same order.
         is_order_paid_twice: bool,
     },
-    /// The service says that the pending payment of one try has failed, so its order is free again. The derived key
-    /// identifies the try, so [`Seen`] is not compared.
+    /// The service says that a pending payment has failed, so its order can be paid again. `derived_key` identifies
+    /// that payment, so the record's version in [`Seen`] is not compared.
     Reopen {
         /// The idempotency key that the service got for the failed payment.
         derived_key: String,
-        /// The latest attempt that the service had got when the payment failed.
+        /// The fencing token of the latest attempt that the service had received when the payment failed.
         fence: Option<Fence>,
     },
 }
@@ -352,12 +358,13 @@ pub enum Reply {
     Claimed(Claimed),
     /// The claim is refused: do not send the request upstream. The value says what the client gets instead.
     NotClaimed(Verdict),
-    /// To a claim: the request is a retry, and may run only after these retry budgets have granted a token. A filter
-    /// gets this reply without the budgets, and repeats the claim in a separate call for retries.
+    /// Reply to a claim: the request is a retry, and may run only after these retry budgets have granted a token. A
+    /// filter gets this reply with the budgets omitted, and repeats the claim in a server call reserved for
+    /// retries.
     NeedsRetryToken(Budget),
     /// To a claim: the request would run, but the store has lost data, so the request may have run before.
     Suspended,
-    /// To the claim of a new webhook event: refused, because its rule has reached its limit of held events.
+    /// The claim of a new webhook event is refused: too many of its rule's events wait for an operator's decision.
     Full,
     /// To a claim: nothing was decided. The gateway must change the claim as described, and send it again.
     ClaimAgain(Detour),
@@ -366,7 +373,7 @@ pub enum Reply {
         /// The remaining lease, in µs.
         lease_left_us: u64,
     },
-    /// To a completion or failure: the store has the execution's report.
+    /// The store has recorded the completion or failure that the execution sent.
     Reported,
     /// The execution no longer owns the key. The value says what its client gets.
     Fenced(Verdict),
@@ -381,20 +388,20 @@ pub enum Reply {
 /// How a gateway must change its claim to reach the key's record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Detour {
-    /// The record has the name with this index in [`Claim::previous`].
+    /// The record is stored under one of the key's earlier identities, at this index in [`Claim::previous`].
     Name(usize),
     /// Claim again with the host spelled as in the record's [`Subject::host`].
     Host(String),
     /// Claim again with the fingerprint format of Latchkey's first release, which the record may have.
     FirstFraming,
-    /// Claim again with the request's redirect digests, [`Claim::deliveries`], which this record needs.
+    /// Claim again with [`Claim::deliveries`], the digests that this record needs to recognise a followed redirect.
     Deliveries,
     /// The key belongs to this order. With `None`, it has a record of its own, from before the rule had `once_per`.
     Order(Option<OrderDigest>),
-    /// The order's record is under one of the claim's previous names. Without a group name in `orders`, it may belong
-    /// to another rule, which only the gateway can tell.
+    /// The order's record is stored under an identity from the rule's earlier settings. Unless the setting `orders`
+    /// names a group of rules that share orders, the record may be another rule's, which only the gateway can tell.
     OrderName {
-        /// The index in [`Claim::previous`].
+        /// The index in [`Claim::previous`] of the earlier identity under which the order is stored.
         index: usize,
         /// The stored [`Subject::rule`].
         rule: String,
@@ -406,23 +413,24 @@ pub enum Detour {
 /// A granted claim: the right to send the request upstream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Claimed {
-    /// The execution's fence.
+    /// The execution's fencing token, which rises with each attempt of the key.
     pub fence: Fence,
     /// The execution's number, from 1.
     pub attempt: u32,
-    /// Executions that were sent, this one included.
+    /// How many of the key's executions have reached the service since an operator last released the key, this one
+    /// included. Those that the service turned away do not count.
     pub sent: u32,
     /// Whether an earlier attempt may have succeeded, or may still succeed.
     pub earlier_may_have_succeeded: bool,
     /// Whether an earlier attempt may have done the work, or a part of it.
     pub earlier_may_have_acted: bool,
-    /// Whether a gateway may still have the call of an earlier attempt open, and no operator has accepted that.
+    /// Whether an earlier attempt's call to the service may still be open, and no operator has accepted that risk.
     pub may_meet_open_call: bool,
     /// Whether this is a repeat of a claim that was already granted. Servers use it for counting, and do not send it.
     pub repeated: bool,
     /// The remaining lease in µs, counted from when the claim was sent.
     pub lease_left_us: u64,
-    /// The record's fingerprint and derived key.
+    /// The record's request fingerprint, and the derived idempotency key that is sent upstream.
     pub candidate: Candidate,
     /// The rule's settings that apply to the key.
     pub terms: Terms,
@@ -462,7 +470,7 @@ pub enum Verdict<O = Sealed> {
     },
     /// The key belongs to another request.
     Mismatch,
-    /// The key was stored with a name, a secret or a fingerprint that the gateway does not know.
+    /// The key was stored under an identity, a secret or fingerprint settings that the gateway does not know.
     RuleChanged,
     /// The request ran, but there is no response to replay: it ran in observe mode, or only the service reported it.
     Observed {
@@ -471,18 +479,18 @@ pub enum Verdict<O = Sealed> {
     },
     /// Another request has completed the order.
     OrderCompleted {
-        /// The status of that request's result.
+        /// The HTTP status with which the other request completed the order.
         status: u16,
     },
-    /// This execution has already claimed, and has ended.
+    /// The claim repeats that of an execution which has already ended.
     Spent,
     /// The retry budget is spent. The key is unchanged.
     OverBudget {
-        /// Which budget is spent.
+        /// Which retry budget is spent.
         scope: Scope,
         /// How many retries the budget allows, and when there may be more.
         denied: Denied,
-        /// The window's length, in s.
+        /// The length of the retry budget's time window, in s.
         window_s: u32,
     },
 }
@@ -529,7 +537,7 @@ pub enum OperatorReply {
     Kept,
     /// The server no longer asks the service about the key's outcome.
     StoppedAsking,
-    /// The record knows that the service has said "done".
+    /// The record now stores the service's confirmation that the attempt took effect.
     NotedDone,
     /// The pending payment now counts as declined, so its order can be paid again.
     Reopened,

@@ -9,7 +9,7 @@
 //!   Only a 402, or a service that says `declined`, speaks for the whole key.
 //! * **An attempt whose end nobody has seen may still run**, for five minutes from the last contact.
 //!
-//! Transitions, questions, doubts, labels, responses and the admin API all ask this module.
+//! Used by transitions, questions to the service, operator warnings, order labels, responses and the admin API.
 
 use crate::operation::FailKind;
 use crate::record::attempts::{Attempt, Fate, SERVICE_WORKS_US};
@@ -159,8 +159,9 @@ impl Record {
         self.tries().rfind(|tried| tried.try_standing() == Standing::Succeeded)
     }
 
-    /// The kind to store when this record is resolved with `kind`. `is_answer` is true if the service resolves it, and
-    /// false for an operator. `None` if the result would leave an order stuck.
+    /// The kind of result, such as success or decline, to store when this record is resolved with `kind`.
+    /// `is_answer` is true if the service resolves it, and false for an operator. `None` if the result would leave
+    /// an order stuck.
     #[must_use]
     pub fn kind_of_resolution(&self, kind: FinalKind, is_answer: bool) -> Option<FinalKind> {
         if self.is_order() {
@@ -212,7 +213,7 @@ impl Record {
         matches!(&self.state, State::Completed { outcome, .. } if outcome.kind == FinalKind::Pending)
     }
 
-    /// Whether the key's next attempt must look at the other keys of its order.
+    /// Whether the key's next attempt must first check that no other key with its order label has paid.
     #[must_use]
     pub fn looks_at_other_keys(&self) -> bool {
         self.attempts.was_held && !self.subject.label.is_empty() && !self.terms.label_repeats

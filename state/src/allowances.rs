@@ -13,12 +13,12 @@ use parking_lot::Mutex;
 /// The most quota periods that are tracked at once: four for each rule that a configuration can have.
 const PERIODS_MAX: usize = 1024;
 
-/// The scope of one quota.
+/// The scope of one quota on the store entries that unauthenticated senders cause.
 #[derive(Clone, Copy, Debug, Hash)]
 pub(crate) struct Share<'a> {
     pub(crate) namespace: &'a str,
     pub(crate) rule: &'a str,
-    /// How long the store keeps each entry, in µs.
+    /// How long the store keeps each entry that counts towards this quota, in µs.
     pub(crate) lifetime_us: u64,
 }
 
@@ -37,8 +37,8 @@ struct Period {
 }
 
 impl Allowances {
-    /// Whether `subject`, such as a key or a client, may have an entry. Each period of `share` admits the first
-    /// `most` of them.
+    /// Whether `subject`, such as a key or a client, fits in the quota `share`. Each period admits the first `most`
+    /// distinct subjects.
     pub(crate) fn admit(
         &self,
         share: Share<'_>,

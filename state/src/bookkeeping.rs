@@ -3,13 +3,13 @@
 //! The driver tells [`Bookkeeping`] what happens to records, and `Bookkeeping` updates the writers below. None of these
 //! writers knows the driver.
 //!
-//! | writer | is updated | promise |
+//! | writer | is updated | durability |
 //! |---|---|---|
 //! | [`Labels`] | before a claim is granted | durable; how the request ended is buffered |
-//! | [`Orders`] | by `Labels`, of a success next to another key | buffered |
-//! | [`ExpiryNotes`] | before an undecided record goes | durable |
+//! | [`Orders`] | by `Labels`, when a key succeeds and its order has another key | buffered |
+//! | [`ExpiryNotes`] | before a record with an unknown outcome is removed | durable |
 //! | [`Duplicates`] | before the reply that shows a duplicate | durable |
-//! | [`Strangers`] | when a record or a mark is written | buffered |
+//! | [`Strangers`] | when an unauthenticated sender's record or pointer is written | buffered |
 //! | [`SearchIndex`] | after a key is completed | buffered |
 
 use std::sync::Arc;
@@ -29,7 +29,7 @@ use crate::tables::dropped::Dropped;
 use crate::tables::side_data::SideData;
 use crate::{Addition, Name, StoreError, Version};
 
-/// The writers of the side data that one server derives from its records.
+/// The writers of the secondary data that a server derives from key records, such as the search index.
 #[derive(Debug)]
 pub struct Bookkeeping {
     /// The keys that have been used with each order label.
@@ -46,7 +46,7 @@ pub struct Bookkeeping {
     pub search: SearchIndex,
 }
 
-/// The updates to side data that one decision about a key causes, if that decision becomes final.
+/// The updates to secondary data, such as the search index, that follow if a decision about a key is committed.
 #[derive(Default)]
 pub(crate) struct KeyNews {
     /// The update for the list of keys that share this key's order label.
@@ -96,7 +96,7 @@ impl Bookkeeping {
         }
     }
 
-    /// Called after `claim` has written a pointer under `name` to the key `moved_to`.
+    /// Called after `claim` has stored a forwarding pointer from the storage name `name` to the key `moved_to`.
     pub(crate) fn after_mark_is_written(
         &self,
         claim: &Claim,
@@ -108,12 +108,12 @@ impl Bookkeeping {
         self.strangers.note_mark(claim, name, version, moved_to, now);
     }
 
-    /// Caches an order label's key history, which the store has just created together with a record.
+    /// Caches the list of keys used for an order, which the store has just created together with a record.
     pub(crate) fn after_history_is_added(&self, history: Addition) {
         self.labels.remember_created(history.name, history.value);
     }
 
-    /// Writes the order label updates that must be durable before the reply. Returns one result for each update.
+    /// Writes the updates to orders' key lists that must be durable before the reply. Returns one result for each.
     pub(crate) async fn note_labels_now(
         &self,
         notes: &[LabelNote],
@@ -122,7 +122,7 @@ impl Bookkeeping {
         self.labels.write_now(notes, seen).await
     }
 
-    /// Buffers an update of an order label's key history for the next flush.
+    /// Buffers an update to the list of keys used for an order, until the next flush.
     pub(crate) fn note_label_later(&self, note: LabelNote) {
         self.labels.write_later(note);
     }
@@ -158,7 +158,7 @@ impl Bookkeeping {
         search.and(labels).and(strangers).and(duplicates).and(orders)
     }
 
-    /// The drop count of each write buffer.
+    /// How many updates each write buffer has dropped.
     pub(crate) fn dropped(&self) -> [Dropped; 3] {
         [self.search.dropped(), self.labels.dropped(), self.strangers.overflow()]
     }

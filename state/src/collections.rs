@@ -72,11 +72,12 @@ collections! {
     /// Retry budgets.
     Accounts: "accounts", OwnLayout, StoreDrops;
 
-    /// Request statistics, one entry for each server and minute. The store itself expires the entries that are not
-    /// listed: the sums of each hour, and the ids of the gateways' reports that are already counted.
+    /// Request statistics, one entry for each server and minute. Two other kinds of entry are hidden from scans,
+    /// and expire by TTL: hourly sums, and the ids that keep a gateway's statistics from being counted twice.
     Statistics: "statistics", OwnLayout, SweptByName { after_us: MINUTE_US + STATISTICS_KEPT_US };
 
-    /// What operators did. The audit log records each deletion in its chain, which can take minutes.
+    /// The audit log of operators' actions. Deleting old entries can take minutes, because the log records each
+    /// deletion in its hash chain.
     Audit: "audit", Log, ByOwner;
 
     /// Operators' tokens. Expired ones stay, so that their users learn why they are rejected. A new token
@@ -99,7 +100,7 @@ collections! {
     /// The store's id and the time of its last write, which reveal data loss. One entry for each part of the store.
     Stamps: "stamps", OwnLayout, Never;
 
-    /// The identities of completed keys with a scope. Only older versions write them.
+    /// The digests of completed keys that are scoped to an endpoint or URL. Only older versions write them.
     Aliases: "aliases", OwnLayout, StoreDrops;
 
     /// The webhook events that gateways have refused: one list for each namespace. Old events leave the list.
@@ -113,15 +114,15 @@ collections! {
         if_damaged: IfDamaged::Keep,
     };
 
-    /// The search index, which maps the names of completed keys to their identities. Operators find resolved keys
-    /// through the index, so like these keys it does not expire while the store's clock is in doubt.
+    /// The search index, which maps search terms to completed keys. Operators find resolved keys through the index,
+    /// so like these keys it does not expire while the store's clock is distrusted after a large jump.
     Index: "index", OwnLayout, SweptByHook { in_doubt: InDoubt::Wait };
 
     /// Conflicting requests, the reports for clients' developers, and the findings of rules in observe mode.
     Rejections: "rejections", Buffered, StoreDrops;
 
-    /// The limits of retry budgets, which are listed as long as the statistics that count their retries.
-    /// One more entry, which is not listed, has the limits that operators have raised.
+    /// The limits of retry budgets, kept as long as the statistics that count their retries. One more entry, which
+    /// scans do not return, has the limits that operators have raised.
     Budgets: "budgets", Table, SweptByField {
         ends: &[End::after("used_at_us", BUDGET_REWRITTEN_US + STATISTICS_KEPT_US)],
         in_doubt: InDoubt::Delete,
@@ -138,11 +139,11 @@ collections! {
     /// The ids of revoked tokens, in one entry.
     Revoked: "revoked", Table, Never;
 
-    /// The blocks that chain the audit log. The audit log deletes them after their entries.
+    /// The blocks of the audit log's hash chain. The audit log deletes a block after the entries that it covers.
     Chain: "chain", Log, ByOwner;
 
-    /// Changes of keys that wait for a second operator. The store drops them. Only pointers to some of
-    /// their keys are listed.
+    /// Changes of keys that wait for a second operator's approval. They expire by TTL. A scan returns only
+    /// pointers to some of the affected keys.
     Proposals: "proposals", Table, SweptByField {
         ends: &[End::at("until_us")],
         in_doubt: InDoubt::Wait,
@@ -161,16 +162,17 @@ collections! {
     /// Pointers to keys that wait for a retry and may have had an effect, once they have left the list of open records.
     Unconfirmed: "unconfirmed", OwnLayout, ByOwner;
 
-    /// Keys that have expired undecided, on their way into the audit log.
+    /// Keys that have expired with an unknown outcome, queued for the audit log.
     Expired: "expired", OwnLayout, ByOwner;
 
-    /// For each key that a server has asked the service about: the next question, and the answers.
+    /// For each key whose outcome a server has asked the service for: when to ask next, and the answers so far.
     Questions: "questions", Table, StoreDrops;
 
     /// What the last notification of each kind has covered, and when it was sent.
     Notifications: "notifications", Table, Never;
 
-    /// Requests that may have run twice, and retries after a release. They stay as long as the audit log.
+    /// Requests that may have run twice, and retries after an operator released a stuck key. They stay as long as
+    /// the audit log.
     Duplicates: "duplicates", OwnLayout, ByOwner;
 }
 
@@ -189,35 +191,35 @@ pub enum CollectionKind {
 
 /// How the entries of a collection expire.
 ///
-/// A store can either list an entry or drop it at a time, but not both. So listed entries need the sweep.
+/// A store entry can either appear in scans or have a TTL, but not both. So the sweep must delete the former.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ExpiryRule {
     /// The entries can be listed, and never expire.
     Never,
-    /// Each entry is written with an expiry time, at which the store drops it. The entries are not listed.
+    /// Each entry is written with an expiry time, at which the store drops it. Scans do not return these entries.
     StoreDrops,
-    /// The entries are listed, and each begins with a JSON object. The sweep deletes an entry at the earliest
-    /// of its `ends`. The collection may also have unlisted entries, which the store drops.
+    /// The sweep scans the entries, each of which begins with a JSON object, and deletes an entry at the earliest
+    /// expiry time in `ends`. The collection may also have entries that scans skip, and that expire by TTL.
     SweptByField {
-        /// The fields that limit an entry's life.
+        /// The JSON time fields from which a store entry's expiry is computed.
         ends: &'static [End],
         /// What the sweep does while the store's clock is distrusted after a large jump.
         in_doubt: InDoubt,
         /// What the sweep does with an entry that lacks one of the time fields in `ends`.
         if_damaged: IfDamaged,
     },
-    /// The entries are listed, and each name begins with a time in s. The sweep only reads the oldest entries,
-    /// also while the store's clock is in doubt.
+    /// Each entry's name begins with a time in s, so the expiry sweep scans only the oldest entries. It does so
+    /// even while the store's clock is distrusted after a large jump.
     SweptByName {
         /// How long after the time in its name an entry expires, in µs.
         after_us: u64,
     },
-    /// The collection has a layout of its own, so the sweep calls the hook of its owner.
+    /// The collection has a custom layout, so the expiry sweep calls a hook of the module that writes it.
     SweptByHook {
         /// Whether the sweep calls the hook while the store's clock is distrusted after a large jump.
         in_doubt: InDoubt,
     },
-    /// Time alone does not decide. The module that writes the collection deletes entries as a part of its work.
+    /// Expiry depends on more than time, so the module that writes the collection deletes the entries itself.
     ByOwner,
 }
 
@@ -249,11 +251,11 @@ pub enum InDoubt {
     Delete,
 }
 
-/// What the sweep does with an entry that has this version's format, but no readable expiry time.
+/// What the expiry sweep does with a store entry that is in the current format, but has no readable expiry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum IfDamaged {
     /// The sweep keeps the damaged entry.
     Keep,
-    /// The sweep deletes the entry, because servers or users simply make a new one.
+    /// The sweep deletes the damaged entry, because servers or users simply make a new one.
     Delete,
 }

@@ -1,7 +1,8 @@
-//! Keys that expire [undecided](Record::is_undecided) leave a note, which becomes an entry of the audit log.
+//! Queues an audit log entry for each key that expires [with an unknown outcome](Record::is_undecided).
 //!
-//! A server that finds such a record writes the note first, and only then deletes or replaces the record. That can
-//! happen during a retry, which must not wait for the audit log. So a background task writes the audit entry.
+//! A server that finds such a record first queues an expiry event in the store, and only then deletes or
+//! replaces the record. That can happen during a retry, which must not wait for the audit log. So a background
+//! task writes the audit entry.
 
 use std::collections::BTreeMap;
 
@@ -23,8 +24,8 @@ const TAKEN_US: u64 = MINUTE_US;
 /// the next sweep from reporting it again.
 const REPORTED_US: u64 = HOUR_US;
 
-/// What the audit log needs about a key that has expired undecided. It omits the client's key, which can decrypt
-/// responses.
+/// What the audit log needs about a key that has expired with an unknown outcome. It omits the client's key,
+/// which can decrypt responses.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Expiry {
     /// The key's identity, in hexadecimal.
@@ -52,7 +53,7 @@ pub struct Expiry {
 }
 
 impl Expiry {
-    /// What the audit log needs about `record`, if it has expired undecided at `moment`.
+    /// What the audit log needs about `record`, if by `moment` it has expired with an unknown outcome.
     pub(crate) fn of(name: Name, record: &Record, moment: Moment) -> Option<Self> {
         if !record.has_expired(moment.now, moment.is_clock_in_doubt) || !record.is_undecided() {
             return None;
@@ -72,7 +73,8 @@ impl Expiry {
         })
     }
 
-    /// All servers give the expiry of one record the same name. A later record of the key gets another name.
+    /// The storage name of this expiry event. All servers derive the same name for one record, and another name for
+    /// a later record of the key.
     fn name(&self) -> Name {
         let digest = Sha256::new()
             .chain_update(&self.identity)
@@ -101,10 +103,10 @@ impl Expiry {
     }
 }
 
-/// Notes for the audit log about the keys that have expired with an unknown outcome.
+/// A queue of events for the audit log: one for each key that has expired with an unknown outcome.
 ///
-/// **Promise: durable.** The store has a key's note before its record goes. The note stays until an hour after
-/// its audit entry.
+/// **Durability: stored.** A key's event is stored before its record is removed. The event stays until an hour
+/// after its audit entry is written.
 #[derive(Debug)]
 pub struct ExpiryNotes {
     side_data: SideData,
@@ -115,7 +117,8 @@ impl ExpiryNotes {
         Self { side_data }
     }
 
-    /// Stores and logs the notes of expired keys, unless they exist already. After an error, the records must stay.
+    /// Queues expired keys for the audit log and logs them, unless they are queued already. After an error, the
+    /// caller must not remove their records.
     pub(crate) async fn write(&self, expiries: &[Expiry]) -> Result<(), StoreError> {
         let by_name: BTreeMap<_, _> =
             expiries.iter().map(|expiry| (expiry.name(), expiry)).collect();
@@ -135,8 +138,8 @@ impl ExpiryNotes {
         result
     }
 
-    /// Takes up to `limit` expiries that need their audit entry, and that no other server has just taken.
-    /// Call [`Self::finish`] after you have written the entries.
+    /// Reserves up to `limit` expired keys that need an audit log entry, except those that another server has just
+    /// reserved. Call [`Self::finish`] after you have written the entries.
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -144,7 +147,7 @@ impl ExpiryNotes {
         self.take_of_age(0, limit).await
     }
 
-    /// Takes up to `limit` expired keys that need their audit entry, and were noted at least `age_us` ago.
+    /// Reserves up to `limit` expired keys that need an audit log entry, and were found at least `age_us` ago.
     ///
     /// # Errors
     /// If the store cannot be reached.

@@ -46,11 +46,11 @@ pub struct Faulty {
     pub swaps: AtomicUsize,
     /// How many values all compare-and-swap calls have tried to write.
     pub puts: AtomicUsize,
-    /// How many entries lists and look-ups have read.
+    /// How many entries the store's `list` and `look_up` calls have read.
     pub entries_read: AtomicUsize,
-    /// Whether lists fail while everything else works.
+    /// Whether the store's `list` calls fail while all other calls work.
     pub fails_lists: AtomicBool,
-    /// Whether the next list is read at once, and answered after a second.
+    /// Whether the store's next `list` call reads its entries at once, but returns them only after a second.
     pub delays_next_list: AtomicBool,
     /// Whether the store skips the extra entries that should be created with a write, as a Redis cluster mostly does.
     pub skips_additions: AtomicBool,

@@ -92,7 +92,8 @@ pub async fn connect_migrated(
         let store = RedisStore::connect(url).await?;
         if store.has_first_format().await? {
             match RedisStore::connect(&url.clone().patient()).await?.migrate(&secrets).await {
-                // A version without this migration has already served from the store, so keep serving.
+                // The migration failed, but a version without it has already used this store in the current format. So
+                // keep serving.
                 Err(error) if store.is_in_use().await? => {
                     tracing::error!(%error, "retries of keys in the first format run again")
                 }

@@ -32,7 +32,7 @@ pub struct Pages<'a> {
     next: Option<Cursor>,
 }
 
-/// A store that is being filled. Servers do not use it before [`Self::finish`].
+/// The destination store of a copy or restore in progress. Servers do not use it before [`Self::finish`].
 pub struct Filling<'a> {
     store: &'a dyn Inventory,
     mark: Stamp,
@@ -41,7 +41,7 @@ pub struct Filling<'a> {
 // === impl Pages ===
 
 impl<'a> Pages<'a> {
-    /// The entries of `store`, except those with its id and last write time (stamps).
+    /// Pages through all entries of `store`, except the metadata that holds the store's id and last write time.
     #[must_use]
     pub fn of(store: &'a dyn Inventory) -> Self {
         Self { store, next: Some(Cursor::default()) }
@@ -63,8 +63,8 @@ impl<'a> Pages<'a> {
 // === impl Filling ===
 
 impl<'a> Filling<'a> {
-    /// Marks `store` as incomplete, and empties it. Returns `None` if it has a server, keys, tokens or an
-    /// audit log, unless an interrupted copy has left them.
+    /// Prepares `store` to receive a copy: marks it as incomplete, and empties it. Returns `None` if a server
+    /// uses it or it has keys, tokens or an audit log, unless an interrupted copy has left them.
     ///
     /// # Errors
     /// If the store cannot be read or written.
@@ -106,10 +106,11 @@ impl<'a> Filling<'a> {
     }
 }
 
-/// The id, last write time and known data loss for a copy of `store`. `None` if no server has written them.
+/// The metadata that a copy of `store` inherits: the store's id, last write time and any detected data loss.
+/// `None` if no server has written this metadata.
 ///
 /// # Errors
-/// If the store cannot be read, or is incomplete.
+/// If the store cannot be read, or is an unfinished copy.
 pub async fn whole_stamp(store: &dyn Store) -> Result<Option<Stamp>, StoreError> {
     let stamps = stamps_of(store).await?;
     if stamps.iter().any(|stamp| stamp.incomplete) {
@@ -145,8 +146,8 @@ async fn has_any(store: &dyn Inventory, collections: &[Collection]) -> Result<bo
     Ok(false)
 }
 
-/// Writes the `entries` that have not expired, and returns those that it wrote. If a name has another
-/// value, `replaces` decides.
+/// Writes the `entries` that have not expired, and returns those that it wrote. If the store has another value
+/// under an entry's name, `replaces` decides whether to overwrite that value.
 ///
 /// # Errors
 /// If the store cannot be written. Some entries may be there then.
@@ -199,8 +200,8 @@ pub async fn latest_block_number(store: &dyn Store) -> Result<u64, StoreError> {
 
 /// Copies what the audit log has gained since [`latest_block_number`] returned `block_number`.
 ///
-/// A scan finds only some of the rows that servers write meanwhile. If it finds a block, but not its entry or
-/// the block before, the copy looks as if someone had deleted these.
+/// A scan of the store misses some rows that servers write meanwhile. If it finds a block of the log's hash
+/// chain, but misses an entry that the block signs or the block before, the copy looks tampered with.
 ///
 /// # Errors
 /// If `from` cannot be read, or `to` cannot be written.
@@ -210,7 +211,8 @@ pub async fn copy_log_since(
     block_number: u64,
 ) -> Result<(), StoreError> {
     let earliest = block_number.saturating_sub(BLOCK_DELAY_US);
-    // Copy the chain's blocks first: the audit entries of each block that exists now have been written.
+    // Copy the audit log's hash chain before its entries. A block is written after the entries that it signs, so
+    // no copied block lacks its entries.
     for collection in [Collection::Chain, Collection::Audit] {
         let mut after = None;
         loop {
@@ -243,7 +245,7 @@ pub async fn raise_counts(store: &dyn Store, wanted: Counts) -> Result<(), Store
     count(store, missing).await.map(drop)
 }
 
-/// Adds `counts` without changing an entry, and returns the store's time.
+/// Adds `counts` to the store's counters without changing other data, and returns the store's time.
 async fn count(store: &dyn Store, counts: Counts) -> Result<StoreTime, StoreError> {
     // No entry has this name, so the check for its absence always passes.
     let write = Write { counts, ..Write::check(Name([1; 32]), None) };

@@ -37,7 +37,7 @@ pub struct Limits {
     /// Re-executions per second that are always allowed, so that rules with little traffic can
     /// retry.
     pub min_per_s: u32,
-    /// The window's length, in s; at least 1.
+    /// The length of the retry budget's sliding window, in s; at least 1.
     pub window_s: u32,
 }
 
@@ -59,16 +59,17 @@ pub enum Scope {
     Client,
 }
 
-/// The name of a retry budget's account. It includes the window, because slots of different lengths cannot be added up.
+/// Identifies a retry budget's stored counters. It includes the window's length, because counts from time slots
+/// of different lengths cannot be added up.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AccountId {
     /// The deployment's namespace.
     pub namespace: String,
     /// The rule.
     pub rule: String,
-    /// The client; `None` for all of them together.
+    /// The client that the retry budget belongs to. `None` for the budget that all of the rule's clients share.
     pub client: Option<String>,
-    /// The window's length, in s.
+    /// The length of the retry budget's sliding window, in s.
     pub window_s: u32,
 }
 
@@ -88,9 +89,9 @@ pub struct Posting {
 pub enum Entry {
     /// Only counts first executions, which earn retry tokens.
     Deposit,
-    /// Asks for one re-execution.
+    /// Asks the retry budget for a token for one re-execution.
     Withdraw,
-    /// Returns a re-execution that was granted but did not run.
+    /// Returns a token to the retry budget, because the granted re-execution did not run.
     Refund,
 }
 
@@ -106,20 +107,21 @@ pub enum Posted {
 /// Why a retry budget has granted no token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Denied {
-    /// How many re-executions the window currently allows.
+    /// How many re-executions the retry budget currently allows within its window.
     pub quota: u64,
-    /// The time until the next re-execution is allowed if nothing else is posted, in µs. At most until the window ends.
+    /// The time until the retry budget allows the next re-execution if it gets no other update, in µs. At most
+    /// until its window ends.
     pub after_us: u64,
 }
 
 /// The counts for a tenth of a retry budget's window.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Slot {
-    /// The slot's number, counted from the beginning of the store's clock.
+    /// The number of this time slot of the retry budget, counted from the epoch of the store's clock.
     pub number: u64,
-    /// How many first executions this slot has counted.
+    /// How many first executions the retry budget has counted in this time slot.
     pub firsts: u64,
-    /// How many re-executions this slot has counted.
+    /// How many re-executions the retry budget has counted in this time slot.
     pub retries: u64,
 }
 
@@ -137,7 +139,7 @@ impl Limits {
         self.window_s as u64 * (1_000_000 / SLOTS) + (self.window_s == 0) as u64
     }
 
-    /// These limits with `per_s` more re-executions a second.
+    /// A copy of the retry budget's limits that allows `per_s` more re-executions per second.
     #[must_use]
     pub fn raised(self, per_s: u32) -> Self {
         Self { min_per_s: self.min_per_s.saturating_add(per_s).min(MIN_PER_S_MAX), ..self }
@@ -154,7 +156,7 @@ impl Limits {
 // === impl Budget ===
 
 impl Budget {
-    /// The accounts from which a claim under this budget takes its retry token.
+    /// The retry budget counters, per rule and per client, from which a claim takes its retry token.
     pub fn accounts(
         &self,
         namespace: &str,
@@ -176,7 +178,7 @@ impl Budget {
 // === impl AccountId ===
 
 impl AccountId {
-    /// A name of fixed length: SHA-256 over the length-framed parts.
+    /// A fixed-length id for the retry budget's counters: SHA-256 over this struct's length-prefixed fields.
     #[must_use]
     pub fn digest(&self) -> [u8; 32] {
         let Self { namespace, rule, client, window_s } = self;
@@ -260,7 +262,7 @@ impl Account {
 
     /// Adds first executions and retries to the time slot with this number, which must be the newest.
     fn count(&mut self, number: u64, firsts: u64, retries: u64) {
-        // If the clock went back, stay in the newest slot.
+        // If the clock went back, keep counting in the retry budget's newest time slot.
         match self.0.last_mut().filter(|slot| slot.number >= number) {
             Some(slot) => {
                 slot.firsts += firsts;
@@ -271,7 +273,8 @@ impl Account {
     }
 }
 
-/// The stored form: number, firsts and retries of each slot, oldest first, separated by spaces.
+/// A retry budget's stored form: each time slot's number, first executions and retries, oldest slot first,
+/// separated by spaces.
 impl fmt::Display for Account {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (at, Slot { number, firsts, retries }) in self.0.iter().enumerate() {

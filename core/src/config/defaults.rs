@@ -1,4 +1,5 @@
-//! Fills in what a rule inherits from its profile and source, and the defaults of orders and sessions.
+//! Fills in a rule's defaults: those of its API `profile`, its webhook `source`, `once_per` and
+//! `one_at_a_time`.
 
 use serde_json::{Value, json};
 
@@ -85,7 +86,8 @@ fn complete_previous(
     for (name, unchanged) in unchanged {
         let field = entry.remove(name).or(unchanged).filter(|it| !it.is_null());
         if name == "client" && field.is_none() {
-            // Leave `client` unset: it defaults to the name of the entry's webhook `source`.
+            // Leave `client` unset in this entry of the rule's `previous` settings: it defaults to the name of the
+            // entry's webhook `source`.
             continue;
         }
         let mut field = field.unwrap_or_else(|| json!({}));
@@ -100,8 +102,8 @@ fn complete_previous(
     Some(())
 }
 
-/// Drops the default `key.required` if the rule names its own key: a profile or source only knows
-/// whether its usual key is optional. The default stays under `on_state_failure: pass`, which
+/// Drops the default `key.required` if the rule itself says where the key is: the defaults of a `profile` or
+/// webhook `source` only describe their usual key. The default stays under `on_state_failure: pass`, which
 /// cannot require a key.
 fn require_own_key(rule: &raw::Rule, defaults: &mut Value) {
     let raw::Key { header, also, body, query, parts, fallback, .. } = &rule.key;
@@ -115,7 +117,8 @@ fn require_own_key(rule: &raw::Rule, defaults: &mut Value) {
     }
 }
 
-/// Removes a source's default key parts from `defaults` if the rule's `own` settings say where the key is.
+/// Removes a webhook sender's `key.parts` and `key.fallback` from `defaults` if the rule's `own` settings say
+/// where the key is.
 fn keep_own_key(own: Option<&Value>, defaults: &mut Value, source: Option<Source>) -> Option<()> {
     let (own, key) = (own?, defaults.get_mut("key")?.as_object_mut()?);
     let has = |name| own.get(name).is_some_and(|it| !it.is_null() && *it != json!([]));
@@ -128,8 +131,8 @@ fn keep_own_key(own: Option<&Value>, defaults: &mut Value, source: Option<Source
     key.insert("header".to_owned(), header.into()).map(drop)
 }
 
-/// Adds the lists of statuses in `defaults` to those of the rule. A status that the rule lists itself
-/// keeps that meaning.
+/// Merges the HTTP status lists of the default `outcomes` into the rule's. A status that the rule lists itself
+/// keeps the rule's classification.
 fn keep_own_statuses(rule: &mut Value, defaults: &mut Value) {
     let Some(Value::Object(lists)) = defaults.get_mut("outcomes").map(Value::take) else { return };
     let own = rule.get("outcomes").and_then(Value::as_object).cloned().unwrap_or_default();

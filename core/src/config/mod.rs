@@ -118,7 +118,7 @@ pub struct Limits {
     pub bytes_max: u64,
     /// Duplicates that wait for an outcome at one time.
     pub waiters_max: u32,
-    /// One client's maximum share of the capacity that other clients are not using, in percent.
+    /// One client's maximum share of the Envoy worker's capacity that other clients are not using, in percent.
     pub client_percent: u32,
     /// How many upstream calls may stay open after their timeout for a late response, in all workers together.
     pub listening_max: u32,
@@ -214,8 +214,8 @@ impl Config {
         let has_path =
             |rule: &&Rule| target.as_ref().is_some_and(|target| rule.matches.has_endpoint(target));
 
-        // The order's host is not stored, so any rule with its path may have stored it, up to the first such rule
-        // without `hosts` and `when`.
+        // An order's record has the request's path but not its host. So any rule that matches the path may have
+        // stored the order, up to the first such rule without `match.hosts` and `match.when`.
         let mut owners = Vec::new();
         for owner in self.rules.iter().filter(has_path) {
             owners.extend(orders_of(owner));
@@ -223,8 +223,8 @@ impl Config {
                 break;
             }
         }
-        // The rule whose name the order has may own it too: an Envoy route can select a rule by name, which then needs
-        // no path, and need not be the first match.
+        // The rule named in the order's record may also have stored the order: an Envoy route can select a rule by
+        // name, and that rule then needs no path, and need not be the first match.
         if let Some((_, named)) = self.rule_named(rule_name.as_bytes())
             && (owners.is_empty() || named.matches.paths.is_empty() || has_path(&named))
         {

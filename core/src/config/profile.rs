@@ -37,7 +37,7 @@ impl Profile {
         }
     }
 
-    /// The fields that the profile sets in a rule without a `source`, for the manual.
+    /// The rule defaults that this API profile sets if the rule has no webhook `source`. Used to generate the docs.
     #[cfg(feature = "schema")]
     #[must_use]
     pub fn fields(self) -> Value {
@@ -45,8 +45,9 @@ impl Profile {
     }
 
     pub(super) fn defaults(self, source: Option<Source>) -> Value {
-        // Stripe limits only a key's length (API reference, "Idempotent requests"). `opaque` would
-        // rename stored keys in quotes. stripe-php sends no key unless retries are on (CurlClient.php).
+        // Stripe limits only a key's length (API reference, "Idempotent requests"). The syntax `opaque` keeps a key's
+        // quotes, so it would miss keys that were stored with their quotes stripped. Keys are optional, because
+        // stripe-php sends none unless retries are on (CurlClient.php).
         let stripe_key = json!({ "syntax": "any", "required": false });
         match self {
             Self::Stripe => json!({
@@ -58,8 +59,8 @@ impl Profile {
             Self::Acp => json!({
                 "key": { "syntax": "opaque", "scope": "endpoint", "upstream": "client" },
                 "fingerprint": { "body": "json_values" },
-                // Under this protocol, a retry may run again after any 5xx. So no 5xx is stored as final, not even 501
-                // or 505.
+                // Under the Agentic Commerce Protocol, a retry may run again after any 5xx. So no 5xx is stored as
+                // final, not even 501 or 505.
                 "outcomes": { "ambiguous": (505..=599).chain([501]).collect::<Vec<u16>>() },
                 "retry": { "attempts_max": 100, "budget": null },
                 "responses": { "errors": "acp", "echo": ["idempotency-key", "request-id"] },

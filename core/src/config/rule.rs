@@ -36,27 +36,30 @@ pub struct Rule {
     pub key: KeyRule,
     /// Set if each order may succeed only once.
     pub once_per: Option<OncePer>,
-    /// Where a request can have its label, such as an order number. The first part with a value counts.
+    /// The request parts, such as headers, that can hold a request's label, such as an order number. The first one
+    /// with a value is used.
     pub label: Vec<Part>,
     /// Whether the order label contains a credential, which is stored only as a keyed digest.
     pub is_label_credential: bool,
     /// How the client is named.
     pub client: ClientRule,
-    /// Whether unauthenticated callers can send the rule's requests. `None` if [`Self::terms_for`] judges by `client`.
+    /// Whether unauthenticated callers can send the rule's requests. If `None`, [`Self::terms_for`] infers that
+    /// from the rule's `client` settings.
     pub open_to_strangers: Option<bool>,
-    /// How many unconfirmed keys of unauthenticated senders the rule keeps, of each kind.
+    /// How many keys of unauthenticated requests the rule keeps if the upstream has not confirmed them. Refused
+    /// requests, failed ones and those blocked by an unknown outcome each have this limit.
     pub stranger_keys_max: u32,
     /// How requests are fingerprinted: the current settings, then earlier ones that are still recognised.
     pub fingerprints: Vec<Recipe>,
-    /// Headers that select an account. They are added to each fingerprint recipe, except for keys
-    /// that were stored without them.
+    /// Headers that select the account that a request acts for, such as `Stripe-Account`. Every fingerprint covers
+    /// them, except for keys that were stored without them.
     pub account_headers: &'static [&'static str],
     /// The rule's earlier settings, by which keys from before a configuration change are still found.
     pub previous: Vec<Previous>,
     /// How the upstream is called.
     pub execute: Execute,
-    /// Whether the rule names none of `direct`, `cluster` and `attached`. The filter then calls directly,
-    /// and a program that writes Envoy's configuration may choose another way.
+    /// Whether the rule's `execute` sets none of `direct`, `cluster` and `attached`. The filter then calls the
+    /// upstream directly, but a tool that generates Envoy's configuration may choose another of these modes.
     pub has_default_execute: bool,
     /// The settings that are stored with each key. [`Self::terms_for`] adds the limits for unauthenticated senders.
     pub terms: Terms,
@@ -87,11 +90,11 @@ pub struct Rule {
 pub struct Previous {
     /// The namespace in which the keys were stored.
     pub namespace: String,
-    /// How the key was read.
+    /// How the key was read from a request under the rule's earlier settings.
     pub key: KeyRule,
     /// How the order's id was read from a request.
     pub once_per: Option<OncePer>,
-    /// How the client was named.
+    /// How the client was identified under the rule's earlier settings.
     pub client: ClientRule,
     /// How requests were fingerprinted, with the preferred settings first.
     pub fingerprints: Vec<Recipe>,
@@ -141,7 +144,8 @@ pub struct KeyRule {
     pub length_max: usize,
     /// Which key the upstream gets.
     pub upstream: UpstreamKey,
-    /// Whether the rule has `one_at_a_time`. The only part in `forms` then names a customer's session, not a key.
+    /// Whether the rule has `one_at_a_time`. `forms` then has a single request part, such as a cookie, which
+    /// identifies a customer's session instead of an idempotency key.
     pub is_session: bool,
     /// Whether the key can be a credential, which is stored only as a keyed digest.
     pub is_credential: bool,
@@ -194,20 +198,21 @@ pub struct ClientRule {
     pub missing: MissingClient,
     /// A prefix for the clients' names, followed by `:`.
     pub realm: Option<String>,
-    /// If `realm` is unset: the configuration's other realms, which a client's name must not use as its prefix.
+    /// The client name prefixes (realms) used elsewhere in the configuration. If `realm` is unset, a client's name
+    /// must not have one of these prefixes.
     pub other_realms: Vec<String>,
-    /// Whether the name is a credential, which is stored only as a keyed digest.
+    /// Whether the client's name is a credential, which is stored only as a keyed digest.
     pub is_credential: bool,
 }
 
 /// Where a client's name is.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ClientName {
-    /// In a header that only an authentication filter can set, in lower case.
+    /// The client's name is in this header, given in lower case. Only an authentication filter may set the header.
     Header(String),
-    /// In a claim of the token that Envoy's `jwt_authn` has verified and put into metadata.
+    /// The client's name is in a claim of the JWT that Envoy's `jwt_authn` has verified and put into metadata.
     JwtClaim {
-        /// The provider's `payload_in_metadata`.
+        /// The metadata key of the verified JWT payload: `payload_in_metadata` in Envoy's `jwt_authn` provider.
         payload: String,
         /// The name of the JWT claim, whose value must be a string.
         claim: String,
@@ -237,7 +242,7 @@ pub enum MissingClient {
 pub enum Execute {
     /// The gateway makes its own call, which outlives the client's connection.
     Detached {
-        /// Where the call goes.
+        /// Where the gateway sends its upstream call.
         to: ExecuteTo,
         /// The timeout for the whole response, in ms.
         timeout_ms: u32,
@@ -251,10 +256,11 @@ pub enum Execute {
 /// Where the gateway sends its own upstream call in detached mode.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ExecuteTo {
-    /// To a cluster that leads to an internal listener with the remaining filters and routes.
+    /// The upstream call goes to an Envoy cluster that leads to an internal listener with the remaining filters
+    /// and routes.
     Cluster(String),
-    /// To the cluster that the route chose: this filter is the last, and the route changes
-    /// nothing.
+    /// The upstream call goes straight to the cluster that Envoy's route chose. This assumes that Latchkey is the
+    /// last filter, and that the route does not modify the request.
     Direct,
 }
 
@@ -292,7 +298,7 @@ pub enum OnStoreLoss {
     Reject,
 }
 
-/// When a key can be retried. [`Terms`] says how often.
+/// When a key can be retried. The limit on attempts is in [`Terms`], the settings stored with each key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RetryRule {
     /// The limit for an upstream's `Retry-After`, in s.
@@ -318,7 +324,7 @@ pub enum UnkeyedRetries {
 /// What is stored of a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StoreRule {
-    /// The body of a larger response is not stored, in bytes.
+    /// The largest response body that is stored, in bytes.
     pub response_body_max_bytes: u32,
     /// Whether cookies are stored and replayed.
     pub set_cookie: bool,
@@ -370,12 +376,12 @@ impl KeyRule {
 // === impl Rule ===
 
 impl Rule {
-    /// The most round trips from the server to the store in one claim under this rule. `tests/cost/store.txt` has the
-    /// paths that are counted.
+    /// The most round trips from the server to the store in one claim under this rule. `tests/cost/store.txt` lists
+    /// the scenarios that are counted.
     #[must_use]
     pub fn round_trips(&self) -> u64 {
-        // The list of keys with the same order label is read, and then written. Under `once_per`, it is read together
-        // with the order, so only the write counts.
+        // Updating the list of keys with the same order label takes two round trips to the store: a read and a write.
+        // Under `once_per`, the list is read together with the order, so only the write adds a round trip.
         let for_history = match (&self.once_per, self.label.is_empty()) {
             (Some(_), _) => 1,
             (None, false) => 2,

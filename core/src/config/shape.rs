@@ -58,7 +58,8 @@ pub(super) fn read(json: &[u8]) -> Result<Shape, ConfigErrors> {
             }
         }
     }
-    // Report a duplicate field from the first parse of the text, because `value` keeps only the last of the two.
+    // Report a duplicate field from the first parse of the JSON text, because the parsed `value` keeps only the
+    // field's last occurrence.
     if errors.is_empty() || first_stop.message.starts_with("duplicate field") {
         errors.insert(0, ConfigError { path: first_stop.path, reason: first_stop.message });
     }

@@ -29,17 +29,20 @@ pub const LARGE_JUMP_US: u64 = 60 * 60 * 1_000_000;
 /// time to correct it.
 pub const STEADY_US: u64 = 6 * 60 * 60 * 1_000_000;
 
-/// How many of the latest intervals between timestamp writes are kept: for longer than an idle gateway stays silent.
+/// How many recent intervals between the store's timestamp writes are kept to detect data loss. Together they
+/// span more time than passes between an idle gateway's calls.
 const RECENT_GAPS: usize = 16;
 
-/// How many older, long intervals between timestamp writes are kept too, for gateways that were cut off.
+/// How many older, long intervals between the store's timestamp writes are kept, so that a gateway that was
+/// disconnected can still prove a data loss.
 const LONG_GAPS: usize = 8;
 const LONG_GAP_US: u64 = 5 * INTERVAL_US;
 
 /// How many namespaces a recorded data loss can name. A deployment has a few.
 const NAMESPACES_MAX: usize = 256;
 
-/// What a server or a gateway remembers of a [`Stamp`]: which store it was, and which time it had.
+/// What a server or a gateway remembers of a store's timestamp entry ([`Stamp`]) to detect data loss: the
+/// store's id and the time in the entry.
 pub type SeenStamp = state_v1::Sighting;
 
 /// A timestamp entry that reveals data loss, with the store's id and the time of its last write.
@@ -52,20 +55,21 @@ pub struct Stamp {
     pub born_us: u64,
     /// When the store's latest timestamp was written. This only rises.
     pub at_us: u64,
-    /// Intervals between consecutive timestamps. A timestamp that somebody saw inside an interval proves data loss,
-    /// even after later writes.
+    /// Intervals between consecutive timestamp writes to the store. If a server or gateway saw a timestamp inside
+    /// an interval, the store has lost that write. This proves data loss even after later writes.
     gaps: Vec<(u64, u64)>,
     /// The store's latest data loss.
     pub loss: Option<Loss>,
-    /// Whether a copy into this store has begun, and not ended.
+    /// Whether copying another store's data into this store has begun, but not finished.
     pub incomplete: bool,
-    /// Operators' tokens from before this time may have been revoked in lost data.
+    /// Admin tokens created before this time are distrusted, because the store may have lost their revocation.
     #[serde(default)]
     pub doubts_tokens_before_us: u64,
-    /// What the clock read at the last write, if that is less than `at_us`: the clock has gone back.
+    /// The store's clock at the last timestamp write. Only set if the clock has gone back to before `at_us`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     clock_us: Option<u64>,
-    /// For how much longer the clock has to be steady after a large jump. A server that starts goes on from here.
+    /// How much longer the store's clock must be steady after a large jump before servers trust it. A server that
+    /// starts resumes this countdown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clock_doubt_left_us: Option<u64>,
 }
@@ -73,18 +77,18 @@ pub struct Stamp {
 /// A period for which the store has lost data.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Loss {
-    /// The id of the store that had the data.
+    /// The id of the store whose data was lost.
     pub store: u64,
     /// How the loss was detected.
     pub cause: Cause,
-    /// The start of the period. Earlier writes are intact.
+    /// The start of the period of data loss. Earlier writes are intact.
     pub from_us: u64,
-    /// The end of the period: when the loss was noticed.
+    /// The end of the period of data loss: when the loss was noticed.
     pub until_us: u64,
-    /// If only gateways with limited rights have reported the loss: their namespaces. Such gateways
-    /// must not be able to suspend other namespaces.
+    /// The affected namespaces, if the data loss was reported only by gateways that are restricted to them. Such
+    /// gateways must not be able to suspend requests in other namespaces.
     pub only: Option<BTreeSet<String>>,
-    /// Whether a restored backup has shortened the period. Gateways may still report the longer period.
+    /// Whether restoring a backup has shortened the period of data loss. Gateways may still report the longer one.
     pub is_restored: bool,
     /// Whether an operator has acknowledged the data loss.
     pub acknowledged: bool,
@@ -116,7 +120,7 @@ pub enum Trace {
 // === impl Stamp ===
 
 impl Stamp {
-    /// A store's first timestamp entry.
+    /// Creates a store's first timestamp entry, which servers then keep updating to detect data loss.
     #[must_use]
     pub const fn new(id: u64, now: StoreTime) -> Self {
         Self {
@@ -144,8 +148,8 @@ impl Stamp {
         self.clock_us.unwrap_or(self.at_us)
     }
 
-    /// For how long a server that starts at `now` doubts the store's clock, in µs. It cannot tell a long
-    /// stop of all servers from a clock that has jumped meanwhile.
+    /// For how long a server that starts at `now` distrusts the store's clock, in µs. The server cannot distinguish
+    /// a long downtime of all servers from a clock jump.
     #[must_use]
     pub fn clock_doubt_at_start_us(&self, now: StoreTime) -> Option<u64> {
         if now.0.abs_diff(self.written_at_us()) > LARGE_JUMP_US {
@@ -154,7 +158,7 @@ impl Stamp {
         self.clock_doubt_left_us.map(|left_us| left_us.min(STEADY_US))
     }
 
-    /// Whether the store's next timestamp is due, also after the clock has gone back.
+    /// Whether it is time to write the next timestamp that detects data loss, even if the clock has gone back.
     #[must_use]
     pub const fn is_due(&self, now: StoreTime) -> bool {
         now.0.abs_diff(self.at_us) >= INTERVAL_US
@@ -172,7 +176,8 @@ impl Stamp {
         self.gaps.extend(long.take(LONG_GAPS));
     }
 
-    /// The data loss, if the store does not know the timestamp that was `seen` in it. Read `self` after `seen`.
+    /// Returns a data loss if the store has no trace of a timestamp that was `seen` in it earlier. `self` must have
+    /// been read from the store after `seen`.
     #[must_use]
     pub fn lacks(&self, seen: &SeenStamp) -> Option<Loss> {
         let (cause, from_us) = if seen.store != self.id {
@@ -218,8 +223,9 @@ impl Stamp {
         self.advance(now);
     }
 
-    /// Records a data loss that a gateway or a backup proves. If it is new, operators' tokens are distrusted, because
-    /// no server remembers which were revoked. A gateway with limited rights must not be able to lock operators out.
+    /// Records a data loss that a gateway or a backup proves. If the loss is new, admin tokens are distrusted,
+    /// because no server remembers which were revoked. A loss from a gateway that is restricted to some namespaces
+    /// leaves the tokens trusted: that gateway must not be able to lock operators out.
     pub fn record_unwitnessed(&mut self, found: Loss, now: StoreTime) {
         if found.only.is_none() && !self.knows(&found) {
             self.doubts_tokens_before_us =
@@ -228,7 +234,7 @@ impl Stamp {
         self.record(found, now);
     }
 
-    /// Whether `backup` is of this store, or may be of one that it has replaced.
+    /// Whether `backup` was taken from this store, or possibly from an earlier store that this store has replaced.
     #[must_use]
     pub fn follows(&self, backup: &Self) -> bool {
         let lost = self.loss.as_ref();
@@ -250,8 +256,8 @@ impl Stamp {
         }
     }
 
-    /// After data loss, an operator has confirmed the admin tokens from before `before_us`. If later tokens are
-    /// distrusted too, nothing changes.
+    /// Trusts admin tokens again after a data loss, because an operator has confirmed those created before
+    /// `before_us`. Does nothing if newer tokens are distrusted too.
     pub const fn confirm_tokens(&mut self, before_us: u64) {
         if self.doubts_tokens_before_us <= before_us {
             self.doubts_tokens_before_us = 0;
@@ -324,8 +330,9 @@ impl Trace {
     }
 }
 
-/// Adds a [repeated](Trace::Repeated) execution to its key's record, so that all servers and its own late
-/// outcome count it once. Returns what to count.
+/// Adds an execution that the store lost, and that was then [repeated](Trace::Repeated), to its key's record.
+/// So it counts as one suspected duplicate, even if several servers find it or its outcome arrives late.
+/// Returns the increments for the statistics.
 pub fn suspect(record: &mut Record, execution: ExecutionId, fence: Fence) -> Counts {
     if record.attempts.get(fence).is_none() {
         let lost = Attempt::unreported(fence, 0, StoreTime(fence.0));

@@ -1,11 +1,12 @@
-//! What a restore does if both the backup and the store have a record under one name.
+//! What a restore does if both the backup and the store have a record for the same key or order.
 
 use super::{Trace, did_nothing};
 use crate::record::key_standing::Standing;
 use crate::record::{Past, Record};
 use crate::transition::order::rearrange;
 
-/// Whether a key or an order began again while the store lacked the backup's record, and both may have had an effect.
+/// Whether a key or an order ran again after the store lost its record, and both the execution in the `backup`
+/// and the new one may have had an effect.
 #[must_use]
 pub fn ran_twice(backup: &Record, present: &Record) -> bool {
     let is_lost = |old: &&Record| !present.tries().any(|tried| is_same_try(old, tried));
@@ -14,7 +15,8 @@ pub fn ran_twice(backup: &Record, present: &Record) -> bool {
         && !present.tries().filter(is_new).all(did_nothing)
 }
 
-/// The record to store instead of `present`, or `None` to keep `present`. An order gets the tries of both records.
+/// The record that a restore writes instead of `present`, or `None` to keep `present`. For an order, it merges
+/// the payment attempts of both records.
 #[must_use]
 pub fn joined(backup: &Record, present: &Record) -> Option<Record> {
     if !backup.is_order() || !present.is_order() {
@@ -34,14 +36,14 @@ pub fn joined(backup: &Record, present: &Record) -> Option<Record> {
             has_changed = true;
         }
     })?;
-    // Raise the revision, so that a decision based on the old view is rejected.
+    // Raise the order's revision, to reject an operator's decision that is based on its state before the restore.
     order.revision = order.revision.saturating_add(1);
     has_changed.then_some(order)
 }
 
-/// Whether both records are versions of the same try. `created_at` alone is not enough, because it
-/// changes when a running execution restores its record. Suspected executions do not count: a
-/// server that finds a loss adds them to another try's history.
+/// Whether both records describe the same use of a key, including its retries. `created_at` alone is not
+/// enough, because it changes when a running execution restores its record. Suspected duplicates in `history`
+/// are ignored: a server that finds a data loss adds them to a record that they did not come from.
 fn is_same_try(backup: &Record, present: &Record) -> bool {
     let is_earlier_attempt = |past: &Past| past.fence == backup.fence && !past.suspected;
     backup.created_at == present.created_at && backup.try_key() == present.try_key()
@@ -49,8 +51,8 @@ fn is_same_try(backup: &Record, present: &Record) -> bool {
         || present.history.iter().any(is_earlier_attempt)
 }
 
-/// Whether the backup has the better version of one try to pay an order. A success is undone only if the service has
-/// said that the payment has failed after all.
+/// Whether the backup's record of one payment attempt for an order should replace the store's. A success is
+/// undone only if the service has said that the payment has failed after all.
 fn knows_more(backup: &Record, present: &Record) -> bool {
     if backup.is_reopened() || present.is_reopened() {
         return !present.is_reopened() && backup.fence >= present.fence;
@@ -59,7 +61,8 @@ fn knows_more(backup: &Record, present: &Record) -> bool {
     (backup.has_stored_success() || !is_later_decision) && replaces(backup, present)
 }
 
-/// Whether a backup's record of a key replaces the `present` one. A result gives way only to a success.
+/// Whether a backup's record of a key replaces the `present` one in the store. A record that already has a
+/// result is only replaced by a success.
 #[must_use]
 pub fn replaces(backup: &Record, present: &Record) -> bool {
     if backup.has_stored_success() && Standing::of(present) == Standing::Declined {
@@ -67,8 +70,8 @@ pub fn replaces(backup: &Record, present: &Record) -> bool {
     }
     let is_later = backup.changed_at > present.changed_at;
     let is_lost = Trace::of(backup.execution, backup.fence, Some(present)) == Trace::Missing;
-    // The backup has this attempt's result. `present` may still be newer, if a retry found it in
-    // progress and changed it.
+    // The backup has this attempt's result. The store's record (`present`) may still have a later change time, if
+    // a retry found it in progress and updated it.
     let is_its_outcome = backup.fence == present.fence && !backup.unresolved();
     present.unresolved() && (is_later || is_lost || is_its_outcome)
 }

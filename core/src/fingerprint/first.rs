@@ -13,7 +13,8 @@ const fn first_version(present: u32) -> Option<u32> {
 }
 
 impl Candidate {
-    /// Whether `stored` has the first release's version of this fingerprint, and so may be of the same request.
+    /// Whether `stored` is in the fingerprint format of Latchkey's first release that this fingerprint's format has
+    /// replaced. The two may then differ even for the same request.
     pub(crate) fn has_replaced(&self, stored: &Self) -> bool {
         let is_older = first_version(self.fingerprint.version) == Some(stored.fingerprint.version);
         is_older && stored.recipe == 0 && self.recipe != 0
@@ -21,13 +22,13 @@ impl Candidate {
 }
 
 impl Framed {
-    /// Whether the first release computed this request's fingerprint in another way.
+    /// Whether Latchkey's first release computed this request's fingerprint differently.
     #[must_use]
     pub const fn has_changed(&self) -> bool {
         first_version(self.version).is_some()
     }
 
-    /// The hash input that the first release built for this request and its `body`.
+    /// The fingerprint's hash input for this request and its `body`, in the format of Latchkey's first release.
     #[must_use]
     pub fn as_at_first(&self, body: &[u8]) -> Option<Self> {
         let version = first_version(self.version)?;

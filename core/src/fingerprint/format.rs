@@ -21,8 +21,8 @@ pub enum Format {
     Multipart,
     /// The order and the escapes of fields can differ, in forms of up to 64 KiB.
     Form,
-    /// `Multipart` alone handles only flat uploads, as in 0.3.0. This handles every multipart body. Rules
-    /// cannot name it: see [`super::Recipe::variants`].
+    /// Normalizes every multipart body, whereas `Multipart` handles only uploads without nesting, as in 0.3.0.
+    /// This format cannot be configured: [`super::Recipe::variants`] selects it.
     #[serde(skip)]
     MultipartByParts,
 }

@@ -42,10 +42,10 @@ const VERSION_JSON: u32 = 3;
 /// The version of a fingerprint with the BLAKE3 digest of a large body in it.
 const VERSION_LARGE: u32 = 4;
 
-/// The version of a fingerprint with the body's JSON value in it, numbers by their value.
+/// The fingerprint format version for JSON bodies whose numbers are compared by value, so `1.0` equals `1`.
 const VERSION_VALUES: u32 = 5;
 
-/// The version of the constant fingerprint under [`BodyMode::Ignore`].
+/// The fingerprint format version under [`BodyMode::Ignore`], where all requests have the same fingerprint.
 const VERSION_IGNORE: u32 = 6;
 
 /// From this size on, the bytes of a body are hashed with BLAKE3. In WebAssembly it is four times as fast
@@ -133,7 +133,7 @@ pub struct Recipe {
     pub body: BodyMode,
     /// Headers to compare, in lower case. `cookie:NAME` stands for one cookie.
     pub headers: Vec<String>,
-    /// Query parameters that can differ.
+    /// Query parameters that the fingerprint leaves out, so that they can differ in a retry.
     pub query_exclude: Vec<String>,
     /// Whether the host is compared.
     pub host: HostMode,
@@ -145,7 +145,7 @@ pub struct Recipe {
     pub dotted_names: DottedNames,
 }
 
-/// What `body_exclude: ["meta.ts"]` does with the member in `{"meta.ts": 1}`.
+/// Whether `body_exclude: ["meta.ts"]` also excludes a JSON member with a dot in its name: `{"meta.ts": 1}`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DottedNames {
     /// Whether the fingerprint leaves out an excluded JSON member whose name has a dot.
@@ -229,8 +229,8 @@ impl Framed {
         RequestDigest { version: self.version, digest: hash.finalize().into() }
     }
 
-    /// Drops the body from the hash input, to save memory. The rest serves only
-    /// [`Self::as_at_first`], which rebuilds the first release's hash input.
+    /// Drops the body from the fingerprint's hash input, to save memory. What remains is only good for
+    /// [`Self::as_at_first`], which rebuilds the hash input in the format of Latchkey's first release.
     pub fn drop_body(&mut self) {
         self.bytes.truncate(self.body_at);
         self.bytes.shrink_to_fit();
@@ -255,11 +255,12 @@ impl Recipe {
             .then(|| Self { headers: [self.headers.clone(), missing].concat(), ..self.clone() })
     }
 
-    /// This recipe's variants, for compatibility with older releases. A new key is stored with the first variant.
+    /// Variants of these fingerprint settings, for compatibility with older releases. A new key uses the first.
     ///
-    /// Under `normalize: ["multipart"]`, 0.3.0 compared a batch by its bytes, and its keys must still match.
-    /// So comparing by parts is a second recipe. It comes first only for requests that need it, because a
-    /// filter of 0.3.0 answers 503 to the retries of such keys. Likewise, 0.4.0 excluded no member with a dot.
+    /// Under `normalize: ["multipart"]`, 0.3.0 compared a multipart batch request by its bytes, and its keys must
+    /// still match. So comparing part by part is a second variant. It comes first only for requests that need it,
+    /// because a 0.3.0 filter answers 503 to the retries of keys stored that way. Another variant exists because
+    /// 0.4.0 did not exclude JSON members with a dot in their name.
     #[must_use]
     pub fn variants(&self, request: &Parts<'_>) -> Vec<Cow<'_, Self>> {
         let mut variants = self.multipart_variants(request);
@@ -279,8 +280,9 @@ impl Recipe {
         if are_excluded {
             variants.splice(..0, [variant(true), variant(false)]);
         } else {
-            // Offer this variant too, because the key's first request may have had a member with a dotted name. Without
-            // the variant's checksum, this request would look like a change of the rule, and not like a reused key.
+            // Also fingerprint with dotted JSON member names excluded, because the key's first request may have had
+            // one. Otherwise no settings checksum would match the stored one, and a reused key would look like a rule
+            // change.
             variants.push(variant(true));
         }
         variants
@@ -323,10 +325,10 @@ impl Recipe {
             .max(1)
     }
 
-    /// Hashes the parts of `request` that this recipe compares.
+    /// Hashes the parts of `request` that these fingerprint settings compare.
     ///
     /// Under [`BodyMode::Json`] a body is hashed raw if it is no plain JSON, has a content coding,
-    /// or is too large, too deep or has too many values. It then has a version of raw bodies, so
+    /// or is too large, too deep or has too many values. Its fingerprint then has a raw-body format version, so
     /// it only equals the same bytes, and never a body that was read as JSON.
     #[must_use]
     pub fn digest(&self, request: &Parts<'_>) -> RequestDigest {
@@ -473,8 +475,8 @@ impl Secret {
         self.keyed(b"fingerprint", &digest.digest)
     }
 
-    /// A version 8 UUID (RFC 9562 §5.8) made from the identity. It is the same for every execution
-    /// of a key, providers accept its format, and outsiders cannot guess it.
+    /// The upstream's idempotency key: a version 8 UUID (RFC 9562 §5.8) derived from the stored key's `identity`.
+    /// It is the same for every execution of a key, providers accept its format, and outsiders cannot guess it.
     #[must_use]
     pub fn derived_key(&self, identity: &Identity) -> String {
         uuid(self.keyed(b"derived key", &identity.0))
@@ -493,7 +495,7 @@ impl Secret {
         self.keyed(b"signature", text.as_bytes())
     }
 
-    /// Derives an outcome's encryption key from `parts`.
+    /// Derives the key that encrypts a stored response from this secret and the byte strings in `parts`.
     pub(crate) fn outcome_key(&self, parts: [&[u8]; 6]) -> [u8; 32] {
         self.keyed(b"outcome", &framed_digest(parts))
     }

@@ -30,13 +30,13 @@ impl From<String> for Mistake {
 /// What a request or a response must have to match.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Condition {
-    /// A response has one of these statuses. Empty if the condition names none.
+    /// The HTTP statuses that the condition accepts in a response. Empty if it names none.
     pub statuses: Vec<u16>,
     /// The message's parts to test, such as headers or body fields. Each must have one of its accepted values.
     pub parts: Vec<(Part, Vec<Choice>)>,
 }
 
-/// One accepted value of a part in a condition.
+/// One value that a rule's condition accepts for a message part, such as a header or a body field.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Choice {
     /// Matches exactly this text. A boolean's text is `true` or `false`.
@@ -45,7 +45,7 @@ pub enum Choice {
     Number(String),
     /// Matches any text with this prefix.
     Prefix(String),
-    /// Whether the part must be present or absent. Null and an empty array count as absent.
+    /// Whether the tested header, field or parameter must be present or absent. Null and `[]` count as absent.
     Present(bool),
 }
 
@@ -53,7 +53,7 @@ pub enum Choice {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fit {
     No,
-    /// Parsers could read a field differently.
+    /// It is unknown whether the body matches, because parsers could read a tested field differently.
     Unreadable,
     Yes,
 }
@@ -76,7 +76,8 @@ impl Condition {
         })
     }
 
-    /// `objection` returns an error for a part that this kind of message cannot have. It gets `None` for `status`.
+    /// Parses a condition on a request or a response. `objection` returns an error for a message part, such as a
+    /// cookie, that the condition may not test. It is called with `None` for the HTTP status.
     fn parse(
         written: &Value,
         objection: fn(Option<&Part>) -> Option<&'static str>,
@@ -168,7 +169,7 @@ impl Condition {
     }
 }
 
-/// Reads a status in a rule.
+/// Parses an HTTP status in a rule's configuration.
 pub(crate) fn status(written: &Value) -> Result<u16, String> {
     let number = written.as_u64().ok_or("is not a status. Use a whole number, without quotes")?;
     let status =

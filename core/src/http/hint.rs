@@ -14,7 +14,7 @@ use crate::record::success::is_success;
 /// The response headers that tell a client whether its request took effect, and whether to retry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Hint {
-    /// Whether a retry with the same key can get further.
+    /// Whether the client should retry with the same key, because a retry can make progress.
     pub should_retry: bool,
     /// What the key's request has done so far, such as succeeded, declined or unknown.
     pub standing: Standing,
@@ -23,8 +23,8 @@ pub struct Hint {
 }
 
 impl Hint {
-    /// Says "unknown, retry" on a service's refusal that Latchkey's server has not stored yet. If
-    /// the server never gets the refusal, the request may run again.
+    /// The headers for "outcome unknown, retry", added to a service's refusal that Latchkey's server has not stored
+    /// yet. If the server never gets the refusal, the request may run again.
     pub const UNSTORED_FAILURE: Self =
         Self { should_retry: true, standing: Standing::Unknown, is_pending: false };
 

@@ -9,7 +9,7 @@ pub(crate) enum InflateError {
     Invalid,
 }
 
-/// All that `decoder` gives, unless that is more than `bytes_max`.
+/// Reads the whole output of `decoder`. Fails if it exceeds `bytes_max`.
 pub(crate) fn inflate(decoder: impl Read, bytes_max: usize) -> Result<Vec<u8>, InflateError> {
     let mut content = Vec::new();
     match decoder.take(bytes_max as u64 + 1).read_to_end(&mut content) {

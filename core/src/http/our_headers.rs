@@ -1,12 +1,13 @@
 //! The table of Latchkey's own headers, in lower case. The filter never passes on a client's or a service's value for
 //! a header in this table, apart from the key. Headers that never leave Latchkey begin with `x-latchkey-`, and need no row.
 
-/// Defines a constant for each row, and [`is_ours`] for all of them, so that a new header cannot be left out.
+/// Defines a constant for each of Latchkey's headers, and [`is_ours`] for all of them, so that the check cannot
+/// miss a new header.
 macro_rules! headers {
     ($($(#[$doc:meta])* $constant:ident = $name:literal,)*) => {
         $($(#[$doc])* pub const $constant: &str = $name;)*
 
-        /// Whether only Latchkey may set `name`, in lower case.
+        /// Whether only Latchkey may set the header `name`, given in lower case.
         #[must_use]
         pub fn is_ours(name: &str) -> bool {
             matches!(name, $($constant)|*) || name.starts_with("x-latchkey-")
@@ -27,7 +28,8 @@ headers! {
     OUTCOME_HEADER = "idempotency-outcome",
     /// To a client: `true` on a replay.
     REPLAYED = "idempotent-replayed",
-    /// To a client: what was unusual about a response, `unstored` or `bypassed`.
+    /// To a client: `unstored` if the response is not stored, or `bypassed` if the request skipped the duplicate
+    /// check.
     STATUS = "idempotency-status",
     /// To a client: what its key's request has done so far, such as `succeeded`.
     STANDING_HEADER = "idempotency-key-standing",

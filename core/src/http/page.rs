@@ -21,7 +21,8 @@ pub const HEADERS: [(&str, &str); 3] = [
     ("x-content-type-options", "nosniff"),
 ];
 
-/// The page for `problem`. Its `detail` is for developers, so a customer first gets plainer words.
+/// The HTML error page for `problem`. Its `detail` is for developers, so the page starts with text for
+/// customers.
 #[must_use]
 pub fn page(problem: &Problem) -> String {
     let (heading, advice) = for_customers(problem);

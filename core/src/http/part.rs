@@ -28,7 +28,7 @@ const CREDENTIALS: [&str; 12] = [
 /// Name endings that mean a credential only in a header. In a body, `token` or `session_id` often names a checkout.
 const CREDENTIAL_HEADERS: [&str; 4] = ["token", "jwt", "session", "sessionid"];
 
-/// A part of a message.
+/// A part of an HTTP request or response, such as a header, a cookie or a body field.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Part {
     /// A header, in lower case.
@@ -37,7 +37,7 @@ pub enum Part {
     Cookie(String),
     /// A parameter of the query, by its name without escapes.
     Query(String),
-    /// The piece of the path that has this name in the rule's pattern.
+    /// The URL path parameter with this name in the rule's path pattern, such as `id` in `/carts/{id}`.
     Path(String),
     /// The body's field at this path.
     Field(Vec<String>),
@@ -46,13 +46,14 @@ pub enum Part {
 }
 
 impl Part {
-    /// The path, if the part is a field of the body.
+    /// The field's path, such as `order.id`, if `self` is a body field.
     #[must_use]
     pub fn path(&self) -> Option<&[String]> {
         if let Self::Field(path) = self { Some(path) } else { None }
     }
 
-    /// Whether the part's value may let somebody act as the client. Such a value is stored only as a keyed digest.
+    /// Whether this request part, such as a cookie, may let somebody act as the client. Its value is then stored
+    /// only as a keyed digest.
     #[must_use]
     pub fn is_credential(&self) -> bool {
         match self {
@@ -91,7 +92,7 @@ pub(crate) fn is_header_name(name: &str) -> bool {
     name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte))
 }
 
-/// Says what is wrong with a name in a rule.
+/// Checks that a configured name, such as a header's, has a valid length and is printable ASCII without spaces.
 pub(crate) fn check_name(name: &str) -> Result<(), String> {
     if name.is_empty() {
         Err("is empty".to_owned())
@@ -104,8 +105,8 @@ pub(crate) fn check_name(name: &str) -> Result<(), String> {
     }
 }
 
-/// Parses `PLACE:NAME`, such as `header:x-id`. A name without a place is an error here, because its
-/// meaning depends on the rule's field.
+/// Parses `PLACE:NAME`, such as `header:x-id`. A bare `x-id` is an error here, because its meaning depends on
+/// which setting of the rule contains it.
 impl FromStr for Part {
     type Err = String;
 

@@ -48,35 +48,35 @@ pub enum ErrorFormat {
     Events,
 }
 
-/// Defines [`Kind`] from one row for each kind.
+/// Defines the enum [`Kind`] and its methods from a table with one row for each kind of error.
 macro_rules! kinds {
     ($(
         $(#[$doc:meta])*
         $kind:ident: $slug:literal, $outcome:literal, $title:literal, retryable: $retryable:literal;
     )*) => {
-        /// The kinds of problem.
+        /// The kinds of error that a gateway can return.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
         pub enum Kind {
             $($(#[$doc])* $kind,)*
         }
 
         impl Kind {
-            /// All kinds.
+            /// All kinds of error that a gateway can return.
             pub const ALL: [Self; [$($slug),*].len()] = [$(Self::$kind),*];
 
-            /// The last part of the type's URI, and the name in metrics.
+            /// The error's name in metrics, which is also the last segment of its `type` URI.
             #[must_use]
             pub const fn slug(self) -> &'static str {
                 match self { $(Self::$kind => $slug,)* }
             }
 
-            /// The name in the access log.
+            /// The error's name in the access log.
             #[must_use]
             pub const fn outcome(self) -> &'static str {
                 match self { $(Self::$kind => $outcome,)* }
             }
 
-            /// A short text for people.
+            /// The error's short, human-readable title.
             #[must_use]
             pub const fn title(self) -> &'static str {
                 match self { $(Self::$kind => $title,)* }
@@ -222,7 +222,7 @@ impl Kind {
         known.map_or_else(|| self.slug().replace('-', "_"), |(_, code)| code.to_owned())
     }
 
-    /// The type's URI.
+    /// The URI in the `type` member of the error's body (RFC 9457).
     #[must_use]
     pub fn uri(self) -> String {
         format!("{TYPE_BASE}{}", self.slug())
@@ -240,7 +240,7 @@ impl Problem {
         Self { kind, status, detail, retry_after: None, retryable, key: None, order_status: None }
     }
 
-    /// Says that the same request may succeed later, although its kind says otherwise.
+    /// Marks this error as retryable, although errors of its kind usually are not.
     #[must_use]
     pub fn retryable(mut self) -> Self {
         self.retryable = true;

@@ -33,7 +33,8 @@ const OBJECTS: [Shape; 2] = shapes!["[object "..."]", "<function "...">"];
 /// The syntaxes of string templates. A key in one can have an unfilled variable or a unique value inside.
 const TEMPLATES: [Shape; 4] = shapes!["{{"..."}}", "${"..."}", "$("...")", "#{"..."}"];
 
-/// Signs of a call or a command, as in `$randomInt 1 9`, `ids[0]`, `openssl rand -hex 16` and `date +%s%3N`.
+/// Substrings that show that a key's template holds a function call or a shell command, as in `$randomInt 1 9`,
+/// `ids[0]`, `openssl rand -hex 16` and `date +%s%3N`.
 const CODE: [&str; 5] = ["$", "(", "[", " -", " +"];
 
 /// Functions that generate keys. The digit in their names must not make an unfilled template look like a value.
@@ -56,8 +57,9 @@ pub(crate) fn placeholder(key: &str) -> Option<&'static str> {
 
 /// The template that `key` looks like, such as `{{...}}` for `{{order-17}}`.
 ///
-/// Such a key may be unique, so it is guarded. But it never passes unguarded, not even under a rule
-/// that lets other keys pass: 0.3.0 refused it, and a refused request never starts to run unguarded.
+/// Such a key may be unique, so it is accepted. But its request never bypasses the duplicate check, even under
+/// a rule that fails open: 0.3.0 refused such keys, and an upgrade must not let a refused request run
+/// unchecked.
 #[must_use]
 pub fn template(key: &str) -> Option<&'static str> {
     TEMPLATES.iter().find(|shape| inside(key, shape).is_some()).map(|shape| shape.shown)

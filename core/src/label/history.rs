@@ -1,8 +1,8 @@
 //! The label index: for each order label, a stored list (its *history*) of the keys that have had that label.
 //!
-//! All clients share a label's history until it is full, so a payment usually writes one entry, and a line of a
-//! provider's file can be compared with the keys of all clients. After that, each client gets a history of its
-//! own. So a thousand shops with an order 1001 do not hide each other's payments.
+//! All clients share a label's history until it is full. So a payment usually writes to one list, and a row of
+//! a payment provider's export can be compared with the keys of all clients. After that, each client gets its
+//! own history. So a thousand shops with an order 1001 do not hide each other's payments.
 
 use serde::{Deserialize, Serialize};
 
@@ -14,22 +14,25 @@ use crate::time::StoreTime;
 /// The keys that have had one order label in one namespace: the keys of all clients, or of one client.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LabelHistory {
-    /// Up to [`KEYS_MAX`] keys, oldest first.
+    /// Up to [`KEYS_MAX`] keys that have had this order label, oldest first.
     pub keys: Vec<LabelledKey>,
-    /// Set if the order label has had more than [`KEYS_MAX`] keys: until when the omitted keys need this list, in µs.
+    /// Set if the order label has had more than [`KEYS_MAX`] keys: until when its list of keys must be retained for
+    /// the keys that did not fit, in µs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub overflows_until_us: Option<u64>,
-    /// Whether all keys that did not fit into this list are unauthenticated ones, with `may_be_dropped`.
+    /// Whether all keys that did not fit into the order label's list are unauthenticated ones, with
+    /// `may_be_dropped`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub overflows_by_strangers: bool,
-    /// If the list for all clients is full: the time from which every omitted key is in its client's own list, in µs.
-    /// Unauthenticated keys get no such list. Nor do keys from older servers, which drop this field.
+    /// Set if the order label's shared list of keys is full: since when every key that does not fit goes to a
+    /// per-client list, in µs. That excludes unauthenticated keys, and keys from older servers, which drop this
+    /// field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clients_complete_from_us: Option<u64>,
-    /// If a client's own list of keys is full: the latest successful key that did not fit.
+    /// If the list of one client's keys with this order label is full: the latest successful key that did not fit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub latest_success: Option<LabelledKey>,
-    /// How many successful keys did not fit into this list.
+    /// How many successful keys did not fit into the order label's list of keys.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub successes_left_out: u64,
 }
@@ -37,13 +40,14 @@ pub struct LabelHistory {
 /// The keys with one order label, merged from the list for all clients and one client's own list.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OrderHistory {
-    /// The client's keys, and some or all keys of other clients.
+    /// The keys with this order label: those of the client being looked up, and those of other clients that fit
+    /// into the label's size-limited shared list.
     pub keys: Vec<LabelledKey>,
-    /// Whether keys of this client may be missing.
+    /// Whether `keys` may lack some of this client's keys with the order label, because stored lists are capped.
     pub lacks_own_keys: bool,
-    /// Whether keys of other clients may be missing.
+    /// Whether `keys` may lack other clients' keys with the order label, because stored lists are capped.
     pub lacks_other_clients: bool,
-    /// How many of this client's successes are missing, at least.
+    /// A lower bound on how many of this client's successful keys did not fit into the order label's list of keys.
     pub successes_left_out: u64,
 }
 
@@ -73,17 +77,18 @@ impl OrderHistory {
 }
 
 impl LabelHistory {
-    /// Adds `note` to the order label's list for all clients, unless that has a later entry for the key. Returns
-    /// whether the list has changed.
+    /// Adds the key in `note` to its order label's list of all clients' keys, unless the list has a newer state of
+    /// that key. Returns whether the list has changed.
     ///
-    /// Keys that a full list leaves out change it at most once a day. So a label that all payments share, such as a
-    /// shop's name, does not make them wait for each other.
+    /// Keys that do not fit into a full list change it at most once a day. So a label that all payments share, such
+    /// as a shop's name, causes no write contention.
     pub fn add(&mut self, note: &LabelledKey) -> bool {
         if let Some(has_changed) = self.update(note) {
             return has_changed;
         }
         let is_full = self.overflows_until_us.is_some();
-        // Skip this unauthenticated key. Its claim would have added it, so it was dropped while this update was queued.
+        // Do not index this unauthenticated key again. Its claim would have indexed it, so its absence means that the
+        // key was evicted while this update was queued.
         if note.may_be_dropped && note.standing != Standing::Running && !is_full {
             return false;
         }
@@ -105,8 +110,8 @@ impl LabelHistory {
             || before != (self.overflows_by_strangers, self.clients_complete_from_us)
     }
 
-    /// The keys to add to the client's own list for the order label after [`Self::add`]. Empty unless this shared list
-    /// is full. Includes the client's earlier keys, so that the client's list outlives them all.
+    /// The keys to copy to the order label's per-client list after [`Self::add`]. Empty unless the label's list for
+    /// all clients is full. Includes the client's earlier keys, so that the per-client list outlives them all.
     #[must_use]
     pub fn for_client(&self, note: &LabelledKey) -> Vec<LabelledKey> {
         if self.overflows_until_us.is_none() || note.may_be_dropped {
@@ -117,8 +122,9 @@ impl LabelHistory {
         earlier.chain([note]).cloned().collect()
     }
 
-    /// Adds `note` to a client's own list for the order label, and returns whether it has changed. A full list evicts a
-    /// declined key if it has one. Otherwise it keeps only the latest omitted success, and a count.
+    /// Adds the key in `note` to its order label's per-client list of keys, and returns whether the list has
+    /// changed. A full list evicts a declined key if it has one. Otherwise it counts the successful keys that do
+    /// not fit, and keeps only the latest of them.
     pub fn add_for_client(&mut self, note: &LabelledKey) -> bool {
         if let Some(has_changed) = self.update(note) {
             return has_changed;
@@ -148,7 +154,8 @@ impl LabelHistory {
         self.overflow(note) || is_new_success
     }
 
-    /// Whether `note` may be a success, and another key of its client and rule may have succeeded too.
+    /// Whether an order may be paid twice: the key in `note` may have succeeded, and so may another key with the
+    /// same order label, client and rule.
     #[must_use]
     pub fn may_have_second_success(&self, note: &LabelledKey) -> bool {
         let is_rival = |key: &LabelledKey| {
@@ -157,13 +164,15 @@ impl LabelHistory {
                 && (key.rule == note.rule || key.is_order && note.is_order)
                 && key.standing != Standing::Declined
         };
-        // Ignore a key that did not fit into the list: an order label with that many keys does not identify one order.
+        // Ignore a key that did not fit into its order label's list of keys: a label with that many keys does not
+        // identify one order.
         matches!(note.standing, Standing::Succeeded | Standing::Unknown)
             && self.keys.iter().any(|key| key.identity == note.identity)
             && self.keys.iter().any(is_rival)
     }
 
-    /// Replaces an earlier entry for the same key, and returns whether it has. `None` if the key is new.
+    /// Replaces the key's indexed state with `note` if `note` is newer, and returns whether it did. `None` if the
+    /// key is not in its order label's list yet.
     fn update(&mut self, note: &LabelledKey) -> Option<bool> {
         let known = self.keys.iter_mut().find(|key| key.identity == note.identity)?;
         let is_later = note.is_later_than(known);
@@ -173,7 +182,8 @@ impl LabelHistory {
         Some(is_later)
     }
 
-    /// Extends this list's retention to cover a key that did not fit. Returns whether the list has changed.
+    /// Extends the retention of the order label's list of keys to cover a key that did not fit. Returns whether the
+    /// list has changed.
     fn overflow(&mut self, note: &LabelledKey) -> bool {
         let is_too_short = self.overflows_until_us.is_none_or(|until_us| until_us < note.until_us);
         if is_too_short {
@@ -182,10 +192,10 @@ impl LabelHistory {
         is_too_short
     }
 
-    /// Removes a dropped, unauthenticated key from the order label's list, unless its entry is newer than `last_seen`.
-    /// Returns whether the list has changed.
+    /// Removes an evicted, unauthenticated key from its order label's list of keys, unless the list has a newer
+    /// version of the key than `last_seen`. Returns whether the list has changed.
     pub fn remove_dropped(&mut self, identity: Identity, last_seen: Seen) -> bool {
-        // A list that has overflowed may have omitted this key's success, so keep the key.
+        // Keep the key if its order label's list of keys has overflowed: the list may have missed the key's success.
         if self.overflows_until_us.is_some() && !self.overflows_by_strangers {
             return false;
         }

@@ -1,6 +1,6 @@
 //! Which keys have had the same label, such as an order number, and their outcomes.
 //!
-//! A customer who gets no result may pay order 1001 again with a new key. The first key is still held weeks after the
+//! A customer who gets no result may pay order 1001 again with a new key. The first key stays blocked weeks after the
 //! second one has expired. The [warnings for operators](crate::doubt) need to know that the order was paid, so a
 //! label's list of keys (its *history*) outlives each of them, and ends with the last one.
 
@@ -17,17 +17,17 @@ use crate::key::identity::{Identity, framed_digest};
 use crate::record::{Record, Subject};
 use crate::transition::stored_error::{Obstacle, obstacle};
 
-/// How many keys one list of the label index has. An order label with more keys does not name one operation.
+/// The most keys in one stored list for an order label. A label with more keys does not identify one operation.
 pub const KEYS_MAX: usize = 16;
 
-/// Extra retention in the label index for a key without a result. A running key can become held some hours after its
-/// claim, and the update of the index may be lost.
+/// Extra retention in the index of keys by order label, for a key without a result. A running key's outcome can
+/// become unknown some hours after its claim, and the update of the index may be lost.
 const MARGIN_US: u64 = 86_400_000_000;
 
 impl Standing {
     /// Whether the key with this `record` has taken effect, judged before another key of its order runs again.
     ///
-    /// No operator reviews these keys one by one. So a stored error that may have had an effect counts as unknown.
+    /// No operator reviews this check. So a stored error response that may have had an effect counts as unknown.
     #[must_use]
     pub fn before_rerun(record: &Record) -> Self {
         let standing = Self::of(record);
@@ -47,13 +47,14 @@ pub fn history_name(subject: &Subject) -> Option<[u8; 32]> {
     Some(framed_digest([subject.namespace.as_bytes(), label.as_bytes()]))
 }
 
-/// The store's name for `client`'s own list of keys with an order label, which is used once the list `shared` is full.
+/// The storage key for the list of `client`'s keys with one order label. That list is used once the label's
+/// list for all clients, stored under `shared`, is full.
 #[must_use]
 pub fn client_history_name(shared: &[u8; 32], client: &str) -> [u8; 32] {
     framed_digest([b"client".as_slice(), shared, client.as_bytes()])
 }
 
-/// An entry of the label index: one key that has had an order label.
+/// One key's entry in the index that maps an order label, such as an order number, to its keys.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LabelledKey {
     /// The key's identity, in hexadecimal.
@@ -64,33 +65,36 @@ pub struct LabelledKey {
     pub rule: String,
     /// Whether the key's request has taken effect.
     pub standing: Standing,
-    /// When the key became running, succeeded, or whatever `standing` says, in µs.
+    /// When the key entered its current state, such as running or succeeded, in µs.
     pub at_us: u64,
-    /// With `revision`, this orders the updates of one key.
+    /// The record's fencing token. Together with `revision`, it shows which of two updates of a key is newer.
     pub fence: u64,
     /// The revision of the key's record.
     pub revision: u64,
-    /// Until when the key needs its order label's list of keys, in µs.
+    /// Until when the list of keys with the same order label must be retained for this key, in µs.
     pub until_us: u64,
-    /// Whether the key is [unauthenticated](crate::retention::strangers), and leaves the label index if it is dropped.
+    /// Whether the key is [unauthenticated](crate::retention::strangers), so that evicting its record also removes
+    /// it from the index of keys by order label.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub may_be_dropped: bool,
-    /// Whether the key is an [order](crate::record::order). Two orders with one label are two operations, such as a
-    /// payment and its refund.
+    /// Whether the record stands for a whole [order](crate::record::order) and not one idempotency key. Two such
+    /// records with the same order label are different operations, such as a payment and its refund.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_order: bool,
-    /// The method and path of a success, which tell a payment from its capture. Empty from older servers.
+    /// The method and path of the key's successful request, which distinguish a payment from its capture. Empty if
+    /// an older server indexed the key.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub request: String,
 }
 
 impl LabelledKey {
-    /// Whether this entry is newer than `known`. When an operator keeps a key longer, only `until_us` rises.
+    /// Whether this snapshot of a key is newer than `known`. When an operator extends the key's retention, only
+    /// `until_us` rises.
     fn is_later_than(&self, known: &Self) -> bool {
         (self.fence, self.revision, self.until_us) > (known.fence, known.revision, known.until_us)
     }
 
-    /// The label index's entry for the key with this `record`.
+    /// Builds the key's entry for the index of keys by order label, from its `record`.
     #[must_use]
     pub fn of(identity: Identity, record: &Record) -> Self {
         let standing = Standing::of(record);

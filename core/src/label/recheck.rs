@@ -1,4 +1,4 @@
-//! Checks the other keys of an order before a key that was held runs again.
+//! Checks the other keys of an order before a key that an unknown outcome had blocked runs again.
 //!
 //! An operator releases key A of order 1001 at noon. At one, the customer pays that order with key B. At two, a
 //! forgotten tab retries A. B did not exist when the release was checked, so A's claim checks again.
@@ -11,14 +11,14 @@ use crate::transition::OtherKeysVerdict;
 /// Another key of the same client, with the same order label.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OrderKey {
-    /// What the key's record says now, or else what the label index knows about the key.
+    /// The key's state: from its current record, or else from the index of keys by order label.
     pub note: LabelledKey,
     /// Whether the key has a record without a result, so that it can still succeed or fail.
     pub is_open: bool,
 }
 
-/// Whether the key with this `record` may run, given the order's `others`. `others` is `None` if
-/// they could not be read.
+/// Whether the key with this `record` may run, given the other keys of its order. `others` is `None` if
+/// those keys could not be read.
 #[must_use]
 pub fn verdict(record: &Record, others: Option<&[OrderKey]>) -> OtherKeysVerdict {
     let accepted_at = record.attempts.other_keys_accepted_at;
@@ -31,7 +31,7 @@ pub fn verdict(record: &Record, others: Option<&[OrderKey]>) -> OtherKeysVerdict
         if note.is_order && record.is_order() {
             continue;
         }
-        // A fence is the time of its claim.
+        // A fencing token is also the timestamp of the claim that got it.
         let has_run_since = StoreTime(note.fence) > accepted_at;
         match note.standing {
             Standing::Succeeded if StoreTime(note.at_us) > accepted_at => {

@@ -7,7 +7,7 @@ use crate::record::{Record, Subject};
 use crate::time::StoreTime;
 use crate::transition::duplicates::Finding;
 
-/// A key's entry in the label index, with its record unless that has expired.
+/// A key's entry in the index of keys by order label, with its record unless that has expired.
 type Key<'a> = (LabelledKey, Option<&'a Record>);
 
 /// A successful payment of an order that was already paid.
@@ -15,9 +15,10 @@ type Key<'a> = (LabelledKey, Option<&'a Record>);
 pub struct SecondSuccess<'a> {
     /// The key that has paid the order again.
     pub identity: Identity,
-    /// That key's record.
+    /// The record of the key that has paid the order again.
     pub record: &'a Record,
-    /// The entry for the list of duplicates. All servers make the same entry, whichever success they have stored.
+    /// The entry for the list of suspected duplicates. All servers compute the same entry, whichever of the order's
+    /// payments they have stored.
     pub finding: Finding,
 }
 
@@ -34,8 +35,8 @@ pub fn second_successes<'a>(
         .filter(|(key, _)| key.rule == rule || key.is_order)
         .filter(|key| counts_as_payment(key))
         .collect();
-    // If the service says "done" about a key whose order is paid, that key is listed as a duplicate at once. Sort that
-    // key last, so that this function makes the same entry, which is written again if it was lost.
+    // If the service confirms a key's payment for an order that is already paid, that key is flagged as a suspected
+    // duplicate at once. Sort it last, so that this function flags the same key, which repairs a lost write.
     let is_suspected_by_done = |record: &Record| record.is_said_done() && is_suspected(record);
     successes.sort_by_key(|(key, record)| {
         (record.is_some_and(is_suspected_by_done), key.fence, &key.identity)
@@ -54,7 +55,7 @@ pub fn second_successes<'a>(
     found
 }
 
-/// Whether `success` can be the same operation as one of the `earlier` ones.
+/// Whether the successful key `success` may duplicate the operation of one of the order's `earlier` payments.
 fn repeats_one_of(success: &Key<'_>, earlier: &[&Key<'_>]) -> bool {
     fn request<'k>((note, record): &'k Key<'_>) -> &'k str {
         record.map_or(&note.request, |record| &record.subject.request)
@@ -75,12 +76,13 @@ fn repeats_one_of(success: &Key<'_>, earlier: &[&Key<'_>]) -> bool {
             rivals.push(request(other));
         }
     }
-    // A capture is no second payment, but a second capture is.
+    // Capturing an earlier payment is not a double payment, but capturing it twice is.
     rivals.contains(&request(success))
         || rivals.first().is_some_and(|first| !is_later_step(first, request(success)))
 }
 
-/// Whether two orders differ only in the case of a UUID. Older filters do not say so, but their labels show it.
+/// Whether two orders' ids are the same UUID, ignoring letter case. Older filters send no digest of the
+/// lower-case id, so the order labels are compared too.
 fn is_one_uuid(one: &Subject, other: &Subject) -> bool {
     let in_lower_case =
         |subject: &Subject| subject.lower_case_order.as_deref().copied().or(subject.order);
@@ -89,8 +91,9 @@ fn is_one_uuid(one: &Subject, other: &Subject) -> bool {
     in_lower_case(one) == in_lower_case(other) || differ_in_label
 }
 
-/// Whether `request` continues what `first` has begun, as `POST /payments/7/capture` follows `POST /payments`. Both
-/// are a method and a path, or empty if unknown. One more segment is another way to pay, such as `/payments/wallet`.
+/// Whether `request` continues what `first` has begun, as `POST /payments/7/capture` follows `POST /payments`.
+/// Both are a method and a path, or empty if unknown. A path with only one more segment, such as
+/// `/payments/wallet`, counts as another way to pay, and not as a later step.
 fn is_later_step(first: &str, request: &str) -> bool {
     let segments = |request| {
         str::split(request, '/').filter(|segment| !segment.is_empty()).collect::<Vec<_>>()
@@ -99,7 +102,8 @@ fn is_later_step(first: &str, request: &str) -> bool {
     has_other_method(first, request) || !first.is_empty() && further >= 2
 }
 
-/// Whether one of two requests continues the other, so that they cannot be the same operation.
+/// Whether one request is a later step of the other, such as a payment's capture, and so cannot be its
+/// duplicate.
 #[must_use]
 pub fn are_two_steps(one: &str, other: &str) -> bool {
     is_later_step(one, other) || is_later_step(other, one)
@@ -111,10 +115,11 @@ fn has_other_method(one: &str, other: &str) -> bool {
         .is_some_and(|((one, _), (other, _))| one != other)
 }
 
-/// Whether a key has paid, or an attempt may have paid that no operator will be asked about. Operators see a key
-/// while it is unresolved, and once it is a suspected duplicate.
+/// Whether a key counts in the search for double payments: it has succeeded, or an earlier attempt may have
+/// paid and no operator will review the key. Operators review unresolved keys and suspected duplicates.
 ///
-/// Example: a proxy answers attempt 1 with 503 while the service charges, and attempt 2 is refused as a duplicate.
+/// Example: a proxy answers attempt 1 with 503 while the service charges, and attempt 2 is refused as a
+/// duplicate.
 fn counts_as_payment((key, record): &Key<'_>) -> bool {
     if key.standing == Standing::Succeeded {
         return true;

@@ -1,4 +1,5 @@
-//! The observe-mode reports of filters up to 0.5.0, and what servers of those versions read in today's reports.
+//! Compatibility with versions up to 0.5.0 in observe mode: reads what their filters report about a request,
+//! and fills in the fields that their servers read.
 
 use crate::key::identity::Identity;
 use crate::operation::FailKind;
@@ -14,7 +15,8 @@ pub fn describe(observation: &mut Observation, run: &ObservedRun) {
     let (subject, terms) = (&run.claim.subject, &run.claim.terms);
     (observation.ttl_us, observation.strangers) = (terms.ttl_us, terms.strangers.map(Into::into));
     if subject.is_session {
-        // Report no run: older servers would take the login session for a key, and its next purchase for a duplicate.
+        // Report that the request did not run: older servers would mistake the login session for an idempotency key,
+        // and the session's next purchase for a duplicate.
         (observation.ran, observation.failed) = (false, false);
         return;
     }
@@ -57,8 +59,9 @@ pub fn describe(observation: &mut Observation, run: &ObservedRun) {
         });
 }
 
-/// What an older filter has reported at `now`, with the names of the records. It has not sent the client's key, so
-/// the key and its order get a record each. `execution` must be new.
+/// Converts an older filter's `observation`, received at `now`, into observed requests and their records' ids.
+/// Such a filter does not send the client's key, so the key and its order get a record each. `execution` must
+/// be an unused id.
 #[must_use]
 pub fn runs(
     observation: &Observation,
@@ -73,8 +76,8 @@ pub fn runs(
             u16::try_from(observation.status).ok().filter(|status| (200..600).contains(status));
         let at = StoreTime(now.0.saturating_sub(observation.ago_us));
         let mut run = ObservedRun::of_digest(subject, digest, status, observation.ttl_us, at);
-        // An older filter does not report a redirect's target, so the same content may follow the
-        // redirect to any address.
+        // An older filter does not report a redirect's target, so a request with the same content counts as following
+        // the redirect, whatever its URL.
         let content = observation.content.as_slice().try_into().unwrap_or_default();
         match &mut run.result {
             Ok(outcome) if observation.redirects => {
@@ -83,8 +86,8 @@ pub fn runs(
             Err(fail) if observation.failed => fail.status = Some(500),
             Ok(_) | Err(_) => {}
         }
-        // Assume the weakest `on_ambiguous`, since a record keeps the strictest. Only the report of an unknown outcome
-        // shows whether the rule blocks retries.
+        // Assume the most permissive `on_ambiguous`, since a record keeps the strictest value that it has seen. An
+        // older filter reveals whether its rule blocks retries only when it reports an unknown outcome.
         if observation.may_rerun || status.is_some() {
             run.claim.terms.on_ambiguous = OnAmbiguous::Reexecute;
         }
@@ -100,7 +103,7 @@ pub fn runs(
     if let Some(order) = &observation.order
         && matches!(order.result(), OrderResult::Paid | OrderResult::Unknown)
     {
-        // The order's identity stands in for its digest, until the first claim supplies the real one.
+        // Use the order's storage key as a placeholder for the digest of its id, until the first claim supplies that.
         let subject = Subject {
             label: order.label.clone(),
             order: order.identity.as_slice().try_into().ok().map(OrderDigest),

@@ -1,7 +1,8 @@
 //! What a gateway reports about a request in observe mode, besides its claim and its result.
 //!
-//! [`crate::transition::observed`] decides what enforcing would have done with those. This module has what no record
-//! can show: Envoy's own retries, requests that only look alike, and why a result may not be what enforcing would get.
+//! From claim and result, [`crate::transition::observed`] decides what enforce mode would have done. This
+//! module covers what no record can show: Envoy's own retries, identical requests that share no key, and why
+//! enforce mode might have got another result.
 
 pub mod deprecated;
 
@@ -23,7 +24,7 @@ pub const ALIKE_US: u64 = 60_000_000;
 /// latency, and the time since the server's last contact with the store.
 const CLOCKS_DIFFER_US: u64 = 5_000_000;
 
-/// Who has sent a response through Envoy's router.
+/// Who produced a response in observe mode: the upstream, another filter, or Envoy itself.
 #[must_use]
 pub fn origin(response: &UpstreamResponse<'_>) -> Origin {
     let origin = classify::origin(Route::Internal, response);
@@ -42,7 +43,7 @@ pub fn is_resent(response: &UpstreamResponse<'_>) -> bool {
         && origin(&UpstreamResponse { attempts: Some(b"1"), ..*response }) != Origin::NeverSent
 }
 
-/// Why an enforcing gateway might not have got this `response`, which has taken `duration_us`.
+/// Why enforce mode might have got another result than this observe-mode `response`, which took `duration_us`.
 #[must_use]
 pub fn cannot_tell(
     response: &UpstreamResponse<'_>,
@@ -52,7 +53,8 @@ pub fn cannot_tell(
     if response.was_retried() {
         return Some(CannotTell::EnvoyRetried);
     }
-    // In attached mode, the client's own request goes to the service, whether the rule observes or enforces.
+    // Attached mode forwards the client's own request instead of making a separate call, so observe mode and
+    // enforce mode get the same response.
     let Execute::Detached { timeout_ms, .. } = rule.execute else { return None };
     let is_unanswered = origin(response) == Origin::Unknown;
     if is_unanswered && response.details.is_some_and(is_ended_by_client) {
@@ -63,11 +65,11 @@ pub fn cannot_tell(
 }
 
 impl ObservedRun {
-    /// Converts the run's times to the store's clock. The report arrived at `now`, and says that
-    /// the run ended `ago_us` earlier.
+    /// Converts an observed request's start and end to the store's clock. The gateway's report arrived at `now`,
+    /// and says that the request ended `ago_us` earlier.
     ///
-    /// A gateway's own clock counts unless it is clearly wrong. Otherwise the varying latency of reports would make
-    /// requests overlap that have followed each other.
+    /// The gateway's timestamps are kept unless they are clearly wrong. Otherwise the varying latency of reports
+    /// would make consecutive requests seem to overlap.
     pub fn move_to_store_clock(&mut self, now: StoreTime, ago_us: u64) {
         let estimate = now.0.saturating_sub(ago_us);
         if estimate.abs_diff(self.ended_at.0) > CLOCKS_DIFFER_US {
@@ -94,7 +96,7 @@ impl Observation {
     }
 }
 
-/// The name of a request by its client and its content.
+/// A digest of client and fingerprint, which identifies a request regardless of its idempotency key.
 #[must_use]
 pub fn name_by_content(client: &Identity, fingerprint: &[u8; 32]) -> [u8; 32] {
     framed_digest([&client.0[..], fingerprint])

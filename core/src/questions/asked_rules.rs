@@ -8,11 +8,12 @@ use crate::record::OnAmbiguous;
 pub struct AskedRule {
     /// The service's URL that says whether a request took effect.
     pub url: String,
-    /// Whether the service's answers are only shown to operators, and decide no key.
+    /// Whether this is a dry run: operators see what the service says about unknown outcomes, but no key changes.
     pub is_trial: bool,
 }
 
-/// A server's settings `ask` and `ask_trial`. By default, the server asks about no rule.
+/// The URLs at which a server asks the service about each rule's unknown outcomes, from the settings `ask` and
+/// `ask_trial`. Empty by default.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AskedRules {
     entries: Vec<Entry>,
@@ -20,13 +21,14 @@ pub struct AskedRules {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Entry {
-    /// `None` stands for all namespaces that have no entry of their own for the rule.
+    /// The namespace in which the rule uses this `ask` URL. `None` means every namespace without a URL of its own.
     namespace: Option<String>,
     rule: String,
     asked: AskedRule,
 }
 
-/// Why a value of `ask` or `ask_trial` is invalid. It never repeats an address, which can contain a secret.
+/// Why a value of the setting `ask` or `ask_trial` is invalid. The error omits the URL, which can contain a
+/// secret.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AskedRuleError {
     /// The value does not begin with a rule's name and `=`.
@@ -35,15 +37,15 @@ pub enum AskedRuleError {
          namespace"
     )]
     InvalidName,
-    /// The value has `*` in place of a name.
+    /// The `RULE=URL` setting has `*` in place of a rule or a namespace.
     #[error("`*` does not stand for all rules or namespaces. Write one `RULE=URL` for each rule")]
     Wildcard,
-    /// The address of this rule is not a URL for HTTP.
+    /// The URL for asking the service about this rule's unknown outcomes is not an HTTP or HTTPS URL.
     #[error(
         "the address for `{0}` is invalid. Write a URL that begins with `https://` or `http://`"
     )]
     InvalidUrl(String),
-    /// This rule has an address already.
+    /// This rule already has a URL for asking the service about unknown outcomes.
     #[error("`{0}` has two addresses. Name each rule once, either for asking or for a trial")]
     Repeated(String),
 }
@@ -67,11 +69,11 @@ impl AskedRules {
         Ok(rules)
     }
 
-    /// Adds one value. The first `/` ends the namespace, so the rule `v1/pay` is written `default/v1/pay=URL`.
-    /// A rule whose name begins with `/`, as a path does, needs no namespace.
+    /// Adds one `RULE=URL` or `NAMESPACE/RULE=URL` setting. The first `/` ends the namespace, so the rule `v1/pay`
+    /// is written `default/v1/pay=URL`. A rule whose name begins with `/`, as a path does, needs no namespace.
     ///
     /// # Errors
-    /// If the value has another form, or its rule has an address already.
+    /// If `value` has another form, or its rule already has a URL.
     pub fn add(&mut self, value: &str, is_trial: bool) -> Result<(), AskedRuleError> {
         let (name, url) = value.split_once('=').ok_or(AskedRuleError::InvalidName)?;
         let (namespace, rule) = match name.split_once('/') {
@@ -107,7 +109,7 @@ impl AskedRules {
         self.entry(Some(namespace), rule).or_else(|| self.entry(None, rule))
     }
 
-    /// Whether the service's answers decide the keys of `rule` in `namespace`.
+    /// Whether unknown outcomes under `rule` in `namespace` are resolved by asking the service.
     #[must_use]
     pub fn decides(&self, namespace: &str, rule: &str) -> bool {
         self.find(namespace, rule).is_some_and(|asked| !asked.is_trial)
@@ -119,17 +121,18 @@ impl AskedRules {
         self.entries.is_empty()
     }
 
-    /// All addresses, in the order of the settings.
+    /// All URLs for asking the service about unknown outcomes, in the order in which they were configured.
     pub fn addresses(&self) -> impl Iterator<Item = &AskedRule> {
         self.entries.iter().map(|entry| &entry.asked)
     }
 
-    /// Each rule's namespace if it has one, its name, and its address.
+    /// Each rule's namespace if it has one, its name, and its URL for asking the service about unknown outcomes.
     pub fn rules(&self) -> impl Iterator<Item = (Option<&str>, &str, &AskedRule)> {
         self.entries.iter().map(|it| (it.namespace.as_deref(), it.rule.as_str(), &it.asked))
     }
 
-    /// The names of the rules whose keys the service decides, in at least one namespace. A name can repeat.
+    /// The names of the rules whose unknown outcomes are resolved by asking the service, in at least one namespace.
+    /// A name can repeat.
     pub fn deciding_rules(&self) -> impl Iterator<Item = &str> {
         self.entries.iter().filter(|entry| !entry.asked.is_trial).map(|entry| entry.rule.as_str())
     }
@@ -142,17 +145,19 @@ impl AskedRules {
 }
 
 impl Reply {
-    /// Turns `ask` into `hold` in this reply, for a server that does not let the service [decide](AskedRules::decides)
-    /// the rule's keys. Otherwise a client would come back for an answer that nobody asks for.
+    /// Changes this reply from `ask` (the service resolves an unknown outcome) to `hold` (an operator does), for a
+    /// server that does not let the service [decide](AskedRules::decides) the rule's keys. Otherwise the client
+    /// would keep retrying for an outcome that nobody looks up.
     ///
-    /// The record keeps its stored settings, so the server asks about the key once it has an address.
+    /// The record keeps its stored settings, so the server asks the service once the rule has a URL for that.
     pub fn hold_instead_of_asking(&mut self) {
         if let Self::NotClaimed(verdict) | Self::Fenced(verdict) = self
             && let Verdict::Asking { last_status } = *verdict
         {
             *verdict = Verdict::Held { last_status };
         }
-        // The gateway chooses the first response to an unknown outcome by these settings.
+        // Change a granted claim's `on_ambiguous` too: the gateway uses it for its first response to an unknown
+        // outcome.
         if let Self::Claimed(claimed) = self
             && claimed.terms.on_ambiguous == OnAmbiguous::Ask
         {

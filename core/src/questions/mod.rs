@@ -1,11 +1,11 @@
 //! When a server asks the service what became of a request, under `on_ambiguous: ask`.
 //!
-//! The key `order-7` gets a 503 at 12:00, and is held. The server asks at once, and then with growing
+//! The key `order-7` gets a 503 at 12:00, so its outcome is unknown. The server asks at once, then with growing
 //! pauses. Meanwhile retries are told to come back. If no answer has decided the key by 12:30, the key is
 //! overdue: the server tells a person, and retries hear that the outcome is unknown. But it goes on asking, once a
-//! minute, for as long as the key is held.
+//! minute, for as long as the unknown outcome blocks the key.
 //!
-//! The service is never asked about a request from observe mode, because that request had no derived key and no fence.
+//! The service is never asked about an observe-mode request, which had no derived key and no fencing token.
 
 mod asked_rules;
 
@@ -22,11 +22,11 @@ pub const PATIENCE_US: u64 = 30 * 60 * 1_000_000;
 
 const FIRST_PAUSE_US: u64 = 1_000_000;
 
-/// The longest backoff between questions to the service, so that clients have their result within a
-/// minute after the service is back.
+/// The longest backoff when polling the service about an unknown outcome, so that clients have their result
+/// within a minute after the service is back.
 const LONGEST_PAUSE_US: u64 = 20_000_000;
 
-/// The pause between two questions to the service about a key that is still undecided after `PATIENCE_US`.
+/// The interval for polling the service about a key whose outcome is still unknown after `PATIENCE_US`.
 const OVERDUE_PAUSE_US: u64 = 60_000_000;
 
 /// Why the outcome of a key is unknown.
@@ -63,28 +63,30 @@ impl UnknownOutcome {
         now >= self.ask_from
     }
 
-    /// Whether the key has waited so long at `now` that a person should look at it.
+    /// Whether the key's outcome has been unknown for so long at `now` that an operator should look at it.
     #[must_use]
     pub fn is_overdue(&self, now: StoreTime) -> bool {
         now >= self.ask_from.plus(PATIENCE_US)
     }
 
-    /// The pause before the service is asked again, after question number `count` has decided nothing at `now`, in µs.
+    /// The pause before the service is polled again, if the outcome is unknown after `count` polls at `now`, in µs.
     #[must_use]
     pub fn pause_after_question_us(&self, count: u32, now: StoreTime) -> u64 {
         if self.is_overdue(now) { OVERDUE_PAUSE_US } else { pause_us(count) }
     }
 }
 
-/// The backoff after `count` questions to the service that have decided nothing, in µs: 1 s, 2 s, 4 s, at most 20 s.
+/// The backoff after `count` polls of the service have left an outcome unknown, in µs: 1 s, 2 s, 4 s, at most
+/// 20 s.
 #[must_use]
 pub fn pause_us(count: u32) -> u64 {
     let factor = 2_u64.saturating_pow(count.saturating_sub(1));
     FIRST_PAUSE_US.saturating_mul(factor).min(LONGEST_PAUSE_US)
 }
 
-/// The pause before the retry when the service has said "not done" about `count` attempts in a row, in µs: none, 1 s, 2
-/// s, and at most 20 s. Such attempts have no other limit, so an outage of any length needs no person.
+/// The pause before a retry after the service has reported `count` attempts in a row as not done, in µs: none,
+/// 1 s, 2 s, and at most 20 s. The number of such attempts is unlimited, so even a long outage needs no
+/// operator.
 #[must_use]
 pub fn pause_after_close_us(count: u32) -> u64 {
     count.checked_sub(1).filter(|repeats| *repeats > 0).map_or(0, pause_us)
@@ -118,8 +120,8 @@ impl Record {
         Some(UnknownOutcome { reason, last_status, since, ask_from })
     }
 
-    /// Whether the key waits for the service's answer, and not for a person. That ends in time even if
-    /// no server asks. A server without an address for the key's rule must not rely on this.
+    /// Whether the key waits for the service, and not an operator, to resolve its unknown outcome. The wait times
+    /// out even if no server asks the service. A server without an `ask` URL for the rule must not rely on this.
     #[must_use]
     pub fn is_being_asked_about(&self, now: StoreTime, resumed_at: StoreTime) -> bool {
         self.terms.on_ambiguous == OnAmbiguous::Ask

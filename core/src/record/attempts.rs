@@ -1,4 +1,5 @@
-//! What is known about each attempt of a key. [`crate::standing`] says what that means.
+//! What is known about each attempt of a key. From that, [`crate::standing`] decides whether the key took
+//! effect.
 
 use crate::record::{Fence, HISTORY_MAX};
 use crate::time::StoreTime;
@@ -15,7 +16,8 @@ pub enum Fate {
     NoEffect,
     /// The service has refused the attempt for good.
     Declined,
-    /// The attempt may have done a part of the work, and the service has asked for the key's next request.
+    /// The attempt may have done a part of the work, and the service has asked for another request with the same
+    /// key.
     Partial,
     /// The attempt has ended, and may have had an effect.
     Unknown,
@@ -26,7 +28,7 @@ pub enum Fate {
 /// What its gateway has reported about an attempt's call to the service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Call {
-    /// Nothing was reported: the gateway was lost, or the key has moved on without its report.
+    /// The gateway has not reported how the call ended: it lost its lease, or the key changed state first.
     Unreported,
     /// The call has timed out, and the gateway listens for a late answer.
     Open {
@@ -44,7 +46,7 @@ pub enum Call {
 pub enum ClearedBy {
     /// An operator, who has released the key or resolved it as failed.
     Operator,
-    /// The service, which has also promised that the attempt never takes effect.
+    /// The service has declared that the attempt had no effect, and has promised that it never will.
     Service,
 }
 
@@ -65,7 +67,8 @@ pub struct Attempt {
     pub at: StoreTime,
     /// Who has declared that the attempt had no effect, which overrides `fate`. A later success unsets this.
     pub cleared_by: Option<ClearedBy>,
-    /// The status that the service named when it was asked about this attempt and said "done". `None` for a refusal.
+    /// The HTTP status that the service reported when it confirmed this attempt as done. `None` if the service
+    /// reported that it had refused the request.
     pub said_done: Option<u16>,
     /// Whether the attempt's response contradicted the key's result at that time, or the service's "not done".
     pub contradicts_result: bool,
@@ -76,9 +79,11 @@ pub struct Attempt {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Attempts {
     list: Vec<Attempt>,
-    /// Whether the key has ever blocked its retries. Each further attempt then looks at the order's other keys.
+    /// Whether the key's retries were ever blocked. If so, each further attempt first checks whether another key
+    /// has paid the order.
     pub was_held: bool,
-    /// When an operator released the key although other keys may have paid its order. Only their later activity counts.
+    /// When an operator released the key although other keys may have paid its order. Only what those keys do after
+    /// this time can block the key's retry.
     pub other_keys_accepted_at: StoreTime,
 }
 
@@ -97,7 +102,8 @@ impl Fate {
 }
 
 impl Call {
-    /// Reports can be repeated and reordered, so a report counts only if its progress is higher than the stored one.
+    /// Ranks how far the call to the service has progressed. A gateway's updates can be repeated and reordered, so
+    /// an update applies only if it ranks higher than the stored state.
     pub(crate) const fn progress(self) -> u8 {
         match self {
             Self::Unreported => 0,
@@ -147,8 +153,8 @@ impl Attempt {
             .then(|| last_contact.plus(SERVICE_WORKS_US))
     }
 
-    /// Whether the gateway's call may still be open, even after the service's "not done". False if an operator has
-    /// cleared the attempt while it may still run, because the operator has accepted that risk.
+    /// Whether the gateway's call may still be open, even after the service has reported the attempt as not done.
+    /// False if an operator has accepted that risk, by declaring that an attempt which may still run had no effect.
     #[must_use]
     pub fn may_be_open(&self, now: StoreTime) -> bool {
         let is_accepted = self.cleared_by == Some(ClearedBy::Operator)
@@ -177,14 +183,14 @@ impl Attempts {
         self.list.iter()
     }
 
-    /// The attempt with this fence.
+    /// The attempt with this fencing token.
     #[must_use]
     pub fn get(&self, fence: Fence) -> Option<&Attempt> {
         self.list.iter().find(|attempt| attempt.fence == fence)
     }
 
-    /// Adds `attempt`, or replaces the attempt with the same fence. At [`HISTORY_MAX`] entries, evicts the least
-    /// important attempt, oldest first.
+    /// Adds `attempt` to the key's history, or replaces the attempt with the same fencing token. At [`HISTORY_MAX`]
+    /// attempts, evicts the least important one, oldest first.
     pub fn put(&mut self, attempt: Attempt) {
         self.remove(attempt.fence);
         if self.list.len() >= HISTORY_MAX {

@@ -27,7 +27,7 @@ impl Counter {
         Self::ExpiredUnresolved,
     ];
 
-    /// The name in stores, metrics and the API.
+    /// The counter's name in stores, metrics and the API.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -43,15 +43,15 @@ impl Counter {
 /// How often each [`Counter`] has counted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Counts {
-    /// [`Counter::Restored`].
+    /// How many records the store lost and their executions restored: [`Counter::Restored`].
     pub restored: u64,
-    /// [`Counter::SuspectedDuplicates`].
+    /// How many executions may have been duplicates: [`Counter::SuspectedDuplicates`].
     pub suspected_duplicates: u64,
-    /// [`Counter::TakeOvers`].
+    /// How often a retry took over from an execution that had lost its lease: [`Counter::TakeOvers`].
     pub take_overs: u64,
-    /// [`Counter::Holds`].
+    /// How often an unknown outcome has blocked a key's retries: [`Counter::Holds`].
     pub holds: u64,
-    /// [`Counter::ExpiredUnresolved`].
+    /// How many records expired before their outcome was known: [`Counter::ExpiredUnresolved`].
     pub expired_unresolved: u64,
 }
 
@@ -80,7 +80,7 @@ impl Counts {
         *slot = slot.saturating_add(n);
     }
 
-    /// Adds all of `other`.
+    /// Adds each count in `other` to the same counter in `self`.
     pub fn add_all(&mut self, other: &Self) {
         for counter in Counter::ALL {
             self.add(counter, other.get(counter));

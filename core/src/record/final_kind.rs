@@ -1,6 +1,7 @@
 //! Whether a stored result is a success, a failure, or unclear. [`crate::http::classify`] decides that once.
 
-/// The meaning of a final answer. The same key gets a replay of each kind.
+/// What a final response means, such as succeeded or declined. Every kind is replayed to retries of the same
+/// key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum FinalKind {
     /// The request is done.

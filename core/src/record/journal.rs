@@ -43,24 +43,25 @@ pub struct ObservedRun {
 pub enum CannotTell {
     /// The client hung up. An enforcing gateway would have waited for the answer.
     HungUp,
-    /// The route's timeout or the rule's has passed. Enforcing has only the rule's, and listens for late answers.
+    /// The request exceeded the Envoy route's timeout or the rule's. In enforce mode, only the rule's timeout
+    /// applies, and the gateway still waits for a late response.
     Timeout,
-    /// A body that matters was too large to copy, or has an unknown encoding.
+    /// The body is needed to classify the response, but was too large to copy, or has an unknown encoding.
     UnreadableBody,
     /// Envoy sent the request again, and does not show the first answer.
     EnvoyRetried,
     /// Under `on_ambiguous: ask`, the server would have asked the service, whose answer is unknown.
     ServiceDecides,
-    /// The key was stored under another rule, name or spelling of the host.
+    /// The key was stored under another rule, under another storage key, or with the host spelled differently.
     RuleChanged,
     /// There were more retries than a retry budget's guaranteed minimum.
     RetryBudget,
-    /// The gateway's report was lost.
+    /// The gateway's report of an observe-mode request was lost before it reached the store.
     ReportLost,
 }
 
 impl CannotTell {
-    /// The reason's name in the admin API.
+    /// The admin API's name for this reason why observe mode cannot predict the result of enforce mode.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -83,8 +84,9 @@ impl Record {
         self.execution == ExecutionId::OBSERVED
     }
 
-    /// The idempotency key that the service got. In observe mode that is the client's own key, which is empty once the
-    /// record no longer has it. An order's request without a key still needs a name, and has its derived key.
+    /// The idempotency key that the service got. In observe mode that is the client's own key, or empty once the
+    /// record no longer has it. For an order's request without a key, returns the key that the gateway derived, so
+    /// that the request still has an identifier.
     #[must_use]
     pub fn upstream_key(&self) -> &str {
         let has_clients_key =
@@ -92,8 +94,8 @@ impl Record {
         if has_clients_key { &self.subject.key } else { &self.candidate.derived_key }
     }
 
-    /// The upstream key for logs and lists. Empty in observe mode outside an order: there it is the client's own key,
-    /// which decrypts responses.
+    /// The idempotency key that the service got, if it is safe to log and display. Empty in observe mode unless the
+    /// record is an order: the service then got the client's own key, which can decrypt stored responses.
     #[must_use]
     pub fn loggable_upstream_key(&self) -> &str {
         if self.is_observed() && !self.is_order() { "" } else { self.upstream_key() }

@@ -20,14 +20,14 @@ pub enum Stored {
 pub struct Mark {
     /// When the placeholder expires.
     pub until: StoreTime,
-    /// Why the name is taken.
+    /// Why the store has this placeholder instead of a record.
     pub kind: MarkKind,
 }
 
 /// Why a name in the store has a placeholder instead of a record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MarkKind {
-    /// The key's record belongs under this other name.
+    /// The key's record belongs under this other name in the store.
     Moved(Identity),
     /// The key belongs to an order.
     Order {
@@ -38,7 +38,8 @@ pub enum MarkKind {
     },
     /// A version up to 0.5.0 has let the request pass in observe mode. See [`crate::transition::observed::deprecated`].
     Observed {
-        /// The gateway's namespace. Reports have no key, so a server cannot check that the name belongs to it.
+        /// The gateway's namespace. The gateway sent only the key's digest, so a server cannot check that the key is in
+        /// this namespace.
         namespace: String,
         /// The keyed digest of the request.
         fingerprint: Vec<u8>,

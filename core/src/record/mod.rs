@@ -39,8 +39,8 @@ pub const HISTORY_MAX: usize = 16;
 /// How many redirects a key can follow.
 pub const HOPS_MAX: usize = 5;
 
-/// A record can be deleted this long after it last changed. Servers' clocks differ by less, so the
-/// key's next fence is above the last one.
+/// A record can be deleted this long after it last changed. Servers' clocks differ by less, so the key's next
+/// fencing token, which comes from the clock, is above the last one.
 pub const REST_US: u64 = 5_000_000;
 
 /// The id of one execution: 128 random bits, chosen by the gateway. Each id is granted at most one claim.
@@ -52,8 +52,8 @@ impl ExecutionId {
     pub const OBSERVED: Self = Self([0; 16]);
 }
 
-/// Orders a key's executions: rises with each claim and never restarts, also over `Forget` and
-/// retention, since it is at least the store's clock in microseconds.
+/// A fencing token, which orders a key's executions. It rises with each claim, even after the key was deleted
+/// or has expired, since it is at least the store's clock in microseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Fence(pub u64);
 
@@ -124,7 +124,8 @@ pub struct Terms {
 /// The limits for unauthenticated requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Strangers {
-    /// How many keys without a success the rule keeps of each kind (refused, failed, held), at least 1.
+    /// How many unauthenticated keys without a success the rule keeps, at least 1. The limit applies separately to
+    /// keys that were refused, have failed, or block their retries.
     pub keys_max: u32,
     /// Whether the rule surely has no authentication. Otherwise it may guard payments behind an
     /// authentication that the filter cannot see.
@@ -167,7 +168,8 @@ pub struct Subject {
     pub request_id: String,
     /// The user's own name for the operation, such as an order number. Empty if it has none.
     pub label: String,
-    /// Under `once_per`: the order, which then names the record. `key` is empty for a request without one.
+    /// Under `once_per`: the order's digest, by which the record is stored. `key` is empty if the request has no
+    /// key.
     pub order: Option<OrderDigest>,
     /// If the order has a UUID with capitals: its digest with that UUID in lower case.
     pub lower_case_order: Option<Box<OrderDigest>>,
@@ -175,8 +177,8 @@ pub struct Subject {
     pub is_session: bool,
     /// Set if `client` or `key` is a credential, which is stored only as a keyed digest.
     pub mask: Option<Box<mask::Mask>>,
-    /// The rule's `outcomes` as JSON, if a status alone does not tell a success. A record with a clear result no
-    /// longer needs them, and has an empty text.
+    /// The rule's `outcomes` setting as JSON, if the HTTP status alone does not identify a success. Set to an empty
+    /// string once the record has a clear result, and no longer needs the setting.
     pub outcomes: Option<Box<str>>,
 }
 
@@ -306,9 +308,9 @@ impl Sealed {
 /// A redirect, as keyed digests of the [request and its address](crate::request::redirect::Delivery) before and after.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Redirect {
-    /// The request that was redirected.
+    /// The keyed digest of the request that was redirected.
     pub from: [u8; 32],
-    /// The same request at the `Location`.
+    /// The keyed digest of the same request, sent to the redirect's `Location`.
     pub to: [u8; 32],
 }
 
@@ -341,15 +343,15 @@ pub struct Record {
     pub execution: ExecutionId,
     /// The gateway that runs or ran the latest execution.
     pub gateway: String,
-    /// The latest execution's fence.
+    /// The latest execution's fencing token, which rises with each claim.
     pub fence: Fence,
     /// The latest execution's number, from 1.
     pub attempt: u32,
     /// How many executions have reached the service since the last release, apart from those that it turned away.
     pub sent: u32,
-    /// Starts at 1, and rises with every transition except a renewal or a keep. Operators compare fence and
-    /// revision. That pair never repeats: a new record has a higher fence, and a restored one takes
-    /// its revision from the clock.
+    /// Starts at 1, and rises with every transition except an extension of the lease or of the retention. An
+    /// operator's change must match both fencing token and revision. That pair never repeats: a new record has a
+    /// higher token, and a record restored after data loss takes its revision from the clock.
     pub revision: u64,
     /// When the key was first claimed.
     pub created_at: StoreTime,
@@ -359,8 +361,8 @@ pub struct Record {
     pub history: History,
     /// The key's state.
     pub state: State,
-    /// The key's redirects, and whether it is bound to its request. `None` if the record was restored, or an older
-    /// version wrote it. Then no other request can take the key.
+    /// The key's redirects, and whether other requests are barred from taking the key. `None` if the record was
+    /// restored after data loss, or an older version wrote it. Then no other request can take the key.
     pub trail: Option<Trail>,
     /// What the key's attempts have done.
     pub attempts: Attempts,
@@ -369,13 +371,14 @@ pub struct Record {
     /// How many of the `sent` attempts the service has closed: it has promised that they never take effect.
     /// They do not count towards `attempts_max`.
     pub closed: u32,
-    /// Set if the record is an [order], or one of its tries.
+    /// Set if this is the record of an [order], or of one key that has tried to pay it.
     pub of_order: Option<Box<Try>>,
     /// The key's latest requests in observe mode. Set only if such a request made the last change.
     pub journal: Option<Box<Journal>>,
 }
 
-/// The key's redirects, and whether it is bound to its request. Unlike `sent` and the history, this never shrinks.
+/// The key's redirects, and whether other requests are barred from taking the key. Unlike `sent` and the list
+/// of past executions, this never shrinks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Trail {
     /// Whether the service may have stored the key for this request. If so, no other request gets
@@ -428,7 +431,7 @@ pub enum State {
     Held {
         /// The upstream's last status, if it gave one.
         last_status: Option<u16>,
-        /// Whether the key is held because its lease expired, so that its gateway may still report the outcome.
+        /// Whether retries are blocked because the lease expired. If so, the gateway may still report the outcome.
         lost_lease: bool,
     },
 }
@@ -438,7 +441,7 @@ pub enum State {
 pub struct Past {
     /// The execution's id.
     pub execution: ExecutionId,
-    /// The execution's fence.
+    /// The execution's fencing token.
     pub fence: Fence,
     /// Whether the execution was counted as a suspected duplicate. Each is counted once.
     pub suspected: bool,

@@ -43,20 +43,22 @@ pub(crate) fn is_uuid(value: &[u8]) -> bool {
 /// What an order knows about one key's try to pay it, besides that key's record.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Try {
-    /// The name of the client's key. `None` for a request without a key.
+    /// The digest that identifies the client's key in the store. `None` for a request without a key.
     pub key: Option<Identity>,
-    /// Set while the order is held only to block its other keys: the state that retries with this key still see.
+    /// The state that retries with this key still see. Set while the order is held for an operator only to block
+    /// the order's other keys.
     pub own_state: Option<State>,
     /// Whether the service has said that this payment has failed after all.
     pub is_reopened: bool,
-    /// The records of the other keys that have tried to pay the order, oldest first. Only the current try has them.
+    /// The records of the other keys that have tried to pay the order, oldest first. Set only in the order's
+    /// top-level record.
     pub earlier: Vec<Record>,
-    /// How many of the order's declined tries have expired. Only the current try has this count.
+    /// How many of the order's declined payments have expired. Set only in the order's top-level record.
     pub dropped_declines: u32,
 }
 
 impl Try {
-    /// The order's part of a new record. `None` unless `subject` names an order.
+    /// The order-specific fields of a new record. `None` unless `subject` names an order.
     pub(crate) fn new(subject: &Subject) -> Option<Box<Self>> {
         subject.order.map(|_| Box::new(Self { key: Identity::of_key(subject), ..Self::default() }))
     }
@@ -67,7 +69,7 @@ impl Identity {
     #[must_use]
     pub fn of(subject: &Subject) -> Self {
         let Some(OrderDigest(order)) = &subject.order else { return Self::of_plain_key(subject) };
-        // Keys are never empty, so the empty part prevents a collision with a key's identity.
+        // Hash an empty string in place of the key. Keys are never empty, so an order's identity cannot equal a key's.
         subject.unmasked(Self(framed_digest([
             subject.namespace.as_bytes(),
             subject.client.as_bytes(),
@@ -111,7 +113,7 @@ impl Subject {
 }
 
 impl Record {
-    /// Whether the record is an order, or one of an order's tries.
+    /// Whether this is the record of an order, or of one key that has tried to pay an order.
     #[must_use]
     pub const fn is_order(&self) -> bool {
         self.of_order.is_some()
@@ -122,39 +124,42 @@ impl Record {
         self.of_order.iter().flat_map(|current| &current.earlier).chain([self])
     }
 
-    /// The identity of the key that made this try to pay an order. `None` without a key, or outside an order.
+    /// The identity of this record's own key within its order. `None` without a key, or outside an order.
     #[must_use]
     pub fn try_key(&self) -> Option<Identity> {
         self.of_order.as_ref()?.key
     }
 
-    /// Whether the service has said that this try's payment has failed after all.
+    /// Whether the service has said that this key's payment has failed after all.
     #[must_use]
     pub fn is_reopened(&self) -> bool {
         self.of_order.as_ref().is_some_and(|facts| facts.is_reopened)
     }
 
-    /// The order's try that has made the attempt with `fence`, or else its current try.
+    /// The record of the order's key whose attempt had the fencing token `fence`, or else `self`.
     #[must_use]
     pub fn try_with_fence(&self, fence: Fence) -> &Self {
         let has_fence = |tried: &&Self| tried.fence == fence || tried.attempts.get(fence).is_some();
         self.tries().rfind(has_fence).unwrap_or(self)
     }
 
-    /// The highest fence of all the order's tries. An earlier try becomes the current one again if it succeeds late.
+    /// The highest fencing token of all the order's keys. The current key may not have it, because an earlier key
+    /// becomes the current one again if it succeeds late.
     #[must_use]
     pub fn latest_fence(&self) -> Fence {
         self.tries().map(|tried| tried.fence).max().unwrap_or(self.fence)
     }
 
-    /// Whether the key of `execution` has a result. Its order may be open again, for another key or as a stuck one.
+    /// Whether the key of `execution` has a result, even if its order has passed to another key or needs an
+    /// operator.
     #[must_use]
     pub fn has_result_for(&self, execution: ExecutionId) -> bool {
         let tried = self.tries().rfind(|tried| tried.knows(execution)).unwrap_or(self);
         matches!(tried.own_state(), State::Completed { .. })
     }
 
-    /// The state that retries with this record's key see. It ignores a hold that only blocks the order's other keys.
+    /// The state that retries with this record's key see. It differs from `state` while the order is held for an
+    /// operator only to block the order's other keys.
     #[must_use]
     pub fn own_state(&self) -> &State {
         self.of_order.as_ref().and_then(|facts| facts.own_state.as_ref()).unwrap_or(&self.state)

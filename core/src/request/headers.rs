@@ -223,7 +223,7 @@ pub fn with_derived_key(
     let standard: &[&str] = match rule.key.upstream {
         UpstreamKey::Derived => &[ours::KEY],
         UpstreamKey::Operation => &[ours::OPERATION],
-        // Send both headers: the key's first attempt ran before the rule changed, under `Derived` or `Operation`.
+        // Send the derived key in both headers. The first attempt ran before the rule changed, and used one of them.
         UpstreamKey::Client => &[ours::KEY, ours::OPERATION],
     };
     let mut headers: Vec<_> =

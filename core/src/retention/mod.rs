@@ -20,14 +20,14 @@ use crate::time::StoreTime;
 /// A key whose next retry runs, so that it needs no operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Waiting {
-    /// One of the key's attempts may have had an effect, so a payment provider's export can name the key.
+    /// One of the key's attempts may have had an effect, so its payment can appear in a payment provider's export.
     Unconfirmed,
     /// None of the key's attempts did anything, as after a 401 or a 429.
     WithoutEffect,
 }
 
 impl Record {
-    /// When retention ends and the key is absent again. An order stays for as long as any of its tries.
+    /// When retention ends and the key is absent again. An order stays as long as any key that has tried to pay it.
     #[must_use]
     pub fn expires_at(&self) -> StoreTime {
         self.tries().map(Self::try_expires_at).max().unwrap_or_default()
@@ -144,7 +144,8 @@ impl Record {
         }
     }
 
-    /// Whether the key is held, or would be if its lease expired. A running key's retention begins only at that point.
+    /// Whether the key is held for an operator, or would be if its lease expired. A running key's retention begins
+    /// only when its lease expires.
     fn is_held_or_would_be(&self) -> bool {
         match self.state {
             State::Held { .. } => true,
@@ -160,7 +161,8 @@ impl Record {
 
 impl Record {
     /// Whether a claim in `namespace` must respect this record. A request from observe mode is ignored if it had no
-    /// effect, or if it is from another namespace, since older filters report only a name.
+    /// effect, or is from another namespace: older filters report only a key's digest, which a server cannot
+    /// verify.
     pub(crate) fn counts_in(&self, namespace: &str) -> bool {
         self.tries().any(|tried| tried.try_counts_in(namespace))
     }
@@ -172,7 +174,8 @@ impl Record {
 }
 
 impl Stored {
-    /// Whether this record or placeholder is unexpired and applies to a key in `namespace`. Otherwise the name is free.
+    /// Whether this record or placeholder is unexpired and applies to a key in `namespace`. If not, it counts as
+    /// absent.
     #[must_use]
     pub fn counts(&self, namespace: &str, now: StoreTime, is_clock_in_doubt: bool) -> bool {
         match self {

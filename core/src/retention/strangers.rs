@@ -56,7 +56,7 @@ impl Strangers {
 }
 
 impl Leftover {
-    /// The kind's name in metrics.
+    /// The name of this kind of unauthenticated key in metrics.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -70,7 +70,8 @@ impl Leftover {
 /// Whether a final response says that the service has refused a webhook event. A timeout such as 408 does not.
 #[must_use]
 pub fn is_event_refusal(status: u16, is_success: bool) -> bool {
-    // A 303 may lead to a login page. Any other success with a 3xx or 4xx status was declared explicitly.
+    // A 303 may lead to a login page, so it does not confirm the webhook. Any other 3xx or 4xx counts as a success
+    // only if it was explicitly declared one.
     let is_confirmed = is_success && status != 303;
     (300..500).contains(&status) && !may_hide_success(status) && !is_confirmed
 }
@@ -103,7 +104,8 @@ impl Terms {
 }
 
 impl Record {
-    /// Which limit for unauthenticated keys this key counts towards. `None` if the key is never dropped as it is now.
+    /// Which limit for unauthenticated keys this key counts towards. `None` if it cannot be evicted in its present
+    /// state.
     #[must_use]
     pub fn leftover(&self) -> Option<Leftover> {
         let strangers = self.terms.strangers.filter(|_| !self.is_kept())?;
@@ -121,8 +123,8 @@ impl Record {
             State::Completed { outcome, .. } if outcome.kind == FinalKind::Refused => {
                 Leftover::Refused
             }
-            // Count a decline or a conflict as held. Without its key, the same request can succeed later, when its
-            // customer has paid in another way.
+            // Count a decline or a conflict towards the same limit as keys that are held for an operator. If its key
+            // were evicted, the same request could succeed later, when its customer has paid in another way.
             State::Completed { .. } => Leftover::Held,
             State::Retryable { unknown, .. } => {
                 let is_out_of_attempts = self.has_used_all_attempts();
@@ -140,7 +142,8 @@ impl Record {
         strangers.limits(leftover).then_some(leftover)
     }
 
-    /// Whether this is a held webhook event, which counts towards `stranger_keys_max` but is never dropped for it.
+    /// Whether this is a webhook event whose retries are blocked. It counts towards the limit on unauthenticated
+    /// keys (`stranger_keys_max`), but is never evicted.
     #[must_use]
     pub fn is_held_event(&self) -> bool {
         self.terms
@@ -174,16 +177,16 @@ impl Record {
         Some(from.plus(REFUSED_KEPT_US))
     }
 
-    /// The earliest time at which an unconfirmed, unauthenticated key can be dropped: [`REST_US`] after its last
-    /// change, so that its fence never falls, and after gateways have stopped listening for a late answer.
+    /// The earliest time at which an unconfirmed, unauthenticated key can be evicted: [`REST_US`] after its last
+    /// change, so that its fencing token never decreases, and once no gateway waits for a late response.
     #[must_use]
     pub fn droppable_from(&self) -> StoreTime {
         let rested = self.changed_at.plus(REST_US);
         self.listening_at(rested).unwrap_or(rested)
     }
 
-    /// Whether operators must hear that this unauthenticated key was dropped, as if it had expired undecided. A failed
-    /// event is no loss, because its next delivery runs either way.
+    /// Whether operators must hear that this unauthenticated key was evicted, as when a key expires with an unknown
+    /// outcome. A failed webhook event is no loss, because its next delivery runs either way.
     #[must_use]
     pub fn is_missed_if_dropped(&self) -> bool {
         match self.leftover() {

@@ -52,7 +52,8 @@ impl Answer {
 }
 
 impl Record {
-    /// The attempt with `fence`. If the record has no entry for that fence, returns an unreported attempt.
+    /// The attempt with the fencing token `fence`. If the record lacks it, returns an attempt with no reported
+    /// result.
     pub(super) fn attempt_with(&self, fence: Fence, env: &Env) -> Attempt {
         if let Some(attempt) = self.attempts.get(fence) {
             return *attempt;
@@ -64,14 +65,15 @@ impl Record {
         Attempt::unreported(fence, self.attempt, last_contact)
     }
 
-    /// Call this before the key leaves `InProgress`. Lists the latest attempt, which may still be running.
+    /// Adds the latest attempt, which may still be running, to `attempts`. Call before the key leaves `InProgress`.
     pub(super) fn note_unreported_attempt(&mut self, env: &Env) {
         if matches!(self.state, State::InProgress { .. }) {
             self.attempts.put(self.attempt_with(self.fence, env));
         }
     }
 
-    /// Notes the `answer` to the attempt with `fence`. Returns false if the record knew it already.
+    /// Records the `answer` to the attempt with the fencing token `fence`. Returns false if it was already
+    /// recorded.
     pub(super) fn note_answer(&mut self, fence: Fence, answer: Answer, env: &Env) -> bool {
         let mut attempt = self.attempt_with(fence, env);
         if !answer.is_news_for(&attempt) {

@@ -31,16 +31,19 @@ pub enum Cause {
     Contradiction,
     /// The request ran again because the store had lost its key.
     DataLoss,
-    /// A retry ran after an operator's release. It is not counted, because the operator has said that it is safe.
+    /// A retry ran after an operator's release. Not counted as a duplicate, because the operator said it was safe.
     Release,
-    /// A retry ran after the service's "not done". Not counted, but listed in case that answer was wrong.
+    /// A retry ran after the service said that the earlier attempt was "not done". Not counted as a duplicate, but
+    /// added to the list of duplicates in case that answer was wrong.
     NotDone,
-    /// A retry ran, and its rule has used up [`Finding::daily_limit`]. Further retries get no entry that day.
+    /// A retry ran, and its rule has used up [`Finding::daily_limit`]. That day's further retries are left out of
+    /// the list of duplicates.
     DailyLimit,
 }
 
 impl Cause {
-    /// Whether somebody had said that the retry was safe. Such a retry is listed, and raises no alarm.
+    /// Whether an operator or the service had said that the retry was safe. Such a retry appears in the list of
+    /// duplicates, but raises no alarm.
     #[must_use]
     pub const fn is_release(self) -> bool {
         matches!(self, Self::Release | Self::NotDone)
@@ -52,7 +55,7 @@ impl Cause {
 pub struct Finding {
     /// Why the request may have run twice.
     pub cause: Cause,
-    /// The fence of the attempt.
+    /// The attempt's fencing token.
     pub fence: Fence,
     /// When the second attempt began, or when the late answer came.
     pub at: StoreTime,
@@ -65,7 +68,7 @@ impl Finding {
     pub fn of_latest_attempt(record: &Record, cause: Cause, now: StoreTime) -> Self {
         let at = match record.state {
             State::InProgress { claimed_at, .. } => claimed_at,
-            // A fence is the time of its claim, unless the clock has stood still or gone back.
+            // The fencing token equals the time of the claim, unless the clock has stood still or gone back.
             State::Completed { .. } | State::Retryable { .. } | State::Held { .. } => {
                 StoreTime(record.fence.0).min(now)
             }
@@ -108,8 +111,8 @@ impl Finding {
         Some(Self { cause, fence, at: now })
     }
 
-    /// The possible double payment if one try of an order has succeeded, and another may have too. That takes a wrong
-    /// decision, or a loss of data. Each operation on the order gives the same result.
+    /// The possible double payment if one key has paid an order, and another may have too. That happens only after
+    /// a wrong decision or a loss of data. Each operation on the order reports the same double payment.
     #[must_use]
     pub fn of_order(order: &Record, now: StoreTime) -> Option<Self> {
         order.of_order.as_ref().filter(|current| !current.earlier.is_empty())?;
@@ -120,8 +123,8 @@ impl Finding {
         Some(Self::of_second_payment(paid.fence.max(other.fence), now))
     }
 
-    /// The entry for an attempt whose response contradicts the key's result. A repeated report gives the same entry, so
-    /// a crash before the entry is written loses nothing.
+    /// The entry in the list of suspected duplicates for an attempt whose response contradicts the key's result. A
+    /// repeated report of that response gives the same entry, so a crash before the write loses nothing.
     fn of_contradiction(event: &Event, record: &Record) -> Option<Self> {
         let fence = match event {
             Event::Filter { event: FilterEvent::Complete { ticket, .. }, .. } => ticket.fence,
@@ -175,15 +178,15 @@ impl Finding {
         }
     }
 
-    /// The attempt with `fence` has paid an order that another key has paid too. The entry has the time of the
-    /// attempt's claim, so every server computes the same entry.
+    /// The entry in the list of duplicates for an attempt that has paid an order that another key has paid too. It
+    /// has the time of the attempt's claim, taken from `fence`, so every server computes the same entry.
     #[must_use]
     pub fn of_second_payment(fence: Fence, now: StoreTime) -> Self {
         Self { cause: Cause::OrderPaidTwice, fence, at: StoreTime(fence.0).min(now) }
     }
 
-    /// How many such entries the key's rule may add to the list of duplicates per day. Only entries that an
-    /// unauthenticated sender can cause alone are limited: a forged webhook that makes the service fail, and its retry.
+    /// How many suspected duplicates like this one the key's rule may list per day. The limit covers only those
+    /// that an unauthenticated sender can cause alone: a forged webhook that makes the service fail, and its retry.
     #[must_use]
     pub fn daily_limit(&self, record: &Record) -> Option<u32> {
         let strangers = record.terms.strangers?;

@@ -140,7 +140,7 @@ impl Record {
     /// Say that the fingerprint ignores the host, and `a.example/pay` redirects to `b.example/pay`. Both requests then
     /// have one fingerprint, and only their redirect digests (`deliveries`) tell them apart.
     pub(super) fn is_at_other_hop(&self, claim: &Claim) -> bool {
-        // The key is still at `a.example`, and the claim is for `b.example`.
+        // The claim follows the stored redirect, but the key still belongs to the request that was redirected.
         let is_ahead = self.leads_to(claim) && !claim.waited;
         is_ahead || self.has_moved_past(claim)
     }

@@ -10,10 +10,10 @@
 //! | `answer` | What a report says about its own attempt. [`crate::standing`] has the rule for that. |
 //! | `operator` | What an operator's release, resolve, delete or keep does, and the service's answer to a question. |
 //! | `handover`, `forgery` | When a key passes to a different request. |
-//! | [`order`] | Which try of an order an event belongs to, and whether that try may run. |
+//! | [`order`] | Which key of an order an event belongs to, and whether that key may run. |
 //! | [`session`] | When the next request of a session may run. |
 //! | [`observed`] | What a request that was only observed does to its record, and what enforcing would have answered. |
-//! | [`names`] | Which name has the record, if a key has several names. |
+//! | [`names`] | Where the record is, if a key has several names in the store. |
 //!
 //! # What each operation does
 //!
@@ -36,11 +36,11 @@
 //!
 //! # What is proven, and how
 //!
-//! The exhaustive model in `tests/model` removes a variant of `Safeguard`, and shows what then goes
-//! wrong. Its header lists what its world leaves out. The repository's `tests/simulation` does the same for
+//! The model checker in `tests/model` removes a variant of `Safeguard`, and shows what then goes
+//! wrong. Its header lists what it does not model. The repository's `tests/simulation` does the same for
 //! the variants that need times, labels or the list of duplicates.
 //!
-//! These rules protect money too, but **the model never reaches them**. Tests of single cases check them,
+//! These rules protect money too, but **the model checker never reaches them**. Tests of single cases check them,
 //! here and in the crates `state` and `plugin`:
 //!
 //! * A request that **waited** for a failed execution does not start the next one.
@@ -91,21 +91,22 @@ pub struct Env {
     pub is_clock_in_doubt: bool,
     /// Whether the store has lost data, and no operator has acknowledged that.
     pub has_loss: bool,
-    /// Whether the claim's rule has reached its limit of held, unauthenticated webhook events.
+    /// Whether the claim's rule has reached its limit of unauthenticated webhook events with blocked retries.
     pub is_full: bool,
-    /// A claim ignores a stored pointer to this name.
+    /// The target of a "moved to" pointer that the claim ignores, to break a cycle.
     ///
-    /// Say that the name `old` has the mark "moved to `new`", and `new` has the mark "moved to `old`".
+    /// Say that a key has two names in the store: `old` has "moved to `new`", and `new` has "moved to `old`".
     /// No claim could ever run. So [`names::locate`] chooses one name, say `old`, and the claim
     /// under `old` gets `Some(new)` here.
     pub void_mark: Option<Identity>,
-    /// Whether a key that was held may run again, given the other keys with its order label.
+    /// Whether a key that was held for an operator may run again, given the other keys with its order label.
     pub other_keys: OtherKeysVerdict,
-    /// The safeguard that the model or the simulation removes. A server never sets it.
+    /// The safeguard that the model checker or the simulation test disables. A server never sets this.
     pub without: Option<Safeguard>,
 }
 
-/// Whether a key that was held may run, given the other keys of its order. See [`crate::label::recheck`].
+/// Whether a key that was held for an operator may run, given the other keys of its order. See
+/// [`crate::label::recheck`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum OtherKeysVerdict {
     /// The key may run.
@@ -117,7 +118,8 @@ pub enum OtherKeysVerdict {
     Hold,
 }
 
-/// A rule that keeps the transitions safe. The model or the simulation removes each to show that it is needed.
+/// An invariant that keeps the transitions safe. The model checker or the simulation test disables each one, to
+/// show that it is needed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Safeguard {
     /// A claim with a different fingerprint is a mismatch, unless the key is free or the claim
@@ -129,9 +131,10 @@ pub enum Safeguard {
     FingerprintReplaced,
     /// An execution id claims once, so a late copy of its claim does nothing.
     ClaimsOnce,
-    /// The fence never restarts, so an operator's old view never matches by chance.
+    /// A key's fencing token never restarts, so an operator's stale view never matches a new record by chance.
     FenceNeverRestarts,
-    /// An operator's change needs the revision that the operator saw, and not only the fence.
+    /// An operator's change applies only if the record still has the revision that the operator saw. A matching
+    /// fencing token is not enough.
     RevisionCompared,
     /// The strictest settings of all claims apply.
     StrictestTerms,
@@ -141,7 +144,7 @@ pub enum Safeguard {
     OwnLeaseByRecord,
     /// The number of attempts is limited.
     AttemptsLimited,
-    /// A success after a lost lease completes a key that is retryable or held.
+    /// A success after a lost lease completes a key that is retryable or held for an operator.
     LateSuccessKept,
     /// A late answer, which comes after the timeout, decides the key as if it had come in time.
     LateAnswerDecides,
@@ -159,13 +162,14 @@ pub enum Safeguard {
     ClosedAttemptsAreFree,
     /// While a gateway waits for a response after the timeout, a retry is a duplicate of a running request.
     OpenCallBlocksRetries,
-    /// A key that was held looks at its order's other keys before it runs again.
+    /// A key that was held for an operator runs again only after a check that no other key has paid its order.
     OtherKeysCount,
-    /// A try of an order begins an attempt only while the order's other tries have surely not paid.
+    /// A key begins an attempt to pay an order only while the order's other keys have surely not paid.
     OneTryAtATime,
-    /// If a key is held only because its lease expired, the execution that had the lease can still renew or report.
+    /// If retries are blocked only because a lease expired, its execution can still renew it or report an outcome.
     OwnerReturns,
-    /// A record can be deleted only `REST_US` after its last change, so that the key's next fence is higher.
+    /// A record can be deleted only `REST_US` after its last change, so that the key's next fencing token, which
+    /// comes from the clock, is higher.
     DeletedAtRest,
     /// A server replies without a write only if the store has just returned the record.
     RepliesAreCurrent,
@@ -238,7 +242,7 @@ pub fn apply(record: Option<Record>, event: &Event, env: &Env) -> Step {
     step
 }
 
-/// Applies `event` to the record of a key, or to one try of an order.
+/// Applies `event` to the record of one key, which may be part of an order.
 fn apply_to_key(record: Option<Record>, event: &Event, env: &Env) -> Step {
     let event = match event {
         Event::Filter { event, .. } => event,
@@ -253,8 +257,8 @@ fn apply_to_key(record: Option<Record>, event: &Event, env: &Env) -> Step {
     }
 }
 
-/// Applies `event` to a name that has the placeholder `mark` instead of a record. The placeholder is replaced only if
-/// the step has `changed` set.
+/// Applies `event` to a key for which the store has the placeholder `mark` instead of a record. The placeholder
+/// is replaced only if the returned step has `changed` set.
 #[must_use]
 pub fn apply_marked(mark: &Mark, event: &Event, env: &Env) -> Step {
     if let Event::Filter { event: FilterEvent::Claim(claim), .. } = event
@@ -326,7 +330,8 @@ pub fn verdict(record: &Record, env: &Env) -> Verdict {
     }
 }
 
-/// The counts to add if the record has expired, or `None` if it has not. An expired record counts as absent.
+/// The counter increments for the record's expiry, or `None` if it has not expired. An expired record is
+/// treated as absent.
 #[must_use]
 pub fn expired(record: &Record, env: &Env) -> Option<Counts> {
     if !record.has_expired(env.now, env.is_clock_in_doubt) {
@@ -398,8 +403,8 @@ impl Record {
             {
                 *outcomes = Box::default();
             }
-            // Erase the client's key, because it decrypts the outcome. An order's try from observe
-            // mode still needs the key as its name.
+            // Erase the client's key, because it decrypts the outcome. An order's payment from observe mode keeps the
+            // key, which still identifies that payment.
             if !(self.is_order() && self.is_observed()) {
                 self.subject.key = String::new();
             }
@@ -416,7 +421,7 @@ impl Record {
         }
     }
 
-    /// From now on, the service is not asked about this key.
+    /// From now on, the service is not asked whether this key's request took effect.
     fn leave_to_person(&mut self) {
         if self.terms.on_ambiguous == OnAmbiguous::Ask {
             self.terms.on_ambiguous = OnAmbiguous::Hold;

@@ -16,42 +16,46 @@ use crate::record::mark::{Mark, MarkKind, Stored};
 use crate::record::{REST_US, State};
 use crate::time::StoreTime;
 
-/// The longest execution. A pointer under a previous name must outlast its record, whose retention begins when the
-/// execution ends.
+/// The longest that an execution can take. A key's "moved to" pointer must outlast the key's record, whose
+/// retention begins when the execution ends.
 const EXECUTION_US: u64 = EXECUTE_TIMEOUT_MAX_MS as u64 * 1_000;
 
-/// How long unauthenticated claims rely on the pointer under a key's previous name without refreshing it. So a server
-/// may delete a pointer that is unchanged for [`STRANGERS_MARK_REST_US`] and has no record: no claim is in flight.
+/// How long unauthenticated claims rely on a key's "moved to" pointer in the store without refreshing it. So a
+/// server may delete a pointer that is unchanged for [`STRANGERS_MARK_REST_US`] and leads to no record: no
+/// claim is in flight.
 const STRANGERS_SPARE_US: u64 = 1_000_000;
 
-/// How long the pointer under an unauthenticated key's previous name must be unchanged before a server deletes it. A
-/// claim's deadline passes sooner. See [`reserve_for_stranger`].
+/// How long an unauthenticated key's "moved to" pointer must be unchanged before a server deletes it. Any claim
+/// that relies on the pointer times out sooner. See [`reserve_for_stranger`].
 pub const STRANGERS_MARK_REST_US: u64 = STRANGERS_SPARE_US + REST_US;
 
 /// One name of a key, and what the store has under that name.
 #[derive(Clone, Copy, Debug)]
 pub struct NameInStore<'a> {
-    /// The name.
+    /// The digest under which the store keeps a record or a placeholder.
     pub name: Identity,
-    /// The record or the placeholder. `None` if the name is free.
+    /// The stored record or placeholder. `None` if the store has neither.
     pub stored: Option<&'a Stored>,
 }
 
-/// Under which of a key's names, current or previous, a claim finds or creates the record.
+/// Under which of a key's names in the store, current or previous, a claim finds or creates the record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Home {
-    /// Under the claim's own name.
+    /// The record belongs under the name in the store that the claim asked for.
     Here {
-        /// The claim ignores a stored pointer to this name. See [`Env::void_mark`](super::Env::void_mark).
+        /// If the store has a "moved to" pointer with this target, the claim ignores the pointer. See
+        /// [`Env::void_mark`](super::Env::void_mark).
         void_mark: Option<Identity>,
     },
-    /// Under the name with this index in the claim's `previous`. The gateway has to claim again there.
+    /// The record belongs under the key's former name in the store, at this index of the claim's `previous`. The
+    /// gateway has to claim again under that name.
     Previous(usize),
 }
 
-/// The pointer to write under a previous name. `found` is what that name holds, and `home` is the claim's own name.
+/// The "moved to" pointer to write under a key's previous name in the store. `found` is the value under that
+/// name, and `home` is the key's current name.
 ///
-/// `None` if the previous name stays as it is: the name is in use, or its pointer lasts long enough.
+/// `None` if no write is needed: the previous name is in use, or its pointer lasts long enough.
 #[must_use]
 pub fn reserve(
     found: Option<&Stored>,
@@ -62,7 +66,7 @@ pub fn reserve(
     let needed_until = now.plus(ttl_us).plus(EXECUTION_US);
     let target = match found {
         None => home,
-        // The pointer keeps its target, because the record may be there already.
+        // Extend the "moved to" pointer but keep its target, where the key's record may already be stored.
         Some(Stored::Mark(Mark { kind: MarkKind::Moved(target), until }))
             if *until < needed_until =>
         {
@@ -75,12 +79,13 @@ pub fn reserve(
         }
         Some(Stored::Mark(_) | Stored::Record(_)) => return None,
     };
-    // The pointer lasts longer than needed, so that most retries write nothing.
+    // Let the pointer to the key's record expire later than needed, so that most retries need not rewrite it.
     Some(Mark { until: needed_until.plus(EXECUTION_US), kind: MarkKind::Moved(target) })
 }
 
-/// [Reserves](reserve) a previous name of an unauthenticated key, which may be dropped early. Nearly every claim writes
-/// the pointer again, which keeps a server from deleting it just before the claim creates its record.
+/// [Reserves](reserve) a previous name in the store for an unauthenticated key, which may be evicted early.
+/// Nearly every claim rewrites the "moved to" pointer, so that no server deletes the pointer just before the
+/// claim creates its record.
 #[must_use]
 pub fn reserve_for_stranger(
     found: Option<&Stored>,
@@ -92,17 +97,17 @@ pub fn reserve_for_stranger(
     reserve(found, home, ttl_us, now).map(|mark| Mark { until, ..mark })
 }
 
-/// Chooses the name under which a claim belongs. `names` has the claim's own name first, and then
+/// Chooses the name in the store for a claim's record. `names` has the claim's own name first, and then
 /// its previous names.
 ///
 /// The first of these rules that applies decides:
 ///
-/// 1. **A name is in use**: it has a record, or the mark of an observed request. That name wins. If
+/// 1. **A name is in use**: it has a record, or the placeholder of an observed request. That name wins. If
 ///    several names are in use, `Usage` says which one wins.
-/// 2. **The marks form a cycle**: from every name, they lead to the same two names, which point at each
-///    other. The lower of these two names wins, and a claim there ignores the mark.
-/// 3. Otherwise the claim stays under **its own name**. If that name has a mark, the transition
-///    follows the mark or rejects the claim.
+/// 2. **"Moved to" pointers form a cycle**: all names lead to the same two names, which point at each
+///    other. The lower of these two names wins, and a claim there ignores the pointer.
+/// 3. Otherwise the claim stays under **its own name**. If that name has a pointer, the transition
+///    follows the pointer or rejects the claim.
 ///
 /// Rules 1 and 2 do not depend on the order of the names, so all gateways choose the same name.
 ///
@@ -115,7 +120,7 @@ pub fn reserve_for_stranger(
 /// | nothing | moved to `new` | The key is new, and this claim has reserved `old`. | 3 | `Here` |
 /// | a record | moved to `new` | This claim is a retry. | 1 | `Here` |
 /// | nothing | a record | An old gateway got the request first. | 1 | `Previous(0)` |
-/// | moved to `old` | moved to `new` | A gateway that prefers `old` has reserved `new` at the same time. | 2 | `Here`, ignoring the mark to `old` |
+/// | moved to `old` | moved to `new` | A gateway that prefers `old` has reserved `new` at the same time. | 2 | `Here`, ignoring the pointer to `old` |
 ///
 /// In the last row, the other gateway gets `Previous(0)`, and claims under `new` too. There, only
 /// one of the two claims is granted.
@@ -124,16 +129,18 @@ pub fn locate(names: &[NameInStore<'_>]) -> Home {
     let Some(winner) = name_in_use(names).or_else(|| winner_of_common_cycle(names)) else {
         return Home::Here { void_mark: None };
     };
-    // Two requests that differ only in their keys name the same order. Then the claim's own name is preferred.
+    // An order's name in the store can occur twice, since it does not depend on the key. Prefer the first match,
+    // which is the name that the claim asked for.
     let place = names.iter().position(|entry| entry.name == winner);
     if let Some(index) = place.and_then(|place| place.checked_sub(1)) {
         return Home::Previous(index);
     }
-    // The claim's own name has won. It points to another name only if the pointers form a cycle.
+    // The record belongs under the name that the claim asked for. A "moved to" pointer there is part of a cycle.
     Home::Here { void_mark: follow_mark(names, winner) }
 }
 
-/// Rule 1: the name under which the key has had a request. Of two names with the same `Usage`, the lower name wins.
+/// Rule 1 of [`locate`]: the name in the store under which the key has had a request. If two names have the
+/// same `Usage`, the one that sorts first wins.
 fn name_in_use(names: &[NameInStore<'_>]) -> Option<Identity> {
     let mut best: Option<(Usage, Identity)> = None;
     for entry in names {
@@ -147,8 +154,8 @@ fn name_in_use(names: &[NameInStore<'_>]) -> Option<Identity> {
     Some(name)
 }
 
-/// Rule 2: if the pointers under all the key's names lead into one cycle, the lower name of that cycle. `None` if one
-/// name leads elsewhere, because the record may be there.
+/// Rule 2 of [`locate`]: if the "moved to" pointers under all of a key's names lead into one cycle, returns the
+/// cycle's name that sorts first. `None` if a pointer leads elsewhere, because the record may be there.
 fn winner_of_common_cycle(names: &[NameInStore<'_>]) -> Option<Identity> {
     let (own, previous_names) = names.split_first()?;
     let winner = winner_of_cycle_from(names, own.name)?;
@@ -163,7 +170,7 @@ fn winner_of_common_cycle(names: &[NameInStore<'_>]) -> Option<Identity> {
 /// Follows the stored pointers from the name `start`. If they lead to two names that point at each other, returns the
 /// lower name. `None` if the pointers end, leave `names`, or form a longer cycle.
 fn winner_of_cycle_from(names: &[NameInStore<'_>], start: Identity) -> Option<Identity> {
-    // A walk with as many steps as there are names has visited a name twice. So it ends in a cycle.
+    // Following as many "moved to" pointers as the key has names visits one name twice, and so ends in a cycle.
     let mut in_cycle = start;
     for _ in 0..names.len() {
         in_cycle = follow_mark(names, in_cycle)?;
@@ -182,11 +189,12 @@ fn follow_mark(names: &[NameInStore<'_>], name: Identity) -> Option<Identity> {
     }
 }
 
-/// How far the request under one of a key's names has come. **The order of the variants decides**: an earlier one wins.
+/// The state of the request under one of a key's names in the store. **The order of the variants matters**: a
+/// claim uses the name with the earliest variant.
 ///
-/// Several names are in use if an operator added `previous` only after both names had got requests.
+/// Several names are in use if an operator added `previous` to the rule only after both names had got requests.
 /// If `old` is completed and `new` waits for a retry, the retry must get the replay from `old`. So a
-/// usage that lets no request run comes first.
+/// state that lets no request run comes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Usage {
     Completed,
@@ -199,7 +207,7 @@ enum Usage {
 }
 
 impl Usage {
-    /// `None` for a placeholder that only points to another name.
+    /// The state of the request in `stored`. `None` for a placeholder that only points to another record.
     fn of(stored: &Stored) -> Option<Self> {
         match stored {
             Stored::Mark(mark) => match mark.kind {

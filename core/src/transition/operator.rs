@@ -3,11 +3,11 @@
 //! Operators have Release, Resolve, Forget and Keep. A server that [asks the service](crate::questions)
 //! is an operator too, and also has Close, `NoteDone` and `StopAsking`.
 //!
-//! The service's answer counts if the key still has the question's fence, and still needs a decision:
+//! The service's answer applies if no attempt has begun since the server asked, and the key still needs a decision:
 //!
 //! * **Done** is a Resolve. If it names a success, `NoteDone` first writes that into the record, whatever has happened
-//!   to the key. That holds a released key again, or counts a suspected duplicate.
-//! * **Not done** is a Close. If the closed attempt then reports an error as its outcome, it gets Fenced. Its success
+//!   to the key. That blocks a released key again, or counts a suspected duplicate.
+//! * **Not done** is a Close. If the closed attempt then reports an error as its outcome, that is rejected. Its success
 //!   still counts.
 //!
 //! `StopAsking` leaves the key to a person, also for later attempts. Like Keep, it changes neither state nor revision.
@@ -71,7 +71,8 @@ fn release(
         State::Retryable { last_status, unknown, .. } => (*last_status, *unknown),
         State::Held { last_status, .. } => (*last_status, true),
     };
-    // If the retry would run anyway, the operator got no warning. Then do not clear an attempt that may still run.
+    // If the retry would run even without this release, the operator got no warning. Then an attempt that may
+    // still run must not be marked as having had no effect.
     let was_blocked = !record.lets_retry_run(env.now);
     record.note_unreported_attempt(env);
     record.attempts.clear(ClearedBy::Operator, |attempt| {
@@ -121,8 +122,9 @@ fn close(mut record: Record, seen: Seen, env: &Env) -> Step {
 
 /// Remembers a success that only the service knows of, and undoes what was decided without it.
 ///
-/// An operator releases `order-7` while the question is under way, and then the service says "done". If no
-/// retry has come yet, the key is held again. Otherwise the order may have been paid twice, and that is counted.
+/// An operator releases `order-7` while the server is asking the service about it, and then the service says
+/// "done". If no retry has come yet, retries are blocked again. Otherwise the order may have been paid twice,
+/// which counts as a suspected duplicate.
 fn note_done(
     mut record: Record,
     execution: ExecutionId,
@@ -137,7 +139,8 @@ fn note_done(
         // The key was deleted, and another request has it now.
         return unchanged(record, OperatorReply::Changed);
     }
-    // Only the first "done" can undo a decision. An operator who decided after that "done" already knew of it.
+    // Only the service's first "done" answer can undo an operator's decision. An operator who decided after that
+    // answer already knew of it.
     let is_news = !record.is_said_done();
     // A client that got a failure may pay again with a new key.
     let has_failed = !record.unresolved() && !record.may_have_stored_receipt();
@@ -163,14 +166,15 @@ fn note_done(
         record.closed = 0;
         record.enter(State::Held { last_status, lost_lease: false }, env);
     } else {
-        // Raise the revision, so that a decision based on the old view is rejected.
+        // Raise the revision, so that an operator's decision based on a stale view of the record is rejected.
         record.revision = record.revision.saturating_add(1);
     }
     let step = Step::changed(Some(record), Reply::Operator(OperatorReply::NotedDone));
     if is_newly_suspected { step.counting(Counter::SuspectedDuplicates) } else { step }
 }
 
-/// Stops asking the service about the key. The revision stays, so that the server's proposed decision remains valid.
+/// Stops asking the service whether the key's request took effect. The record's revision stays, so that a
+/// decision that the server has proposed for approval remains valid.
 fn stop_asking(mut record: Record, seen: Seen, env: &Env) -> Step {
     if !record.unresolved() {
         return unchanged(record, OperatorReply::AlreadyCompleted);
@@ -229,7 +233,8 @@ fn forget(record: Record, seen: Seen, env: &Env) -> Step {
     }
 }
 
-/// Extends an open key's retention. The revision stays, so that pending proposals and previews remain valid.
+/// Extends the retention of a key without a result. The record's revision stays, so that changes that operators
+/// have proposed or previewed remain valid.
 fn keep(mut record: Record, seen: Seen, for_us: u64, env: &Env) -> Step {
     if !record.unresolved() {
         return unchanged(record, OperatorReply::AlreadyCompleted);

@@ -33,7 +33,7 @@ pub(super) fn renew(record: Option<Record>, ticket: &Ticket, env: &Env) -> Step 
     match &mut record.state {
         State::InProgress { lease_until, .. } => *lease_until = renewed_until,
         State::Held { lost_lease: true, .. } if env.holds(Safeguard::OwnerReturns) => {
-            // The attempt is running again, unless the service has answered for it meanwhile.
+            // Treat the attempt as running again, unless the service has meanwhile said that it is done.
             if record.attempt_with(record.fence, env).said_done.is_none() {
                 record.attempts.remove(record.fence);
             }
@@ -89,13 +89,13 @@ pub(super) fn complete(
     let is_owner = owns(&record, ticket.execution, Some(ticket.fence));
     let is_running = matches!(record.state, State::InProgress { .. });
     if is_owner && is_running && record.attempts == Attempts::default() {
-        // The usual case: the key's only attempt ends, and its state says all there is to know.
+        // The usual case: the key's only attempt ends. The state has its result, so `attempts` can stay empty.
         record.enter_as_is(completed(), env);
         return Step::changed(Some(record), Reply::Reported);
     }
 
     // If an execution that has lost the key may have succeeded, the request may have run twice. The exception is an
-    // error for a closed attempt: the service has promised to reject that attempt.
+    // error for an attempt that the service has declared "not done", and so has promised to reject.
     let may_be_receipt = outcome.may_be_receipt();
     let is_rejected_as_closed =
         !may_be_receipt && record.attempt_with(ticket.fence, env).is_closed();
@@ -109,7 +109,7 @@ pub(super) fn complete(
     let is_result = if is_success {
         !is_ignored && !record.has_stored_success()
     } else if may_be_receipt {
-        // This redirect may lead to a receipt, so store it, and let no further attempt run.
+        // This redirect may lead to a successful payment's receipt page, so store it, and let no further attempt run.
         !record.may_have_stored_receipt()
     } else {
         let is_latest = is_owner || (!is_running && !env.holds(Safeguard::FailureOfLatestOnly));
@@ -131,7 +131,8 @@ pub(super) fn complete(
     step
 }
 
-/// Whether a reported success counts. Always true, unless a test has removed a safeguard.
+/// Whether the record accepts a success that a gateway reports. Always true, unless a test disables a
+/// safeguard.
 fn takes_success(record: &Record, is_owner: bool, env: &Env) -> bool {
     match record.state {
         State::Completed { .. } => env.holds(Safeguard::SuccessOutranks),
@@ -142,8 +143,8 @@ fn takes_success(record: &Record, is_owner: bool, env: &Env) -> bool {
     }
 }
 
-/// Holds a key that is known to have succeeded, but has no response to replay. The service's next answer or an operator
-/// supplies the response. Returns false if the key was held already.
+/// Blocks the retries of a key that is known to have succeeded, but has no response to replay. The service's
+/// next answer or an operator supplies the response. Returns false if the key was in `State::Held` already.
 pub(super) fn hold_for_known_success(
     record: &mut Record,
     last_status: Option<u16>,
@@ -168,7 +169,7 @@ fn adds_body(outcome: &Sealed, stored: &Sealed) -> bool {
 /// The execution has ended without a final outcome, or has timed out and still waits for a late answer.
 pub(super) fn fail(record: Option<Record>, fail: &Fail, env: &Env) -> Step {
     let Some(mut record) = record else { return Step::unchanged(None, Reply::Gone) };
-    // An execution without a fence never got the reply to its claim, so it cannot have sent anything.
+    // An execution without a fencing token never got the reply to its claim, so it cannot have sent anything.
     if fail.fence.is_none() && fail.kind != FailKind::NeverSent {
         return fenced(record, fail.fingerprint.as_ref(), env);
     }
@@ -242,7 +243,7 @@ fn stay_unknown(record: &mut Record, fail: &Fail, env: &Env) {
     record.enter(state, env);
 }
 
-/// Ends the key's latest attempt as `fail` says. The key then waits for a retry, or is held.
+/// Ends the key's latest attempt as `fail` says. The key then waits for a retry, or is held for an operator.
 fn end_attempt(mut record: Record, fail: &Fail, env: &Env) -> Step {
     let last_status = fail.status;
     let unknown = fail.kind == FailKind::Ambiguous;
@@ -268,7 +269,7 @@ fn end_attempt(mut record: Record, fail: &Fail, env: &Env) -> Step {
     Step::changed(Some(record), Reply::Reported)
 }
 
-/// Whether `execution` made the key's latest claim. If the execution knows its fence, that must match too.
+/// Whether `execution` made the key's latest claim. If it knows its fencing token, that must match too.
 fn owns(record: &Record, execution: ExecutionId, fence: Option<Fence>) -> bool {
     record.execution == execution && fence.is_none_or(|fence| fence == record.fence)
 }

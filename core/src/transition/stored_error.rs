@@ -85,8 +85,8 @@ pub fn status_of(record: &Record) -> Option<u16> {
     can_qualify(outcome.status).then_some(outcome.status)
 }
 
-/// Why the key must not run again, if there is a reason. `named` is the digest of the operator's
-/// `Location`, with this key's salt.
+/// Why the key's stored error must not be deleted, if there is a reason. `named` is the digest, with this key's
+/// salt, of the redirect `Location` by which the operator selects keys.
 #[must_use]
 pub fn obstacle(record: &Record, named: Option<LocationDigest>) -> Option<Obstacle> {
     let State::Completed { outcome, by } = &record.state else {

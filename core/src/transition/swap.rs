@@ -1,6 +1,6 @@
 //! When a server may send the reply of a transition, and which lease that reply grants.
 //!
-//! The server's driver and the exhaustive model both call this code.
+//! The server and the model checker both call this code.
 
 use super::{Env, Safeguard};
 use crate::operation::Reply;

@@ -64,8 +64,8 @@ impl OlderFields {
             &record.state,
             State::Completed { outcome, by: CompletedBy::Operator } if outcome.kind.is_failure()
         );
-        // If the service answered "done" after an operator had recorded a failure, the attempt was flagged as a
-        // suspected duplicate. The operator's decision does not clear such an attempt.
+        // If the service confirmed that an attempt took effect after an operator had recorded a failure, the attempt
+        // was flagged as a suspected duplicate. The operator's decision does not mark that attempt as without effect.
         let is_done_later = self.is_said_done
             && is_resolved_as_failed
             && record.history.iter().any(|past| past.suspected);
@@ -167,7 +167,8 @@ pub(super) fn encode_attempts(record: &Record) -> Option<wire::Attempts> {
 fn encode_attempt(attempt: &Attempt, is_of_order: bool) -> wire::Attempt {
     let fate = match attempt.fate {
         Fate::MayRun => wire::Fate::MayRun,
-        // Store partial work as "unknown", so that an older server does not let the order be paid again.
+        // Store an attempt that did part of its work as "unknown", so that an older server does not let the order be
+        // paid again.
         Fate::Partial if is_of_order => wire::Fate::Unknown,
         Fate::NoEffect | Fate::Partial => wire::Fate::NoEffect,
         Fate::Declined => wire::Fate::Declined,

@@ -180,8 +180,9 @@ fn decode_ticket(ticket: Option<wire::Ticket>) -> Decoded<Ticket> {
     })
 }
 
-/// The status that older servers get in place of a 4xx that asks for the same request again. They know no such failure,
-/// but after a 503, which can hide a success, they never let a different request use the key.
+/// The status reported to older servers in place of a 4xx that tells the client to resend the same request.
+/// Those servers lack that kind of failure. A 503 can hide a success, so after it they never let a different
+/// request use the key.
 const STATUS_THAT_KEEPS_THE_KEY: u32 = 503;
 
 pub(super) fn encode_fail(fail: Fail) -> wire::Fail {

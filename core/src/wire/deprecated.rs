@@ -1,4 +1,5 @@
-//! Texts that released filters and servers compare, because their protocol had no code. Never reword them.
+//! Error texts and metric names that older filters and servers match exactly, because their protocol had no
+//! numeric codes. Never reword them.
 
 use super::state_v1::{Failed, FailureCode, WaitResult, Waited};
 
@@ -6,10 +7,12 @@ use super::state_v1::{Failed, FailureCode, WaitResult, Waited};
 pub(super) const RULE_FULL: &str =
     "the rule has `stranger_keys_max` held events. Decide some of them";
 
-/// The error text of a server that is too old for an operation: 0.4.0 for `on_order`, 0.5.0 for `for_newer_server`.
+/// The error text of a server that is too old to decode an operation. Version 0.4.0 returns it for operations
+/// in the protobuf field `on_order`, and 0.5.0 for those in `for_newer_server`.
 const FORM_UNKNOWN: &str = "`kind` is missing";
 
-/// The metric names by which a filter of 0.5.0 reports what a waiting duplicate has got.
+/// The metric names by which a 0.5.0 filter reports the result of a duplicate request that waited for the
+/// original.
 const WAIT_METRICS: [(WaitResult, &str); 10] = [
     (WaitResult::Replay, "latchkey_replays"),
     (WaitResult::Conflict, "latchkey_conflicts"),
@@ -37,7 +40,8 @@ impl Failed {
 }
 
 impl Waited {
-    /// Reports what a waiting duplicate has got, in a form that a server of 0.5.0 can read too.
+    /// Reports the result of a duplicate request that waited for the original, in a form that a 0.5.0 server can
+    /// read too.
     #[must_use]
     pub fn new(claim: Vec<u8>, result: WaitResult, status: u16) -> Self {
         let row = WAIT_METRICS.iter().find(|(known, _)| *known == result);
@@ -45,7 +49,8 @@ impl Waited {
         Self { claim, metric, status: status.into(), result: result.into() }
     }
 
-    /// What the waiting duplicate has got. For a filter of 0.5.0, the result is derived from its metric name.
+    /// The result of a duplicate request that waited for the original. For a 0.5.0 filter, it is derived from the
+    /// reported metric name.
     #[must_use]
     pub fn result_of_any_version(&self) -> WaitResult {
         if self.result() != WaitResult::Unspecified {

@@ -33,8 +33,9 @@ pub(super) fn decode_kind(sealed: &wire::Sealed) -> FinalKind {
     }
 }
 
-/// Sets the kind (declined or unclear) of a result from a version up to 0.5.0, where the status alone does not tell:
-/// for an operator's result, and for an order's rejection that may follow partial work.
+/// Classifies a result from a version up to 0.5.0 as declined or unclear, where its HTTP status is not enough:
+/// if an operator recorded it, or if the service rejected an order's request after possibly doing part of the
+/// work.
 pub(super) fn give_older_result_its_kind(
     sealed: &mut wire::Sealed,
     by: CompletedBy,

@@ -1,4 +1,4 @@
-//! Records of the first release, which did not encrypt outcomes.
+//! Records of Latchkey's first version, which did not encrypt outcomes.
 
 use prost::Message;
 
@@ -12,7 +12,7 @@ use crate::key::identity::Identity;
 use crate::record::{Outcome, Record, Sealed, State};
 use crate::time::StoreTime;
 
-/// A record of the first release.
+/// A record in the storage format of Latchkey's first version.
 #[derive(Debug)]
 pub struct FirstRecord {
     record: Record,
@@ -56,7 +56,7 @@ impl FirstRecord {
         Some(Self { record: check_record(record).ok()?, outcome: Some(outcome) })
     }
 
-    /// The key's name in the store, which is the same as in the first release.
+    /// The key's name in the store, which is the same as in Latchkey's first version.
     #[must_use]
     pub fn identity(&self) -> Identity {
         Identity::of(&self.record.subject)

@@ -1,4 +1,5 @@
-//! Converts the keyed digests that replace credentials in a client's name or a key.
+//! Encodes and decodes the keyed digests that are stored in place of a client name or key that contains a
+//! credential.
 
 use prost::Message as _;
 
@@ -19,7 +20,8 @@ pub(super) fn decode_mask(bytes: &[u8]) -> Decoded<Option<Box<Mask>>> {
     let mask =
         wire::Mask::decode(bytes).map_err(|error| WireError::Undecodable(error.to_string()))?;
     let (pairs, _) = mask.identities.as_chunks::<32>().0.as_chunks::<2>();
-    // At most two pairs of masked and real identity: the record's, and in an order also that of the client's key.
+    // Each pair is a storage name computed with credentials masked, and the real storage name. There are at most
+    // two pairs: one for the record, and in an order one for the client's key.
     let identities = pairs.iter().take(2).map(|pair| pair.map(Identity)).collect();
     Ok(Some(Box::new(Mask {
         client: text(mask.client, "client")?,

@@ -75,8 +75,8 @@ pub struct RawReply {
     /// The store's id and the time of its last write, which the gateway remembers to detect a loss of data.
     #[prost(message, optional, tag = "3")]
     pub sighting: Option<state_v1::Sighting>,
-    /// Whether the server asks for a request's redirect digests when it needs them, so that claims may
-    /// [leave them out](crate::operation::Claim::omits_deliveries).
+    /// Whether claims may [omit](crate::operation::Claim::omits_deliveries) the digests that recognise a request as
+    /// following a redirect, because the server asks for them when it needs them.
     #[prost(bool, tag = "4")]
     pub asks_for_deliveries: bool,
 }

@@ -1,6 +1,7 @@
 //! Converts a record to its protobuf message, and back.
 //!
-//! An order's record contains the whole records of its earlier payment tries, so the conversions are recursive.
+//! An order's record nests the whole records of the keys that tried to pay it earlier, so the conversions
+//! are recursive.
 
 use prost::Message;
 
@@ -221,7 +222,8 @@ fn encode_try(facts: Try) -> wire::Try {
         wire::record::State::InProgress(it) => Some(wire::r#try::OwnState::InProgress(it)),
         wire::record::State::Completed(it) => Some(wire::r#try::OwnState::Completed(it)),
         wire::record::State::Retryable(it) => Some(wire::r#try::OwnState::Retryable(it)),
-        // The state `Held` is stored only in the order's `state`, never in a payment try's `own_state`.
+        // `Held` (blocked by an unknown outcome) is stored only in the order's `state`, never in the `own_state` of one
+        // of its keys.
         wire::record::State::Held(_) => None,
     });
     wire::Try {

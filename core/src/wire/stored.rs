@@ -1,4 +1,5 @@
-//! Records and placeholders in the store: a format number and a protobuf message.
+//! The storage format of records, and of placeholders such as a pointer to a record: a format byte and a
+//! protobuf message.
 
 use prost::Message;
 
@@ -14,18 +15,19 @@ use crate::time::StoreTime;
 /// The first byte of a stored record. A server leaves a record with an unknown format unchanged.
 const FORMAT: u8 = 1;
 
-/// The first byte of an order's record. Older servers refuse it, instead of dropping the order's payment tries.
+/// The first byte of an order's record. Older servers refuse this format, instead of dropping the records of
+/// the keys that tried to pay the order.
 const ORDER_FORMAT: u8 = 2;
 
-/// The first byte of a customer session's record, or of a record with custom `outcomes`. A server of 0.5.0 refuses it,
-/// instead of taking a stored decline for a payment.
+/// The first byte of the record of a login session, or of a key whose rule has a custom `outcomes` setting. A
+/// 0.5.0 server refuses this format, instead of mistaking a stored decline for a payment.
 const NEWER_FORMAT: u8 = 3;
 
-/// The first byte of a placeholder that reserves a name. Older servers do not know this format, so they run no request
-/// under that name.
+/// The first byte of a placeholder that reserves one of a key's storage names, such as a pointer to its record.
+/// Older servers do not know this format, so they run no request under that name.
 const MARK: u8 = b'm';
 
-/// Encodes a placeholder that is stored instead of a record, such as a pointer to the key's other name.
+/// Encodes a placeholder that is stored instead of a record, such as a pointer to the key's other storage name.
 #[must_use]
 pub fn encode_mark(mark: Mark) -> Vec<u8> {
     let until = wire::Mark { until_us: mark.until.0, ..wire::Mark::default() };
@@ -41,13 +43,14 @@ pub fn encode_mark(mark: Mark) -> Vec<u8> {
     [vec![MARK], message.encode_to_vec()].concat()
 }
 
-/// Whether `bytes` are in the format of a placeholder. This check reads no further, so they may be corrupt.
+/// Whether `bytes` are a placeholder stored instead of a record, such as a pointer. Only the first byte is
+/// checked, so the rest may be corrupt.
 #[must_use]
 pub const fn is_mark(bytes: &[u8]) -> bool {
     matches!(bytes, [MARK, ..])
 }
 
-/// Reads a record or a placeholder.
+/// Decodes a record, or a placeholder that is stored instead, such as a pointer to a record.
 ///
 /// # Errors
 /// If it is corrupt or incomplete.

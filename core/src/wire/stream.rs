@@ -19,7 +19,8 @@ pub const BATCH: u8 = 1;
 /// The first byte of a stream request whose body is an `Observations` message.
 pub const OBSERVATIONS: u8 = 2;
 
-/// The status of a message that is no reply. It asks the filter to end the stream after its current call.
+/// The status of a stream message that the server sends unasked. It tells the filter to end the stream after
+/// its current call.
 pub const GO_AWAY: u16 = 410;
 
 /// The status on the stream if no operation of the batch has reached the store. Plain HTTP sends this reply as 503 with

@@ -1,4 +1,5 @@
-//! The table of all statistics. To add one, add a row with the next position that is free here and in `results.rs`.
+//! The table of all statistics. To add one, add a row with the next storage index that is free here and in
+//! `results.rs`.
 
 pub mod latency;
 mod observed;
@@ -79,7 +80,8 @@ macro_rules! statistics {
                 }
             }
 
-            /// The statistic at `position`. `None` if only a later version knows it.
+            /// The statistic that stores keep under the index `position`. `None` if only a later version knows that
+            /// index.
             #[must_use]
             pub const fn at(position: usize) -> Option<Self> {
                 Some(match position {
@@ -121,7 +123,7 @@ macro_rules! statistics {
     };
 }
 
-// Stores keep each counter under its position, so never change one. The latency buckets have the positions 14 to 35.
+// Stores keep each counter under a fixed index, so never change an index. The latency buckets have 14 to 35.
 const CLAIM_TIMES: usize = 14;
 const COMPLETE_TIMES: usize = CLAIM_TIMES + BUCKETS;
 const TIMES_END: usize = COMPLETE_TIMES + BUCKETS;
@@ -280,7 +282,7 @@ impl Sums {
         self.upstream_errors + self.not_sent
     }
 
-    /// Retries that were rejected for another reason than a conflict or a mismatch.
+    /// Retries that were rejected for another reason than a running request with their key, or a reused key.
     #[must_use]
     pub const fn refused(&self) -> u64 {
         self.retry_later + self.held + self.exhausted + self.over_budget + self.order_completed

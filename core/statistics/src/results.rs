@@ -33,7 +33,8 @@ macro_rules! results {
     };
 }
 
-// Stores keep each counter under its position, so never change one. The statistics in `lib.rs` use the same range.
+// Stores keep each counter under the number after its `=`, so never change a number. The statistics in `lib.rs`
+// share this number range.
 results! {
     /// The request ran, and its client got the service's response.
     Executed: "executed" = 56,
@@ -49,7 +50,7 @@ results! {
     Unmatched: "unmatched" = 61,
     /// Envoy answered with an error of its own, such as for a full buffer.
     EnvoyError: "envoy-error" = 62,
-    /// An error that only a later version knows.
+    /// An error code that only a later version of Latchkey knows.
     OtherError: "other-error" = 63,
     KeyMissing: "idempotency-key-missing" = 64,
     KeyInvalid: "idempotency-key-invalid" = 65,
@@ -77,7 +78,7 @@ results! {
 }
 
 impl RequestResult {
-    /// The result with this name. Any other name is taken for an error of a later version.
+    /// Parses the name of a request's result. An unknown name counts as an error code of a later Latchkey version.
     #[must_use]
     pub fn named(name: &str) -> Self {
         Self::ALL.into_iter().find(|result| result.name() == name).unwrap_or(Self::OtherError)

@@ -39,7 +39,7 @@ fn leaves(root: &Value, schema: &Value, path: &str, out: &mut Vec<Leaf>) {
         leaves(root, field, &format!("{path}{dot}{name}"), out);
     }
     let items = &target["items"];
-    // Do not descend into `previous`, which only repeats fields of its rule.
+    // Do not descend into `previous`, a rule's earlier settings, because it only repeats the rule's fields.
     if path != "rules[].previous" && items.is_object() && resolved(root, items)["type"] == "object"
     {
         leaves(root, items, &format!("{path}[]"), out);

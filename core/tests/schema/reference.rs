@@ -5,7 +5,8 @@ use serde_json::{Value, json};
 
 use super::{generated, resolved};
 
-/// Lists whose items get no headings here. Rules have their own section, and the others repeat fields.
+/// Array fields whose nested fields get no headings in the configuration reference. `rules` has its own
+/// section, and the other two only repeat fields of a rule.
 const NOT_EXPANDED: [&str; 3] = ["rules", "previous", "fingerprint.previous"];
 
 /// The guide that explains a field, by the field's path.
@@ -105,7 +106,7 @@ fn section(root: &Value, field: &Field<'_>, heading: &str) -> String {
     paragraphs.join("\n\n")
 }
 
-/// Links to the outermost fields, and then a section for each field.
+/// Renders the Markdown reference for `object`: links to its top-level fields, then a section for each field.
 fn sections(root: &Value, object: &Value) -> String {
     let (mut links, mut sections) = (Vec::new(), Vec::new());
     for field in fields(root, object, "") {
@@ -121,7 +122,7 @@ fn sections(root: &Value, object: &Value) -> String {
     format!("{}\n\n{}\n\n", links.join(" · "), sections.join("\n\n"))
 }
 
-/// Adds a row for each value in `fields`.
+/// Adds a row to the documentation's table of a rule profile for each default value in `fields`.
 fn profile_rows(fields: &Value, prefix: &str, rows: &mut Vec<[String; 2]>) {
     for (name, value) in fields.as_object().unwrap() {
         let path = format!("{prefix}{name}");

@@ -110,7 +110,7 @@ impl Engine {
             self.enqueue(id, None, now_us);
             return None;
         }
-        // A new request saves hashes by omitting the digests that only redirects need. A waiting
+        // To save hashing, a new request's claim omits the digests for recognising a redirected request. A waiting
         // duplicate sends them, because the request that it waits for may end with a redirect.
         let is_first = matches!(execution.stage, Stage::Claiming { .. });
         if need == Need::Claim && (!is_first || now_us < self.older_server_until_us) {
@@ -180,7 +180,7 @@ impl Engine {
         let Some(batch) = self.batches.remove(&batch) else { return };
         self.gathering = Gathering::after(batch.executions.len(), self.lanes.usual.len(), now_us);
         let reply = read_answer(answer);
-        // An empty body decodes too, but only a server sends the store's time.
+        // Any service's empty body decodes as a reply, so check for the store's time, which only our server sends.
         self.server_reached = Some(reply.as_ref().is_ok_and(|reply| reply.now_us > 0));
         match reply {
             Ok(reply) => self.batch_replied(batch, reply, now_us, out),
@@ -202,7 +202,8 @@ impl Engine {
             self.round_trip.observe(now_us.saturating_sub(batch.sent_us));
         }
         if batch.group.is_some() {
-            // A part of a split batch has succeeded, so the remaining parts no longer need separate calls.
+            // A failed batch was split for the retry, and one part has now succeeded. So the remaining parts no
+            // longer need separate calls.
             self.lanes.joined_up_to = self.fresh_id();
         }
         if !reply.asks_for_deliveries {

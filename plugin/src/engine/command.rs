@@ -93,7 +93,8 @@ pub struct Call {
 /// What to change of a request before Envoy's router sends it.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Forward {
-    /// Restores the client's key in the response, which does not pass through the engine.
+    /// Restores the client's key where the response echoes the key that was sent upstream. The HTTP stream does
+    /// this, because the response does not pass through the engine.
     pub key_echo: Box<KeyEcho>,
     /// Headers to take out.
     pub remove: Vec<String>,

@@ -48,10 +48,10 @@ pub(super) struct Execution {
     pub(super) claim: Claim,
     /// When the whole request had arrived, on our clock.
     pub(super) arrived_us: u64,
-    /// The client's name in the first claim. Set when the server asks for a changed claim, which
-    /// may name another client.
+    /// The client's name in the original claim, to which memory stays charged. Set when the server asks for a
+    /// changed claim, which may identify the client by another name.
     pub(super) first_client: Option<String>,
-    /// The granted claim, with its fence and attempt number. `None` until the server has granted the claim.
+    /// The granted claim, with its fencing token and attempt number. `None` until the server has granted the claim.
     ticket: Option<Ticket>,
     pub(super) lease: Lease,
     /// When the last operation that was sent can no longer take effect, on our clock.
@@ -69,10 +69,11 @@ pub(super) struct RequestFacts {
     pub(super) delivery: Delivery,
     /// Whether the request is cross-origin (CORS), so that the response must expose Latchkey's headers.
     pub(super) cross_origin: bool,
-    /// Whether the request has a payment header, as in x402. Then a 402 is a result, and not a challenge.
+    /// Whether the request has a payment header, as in the x402 protocol. Then a 402 response is the payment's
+    /// result, and not a request to pay.
     pub(super) has_payment: bool,
-    /// Set if the stored response must record which request it was made for: an unauthenticated
-    /// webhook event, or JSON-RPC calls with their ids.
+    /// Identifies the request in its stored response, so that a replay can be checked or adapted. Set only for an
+    /// unauthenticated webhook event, or for JSON-RPC calls with their ids.
     pub(super) recipient: Option<Recipient>,
 }
 
@@ -88,7 +89,8 @@ pub(super) struct EarlierAttempts {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum InternalRedirect {
     No,
-    /// Envoy has ended the old stream. A new stream must adopt the execution before this deadline.
+    /// Envoy has ended the HTTP stream for an internal redirect. The redirect's new stream must take over the
+    /// execution before this deadline.
     AwaitsStream {
         deadline_us: u64,
     },
@@ -160,8 +162,8 @@ pub(super) enum Report {
 /// The answer to the client that caused the execution.
 #[derive(Debug)]
 pub(super) enum FreshResponse {
-    /// A response that the filter sends. With `is_body_in_outcome`, the body of `answer` is empty until the
-    /// client is answered, so that the body is in memory only once.
+    /// A response that the filter sends. With `is_body_in_outcome`, only the outcome being stored holds the body
+    /// until the client is answered, and `answer` has none. So the body is in memory only once.
     FromFilter { answer: HttpResponse, is_body_in_outcome: bool },
     /// The upstream's response, which is paused in Envoy until the engine releases it.
     PausedInEnvoy {
@@ -199,9 +201,9 @@ pub(super) enum Need {
 /// Times are on the gateway's monotonic clock.
 #[derive(Debug)]
 pub(super) enum Listening {
-    /// Envoy ends the call at the timeout, or the call has ended in time.
+    /// No late response is expected: Envoy ends the upstream call at the rule's timeout, or it has ended in time.
     No,
-    /// The call's timeout includes `listen_ms`, and the rule's timeout has not passed yet.
+    /// The rule's timeout has not passed yet. The upstream call may last `listen_ms` longer, for a late response.
     BeforeTimeout { timeout_at_us: u64, until_us: u64 },
     /// The rule's timeout has passed, and the call is still open.
     AfterTimeout { until_us: u64 },
@@ -313,7 +315,7 @@ impl Execution {
 
     fn bytes_in_use(&self) -> u64 {
         match &self.stage {
-            // The request keeps the size with which it was admitted, until it is sent.
+            // Until the request is sent upstream, it is charged the memory that was counted when it was admitted.
             Stage::Claiming { .. } | Stage::Waiting { .. } => self.bytes,
             Stage::Reporting { report, answer, .. } => {
                 let mut bytes = report.bytes();
@@ -347,7 +349,7 @@ impl Execution {
         self.ticket = Some(self.claim.ticket(claimed));
     }
 
-    /// Whether the execution has ended without sending anything, and the server cannot have its claim.
+    /// Whether the execution has ended without sending its request upstream, and its claim was surely not granted.
     pub(super) fn has_nothing_to_report(&self) -> bool {
         matches!(self.stage, Stage::Abandoning)
             && self.ticket.is_none()
@@ -355,7 +357,7 @@ impl Execution {
     }
 
     /// Whether the claim's lease is still valid, so that the request may go upstream. If not, the execution claims
-    /// again instead of renewing: a renewal could restore a deleted record with an outdated fence.
+    /// again instead of renewing: a renewal could restore a deleted record with an outdated fencing token.
     pub(super) fn may_send(&mut self, now_us: u64) -> bool {
         let has_claim = self.lease.is_valid(now_us);
         if !has_claim {
@@ -381,7 +383,7 @@ impl Execution {
         u64::from_be_bytes(first_bytes.unwrap_or_default())
     }
 
-    /// The claim that the server has granted, with its fence and attempt number.
+    /// The claim that the server has granted, with its fencing token and attempt number.
     pub(super) fn ticket(&self) -> Option<&Ticket> {
         self.ticket.as_ref()
     }

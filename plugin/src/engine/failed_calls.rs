@@ -12,7 +12,7 @@ use crate::metric::Metric;
 /// lease, so that a running request renews its lease in time when the server comes back.
 const PAUSE_MAX_US: u64 = 1_000_000;
 
-/// The longest backoff for an execution that only withdraws its claim, if its lease is long enough.
+/// The longest backoff between retries of a claim's withdrawal. It is also capped at a sixth of the lease.
 const ABANDONED_PAUSE_MAX_US: u64 = 3_000_000;
 
 /// The base of the backoff after a failed call to the server, in µs. The backoff doubles with each failure.
@@ -102,7 +102,7 @@ impl Engine {
         execution.tries = execution.tries.saturating_add(1);
         let pause_ends_us = now_us.saturating_add(execution.pause_us());
         let until_us = match failure {
-            // Each retry may reach another server, and the waiting client has a short deadline.
+            // Keep the backoff short: each retry may reach a healthy server, and the client has a short deadline.
             CallFailure::NotApplied if execution.stream.is_some() => {
                 pause_ends_us.min(now_us.saturating_add(NOT_APPLIED_PAUSE_MAX_US))
             }

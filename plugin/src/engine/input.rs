@@ -130,7 +130,7 @@ impl CallResult {
         response
     }
 
-    /// The result of a call that uses gRPC status codes, if the HTTP status does not show it.
+    /// How an upstream call that uses gRPC status codes has failed, if its HTTP status does not show the failure.
     pub(crate) fn rpc_ending(&self, is_whole: bool) -> Option<Ending> {
         let Self::Ended { status, headers, body } = self else { return None };
         Ending::of((*status)?, headers, is_whole.then_some(body.as_slice()))

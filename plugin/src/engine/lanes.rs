@@ -10,11 +10,12 @@ use crate::metric::Unguarded;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Lane {
     Usual,
-    /// Claims that must be charged to a retry budget first, if the server has high latency to its store.
+    /// The queue for claims that must be charged to a retry budget first. Used only if the server has high latency
+    /// to its store.
     Retries,
     /// Operations that store a large response.
     Large,
-    /// Reports and withdrawals of claims that have failed before, and that no client waits for.
+    /// Retries of outcome reports and claim withdrawals that no client waits for.
     Leftovers,
 }
 
@@ -28,7 +29,8 @@ pub(super) struct Ready {
 }
 
 impl Ready {
-    /// The part of a split batch that this operation belongs to. All parts with ids up to `joined_up_to` count as one.
+    /// This operation's group id, if its batch has failed and was split into groups for the retry. All groups with
+    /// ids up to `joined_up_to` are merged into one.
     fn joined_group(&self, joined_up_to: u64) -> Option<u64> {
         self.group.map(|group| group.max(joined_up_to))
     }
@@ -57,8 +59,8 @@ pub(super) struct Lanes {
     retries: VecDeque<Ready>,
     large: VecDeque<Ready>,
     leftovers: VecDeque<Ready>,
-    /// The parts of split batches with ids up to this one may share a call again. An outage halves failed batches until
-    /// each operation is alone, and each would otherwise need its own call afterwards.
+    /// A failed batch is split into groups for the retry. Groups with ids up to this value may share a call again.
+    /// An outage halves batches until each operation is alone, and each would otherwise need its own call later.
     pub(super) joined_up_to: u64,
     /// After a large outcome has failed to reach the server, large outcomes are sent one at a time until this time.
     pub(super) narrow_until_us: u64,
@@ -87,14 +89,14 @@ impl Lanes {
         }
     }
 
-    /// The part of a split batch that the first operation in `lane` belongs to. `None` if its batch
-    /// was not split, or the queue is empty.
+    /// The group id of the first operation in the queue `lane`, if its batch has failed and was split into groups.
+    /// `None` if its batch was not split, or the queue is empty.
     pub(super) fn first_group(&mut self, lane: Lane) -> Option<u64> {
         let joined_up_to = self.joined_up_to;
         self.of(lane).front()?.joined_group(joined_up_to)
     }
 
-    /// Takes the first execution out of `lane`, if its operation belongs to `group`.
+    /// Pops the first execution of the queue `lane`, if its operation is in `group`, a part of a split batch.
     pub(super) fn pop_if_in_group(&mut self, lane: Lane, group: Option<u64>) -> Option<u64> {
         let joined_up_to = self.joined_up_to;
         let ready =

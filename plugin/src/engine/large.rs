@@ -11,8 +11,8 @@ use super::execution::{Execution, Failures, OperationState, Report, Stage};
 use super::{Command, Engine};
 use crate::responses;
 
-/// The backoff before each retry, in µs. The first retry is immediate, because the client may still be waiting. The
-/// others outlast the time that Envoy needs to stop using a dead server.
+/// The backoff before each retry of sending a large outcome, in µs. The first retry is immediate, because the
+/// client may still be waiting. The other delays outlast the time that Envoy needs to stop using a dead server.
 const PAUSES_US: [u64; 3] = [0, 2_000_000, 4_000_000];
 
 /// How long large responses are sent to the server one at a time after one has failed, in µs.
@@ -30,7 +30,7 @@ impl Execution {
         matches!(report, Report::Complete(Outcome::Response(response)) if response.body.len() > LARGE_BYTES)
     }
 
-    /// The large outcome did not get through, so the execution pauses and renews its lease.
+    /// Records that a large outcome has failed to reach the server: the execution backs off and renews its lease.
     /// Returns the time until which large outcomes are sent one at a time.
     pub(super) fn note_large_failure(&mut self, now_us: u64) -> u64 {
         let Failures { count, pause_until_us } = &mut self.failures;

@@ -28,7 +28,7 @@ use crate::metric::Metric;
 pub(super) struct Allowance {
     /// This engine's executions whose upstream calls have an extended timeout, to get a late response.
     long_calls: BTreeSet<u64>,
-    /// How many calls with an extended timeout the other engines of this Envoy have.
+    /// How many upstream calls of this Envoy's other engines have an extended timeout, to get a late response.
     elsewhere: usize,
     /// How many of this engine's executions have timed out, and only wait for a late response ([`Stage::Listening`]).
     only_listening: usize,
@@ -151,8 +151,8 @@ impl Engine {
         }
     }
 
-    /// Execution `id` has made its report. Returns whether the execution must be kept, to wait for
-    /// a late response or to report that response.
+    /// Execution `id` has reported its outcome or timeout to the server. Returns whether the execution must be
+    /// kept, to wait for a late upstream response or to report that response.
     pub(super) fn goes_on_listening(&mut self, id: u64) -> bool {
         let Some(execution) = self.executions.get_mut(&id) else { return false };
         match std::mem::replace(&mut execution.listening, Listening::No) {

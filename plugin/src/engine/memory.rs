@@ -30,10 +30,10 @@ struct Limit {
 }
 
 impl Limit {
-    /// Whether a client that uses `own` of the worker's `total` may use `more`.
+    /// Whether a client may use `more` executions or bytes, when it uses `own` and all clients use `total`.
     ///
-    /// With a `max` of 100 and 50 %, the client `acme` gets up to 50. That leaves 50 to the client
-    /// `globex`, which gets up to 25 of them.
+    /// With a `max` of 100 and a per-client share of 50 %, the client `acme` gets up to 50. That leaves 50 to the
+    /// client `globex`, which gets up to 25 of them.
     fn allows(&self, own: u64, total: u64, more: u64) -> bool {
         let total_after = total.saturating_add(more);
         if total_after > self.max {

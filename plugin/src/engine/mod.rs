@@ -104,9 +104,9 @@ pub struct Engine {
     paused_ends: Vec<streaming::PausedEnd>,
     next_id: u64,
     last_call_us: Option<u64>,
-    /// When the next call has to include the list of rules.
+    /// When a call to the server next has to include the list of this gateway's rules.
     next_rule_list_us: u64,
-    /// Until this time, every claim includes its request's redirect digests, because an older
+    /// Until this time, every claim includes the digests for recognising a redirected request, because an older
     /// server cannot ask for them.
     older_server_until_us: u64,
     /// Whether the latest call got a server's reply. See [`Self::take_server_reached`].
@@ -279,7 +279,7 @@ impl Engine {
         let execution = Execution::new(stream, request, bytes, cluster, now_us, give_up_us);
         self.executions.insert(id, Box::new(execution));
         if joins_waiters {
-            // The execution sends no claim, because an equal request has just been told to wait.
+            // The execution waits without sending a claim: the server has just told an identical request to wait.
             if let Some(execution) = self.executions.get_mut(&id) {
                 execution.operation = OperationState::Idle;
             }

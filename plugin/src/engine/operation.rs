@@ -29,8 +29,8 @@ impl Execution {
         }
     }
 
-    /// Whether storing the outcome takes so long that the lease must be renewed meanwhile: the report has failed, or is
-    /// in a queue for slow operations. Usually a report ends the lease before a renewal would matter.
+    /// Whether storing the outcome takes so long that the lease must be renewed meanwhile: the operation has
+    /// failed, or is in a queue for slow operations. Usually the outcome is stored before a renewal would matter.
     fn is_report_slow(&self) -> bool {
         self.tries >= STATE_TRIES || self.is_large() || self.is_left_over()
     }
@@ -93,8 +93,8 @@ impl Execution {
 
     fn fail(&self, kind: FailKind, status: Option<u16>, retry_after_us: u64) -> Fail {
         let ticket = self.ticket();
-        // A failed webhook may be forged, so its `Retry-After` must not delay the real event. The
-        // sender of this request still gets the header.
+        // A failed webhook request may be forged, so do not store its response's `Retry-After`, which would delay
+        // the real event. The sender of this request still gets the header.
         let retry_after_us =
             if self.claim.terms.allows_forged_events() { 0 } else { retry_after_us };
         Fail {

@@ -13,11 +13,12 @@ const CALLS_PER_ROUND_TRIP: u64 = 8;
 /// With this many operations queued, a second call is sent without waiting for the first.
 const SECOND_CALL_OPERATIONS: usize = 48;
 
-/// Once a call is this old, in µs, the next event or tick also sends a second call.
+/// Once a call to the server has been in flight for this many µs, the next batch no longer waits for it, and is
+/// sent at the next event or tick.
 const SECOND_CALL_AFTER_US: u64 = 10_000;
 
-/// A call with this many operations means that the worker is busy. A lower number would delay
-/// clients in quiet times, when no further operations come.
+/// A call to the server with this many operations means that the worker is busy, so the next batch waits to
+/// fill up. A lower number would delay clients in quiet times, when no further operations come.
 const BUSY_OPERATIONS: usize = 8;
 
 /// Under load, how long the next batch waits for more operations, in µs.
@@ -28,7 +29,7 @@ const GATHER_US: u64 = 1_000;
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Gathering {
     until_us: u64,
-    /// With this many operations the call goes out at once.
+    /// Once this many operations are queued, the batch is sent to the server without further delay.
     operations: usize,
 }
 
@@ -38,8 +39,8 @@ impl Gathering {
         if answered < BUSY_OPERATIONS {
             return Self::default();
         }
-        // Wait for only three quarters of the answered and queued operations, because not every
-        // client sends another request.
+        // Send the next batch once its size is three quarters of the operations just answered plus those queued,
+        // because not every answered client sends another request.
         let operations = answered.saturating_add(waiting).saturating_mul(3) / 4;
         let operations = operations.min(SECOND_CALL_OPERATIONS);
         Self { until_us: now_us.saturating_add(GATHER_US), operations }
@@ -71,7 +72,7 @@ impl Engine {
         self.calls_max(lane, now_us).saturating_sub(calls_under_way)
     }
 
-    /// Whether `ready` operations wait until the call with `batch` has ended, so that more can join them.
+    /// Whether to delay the `ready` queued operations until the `batch` in flight has ended, so that more can join.
     fn should_wait_for(&self, batch: &Batch, ready: usize, now_us: u64) -> bool {
         let are_enough_for_a_call = ready >= SECOND_CALL_OPERATIONS;
         let takes_long = now_us.saturating_sub(batch.sent_us) >= self.call_spacing_us();
@@ -100,7 +101,7 @@ impl Engine {
         }
         let calls_per_round_trip =
             self.round_trip.us().checked_div(self.call_spacing_us()).unwrap_or(0);
-        // Double the limit, because some calls take two round trips.
+        // Allow twice the calls that start in one round trip, because some calls take two round trips.
         CALLS.saturating_add((calls_per_round_trip as usize).saturating_mul(2))
     }
 

@@ -200,14 +200,15 @@ impl Engine {
         others.any(|(_, other)| Some(other.identity) == identity && other.has_open_call())
     }
 
-    /// Changes the claim as the server has asked, for the next call. Bounded by the claim's deadline.
+    /// Changes the claim as the server has asked, for example to find a record stored under a previous rule. The
+    /// next call resends the claim. The claim's deadline limits how often this repeats.
     fn claim_again(&mut self, id: u64, detour: Detour, now_us: u64, out: &mut Vec<Command>) {
         let Some(execution) = self.executions.get_mut(&id) else { return };
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
         match &mut execution.stage {
             Stage::Claiming { request, .. } => {
-                // The changed claim may name another client, but the execution's memory stays
-                // charged to the first client.
+                // The server has asked for a changed claim, which may identify the client by another name. The
+                // execution's memory stays charged to the original name.
                 if execution.first_client.is_none() {
                     execution.first_client = Some(execution.claim.subject.client.clone());
                 }
@@ -340,9 +341,9 @@ impl Engine {
 }
 
 impl Execution {
-    /// Whether the `granted` fingerprint and upstream key belong to this request. The fingerprint's
-    /// recipe is not compared, because older servers do not store it. Under `once_per`, the
-    /// upstream key is not compared either, because the order chooses that key.
+    /// Whether the `granted` fingerprint and upstream key belong to this request. The checksum of the fingerprint's
+    /// settings is not compared, because older servers do not store it. Under `once_per`, the upstream key is not
+    /// compared either, because the order's record determines that key.
     fn has_candidate(&self, granted: &Candidate) -> bool {
         let is_on_order = self.claim.subject.order.is_some();
         self.claim.candidates.iter().any(|own| {
@@ -357,8 +358,8 @@ impl Execution {
         let Claim { subject, candidates, .. } = &self.claim;
         verdict.open(|sealed| {
             let open = |key: &str| sealed.open(secrets, &self.identity, key, candidates);
-            // Also try the key's masks (keyed digests). If the key is a credential, the server
-            // knows only its mask, and encrypts a result that an operator enters with that mask.
+            // Also try to decrypt with the key's masks (keyed digests). If the key is a credential, the server knows
+            // only its mask, so it uses the mask to encrypt an outcome that an operator enters.
             let mut masks = secrets
                 .iter()
                 .filter(|_| subject.mask.is_some())

@@ -123,14 +123,15 @@ impl Execution {
             // There is no memory to keep the body, so the client gets it at once, and the body is not stored.
             self.answer_with_fresh_response(Stored::NotInTime, out);
         } else if arrival.may_answer_early && is_success && self.response.redirect.is_none() {
-            // Answer early only for a success. After a decline, a client pays with a new key, so the decline must be
-            // stored first. After a redirect, a client comes back at once, and would find its key in progress.
+            // Answer before storing only for a success. After a declined payment, a client pays with a new key, so
+            // the decline must be stored first. After a redirect, a client comes back at once, and would find its
+            // key in progress.
             self.answer_with_fresh_response(Stored::Later, out);
         }
     }
 
-    /// Turns the upstream's `answer` into a report for the server and a response for the client. Also returns the key's
-    /// new standing, such as succeeded or unknown, except under `one_at_a_time`.
+    /// Turns the upstream's `answer` into a report for the server and a response for the client. Also returns the
+    /// key's new state, such as succeeded or unknown, unless the rule locks a login session (`one_at_a_time`).
     pub(super) fn interpret(
         &mut self,
         rule: &Rule,
@@ -181,8 +182,8 @@ impl Execution {
         }
 
         if rule.key.is_session {
-            // The response is not stored, so a double click cannot get a replay. It runs afterwards like any other
-            // request.
+            // The response's body is not stored, so a duplicate, as from a double click, cannot get a replay.
+            // Report a retryable failure, so that the duplicate runs afterwards like any other request.
             if let Report::Complete(Outcome::Tombstone { status, .. }) = ending.report {
                 ending.report = Report::Fail {
                     kind: FailKind::SendAgain,
@@ -207,7 +208,8 @@ impl Execution {
         (ending, Some(key))
     }
 
-    /// Who has sent `answer`, and what it means for the key. Also updates `self.response` for the report.
+    /// Determines whether the upstream or Envoy has sent `answer`, and what it means for the key. Also updates
+    /// `self.response` for the report to the server.
     fn classify(
         &mut self,
         rule: &Rule,
@@ -268,8 +270,8 @@ impl Execution {
             response.described = rule.statuses.describe(status, headers, is_whole.then_some(body));
         }
         response.redirected |= self.internal_redirect.has_happened();
-        // Check both flags: the granted claim does not count an earlier 503 as an unknown outcome,
-        // but the service may still be working after a 503 too.
+        // An earlier attempt that got a 503 may still be running in the service. `Ticket::follows_unknown` does
+        // not count a 503 as an unknown outcome, so also check `may_have_succeeded`.
         response.follows_unknown = self.earlier_attempts.may_have_succeeded
             || self.ticket().is_some_and(Ticket::follows_unknown);
         response
@@ -282,8 +284,8 @@ impl Execution {
 }
 
 impl Ending {
-    /// Reports the status that the response stands for, such as 503 for gRPC-Web's `UNAVAILABLE` in a 200. A stored
-    /// response keeps its HTTP status for replays, and gets the `meant` status when it is encrypted.
+    /// Puts the effective status `meant` into the report to the server, such as 503 for gRPC-Web's `UNAVAILABLE` in
+    /// a 200. A stored response keeps its HTTP status for replays: `meant` is attached later, on encryption.
     fn record_status(&mut self, meant: u16) {
         if let Report::Fail { status: Some(status), .. }
         | Report::Complete(Outcome::Tombstone { status, .. }) = &mut self.report

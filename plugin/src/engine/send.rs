@@ -63,8 +63,8 @@ impl Execution {
     fn command_to_send(&self, mut request: Request, rule: &Rule, id: u64) -> Option<Command> {
         let ticket = self.ticket()?;
         let mut our_headers = Vec::with_capacity(8);
-        // Send no key under `one_at_a_time`: a service that deduplicates by our key would treat the
-        // next purchase of the same login session as a duplicate.
+        // Send no idempotency key under `one_at_a_time`, where the key stands for a login session. A service that
+        // deduplicates by key would treat the session's next purchase as a duplicate.
         if !rule.key.is_session {
             our_headers.push((ours::ATTEMPT.to_owned(), ticket.attempt.to_string()));
             our_headers.push((ours::FENCE.to_owned(), ticket.fence.0.to_string()));
@@ -117,8 +117,9 @@ fn set_key_headers(
     let rule_derives_key = derives_key(rule);
     let sends_derived_key = ticket.terms.derives_key.unwrap_or(rule_derives_key);
 
-    // Redo the key headers, which were prepared for the present rule. They are wrong if the record disagrees with the
-    // rule about which key to send, and may be wrong if the client's key came in the header of a previous rule.
+    // Rebuild the idempotency key headers, which were prepared for the current rule. They are wrong if the record
+    // and the rule disagree on whether to send the client's key or a derived key. They may also be wrong if the
+    // client used the key header of a previous version of the rule.
     let may_use_previous_header = !sends_derived_key && !rule.previous.is_empty();
     if sends_derived_key != rule_derives_key || may_use_previous_header {
         match &mut request.send {

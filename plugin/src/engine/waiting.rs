@@ -69,11 +69,12 @@ struct Wait {
     tries: u32,
     /// When the store last said that the key has no result yet.
     seen_us: u64,
-    /// What the key was waiting for at the last poll: a running request, or the service's answer about an attempt.
+    /// What the duplicates were waiting for at the last poll: a running request, or the service's answer to
+    /// whether an earlier attempt took effect.
     awaited: Awaited,
 }
 
-/// What will decide a key that duplicates wait for.
+/// Where waiting duplicates expect their key's outcome from: a running request, or a query to the service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Awaited {
     /// The key's running request will decide the outcome.
@@ -93,8 +94,9 @@ impl Wait {
 }
 
 impl Engine {
-    /// Whether a new request can wait without a claim of its own, because an equal request has just been told to wait.
-    /// A retry after a failure must not join waiters that have not seen the failure yet.
+    /// Whether a new request can join the waiting duplicates without a claim of its own, because the server has
+    /// just told an identical request to wait. Otherwise the key's attempt may have failed since their last poll,
+    /// and a retry after that failure must not join them.
     pub(super) fn can_join_waiters(&self, request: &Guarded, now_us: u64) -> bool {
         let fingerprint = request.claim.candidates.first().map(|candidate| &candidate.fingerprint);
         self.waits.by_key.get(&line_of(request.identity, &request.claim)).is_some_and(|wait| {
@@ -114,7 +116,8 @@ impl Engine {
         }
     }
 
-    /// Waits for the outcome of the key's running execution on any gateway, or for the service's answer.
+    /// Makes a duplicate wait for the outcome of its key's running execution on any gateway, or for the service to
+    /// say whether an earlier attempt took effect.
     pub(super) fn wait(
         &mut self,
         id: u64,
@@ -197,7 +200,8 @@ impl Engine {
         }
     }
 
-    /// Makes a waiting webhook event claim like a new request, because a forged event has changed the record.
+    /// Takes a webhook event out of the queue of waiting duplicates and restarts its claim, because a forged event
+    /// has changed the key's record.
     pub(super) fn claim_anew(&mut self, id: u64, now_us: u64) {
         self.remove_waiter(id, now_us);
         let Some(execution) = self.executions.get_mut(&id) else { return };
@@ -249,8 +253,8 @@ impl Engine {
                         (Verdict::InProgress { age_us: 0, lease_left_us: 0 }, Standing::Running)
                     }
                 };
-                // A request that waits for another key of its order is not running itself, so its
-                // error says nothing about the state of its own key.
+                // If the request has waited for a different key of the same order, its own key is not running.
+                // So omit the key's state from its error response.
                 let is_own =
                     execution.claim.subject.order.is_none() || execution.key_standing.is_some();
                 let key = (is_own && !rule.key.is_session)
@@ -264,8 +268,8 @@ impl Engine {
         }
     }
 
-    /// Gives the response of execution `id` to the duplicates that wait for it, once the server has answered its
-    /// report. If that response cannot be shared, the first duplicate polls the server immediately.
+    /// Gives the response of execution `id` to its waiting duplicates, once the server has replied to the report of
+    /// the outcome. If that response cannot be shared, the first duplicate polls the server immediately.
     pub(super) fn wake_waiters(&mut self, id: u64, now_us: u64, out: &mut Vec<Command>) {
         let Some(finished) = self.executions.get(&id) else { return };
         if finished.claim.subject.is_session {
@@ -361,10 +365,10 @@ impl Engine {
     }
 }
 
-/// The id of the queue in which a claim on the record `identity` waits.
+/// The id of the queue of duplicates in which a claim on the record `identity` waits.
 ///
-/// Each key and fingerprint of an order has its own queue. So a second browser tab never gets the decline of the first
-/// tab's key.
+/// Within an order, each pair of key and fingerprint has its own queue. So if two browser tabs pay with
+/// different keys, the second tab never gets the response to the first tab's declined payment.
 fn line_of(identity: Identity, claim: &Claim) -> Identity {
     if claim.subject.is_session {
         return line_in(identity, claim.execution.0);
@@ -420,7 +424,8 @@ impl Execution {
         self.claim.waited = !self.claim.terms.allows_forged_events();
     }
 
-    /// Ends without sending anything upstream. A claim in flight may still be granted, so it has to be withdrawn.
+    /// Ends a waiting duplicate without sending its request upstream. A claim in flight may still be granted, so it
+    /// has to be withdrawn.
     fn stop_waiting(&mut self) {
         if let OperationState::Sent { .. } = self.operation {
             self.claim_may_have_landed = true;
@@ -428,8 +433,8 @@ impl Execution {
         self.abandon();
     }
 
-    /// The response for duplicates that waited for this execution. `None` if the response is gone
-    /// or paused in Envoy, if the request may have been forged, or if the server asks the service.
+    /// The response for duplicates that waited for this execution. `None` if the response is gone or paused in
+    /// Envoy, if the request may be a forged webhook event, or if the server will ask the service for the outcome.
     /// The duplicates then poll the server for their response.
     fn answer_for_waiters(&self, rule: &Rule) -> Option<(HttpResponse, Metric)> {
         let Stage::Reporting { report, answer, .. } = &self.stage else { return None };

@@ -95,7 +95,8 @@ impl Gauge {
     }
 }
 
-/// Lets `latchkey check` see that the configuration in Envoy's dump was `rejected`, so that an older one still runs.
+/// Publishes the checksum of a `rejected` configuration as a gauge. It tells `latchkey check` that the filter
+/// still runs an older configuration than the one in Envoy's config dump.
 pub(super) fn publish_rejection(host: &dyn Host, rejected: Option<&[u8]>) {
     if let Some(id) = host.define_metric(MetricType::Gauge, REJECTED_CONFIGURATION) {
         host.set_gauge(id, rejected.map_or(0, checksum));

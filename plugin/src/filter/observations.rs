@@ -1,4 +1,5 @@
-//! Queues a worker's background reports until the root context sends them. No request waits for these reports.
+//! Queues a worker's reports about observe mode, webhook events and waiting duplicates, until the root context
+//! sends them to the server. No request waits for these reports.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -10,9 +11,9 @@ use latchkey_core::wire::state_v1::{self as wire, Observation, ResultReport, Wai
 use super::metrics::Metrics;
 use crate::metric::Metric;
 
-/// The capacity of each queue of reports.
+/// The capacity of each queue of unsent reports for the server, such as those about requests in observe mode.
 const WAITING_MAX: usize = 4096;
-/// The most reports of one kind in a batch.
+/// The most reports of one kind, such as those about requests in observe mode, in one call to the server.
 const CALL_MAX: usize = 1000;
 
 /// The most bytes of observe-mode reports in one call: half of the server's size limit.
@@ -21,10 +22,11 @@ const CALL_BYTES_MAX: usize = 2 << 20;
 /// The most reports about waiting duplicates in one call. Each is large, because it contains a whole claim.
 const WAITED_CALL_MAX: usize = 250;
 
-/// The shortest interval between two calls with background reports, unless a batch is full.
+/// The shortest interval between two calls that send statistics and observe-mode reports to the server, unless
+/// a batch is full.
 const GATHER_US: u64 = 1_000_000;
 
-/// How often a worker says that the server is too old.
+/// How often a worker warns that the server's version is too old for `once_per`.
 const WARNING_EVERY_US: u64 = 60_000_000;
 
 const SERVER_TOO_OLD: &str = "latchkey: the server is too old for `once_per`. It ignores the orders of observed \
@@ -50,10 +52,11 @@ pub(super) struct Observations {
     copied_bytes: Rc<Cell<usize>>,
 }
 
-/// How many background reports of each kind a call to the server carries.
+/// How many reports of each kind, such as request counts or rejected webhook events, one server call carries.
 #[derive(Clone, Copy)]
 pub(super) struct Taken {
-    /// The reports that are not retried if the call fails.
+    /// How many reports in this call to the server are not retried if it fails: those about observe mode, waiting
+    /// duplicates, and webhook events that were redelivered with a different body.
     observations: usize,
     refused_events: usize,
     pub(super) result_reports: usize,
@@ -104,7 +107,8 @@ impl Observations {
         queue(&self.waited, metrics, waited);
     }
 
-    /// Takes the next batch, and returns its counts and its encoded body. `None` if no batch is due.
+    /// Takes the next batch of background reports for the server. Returns the number of reports of each kind, and
+    /// the encoded body. `None` if no batch is due.
     pub(super) fn take(
         &self,
         now_us: u64,
@@ -171,8 +175,8 @@ impl Observations {
         Some((taken, message.encode_to_vec()))
     }
 
-    /// Handles the end of a call. Reports of rejected webhook events are retried until they arrive,
-    /// because the same outage may have caused the rejections.
+    /// Handles the end of a call that sent reports to the server. Reports of rejected webhook events are retried
+    /// until they arrive, because the outage that failed this call may also have caused the rejections.
     pub(super) fn ended(&self, metrics: &Metrics, taken: Taken, arrived: bool, is_draining: bool) {
         let done = if arrived || is_draining { taken.refused_events } else { 0 };
         if let Ok(mut refused_events) = self.refused_events.try_borrow_mut() {

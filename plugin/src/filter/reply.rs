@@ -16,7 +16,8 @@ pub(super) fn send(host: &dyn Host, answer: &mut HttpResponse) {
     send_and_note(host, answer, |_| ());
 }
 
-/// Sends a local reply on the active stream, and first passes it to `note` with this client's CORS and echo headers.
+/// Sends a local reply on the active stream. First adds this client's CORS headers and the headers echoed from
+/// its request, and passes the result to the callback `note`.
 pub(super) fn send_and_note(
     host: &dyn Host,
     answer: &mut HttpResponse,

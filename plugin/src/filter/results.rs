@@ -19,14 +19,15 @@ pub(super) const ABANDONED: &str = "abandoned";
 /// Envoy has answered with an error of its own.
 pub(super) const ENVOY_ERROR: &str = "envoy-error";
 
-/// Once a report has this many counters, further counters omit the client. Unauthenticated senders
-/// can make up any number of clients.
+/// Once a statistics report has this many request counters, further counters omit the client's name.
+/// Unauthenticated senders can make up any number of client names.
 const NAMED_MAX: usize = 128;
 
 /// The shortest time between two reports of request counts to the server. Each costs the store one write.
 const REPORT_EVERY_US: u64 = 5_000_000;
 
-/// The most reports in the queue. While the queue is full, counts accumulate for the next report.
+/// The most reports of request counts that are queued for the server. While the queue is full, counts
+/// accumulate for the next report.
 const UNSENT_MAX: usize = 24;
 
 /// A call to the server takes further reports of request counts until it has this many bytes of them.
@@ -52,10 +53,10 @@ pub(super) struct Results {
     /// The rule and client of each guarded request that has not been answered and counted yet, by stream.
     open: RefCell<BTreeMap<u32, Origin>>,
     counts: RefCell<BTreeMap<(Origin, &'static str), u64>>,
-    /// When a timer tick first saw the request counts that are not in a report yet.
+    /// When a timer tick first saw request counts that are not yet in a statistics report for the server.
     counted_since_us: Cell<Option<u64>>,
-    /// The reports that no server has acknowledged. While a report is queued, its `ago_us` is a
-    /// timestamp on the worker's clock.
+    /// The reports of request counts that no server has acknowledged. While a report is queued, its `ago_us` is
+    /// not an age, but a timestamp on the worker's clock.
     unsent: RefCell<VecDeque<ResultReport>>,
     next_report: Cell<u64>,
     next_report_us: Cell<u64>,
@@ -179,7 +180,7 @@ impl Results {
         reports
     }
 
-    /// Drops the `count` oldest reports, after they were delivered or given up.
+    /// Drops the `count` oldest reports of request counts, after they have reached the server or were given up.
     pub(super) fn drop_reports(&self, count: usize) {
         if let Ok(mut unsent) = self.unsent.try_borrow_mut() {
             let count = count.min(unsent.len());

@@ -29,7 +29,7 @@ pub(super) const PASS_STATE: &str = "latchkey_pass";
 const GOLDEN_RATIO: u64 = 0x9e37_79b9_7f4a_7c15;
 const GOLDEN_RATIO_LONG: u128 = 0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835;
 
-/// The state of a request that its stream has submitted.
+/// The state of a request that its HTTP stream has submitted to the root context.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum RequestState {
     /// The request waits for the root context's decision.
@@ -214,7 +214,8 @@ impl Shared {
         self.types.try_borrow_mut().ok()?.remove(&stream)
     }
 
-    /// Saves a replay's headers in attached mode, to remove the duplicates that the route and later filters add.
+    /// Saves a replay's headers if any rule sends requests through Envoy's router (attached mode), to remove the
+    /// duplicate headers that the route and later filters add.
     pub(super) fn keep_replayed(&self, stream: u32, answer: &HttpResponse) {
         if self.attaches
             && !answer.is_problem

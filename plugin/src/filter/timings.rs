@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use super::host::Host;
 
-/// The filter state for each step of a request, in their order.
+/// The names in Envoy's filter state that hold the duration of each step of a request, in the steps' order.
 const STEPS: [&str; 3] = ["latchkey_claim_us", "latchkey_upstream_us", "latchkey_store_us"];
 
 /// For each request in flight, when its steps began: the claim, the upstream's work, and storing the outcome.

@@ -66,7 +66,8 @@ fn own_name(
     }
 }
 
-/// Checks that a name can be stored and shown. A numeric JWT claim has NUL bytes here, so it is rejected.
+/// Checks that a client's name can be stored and shown. A numeric JWT claim arrives with NUL bytes, so it is
+/// rejected.
 fn text(rule: &ClientRule, value: Vec<u8>) -> Result<String, Problem> {
     let name =
         String::from_utf8(value).map_err(|_| unclear(rule, "has invalid bytes. Use UTF-8"))?;

@@ -46,8 +46,8 @@ impl Digests {
         let (mut recipes, mut by_name) = (Vec::<Cow<'_, Recipe>>::new(), Vec::new());
         for name in names {
             let mut indexes = Vec::new();
-            // New keys are stored with the first fingerprint variant. The variants without the
-            // headers that select an account match keys that were stored without those headers.
+            // New keys are stored with the first fingerprint variant. Other variants omit the request headers
+            // that select an account, to match keys whose stored fingerprint did not cover those headers.
             let mut variants: Vec<_> =
                 name.iter().flat_map(|recipe| recipe.variants(request)).collect();
             // Under `once_per`, the fingerprint leaves out the key. Other rules add that variant
@@ -100,8 +100,8 @@ impl Digests {
         Self { digests, by_name, host: plain_host(request.authority), body }
     }
 
-    /// The request's possible fingerprints and upstream keys, one for each recipe and secret.
-    /// `identity` names the record of `subject`.
+    /// The request's possible fingerprints and upstream keys, one for each fingerprint configuration and secret.
+    /// `identity` is the digest under which the record of `subject` is stored.
     pub(super) fn candidates(
         &self,
         subject: &Subject,
@@ -145,7 +145,7 @@ impl Digests {
                 other.host.clone_from(&claim.subject.host);
                 std::mem::swap(&mut claim.subject, other);
             }
-            // Nothing to change here: the caller adds the redirect digests that the server asks for.
+            // The server asks for the digests that recognise a followed HTTP redirect. The caller adds them.
             Detour::Deliveries => {}
             Detour::FirstFraming => {
                 let body = if let Send::Detached { body, .. } = send {

@@ -130,7 +130,7 @@ pub enum Send {
     },
     /// Envoy's router, which already has the request, forwards it.
     Attached {
-        /// The headers that have to be taken out.
+        /// The request headers to remove before Envoy forwards the request.
         remove: Vec<String>,
     },
 }
@@ -138,13 +138,13 @@ pub enum Send {
 // === impl Headers ===
 
 impl Headers {
-    /// The value of the only line of `name`, or of the first of several.
+    /// The first value of the header `name`.
     #[must_use]
     pub fn first<'a>(&'a self, name: &'a str) -> Option<&'a [u8]> {
         self.all(name).next()
     }
 
-    /// The values of all lines of `name`.
+    /// All values of the header `name`.
     pub fn all<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a [u8]> {
         let named = move |(header, _): &&(Vec<u8>, Vec<u8>)| header.as_slice() == name.as_bytes();
         self.0.iter().filter(named).map(|(_, value)| value.as_slice())
@@ -430,7 +430,7 @@ impl Guarded {
             Send::Detached { headers, body } => size_of(headers).saturating_add(body.len()),
             Send::Attached { .. } => 0,
         };
-        // The digests hold a copy of small requests, which is not counted twice.
+        // `digests` holds a copy of a small request. Take the larger size, so that the request is not counted twice.
         sent.max(self.digests.size()) as u64
     }
 }

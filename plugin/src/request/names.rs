@@ -32,7 +32,7 @@ struct Naming<'a, 'r> {
 #[derive(Clone, Copy, Default)]
 struct OrderDigests {
     own: Option<OrderDigest>,
-    /// The order id's digest without the group name in the rule's `orders`, as it was stored before that setting.
+    /// The order id's digest without the rule's `orders` setting. It finds orders stored before `orders` was set.
     unnamed: Option<OrderDigest>,
     lower_case: Option<OrderDigest>,
 }
@@ -67,7 +67,7 @@ fn order_of<'r>(
 
 impl Plan {
     /// The distinct names under which the request's record may be stored, each with its fingerprint
-    /// recipes. Empty if the request has no key and needs none.
+    /// settings. Empty if the request has no key and needs none.
     pub(super) fn names<'r>(
         &mut self,
         config: &Config,

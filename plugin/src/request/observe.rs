@@ -151,7 +151,8 @@ impl Plan {
         }
         let Guarded { mut claim, recipient, delivery, has_payment, .. } =
             self.guarded(rule, names, secrets, execution, gateway, body.to_vec())?;
-        // Add the redirect digests to the claim now, because in observe mode the server cannot ask for them later.
+        // Add the digests that recognise a followed HTTP redirect to the claim now, because in observe mode the
+        // server cannot ask for them later.
         super::add_deliveries(&mut claim, &delivery, recipient.as_ref(), secrets);
         if let Some(key) = Identity::of_key(&claim.subject) {
             let fingerprint = claim.candidates.first()?.fingerprint.digest;
@@ -168,7 +169,8 @@ impl Plan {
     }
 }
 
-/// A copy of `rule` that avoids `problem`: without `once_per` if the order is missing, and otherwise without a key.
+/// A relaxed copy of `rule` that does not reject the request with `problem`. It drops `once_per` if the order
+/// id is missing, and otherwise reads no idempotency key.
 fn accepting(rule: &Rule, problem: Kind) -> Rule {
     if problem == Kind::OrderMissing {
         return Rule { once_per: None, ..rule.clone() };

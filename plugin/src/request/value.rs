@@ -5,7 +5,7 @@
 
 use std::borrow::Cow;
 
-/// Ends a value that was not UTF-8. No valid header value contains NUL.
+/// Appended to the text form of a header value that was not UTF-8. No valid header value contains NUL.
 pub(super) const MARK: char = '\0';
 
 pub(super) fn text(value: Vec<u8>) -> String {
@@ -17,7 +17,7 @@ pub(super) fn text(value: Vec<u8>) -> String {
     }
 }
 
-/// The bytes that the client sent.
+/// Converts a header value from its text form back to the bytes that the client sent.
 pub(crate) fn bytes(text: &str) -> Cow<'_, [u8]> {
     match text.strip_suffix(MARK) {
         Some(text) => text.chars().filter_map(|character| u8::try_from(character).ok()).collect(),

@@ -201,8 +201,8 @@ fn in_progress(rule: &Rule) -> Problem {
         .retry_after(RetryAfter::spread(seconds, seconds))
 }
 
-/// The server asks the service about an earlier attempt. This has the kind and status of a running
-/// request, because clients already retry those.
+/// The error for a retry while the server asks the service whether an earlier attempt took effect. It has the
+/// kind and status of the "request in progress" error, because clients already retry that error.
 fn asking(rule: &Rule) -> Problem {
     Problem::new(
         Kind::RequestInProgress,

@@ -16,15 +16,15 @@ const KNOWN_MAX: usize = 4096;
 
 /// The accounts of all retry budgets.
 ///
-/// **Promise: durable.** A posting is answered only after the store has it.
+/// **Durability: stored before the reply.** A deposit, withdrawal or refund returns only after it is stored.
 ///
-/// A server batches its postings, so they do not conflict with each other: one caller at a time writes to the store,
-/// and includes all queued postings.
+/// A server batches these updates, so they do not conflict with each other: one caller at a time writes to the
+/// store, and includes all queued updates.
 #[derive(Debug)]
 pub struct Accounts {
     side_data: SideData,
     waiting: Mutex<Vec<WaitingPosting>>,
-    /// The accounts as this server last wrote them. Locked by the caller that asks the store.
+    /// The retry budgets' accounts as this server last wrote them. The task that calls the store holds the lock.
     known: tokio::sync::Mutex<HashMap<Name, Value>>,
 }
 
@@ -95,7 +95,7 @@ impl Accounts {
         }
     }
 
-    /// The accounts with these `ids`, in their order. A missing account is empty.
+    /// Reads the retry budgets' accounts with these `ids`, in the same order. A missing account is empty.
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -106,7 +106,8 @@ impl Accounts {
     }
 }
 
-/// Applies `postings` to the retry budget's account in `text`. Returns what to write, and the result of each posting.
+/// Applies the deposits, withdrawals and refunds in `postings` to the retry budget that is serialised in
+/// `text`. Returns what to write, and the result of each posting.
 fn post_to_account(
     id: &AccountId,
     text: Option<&str>,

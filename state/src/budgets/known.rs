@@ -1,7 +1,8 @@
-//! The retry budgets that claims have used. Only gateways know their limits, so servers list them for operators.
+//! The retry budgets that claims have used. Only gateways know their limits, so servers store them for
+//! operators.
 //!
-//! The list is best effort like a buffer, and counts what it drops. But a server replaces an entry instead of
-//! adding to it, and the entries must be listed. So they are rows of a table.
+//! Writes are best effort, and dropped ones are counted. The budgets are still table rows, unlike other
+//! buffered data, because a server overwrites a budget's limits, and must be able to list all budgets.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +20,7 @@ use crate::{Collection, Driver, Kept, Name, StoreError};
 /// The most per-client retry budgets that a server lists for operators in a day.
 pub const KNOWN_MAX: usize = 20_000;
 
-/// The most entries in a request to the store.
+/// The most retry budgets whose limits are written in one request to the store.
 const CHUNK: usize = 200;
 
 /// The limits of each retry budget in use, and when this server wrote them to the store.

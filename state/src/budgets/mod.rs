@@ -6,7 +6,7 @@
 //! flushed to the store periodically.
 //!
 //! * **A rejected retry changes no record.**
-//! * **Never more than the budget** and its raise, however many servers there are: a withdrawal is a conditional
+//! * **Never more than the budget** plus any increase, however many servers there are: a withdrawal is a conditional
 //!   write. If a server dies or the store is unreachable, deposits and refunds can get lost. That makes
 //!   budgets smaller, never larger.
 //! * If a batch has several claims for one key, only one takes a retry token, since only one can be granted.

@@ -1,8 +1,8 @@
-//! Whether the store's clock can be trusted to expire undecided keys and the audit log.
+//! Whether the store's clock can be trusted to expire the audit log, and keys with an unknown outcome.
 //!
-//! After a [large jump](LARGE_JUMP_US), a server doubts the clock until it has been [steady](STEADY_US). The server
-//! measures both with its own monotonic clock, and saves the remaining time of doubt in the store's stamp, so that the
-//! doubt survives a restart.
+//! After a [large jump](LARGE_JUMP_US), a server distrusts the clock until it has been [steady](STEADY_US). The
+//! server measures both with its own monotonic clock. It saves the remaining time in the store's heartbeat
+//! entry, so that the distrust survives a restart.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -31,7 +31,7 @@ impl ClockDoubt {
             self.extend(reading.ours, STEADY_US);
             return reading;
         }
-        // Renew an old reference: healthy clocks drift apart too, and that must not add up over years.
+        // Replace an old baseline reading: healthy clocks drift apart too, and years of drift are not a jump.
         if elapsed_us > STEADY_US { reading } else { reference }
     }
 

@@ -16,8 +16,8 @@ use parking_lot::{Mutex, MutexGuard};
 use crate::{Name, StoreClock};
 use doubt::{ClockDoubt, Reference};
 
-/// A longer time between two replies is an outage, in µs. The shortest lease is more than twice as
-/// long, so an unnoticed outage cannot end a lease.
+/// A gap between two responses of the store counts as an outage if it is longer than this, in µs. The shortest
+/// lease is more than twice as long, so an unnoticed outage cannot end a lease.
 pub const SILENCE_US: u64 = 2 * SECOND_US;
 
 /// The store's time, and the end of its last outage.
@@ -45,7 +45,7 @@ pub(crate) struct Clocks {
 #[derive(Clone, Copy, Debug, Default)]
 struct Shard {
     last: Moment,
-    /// When the server got `last`, by its own clock. `None` before the first answer.
+    /// When the server last read the store's clock, by the server's own clock. `None` before the first reading.
     heard_at: Option<StoreTime>,
     has_jumped: bool,
     reference: Option<Reference>,
@@ -133,7 +133,7 @@ impl Clocks {
 // === impl Shard ===
 
 impl Shard {
-    /// Notes an answer, and returns by how many µs the clock has jumped, if it has.
+    /// Records a reading `now` of the store's clock, and returns by how many µs that clock has jumped, if it has.
     fn heard(&mut self, now: StoreTime, ours: StoreTime) -> Option<i64> {
         let expected = self.estimate(ours).now;
         let off = now.0 as i64 - expected.0 as i64;
@@ -143,7 +143,7 @@ impl Shard {
         if self.heard_at.is_none() || silent || jumped {
             self.last = Moment { now, resumed_at: now, ..self.last };
         }
-        // Answers can arrive out of order.
+        // The store's responses can arrive out of order, so keep only the latest clock reading.
         if now >= self.last.now {
             self.last.now = now;
             self.heard_at = Some(ours);

@@ -21,7 +21,7 @@ use crate::{Answers, Collection, Name, StoreError, Write};
 /// The results of a batch.
 #[derive(Debug)]
 pub struct Applied {
-    /// The earliest clock that any part of the store returned.
+    /// The earliest time that any part of the store reported for this batch.
     pub now: StoreTime,
     /// One result for each operation, in their order.
     pub results: Vec<Result<Reply, StoreError>>,
@@ -36,10 +36,10 @@ impl Driver {
     /// Operations on one key are applied in the order given.
     ///
     /// For example, a batch claims the key `order-1`, completes `order-2`, and claims `order-1` for a second
-    /// request. That makes two turns, one for each key, and both go to the store in one request. The record
+    /// request. That makes two writes, one for each key, and both go to the store in one request. The record
     /// of `order-1` is written once: its first claim is granted, and its second one finds the key running.
     ///
-    /// Most batches reach the store only in step 4. That step takes one round trip, if this server has
+    /// Most batches reach the store only to swap records. That takes one round trip, if this server has
     /// guessed each record: a claimed key is new, and a completed key is as this server has granted it.
     ///
     /// # Errors
@@ -54,8 +54,8 @@ impl Driver {
                 incidents: Vec::new(),
             });
         }
-        // Prefetch each order's key history: a later try to pay the order needs it, and a claim does not show whether
-        // it is the first try.
+        // Prefetch the list of keys used for each order: a second key for the order needs that list, and a
+        // claim does not show whether its key is the first.
         let (seen, histories) = (SeenHistories::default(), histories_of_orders(&operations));
         let read_ahead = async {
             if !histories.is_empty() {
@@ -74,9 +74,9 @@ impl Driver {
         let mut results = vec![Err(busy()); operations.len()];
         let mut standings = vec![None; results.len()];
 
-        // 1. A key can have previous names. If its record belongs under one of them, the gateway is told to claim
-        //    that name instead, and the claim takes no further step. The key of an order gets a pointer to the
-        //    order.
+        // 1. A key can have storage names from earlier configurations. If its record belongs under one of them,
+        //    the gateway is told to claim that name instead, and the claim takes no further step. A key that
+        //    is used for an order gets a pointer to the order's record.
         let mut homes = self.find_homes(&operations).await;
         let mut operations = redirect_claims(operations, &homes, &mut results, &mut standings);
 
@@ -96,11 +96,12 @@ impl Driver {
         // 3. Some claims must not run after the store has lost data. Check for a loss on their behalf.
         self.look_for_data_loss(&mut turns).await;
 
-        // 4. `core` decides, and the store writes the records. It can add a new order label's key history with them.
+        // 4. `core` decides, and the store writes the records. The same request can create the list of keys
+        //    for a new order.
         self.swap_until_finished(&mut turns, seen).await;
 
-        // 5. Add the key to its order label's history before the gateway hears that its claim is granted.
-        //    A request that may have run twice gets its entry in the same round trip.
+        // 5. Add the key to its order's list of keys before the gateway hears that its claim is granted.
+        //    Suspected duplicates are recorded in the same round trip.
         let duplicates = turns.iter_mut().flat_map(Turn::take_duplicates).collect();
         join(self.write_duplicates(duplicates), self.write_labels(&mut turns, seen)).await;
 
@@ -128,8 +129,8 @@ impl Driver {
         if parts.is_empty() {
             return;
         }
-        // Always check part 0 of the store: gateways' reports are compared with it. The keys are sorted, so their parts
-        // are too.
+        // Always check partition 0 of the store: the write times that gateways remember come from it. The keys
+        // are sorted, so their partitions are too.
         parts.insert(0, 0);
         parts.dedup();
         let stamps = Box::pin(self.inspect_stamps(&parts, Inspection::BeforeClaim)).await;
@@ -220,9 +221,9 @@ impl Driver {
         }
     }
 
-    /// Updates the key histories of order labels. A claim is granted only after the history has its key. An operator
-    /// waits for the history too, because a change can extend the key's life. Other updates are written in the
-    /// background.
+    /// Updates the list of keys used for each order. A claim is granted only after that list has its key. An
+    /// operator's change waits for the list too, because it can extend the key's retention. Other updates are
+    /// written in the background.
     async fn write_labels(&self, turns: &mut [Turn<'_>], seen: &SeenHistories) {
         let mut waiting_turns = Vec::new();
         let mut notes = Vec::new();
@@ -252,7 +253,7 @@ impl Driver {
     }
 }
 
-/// The names under which the store has the key histories of the orders that `operations` claim.
+/// For each order that `operations` claim: where the store keeps the list of keys used for that order.
 fn histories_of_orders(operations: &[Operation]) -> Vec<Name> {
     let mut names = Vec::new();
     for operation in operations {
@@ -265,7 +266,7 @@ fn histories_of_orders(operations: &[Operation]) -> Vec<Name> {
     names
 }
 
-/// Writes the results of the claims that belong under another name, or whose names could not be read.
+/// Fills in `results` for the claims whose record is under another storage name, or whose lookup failed.
 /// Returns the other operations.
 fn redirect_claims(
     operations: Vec<Operation>,

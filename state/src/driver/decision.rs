@@ -22,8 +22,8 @@ pub(super) struct BatchOperation {
     /// The index of the operation in the batch, and of its result.
     pub(super) place: usize,
     pub(super) operation: Operation,
-    /// The claim ignores a stored pointer to this name, to break a cycle: see [`Env::void_mark`]. Only for a claim with
-    /// previous names.
+    /// If the key's storage names point to each other in a cycle, the claim ignores the pointer to this name: see
+    /// [`Env::void_mark`]. Only for a key with storage names from an earlier configuration.
     pub(super) void_mark: Option<Identity>,
 }
 
@@ -58,7 +58,8 @@ pub(super) struct Question<'a> {
     pub(super) store_time: Option<StoreTime>,
 }
 
-/// What `core` has decided. It counts only when the store has written or confirmed the record.
+/// The state machine's result for the operations on one key. It is valid only once the store has written or
+/// confirmed the record.
 pub(super) struct Decision {
     /// The record after all operations. `None` if the key has none.
     pub(super) record: Option<Record>,
@@ -73,7 +74,8 @@ pub(super) struct Decision {
 }
 
 impl Question<'_> {
-    /// Applies the operations one after the other. The key's name holds `record`, or a pointer (`mark`), or neither.
+    /// Applies the operations one after the other. For their key, the store has `record`, or `mark`, which points
+    /// to a record stored elsewhere, or neither.
     pub(super) fn decide(&self, mut record: Option<Record>, mark: Option<&Mark>) -> Decision {
         let progress_before = record.as_ref().map(Progress::of);
         // A completed record no longer has the client's key, but the search index needs it.
@@ -94,7 +96,7 @@ impl Question<'_> {
             let operation = &batch_operation.operation;
             let release = record.as_ref().and_then(release_of);
             let step = match mark {
-                // The first change replaces the pointer under this name with a record.
+                // The key holds a forwarding pointer only until the first change, which replaces it with a record.
                 Some(mark) if !has_changed => {
                     transition::apply_marked(mark, &operation.event, self.env)
                 }
@@ -115,8 +117,8 @@ impl Question<'_> {
 
         // Skip a `one_at_a_time` session: it has no order label, and is gone before anybody searches for it.
         if let Some(record) = record.as_ref().filter(|record| !record.subject.is_session) {
-            // A lease renewal does not update the order label's key history. A repeated claim or outcome report does,
-            // even if the record is unchanged: the original may have failed to update the history.
+            // A lease renewal does not update the order's list of keys. A repeated claim or outcome report does,
+            // even if the record is unchanged: the original may have failed to update that list.
             if has_changed && progress_before != Some(Progress::of(record))
                 || grants_claim(&replies)
                 || replies.contains(&Reply::Reported)
@@ -130,8 +132,9 @@ impl Question<'_> {
             if has_changed && (!record.unresolved() || follows_other_try) {
                 news.completed = Some(names());
             }
-            // Index a replayed key that has no `trail` field: versions without the search index did not write that
-            // field either. Always index an order: if a crash lost its index entry, its service could never reopen it.
+            // Add a replayed key to the search index if it has no `trail` field: versions without the index did
+            // not write that field either. Always index an order: if a crash lost its index entry, its service
+            // could never find it to allow another payment.
             if replies.iter().any(is_replay) {
                 news.replayed = if record.trail.is_none() || record.is_order() {
                     Some(names())
@@ -166,7 +169,7 @@ impl Question<'_> {
     }
 }
 
-/// The fields of a record whose change must update the key history of its order label.
+/// The fields of a record whose change must update the list of keys used for its order.
 #[derive(PartialEq, Eq)]
 struct Progress {
     fence: Fence,

@@ -1,15 +1,15 @@
-//! Finds the name under which a claim may run, if its key has several names.
+//! Finds the storage name under which a claim may run, if its key has several.
 //!
 //! After a change of the configuration, the key `order-1` has the name `new`, and the previous name `old`.
-//! Gateways with the old configuration only know `old`. So a claim first tries to write a mark under `old`
+//! Gateways with the old configuration only know `old`. So a claim first tries to write a pointer under `old`
 //! that leads to `new`:
 //!
-//! * If `old` is free, it gets the mark, and the claim runs under `new`. An old gateway finds the mark, and
+//! * If `old` is free, it gets the pointer, and the claim runs under `new`. An old gateway finds it, and
 //!   does not run the request again.
 //! * If `old` has a record, it keeps the record, and the gateway is told to claim `old` instead.
 //!
 //! [`latchkey_core::transition::names`] decides both cases, and this file does the I/O. The same request to the store
-//! also serves [`order::names`], which marks the key of a claim on an order.
+//! also serves [`order::names`], which points an idempotency key to the order that it claims.
 
 use std::collections::BTreeMap;
 
@@ -30,46 +30,50 @@ use crate::{Name, StoreError};
 /// For each claim of a batch whose key has several names in the store: the name under which it must run.
 #[derive(Default)]
 pub(super) struct Homes {
-    /// Where each claim goes next, by its index in the batch. Only claims with several key names have an entry.
+    /// Whether each claim proceeds or is answered at once, by its index in the batch. Only for claims whose key has
+    /// several storage names.
     pub(super) by_place: BTreeMap<usize, Result<Way, StoreError>>,
-    /// The earliest clock in the store's answers, if it was asked and has answered.
+    /// The earliest time that the store reported. `None` if the store was not called, or did not respond.
     pub(super) store_time: Option<StoreTime>,
-    /// What the store has returned for the names of these claims. The batch need not read it again.
+    /// The stored values that were read while locating the claims' records. The batch need not read them again.
     pub(super) returned: BTreeMap<Identity, Returned>,
 }
 
-/// Where a claim goes next if its key has several names in the store.
+/// Whether a claim proceeds or is answered at once, if its key has several storage names.
 pub(super) enum Way {
-    /// The claim proceeds under its own name. See [`Env::void_mark`](latchkey_core::transition::Env::void_mark).
+    /// The claim proceeds under the storage name that the gateway sent. It ignores a pointer to `void_mark`, to
+    /// break a cycle: see [`Env::void_mark`](latchkey_core::transition::Env::void_mark).
     Here { void_mark: Option<Identity> },
-    /// The claim stops here. The gateway gets this reply, and perhaps the key's status in its order.
+    /// The claim is not applied. The gateway gets this reply, and perhaps whether the key's request took effect.
     Back(Box<Reply>, Option<KeyStanding>),
 }
 
-/// A claim whose key has names from an earlier configuration, or that has both an order and a key.
+/// A claim that must be looked up under several storage names, because the configuration has changed, or
+/// because it has both an order and a key.
 #[derive(Clone, Copy)]
 struct RenamedClaim<'a> {
     place: usize,
-    /// The key's name in the store that the gateway prefers.
+    /// The storage name under which the gateway asks to claim the key.
     own_name: Identity,
     claim: &'a Claim,
 }
 
-/// Why a claim reads or writes the entry under a name in the store.
+/// The role that one of a key's storage names has in a claim. It decides whether a pointer is written there.
 enum NameUse<'a> {
-    /// The claim's own name, which is only read.
+    /// The storage name under which the gateway asks to claim the key. It is only read.
     Own,
-    /// The key's name under an earlier configuration, in `namespace`. It gets a pointer to the claim's own name.
+    /// The key's storage name under an earlier configuration, in `namespace`. A pointer to the storage name being
+    /// claimed is written there.
     Previous { of: RenamedClaim<'a>, namespace: &'a str },
-    /// A name of the key in `namespace`, which gets a pointer to the claim's order.
+    /// A storage name of the idempotency key in `namespace`. A pointer to the claim's order is written there.
     KeyOfOrder { claim: &'a Claim, namespace: &'a str },
 }
 
 type MarkedNames = BTreeMap<Identity, Result<Marked, StoreError>>;
 
 impl Driver {
-    /// Writes pointers under the previous names of the claims in `operations`, and says where each of these claims
-    /// belongs. Without previous names, it does not ask the store.
+    /// Finds the storage name under which each claim in `operations` must run, and writes forwarding pointers
+    /// under its key's other storage names. Does not call the store if no key has other names.
     pub(super) async fn find_homes(&self, operations: &[Operation]) -> Homes {
         let claims = renamed_claims(operations);
         if claims.is_empty() {
@@ -91,7 +95,7 @@ impl Driver {
         Homes { by_place, store_time, returned: marked.into_iter().filter_map(unchanged).collect() }
     }
 
-    /// The pointer to write under `name`, which now holds `found`. `None` leaves the name unchanged.
+    /// The forwarding pointer to write under the storage name `name`, which holds `found`. `None` writes nothing.
     fn mark_for(&self, name: &NameUse<'_>, found: Option<&Stored>, now: StoreTime) -> Option<Mark> {
         let (of, namespace) = match name {
             NameUse::Own => return None,
@@ -196,15 +200,16 @@ fn renamed_claims(operations: &[Operation]) -> Vec<RenamedClaim<'_>> {
     claims
 }
 
-/// All names in the store that `claims` need. A name that is one claim's own name and another claim's previous name
-/// counts as a previous name.
+/// All storage names that `claims` must look up. If a name is current for one claim, and from an earlier
+/// configuration for another, it counts as `NameUse::Previous`.
 fn names_of<'a>(claims: &[RenamedClaim<'a>]) -> BTreeMap<Identity, NameUse<'a>> {
     let mut names = BTreeMap::new();
     for renamed in claims {
         names.entry(renamed.own_name).or_insert(NameUse::Own);
         for previous in &renamed.claim.previous {
             let name_use = NameUse::Previous { of: *renamed, namespace: &previous.namespace };
-            // Never point a name at itself: two requests that differ only in their keys name the same order.
+            // Never write a pointer to itself. An order's previous and current storage names are equal if only
+            // the idempotency key differs.
             if Identity::of(previous) != renamed.own_name {
                 names.insert(Identity::of(previous), name_use);
             }
@@ -212,7 +217,7 @@ fn names_of<'a>(claims: &[RenamedClaim<'a>]) -> BTreeMap<Identity, NameUse<'a>> 
         let claim = renamed.claim;
         for subject in claim.subjects().filter(|subject| subject.order.is_some()) {
             if let Some(key) = Identity::of_key(subject) {
-                // If one batch has the key with two orders, the first claim gets it.
+                // If a batch uses one key for two orders, the key points to the first claim's order.
                 let name_use = NameUse::KeyOfOrder { claim, namespace: &subject.namespace };
                 let known = names.entry(key).or_insert(NameUse::Own);
                 if matches!(known, NameUse::Own) {

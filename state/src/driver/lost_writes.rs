@@ -12,15 +12,15 @@ use crate::{StoreError, SwapResult};
 
 /// A recent write to verify against the store.
 struct Asked {
-    /// Which of the checked parts of the store has the write, as an index.
+    /// The index in `parts` of the store partition that the write went to.
     place: usize,
     at: StoreTime,
     written: Written,
 }
 
 impl Driver {
-    /// For each of `parts` of the store: when a record was written that the part has lost since its last timestamp, if
-    /// there is such a record. Looks at the latest `writes_max` writes of each part.
+    /// For each of `parts` of the store: the time of a lost write that is newer than the part's heartbeat
+    /// timestamp, if there is one. Checks the latest `writes_max` writes of each part.
     pub(super) async fn lost_writes(
         &self,
         parts: &[usize],

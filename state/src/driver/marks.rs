@@ -1,5 +1,5 @@
-//! Writes under a key's name outside of any claim or report: pointers to another name (marks), and the records of
-//! requests in observe mode.
+//! Writes to a key that no claim or outcome makes itself: forwarding pointers to another storage name, and
+//! the records of requests in observe mode.
 
 use std::collections::BTreeMap;
 
@@ -23,22 +23,22 @@ use crate::{
 #[derive(Clone, Debug)]
 pub(crate) struct Marked {
     pub(crate) before: Option<Stored>,
-    /// The new entry. `None` if the stored entry stays as it was.
+    /// The record or pointer that was written for the key. `None` if the key's stored value is unchanged.
     pub(super) written: Option<Replacement>,
-    /// The store's clock in its answer.
+    /// The time that the store reported in its response.
     pub(super) now: StoreTime,
-    /// The version of `before`, and when the store returned it. `None` if the name was free.
+    /// The version of the key's previous value, and when the store returned it. `None` if the key had no value.
     returned: Option<(Version, Moment)>,
 }
 
-/// An entry that the store has returned during a batch.
+/// A key's stored value and its version, as read from the store during a batch.
 pub(super) struct Returned {
     pub(super) version: Version,
     pub(super) stored: Stored,
     pub(super) moment: Moment,
 }
 
-/// The entry that this server writes under a name.
+/// The record or forwarding pointer that this server writes for a key, with its new version.
 #[derive(Clone, Debug)]
 pub(super) struct Replacement {
     pub(super) version: Version,
@@ -46,7 +46,7 @@ pub(super) struct Replacement {
 }
 
 impl Marked {
-    /// The entry that the store returned. `None` if the name was free, or this server has replaced the entry.
+    /// The key's value as read from the store. `None` if the key had no value, or this server has replaced it.
     pub(super) fn into_unchanged(self) -> Option<Returned> {
         let (version, moment) = self.returned.filter(|_| self.written.is_none())?;
         Some(Returned { version, stored: self.before?, moment })
@@ -61,10 +61,10 @@ impl Marked {
     }
 }
 
-/// What the store has under a key's name, by a guess or by its answer.
+/// A key's stored value, either assumed or read from the store.
 struct Found {
     identity: Identity,
-    /// `returned` and `stored` are both `None` if the store has nothing under the name.
+    /// The stored value's version, and when it was read. Like `stored`, `None` if the key is not in the store.
     returned: Option<(Version, Moment)>,
     stored: Option<Stored>,
     now: StoreTime,
@@ -76,16 +76,16 @@ impl Found {
     }
 }
 
-/// The bookkeeping for one write in flight.
+/// What to remember about a compare-and-swap write until the store responds.
 struct PlannedMark {
     identity: Identity,
-    /// The result, if the store has what the write expects.
+    /// The result to return if the compare-and-swap succeeds.
     marked: Marked,
-    /// What the audit log needs about the replaced record, if that record has expired undecided.
+    /// What the audit log needs about the replaced record, if that record has expired with an unknown outcome.
     replaced_expiry: Option<Expiry>,
 }
 
-/// What follows from the store's answer to a planned write.
+/// The result of one compare-and-swap round: finished, or to be retried with the value that the store returned.
 #[expect(clippy::large_enum_variant, reason = "it is matched at once, and never kept")]
 enum Answered {
     Finished(Marked),
@@ -93,8 +93,8 @@ enum Answered {
 }
 
 impl Driver {
-    /// Runs a compare-and-swap loop for each of `names`. `decide` gets the name's value in `names`, the stored entry
-    /// and the time, and returns the entry to write, if any. A free or unchanged name takes one round trip.
+    /// Runs a compare-and-swap loop for each key in `names`. `decide` gets the key's `T`, its stored value and the
+    /// time, and returns the value to write, if any. A new or unchanged key takes one round trip.
     pub(crate) async fn mark<T: Sync>(
         &self,
         names: &BTreeMap<Identity, T>,
@@ -104,7 +104,7 @@ impl Driver {
             let mark = decide(&names[&found.identity], found.stored.as_ref(), found.now);
             self.plan_mark(found, mark)
         };
-        // The first compare-and-swap round guesses that the store has nothing under any of the names.
+        // The first compare-and-swap round assumes that none of the keys exists in the store.
         let mut next_round = Vec::new();
         for identity in names.keys() {
             let now = self.clocks.estimate(&Name(identity.0)).now;
@@ -133,7 +133,7 @@ impl Driver {
                         let is_taken = found.returned.is_some();
                         let (planned, write) = plan(found);
                         if is_taken && planned.marked.written.is_none() {
-                            // Nothing to write, and the store has just returned the entry, so no other round is needed.
+                            // Nothing to write, and the key's value was just read, so skip the next compare-and-swap.
                             Ok(planned.marked)
                         } else {
                             next_round.push((planned, write));
@@ -150,7 +150,8 @@ impl Driver {
         results
     }
 
-    /// The write that replaces the `found` entry with `mark`. Without a mark, the write only compares versions.
+    /// The write that replaces the stored value `found` with the new value `mark`. If `mark` is `None`, the write
+    /// only compares versions.
     fn plan_mark(&self, found: Found, mut mark: Option<Stored>) -> (PlannedMark, Write) {
         let Found { identity, returned, stored, now } = found;
         let mut write = Write::check(Name(identity.0), returned.map(|(version, _)| version));
@@ -185,7 +186,8 @@ impl Driver {
         (PlannedMark { identity, marked, replaced_expiry }, write)
     }
 
-    /// A record that has expired undecided must not be replaced before its expiry is saved for the audit log.
+    /// Saves for the audit log the records that have expired with an unknown outcome. They must not be replaced
+    /// before that.
     async fn note_replaced_keys(&self, planned_marks: &[PlannedMark]) -> Result<(), StoreError> {
         let expiries: Vec<_> =
             planned_marks.iter().filter_map(|planned| planned.replaced_expiry.clone()).collect();

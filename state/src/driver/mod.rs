@@ -9,7 +9,7 @@
 //! * Records are cached only for the execution that owns them, or if they have no lease ([`owned`]).
 //! * Only the store's clock decides that an operation has missed its deadline.
 //! * Leases are judged by the clock in the store's answer. Estimates fill in timestamps ([`crate::clocks`]).
-//! * Every write is void [`WRITE_LIVES_US`](latchkey_core::network::WRITE_LIVES_US) after the time by which
+//! * Every write expires [`WRITE_LIVES_US`](latchkey_core::network::WRITE_LIVES_US) after the time by which
 //!   it was decided.
 //!
 //! | files | job |
@@ -18,7 +18,7 @@
 //! | `homes`, `marks` | Keys with several names. |
 //! | `observed` | Requests that ran while their rule only observed. |
 //! | `records`, `open_keys` | Reads for operators. |
-//! | `sweep`, `waiting` | Deletes expired records, and unlists those that wait for a retry. |
+//! | `sweep`, `waiting` | Deletes expired records, and moves those that wait for a retry to an index. |
 //! | `stamps`, `recent`, `lost_writes`, `repeated` | Finds losses of data, and the requests that ran again. |
 //! | `space` | Finds out whether the store is full. |
 
@@ -137,7 +137,7 @@ impl Driver {
         if !self.stamps.is_failing() {
             return Write::read(name, None);
         }
-        // Use a random name: Postgres is slow for a name that has many dead rows.
+        // Ping a random key: Postgres is slow for a key that has many dead rows.
         fastrand::fill(&mut name.0[1..]);
         Write::check(name, None)
     }
@@ -178,7 +178,7 @@ impl Driver {
         self.clocks.round_trip().us()
     }
 
-    /// The request timeout. `None` unless the store is on a network.
+    /// The timeout for requests to the store. `None` unless the store is on a network.
     #[must_use]
     pub fn time_limit(&self) -> Option<&crate::stores::network::TimeLimit> {
         self.store.time_limit()
@@ -196,7 +196,7 @@ impl Driver {
         self.clocks.jumps()
     }
 
-    /// What the store has counted, over all servers and restarts.
+    /// The store's event counters, such as suspected duplicates and lease takeovers, over all servers and restarts.
     ///
     /// # Errors
     /// If the store cannot be reached.

@@ -30,7 +30,8 @@ pub(crate) struct Noted {
     pub(crate) payments_before: usize,
 }
 
-/// The observe mode requests for one key, and what enforcing would have answered, where that needs no record.
+/// One key's observe mode requests that are not stored yet. `news` has the responses that enforce mode would
+/// have given, if these are known without the key's record.
 #[derive(Default)]
 struct Pending {
     runs: Vec<ObservedRun>,
@@ -38,14 +39,15 @@ struct Pending {
 }
 
 impl Driver {
-    /// Stores requests that ran in observe mode. Each comes with the key name that its gateway prefers.
+    /// Stores requests that ran in observe mode. Each comes with the digest under which its gateway would have
+    /// claimed the key.
     pub(crate) async fn observe(
         &self,
         runs: Vec<(Identity, ObservedRun)>,
     ) -> BTreeMap<Identity, Noted> {
         let pending = self.group_by_home(runs).await;
         let names = pending.iter().map(|(name, pending)| (*name, (*name, &pending.runs))).collect();
-        // Another report can change a record at any time, so keep only the decision whose compare-and-swap succeeds.
+        // Records can change concurrently, so keep only the decision whose compare-and-swap succeeds.
         let mut decided = BTreeMap::new();
         let writing = self.mark(&names, |(name, runs), found, now| {
             let noted = self.add_runs(found, runs, now);
@@ -87,8 +89,8 @@ impl Driver {
         Ok(taken)
     }
 
-    /// Groups `runs` by the name under which an enforced claim would run. Follows a `ClaimAgain` reply if the server
-    /// can compute the other name.
+    /// Groups the observe mode requests in `runs` by the storage name that enforce mode would claim. If a claim
+    /// would be redirected to another storage name, uses that name if the server can compute it.
     async fn group_by_home(
         &self,
         runs: Vec<(Identity, ObservedRun)>,
@@ -108,7 +110,7 @@ impl Driver {
             if let Some(Ok(Way::Back(reply, _))) = homes.remove(&place) {
                 if let Some(home) = home_after(&reply, &run.claim.subject, &previous) {
                     (name, run.claim.subject) = (Identity::of(&home), home);
-                    // The gateway encrypted the response for another name of the key, so drop the response.
+                    // Drop the response: its encryption is bound to the storage name that was just replaced.
                     run.result.iter_mut().for_each(|outcome| outcome.text.clear());
                 } else if let Reply::NotClaimed(verdict) = &*reply {
                     news.push(News {
@@ -143,7 +145,7 @@ impl Driver {
             None => None,
             Some(Stored::Mark(mark)) if now > mark.until => None,
             Some(Stored::Record(record)) if record.has_expired(now, env.is_clock_in_doubt) => None,
-            // An older filter sends only a name, and must not change what another namespace has stored.
+            // An older filter sends only the key's digest, and must not change another namespace's record.
             Some(Stored::Record(record))
                 if record.subject.namespace == claim.subject.namespace
                     && record.is_order() == claim.subject.order.is_some() =>
@@ -164,7 +166,7 @@ impl Driver {
         Noted { news, record, payments_before }
     }
 
-    /// Updates the search index and the order label's key history for the written record. Also indexes the keys and ids
+    /// Updates the search index and the order's list of keys for the written record. Also indexes the keys and ids
     /// of `requests`.
     fn keep_books<'s>(
         &self,
@@ -188,15 +190,16 @@ impl Driver {
     }
 }
 
-/// The name under which a gateway would claim again after `reply`. `None` for another rule's order, because only a
-/// gateway can tell whether the request belongs to it. Also `None` if the key has a record from before `once_per`,
-/// because the order must still record the try.
+/// The storage name under which a gateway would claim again after `reply`. `None` for another rule's order,
+/// because only a gateway can tell whether the request belongs to it. Also `None` if the key has a record from
+/// before its rule had `once_per`, because the request must still be added to the order's record.
 fn home_after(reply: &Reply, own: &Subject, previous: &[Subject]) -> Option<Subject> {
     let Reply::ClaimAgain(detour) = reply else { return None };
     match detour {
         Detour::Name(index) if own.order.is_none() => previous.get(*index).cloned(),
         Detour::OrderName { index, rule, .. } if *rule == own.rule => previous.get(*index).cloned(),
-        // The server has only a digest of the credential from which the order's name is derived.
+        // The order's storage name is derived from the client. If the claim's credentials are masked,
+        // the server has only their digests, and cannot compute that name.
         Detour::Order(order @ Some(_)) if own.mask.is_none() => {
             Some(Subject { order: *order, ..own.clone() })
         }

@@ -13,7 +13,7 @@ use crate::{Name, StoreError};
 /// The page size for reads. Claims can run between two pages.
 const CHUNK: usize = 1_000;
 
-/// The most keys of each kind that are read. More would slow down the store.
+/// The most unfinished keys that a scan reads, by their state. More would slow down the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReadLimits {
     /// Keys that are stuck or running.
@@ -28,18 +28,19 @@ pub struct ReadLimits {
 #[derive(Debug)]
 pub struct OpenRecords<'a> {
     driver: &'a Driver,
-    /// How many more keys of each kind may be read.
+    /// How many more keys the scan may read, by their state.
     left: ReadLimits,
     source: Source,
     after: Option<Name>,
-    /// The keys that wait for a retry, and were found in the list of open records. They can have a pointer too.
+    /// The keys that wait for a retry, and were found in the list of open records. The separate index of such keys
+    /// may return them again.
     listed_waiting: HashSet<Identity>,
     lacks_stuck_keys: bool,
     lacks_waiting_keys: bool,
 }
 
-/// Where the next page comes from. The list of open records is read before the pointers to waiting keys, so a key that
-/// leaves the list meanwhile is still found.
+/// Where the next page of unfinished keys comes from. The list of open records is read before the index of keys
+/// that wait for a retry, so a key that moves from the list to the index meanwhile is still found.
 #[derive(Clone, Copy, Debug)]
 enum Source {
     Listed,
@@ -51,7 +52,8 @@ impl ReadLimits {
     /// Stuck and running keys only.
     pub const STUCK: Self = Self { stuck_or_running: 250_000, unconfirmed: 0, without_effect: 0 };
 
-    /// Stuck and running keys, and up to `each` waiting keys of each kind.
+    /// Limits for reading stuck and running keys, and keys that wait for a retry: up to `each` that may have had
+    /// an effect, and up to `each` that had none.
     #[must_use]
     pub const fn with_waiting(each: usize) -> Self {
         Self { unconfirmed: each, without_effect: each, ..Self::STUCK }
@@ -100,7 +102,7 @@ impl OpenRecords<'_> {
         self.lacks_stuck_keys
     }
 
-    /// Whether the store may have more waiting keys than were read.
+    /// Whether some keys that wait for a retry may have been left unread.
     #[must_use]
     pub const fn lacks_waiting_keys(&self) -> bool {
         self.lacks_waiting_keys

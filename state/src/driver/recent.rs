@@ -20,7 +20,7 @@ const CLAIMS_MAX: usize = 1 << 17;
 /// to check the last write before each pause.
 const PAUSE_US: u64 = 10_000;
 
-/// The most writes that are tracked for one part of the store until a server writes its next timestamp there.
+/// The most writes that are tracked for data loss in one part of the store, between two heartbeat timestamps.
 pub(super) const UNSTAMPED_MAX: usize = 128;
 
 /// For how long after a loss of data the server checks whether lost claims have run again, in µs.
@@ -41,7 +41,8 @@ pub(super) struct Written {
     pub(super) is_final: bool,
 }
 
-/// A write since the last timestamp (stamp) that a server wrote to its part of the store.
+/// A write that is newer than the heartbeat timestamp in its part of the store. That timestamp cannot reveal
+/// the loss of this write.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Unstamped {
     pub(super) at: StoreTime,
@@ -62,7 +63,7 @@ pub(super) struct Recent(Mutex<Lists>);
 struct Lists {
     /// The claims that this server has granted, the latest first.
     claims: VecDeque<Written>,
-    /// For each part of the store: the writes since its last timestamp, the latest last.
+    /// For each part of the store: the writes since its last heartbeat timestamp, oldest first.
     unstamped: [Vec<Unstamped>; Name::SHARDS],
     /// The claims that the store may have lost, and until when the server checks them.
     wanted: VecDeque<Written>,
@@ -70,7 +71,7 @@ struct Lists {
 }
 
 impl Written {
-    /// The claim or the outcome in `record`, if `replies` say that it is new.
+    /// The write to track for data loss, if `replies` grant a claim or confirm a final outcome in `record`.
     pub(super) fn of(
         name: Name,
         version: Version,
@@ -89,8 +90,8 @@ impl Written {
         if !is_final && !grants_claim(replies) {
             return None;
         }
-        // The service may still refuse a running request, and every rule may evict an unauthenticated sender's
-        // refused key.
+        // Under any rule, an unauthenticated sender's key may be evicted once the service has refused its
+        // request. That can still happen to a running request.
         let is_unconfirmed = record.unresolved() || record.leftover().is_some();
         let is_droppable = record.terms.strangers.is_some() && is_unconfirmed;
         Some(Self {
@@ -122,7 +123,7 @@ impl Written {
         if let Some(value) = value {
             changed_record = VersionedRecord::read(&self.name, &value);
             if changed_record.is_none() {
-                // A pointer to another name or an unreadable record proves no data loss.
+                // The key now holds a forwarding pointer or an unreadable record. Neither proves data loss.
                 return no_sign_of_loss;
             }
         }
@@ -152,8 +153,8 @@ impl Recent {
         unstamped.push(Unstamped { at: now, written });
     }
 
-    /// Stops tracking the writes to `part` from before its timestamp `at_us`. After a new data loss, starts the search
-    /// for claims that ran again.
+    /// Stops tracking the writes to this `part` of the store that precede its heartbeat timestamp `at_us`. After a
+    /// new data loss, starts the search for lost claims whose requests ran again.
     pub(super) fn stamped(&self, part: usize, at_us: u64, has_new_loss: bool) {
         let mut lists = self.0.lock();
         let Lists { claims, unstamped, wanted, wanted_until } = &mut *lists;
@@ -164,7 +165,7 @@ impl Recent {
         }
     }
 
-    /// Up to `most` writes that are newer than the last timestamp in this `part` of the store, the latest first.
+    /// Up to `most` writes that are newer than the heartbeat timestamp in this `part` of the store, latest first.
     pub(super) fn latest_unstamped(&self, part: usize, most: usize) -> Vec<Unstamped> {
         self.0.lock().unstamped[part].iter().rev().take(most).copied().collect()
     }

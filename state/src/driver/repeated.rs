@@ -70,7 +70,8 @@ impl Driver {
         incidents
     }
 
-    /// Notes in the record that the lost `claim` has run before it, and returns the write that stores this.
+    /// Flags the `found` record as a suspected duplicate of `claim`, which ran earlier and which the store lost.
+    /// Returns the write that stores the flagged record.
     fn note_suspicion(&self, claim: &Written, found: &mut VersionedRecord) -> Write {
         let record = &mut found.record;
         let counts = suspect(record, claim.execution, claim.fence);

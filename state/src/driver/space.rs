@@ -13,7 +13,8 @@ const PROBE_BYTES: usize = 1500;
 /// With less free space, the store counts as full, even if SQLite accepts an occasional entry by reusing a page.
 const FREE_BYTES_MIN: u64 = 64 << 10;
 
-/// Whether the store has taken a new entry since the start, and since the last operation that failed.
+/// Whether the store is known to have free space: it has accepted an insert since this server started, and
+/// since the last failed operation.
 #[derive(Debug, Default)]
 pub(super) struct Proven(AtomicBool);
 
@@ -59,7 +60,8 @@ impl Driver {
         for part in 0..self.store.parts() {
             let mut name = Name::first_in(part);
             fastrand::fill(&mut name.0[1..]);
-            // The test entry is harmless here: every version knows this collection, and reads it only by name.
+            // The probe's entry is harmless among the retry budgets: every release knows that collection, and
+            // never scans it.
             let (collection, kept) = (Collection::Accounts, Kept::Until(self.moment().now));
             result = self
                 .side_data()
@@ -67,7 +69,7 @@ impl Driver {
                 .await
                 .map(drop);
             if result.is_ok() {
-                // If the deletion fails, the entry expires anyway.
+                // If the deletion fails, the probe's test entry expires anyway.
                 let _ = self.side_data().delete(collection, name).await;
                 break;
             }

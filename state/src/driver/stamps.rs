@@ -1,7 +1,7 @@
-//! Detects data loss by comparing the store's id and last write time ([stamps](latchkey_core::data_loss)) with those
-//! seen before.
+//! Detects data loss by comparing the store's id and last write time ([stamps](latchkey_core::data_loss)) with
+//! those seen before.
 //!
-//! A gateway that is limited to namespaces can report a loss only for these namespaces.
+//! A gateway that may access only some namespaces can report a loss only for these namespaces.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,15 +16,15 @@ use crate::formats::stamps::{self, INCOMPLETE};
 use crate::tables::side_data::Text;
 use crate::{Collection, Kept, Name, StoreError};
 
-/// The most gateway reports that are queued for the next data loss check. Gateways resend the rest with their next
-/// call.
+/// The most reports of the store's id and write time that gateways can queue for the next data loss check.
+/// Gateways resend the rest with their next call.
 const REPORTS_MAX: usize = 256;
 
 /// How many of the latest writes to a part of the store are checked for data loss while a claim waits.
 const WRITES_BEFORE_CLAIM: usize = 4;
 
-/// Writes that have failed for this long are an outage, in µs. A server can see another server's last
-/// write one interval late.
+/// How long heartbeat writes to the store must fail to count as an outage, in µs. One ping interval is
+/// subtracted, because a server can see another server's last write that much later.
 const FAILING_WRITES_US: u64 = SILENCE_US - PING_INTERVAL.as_micros() as u64;
 
 /// Why the store is checked for lost data.
@@ -45,7 +45,7 @@ struct GatewayReport {
 }
 
 impl GatewayReport {
-    /// The data loss that the report shows, if the store's `stamp` lacks what the gateway has seen.
+    /// The data loss, if the store's id and write time in `stamp` contradict those that the gateway saw earlier.
     fn loss(&self, stamp: &Stamp) -> Option<Loss> {
         let loss = stamp.lacks(&self.seen)?;
         let only = self.only_namespace.clone().map(|namespace| BTreeSet::from([namespace]));
@@ -80,7 +80,7 @@ struct Known {
     advanced_at: BTreeMap<usize, StoreTime>,
     /// Whether the last background check for data loss could read or write no part of the store.
     is_failing: bool,
-    /// The gateway reports that are queued for the next data loss check.
+    /// The store ids and write times that gateways have seen, queued for the next data loss check.
     reports: Vec<GatewayReport>,
 }
 
@@ -95,7 +95,8 @@ impl Stamps {
 }
 
 impl Driver {
-    /// Compares the store with the stamps seen earlier, records any loss of data, and writes the time into the stamps.
+    /// Compares the store's id and last write time with those seen earlier, records any data loss, and advances
+    /// the write time.
     ///
     /// # Errors
     /// If no part of the store can be reached and written.
@@ -202,7 +203,8 @@ impl Driver {
         parts: &[usize],
         inspection: Inspection,
     ) -> Vec<Result<Stamp, StoreError>> {
-        // Copy the gateways' reports first: a write time that was seen after our read of the store proves no data loss.
+        // Copy the write times that gateways have seen before reading the store: a time seen after that read
+        // proves no data loss.
         let reports = self.stamps.known().reports.clone();
         let comparisons = self.comparisons(parts, inspection, &reports);
         let names: Vec<_> = parts.iter().copied().map(Name::first_in).collect();
@@ -220,7 +222,8 @@ impl Driver {
         for (at, (compared, lost_write)) in compared.into_iter().zip(lost_writes).enumerate() {
             let compared = match lost_write {
                 Ok(None) => compared,
-                // The lost write was not known during the first comparison, so compare again to record it.
+                // The store has lost a write. The first data loss check did not know that, so repeat it to record
+                // the loss.
                 Ok(lost_write_at) => {
                     let comparison = Comparison { lost_write_at, ..comparisons[at] };
                     let compare =
@@ -258,8 +261,8 @@ impl Driver {
         comparisons
     }
 
-    /// Adds the data losses that `comparison` shows to the stored [`Stamp`] in `text`. Returns what to write, and the
-    /// updated stamp.
+    /// Adds the data losses that `comparison` shows to the store's heartbeat entry, the [`Stamp`] in `text`.
+    /// Returns what to write, and the updated entry.
     fn compare_stamp(
         &self,
         text: Option<&str>,
@@ -293,7 +296,7 @@ impl Driver {
             known.reports.retain(|report| !compared_reports.contains(report));
         }
         let last = known.last.get(&part);
-        // Answers can arrive out of order.
+        // The store's responses can arrive out of order, so ignore a write time older than the last one seen.
         if last.is_some_and(|last| last.at_us > stamp.at_us) {
             return;
         }
@@ -308,7 +311,8 @@ impl Driver {
 }
 
 impl Comparison<'_> {
-    /// Records data losses in `stamp`. Finds all of them first, because recording changes what the stamp lacks.
+    /// Records data losses in `stamp`, the store's heartbeat entry. Finds all losses first, because they are found
+    /// by comparing with `stamp`, which recording changes.
     fn record_losses(&self, stamp: &mut Stamp, now: StoreTime) {
         let mut seen_by_server = Vec::new();
         if let Some(seen) = &self.last_seen {

@@ -15,11 +15,11 @@ const SCARCE_PART: u64 = 10;
 /// The progress of a sweep.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Swept {
-    /// How many entries were dropped in this step.
+    /// How many expired store entries this step of the sweep has deleted.
     pub dropped: usize,
     /// How many keys that wait for a retry were moved out of the list of open records.
     pub unlisted: usize,
-    /// The cursor for the next step. `None` after the last step.
+    /// The cursor for the sweep's next step. `None` after the last step.
     pub next: Option<Name>,
 }
 
@@ -28,8 +28,8 @@ pub struct Swept {
 impl Driver {
     /// Drops up to `limit` expired entries, such as completed keys, and returns how many.
     ///
-    /// While the store's clock is in doubt they stay, because resolved keys are among them. Only a store
-    /// that is nearly full still drops them, since payments would stop otherwise.
+    /// While the store's clock is distrusted after a large jump they stay, because keys that operators resolved are
+    /// among them. Only a store that is nearly full still drops them, since payments would stop otherwise.
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -55,14 +55,14 @@ impl Driver {
         let next = listed.last().filter(|_| listed.len() == limit).map(|(name, _)| *name);
         let mut records = listed.into_iter().filter_map(Found::read).collect();
         let dropped = self.drop_expired_records(&mut records).await?;
-        // Move waiting keys out of the list of open records only if it is long: a short list is cheap to read, and
-        // older servers miss the moved keys.
+        // Move keys that wait for a retry out of the list of open records only if that list is long: a short
+        // list is cheap to read, and older servers miss the moved keys.
         let unlisted = if next.is_some() { self.unlist_waiting(&records).await? } else { 0 };
         Ok(Swept { dropped, unlisted, next })
     }
 
-    /// Looks at up to `limit` pointers to keys that wait for a retry, of `kind` and after `after`. Drops the pointers
-    /// whose keys no longer wait, and the keys whose retention is over. Their pointers go in the next sweep.
+    /// Sweeps up to `limit` entries after `after` in the index of keys of `kind` that wait for a retry. Drops the
+    /// entries whose keys no longer wait. Also drops expired keys, whose index entries go in the next sweep.
     ///
     /// # Errors
     /// If the store cannot be reached.

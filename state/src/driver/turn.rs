@@ -1,10 +1,10 @@
 //! The compare-and-swap loop for one key of a batch: guess its record, decide, swap, and retry after a wrong guess.
 //!
-//! * The key `order-1` is new. Its turn guesses that there is no record, and sends a running record. The
+//! * The key `order-1` is new. The loop guesses that there is no record, and sends a running record. The
 //!   store has none, so it writes. The claim is granted after one round.
-//! * The key `order-2` is completed. Its turn guesses and sends the same. The store writes nothing, and returns
-//!   the record that it has. The turn decides again with that record, and now the reply is a replay.
-//!   A replay changes nothing, so the turn needs no second round.
+//! * The key `order-2` is completed. The loop guesses and sends the same. The store writes nothing, and returns
+//!   the record that it has. The loop decides again with that record, and now the reply is a replay.
+//!   A replay changes nothing, so the loop needs no second round.
 
 use latchkey_core::budget::Budget;
 use latchkey_core::key::identity::Identity;
@@ -43,7 +43,7 @@ pub(super) struct Turn<'o> {
     /// Whether the store has lost data, and the key's claims must take that into account.
     pub(super) has_loss: bool,
     other_keys: OtherKeys,
-    /// The guessed or confirmed entry that the next decision starts from.
+    /// The key's stored value, guessed or confirmed, to which the operations are applied next.
     basis: Basis,
     /// The change that waits for the store's answer. `None` if the record is only read.
     sent: Option<SentChange>,
@@ -60,7 +60,7 @@ pub(super) struct Turn<'o> {
 
 /// What is known about the other keys of this key's order.
 enum OtherKeys {
-    /// The order's other keys are only needed before a held key runs again.
+    /// The order's other keys are only needed to rerun a key that was blocked after an unknown outcome.
     NotNeeded,
     Needed(Box<Subject>),
     /// The order's other keys, or `None` if they are unreadable.
@@ -69,17 +69,17 @@ enum OtherKeys {
 
 enum Status {
     Unfinished,
-    /// The store has written or confirmed the record that the replies rest on.
+    /// The compare-and-swap has written or confirmed the key's record, so the replies computed from it are valid.
     Succeeded,
     /// All operations on the key get this error instead of a reply.
     Failed(StoreError),
 }
 
-/// What is known about the entry under the key's name.
+/// What the server knows about a key's stored value: nothing, a guess, or what the store returned.
 enum Basis {
-    /// The server has no guess about the stored entry, so it must read the entry.
+    /// The server cannot guess the key's stored value, so it must read it.
     Unknown,
-    /// A guess about the stored entry, which the next compare-and-swap checks.
+    /// A guess about the key's stored value, which the next compare-and-swap checks.
     Assumed(Content),
     /// The store returned this content during the current batch, at this moment.
     Confirmed(Content, Moment),
@@ -98,13 +98,13 @@ enum Content {
 struct SentChange {
     /// The record's new version.
     version: Version,
-    /// Whether the write expects nothing under the key's name.
+    /// Whether the compare-and-swap expects that the key does not exist in the store yet.
     is_new_key: bool,
     /// The new record, if it is a running execution's.
     running_record: Option<Record>,
-    /// The claim or the outcome in the new record.
+    /// The claim or the outcome that this write stores, remembered to detect data loss.
     written: Option<Written>,
-    /// What the audit log needs about the replaced record, if that record has expired undecided.
+    /// What the audit log needs about the replaced record, if that record has expired with an unknown outcome.
     replaced_expiry: Option<Expiry>,
 }
 
@@ -129,14 +129,14 @@ impl<'o> Turn<'o> {
         }
     }
 
-    /// Starts from what the store has returned earlier in this batch, in place of a guess.
+    /// Starts the compare-and-swap loop from the value that this batch has already read, instead of guessing it.
     pub(super) fn start_from(&mut self, Returned { version, stored, moment }: Returned) {
         self.basis = Basis::Confirmed(Content::of_stored(version, stored), moment);
         self.store_time = Some(moment.now);
     }
 
-    /// Decides, and returns the next request to the store. `None` if the work on this key is finished, or if it only
-    /// [needs other keys](Self::needs_other_keys).
+    /// Applies the operations to the key's expected record, and returns the next request to the store. `None` if
+    /// the work on this key is finished, or [its order's other keys](Self::needs_other_keys) must be read first.
     pub(super) fn next_write(&mut self, driver: &Driver) -> Option<Write> {
         if self.is_finished() {
             return None;
@@ -153,7 +153,8 @@ impl<'o> Turn<'o> {
         let expected = content.version();
         let expiry = content.record().and_then(|record| Expiry::of(self.name, record, moment));
         if expiry.is_some() && certainty == Certainty::Assumed {
-            // The cached record may be stale. Read it first, so that no expiry is reported for a decided key.
+            // The cached record may be stale. Read it first, so that a key that has an outcome by now is not
+            // reported as expired without one.
             return Some(ask_for_record);
         }
 
@@ -298,7 +299,8 @@ impl<'o> Turn<'o> {
         match (result, self.sent.take()) {
             (Swapped::Done, Some(sent)) => self.finish_write(sent, moment, driver),
             (Swapped::Done, None) => {
-                // The store has the expected entry. Without a guess, no entry was expected.
+                // The store has confirmed the guessed value. If there was no guess, it has confirmed that the key
+                // is absent.
                 let content = match std::mem::replace(&mut self.basis, Basis::Unknown) {
                     Basis::Assumed(content) => content,
                     Basis::Unknown | Basis::Confirmed(..) => Content::Nothing,
@@ -329,7 +331,8 @@ impl<'o> Turn<'o> {
         }
     }
 
-    /// Puts each result at its operation's index. After a success, also passes on incidents and bookkeeping.
+    /// Puts each result at its operation's index. If the compare-and-swap succeeded, also reports incidents and
+    /// updates the search index.
     pub(super) fn hand_over(
         self,
         results: &mut [Result<Reply, StoreError>],
@@ -379,8 +382,8 @@ impl<'o> Turn<'o> {
         self.sent.as_ref()?.replaced_expiry.as_ref()
     }
 
-    /// A new key history for the order label, to be created together with the write at index `write`. `None` unless
-    /// that write grants a claim of a new key: the label of an older key already has a history.
+    /// A new list of the keys used for this key's order, to be stored together with the write at index `write`.
+    /// `None` unless that write grants a claim of a new key: the order of an older key already has such a list.
     pub(super) fn new_history(&self, write: usize) -> Option<Addition> {
         let note = self.news.label.as_ref()?;
         if !self.sent.as_ref()?.is_new_key || !self.grants_claim() {
@@ -389,12 +392,14 @@ impl<'o> Turn<'o> {
         note.to_addition(write)
     }
 
-    /// Drops the order label's update, because the store has created its [key history](Self::new_history) already.
+    /// Drops the update for the order's [list of keys](Self::new_history), because the store has just created
+    /// that list with this key in it.
     pub(super) fn drop_label_note(&mut self) {
         self.news.label = None;
     }
 
-    /// The update for the order label's key history. `None` unless the store has written or confirmed the record.
+    /// The update for the list of keys used for this key's order. `None` unless the store has written or
+    /// confirmed the record.
     pub(super) fn take_label_note(&mut self) -> Option<LabelNote> {
         match self.status {
             Status::Succeeded => self.news.label.take(),

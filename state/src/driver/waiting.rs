@@ -1,11 +1,11 @@
 //! Moves keys that wait for a retry out of the list of open records, so that stuck keys are quick to find.
 //!
-//! Every version writes open records as listed. If the list is long, the sweep gives each waiting record a
-//! pointer, and then unlists the record. So claims write nothing extra, and a waiting key always is in the
-//! list or has a pointer.
+//! Every release writes unfinished records into that list. If the list is long, the sweep adds a pointer to
+//! each waiting record to a separate index, and then takes the record off the list. So claims write nothing
+//! extra, and a waiting key is always in the list or in the index.
 //!
-//! A pointer is only a name. When its key is retried, the record is listed again or completed. Readers
-//! skip such a pointer, and the sweep deletes it.
+//! A pointer is only the key's storage name. When the key is retried, its record returns to the list or is
+//! completed. Readers skip such a stale pointer, and the sweep deletes it.
 
 use std::collections::HashMap;
 
@@ -18,8 +18,9 @@ use crate::formats::records::{read_record, unlisted_version};
 use crate::tables::side_data::Text;
 use crate::{Change, Collection, Kept, Name, StoreError, Swapped, Value, Write};
 
-/// How long after its expiry the store may drop an undecided key. The sweep reports the expiry, so it must see the key
-/// first. The store's own deletion is a fallback for older servers, which do not know the pointers.
+/// How long after its expiry the store may drop a key with an unknown outcome. The sweep reports the expiry, so
+/// it must see the key first. The store's own deletion is a fallback for older servers, which do not read the
+/// index of keys that wait for a retry.
 const REPORT_MARGIN_US: u64 = 30 * DAY_US;
 
 /// A record, and its value in the store.
@@ -38,14 +39,15 @@ pub(super) struct Pointer {
 }
 
 impl Found {
-    /// Decodes a stored record. `None` for a pointer to another name, or an unreadable record.
+    /// Decodes a stored record. `None` if the value is unreadable, or only points to a record stored elsewhere.
     pub(super) fn read((name, value): (Name, Value)) -> Option<Self> {
         let record = read_record(&name, &value)?;
         Some(Self { name, value, record })
     }
 }
 
-/// Each kind of waiting key has its own collection, so that a flood of 429s hides no key that may have had an effect.
+/// The collection that indexes keys of `kind` that wait for a retry. Each kind has its own, so that a flood of
+/// keys that got 429 hides no key that may have had an effect.
 pub(super) const fn collection_of(kind: Waiting) -> Collection {
     match kind {
         Waiting::Unconfirmed => Collection::Unconfirmed,
@@ -63,7 +65,8 @@ impl Driver {
             if waiting.is_empty() {
                 continue;
             }
-            // Rewrite an existing pointer with a new version, since another server may be about to delete it.
+            // Rewrite a key's index entry with a new version even if it exists, since another server may be
+            // about to delete it.
             let names: Vec<_> = waiting.iter().map(|found| found.name).collect();
             let put = |_, _: Option<&str>, _| (Some(Text::Put(String::new(), Kept::Listed)), ());
             for written in self.side_data().update_all(collection_of(kind), &names, put).await {
@@ -90,7 +93,8 @@ impl Driver {
         Write { change, ..self.deletion(found.name, &found.value) }
     }
 
-    /// Up to `limit` pointers to keys that wait for a retry, of `kind` and after `after`, sorted by name.
+    /// Reads up to `limit` entries after the cursor `after` from the index of keys of `kind` that wait for a
+    /// retry, sorted by name.
     pub(super) async fn pointers(
         &self,
         kind: Waiting,

@@ -1,4 +1,4 @@
-//! Hands what gateways report to the statistics and to the reports for operators.
+//! Adds the request counts that gateways send to the statistics, and to the reports that operators read.
 
 use latchkey_core::time::StoreTime;
 
@@ -8,7 +8,7 @@ use crate::StoreError;
 use crate::statistics::{NO_RULE, Note, OTHERS, Report, Statistic, seconds};
 
 impl Endpoint {
-    /// The part of [`Self::flush`] that counts the gateways' reports of results, and writes the statistics.
+    /// The step of [`Self::flush`] that adds up the gateways' counts of request results, and writes the statistics.
     ///
     /// # Errors
     /// If the store cannot be reached. The next call writes the rest.

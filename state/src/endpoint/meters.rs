@@ -1,4 +1,4 @@
-//! What the endpoint has counted since it started.
+//! Metrics of the filters' calls since the server started: operations, batches and store latency.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -105,7 +105,7 @@ counted! {
     }
 }
 
-/// The endpoint's metrics since the server started: operations, batches and store latency.
+/// The metrics of the filters' calls since the server started: operations, batches and store latency.
 #[derive(Debug, Default)]
 pub struct Meters {
     operations: [[AtomicU64; ResultKind::ALL.len()]; OperationKind::ALL.len()],

@@ -129,7 +129,7 @@ struct Inner {
     notes: bool,
     bodies: BodyReader,
     last_ping: LastPing,
-    /// Each send ends the open streams. The value `true` also ends streams that open later.
+    /// Each send on this channel ends the filters' open gRPC streams. `true` also ends streams that open later.
     going_away: watch::Sender<bool>,
 }
 
@@ -179,7 +179,7 @@ impl Endpoint {
         self.0.asked_rules.read().clone()
     }
 
-    /// The routes, to be merged with others.
+    /// The HTTP routes that filters call, to be merged with the server's other routes.
     pub fn router(&self) -> Router {
         Router::new()
             .route(BATCH_PATH, post(answer))
@@ -189,7 +189,8 @@ impl Endpoint {
             .with_state(self.clone())
     }
 
-    /// Asks filters to end their streams, so that Envoy picks a server again. With `is_last`, also all later ones.
+    /// Asks filters to end their gRPC streams, so that Envoy picks a server again. With `is_last`, also ends all
+    /// streams that open later.
     pub fn end_streams(&self, is_last: bool) {
         self.0.going_away.send_modify(|it| *it |= is_last);
     }
@@ -217,7 +218,7 @@ impl Endpoint {
         &self.0.budgets
     }
 
-    /// The endpoint's metrics since the server started.
+    /// The metrics of the filters' calls since the server started.
     #[must_use]
     pub fn meters(&self) -> &Meters {
         &self.0.meters
@@ -278,7 +279,7 @@ impl Endpoint {
         <[_; 7]>::from(flushed).into_iter().collect()
     }
 
-    /// What each buffer has dropped instead of writing it.
+    /// How much data each in-memory write buffer has dropped instead of writing it to the store.
     #[must_use]
     pub fn dropped(&self) -> Vec<Dropped> {
         let Inner { driver, statistics, conflicts, client_reports, observations, budgets, .. } =

@@ -14,10 +14,10 @@ use super::error::CallError;
 use crate::reports::observations::Reported;
 use crate::statistics::{Note, RequestResult, ResultCount};
 
-/// The most reports in a call: more than a filter sends.
+/// The most reported requests or webhook events in one call from a filter: more than a filter sends.
 const REPORTS_MAX: usize = 4096;
 
-/// The most counts of results in a call: more than a filter sends.
+/// The most counters of request results in one call from a filter: more than a filter sends.
 const RESULT_COUNTS_MAX: usize = 32_768;
 
 /// The longest encoded claim and result of a request in observe mode, in bytes: more than a filter sends.
@@ -55,18 +55,18 @@ struct ResultEnvelope {
     counts: Vec<Bytes>,
 }
 
-/// A gateway's report of what its clients have got.
+/// A gateway's counts of the results that its clients got, such as replays and errors.
 pub(super) struct Results {
     pub(super) id: Vec<u8>,
     pub(super) ago_us: u64,
     pub(super) counts: Vec<ResultCount>,
 }
 
-/// The reports that only count in statistics.
+/// The parts of a gateway's report that only update statistics.
 pub(super) struct Counted {
     pub(super) waited: Vec<Note>,
     pub(super) differing_events: Vec<Observation>,
-    /// The counts of what clients got. `None` from a filter up to 0.5.0, which does not report them.
+    /// How often clients got each result, such as a replay. `None` from a filter up to 0.5.0, which does not say.
     pub(super) results: Option<Vec<Results>>,
 }
 

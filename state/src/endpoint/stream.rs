@@ -32,13 +32,14 @@ const IDLE: Duration = Duration::from_secs(60);
 /// How long calls are still accepted after [`GO_AWAY`], because they may already be in flight.
 const GRACE: Duration = Duration::from_secs(1);
 
-/// Says whether the listener is short of connections, as an extension of its requests.
+/// An HTTP request extension that tells whether the listener is near its connection limit.
 ///
-/// A worker with streams needs more connections than one without. So a crowded server accepts no streams.
+/// An Envoy worker needs more connections with gRPC streams than without. So near the limit, the server
+/// accepts no streams.
 #[derive(Clone)]
 pub struct IsCrowded(pub Arc<dyn Fn() -> bool + Send + Sync>);
 
-/// One worker's stream.
+/// The gRPC stream over which one Envoy worker sends its calls.
 struct Calls {
     endpoint: Endpoint,
     head: Parts,

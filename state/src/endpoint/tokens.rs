@@ -33,7 +33,7 @@ pub(super) struct Access {
     expires: Option<SystemTime>,
     /// The line number in the token file, from 1.
     line: usize,
-    /// Whether a rejection was logged.
+    /// Whether a rejection of this token or certificate has already been logged.
     logged: AtomicBool,
     /// This caller's memory quota for request bodies, in bytes.
     pub(super) bodies: Arc<Semaphore>,

@@ -1,4 +1,4 @@
-//! Reads a key's stored value: its record, or a pointer to another of its names (a mark).
+//! Reads a key's stored value: its record, or a placeholder, such as a pointer to where the record is.
 
 use latchkey_core::record::Record;
 use latchkey_core::record::mark::Stored;
@@ -33,9 +33,9 @@ pub(crate) fn read_record(name: &Name, value: &Value) -> Option<Record> {
     read(name, value).ok()?.record()
 }
 
-/// How long the store keeps `record`. Records without a final result appear in the store's list, and have no expiry
-/// there: the background sweep deletes and counts them, and takes those that wait for a retry off the list. A request
-/// that only passed in observe mode needs no operator, so its record is not in the list.
+/// How long the store keeps `record`. Records without a final result are in the list of keys in flight, and the
+/// store does not expire them: the background sweep deletes and counts them, and takes those that wait for a
+/// retry off that list. A request that only ran in observe mode needs no operator, so it is not in that list.
 pub(crate) fn kept(record: &Record) -> Kept {
     if record.unresolved() && !record.is_only_observed() {
         Kept::Listed

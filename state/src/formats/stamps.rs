@@ -5,7 +5,7 @@ use latchkey_core::data_loss::Stamp;
 use crate::tables::side_data;
 use crate::{Collection, Entry, Kept, Name, Store, StoreError, Value};
 
-/// Why a store that is half filled is not used.
+/// The error message for a store that a copy or a restore has only partly filled.
 pub(crate) const INCOMPLETE: &str = "a copy or a restore into it has not ended. Let it end, or run the same \
                               `latchkey store` command again";
 

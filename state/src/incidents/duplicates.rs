@@ -24,16 +24,16 @@ use crate::tables::write_buffer::WriteBuffer;
 use crate::tables::{RowChange, Table};
 use crate::{Collection, Kept, Name, StoreError, Write};
 
-/// How many entries wait in memory while the store does not take them. Further ones are only logged.
+/// The most suspected duplicates that are buffered while store writes fail. Further ones are only logged.
 const UNWRITTEN_MAX: usize = 10_000;
 
-/// How many entries are written or deleted at once.
+/// How many suspected duplicates are written or deleted at once.
 const CHUNK: usize = 500;
 
-/// How many leading bytes of an entry's 32-byte name are its id. The remaining bytes are 0.
+/// How many leading bytes of a suspected duplicate's 32-byte storage name are its id. The other bytes are 0.
 const ID_BYTES: usize = 16;
 
-/// The two lists of possible duplicates. A list's value is the first byte of its entries' names in the store.
+/// The two lists of possible duplicates. The discriminant is the first byte of each duplicate's storage name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum List {
     /// Requests that may have run twice.
@@ -43,7 +43,7 @@ pub enum List {
 }
 
 impl List {
-    /// The cursor after which this list has only entries from before `end_us`.
+    /// The cursor from which this list, sorted latest first, returns only duplicates from before `end_us`.
     #[must_use]
     pub fn before(self, end_us: u64) -> Name {
         let mut name = [0xff; 32];
@@ -76,7 +76,7 @@ pub struct Duplicate {
     pub request_id: String,
     /// When the key was first used, in µs.
     pub created_at_us: u64,
-    /// When the second attempt began, or when the late answer came, in µs.
+    /// When the second attempt began, or when the upstream's late response arrived, in µs.
     pub at_us: u64,
     /// The attempt's fencing token, which rises with each attempt of the key.
     pub fence: u64,
@@ -88,25 +88,25 @@ pub struct Duplicate {
     /// The operator's review of this suspected duplicate, if there is one.
     #[serde(default)]
     pub check: Option<Check>,
-    /// The rule's limit of such entries per day: see [`Finding::daily_limit`]. It only decides whether the entry is
-    /// written.
+    /// The rule's daily limit of suspected duplicates: see [`Finding::daily_limit`]. It only decides whether this
+    /// duplicate is stored.
     #[serde(skip)]
     pub daily_limit: Option<u32>,
 }
 
-/// An operator's confirmation that they have reviewed an entry.
+/// An operator's confirmation that they have reviewed a suspected duplicate.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Check {
     /// The operator.
     pub actor: String,
-    /// When the operator reviewed the entry, in µs.
+    /// When the operator reviewed the suspected duplicate, in µs.
     pub at_us: u64,
     /// What the operator has found.
     pub note: String,
 }
 
 impl Duplicate {
-    /// The entry for a `finding` that the request of the key with this `record` may have run twice.
+    /// Builds a suspected duplicate from a key's `record` and the `finding` that its request may have run twice.
     #[must_use]
     pub fn new(identity: Identity, record: &Record, finding: Finding) -> Self {
         let record = record.try_with_fence(finding.fence);
@@ -138,7 +138,8 @@ impl Duplicate {
     fn name(&self) -> Name {
         let mut digest =
             Sha256::new().chain_update(&self.identity).chain_update(self.fence.to_be_bytes());
-        // Use a separate name: one attempt can be both a second run of its key and a second payment of its order.
+        // Store this duplicate under a separate name: one attempt can be both a second run of its key and a second
+        // payment of its order.
         if self.cause == Cause::OrderPaidTwice {
             digest.update(b"order");
         }
@@ -149,13 +150,13 @@ impl Duplicate {
     }
 }
 
-/// The id that operators see for the entry with this name.
+/// The id that operators see for the suspected duplicate that is stored under `name`.
 #[must_use]
 pub fn id_of(name: Name) -> String {
     hex::encode(&name.0[..ID_BYTES])
 }
 
-/// The name of the entry with this `id`, if the id is valid.
+/// The storage name of the suspected duplicate with this `id`, if the id is valid.
 #[must_use]
 pub fn name_of(id: &str) -> Option<Name> {
     let bytes = hex::decode(id).filter(|bytes| bytes.len() == ID_BYTES)?;
@@ -167,17 +168,17 @@ pub fn name_of(id: &str) -> Option<Name> {
 /// A suspected duplicate, as read from its list in the store.
 #[derive(Clone, Debug)]
 pub struct ListedDuplicate {
-    /// The entry's name.
+    /// The suspected duplicate's name in the store.
     pub name: Name,
-    /// The time in the entry's name, in µs.
+    /// When the suspected duplicate occurred, in µs, as encoded in its storage name.
     pub at_us: u64,
-    /// The entry's content, unless it is damaged or a newer version wrote it.
+    /// The suspected duplicate, unless its stored value is damaged or a newer version wrote it.
     pub duplicate: Option<Duplicate>,
 }
 
-/// The lists of suspected duplicates and of retries after a release.
+/// The lists of suspected duplicates and of retries that ran after their stuck key was released.
 ///
-/// **Promise: durable.** A server writes an entry after the key's record, and before it replies. If that write
+/// **Durability: stored.** A server writes an entry after the key's record, and before it replies. If that write
 /// fails, the payment goes on, and the entry waits in memory for [`Self::flush`].
 ///
 /// Retry budgets limit how fast the lists grow. What unauthenticated senders can cause also has a daily limit on
@@ -207,14 +208,14 @@ impl Duplicates {
                 "the service has contradicted a key's result, or its own answer. See `latchkey duplicates`"
             );
         }
-        // The caller can be cancelled during the write, so the entries are remembered first.
+        // Buffer the duplicates for the next flush first, because the caller can be cancelled during the write.
         self.remember(&duplicates);
         if let Err(error) = self.write(duplicates).await {
             warn!(%error, "cannot record yet that a request may have run twice. The server tries again");
         }
     }
 
-    /// Writes the entries that wait in memory.
+    /// Writes the buffered suspected duplicates to the store.
     pub(crate) async fn flush(&self) -> Result<(), StoreError> {
         let waiting: Vec<_> = self.unwritten.lock().items().values().cloned().collect();
         self.write(waiting).await
@@ -256,7 +257,7 @@ impl Duplicates {
         Ok(added)
     }
 
-    /// Up to `limit` entries of `list` after the place `after`, the latest first. Only the last page is short.
+    /// Up to `limit` duplicates of `list` after the cursor `after`, the latest first. Only the last page is short.
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -279,7 +280,7 @@ impl Duplicates {
         Ok(page)
     }
 
-    /// The entries with these names, in their order.
+    /// The suspected duplicates that are stored under `names`, in the same order.
     ///
     /// # Errors
     /// If the store cannot be reached, or an entry is unreadable.
@@ -308,7 +309,7 @@ impl Duplicates {
         marking.await.into_iter().collect()
     }
 
-    /// Deletes some of the entries from before `oldest_us`. The next call deletes more.
+    /// Deletes some of the suspected duplicates from before `oldest_us`. The next call deletes more.
     ///
     /// # Errors
     /// If the store cannot be reached.

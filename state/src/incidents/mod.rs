@@ -91,7 +91,8 @@ fn reports_unknown_outcome(operation: &Operation) -> bool {
     fail.kind == FailKind::Ambiguous && fail.timing != Timing::Late
 }
 
-/// Whether `step` found an expired lease. No gateway reports that: the next claim takes the key over or holds it.
+/// Whether `step` found an expired lease. No gateway reports that: the next claim takes the key over, or blocks
+/// it because its outcome is unknown.
 fn finds_lost_lease(step: &Step, record: &Record) -> bool {
     let is_held_for_lost_lease =
         step.counts.holds > 0 && matches!(record.state, State::Held { lost_lease: true, .. });

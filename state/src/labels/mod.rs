@@ -58,7 +58,7 @@ impl LabelNote {
         Some(Self { history, key, label_repeats: record.terms.label_repeats })
     }
 
-    /// The key, if it has succeeded and its label names one order.
+    /// The key, if its request has succeeded and its label, such as an order number, is unique to one order.
     pub(crate) fn success_of_order(&self) -> Option<Identity> {
         let is_success = self.key.standing == Standing::Succeeded && !self.label_repeats;
         Identity::from_hex(&self.key.identity).filter(|_| is_success)
@@ -82,8 +82,8 @@ pub(crate) struct DroppedKey {
 
 /// The history of each order label: the keys that were used with it.
 ///
-/// **Promise: durable for a key's claim, a buffer for its result.** The store has a key in its history before
-/// the key runs. Later updates wait in memory for the next [flush](Self::flush). A crash loses them, and a full
+/// **Durability: a key's claim is stored, its result is buffered.** The stored history has a key before its
+/// request runs. Later updates wait in memory for the next [flush](Self::flush). A crash loses them, and a full
 /// buffer drops and counts them.
 #[derive(Debug)]
 pub struct Labels {
@@ -103,7 +103,7 @@ type NotesByHistory<'a> = BTreeMap<Name, Vec<&'a LabelNote>>;
 #[derive(Default)]
 struct ClientNotes<'a> {
     notes: Vec<&'a LabelNote>,
-    /// The keys of `notes`, and the client's keys in the label history that all clients share.
+    /// The keys being updated, plus this client's keys from the order label's history that all clients share.
     keys: Vec<LabelledKey>,
 }
 
@@ -228,7 +228,7 @@ impl Labels {
         created.insert(name, history);
     }
 
-    /// Keeps `note` for the next flush, if the buffer has room.
+    /// Buffers an update of an order label's key history for the next flush, if the buffer has room.
     pub(crate) fn write_later(&self, note: LabelNote) {
         if let Some(notes) = self.unwritten.lock().admit() {
             notes.push(note);
@@ -375,8 +375,8 @@ impl Labels {
         }
     }
 
-    /// Writes the per-client key histories of order labels whose shared history is full. A failure becomes the result
-    /// of the shared history.
+    /// Writes the per-client key histories of order labels whose shared history is full. A failed write is recorded
+    /// in `results` under the shared history's name.
     async fn extend_client_histories(
         &self,
         all: &BTreeMap<Name, ClientNotes<'_>>,

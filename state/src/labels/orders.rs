@@ -1,6 +1,6 @@
-//! Compares the keys of one order: those of one client with the same label.
+//! Compares the keys of one order: those that one client has used with the same label, such as an order number.
 //!
-//! A label's history names the keys, and their records say where each stands now.
+//! The label's history lists these keys, and their records give each key's current state.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -20,8 +20,8 @@ use crate::{Collection, Name, StoreError, SwapResult, Swapped, Write};
 
 /// Detects orders that were paid under two keys.
 ///
-/// **Promise: a buffer.** A server lists a second success within a second. A crash in that time loses the entry,
-/// unless another success of the order follows.
+/// **Durability: buffered in memory.** A server adds a second payment to the list of duplicates within 1 s.
+/// After a crash in that time the payment is missing there, unless another payment of the order follows.
 #[derive(Debug)]
 pub struct Orders {
     side_data: SideData,
@@ -40,7 +40,7 @@ impl Orders {
         self.paid_twice.load(Ordering::Relaxed)
     }
 
-    /// The other keys of the order of the key `own`, which has this `subject`.
+    /// The other keys that were used for the same order as the key `own`. `subject` describes the request of `own`.
     pub(crate) async fn other_keys(
         &self,
         own: Identity,

@@ -13,7 +13,8 @@ use crate::{Collection, Name, StoreError, Value};
 pub(crate) struct SeenHistories(Mutex<HashMap<Name, Option<Value>>>);
 
 impl SeenHistories {
-    /// Prefetches `names`, which must be distinct. Other readers wait for the prefetch, and retry a read that failed.
+    /// Prefetches the order labels' key histories with these `names`, which must be distinct. Other readers wait
+    /// for the prefetch, and retry a read that failed.
     pub(super) async fn read_ahead(&self, side_data: &SideData, names: &[Name]) {
         let mut seen = self.0.lock().await;
         for (name, value) in names.iter().zip(side_data.values(Collection::Labels, names).await) {

@@ -32,7 +32,7 @@ pub(crate) fn failed(why: impl std::fmt::Display) -> StoreError {
 pub(crate) struct Migration<'a> {
     secrets: &'a [String],
     now: StoreTime,
-    /// The new numbers of the audit log's entries, which were numbered from 1.
+    /// The new sequence number of each migrated audit log entry. The old format numbered the entries from 1.
     numbers: Vec<u64>,
     pub(crate) keys: u64,
     reported: Instant,

@@ -8,7 +8,8 @@ use latchkey_core::time::{HOUR_US, StoreTime};
 const POINTS_OF_ERROR: u32 = 2;
 const POINTS_OF_RUN: u32 = 20;
 
-/// Caps an error's score, so that even a long burst of errors ends within this many other results.
+/// Caps the score that detects a burst of one error status. Each other result subtracts a point, so even a long
+/// burst ends within this many other results.
 const POINTS_MAX: u32 = 40;
 
 /// The longest gap between two errors of one burst, in µs.
@@ -38,7 +39,8 @@ impl std::fmt::Debug for ErrorRuns {
 }
 
 impl ErrorRuns {
-    /// Notes a result of `rule`, which is an `error` or not. Returns how many errors it adds to a burst.
+    /// Tracks a stored outcome of `rule`, with its status if it is an `error`. Returns how many errors newly count
+    /// as part of an error burst.
     pub(super) fn note(
         &mut self,
         namespace: &str,

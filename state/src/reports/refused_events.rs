@@ -12,7 +12,7 @@ use crate::clocks::Moment;
 use crate::tables::{RowChange, Table};
 use crate::{Collection, Driver, Kept, Name, StoreError};
 
-/// The most events in a namespace's list, and the most pairs of rule and reason that are counted.
+/// The most refused webhooks kept for a namespace, and the most pairs of rule and reason that are counted.
 const EVENTS_MAX: usize = 200;
 const COUNTS_MAX: usize = 1024;
 
@@ -138,8 +138,8 @@ impl Refusals {
         }
     }
 
-    /// Drops old and surplus events. Each pair of rule and reason gets an equal share of the list, so a flood of one
-    /// pair cannot hide another.
+    /// Drops old and surplus events from the list of refused webhooks. Each pair of rule and reason gets an equal
+    /// share of the list, so a flood of one pair cannot hide another.
     fn tidy(&mut self, now: StoreTime) {
         self.events.retain(|it| now.0.saturating_sub(it.last_at_us) <= LISTED_US);
         self.events.sort_by_key(|it| Reverse(it.last_at_us));

@@ -13,7 +13,8 @@ use crate::tables::buffered::{Buffered, Mergeable};
 use crate::tables::dropped::Dropped;
 use crate::{Driver, StoreError};
 
-/// The most pairs of a rule and a status. A full list evicts the pair that changed longest ago.
+/// The most pairs of rule and status whose replayed errors are counted. A further pair evicts the one that
+/// changed longest ago.
 pub const GROUPS_MAX: usize = 256;
 
 /// How long the replay count of a rule and status is kept after its last change.
@@ -37,7 +38,7 @@ pub struct Replays {
     pub last_at_us: u64,
     /// When an operator last let keys with this stored status run again, or 0.
     pub rerun_at_us: u64,
-    /// How many requests got this status in its latest burst.
+    /// How many requests got this error status in the latest burst of such errors.
     pub run: u64,
     /// When the last error of the latest burst was stored, or 0.
     pub run_at_us: u64,
@@ -150,7 +151,7 @@ impl ReplayedErrors {
         }
     }
 
-    /// An operator has let keys with this rule and status run again.
+    /// Records that an operator has let the keys of `rule` that stored the error `status` run again.
     pub fn note_rerun(&self, now: StoreTime, namespace: &str, rule: &str, status: u16) {
         let (namespace, rule) = (namespace.to_owned(), rule.to_owned());
         let rerun = Replays { namespace, rule, status, rerun_at_us: now.0, ..Replays::default() };

@@ -1,8 +1,8 @@
 //! The entries of the search index in the store.
 //!
-//! An entry's name is its page, the time at which its last key expires, and a random number. So a list
-//! returns the entries of one page, those that expire first at the start. An entry's value is [`FORMAT`],
-//! and then its items.
+//! An entry's name consists of its partition, the time at which its last key expires, and a random number. So a
+//! range scan returns one partition's entries in the order of their expiry. An entry's value is [`FORMAT`],
+//! followed by pairs of a hashed search term and a key's identity.
 
 use std::collections::BTreeMap;
 
@@ -23,7 +23,7 @@ pub(super) type ItemBytes = [u8; TAG_BYTES + 32];
 /// The format version, which is the first byte of an index entry.
 const FORMAT: u8 = 1;
 
-/// The most entries in a request to the store. Claims wait while it writes them.
+/// The most search index entries in a request to the store. Claims wait while the store writes them.
 pub(super) const CHUNK: usize = 32;
 
 /// Search terms share an index entry if their keys expire within the same 2^36 µs, which is 19 hours.
@@ -84,7 +84,7 @@ impl Page {
         Self([first_byte, 0])
     }
 
-    /// The cursor from which a list returns this partition's entries that expire at `until` or later.
+    /// The cursor from which a scan returns this index partition's entries that expire at `until` or later.
     pub(super) fn start(self, until: StoreTime) -> Name {
         self.entry_name(until, 0)
     }
@@ -99,7 +99,7 @@ impl Page {
 }
 
 impl IndexEntry {
-    /// When the last of the entry's keys expires.
+    /// When the last key in this entry of the search index expires.
     pub(super) fn until(&self) -> StoreTime {
         StoreTime(self.name.0[2..].first_chunk().map_or(0, |until| u64::from_be_bytes(*until)))
     }
@@ -108,7 +108,8 @@ impl IndexEntry {
         self.value.bytes.starts_with(&[FORMAT])
     }
 
-    /// The entry's items, each with the expiry of the whole entry. None, if a newer version wrote the entry.
+    /// This index entry's pairs of search term and key, each with the expiry of the whole entry. Empty if a newer
+    /// version wrote the entry.
     pub(super) fn items(&self) -> impl Iterator<Item = Item> {
         let until = self.until();
         let bytes = self.value.bytes.strip_prefix(&[FORMAT]).unwrap_or_default();
@@ -122,7 +123,7 @@ impl IndexEntry {
 pub(super) struct Entries(pub(super) SideData);
 
 impl Entries {
-    /// Up to `limit` index entries that follow `after` in its partition.
+    /// Up to `limit` entries of the search index that follow the cursor `after`, within the cursor's partition.
     pub(super) async fn list(
         &self,
         after: Name,

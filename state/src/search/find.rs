@@ -15,7 +15,7 @@ const READ_BYTES_MAX: usize = 256 << 20;
 /// The results of a search. Hash collisions cause rare false positives.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Indexed {
-    /// The keys, those that expire last at the end.
+    /// The matching keys, sorted by expiry, the earliest first.
     pub identities: Vec<Identity>,
     /// Whether more keys may match the search.
     pub more: bool,
@@ -26,7 +26,7 @@ pub struct Indexed {
 struct Found(BTreeSet<(StoreTime, Identity)>);
 
 impl Found {
-    /// Keeps one key more than `most`, which shows that there are more.
+    /// Adds a search result. Keeps up to `most + 1` keys: the extra key shows that the results are truncated.
     fn add(&mut self, item: &Item, most: usize) {
         self.0.insert((item.until, Identity(item.identity())));
         if self.0.len() > most + 1 {
@@ -58,7 +58,7 @@ impl SearchIndex {
         Ok(found.indexed(most, is_cut))
     }
 
-    /// Searches the completed keys for each of `names` separately. An empty name has no keys.
+    /// Searches the completed keys for each search term in `names` separately. An empty term matches no key.
     ///
     /// # Errors
     /// If the store cannot be reached.

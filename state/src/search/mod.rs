@@ -1,10 +1,11 @@
-//! The search index, which maps the names of completed keys to their identities. A name is a search term: the client's
-//! key, the label, the request id or the upstream key.
+//! The search index, which maps search terms to the identities of completed keys. A term is the client's key,
+//! the label, the request id or the upstream key.
 //!
-//! An entry for each name would triple a payment's writes. So a server writes all names of a second as
-//! one fresh entry, and later sorts fresh entries into 256 pages. A search reads the fresh ones and one page.
+//! A store entry for each term would triple a payment's writes. So a server writes each second's terms as one
+//! unsorted entry, and later sorts such entries into 256 partitions. A search reads the unsorted entries and
+//! one partition.
 //!
-//! A crash loses the names of the last second.
+//! A crash loses the terms of the last second.
 
 mod aliases;
 mod entries;
@@ -46,8 +47,8 @@ const REPLAYED_PERIOD_US: u64 = HOUR_US;
 
 /// The search index of completed keys.
 ///
-/// **Promise: a buffer.** Names wait in memory for the next [flush](Self::flush). A crash loses them, and a
-/// full buffer drops and counts them. So a key that a search does not find may still exist.
+/// **Durability: buffered in memory.** Search terms wait for the next [flush](Self::flush). A crash loses them,
+/// and a full buffer drops and counts them. So a key that a search does not find may still exist.
 #[derive(Debug)]
 pub struct SearchIndex {
     entries: Entries,
@@ -61,7 +62,7 @@ pub struct SearchIndex {
 #[derive(Debug, Default)]
 struct Replayed {
     keys: BTreeSet<Item>,
-    /// The set of indexed replays is not cleared before this time, even if it is full.
+    /// The set of keys that were added to the search index on replay is not cleared before this time, even if full.
     kept_until_us: u64,
 }
 
@@ -69,13 +70,13 @@ struct Replayed {
 pub(crate) struct KeyNames(Vec<Item>);
 
 impl KeyNames {
-    /// A completed record no longer has the client's `key`, so the caller supplies it.
+    /// The search terms of a completed `record`. It no longer has the client's `key`, so the caller supplies that.
     pub(crate) fn of(identity: Name, record: &Record, key: &str) -> Self {
         let Subject { label, request_id, .. } = &record.subject;
         let mut names = vec![key, label, request_id, &record.candidate.derived_key];
-        // Also index the previous key that tried to pay the order: it is missing if it ended without a result. A paid
-        // order outlives its older index items, so index all its keys again. Doing that for every key would take
-        // quadratic space.
+        // Also index the previous key that tried to pay the order: if that key ended without a result, it is not
+        // indexed yet. A paid order outlives its older keys' search terms, so index all its keys again. Doing that
+        // after every key would take quadratic space.
         let earlier_max = if record.has_stored_success() { usize::MAX } else { 1 };
         for earlier in record.tries().rev().skip(1).take(earlier_max) {
             let Subject { key, request_id, .. } = &earlier.subject;
@@ -159,7 +160,7 @@ impl SearchIndex {
         let mut unsorted_entries = self.unsorted_entries.lock().await;
         let chunks = self.unwritten.lock().items().len().div_ceil(ITEMS_MAX);
         for _ in 0..chunks {
-            // The items stay in memory until the store has them, so that searches find them meanwhile.
+            // The search terms stay in memory until the store has them, so that searches find them meanwhile.
             let chunk: Vec<_> =
                 self.unwritten.lock().items().iter().take(ITEMS_MAX).copied().collect();
             *unsorted_entries += self.entries.add(&chunk, |_| Page::FRESH).await?;

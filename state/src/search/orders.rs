@@ -1,4 +1,4 @@
-//! Leads from the name of a client's key to the order that the key has tried to pay.
+//! Finds the order that a client's key has tried to pay, given the key's name in the store.
 
 use latchkey_core::key::identity::Identity;
 use latchkey_core::record::Record;
@@ -9,7 +9,8 @@ use crate::formats::records;
 use crate::{Collection, Name, StoreError, Swapped, Write};
 
 impl SearchIndex {
-    /// The record with this `name`, or the order to which a pointer under that name leads, with its identity.
+    /// The record stored under `name`, with its identity. If `name` holds a pointer to an order, returns the
+    /// order's record and identity instead.
     ///
     /// # Errors
     /// If the store cannot be reached, or a record is unreadable.
@@ -26,7 +27,8 @@ impl SearchIndex {
         Ok(stored.and_then(Stored::record).map(|record| (identity, record)))
     }
 
-    /// Reads the record or pointer under a name. Returns an expired pointer too: its order may still have the key.
+    /// Reads a key's record, or the pointer stored in its place. Returns an expired pointer too: the order that it
+    /// points to may still include the key.
     async fn stored(&self, Identity(name): Identity) -> Result<Option<Stored>, StoreError> {
         let name = Name(name);
         let (moment, result) =

@@ -1,6 +1,6 @@
-//! Leads from a rule and a status to the keys that have stored this error.
+//! Finds the keys of a rule whose stored outcome is an error with a given status.
 //!
-//! The store does not list completed keys. So each stored error leaves one more item in the [index](super).
+//! The store cannot list completed keys. So each stored error adds one more term to the [search index](super).
 
 use std::collections::BTreeSet;
 
@@ -20,7 +20,8 @@ pub(super) fn item(identity: &[u8; 32], record: &Record) -> Option<Item> {
     Some(Item::new(&name, identity, record.expires_at()))
 }
 
-/// No key, label or request id has a line break, so a search never finds this name.
+/// The internal search term for a rule's stored errors with `status`. Its line breaks keep it apart from every
+/// key, label and request id, so a user's search never finds it.
 fn index_name(rule: &str, status: u16) -> String {
     format!("error\n{status}\n{rule}")
 }

@@ -1,9 +1,10 @@
 //! Remembers for a long time that a request with an order label has succeeded.
 //!
-//! Order 1001 is paid on Monday, and its key expires on Tuesday with the label's history. On Friday its
-//! refund gets stuck, and a file has the line "1001, paid". To keep every history for a month would make
-//! the store several times as large. So a success leaves one item of 37 bytes in the [index](super).
-//! Like all of the index, it is lost if its server crashes within a second.
+//! Order 1001 is paid on Monday, and its key expires on Tuesday with the label's key history. On Friday its
+//! refund gets stuck, and the payment provider's export says "1001, paid", which may mean Monday's payment.
+//! To keep every history for a month would make the store several times as large. So a success leaves one item
+//! of 37 bytes in the [search index](super). Like all of the index, it is lost if its server crashes within a
+//! second.
 
 use latchkey_core::key::identity::{Identity, framed_digest};
 use latchkey_core::label::{self, Standing};
@@ -42,7 +43,7 @@ impl PastSuccess {
         self.rule == short_digest(rule)
     }
 
-    /// The index keeps these bytes in the place of an identity.
+    /// Encodes this success as 32 bytes, which the search index stores where it usually has a key's identity.
     fn to_bytes(self) -> [u8; 32] {
         let mut bytes = [0; 32];
         let parts = [self.identity, self.client, self.rule, self.at.0.to_be_bytes()];
@@ -82,7 +83,8 @@ impl IndexedSuccess {
     }
 }
 
-/// No key, label or request id has a line break, so a search never finds this name.
+/// The internal search term for an order label's successes. Its line break keeps it apart from every key, label
+/// and request id, so a user's search never finds it.
 fn index_name(subject: &Subject) -> Option<String> {
     Some(format!("succeeded\n{}", latchkey_core::hex::encode(&label::history_name(subject)?)))
 }

@@ -1,4 +1,4 @@
-//! What one server has counted in the last minutes.
+//! One server's request statistics of the last minutes.
 //!
 //! The store has one entry for each server and minute, with this server's totals. So writes are idempotent, and servers
 //! never compete for an entry. Cardinality is bounded: clients over the limit count under their rule's [`OTHERS`], and
@@ -43,7 +43,7 @@ pub(super) const UNGUARDED_MAX: u64 = 100_000_000;
 /// How often each statistic was counted, by its position.
 type Numbers = [u64; Statistic::COUNT];
 
-/// The numbers of one rule and client in a minute.
+/// The request statistics of one rule and client in one minute.
 #[derive(Debug)]
 struct Tally {
     parts: [Numbers; PARTS],
@@ -53,7 +53,7 @@ struct Tally {
 
 type ByName<T> = HashMap<Arc<str>, T>;
 
-/// What this server has counted.
+/// This server's request statistics, which it counts in memory and flushes to the store.
 #[derive(Debug)]
 pub struct Statistics {
     spans: Mutex<BTreeMap<u64, Span>>,
@@ -62,7 +62,7 @@ pub struct Statistics {
     hours: Buffered<Hour>,
     incidents: Incidents,
     dropped_minutes: DropCounter,
-    /// Separates this server's entries from those of others, and from its own before a restart.
+    /// An id that separates this server's stored statistics from other servers', and from its own before a restart.
     server: u64,
 }
 
@@ -93,7 +93,7 @@ impl Default for Statistics {
 }
 
 impl Statistics {
-    /// Writes the totals that have changed to the store. What fails is written the next time.
+    /// Writes the per-minute statistics that have changed to the store. The next call retries a failed write.
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -195,7 +195,8 @@ impl Statistics {
         self.count_for_metrics(&[], incidents);
     }
 
-    /// Counts only in memory, for [`Self::incidents`]. A server that stores no statistics calls just this.
+    /// Counts granted claims, unknown outcomes and suspected duplicates in memory, for [`Self::incidents`]. A
+    /// server that stores no statistics calls only this method.
     pub(crate) fn count_for_metrics(&self, notes: &[Note], incidents: &[Incident]) {
         for Note { counted, what, .. } in notes {
             if let CountedOperation::Claim(who) = counted {
@@ -297,7 +298,7 @@ impl Span {
         self.namespaces.get(namespace).and_then(|it| it.get(rule)?.get(client)).is_some()
     }
 
-    /// Adds to `hour` what has been counted since the last call.
+    /// Adds the statistics that were counted since the last call to the hourly totals in `hour`.
     fn add_news_to(&mut self, hour: &mut Hour) {
         for (namespace, rules) in &mut self.namespaces {
             for (rule, clients) in rules {

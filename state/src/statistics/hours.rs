@@ -1,7 +1,8 @@
-//! The sums of each hour, which charts show for 30 days.
+//! Hourly totals of the request statistics, which charts show for 30 days.
 //!
-//! All servers add to one unlisted entry for each hour. Its name follows from its time, so any window takes one
-//! round trip. The entries are [`Buffered`](crate::tables::buffered::Buffered), and so approximate.
+//! All servers add to one expiring store entry per hour. The entry's name is derived from its hour, so reading
+//! any time range takes one round trip. The entries are [`Buffered`](crate::tables::buffered::Buffered), and so
+//! approximate.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -23,13 +24,13 @@ const NAMED_MAX: usize = 100;
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Hour {
-    /// The size of the largest entry for one of the hour's minutes, so that readers know how many to ask for at once.
+    /// The size of the hour's largest per-minute statistics entry, so that readers can choose their page size.
     pub(super) minute_bytes_max: usize,
     /// The hour's counts, sorted by namespace, rule and client.
     rows: Vec<Row>,
 }
 
-/// The numbers of one client of one rule.
+/// One hour's request statistics for one rule and client.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Row {
     /// Namespace, rule and client.
@@ -110,7 +111,7 @@ pub(super) const fn subject(at_s: u64) -> [u8; 8] {
     Width::Hour.start(at_s).to_be_bytes()
 }
 
-/// The stored hours that overlap `range`, by their starts in s.
+/// The stored statistics of each hour that overlaps `range`, with the hour's start in s.
 pub(super) async fn read(
     driver: &Driver,
     range: Range<u64>,
@@ -124,7 +125,7 @@ pub(super) async fn read(
     Ok(starts.into_iter().zip(hours).filter_map(|(start_s, hour)| Some((start_s, hour?))).collect())
 }
 
-/// Calls `visit` with all that was counted in the hours that overlap `range`, in their order.
+/// Calls `visit` with each row of statistics of the hours that overlap `range`, the oldest hour first.
 ///
 /// # Errors
 /// If the store cannot be reached.

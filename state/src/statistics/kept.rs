@@ -12,14 +12,14 @@ use crate::{Collection, Driver, Kept, Name, StoreError};
 /// About how many bytes of statistics are read at once. Usually that is a whole day, so a time range needs one read.
 const PAGE_BYTES: usize = 8 << 20;
 
-/// The most entries that are read at once: a day of 22 servers.
+/// The most statistics entries that are read at once. At one per server and minute, a day of 22 servers.
 const PAGE_ENTRIES_MAX: usize = 32_768;
 
-/// The size to expect of an entry while nothing is known about it. A minute with a thousand clients has this much.
+/// The assumed size of one server's statistics for a minute, until a real size is known. It fits 1,000 clients.
 const UNKNOWN_ENTRY_BYTES: usize = 128 << 10;
 
-/// The number of servers that the first page is sized for. Lists have no upper bound, so a larger page would read past
-/// the wanted range.
+/// The number of servers that the first page of statistics is sized for. The store's `list` takes no end
+/// cursor, so a larger page would read past the wanted time range.
 const USUAL_SERVERS: usize = 8;
 
 /// A rule and a client, and their counts. It is stored as an array.
@@ -31,7 +31,7 @@ pub(super) struct Pair {
     counts: Vec<Count>,
 }
 
-/// How often something happened in ten seconds. It is stored as an array.
+/// The count of one statistic in a ten-second bucket. It is stored as an array.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 #[serde(from = "(u8, u8, u64)", into = "(u8, u8, u64)")]
 pub(super) struct Count {
@@ -88,7 +88,7 @@ pub(super) fn text(pairs: &[Pair]) -> String {
     serde_json::to_string(pairs).unwrap_or_default()
 }
 
-/// Writes the totals of a minute, replacing earlier ones.
+/// Writes one server's statistics for a minute, replacing its earlier totals for that minute.
 pub(super) async fn write(
     driver: &Driver,
     server: u64,
@@ -123,7 +123,7 @@ fn start_of(Name(name): &Name) -> u64 {
     name.first_chunk().map_or(0, |start_s| u64::from_be_bytes(*start_s))
 }
 
-/// What was counted for a rule and a client: by one server within ten seconds, or by all within an hour.
+/// The request statistics of one rule and client: from one server for ten seconds, or from all for an hour.
 #[derive(Clone, Copy, Debug)]
 pub struct Counted<'a> {
     /// When the interval begins, in s.
@@ -146,7 +146,7 @@ impl Counted<'_> {
     }
 }
 
-/// Calls `visit` with all that was counted within `range`, in s, minute by minute.
+/// Calls `visit` with each row of statistics within `range`, minute by minute. `range` is in s.
 ///
 /// # Errors
 /// If the store cannot be reached.
@@ -202,7 +202,7 @@ async fn largest_entry(driver: &Driver, range: &Range<u64>) -> Result<Option<usi
     Ok(hours.iter().map(|(_, hour)| hour.minute_bytes_max).max())
 }
 
-/// The sums of all servers in time buckets of `width`, from `from_s` on and before `to_s`, in their order. Buckets past
+/// All servers' statistics in `from_s..to_s`, summed in time buckets of `width`, the oldest first. Buckets past
 /// their retention are left out.
 ///
 /// # Errors

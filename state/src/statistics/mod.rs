@@ -1,10 +1,10 @@
 //! Request outcomes by rule, client and time span, for operators.
 //!
-//! Claims do not wait for statistics. The endpoint counts each batch in memory once its results are
+//! Claims do not wait for statistics. The server counts each batch in memory once its results are
 //! known ([`Statistics`]), and a task of the server writes the totals to the store. The store keeps minutes for a
 //! day (`kept`), and hours for a month (`hours`). What clients got comes from the gateways' reports (`results`).
 //!
-//! * Take-overs, holds, restored records and suspected duplicates are not here. The writes that
+//! * Take-overs of expired leases, newly blocked keys and restored records are not here. The writes that
 //!   cause them count them, for all rules together ([`Counter`](latchkey_core::record::counter::Counter)).
 //! * Failures, requests without a key and those that could not claim their key count under
 //!   [`NO_RULE`].
@@ -43,17 +43,17 @@ pub const FLUSH_INTERVAL: Duration = Duration::from_secs(1);
 /// without a client is rejected or not guarded.
 pub const OTHERS: &str = "";
 
-/// What something counts under: its namespace, rule and client. The namespace is empty if it is unknown.
+/// The dimensions of a statistic: namespace, rule and client. The namespace is empty if it is unknown.
 pub type Names<'a> = [&'a str; 3];
 
 /// The width of a time bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Width {
-    /// 10 s, shown for an hour.
+    /// Buckets of 10 s. Charts show them for the last hour.
     TenSeconds,
-    /// 60 s, shown for a day.
+    /// Buckets of 60 s. Charts show them for the last day.
     Minute,
-    /// An hour, shown for 30 days.
+    /// Buckets of one hour. Charts show them for the last 30 days.
     Hour,
 }
 

@@ -15,7 +15,7 @@ use super::{Names, Statistic};
 /// What a granted claim counts as.
 pub(super) const GRANTED: [Statistic; 2] = [Statistic::FirstExecutions, Statistic::ReExecutions];
 
-/// What the server counts of an operation. Kept while the store applies it.
+/// The details of an operation that statistics need. They are kept while the store applies the operation.
 #[derive(Debug)]
 pub(crate) enum CountedOperation {
     /// A claim.
@@ -46,7 +46,8 @@ pub(crate) struct Who {
     pub(crate) error_status: Option<u16>,
 }
 
-/// Whether the client of a claim waits at its gateway. A request counts once, by what its client gets.
+/// Whether the gateway keeps a claim's client waiting for the key's outcome. Statistics count a request once,
+/// under the result that its client finally gets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Waiting {
     No,
@@ -70,7 +71,7 @@ pub(crate) struct Note {
 // === impl CountedOperation ===
 
 impl CountedOperation {
-    /// What to count of `operation`.
+    /// Extracts the details of `operation` that statistics need.
     pub(crate) fn of(operation: &Operation) -> Self {
         match &operation.event {
             Event::Filter { event, .. } => match event {
@@ -178,7 +179,7 @@ impl Note {
         Self { counted, what, stored_status, is_over_rule_budget }
     }
 
-    /// Clears the statistic if the gateway does not pass this reply on to its `waiting` client.
+    /// Leaves a claim's reply out of the statistics if the gateway does not pass it on to its `waiting` client.
     pub(crate) fn of_client_that(self, waiting: Waiting) -> Self {
         let is_heard = |what: &Statistic| match waiting {
             Waiting::No => true,
@@ -188,7 +189,7 @@ impl Note {
         Self { what: self.what.filter(is_heard), ..self }
     }
 
-    /// The client of `claim` has waited for its key's outcome, and got this `result` with this `status`.
+    /// The statistics for a `claim` whose client waited for its key's outcome, and got `result` with `status`.
     pub(crate) fn after_waiting(
         claim: &Operation,
         result: WaitResult,
@@ -218,7 +219,7 @@ impl Note {
         })
     }
 
-    /// A finer statistic under which the operation counts too.
+    /// A second statistic to increment, if the rule's retry budget has rejected the claim.
     pub(super) fn detail(&self) -> Option<Statistic> {
         (self.is_over_rule_budget && self.what.is_some()).then_some(Statistic::OverRuleBudget)
     }
@@ -243,7 +244,7 @@ impl Note {
         (self.what == Some(Statistic::Completions)).then_some(who)
     }
 
-    /// Who has asked and what they got, if the operation was a claim or ended with a failure of the upstream.
+    /// The client, and the statistic for its result, if the operation was a claim or reported an upstream failure.
     pub(crate) fn seen_by_client(&self) -> Option<(&Who, Statistic)> {
         let what = self.what?;
         match &self.counted {
@@ -255,8 +256,8 @@ impl Note {
         }
     }
 
-    /// What to count for a reply that is not sent, so the filter asks again. Only a granted claim counts now,
-    /// because its second reply is marked as repeated, and is not counted.
+    /// The statistics for a reply that is not sent, so that the filter resends the operation. Only a granted claim
+    /// counts now, because the reply to the resent claim is marked as repeated, and is not counted.
     pub(crate) fn unanswered(self) -> Self {
         Self { what: self.what.filter(|what| GRANTED.contains(what)), ..self }
     }

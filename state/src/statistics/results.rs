@@ -18,10 +18,11 @@ use crate::{Collection, Driver, Kept, Name, StoreError};
 /// counts again.
 const RECEIPT_KEPT_US: u64 = 15 * MINUTE_US;
 
-/// The most result counts that wait in memory: at most 35 MB with the longest names. Further reports are dropped.
+/// The most counters of request results that are buffered: up to 35 MB with the longest rule and client names.
+/// Further reports from gateways are dropped.
 const COUNTS_MAX: usize = 50_000;
 
-/// The most report ids in one request to the store.
+/// The most ids of gateway reports that one request to the store writes for deduplication.
 const RECEIPTS_AT_ONCE: usize = 500;
 
 /// The furthest that a gateway's report is backdated, in s, because readers treat older statistics as final.
@@ -44,7 +45,7 @@ pub(crate) struct ResultCount {
     pub(crate) requests: u64,
 }
 
-/// The reports whose ids this server has not written to the store yet.
+/// The gateways' reports of request results, buffered until their ids are stored for deduplication.
 #[derive(Debug, Default)]
 pub(crate) struct ResultReports {
     waiting: Mutex<Waiting>,
@@ -53,8 +54,8 @@ pub(crate) struct ResultReports {
 
 #[derive(Debug, Default)]
 struct Waiting {
-    /// Each report is registered in the store with a random text, by which this server recognises its own write
-    /// after a lost reply.
+    /// The gateways' buffered reports, each with a random text that is stored under the report's id. After a lost
+    /// reply, that text lets this server recognise its own write.
     reports: BTreeMap<Name, (String, Report)>,
     counts: usize,
 }
@@ -73,7 +74,7 @@ impl ResultReports {
         waiting.reports.insert(name, (fastrand::u64(..).to_string(), report));
     }
 
-    /// Calls `count` with each report that no server has counted.
+    /// Calls `count` with each buffered gateway report of request results that no server has counted yet.
     pub(crate) async fn flush(
         &self,
         driver: &Driver,
@@ -102,7 +103,8 @@ impl ResultReports {
         Ok(())
     }
 
-    /// Takes the waiting report with this `name` and `receipt` out of memory. `None` if another flush has taken it.
+    /// Removes a gateway's report from the buffer, if `name` and the random text `receipt` match. `None` if another
+    /// flush has removed it.
     fn remove(&self, name: &Name, receipt: &str) -> Option<Report> {
         let mut waiting = self.lock();
         waiting.reports.get(name).filter(|(own, _)| own == receipt)?;

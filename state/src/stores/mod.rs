@@ -316,7 +316,7 @@ pub enum Swapped {
 // === impl Collection ===
 
 impl Collection {
-    /// The first collection that matches the predicate. An unknown collection is an unreadable entry.
+    /// The first collection (table) that matches the predicate. Fails with `Unreadable` if there is none.
     pub(crate) fn find(is_it: impl Fn(&Self) -> bool) -> Result<Self, StoreError> {
         let newer = || StoreError::Unreadable("a newer version of Latchkey wrote it".to_owned());
         Self::ALL.into_iter().find(is_it).ok_or_else(newer)
@@ -381,8 +381,8 @@ impl Debug for Value {
 // === impl Addition ===
 
 impl Addition {
-    /// The write that creates this entry if its name is free. It has no deadline, so it belongs in the same
-    /// step as the write that it follows.
+    /// The write that creates this extra entry unless it exists. It has no deadline, so apply it atomically with
+    /// the write that it depends on.
     pub(crate) fn to_write(&self) -> Write {
         let change = Change::Put(self.value.clone(), Kept::Until(self.end));
         Write { change, ..Write::check(self.name, None) }

@@ -66,9 +66,9 @@ impl std::fmt::Display for Address {
     }
 }
 
-/// Renews connections periodically, and at once when `hosts` resolve to other addresses, until `renew` returns `None`.
-/// `renew` gets `true` if none of the old addresses is left: it must then close the old connections, even if
-/// reconnecting fails. Returns the risks that follow from failed renewals.
+/// Renews connections periodically, and at once when `hosts` resolve to other addresses, until `renew` returns
+/// `None`. `renew` gets `true` if none of the old addresses is left: it must then close the old connections,
+/// even if reconnecting fails. Returns the warnings for operators that failed renewals raise.
 pub(crate) fn keep_renewing<F>(
     hosts: Vec<Address>,
     renew: impl Fn(bool) -> Option<F> + Send + 'static,

@@ -47,7 +47,7 @@ impl Risks {
         self.0.lock().get(source).cloned().unwrap_or_default()
     }
 
-    /// Drops the risks of sources that are gone, such as a Redis server after a failover.
+    /// Drops the risks of data loss or outage whose source is gone, such as a Redis server after a failover.
     pub(crate) fn retain(&self, is_present: impl Fn(&str) -> bool) {
         self.0.lock().retain(|source, _| is_present(source));
     }

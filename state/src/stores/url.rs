@@ -19,7 +19,7 @@ pub struct StoreUrl {
     pub scheme: String,
     /// The hosts, each with its port if the URL has one.
     pub hosts: Vec<(String, Option<u16>)>,
-    /// What follows the hosts, without the first slash.
+    /// The URL's path after the hosts, without the first slash.
     pub path: String,
     user: Option<String>,
     password: Option<String>,

@@ -1,6 +1,7 @@
-//! Finds out whether a rule has reached its limit of held webhook events, whose outcome is unknown.
+//! Finds out whether a rule has reached its limit of webhook events that are blocked by an unknown outcome.
 //!
-//! An event stays in its queue after an operator has decided it. So a long queue is compared with the records.
+//! A queue tracks these events, but still lists those that an operator has since resolved or released. So when
+//! the queue reaches the limit, the events' records are read to count those that are still blocked.
 
 use std::collections::BTreeSet;
 
@@ -14,13 +15,14 @@ use super::queue::{Item, Queue, QueueId, StoredBatch};
 use super::records::{STEP_ITEMS, name_from};
 use crate::StoreError;
 
-/// How often the held webhook events of a full queue are counted again, in µs. That reads all of their records.
+/// How often a rule's webhook events with an unknown outcome are recounted while they are at their limit, in
+/// µs. Counting reads all of their records.
 const LOOK_EVERY_US: u64 = 5 * SECOND_US;
 
 /// The name and version of each queued webhook event whose record has since changed or expired.
 pub(super) type Outdated = BTreeSet<(Vec<u8>, u64)>;
 
-/// When a rule's queue of held webhook events was found full, and with how many events.
+/// When a rule was found at its limit of webhook events with an unknown outcome, and how many it had.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Look {
     at: StoreTime,
@@ -28,8 +30,8 @@ pub(super) struct Look {
 }
 
 impl Strangers {
-    /// Whether the rule has too many held webhook events for `claim` to create a key. Uses the claim's limit, which may
-    /// have been raised since the events were counted.
+    /// Whether the rule has too many webhook events with an unknown outcome for `claim` to create a key. Uses the
+    /// claim's limit, which may have been raised since the events were counted.
     pub(crate) fn is_full(&self, claim: &Claim) -> bool {
         let limit = claim.terms.strangers.filter(|it| it.refuses_when_full(Leftover::Held));
         limit.is_some_and(|limit| {
@@ -38,12 +40,13 @@ impl Strangers {
         })
     }
 
-    /// Whether the queue of held webhook events was full a moment ago.
+    /// Whether a recent count found this queue of webhook events with an unknown outcome at its limit.
     pub(super) fn was_just_full(&self, id: QueueId, now: StoreTime) -> bool {
         self.lock().full.get(&id).is_some_and(|look| now.since(look.at) < LOOK_EVERY_US)
     }
 
-    /// Notes whether a queue of held webhook events is full, and returns the items that no longer count.
+    /// Records whether a rule's queue of webhook events with an unknown outcome is at its limit. Returns the
+    /// events that no longer count towards the limit, because their records have changed or expired.
     pub(super) async fn count_held(
         &self,
         id: QueueId,

@@ -22,10 +22,11 @@ impl Strangers {
         let (mut dropping, mut writes, mut gone) = (Vec::new(), Vec::new(), Vec::new());
         for key in keys {
             let now = self.side_data.clocks.estimate(&key.name).now;
-            // Leave expired records to the sweep, which tells operators of those that matter.
+            // Leave expired records to the expiry sweep, which tells operators of keys that expired unresolved.
             let live = found.get(&key.name).filter(|stored| now <= stored.record.expires_at());
             match live {
-                // Held webhook events are never dropped, but an older server may have queued them for eviction.
+                // Never evict a webhook event that is blocked by an unknown outcome, even if an older server
+                // version has queued it for eviction.
                 Some(stored) if key.item.is_of(stored.version) && stored.record.is_held_event() => {
                 }
                 Some(VersionedRecord { version, record }) if key.item.is_of(*version) => {
@@ -36,8 +37,8 @@ impl Strangers {
                     dropping.push((key, record));
                 }
                 Some(VersionedRecord { record, .. }) => {
-                    // Another request has taken the key. If its order label differs, take the key out of the old
-                    // label's history.
+                    // Another request has taken the key. If its order label differs, remove the key from
+                    // the index of the old label's keys.
                     let history = label::history_name(&record.subject).map(Name);
                     gone.extend(key.in_label(now).filter(|old| Some(old.history) != history));
                 }
@@ -89,7 +90,7 @@ impl Item {
 }
 
 impl Taken {
-    /// The key to take out of its order label's history, if its record is gone at `now`.
+    /// The key to remove from the index of keys by order label, given that its record is gone at `now`.
     fn in_label(&self, now: StoreTime) -> Option<DroppedKey> {
         let label = self.item.label.as_ref()?;
         if label.outlives_key && now.0 > self.item.due_at_us {

@@ -1,4 +1,5 @@
-//! Deletes the pointers to keys (marks) that leave their eviction queue, unless their keys still need them.
+//! Deletes key pointers that leave their eviction queue, unless their keys still need them. A pointer is
+//! a store entry that points to a key's record.
 
 use std::collections::BTreeMap;
 
@@ -12,26 +13,27 @@ use super::trim::Taken;
 use super::{GONE_US, Strangers};
 use crate::{Change, Name, StoreError, Swapped, Version, Write};
 
-/// A key pointer that is still needed stays in its eviction queue at least this long before the next check, in µs.
+/// How long eviction waits at least before it rechecks a key pointer that was still needed, in µs.
 const MARK_PAUSE_US: u64 = 5 * SECOND_US;
 
-/// For how long a key still needs the pointer (mark) that is stored under its other name.
+/// For how long a key still needs its pointer: a store entry that points to the key, as from an old namespace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum MarkUse {
-    /// The keys that needed the pointer are gone.
+    /// The keys that needed this pointer in the store are gone, so the pointer can be deleted.
     None,
-    /// The service has not confirmed the key yet, and the key will be gone at this time.
+    /// The key is still running or can still be evicted, so check at this time whether it still needs its pointer.
     Until(StoreTime),
-    /// A key stays for its whole retention, and so does the pointer to it.
+    /// The key is not evicted and stays for its whole retention, so the pointer to it stays too.
     Lasting,
 }
 
 impl Strangers {
-    /// Deletes unused pointers to keys. Returns the pointers to queue again, each with the time of its next check.
+    /// Deletes unused key pointers. Returns the pointers to put back into the eviction queue, each with the time of
+    /// its next check.
     pub(super) async fn drop_marks(&self, marks: &[&Taken]) -> Result<Vec<Taken>, StoreError> {
         let keys = marks.iter().flat_map(|mark| &mark.item.keys);
         let records = self.read_records(keys.filter_map(|key| name_from(key)).collect()).await?;
-        // Only the latest version of a pointer can still be in the store.
+        // A key pointer may be queued several times, but only its latest version can still be in the store.
         let latest: BTreeMap<Name, &Taken> = marks.iter().map(|mark| (mark.name, *mark)).collect();
         let (mut asked, mut writes) = (Vec::new(), Vec::new());
         for mark in latest.into_values() {

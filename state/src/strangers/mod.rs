@@ -1,17 +1,18 @@
-//! Evicts the unconfirmed keys of unauthenticated senders ([leftovers](latchkey_core::retention::strangers)), so that
-//! each rule stays within its limit.
+//! Evicts unauthenticated senders' keys that the upstream has not confirmed with a success
+//! ([leftovers](latchkey_core::retention::strangers)), so that each rule stays within its limit.
 //!
-//! A server notes each leftover that it writes, and adds its notes to a [`queue`] in the store every
+//! A server remembers each such key that it writes, and appends these keys to a [`queue`] in the store every
 //! second. All servers share the queues, and a restart keeps them. If a queue is too long, any server
-//! drops the keys of its oldest items. An item has the version of its record, so a key that has changed
-//! since, for example because the real event was confirmed, is never dropped for that item.
+//! evicts the keys of its oldest items. An item has the version of its record, so a key that has changed
+//! since, for example because the real webhook event succeeded, is never evicted for that item.
 //!
-//! Held events are never dropped. While their queue is [`full`], the server refuses the rule's new events.
+//! Webhook events that are blocked by an unknown outcome are never evicted. While their queue is [`full`], the
+//! server refuses the rule's new events.
 //!
-//! A dropped key also leaves the history of its label.
+//! An evicted key also leaves the index of keys by order label.
 //!
-//! A claim can also write marks under the key's other names. They have a queue of their own, and are
-//! deleted once their key is gone.
+//! A claim can also write pointers to its key, as from an old namespace. They have a queue of
+//! their own, and are deleted once their key is gone.
 
 mod full;
 mod keys;
@@ -42,7 +43,8 @@ use crate::tables::write_buffer::{ItemCount, WriteBuffer};
 use crate::{Name, StoreError, Version};
 use queue::{Batch, Item, ItemLabel, Queue, QueueId};
 
-/// The most buffered items. Few arrive during an outage, because a failing store accepts no new keys either.
+/// The most eviction queue items that wait in memory for a flush. Few arrive during an outage, because a
+/// failing store accepts no new keys either.
 const UNWRITTEN_MAX: usize = 200_000;
 
 /// A server checks an eviction queue's length again once it has added `1 / GROWTH_DIVISOR` of the queue's limit.
@@ -54,18 +56,19 @@ const GONE_US: u64 = 2 * KEPT_LONGER_US;
 /// How many keys of unauthenticated senders this server has evicted to keep one rule within one limit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DroppedKeys {
-    /// The rule. Empty for the sum of all rules after the first 256.
+    /// The rule whose keys were evicted. All rules after the first 256 are counted together under an empty name.
     pub rule: String,
-    /// The kind of key whose limit was reached.
+    /// The kind of unauthenticated key, such as refused or failed, whose count limit caused the evictions.
     pub leftover: Leftover,
-    /// How many keys were dropped.
+    /// How many keys of unauthenticated senders were evicted.
     pub count: u64,
 }
 
-/// The eviction queues for the keys and pointers of unauthenticated senders.
+/// The eviction queues for the keys and key pointers of unauthenticated senders.
 ///
-/// **Promise: a buffer.** Items wait in memory for the next [flush](Self::flush). A crash loses them, and a full
-/// buffer drops and counts them. The keys of such items are never dropped early, and stay until they expire.
+/// **Durability: buffered in memory.** New queue items wait for the next [flush](Self::flush). A crash loses
+/// them, and a full buffer drops and counts them. Their keys are then never evicted, and stay until they
+/// expire.
 #[derive(Debug)]
 pub struct Strangers {
     side_data: SideData,
@@ -78,16 +81,16 @@ pub struct Strangers {
 #[derive(Debug, Default)]
 struct Notes {
     unwritten: WriteBuffer<Batches, UNWRITTEN_MAX>,
-    /// How many items this server has written to each queue since it last read the queue.
+    /// How many items this server has appended to each eviction queue since it last scheduled a trim of it.
     growth: BTreeMap<QueueId, usize>,
     /// The eviction queues that may be over their limits.
     due: BTreeSet<QueueId>,
-    /// The queues of held webhook events that were full at the last check.
+    /// The per-rule queues of webhook events with an unknown outcome that were at their limit at the last check.
     full: BTreeMap<QueueId, full::Look>,
     dropped: BTreeMap<String, BTreeMap<Leftover, u64>>,
 }
 
-/// The items that wait for the next flush, by queue.
+/// The new items of each eviction queue that wait in memory for the next flush to the store.
 #[derive(Debug, Default)]
 struct Batches(BTreeMap<QueueId, Batch>);
 
@@ -102,7 +105,8 @@ impl Strangers {
         Self { side_data, labels, notes: Mutex::default(), indexed: Allowances::default() }
     }
 
-    /// Queues for eviction a record that is being written. If the write fails, the item matches no record.
+    /// Adds an unauthenticated sender's record to its eviction queue while the record is being written. If the
+    /// write fails, the queued version matches no record.
     pub(crate) fn note_record(&self, name: Name, version: Version, record: &Record) {
         let (Some(leftover), Some(strangers)) = (record.leftover(), record.terms.strangers) else {
             return;
@@ -129,7 +133,8 @@ impl Strangers {
         notes.count_dropped(&record.subject.rule, leftover, 0);
     }
 
-    /// Queues for eviction the pointer from `name` to the key `moved_to`, which `claim` has written.
+    /// Queues for eviction a pointer that `claim` has written: the store entry `name`, which points to the key
+    /// `moved_to`.
     pub(crate) fn note_mark(
         &self,
         claim: &Claim,
@@ -148,11 +153,13 @@ impl Strangers {
             keys: keys.into_iter().map(|key| key.0.to_vec()).collect(),
             label: None,
         };
-        // Three times the key limit, for the pointers to refused, failed and held keys.
+        // Allow three times the key limit: that limit applies to each of three kinds of unauthenticated keys,
+        // and the pointers of all kinds share one eviction queue.
         self.lock().add(QueueId::of(&claim.subject, Queue::Marks), 3 * strangers.keys_max, item);
     }
 
-    /// Whether a completed key may enter the search index. Unauthenticated senders' unconfirmed keys have a quota.
+    /// Whether a completed key may enter the search index. A quota applies to unauthenticated senders' keys that
+    /// the upstream has not confirmed with a success.
     pub(crate) fn may_index(&self, name: Name, record: &Record) -> bool {
         let (Some(_), Some(strangers)) = (record.leftover(), record.terms.strangers) else {
             return true;
@@ -165,7 +172,7 @@ impl Strangers {
         self.indexed.admit(share, &name.0, strangers.keys_max, record.changed_at)
     }
 
-    /// Adds unauthenticated senders' new keys and pointers to the eviction queues in the store.
+    /// Adds unauthenticated senders' new keys and key pointers to the eviction queues in the store.
     ///
     /// # Errors
     /// If the store cannot be reached. The next call writes the rest.

@@ -17,7 +17,8 @@ use crate::{Change, Collection, Kept, Name, StoreError, Swapped, Value, Version,
 /// The format version, which is the first byte of an entry. A server skips entries with another version.
 const FORMAT: u8 = 1;
 
-/// The most items in an entry, which then stays below [`latchkey_core::network::LARGE_BYTES`].
+/// The most eviction queue items in one store entry, which keeps the entry below
+/// [`latchkey_core::network::LARGE_BYTES`].
 const BATCH_ITEMS_MAX: usize = 200;
 
 /// The most entries in one request to the store. Claims wait while it reads them.
@@ -32,25 +33,26 @@ pub(super) enum Queue {
     Marks,
 }
 
-/// The name prefix of a queue's entries.
+/// Identifies an eviction queue. The names of the queue's entries in the store begin with these bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct QueueId([u8; ID_BYTES]);
 
 /// The items of an eviction queue that are stored together in one entry.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct Batch {
-    /// The eviction queue's size limit. The value in the latest batch applies.
+    /// The eviction queue's size limit. Each stored batch of the queue has a copy, and the newest copy applies.
     #[prost(uint32, tag = "1")]
     pub(super) items_max: u32,
-    /// The queued records or pointers, oldest first.
+    /// The records or key pointers that are queued for eviction, oldest first.
     #[prost(message, repeated, tag = "2")]
     pub(super) items: Vec<Item>,
-    /// Whether a full queue refuses new keys, instead of evicting old ones. The value in the latest batch applies.
+    /// Whether a full eviction queue refuses new keys, instead of evicting old ones. Each stored batch of the
+    /// queue has a copy of this flag, and the newest copy applies.
     #[prost(bool, tag = "3")]
     pub(super) refuses_when_full: bool,
 }
 
-/// An item in an eviction queue: one version of a record or of a pointer to a key.
+/// An item in an eviction queue: one version of a record, or of a pointer to a key.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct Item {
     #[prost(bytes = "vec", tag = "1")]
@@ -60,18 +62,19 @@ pub(super) struct Item {
     /// The item is not evicted before this time, however long the queue is.
     #[prost(uint64, tag = "3")]
     pub(super) droppable_from_us: u64,
-    /// After this time the item leaves the queue, however short the queue is.
+    /// After this time the item leaves the eviction queue, even if the queue is within its size limit.
     #[prost(uint64, tag = "4")]
     pub(super) due_at_us: u64,
-    /// For a pointer under a key's other name: the identities of the keys that need it. Empty for a record.
+    /// If the queued item is a key pointer, the identities of the keys that need it. Empty if it is a record.
     #[prost(bytes = "vec", repeated, tag = "5")]
     pub(super) keys: Vec<Vec<u8>>,
-    /// Identifies the key in its order label's history. Absent for a pointer, and for a record without a label.
+    /// Locates the key in the index of keys by order label. `None` for a key pointer, or a record without a label.
     #[prost(message, optional, tag = "6")]
     pub(super) label: Option<ItemLabel>,
 }
 
-/// Identifies the item's key in its order label's history. Stored here, because the sweep may delete the record first.
+/// Locates a key that awaits eviction in the index of keys by order label. Copied into the eviction queue,
+/// because the expiry sweep may delete the key's record first.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct ItemLabel {
     #[prost(bytes = "vec", tag = "1")]
@@ -80,7 +83,8 @@ pub(super) struct ItemLabel {
     pub(super) fence: u64,
     #[prost(uint64, tag = "3")]
     pub(super) revision: u64,
-    /// Whether the order label's history keeps the key after a normal expiry, because it may have had an effect.
+    /// Whether the key stays in the index of keys by order label after a normal expiry, because its request may
+    /// have had an effect.
     #[prost(bool, tag = "4")]
     pub(super) outlives_key: bool,
 }
@@ -117,7 +121,7 @@ impl QueueId {
 }
 
 impl Batch {
-    /// The change that makes an entry hold this batch.
+    /// The store change that saves this batch of eviction queue items, or deletes its entry if it is empty.
     fn change(&self) -> Change {
         if self.items.is_empty() {
             return Change::Delete;

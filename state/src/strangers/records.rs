@@ -6,7 +6,7 @@ use super::Strangers;
 use crate::formats::records::VersionedRecord;
 use crate::{Collection, Name, StoreError, SwapResult, Swapped, Write};
 
-/// The most items in one request to the store.
+/// The most records or key pointers that eviction reads or deletes in one request to the store.
 pub(super) const STEP_ITEMS: usize = 250;
 
 impl Strangers {

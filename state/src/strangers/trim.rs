@@ -1,7 +1,7 @@
-//! Takes the oldest and the expired items out of an eviction queue, and deletes their records or pointers.
+//! Takes the oldest and the expired items out of an eviction queue, and deletes their records or key pointers.
 //!
 //! Every delete compares the item's version, so several servers can trim one queue at once. Items leave
-//! the queue last, so the next try finishes a trim that has failed.
+//! the queue only after these deletes, so the next trim finishes a trim that has failed.
 
 use futures_util::future::try_join_all;
 use latchkey_core::time::StoreTime;
@@ -19,14 +19,15 @@ const STEPS_AT_ONCE: usize = 4;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Length {
     WithinLimit,
-    /// Some of the queue's oldest items cannot be evicted yet, or it is full of held webhook events.
+    /// The eviction queue's oldest items cannot all be evicted yet, or the queue is full of webhook events with
+    /// an unknown outcome, which are never evicted.
     TooLong,
 }
 
 /// An item that leaves its eviction queue.
 #[derive(Debug)]
 pub(super) struct Taken {
-    /// The place of the item's entry in [`Plan::changed_entries`].
+    /// The index in [`Plan::changed_entries`] of the stored batch that contained this eviction queue item.
     pub(super) entry: usize,
     pub(super) name: Name,
     pub(super) item: Item,
@@ -41,7 +42,7 @@ struct Plan {
 }
 
 impl Plan {
-    /// Takes the items that are due or `outdated`, and the oldest ones beyond `items_max`.
+    /// Plans which items leave an eviction queue: the expired or `outdated`, and the oldest beyond `items_max`.
     fn new(entries: Vec<StoredBatch>, items_max: u32, outdated: &Outdated, now: StoreTime) -> Self {
         let items: usize = entries.iter().map(|entry| entry.batch.items.len()).sum();
         let mut excess = items.saturating_sub(items_max as usize);
@@ -100,7 +101,8 @@ impl Strangers {
         let are_replaced = self.replace_batches(&plan.changed_entries).await?;
         let mut notes = self.lock();
         for mark in needed_marks {
-            // If another server has replaced the entry first, that server queues the pointer again.
+            // Queue the key pointer again only if this server removed it from the eviction queue. If another
+            // server was first, that server queues the pointer.
             if are_replaced.get(mark.entry) == Some(&true) {
                 notes.add(id, items_max, mark.item);
             }
@@ -108,7 +110,7 @@ impl Strangers {
         Ok(if notes.full.contains_key(&id) { Length::TooLong } else { plan.length })
     }
 
-    /// Deletes the records and key pointers in `step`. Returns the pointers that are still needed.
+    /// Evicts the records and key pointers in `step`. Returns the pointers that their keys still need.
     async fn drop_items(&self, step: &[Taken]) -> Result<Vec<Taken>, StoreError> {
         let (keys, marks): (Vec<_>, Vec<_>) =
             step.iter().partition(|taken| taken.item.keys.is_empty());

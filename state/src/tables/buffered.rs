@@ -1,7 +1,7 @@
-//! Reports that servers gather in memory, and add to shared entries in the background.
+//! Statistics and diagnostics that servers buffer in memory, and merge into the store in the background.
 //!
-//! **Promise:** best effort. No request waits for the store, and a restart deletes nothing. A full buffer
-//! drops further entries, and counts them. A crash loses what has not waited long enough to be written. A
+//! **Durability: best effort.** No request waits for the store, and a clean restart loses nothing. A full
+//! buffer drops further entries, and counts them. A crash loses the updates that were not flushed yet. A
 //! write whose answer is lost is repeated, and then counts twice. So the numbers are approximate, and no
 //! decision about money may rest on them.
 
@@ -25,12 +25,12 @@ const UNWRITTEN_MAX: usize = 20_000;
 /// The most entries that one flush writes. The others keep accumulating in memory.
 const WRITTEN_AT_ONCE: usize = 200;
 
-/// What an entry holds. The updates of several servers merge into one value.
+/// A value, such as a statistic, that several servers update. Their updates merge into one store entry.
 pub(crate) trait Mergeable: Clone + Default + Serialize + DeserializeOwned {
-    /// A part of each entry's name, which keeps apart the buffers that share a collection.
+    /// A tag that goes into each store entry's name, so that value types that share a collection do not collide.
     const KIND: &str;
 
-    /// The store's collection that has the entries. Several kinds of entries can share a collection.
+    /// The store's collection for values of this type. Several types can share a collection.
     const COLLECTION: Collection = Collection::Rejections;
 
     /// Merges the `later` value into this value, and drops data that has expired or exceeds a size limit.
@@ -45,7 +45,7 @@ pub(crate) trait Mergeable: Clone + Default + Serialize + DeserializeOwned {
     }
 }
 
-/// Values of the type `T` by subject, such as a key or a client. They reach the store late, or not at all.
+/// A best-effort write-behind buffer, with one value `T` for each subject, such as a key or a client.
 #[derive(Debug, Default)]
 pub(crate) struct Buffered<T> {
     unwritten: Mutex<WriteBuffer<BySubject<T>, UNWRITTEN_MAX>>,
@@ -55,7 +55,7 @@ pub(crate) struct Buffered<T> {
 
 type BySubject<T> = BTreeMap<Vec<u8>, Unwritten<T>>;
 
-/// The updates to one entry since its last write.
+/// The buffered updates to one store entry since its last flush.
 #[derive(Debug)]
 struct Unwritten<T> {
     since: StoreTime,
@@ -79,8 +79,8 @@ impl<T: Mergeable> Buffered<T> {
         self.unwritten.lock().dropped(buffer)
     }
 
-    /// Writes the oldest values that are due, and with `is_last` all values. After an error, the next flush tries
-    /// again.
+    /// Writes the oldest buffered values that are due to the store. The final flush (`is_last`) writes all
+    /// values. After an error, the next flush tries again.
     pub(crate) async fn flush(
         &self,
         side_data: &SideData,
@@ -101,7 +101,8 @@ impl<T: Mergeable> Buffered<T> {
         Ok(self.read_all(side_data, &[subject]).await?.pop().unwrap_or_default())
     }
 
-    /// The stored values of several distinct subjects, read in one round trip and merged with unflushed updates.
+    /// The stored values of distinct `subjects`, such as keys or clients, read in one round trip and merged with
+    /// unflushed updates.
     pub(crate) async fn read_all(
         &self,
         side_data: &SideData,
@@ -152,7 +153,7 @@ impl<T: Mergeable> Buffered<T> {
         result
     }
 
-    /// Returns `earlier` to the buffer, in front of what its entry has gathered during the failed write.
+    /// Returns the `earlier` updates to the buffer after their flush has failed, and merges newer updates on top.
     fn put_back(&self, subject: &[u8], earlier: &Unwritten<T>) {
         self.add(subject, earlier.since, |value| {
             let later = std::mem::replace(value, earlier.value.clone());
@@ -160,7 +161,7 @@ impl<T: Mergeable> Buffered<T> {
         });
     }
 
-    /// Takes the entries that are due out of the buffer. If there are too many, those that have waited longest.
+    /// Takes the entries that are due for a flush out of the buffer. If there are too many, takes the oldest.
     fn take_due(&self, now: StoreTime, is_last: bool) -> Vec<(Vec<u8>, Unwritten<T>)> {
         let mut unwritten = self.unwritten.lock();
         let mut due = Vec::new();
@@ -178,7 +179,8 @@ impl<T: Mergeable> Buffered<T> {
     }
 }
 
-/// What the store has for each of `subjects`, in one round trip. An unreadable entry counts as missing.
+/// Reads the stored value for each of `subjects`, such as keys or clients, in one round trip. An unreadable
+/// entry counts as missing.
 pub(crate) async fn read_stored<T: Mergeable>(
     side_data: &SideData,
     subjects: impl Iterator<Item = impl AsRef<[u8]>>,

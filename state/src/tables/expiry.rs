@@ -1,5 +1,5 @@
-//! Computes the expiry time of a listed entry, as its collection declares. Tables and the sweep share this code, so the
-//! sweep deletes only what tables already treat as missing.
+//! Computes when a store entry without a TTL expires, by its collection's expiry rule. Table reads and the
+//! expiry sweep share this code, so the sweep deletes only what reads already treat as missing.
 
 use latchkey_core::time::{SECOND_US, StoreTime};
 use serde_json::{Map, Value};

@@ -1,6 +1,6 @@
 //! A log: numbered texts, listed from the latest to the earliest.
 //!
-//! **Promise:** append only. The store has a row before the call returns, a row never changes, and only the
+//! **Durable and append-only.** The store has a row before the call returns, a row never changes, and only the
 //! trimming of old rows deletes any.
 //!
 //! There are two logs: the entries of the audit log, and the blocks of the chain that signs them. The admin API
@@ -24,9 +24,9 @@ pub struct Log {
 /// A row of a log, as the store lists it.
 #[derive(Debug)]
 pub struct LogRow {
-    /// The row's name, which begins with its number. Several rows can have one number.
+    /// The log row's name in the store, which begins with its sequence number. Several rows can share a number.
     pub name: Name,
-    /// The row's number.
+    /// The row's sequence number in the log.
     pub number: u64,
     /// The row's text. Empty if it is unreadable.
     pub text: String,
@@ -61,14 +61,15 @@ impl SideData {
 }
 
 impl Log {
-    /// The log in `collection`.
+    /// A handle to the append-only log that is stored in `collection`.
     #[must_use]
     pub fn new(side_data: &SideData, collection: Collection) -> Self {
         debug_assert_eq!(collection.kind(), CollectionKind::Log);
         Self { side_data: side_data.clone(), collection }
     }
 
-    /// The name of the row with this number. Stores list entries by name, so the latest row has the first name.
+    /// Encodes a log row's sequence number as its name in the store. Stores list entries by name, so the bits are
+    /// inverted to list the latest row first.
     #[must_use]
     pub fn name(number: u64) -> Name {
         let mut name = [0; 32];
@@ -76,12 +77,12 @@ impl Log {
         Name(name)
     }
 
-    /// The number of the row with this name.
+    /// Decodes a log row's sequence number from its name in the store.
     pub(crate) fn number(Name(name): &Name) -> u64 {
         name.first_chunk().map_or(0, |number| !u64::from_be_bytes(*number))
     }
 
-    /// Appends `texts`. Returns the rows' numbers: the time in µs, or a little more if rows come at once.
+    /// Appends `texts` to the log. Returns their sequence numbers: the time in µs, increased to avoid collisions.
     ///
     /// # Errors
     /// If the store cannot be reached. Some of the rows may have been written.
@@ -113,7 +114,7 @@ impl Log {
         Ok(numbers)
     }
 
-    /// Adds a row unless its number is taken. Returns whether it did.
+    /// Adds a row to the log unless its sequence number is taken. Returns whether it did.
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -121,8 +122,9 @@ impl Log {
         self.side_data.add(self.collection, Self::name(number), text, Kept::Listed).await
     }
 
-    /// Adds a row of a backup whose number another row has taken. That happens if a store has lost the latest
-    /// blocks of the chain, and servers have continued the chain from an earlier block.
+    /// Restores a log row from a backup although another row has taken its sequence number. That happens if a
+    /// store has lost the latest blocks of the audit log's hash chain, and servers have continued the chain from
+    /// an earlier block.
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -212,7 +214,8 @@ impl Log {
     }
 }
 
-/// The name for a restored row whose number is taken. It sorts right after the number's usual name.
+/// The name in the store for a log row from a backup whose sequence number another row has taken. It sorts
+/// right after that other row.
 fn displaced_name(number: u64, text: &str) -> Name {
     let mut name = Log::name(number);
     name.0[8..].copy_from_slice(&Sha256::digest(text)[8..]);

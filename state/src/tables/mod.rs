@@ -1,8 +1,8 @@
 //! Side data: everything in the store that is not a key's record.
 //!
-//! A counter may lose a second, and an audit entry may not. So there are three kinds, each with its promise:
+//! A crash may lose a counter's latest updates, but no audit entry. So there are three kinds of storage:
 //!
-//! | kind | promise |
+//! | kind | guarantee |
 //! |---|---|
 //! | [`Table`] | Durable. The store has a change before the call returns, and no change overwrites another unseen. |
 //! | `Buffered` | Best effort. No request waits for the store, and what is dropped is counted. |

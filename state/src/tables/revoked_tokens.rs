@@ -16,7 +16,7 @@ const REVOKED_MAX: usize = 4_096;
 #[derive(Debug)]
 pub struct RevokedTokens(SideData);
 
-/// The ids with spaces between them, the oldest first.
+/// Encodes the ids of revoked tokens as one space-separated string, the oldest first.
 struct SpacedIds;
 
 impl RevokedTokens {
@@ -64,7 +64,8 @@ impl RevokedTokens {
     fn remember(&self, stored_ids: Vec<String>) -> Vec<String> {
         let mut remembered = self.0.remembered().revoked_token_ids.lock();
         if *remembered != stored_ids {
-            // The store's order counts, so that all servers drop the same ids from a full list.
+            // Keep the revoked token ids in the store's order, so that all servers drop the same ids from a full
+            // list.
             let mut missing_ids = std::mem::replace(&mut *remembered, stored_ids);
             if remembered.len() < REVOKED_MAX {
                 missing_ids.retain(|id| !remembered.contains(id));

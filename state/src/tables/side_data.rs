@@ -1,4 +1,5 @@
-//! Untyped texts in any collection. Tables, buffers, logs and collections with a custom layout are built on them.
+//! Reads and writes store entries as plain strings. Typed tables, write buffers, logs and collections with a
+//! custom layout are built on this layer.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -24,7 +25,8 @@ pub(crate) const ROUNDS_MAX: usize = 8;
 /// servers that each write twice, after one round to read.
 pub(crate) const UPDATE_ROUNDS_MAX: usize = 2 * 32 + 1;
 
-/// A store with what this server knows of its clocks. A clone is cheap, and shares both.
+/// A handle to the stored data other than keys' records. A clone is cheap, and shares the store and this
+/// server's estimates of the store's clocks.
 #[derive(Clone, Debug)]
 pub struct SideData {
     pub(crate) store: Arc<dyn Store>,
@@ -35,8 +37,8 @@ pub struct SideData {
 /// What one server keeps in its memory about logs and revoked tokens.
 #[derive(Debug, Default)]
 pub(super) struct Remembered {
-    /// The number of the last row that this server has appended to a log, so that its own rows do not compete for
-    /// numbers.
+    /// The last sequence number that this server has used for an audit log row, so that its own appends do not
+    /// compete for a number.
     pub(super) last_log_number: AtomicU64,
     /// The ids of the revoked tokens that this server has seen, the oldest first.
     pub(super) revoked_token_ids: Mutex<Vec<String>>,
@@ -148,7 +150,7 @@ impl SideData {
         turns.into_iter().map(result).collect()
     }
 
-    /// Adds a text unless the name is taken. Returns whether it did.
+    /// Inserts `text` into the store unless an entry with this `name` exists. Returns whether it did.
     ///
     /// # Errors
     /// If the store cannot be reached. Whether the text was added is unknown then.
@@ -163,7 +165,8 @@ impl SideData {
         Ok(taken.unwrap_or_else(|| Err(busy()))?.is_none())
     }
 
-    /// Adds each text unless its name is taken. Names must be distinct. Returns the existing text of each taken name.
+    /// Inserts each text into the store unless an entry with its name exists, and returns the texts of the
+    /// existing entries. Names must be distinct.
     pub(crate) async fn add_all(
         &self,
         collection: Collection,
@@ -289,7 +292,7 @@ impl SideData {
 /// An entry that the store returns when it lists a collection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListedText {
-    /// The entry's name.
+    /// The name that identifies this entry in the store.
     pub name: Name,
     /// The entry's text, or why this version cannot read it.
     pub text: Result<String, StoreError>,
@@ -301,7 +304,8 @@ struct Turn<T> {
     /// The result to return to the caller if the pending write succeeds.
     decided: Option<T>,
     ended: Option<Result<T, StoreError>>,
-    /// How many writes missed their deadline. Each took a second, so they have a lower limit than conflicts.
+    /// How many writes missed their deadline. Each took a second, so they get fewer retries than
+    /// compare-and-swap conflicts do.
     void_writes: usize,
 }
 
@@ -340,7 +344,7 @@ impl<T> Turn<T> {
     }
 }
 
-/// A change to a text.
+/// A write or deletion of a store entry whose value is a string.
 #[derive(Debug)]
 pub enum Text {
     /// Writes this text.

@@ -23,8 +23,8 @@ const PAGE: usize = 200;
 /// The most pages of one collection in a round of the sweep. A round reads on only while most of a page has expired.
 const PAGES_MAX: usize = 10;
 
-/// How many of the oldest entries a round reads, if names begin with a time. Such entries are large, and
-/// each server adds only one a minute.
+/// How many of the oldest entries one expiry sweep reads in a collection whose entry names begin with a
+/// timestamp. Such entries are large, and each server adds only one a minute.
 const OLDEST_PAGE: usize = 8;
 
 /// A collection's own sweep. It gets the round's number, so that it can sweep its partitions round-robin.
@@ -40,7 +40,7 @@ pub struct Sweep {
 #[derive(Default)]
 struct Position {
     round: u64,
-    /// For each collection, the name after which the next round continues. Without one, it starts again.
+    /// For each collection, the entry name after which the next expiry sweep continues. `None` starts over.
     cursors: BTreeMap<Collection, Option<Name>>,
 }
 
@@ -52,7 +52,7 @@ impl Sweep {
         Self { side_data: side_data.clone(), hooks, position }
     }
 
-    /// Adds the hook of a collection that declares [`ExpiryRule::SweptByHook`].
+    /// Registers the function that deletes the expired entries of a collection with [`ExpiryRule::SweptByHook`].
     #[must_use]
     pub fn with_hook<F>(
         mut self,
@@ -122,8 +122,9 @@ impl Sweep {
         Ok(())
     }
 
-    /// Deletes expired entries whose names begin with a time. The cursor only moves on while there may be more to
-    /// delete. So it passes old entries that a newer version wrote, and never reads far into the live ones.
+    /// Deletes expired store entries whose names begin with a timestamp. The cursor advances only past a full
+    /// page of expired entries, and otherwise resets. So the sweep gets past entries that it must keep because a
+    /// newer Latchkey wrote them, but never reads far into the unexpired ones.
     async fn sweep_oldest(
         &self,
         collection: Collection,

@@ -1,13 +1,13 @@
 //! A durable table of typed rows.
 //!
-//! **Promise:** the store has a change before the call returns. Each change is a compare and swap, so it
+//! **Durability:** the store has a change before the call returns. Each change is a compare and swap, so it
 //! never overwrites a change of another server that it has not seen. If a write depends on what you have
 //! read, decide inside [`Table::update`], and count or log only after it has returned.
 //!
 //! A name without a usable row is one of four things:
 //!
 //! * **Missing:** the store has no entry.
-//! * **Expired:** the end that the [collection declares](crate::collections) has passed. The row counts as
+//! * **Expired:** the expiry time that the [collection declares](crate::collections) has passed. The row counts as
 //!   missing, also while it waits for the sweep. So a limit that counts rows counts only live ones. A
 //!   row with a TTL in the store can still be read until the store drops it, so its reader must check the time.
 //! * **Damaged:** the entry has this version's format, but the encoding cannot decode it. The row counts as
@@ -48,12 +48,12 @@ pub enum RowChange<T> {
     Delete,
 }
 
-/// An entry in the list of a table.
+/// One result of listing a table: a store entry's name and its decoded row.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListedRow<T> {
-    /// The entry's name.
+    /// The name that identifies this table row in the store.
     pub name: Name,
-    /// The entry's row, unless the entry is damaged or unreadable.
+    /// The decoded table row. `None` if the stored value is damaged or unreadable.
     pub row: Option<T>,
 }
 

@@ -1,4 +1,4 @@
-//! The bounded buffer in which data such as reports waits for the next flush to the store.
+//! The bounded buffer in which best-effort data, such as statistics, waits for the next flush to the store.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,8 +21,8 @@ pub(crate) trait ItemCount {
 }
 
 impl<C: Default + ItemCount, const LIMIT: usize> WriteBuffer<C, LIMIT> {
-    /// Returns the collection for one update, which may have several items. If the buffer is full, counts the
-    /// update as dropped and returns `None`.
+    /// Returns the buffer's contents, so that the caller can add the items of one update. If the buffer is full,
+    /// counts the update as dropped and returns `None`.
     pub(crate) fn admit(&mut self) -> Option<&mut C> {
         if self.items.item_count() >= LIMIT {
             self.count_dropped();

@@ -171,7 +171,7 @@ async fn a_duplicate_that_waited_for_an_attempt_does_not_run_when_that_attempt_f
 }
 
 #[tokio::test]
-async fn a_held_key_stays_held() {
+async fn a_key_blocked_by_an_unknown_outcome_stays_blocked() {
     let world = World::start().await;
     let ticket = world.win_as(1, claim_under(1, OnAmbiguous::Hold)).await;
     assert_eq!(world.fail(1, &ticket, FailKind::Ambiguous).await, Reply::Reported);

@@ -25,7 +25,7 @@ struct Site {
 }
 
 impl Site {
-    /// Starts a store with two keys: one held for an unknown outcome, and one that an operator has resolved.
+    /// Starts a store with two keys: one blocked by an unknown outcome, and one that an operator has resolved.
     async fn start() -> Self {
         let (store_clock, own_clock) = (StoreClock::manual(START), StoreClock::manual(START));
         let store = Arc::new(MemoryStore::new(store_clock.clone()));
@@ -69,7 +69,7 @@ impl Site {
         self.driver.apply(vec![claim]).await.unwrap().results.remove(0).unwrap()
     }
 
-    /// Sweeps, and retries both keys. Returns how many of the retries run.
+    /// Runs the expiry sweep, and retries the blocked and the resolved test key. Returns how many retries run.
     async fn retries_that_run(&self) -> usize {
         self.driver.drop_finished(100).await.unwrap();
         self.driver.sweep(None, 100).await.unwrap();

@@ -1,4 +1,4 @@
-//! What is saved for the audit log when a key expires undecided.
+//! What is saved for the audit log when a key expires while its outcome is still unknown.
 
 use std::sync::atomic::Ordering;
 

@@ -1,4 +1,4 @@
-//! What is stored, as far as the stores in `tests/released` do not show it. These values never change.
+//! Pins the storage formats that the fixtures in `tests/released` do not cover. These values must never change.
 
 use latchkey_core::config::Target;
 use latchkey_core::fingerprint::{BodyMode, Recipe, Secret};

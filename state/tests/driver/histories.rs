@@ -1,6 +1,7 @@
-//! Two servers take turns in random sequences of operations. Their replies and records must match the core's.
+//! Two servers take turns in random sequences of operations. Their replies and records must match those of an
+//! in-memory reference model that uses only `latchkey_core`.
 //!
-//! A history is a list of steps that refer to keys and executions by number.
+//! Each sequence is a list of steps that refer to keys and executions by number.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -185,7 +186,7 @@ struct Model {
     records: BTreeMap<Identity, Record>,
     accounts: BTreeMap<AccountId, Account>,
     counts: Counts,
-    /// What each server knows of the clock.
+    /// Each server's last reading of the store's clock.
     servers: [Moment; SERVERS],
 }
 
@@ -336,7 +337,7 @@ impl Play {
         assert_eq!(posted, expected, "answers to {postings:#?}");
     }
 
-    /// Applies `batch` to the driver and to the model, and compares their replies.
+    /// Applies `batch` to a real server and to the in-memory reference model, and compares their replies.
     async fn apply(&mut self, batch: &[Operation]) -> Vec<Reply> {
         if batch.is_empty() {
             return Vec::new();
@@ -352,7 +353,7 @@ impl Play {
         replies
     }
 
-    /// Compares the store's contents with the model's.
+    /// Compares the store's records and counters with those of the in-memory reference model.
     async fn compare(&mut self) {
         // The first server reads the records, and so learns the store's time.
         self.model.heard(0, self.world.now());
@@ -444,7 +445,7 @@ fn in_time(event: FilterEvent) -> Event {
     Event::Filter { void_after: StoreTime(u64::MAX), event }
 }
 
-/// A rule's retry budget and two of one client, under limits as far apart as they can be.
+/// Three retry budgets with widely different limits: one for a whole rule, and two for the same client.
 fn accounts() -> Vec<(AccountId, Limits)> {
     let account = |client: Option<&str>, limits: Limits| {
         let id = AccountId {

@@ -88,7 +88,8 @@ async fn search_terms_are_sorted_into_pages_and_expire() {
 #[tokio::test]
 async fn the_first_replay_indexes_a_key_that_an_older_server_completed() {
     let world = World::start().await;
-    // Like an older server, this server stores nothing about attempts for this claim, and never writes the index.
+    // Simulate an older Latchkey version: this server stores no attempt history for the key, and never writes the
+    // search index.
     let older = world.another().await;
     let ticket = world.win(1, 1).await;
     older.apply(vec![completing(identity(1), &ticket, response(1))]).await.unwrap();

@@ -7,7 +7,7 @@ use latchkey_state::Driver;
 
 use crate::support::{SECOND_US, World, claim};
 
-/// Claims as a filter does, in the first namespace and with the others as previous ones.
+/// Claims the test key as the Envoy filter does. `namespaces` has the current namespace, then the former ones.
 async fn ask(driver: &Driver, execution: u8, namespaces: &[&str]) -> Reply {
     let name = |it: &&str| Subject { namespace: (*it).to_owned(), ..claim(execution).subject };
     let mut names: Vec<_> = namespaces.iter().map(name).collect();

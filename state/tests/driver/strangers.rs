@@ -22,7 +22,8 @@ const LIMIT: u8 = 3;
 
 const EVENTS: Strangers = Strangers { keys_max: LIMIT as u32, is_certain: true, are_events: true };
 
-/// Payments with `client.fixed`, which may be authenticated.
+/// Eviction settings for a payment rule that gives all callers one client name (`client.fixed`), so Latchkey
+/// cannot tell whether they were authenticated.
 const FIXED_CLIENT: Strangers = Strangers { is_certain: false, are_events: false, ..EVENTS };
 
 /// A claim for `key`, with an order label that no other key has.
@@ -348,10 +349,10 @@ async fn the_pointer_under_a_keys_old_name_is_evicted_only_after_that_key() {
         driver.apply(vec![Operation { identity, event }]).await.unwrap();
     }
     trim(&world).await;
-    // Pointers that were checked before their keys were evicted are checked again.
+    // Trim again, to delete the key pointers that the first trim kept because their keys were not evicted yet.
     driver.bookkeeping().strangers.flush().await.unwrap();
     trim(&world).await;
-    // Allow for a full eviction queue of key pointers, and the pointers that wait to join it again.
+    // Allow for a full eviction queue of key pointers, plus the pointers that wait to be queued again.
     let (keys, marks_max) = (1 + LIMIT, 1 + 4 * LIMIT);
     assert!(entries(&world, Collection::Records) <= usize::from(keys + marks_max));
     let by_old_name = Claim { subject: old_name(0), ..event(0, 2) };

@@ -117,12 +117,12 @@ impl World {
         self.driver.get(identity(key)).await.unwrap()
     }
 
-    /// Lets enough time pass that operators can delete what changed last.
+    /// Advances the clock past the waiting period in which operators cannot delete a record that has just changed.
     pub(crate) async fn rest(&self) {
         self.pass(REST_US).await;
     }
 
-    /// The fence and revision of the record that an operator sees now. The key must exist.
+    /// The record's current fencing token and revision, as an operator would see them. The key must exist.
     pub(crate) async fn seen(&self, key: u8) -> Seen {
         let record = self.record(key).await.expect("a record");
         Seen { fence: record.fence, revision: record.revision }
@@ -166,7 +166,8 @@ impl World {
 
 // === What operations are made of ===
 
-/// These identities are all in one shard, so one data loss check covers them in every store.
+/// The identity of test key `key`. All test keys share a shard, so in every store one check for lost writes
+/// covers them all.
 pub(crate) fn identity(key: u8) -> Identity {
     let mut bytes = [0x7a; 32];
     bytes[31] = key;

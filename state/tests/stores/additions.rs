@@ -1,4 +1,4 @@
-//! New entries that a store makes in the same request as a write.
+//! Dependent inserts: entries that a store creates in the same request as a write, if that write succeeds.
 
 use latchkey_core::record::counter::{Counter, Counts};
 use latchkey_core::time::StoreTime;
@@ -22,7 +22,7 @@ pub(crate) async fn an_extra_entry_is_created_only_if_its_write_succeeds_and_its
     fixture: F,
 ) {
     let store = fixture.store();
-    // Keep all names in one shard, because a Redis cluster skips extra entries outside the shard of their write.
+    // Keep all entries in one shard: a Redis cluster skips an insert that depends on a write in another shard.
     let near = |n: u8| {
         let mut name = name(0);
         name.0[31] = n;
@@ -77,7 +77,7 @@ pub(crate) async fn a_write_batch_reports_which_extra_entries_it_created_in_any_
 ) {
     let store = fixture.store();
     let writes = (0..40).map(|n| put(n, None, &value("1"), Kept::Listed)).collect();
-    // Some writes have no extra entry, some have one in their own shard, and some in another.
+    // Some writes have no dependent insert, some have one in their own shard, and some in another.
     let mut additions = Vec::new();
     for n in (0..40_u8).filter(|n| n % 3 != 0) {
         additions.push(addition(usize::from(n), name(if n % 3 == 1 { n } else { n + 100 })));

@@ -65,7 +65,7 @@ pub(crate) async fn an_entry_in_a_newer_storage_format_survives_the_expiry_sweep
     fixture: impl Fixture,
 ) {
     let (driver, store) = (start_driver(&fixture).await, fixture.store());
-    // Both entry names begin with the timestamp 0, so they count as expired where the name holds the time.
+    // Both entry names begin with the timestamp 0, so they are expired in collections that expire by name.
     let (newer_name, mut expired_name) = (Name([0; 32]), Name([0; 32]));
     expired_name.0[31] = 1;
     for collection in Collection::ALL {

@@ -88,7 +88,7 @@ impl Match {
         None
     }
 
-    /// Whether the target has one of the methods.
+    /// Whether the request has one of the rule's HTTP methods.
     #[must_use]
     pub fn has_method(&self, target: &Target<'_>) -> bool {
         let is = |method: &&[u8]| {
@@ -97,7 +97,7 @@ impl Match {
         target.methods.iter().any(is)
     }
 
-    /// Whether the target has one of the methods and paths.
+    /// Whether the request matches one of the rule's HTTP methods and one of its paths.
     pub(super) fn has_endpoint(&self, target: &Target<'_>) -> bool {
         let is_listed = |path| self.paths.iter().any(|it| it.matches(path, self.ignore_case));
         self.has_method(target) && target.paths().any(is_listed)

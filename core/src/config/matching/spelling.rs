@@ -20,7 +20,7 @@ const SLASHES: [Slashes; 4] = [
 /// What a server removes from a path before it resolves `.` and `..`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Removes {
-    /// Removes nothing, as in RFC 3986.
+    /// The upstream server removes nothing from a path before it resolves `.` and `..`, as in RFC 3986.
     Nothing,
     EmptySegments,
     /// Removes empty segments and `;name=value` parameters, as Java's servlets do.

@@ -52,7 +52,7 @@ impl<'a> Target<'a> {
         !self.methods.iter().all(is_safe)
     }
 
-    /// The request's methods and path, the same for all spellings that servers read alike.
+    /// The request's method, method overrides and path, normalized so that equivalent spellings give the same text.
     #[must_use]
     pub fn endpoint(&self) -> String {
         let mut methods: Vec<_> = self.methods.iter().map(|it| it.to_ascii_lowercase()).collect();
@@ -69,7 +69,7 @@ impl<'a> Target<'a> {
         String::from_utf8_lossy(&self.host)
     }
 
-    /// All ways to read the path. Many frameworks ignore a final slash.
+    /// Every form to which an upstream server may normalize the path. Many frameworks ignore a final slash.
     pub(super) fn paths(&self) -> impl Iterator<Item = &[u8]> {
         let others = self.readings.iter().map(Vec::as_slice);
         let read = [self.resolved.as_slice()].into_iter().chain(others);

@@ -208,7 +208,8 @@ impl Default for Limits {
             bytes_max: 128 * 1024 * 1024,
             waiters_max: 1024,
             client_percent: 50,
-            // Half of Envoy's default circuit breakers, so that new payments get the other half.
+            // Calls that wait for a late response may use half of Envoy's default circuit breaker limit, so that new
+            // payments get the other half.
             listening_max: 512,
         }
     }

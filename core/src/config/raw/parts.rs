@@ -1,4 +1,4 @@
-//! A field that takes one part, or a list of parts.
+//! A configuration field that takes one request part, such as a header, or a list of them.
 
 use serde::de::{Error, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};

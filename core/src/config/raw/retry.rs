@@ -74,12 +74,12 @@ pub(in crate::config) struct RetryBudget {
 impl Default for Retry {
     fn default() -> Self {
         Self {
-            // gRPC's cap.
+            // gRPC's retry policy also allows at most 5 attempts.
             attempts_max: 5,
             // An upstream cannot block a key for longer, unless an operator allows it.
             retry_after_max_s: 300,
             backoff: Backoff::default(),
-            // So that one client cannot spend it.
+            // The rule's shared retry budget has a higher minimum than a client's, so that one client cannot use it up.
             budget: Some(RetryBudget { min_per_s: 10, ..RetryBudget::default() }),
             client_budget: Some(RetryBudget::default()),
         }

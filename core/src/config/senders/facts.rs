@@ -17,13 +17,13 @@ pub(super) const STANDARD_WEBHOOKS: Sender = Sender {
     forms: &[&["webhook-id"], &["svix-id"]],
     first_id: Some("webhook-id"),
     without_id: None,
-    // The specification defines no endpoint check.
+    // The Standard Webhooks specification defines no handshake to verify a new webhook URL.
     endpoint_check: None,
-    // No limit, but it recommends less than 20 kB ("Payload size").
+    // Standard Webhooks sets no body size limit, but recommends less than 20 kB ("Payload size").
     body_max_bytes: UNKNOWN_MAX_BYTES,
-    // The specification recommends 15 to 30 s ("Request timeouts"). Svix waits 15 s (retries.mdx).
+    // Standard Webhooks recommends a timeout of 15 to 30 s ("Request timeouts"). Svix waits 15 s (retries.mdx).
     timeout_s: Some(15),
-    // The example schedule ends after 76 hours ("Deliverability and reliability").
+    // The Standard Webhooks example retry schedule ends after 76 hours ("Deliverability and reliability").
     retries: true,
     // Svix keeps payloads for 90 days (retention.mdx). A manual resend after a week runs again.
     days: 7,
@@ -31,7 +31,7 @@ pub(super) const STANDARD_WEBHOOKS: Sender = Sender {
 
 // Sources: docs.stripe.com/webhooks (quoted), and stripe-python.
 pub(super) const STRIPE: Sender = Sender {
-    // Snapshot and thin events have a unique `id` (`_event.py`, `v2/core/_event.py`).
+    // Both of Stripe's event formats, snapshot and thin, have a unique `id` (`_event.py`, `v2/core/_event.py`).
     forms: &[&["body:id"]],
     first_id: Some("body:id"),
     without_id: None,
@@ -46,8 +46,8 @@ pub(super) const STRIPE: Sender = Sender {
 
 // Source: github/docs, content/webhooks.
 pub(super) const GITHUB: Sender = Sender {
-    // The GUID names the event, and a redelivery keeps it (best-practices-for-using-webhooks.md).
-    // So the webhook's own id ("Delivery headers", quoted) keeps two webhooks with one URL apart.
+    // `x-github-delivery` identifies the event, and a redelivery keeps it (best-practices-for-using-webhooks.md).
+    // `x-github-hook-id` keeps two webhooks with one URL apart ("Delivery headers", quoted second-hand).
     forms: &[&["x-github-hook-id", "x-github-delivery"], &["x-github-delivery"]],
     first_id: Some("x-github-delivery"),
     without_id: None,
@@ -55,7 +55,7 @@ pub(super) const GITHUB: Sender = Sender {
     endpoint_check: None,
     // Payloads are capped at 25 MB (webhook-events-and-payloads.md). Form encoding adds to that.
     body_max_bytes: 32 * MIB,
-    // Enterprise Server waits 30 s (best-practices-for-using-webhooks.md).
+    // GitHub waits 10 s for a response, and GitHub Enterprise Server 30 s (best-practices-for-using-webhooks.md).
     timeout_s: Some(10),
     // GitHub only redelivers on request (redelivering-webhooks.md): for 3 days, or 7 on Enterprise Server
     // (data/variables/webhooks.yml).
@@ -65,9 +65,10 @@ pub(super) const GITHUB: Sender = Sender {
 
 // Source: cloudevents/spec, cloudevents/.
 pub(super) const CLOUD_EVENTS: Sender = Sender {
-    // `source` + `id` is unique (spec.md). The three modes are in bindings/http-protocol-binding.md.
+    // `source` + `id` identifies a CloudEvent (spec.md). The binary, structured and batched modes are defined in
+    // bindings/http-protocol-binding.md.
     forms: &[
-        // Try the headers first: in binary mode, the body is your data and can have its own `id`.
+        // Try the headers first: in CloudEvents' binary mode, the body is application data and can have its own `id`.
         &["ce-source", "ce-id"],
         &["ce-id"],
         &["body:source", "body:id"],
@@ -75,7 +76,8 @@ pub(super) const CLOUD_EVENTS: Sender = Sender {
         &["body", "body:0.id"],
     ],
     first_id: Some("ce-id"),
-    // formats/json-format.md allows an empty batch. The binding allows other formats, such as Avro.
+    // CloudEvents allows an empty batch (formats/json-format.md). Its HTTP binding also allows formats other than
+    // JSON, such as Avro.
     without_id: Some("empty batches, and structured events that are not JSON"),
     // The OPTIONS handshake is described in http-webhook.md, "Abuse Protection".
     endpoint_check: Some("Some senders check with OPTIONS. Your service must answer it."),
@@ -92,19 +94,21 @@ pub(super) const PUBSUB: Sender = Sender {
     // Message ids are only unique within a topic (`PublishResponse`). A push names no topic, so the
     // key includes its subscription.
     forms: &[
-        // Try the headers first, because an unwrapped body is your data ("Payload unwrapping"). The headers' names are
-        // from public code that receives such pushes.
+        // Try the headers first, because an unwrapped Pub/Sub push has only application data in its body ("Payload
+        // unwrapping"). The header names come from public code that receives such pushes.
         &["x-goog-pubsub-subscription-name", "x-goog-pubsub-message-id"],
         &["x-goog-pubsub-message-id"],
         &["body:subscription", "body:message.messageId"],
         &["body:message.messageId"],
     ],
     first_id: Some("body:message.messageId"),
-    // Unwrapped messages have no id without "write metadata". Pub/Sub keeps them until you set it.
+    // Unwrapped Pub/Sub messages have no id unless the subscription enables "write metadata". They are rejected,
+    // and Pub/Sub keeps them until you enable that option.
     without_id: None,
     // No documentation found on endpoint verification.
     endpoint_check: None,
-    // 10 MB of data (quotas, quoted), a third more in base64, and attributes.
+    // A Pub/Sub message has up to 10 MB of data (its quotas page, quoted second-hand). Base64 adds a third, and
+    // the message's attributes add more.
     body_max_bytes: 16 * MIB,
     // `ack_deadline_seconds` is also the timeout of a push. Its default is 10 s.
     timeout_s: Some(10),
@@ -120,22 +124,24 @@ pub(super) const SNS: Sender = Sender {
     forms: &[&["x-amz-sns-message-id"]],
     first_id: Some("x-amz-sns-message-id"),
     without_id: None,
-    // The confirmation has a message id too (sns-message-and-json-formats.md).
+    // SNS's subscription confirmation has a message id, like any notification (sns-message-and-json-formats.md).
     endpoint_check: Some("Your service must confirm the `SubscriptionConfirmation` message."),
-    // 256 KB (sns-message-attributes.md). JSON escapes can make that six times as long.
+    // An SNS message has up to 256 KB (sns-message-attributes.md). JSON escapes can make it six times as long.
     body_max_bytes: 2 * MIB,
-    // 15 s, and 3 retries by default, but none after a 4xx (SendMessageToHttp.prepare.md).
+    // SNS waits 15 s for a response. It retries 3 times by default, but never after a 4xx
+    // (SendMessageToHttp.prepare.md).
     timeout_s: Some(15),
     retries: true,
-    // Retries end within an hour (sns-message-delivery-retries.md). 0.2.0 kept events this long.
+    // SNS stops retrying within an hour (sns-message-delivery-retries.md). Events are still kept for 30 days, as
+    // in Latchkey 0.2.0.
     days: 30,
 };
 
 // Source: shopify.dev/docs/apps/build.
 pub(super) const SHOPIFY: Sender = Sender {
-    // The delivery id detects duplicates (webhooks/verify-deliveries). Events have it without `X-`
-    // (events/verify-deliveries). No documentation found on its scope, so the key includes the shop.
-    // `X-Shopify-Event-Id` cannot be the key: each subscription gets the event (webhooks/ignore-duplicates).
+    // Shopify's delivery id detects duplicates (webhooks/verify-deliveries). Shopify Events omits the header's
+    // `X-` prefix (events/verify-deliveries). The id is not known to be unique across shops, so the key includes
+    // the shop. `X-Shopify-Event-Id` cannot be the key: all subscriptions share it (webhooks/ignore-duplicates).
     forms: &[
         &["x-shopify-shop-domain", "x-shopify-webhook-id"],
         &["shopify-shop-domain", "shopify-webhook-id"],
@@ -157,7 +163,7 @@ pub(super) const SHOPIFY: Sender = Sender {
 // Sources: developer.paypal.com/api, and paypal/PayPal-Python-SDK.
 pub(super) const PAYPAL: Sender = Sender {
     forms: &[
-        // The API finds and resends an event by its id (paypalrestsdk/notifications.py).
+        // PayPal's API finds and resends an event by its id, so the id identifies it (paypalrestsdk/notifications.py).
         &["body:event_type", "body:id"],
         // IPN reports each status of a transaction (nvp-soap/ipn/IPNIntro). No source found for an
         // id of the message, so only the same bytes are a duplicate.
@@ -178,7 +184,8 @@ pub(super) const PAYPAL: Sender = Sender {
 // Sources: docs.adyen.com/development-resources/webhooks, and Adyen/adyen-openapi.
 pub(super) const ADYEN: Sender = Sender {
     forms: &[
-        // A JSON webhook has one item (quoted), but Webhooks-v1.json allows more. The key then includes the whole body.
+        // Adyen's JSON webhook has one entry in `notificationItems` (its docs, quoted second-hand), but
+        // Webhooks-v1.json allows more. With several entries, the key includes the whole body.
         &[
             "body",
             "body:notificationItems.1.NotificationRequestItem.eventCode",
@@ -201,10 +208,10 @@ pub(super) const ADYEN: Sender = Sender {
             "body:value",
             "body:pspReference",
         ],
-        // Each webhook of a transfer has the next number (BalancePlatformTransferNotification-v4.json).
+        // Adyen numbers the webhooks of one transfer in sequence (BalancePlatformTransferNotification-v4.json).
         &["body:type", "body:data.sequenceNumber", "body:data.id"],
-        // In other webhooks, `data.id` names a resource and not an event. Require a timestamp, because two updates can
-        // have equal bodies without one.
+        // In Adyen's remaining webhook types, `data.id` names a resource and not an event. Require a timestamp,
+        // because two updates of a resource could otherwise have equal bodies.
         &["body", "body:timestamp", "body:data.id"],
     ],
     first_id: None,
@@ -224,13 +231,15 @@ pub(super) const SLACK: Sender = Sender {
     // `event_id` is unique across workspaces (quoted). Several apps can share a URL (types/event).
     forms: &[&["body:api_app_id", "body:event_id"], &["body:event_id"]],
     first_id: None,
-    // events/app_rate_limited has no id. Commands and interactions are forms, and not events.
+    // Slack's `app_rate_limited` has no event id (events/app_rate_limited). Slash commands and interactions are
+    // form posts, not events.
     without_id: Some("`url_verification`, `app_rate_limited`, slash commands and interactions"),
-    // This handshake is described by public receivers, such as docs.agno.com/api-reference/slack/slack-events.
+    // Source for Slack's handshake: third-party docs, such as docs.agno.com/api-reference/slack/slack-events.
     endpoint_check: Some("Your service must answer `url_verification` with its `challenge`."),
     // No documentation found on a body size limit.
     body_max_bytes: UNKNOWN_MAX_BYTES,
-    // 3 s, and retries at once, after 1 minute and after 5 minutes ("Events API", quoted).
+    // Slack waits 3 s for a response. It retries at once, after 1 minute and after 5 minutes ("Events API", quoted
+    // second-hand).
     timeout_s: Some(3),
     retries: true,
     days: 7,
@@ -246,7 +255,7 @@ pub(super) const SQUARE: Sender = Sender {
     // No documentation found on endpoint verification or a body size limit.
     endpoint_check: None,
     body_max_bytes: UNKNOWN_MAX_BYTES,
-    // 10 s, and retries for 24 hours (overview, quoted).
+    // Square waits 10 s for a response, and retries for 24 hours (its webhooks overview, quoted second-hand).
     timeout_s: Some(10),
     retries: true,
     days: 7,
@@ -254,15 +263,16 @@ pub(super) const SQUARE: Sender = Sender {
 
 // Sources: docs.mollie.com/reference, mollie/api-documentation, and mollie-api-py.
 pub(super) const MOLLIE: Sender = Sender {
-    // An event has `resource`, `type` and a unique `id` (`EntityWebhookEvent`). `id` alone must
-    // not count: a classic webhook sends the payment's id for every change (webhooks).
+    // A Mollie event has `resource`, `type` and a unique `id` (`EntityWebhookEvent`). `id` alone cannot be the
+    // key: Mollie's classic webhooks send the payment's id for every change (its webhooks page).
     forms: &[&["body:resource", "body:type", "body:id"]],
     first_id: None,
     without_id: Some("classic webhooks, which send the same `id` for every change"),
     // No documentation found on endpoint verification or a body size limit.
     endpoint_check: None,
     body_max_bytes: UNKNOWN_MAX_BYTES,
-    // 15 s, and 10 calls in 26 hours (source/overview/webhooks.rst, about classic webhooks).
+    // Mollie waits 15 s for a response, and makes up to 10 deliveries in 26 hours (source/overview/webhooks.rst,
+    // about classic webhooks).
     timeout_s: Some(15),
     retries: true,
     days: 7,
@@ -271,10 +281,12 @@ pub(super) const MOLLIE: Sender = Sender {
 // Source: twilio.com/docs.
 pub(super) const TWILIO: Sender = Sender {
     forms: &[
-        // Event Streams sends an array of CloudEvents. Its test events share one id (quoted).
+        // Twilio Event Streams sends an array of CloudEvents. Its test events share one id (its docs, quoted
+        // second-hand), so the key includes the whole body.
         &["body", "body:0.id"],
-        // Public receivers detect retries by this token. No documentation found on its scope, so the key includes the
-        // body. A Twilio SID cannot be the key: all requests about a call or message share it.
+        // Publicly available webhook handlers detect Twilio's retries by this header. No documentation found on where
+        // it is unique, so the key includes the body. A Twilio SID cannot be the key: all requests about a call or
+        // message share it.
         &["body", "i-twilio-idempotency-token"],
     ],
     first_id: None,
@@ -283,8 +295,8 @@ pub(super) const TWILIO: Sender = Sender {
     endpoint_check: None,
     body_max_bytes: UNKNOWN_MAX_BYTES,
     timeout_s: None,
-    // A webhook retries only failed connections, unless its URL ends in `#rp=5xx`
-    // (usage/webhooks/webhooks-connection-overrides, as public receivers describe it).
+    // Twilio retries a webhook only after a failed connection, unless its URL ends in `#rp=5xx`
+    // (usage/webhooks/webhooks-connection-overrides, as third parties describe that page).
     retries: false,
     // Event Streams retries for 4 hours (events/event-delivery-and-duplication).
     days: 7,
@@ -292,16 +304,16 @@ pub(super) const TWILIO: Sender = Sender {
 
 // Source: awsdocs/amazon-eventbridge-user-guide, doc_source.
 pub(super) const EVENTBRIDGE: Sender = Sender {
-    // `id` is a UUID for each event (eb-events.md). An input transformer can write any `id`
-    // (eb-api-destinations.md), so the envelope must be there, and the bytes must be the same.
+    // `id` is a UUID for each event (eb-events.md). But an EventBridge input transformer can write any `id`
+    // (eb-api-destinations.md), so the key also needs the standard envelope fields, and includes the whole body.
     forms: &[&["body", "body:detail-type", "body:account", "body:time", "body:id"]],
     first_id: None,
     without_id: Some("events that an input transformer or a pipe sends without their envelope"),
     // No documentation found on endpoint verification.
     endpoint_check: None,
-    // An entry has less than 256 KB (eb-putevent-size.md). The envelope and a transformer add to it.
+    // An event is under 256 KB (eb-putevent-size.md). EventBridge's envelope and input transformer add to that.
     body_max_bytes: 2 * MIB,
-    // 5 s, and 185 retries in 24 hours (eb-api-destinations.md).
+    // EventBridge waits 5 s for a response, and retries 185 times in 24 hours (eb-api-destinations.md).
     timeout_s: Some(5),
     retries: true,
     days: 7,

@@ -244,7 +244,7 @@ proptest! {
     #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::with_cases(2000) })]
 
     #[test]
-    fn a_condition_finds_what_a_json_pointer_finds(data in document(), path in "data(\\.[a01]){0,2}", choice in scalar()) {
+    fn a_condition_on_a_body_field_selects_the_same_value_as_a_json_pointer(data in document(), path in "data(\\.[a01]){0,2}", choice in scalar()) {
         let (body, part) = (json!({ "data": data }), format!("body:{path}"));
         let found = body.pointer(&format!("/{}", path.replace('.', "/")));
         let is_present = found.is_some_and(|value| !value.is_null() && *value != json!([]));
@@ -266,7 +266,7 @@ fn a_429_has_an_unclear_result_if_a_success_condition_cannot_read_its_body() {
 }
 
 #[test]
-fn an_https_redirect_or_a_challenge_to_a_request_without_payment_counts_as_not_done() {
+fn an_https_redirect_or_a_payment_challenge_to_an_unpaid_request_counts_as_having_no_effect() {
     let rule = rule_with(json!({})).unwrap();
     let is_not_done = |status, response: UpstreamResponse<'_>| {
         rule.meaning_under(&rule.terms, Origin::Upstream(status), &response)

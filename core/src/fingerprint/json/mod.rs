@@ -97,7 +97,8 @@ pub(super) fn tree_digest(body: &[u8]) -> Option<[u8; 32]> {
 }
 
 impl Value<'_> {
-    /// Removes the member at `path`, also from each item of an array. A dotted name spans up to `steps_max` segments.
+    /// Removes the JSON member at `path`, also from each element of an array. A member name with dots, such as
+    /// `a.b`, can match up to `steps_max` segments of `path`.
     fn remove(&mut self, path: &[&str], steps_max: usize) {
         match self {
             Self::Array(items) => items.iter_mut().for_each(|item| item.remove(path, steps_max)),

@@ -16,7 +16,8 @@ pub(super) struct Reader<'a> {
 impl<'a> Reader<'a> {
     /// Parses `body`. `None` if it is invalid, ambiguous, or exceeds a limit.
     pub(super) fn read(body: &'a [u8]) -> Option<Value<'a>> {
-        // Validate UTF-8 once for the whole body. Its strings are then valid too, because no cut splits a character.
+        // Validate UTF-8 once for the whole body. Its strings are then valid too, because the parser never slices
+        // inside a character.
         std::str::from_utf8(body).ok()?;
         let mut reader = Self { rest: body, values: 0 };
         reader.space();

@@ -11,22 +11,23 @@ pub(crate) use split::{BodyPart, HeaderValue, parts};
 
 use super::query::field_names;
 
-/// Parts that are nested deeper are hashed raw. Each level scans the body once more.
+/// The deepest nesting of multipart bodies. Deeper parts are hashed raw, because each level rescans the body.
 const DEPTH_MAX: usize = 4;
 
-/// The digest of the normalized parts, without the `excluded` fields. `None` if the body must be hashed raw.
+/// The digest of a multipart body's normalized parts, without the `excluded` form fields. `None` if the body
+/// must be hashed raw.
 pub(super) fn digest(content_type: &[u8], body: &[u8], excluded: &[String]) -> Option<[u8; 32]> {
     digest_at(0, &HeaderValue::parse(content_type), body, &field_names(excluded))
 }
 
-/// Whether `body` has neither a multipart body in a part nor an `excluded` field.
+/// Whether the multipart `body` has neither a nested multipart body nor an `excluded` form field.
 pub(super) fn is_flat(content_type: &[u8], body: &[u8], excluded: &[String]) -> bool {
     let excluded = field_names(excluded);
     let is_plain = |part: &BodyPart<'_>| {
         let is_nested = HeaderValue::parse(part.header("content-type")).is_multipart();
         !is_nested && !is_excluded(part, &excluded)
     };
-    // An invalid multipart body counts as flat, because it has no parts to compare.
+    // An invalid multipart body counts as having no nested or excluded parts, because it has no parts to compare.
     parts(&HeaderValue::parse(content_type), body).unwrap_or_default().iter().all(is_plain)
 }
 

@@ -2,15 +2,15 @@
 
 use memchr::memmem;
 
-/// The most parts of one body. The worker's other requests wait while they are read.
+/// The most parts in one multipart body. Parsing them blocks the Envoy worker's other requests.
 const PARTS_MAX: usize = 10_000;
 
-/// The most bytes of one part's headers.
+/// The most header bytes in one part of a multipart body.
 const HEAD_BYTES_MAX: usize = 16 * 1024;
 
 /// A `Content-Type` or `Content-Disposition`, such as `form-data; name="amount"`.
 pub(crate) struct HeaderValue {
-    /// What comes before the parameters, in lower case.
+    /// The media type or disposition type without its parameters, in lower case, such as `form-data`.
     pub(crate) kind: Vec<u8>,
     pub(super) parameters: Vec<Parameter>,
 }
@@ -101,7 +101,7 @@ impl<'a> BodyPart<'a> {
         header.map_or(&[], |header| header.value)
     }
 
-    /// The part's name as a field of a form (RFC 7578 §4.2).
+    /// The form field name of this part of a multipart body (RFC 7578 §4.2).
     pub(crate) fn name(&self) -> Option<Vec<u8>> {
         HeaderValue::parse(self.header("content-disposition")).parameter("name").map(<[u8]>::to_vec)
     }
@@ -116,7 +116,7 @@ pub(crate) fn parts<'a>(content_type: &HeaderValue, body: &'a [u8]) -> Option<Ve
     let delimiter = [b"--", boundary].concat();
     let mut parts = Vec::new();
     let mut part_start = None;
-    // Hand-written bodies often end their lines without a CR. There, a CR belongs to the content.
+    // Hand-written multipart bodies often end lines with a bare LF. In such a body, a CR belongs to the content.
     let mut line_break: &[u8] = b"\r\n";
     for at in memmem::find_iter(body, &delimiter) {
         let (before, after) = (body.get(..at)?, body.get(at + delimiter.len()..)?);

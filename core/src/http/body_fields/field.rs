@@ -12,7 +12,7 @@ pub(crate) enum Field {
     Missing,
     /// A string, or a number as it is written.
     Text(String),
-    /// A boolean. It can be one part of a composite key, but not the id itself.
+    /// A boolean. It can be a component of a composite idempotency key, but not the one that is the unique id.
     Flag(bool),
     /// An object, or an array with items. It is present, but has no text.
     Nested,

@@ -87,14 +87,14 @@ fn json_field(text: &str, path: &[String]) -> Result<Field, FieldError> {
     fields.into_iter().flatten().next().ok_or(FieldError::Malformed)
 }
 
-/// Collects the values of some paths from the fields of a form.
+/// Collects the values at the requested field paths, such as `data.id`, from a form body.
 struct Search<'a> {
     places: Vec<Place<'a>>,
     fields: Vec<Field>,
 }
 
-/// A field of a form in which the value of a path can be. For `data.id`, these are `data.id`, `data[id]`,
-/// and `data` with JSON in it.
+/// A form field that may hold the value of a field path. For `data.id`, the candidates are `data.id`,
+/// `data[id]`, and `data` with JSON in it.
 struct Place<'a> {
     /// The index of the path among the requested field paths.
     index: usize,

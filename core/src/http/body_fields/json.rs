@@ -13,7 +13,7 @@ use crate::fingerprint::steps_in;
 
 /// The values that a document has at the requested paths. For invalid JSON, the values before the syntax error.
 pub(super) struct Found {
-    /// Values found with one level of nesting for each segment of the path.
+    /// Values found through nested JSON members, one for each path segment: `a.b` in `{"a": {"b": 1}}`.
     pub(super) nested: Vec<Field>,
     /// Values found through a member whose dotted name spans several segments: `_meta.com.example/key`.
     dotted: Vec<Field>,
@@ -24,8 +24,8 @@ pub(super) struct Found {
 }
 
 impl Found {
-    /// The value at each path, and whether all are from [`Self::nested`]. For `a.b`, a nested
-    /// member wins over a member named `a.b`, because stored keys were read that way.
+    /// The value at each path, and whether all are from [`Self::nested`]. For `a.b`, a nested member wins over a
+    /// member named `a.b`, so that retries still find the idempotency keys that are already stored.
     pub(super) fn fields(self) -> (Vec<Field>, bool) {
         let (mut fields, mut is_nested) = (self.nested, true);
         for (field, dotted) in fields.iter_mut().zip(self.dotted) {

@@ -25,7 +25,7 @@ use crate::key::FieldError;
 
 pub(crate) const FORM: &str = "application/x-www-form-urlencoded";
 
-/// How the media types of a series of JSON documents end.
+/// Suffixes of the media types for a sequence of JSON documents, such as NDJSON.
 const JSON_SERIES: [&str; 6] =
     ["ndjson", "jsonl", "jsonlines", "json-lines", "json-seq", "stream+json"];
 
@@ -55,7 +55,7 @@ pub(crate) enum Reading {
     Complete,
     /// Rules cannot name a field of this format, such as XML.
     OtherFormat,
-    /// The body can have the fields, but the filter cannot tell.
+    /// The body may contain the requested fields, but the filter cannot read it.
     Unreadable(FieldError),
 }
 
@@ -140,8 +140,8 @@ impl<'a> Body<'a> {
     ) -> Fields<'a> {
         let fields = |values, reading| Fields { values, ..self.without_fields(paths, reading) };
         let kind = &content_type.kind;
-        // Without a content type such as NDJSON, lines of JSON count as a series only if the first
-        // has no requested field: a service may read only that line, and find a key there.
+        // Without a content type such as NDJSON, treat the body as newline-delimited JSON only if its first line
+        // has no requested field: a service may read only that line, and find an idempotency key there.
         let is_series = JSON_SERIES.iter().any(|end| kind.ends_with(end.as_bytes()))
             || (!has_any(&values) && json::is_lines(text));
         if is_series {

@@ -17,7 +17,7 @@ pub struct Advice {
 }
 
 impl Advice {
-    /// Reads the advice with `header`, which returns the value for a name in lower case.
+    /// Reads a response's retry headers. `header` returns the value for a header name in lower case.
     ///
     /// The libraries of `OpenAI` and Anthropic obey `x-should-retry` (`_should_retry` in their
     /// `_base_client.py`), and Stripe's obey `Stripe-Should-Retry` (Stripe, "Advanced error
@@ -68,7 +68,7 @@ impl Advice {
     }
 }
 
-/// Whether `status` only asks for another header or a fresh form, and so comes before any work.
+/// Whether `status` only asks for a retry with other headers or a fresh token, and so comes before any work.
 pub(super) const fn needs_header(status: u16) -> bool {
     // These statuses ask for a retry with `Content-Length`, without `Expect`, or after `Upgrade` (RFC 9110 §15.5.12,
     // §15.5.18, §15.5.22), or else with `If-Match` or with fewer cookies (RFC 6585 §3, §5).

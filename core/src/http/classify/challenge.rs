@@ -24,7 +24,8 @@ use crate::http::rpc::inflated;
 /// The largest response body that is searched for an authentication or payment challenge.
 pub const BODY_BYTES_MAX: usize = 16 * 1024;
 
-/// With a token, these schemes end a successful login in the response to any request (RFC 4559 §5).
+/// Authentication schemes whose `WWW-Authenticate` header, if it has a token, completes a successful login and
+/// is not a challenge. Any response can have such a header (RFC 4559 §5).
 const MUTUAL_SCHEMES: [&[u8]; 3] = [b"Negotiate", b"Kerberos", b"NTLM"];
 
 /// Response headers that show that a payment was processed: in the scheme `Payment`, and in both versions of x402.

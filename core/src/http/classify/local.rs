@@ -72,9 +72,11 @@ const REJECTIONS: &[&str] = &[
     "fault_filter_abort",
 ];
 
-/// Prefixes of `%RESPONSE_CODE_DETAILS%` if Envoy gave up on the request. A filter may still wait for its own call.
+/// Prefixes of `%RESPONSE_CODE_DETAILS%` if Envoy gave up on the request. Another filter's own call to the
+/// service may still be running.
 ///
-/// A client's reset of an HTTP/2 or HTTP/3 stream needs no entry. It has no status, so its outcome is always unknown.
+/// A client's reset of an HTTP/2 or HTTP/3 stream needs no prefix: without a status, its outcome is always
+/// unknown.
 const INTERRUPTIONS: &[&str] = &[
     "stream_idle_timeout",
     "request_overall_timeout",
@@ -92,7 +94,7 @@ pub fn is_ended_by_client(details: &[u8]) -> bool {
     ["downstream_", "http2.", "http3."].iter().any(|start| details.starts_with(start.as_bytes()))
 }
 
-/// Who has sent a response with this `status` and these `details`.
+/// Whether Envoy itself or a filter sent a local reply, judged by its `status` and response code `details`.
 pub(super) fn origin(status: u16, details: &[u8]) -> Origin {
     let is_in = |list: &[&str]| list.iter().any(|name| details.starts_with(name.as_bytes()));
     // A 2xx from `ext_authz` may have done the work: that service runs your code, and Envoy reports

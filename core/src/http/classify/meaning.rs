@@ -189,8 +189,9 @@ impl Outcome {
 impl Word {
     /// Reads the value of [`OUTCOME_HEADER`].
     ///
-    /// A value that lets a request run again, or ends a key that would be held, must be in lower case. The other values
-    /// are case-insensitive, because ignoring one could turn a failure into a success, or the reverse.
+    /// A value that lets a request run again, or makes an otherwise unknown outcome final, must be in lower case.
+    /// The other values are case-insensitive, because ignoring one could turn a failure into a success, or the
+    /// reverse.
     #[must_use]
     pub fn read(value: &[u8]) -> Option<Self> {
         let value = value.trim_ascii();
@@ -246,8 +247,9 @@ impl Word {
 }
 
 impl FailKind {
-    /// The kind of failure for a response that is classified as `retryable`. A status such as 503 does not mean "not
-    /// done": Latchkey's inbox library for services sends it even after a step that has charged.
+    /// The kind of failure for a response that is classified as `retryable`. A status such as 503 does not mean
+    /// "not done": Latchkey's deduplication library for services sends it even after a handler has charged the
+    /// customer.
     pub(crate) fn of_retryable(status: u16) -> Self {
         if may_hide_success(status) { Self::SendAgain } else { Self::NotDone }
     }

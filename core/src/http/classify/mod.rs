@@ -35,7 +35,7 @@ pub const ATTEMPTS_HEADER: &str = "x-latchkey-attempts";
 /// attempts from 0 again.
 pub const REDIRECTED_HEADER: &str = "x-latchkey-redirected";
 
-/// Envoy's router adds it only to responses that came from its upstream.
+/// Envoy's router adds this header only to responses that came from its upstream.
 pub const SERVICE_TIME_HEADER: &str = "x-envoy-upstream-service-time";
 
 /// How a call reaches the upstream, which decides how to tell who answered.
@@ -51,7 +51,7 @@ pub enum Route {
 /// The only thing that a redirect changes in a request's address: see [`crate::request::redirect`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AddressCorrection {
-    /// The scheme or the port, as from `http` to `https`.
+    /// The redirect changes only the URL's scheme or port, as from `http` to `https`.
     Transport,
     /// The path's trailing slash, which routers add or remove before any handler runs.
     TrailingSlash,
@@ -159,8 +159,9 @@ pub fn origin(route: Route, response: &UpstreamResponse<'_>) -> Origin {
             Some(details) => by_details(status, details, response.attempts),
             // Treat a missing details header as empty: a filter need not give details, and Envoy adds no empty header.
             None if response.attempts == Some(b"0") => local::origin(status, b""),
-            // The internal listener itself could not be reached, or its routes do not add the details header.
+            // The internal listener has answered, but its routes do not add the details header.
             None if response.service_time => Origin::Unknown,
+            // The internal listener itself could not be reached.
             None => local_text(status, response.body),
         },
     };
@@ -186,8 +187,8 @@ const RESET: &[u8] = b"upstream connect error or disconnect/reset before headers
 /// If the request did not reach the router, a filter or the codec responded. A failed connection
 /// means "not sent" only on the first try: a retry policy may have sent the request before.
 fn by_details(status: u16, details: &[u8], attempts: Option<&[u8]>) -> Origin {
-    // Envoy 1.40 sets these before it sends the request, or after the upstream has rejected the
-    // whole stream. Checked in its source and by experiment.
+    // Envoy 1.40 sets these response code details before it sends the request, or after the upstream has rejected
+    // the whole stream. Checked in its source and by experiment.
     const NEVER_SENT: [&[u8]; 8] = [
         b"no_healthy_upstream",
         b"no_cluster",

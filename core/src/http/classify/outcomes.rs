@@ -33,7 +33,7 @@ pub struct Statuses {
     pub json: String,
 }
 
-/// What a rule's conditions say about a response.
+/// The result of matching a response against the conditions in a rule's `outcomes`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Described {
     /// No condition matches.
@@ -141,7 +141,8 @@ impl Statuses {
             || self.conditions.iter().any(|(word, _)| *word == Word::Succeeded)
     }
 
-    /// Whether a response that the rule does not list becomes unclear, instead of having its `usual` meaning.
+    /// Whether a response that the rule's `outcomes` do not classify counts as neither success nor failure, instead
+    /// of having its `usual` meaning.
     pub(super) fn leaves_unclear(&self, described: Described, usual: FinalKind) -> bool {
         described.is_unclear() || usual.is_success() && self.names_success()
     }
@@ -169,7 +170,7 @@ impl Statuses {
         self.conditions.iter().any(|(_, condition)| reads_body(condition))
     }
 
-    /// What the conditions say about a response. `body` is `None` if the caller does not have all of it.
+    /// Classifies a response by the rule's `outcomes` conditions. `body` is `None` unless the caller has all of it.
     #[must_use]
     pub fn describe(
         &self,

@@ -57,7 +57,7 @@ impl Default for Backoff {
 }
 
 impl Backoff {
-    /// What to wait after `attempt` executions.
+    /// The `Retry-After` range for a key that has had `attempt` executions.
     #[must_use]
     pub fn after(&self, attempt: u32) -> RetryAfter {
         let doubled = 1_u32.checked_shl(attempt).unwrap_or(u32::MAX);

@@ -7,7 +7,7 @@ pub struct Code {
     pub number: u8,
     /// The code's name in the Connect protocol.
     pub name: &'static str,
-    /// The HTTP status that means the same.
+    /// The HTTP status that corresponds to this gRPC code.
     pub status: u16,
 }
 

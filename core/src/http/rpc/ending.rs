@@ -41,7 +41,7 @@ struct ErrorBody<'a> {
     /// The gRPC code, as a name or a number.
     #[serde(borrow)]
     code: &'a RawValue,
-    /// grpc-gateway 1 repeats the message here.
+    /// Version 1 of grpc-gateway repeats the error message in this field.
     #[serde(rename = "error")]
     _error: Option<String>,
     #[serde(rename = "message")]

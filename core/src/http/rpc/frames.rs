@@ -19,7 +19,7 @@ const COMPRESSED: u8 = 0x01;
 /// Enough bytes for the body of a failed RPC that has only trailers. gRPC's libraries allow 8 to 16 KiB of them.
 pub const LAST_FRAME_MAX_BYTES: usize = 24 * 1024;
 
-/// The most that is decompressed.
+/// The size limit for a decompressed frame or body.
 const INFLATED_MAX_BYTES: usize = 1024 * 1024;
 
 /// The content of the first frame with the flag `last`. `None` if the body ends before it.
@@ -41,7 +41,8 @@ pub(super) fn last<'a>(body: &'a [u8], last: u8, encoding: &[u8]) -> Option<Cow<
     }
 }
 
-/// Whether a message comes before the frame with the flag `last`. An empty message counts too.
+/// Whether an RPC `body` has a message frame before the frame with the flag `last`. An empty message counts
+/// too.
 pub(super) fn has_message(body: &[u8], last: u8) -> bool {
     body.first().is_some_and(|flags| flags & last == 0)
 }
@@ -61,7 +62,7 @@ pub(super) fn from_text(text: &[u8]) -> Option<Vec<u8>> {
     Some(bytes)
 }
 
-/// `bytes` without their `encoding`. An unknown encoding counts as invalid.
+/// Decompresses `bytes` according to `encoding`, such as gzip. An unknown encoding counts as invalid.
 pub(in crate::http) fn inflated<'a>(
     bytes: &'a [u8],
     encoding: &[u8],

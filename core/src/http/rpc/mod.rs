@@ -27,7 +27,7 @@ pub use protocol::{ErrorResponse, Protocol};
 /// The request headers with a client's deadline. The service cancels its work when that has passed.
 pub const DEADLINES: [&str; 2] = ["grpc-timeout", "connect-timeout-ms"];
 
-/// The request headers that let a service compress frames, also the one with the status.
+/// The request headers that let a service compress RPC frames, including the last frame with the gRPC status.
 pub const ACCEPTED_ENCODINGS: [&str; 2] = ["grpc-accept-encoding", "connect-accept-encoding"];
 
 #[cfg(test)]

@@ -33,7 +33,7 @@ pub enum Protocol {
 pub struct ErrorResponse {
     /// The HTTP status.
     pub status: u16,
-    /// The content type, and what else the protocol needs.
+    /// The error response's content type, and the other headers that its RPC protocol needs.
     pub headers: Vec<(String, Vec<u8>)>,
     /// The body.
     pub body: Vec<u8>,
@@ -48,7 +48,7 @@ impl Protocol {
         framed.or_else(|| header("connect-protocol-version").map(|_| Self::ConnectUnary))
     }
 
-    /// The protocol with frames that a `Content-Type` names, with any codec.
+    /// The framed RPC protocol, gRPC-Web or streaming Connect, that a `Content-Type` names, with any codec.
     pub(super) fn of_media_type(value: &[u8]) -> Option<Self> {
         let essence = value.split(|byte| *byte == b';').next()?.trim_ascii();
         let mut parts = essence.splitn(2, |byte| *byte == b'+');

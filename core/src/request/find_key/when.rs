@@ -27,7 +27,7 @@ pub enum Arrived {
 pub enum Selection {
     /// The rule applies.
     Fits,
-    /// The condition does not match.
+    /// The request does not match the rule's `match.when`.
     Other,
     /// The condition needs the body, which has not arrived yet.
     NeedsBody,

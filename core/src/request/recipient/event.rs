@@ -21,7 +21,7 @@ const CONFIRMING_WORDS: [&str; 7] =
 
 const CONFIRMATION_BYTES_MAX: usize = 64;
 
-/// How much of each digest is stored with the response.
+/// How many bytes of each digest of a webhook request are stored with the response.
 const DIGEST_BYTES: usize = 16;
 
 /// The digests that identify one HTTP request with a webhook event.

@@ -17,7 +17,7 @@ use crate::hex;
 use crate::http::syntax::is_media_type;
 use crate::record::Response;
 
-/// The longest list of ids that is stored with a response. A longer list is stored as a digest.
+/// The longest list of JSON-RPC ids that is stored with a response. A longer list is stored as a digest.
 const NOTE_BYTES_MAX: usize = 8 * 1024;
 
 /// With one of these headers, a changed body would be invalid.
@@ -71,7 +71,7 @@ impl<'a> Message<'a> {
         self.method.is_some() && (self.jsonrpc.is_some() || self.params.is_some())
     }
 
-    /// False for a request that the service sends to the client, whose id must not be rewritten.
+    /// Whether this JSON-RPC message is a response. The service can also send requests, whose ids must not change.
     const fn is_response(&self) -> bool {
         self.method.is_none() || self.result || self.error.is_some()
     }
@@ -85,8 +85,8 @@ impl Calls {
             let message = Message::read(json);
             has_call |=
                 message.as_ref().map_or_else(|| json.contains("\"jsonrpc\""), Message::is_call);
-            // A service answers a non-object with the id `null` (§7). An object may fail to parse
-            // because of a duplicate `id`.
+            // A service answers a message that is not a JSON object with the id `null` (JSON-RPC 2.0, §7). But an
+            // object that fails to parse, as with a duplicate `id`, has an unknown id.
             is_understood &= message.is_some() || !is_object(json);
             ids.push(message.and_then(|it| it.id).map_or(NULL, RawValue::get));
         }

@@ -100,8 +100,8 @@ impl Recipient {
         Some(secret.keyed(b"event body", delivery.body_digest()))
     }
 
-    /// Whether the request is an event whose body is known to differ from the one in `made_for`. It may then be another
-    /// event with the same id, which never reaches the service.
+    /// Whether this webhook's body is known to differ from that of the original request, whose digests are in
+    /// `made_for`. It may then be another event with the same id, which never reaches the service.
     #[must_use]
     pub fn has_other_body(&self, made_for: Option<&[u8]>) -> bool {
         let Self::Stranger(delivery) = self else { return false };

@@ -60,7 +60,7 @@ pub(super) fn first(claim: &Claim, env: &Env) -> Step {
 
 /// The owner has not got the reply to its claim, and claims again. No new attempt starts.
 pub(super) fn grant_again(mut record: Record, env: &Env) -> Step {
-    // An outage extends the lease for competing claims, but not for the owner.
+    // After a store outage, competing claims see an extended lease, but the lease's owner does not.
     let mut own_lease_left_us = if env.holds(Safeguard::OwnLeaseByRecord) {
         record.lease_left_us(env.now)
     } else {
@@ -224,7 +224,8 @@ fn claimed(record: &Record, env: &Env) -> Claimed {
     }
 }
 
-/// The next fence is at least the clock, so that a deleted or expired key never reuses a fence that is still in use.
+/// The next fencing token. It is at least the current time in µs, so that a deleted or expired key never reuses
+/// a token that is still in use.
 fn next_fence(previous: Fence, env: &Env) -> Fence {
     let clock = if env.holds(Safeguard::FenceNeverRestarts) { env.now } else { StoreTime(0) };
     Fence(previous.0.saturating_add(1).max(clock.0))

@@ -1,4 +1,4 @@
-//! Handles a claim that finds a pointer to another name of its key instead of a record.
+//! Handles a claim that finds no record in the store, but a pointer to where its key has moved.
 
 use super::attempt;
 use crate::key::identity::Identity;

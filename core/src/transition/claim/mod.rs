@@ -1,7 +1,7 @@
 //! Claim: may this request run?
 //!
-//! [`decide`] answers that for the request that has the key. [`attempt`] grants the claim,
-//! [`other_request`] handles a different request, and [`marked`] a name without a record.
+//! [`decide`] answers that for the request that has the key. [`attempt`] grants the claim, [`other_request`]
+//! handles a different request, and [`marked`] handles a key that has moved to another name in the store.
 
 mod attempt;
 mod marked;
@@ -39,7 +39,8 @@ pub(super) fn claim(record: Option<Record>, claim: &Claim, env: &Env) -> Step {
 }
 
 impl Record {
-    /// Keeps the stored `outcomes` if the claim has none, as from a gateway with an older configuration.
+    /// Copies the rule's `outcomes` setting from `claim`. Keeps the stored setting if the claim has none, as from a
+    /// gateway with an older configuration.
     fn take_outcomes_of(&mut self, claim: &Claim) {
         if claim.subject.outcomes.is_some() {
             self.subject.outcomes.clone_from(&claim.subject.outcomes);
@@ -85,7 +86,7 @@ fn decide(record: Record, claim: &Claim, env: &Env) -> Step {
     }
 }
 
-/// Holds the key, because the outcome is unknown and the rule forbids a retry.
+/// Holds the key for an operator, because the outcome is unknown and the rule forbids a retry.
 fn hold(mut record: Record, held: State, env: &Env) -> Step {
     record.enter(held, env);
     let reply = Reply::NotClaimed(verdict(&record, env));
@@ -103,7 +104,8 @@ fn spent(record: Record) -> Step {
     Step::unchanged(Some(record), Reply::NotClaimed(Verdict::Spent))
 }
 
-/// Gives an open key the strictest of its stored settings and the `claimed` ones. Returns whether they changed.
+/// Gives a key without a result the strictest of its stored settings and the `claimed` ones. Returns whether
+/// they changed.
 fn tighten_terms(record: &mut Record, claimed: &Terms, env: &Env) -> bool {
     if !record.unresolved() || !env.holds(Safeguard::StrictestTerms) {
         return false;

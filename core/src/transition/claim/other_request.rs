@@ -6,14 +6,16 @@ use crate::record::{Record, State, Subject};
 use crate::transition::handover::hand_over;
 use crate::transition::{Env, Step, forgery, lease_left_us};
 
-/// Decides a claim that reuses a key for a different request. The record changes only if that request gets the key and
-/// runs. The one exception is a webhook that finds the expired lease of a possible forgery, and holds the key.
+/// Decides a claim that reuses a key for a different request. The record changes only if that request gets the
+/// key and runs. The one exception: if a webhook finds that a possibly forged delivery has lost its lease, the
+/// key can be held for an operator.
 pub(super) fn claim(record: Record, claim: &Claim, env: &Env) -> Step {
     if let Some(replay) = replay_of_redirect(&record, claim) {
         return Step::unchanged(Some(record), Reply::NotClaimed(replay));
     }
     let reply = reply_to_other_fingerprint(&record, claim);
-    // During a change of the rule, gateways must not take a free key from each other.
+    // While a rule change rolls out, old and new gateways compute different fingerprints. They must not take the
+    // key from each other, even if its request has had no effect.
     let is_rule_changing = reply == Reply::NotClaimed(Verdict::RuleChanged) && record.unresolved();
     if !is_rule_changing && let Some(mut handed_over) = hand_over(&record, claim, env) {
         tighten_terms(&mut handed_over, &claim.terms, env);
@@ -40,7 +42,8 @@ fn replay_of_redirect(record: &Record, claim: &Claim) -> Option<Verdict> {
     Some(Verdict::Completed(hop.outcome.clone()))
 }
 
-/// Answers a webhook that cannot take its key from a possible forgery now. It counts as a duplicate, not a mismatch.
+/// Answers a webhook whose key is still taken by an earlier, possibly forged delivery. The webhook is treated
+/// as a duplicate, not as a fingerprint mismatch.
 fn wait_behind_forgery(record: Record, env: &Env) -> Step {
     let is_in_progress = matches!(record.state, State::InProgress { .. });
     let is_lease_lost = is_in_progress && lease_left_us(&record, env) == 0;

@@ -1,7 +1,8 @@
-//! Adds a request from observe mode to its record as an attempt. The request has already run, so it cannot be rejected.
+//! Adds a request from observe mode to its record as an attempt. The request has already run, so it cannot be
+//! rejected.
 //!
-//! Such an attempt never holds its key. After an unknown outcome the key stays retryable, and the next enforced claim
-//! may hold it. So the key needs no operator until it blocks a request.
+//! After such an attempt's unknown outcome, the key stays retryable. Only the next enforced claim may hold the
+//! key for an operator. So the key needs no operator until it blocks a request.
 
 use crate::fingerprint::later_derived_key;
 use crate::record::attempts::{Attempt, Call, Fate};
@@ -13,8 +14,8 @@ use crate::transition::handover::hand_over;
 use crate::transition::order::{is_own, rearrange, with_derived_key_of};
 use crate::transition::{Env, claim, forgery};
 
-/// The most tries (keys) of an order in observe mode, where no backoff limits them. Further
-/// requests count as attempts of the last try.
+/// The most keys that an order records in observe mode, where no backoff limits them. Further requests count as
+/// attempts of the last key.
 const TRIES_MAX: usize = 64;
 
 /// How firmly a key's state stops retries. A request in observe mode replaces only a weaker state.
@@ -78,7 +79,7 @@ impl ObservedRun {
 /// Returns `record` with the observe-mode request `run` added as an attempt.
 pub(super) fn add(record: Option<Record>, run: &ObservedRun, env: &Env) -> Option<Record> {
     let record = record.filter(|record| !record.has_expired(run.began_at, env.is_clock_in_doubt));
-    // A fence is the time of its claim, and rises over all attempts.
+    // An attempt's fencing token is the time of its claim, but must exceed the tokens of all earlier attempts.
     let attempts = record.iter().flat_map(Record::tries).flat_map(|tried| tried.attempts.iter());
     let latest = attempts
         .map(|attempt| attempt.fence)
@@ -158,7 +159,8 @@ fn without_attempts(run: &ObservedRun, fence: Fence) -> Option<Record> {
     let mut record =
         claim::claim(None, &run.claim, &Env { now: run.began_at, ..Env::default() }).record?;
     if record.is_order() && record.try_key().is_none() {
-        // Make the derived key unique. Operators name an order's try by it, and requests without a key would share it.
+        // Make the derived key unique. Operators identify each payment of an order by its derived key, which requests
+        // without an idempotency key would otherwise share.
         record.candidate.derived_key =
             later_derived_key(&record.candidate.derived_key, fence.0 as u32);
     }

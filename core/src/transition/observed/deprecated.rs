@@ -1,7 +1,8 @@
-//! Observe-mode data from versions up to 0.5.0. They kept only a name, a status and the digest of a fingerprint.
+//! Observe-mode data from versions up to 0.5.0. They kept only a key's identity, an HTTP status and the digest
+//! of a fingerprint.
 //!
-//! Their placeholders and reports become ordinary records. The fingerprint of such a record has the version 0, until a
-//! claim with the same digest supplies the rest.
+//! What they have stored, and what their gateways report, becomes an ordinary record. Its fingerprint has the
+//! version 0, until a claim with the same digest supplies the fingerprint's other fields.
 
 use super::attempt;
 use crate::bounds::{ATTEMPTS_MAX, LEASE_MIN_MS, TTL_MAX_S};
@@ -22,7 +23,7 @@ use crate::transition::Env;
 const UNKNOWN_VERSION: u32 = 0;
 
 impl ObservedRun {
-    /// A request of which only the `digest` and the final `status` are known.
+    /// An observe-mode request of which only the fingerprint's `digest` and the final `status` are known.
     pub(crate) fn of_digest(
         subject: Subject,
         digest: [u8; 32],
@@ -85,8 +86,8 @@ impl Mark {
         if !self.counts(&subject.namespace, now) {
             return None;
         }
-        // The placeholder has no timestamp. Backdate the record by `REST_US`, so that an operator can delete it at
-        // once.
+        // An older version's placeholder has no timestamp. Backdate the new record by the minimum age for deletion
+        // (`REST_US`), so that an operator can delete it at once.
         let at = StoreTime(now.0.saturating_sub(REST_US));
         let digest = fingerprint.as_slice().try_into().unwrap_or_default();
         let run = ObservedRun::of_digest(subject, digest, *status, self.until.since(at), at);
@@ -100,7 +101,8 @@ impl Mark {
     pub fn record_for(&self, claim: &Claim, now: StoreTime) -> Option<Record> {
         let mut subject = Subject { request_id: String::new(), ..claim.subject.clone() };
         if subject.order.is_some() {
-            // Another key, path or rule may have paid the order. A refund's rule also looks under a previous name.
+            // Do not copy the claim's key and path: another key, path or rule may have paid the order. Even a refund's
+            // rule can find this record, under one of its previous names in the store.
             (subject.key, subject.request) = Default::default();
             if !claim.previous.is_empty() {
                 subject.rule.clear();

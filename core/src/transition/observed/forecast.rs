@@ -43,7 +43,7 @@ pub enum Finding {
 /// What enforcing would have done with one request that passed in observe mode.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Forecast {
-    /// Names the request.
+    /// The execution id that identifies the request.
     pub execution: ExecutionId,
     /// How operators identify the request.
     pub subject: Subject,
@@ -51,9 +51,9 @@ pub struct Forecast {
     pub began_at: StoreTime,
     /// What enforcing would have answered. `None` if the request's claim would not have reached this record.
     pub answer: Option<Answer>,
-    /// If this is set, `answer` is only a guess.
+    /// Why `answer`, the response that enforce mode would have given, is only a guess. `None` if it is no guess.
     pub cannot_tell: Option<CannotTell>,
-    /// How statistics count the request.
+    /// The request's category in observe-mode statistics, such as a duplicate or a reused key.
     pub finding: Option<Finding>,
     /// Whether the request has paid an order that was paid already.
     pub pays_again: bool,
@@ -101,7 +101,7 @@ impl Forecast {
         let same_key = tries.rfind(|tried| {
             !tried.is_order() || tried.try_key().is_some() && is_own(tried, &run.claim)
         });
-        // An error may hide a success, but usually the request did not run.
+        // Do not count an error response as a run. It may hide a success, but usually the request did nothing.
         let has_run = run
             .result
             .as_ref()
@@ -239,7 +239,7 @@ impl Rehearsal {
     fn report(&mut self, run: &ObservedRun, claimed: Claimed) {
         self.cannot_tell = self.cannot_tell.or(run.cannot_tell);
         if let (Some(CannotTell::HungUp), Some(record)) = (run.cannot_tell, &mut self.record) {
-            // Under enforcement the request would have continued after the hang-up, so no retry would have run.
+            // In enforce mode, the request would have continued after its client hung up, so no retry would have run.
             record.terms.on_ambiguous = OnAmbiguous::Hold;
         }
         let earlier_may_have_succeeded = claimed.earlier_may_have_succeeded;

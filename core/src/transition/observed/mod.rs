@@ -28,9 +28,9 @@ use crate::time::StoreTime;
 /// forecasts of other requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct News {
-    /// What enforcing would have answered, by all reports so far.
+    /// What enforce mode would have answered, given all requests that gateways have reported so far.
     pub forecast: Forecast,
-    /// The previous forecast for the same request.
+    /// The previous forecast of what enforce mode would have answered to the same request.
     pub replaces: Option<Forecast>,
 }
 
@@ -60,7 +60,8 @@ pub fn note(record: &mut Option<Record>, mut run: ObservedRun, env: &Env) -> Vec
             record.fence = record.fence.max(fence);
         }
         if !record.is_order() {
-            // The client's key decrypts the outcome. If the record has erased the key, the journal must erase it too.
+            // The client's key decrypts the outcome. If the record has erased the key, erase it from the list of
+            // observe-mode requests too.
             set_key(&mut journal, &record.subject.key);
         }
         Record { journal: Some(Box::new(journal)), ..record }
@@ -75,7 +76,7 @@ pub fn note(record: &mut Option<Record>, mut run: ObservedRun, env: &Env) -> Vec
 
 /// The list of observe-mode requests in `record`, with room for the request of `claim`.
 fn journal_for(mut record: Option<Record>, claim: &Claim, env: &Env) -> Journal {
-    // If the rule's `outcomes` have changed, start a new journal, with the current record as its base.
+    // If the rule's `outcomes` setting has changed, restart the list of observe-mode requests from this record.
     let has_same_outcomes = |journal: &Journal| {
         journal.runs.iter().all(|run| run.claim.terms.outcomes == claim.terms.outcomes)
     };
@@ -120,7 +121,8 @@ pub(super) fn as_found_by(mut record: Record, claim: &Claim) -> Option<Record> {
 
 fn prepare(observed: &mut Record, claim: &Claim) {
     deprecated::complete_record(observed, claim);
-    // Count the attempt only now. With `attempts_max` 1, the key would otherwise have been stuck while observing.
+    // Count the observe-mode attempt only now that the rule enforces. With `attempts_max` 1, the key would
+    // otherwise have run out of attempts in observe mode.
     if observed.is_only_observed() && observed.may_have_succeeded() {
         observed.sent = 1;
     }

@@ -1,13 +1,13 @@
 //! Claim: may this request pay its order?
 //!
-//! | the other tries | the request |
+//! | the order's other keys | the request |
 //! |---|---|
-//! | all free the order | runs, after a pause if there were many |
+//! | none is running or may have paid | runs, after a pause if there were many |
 //! | one is running | is a duplicate of a running request |
 //! | one is unknown | learns that the outcome is unknown, and the order is [stuck](super::stuck) |
 //! | one has succeeded | gets the replay if it is the same request, and otherwise [`Verdict::OrderCompleted`] |
 //!
-//! If the request's own try has a result, or may have one, that try decides the reply instead.
+//! If the request's own key has a result, or may have one, its record decides the reply instead.
 
 use std::borrow::Cow;
 
@@ -22,10 +22,11 @@ use crate::record::{Fence, Record, State};
 use crate::time::StoreTime;
 use crate::transition::{Env, Safeguard, Step, claim as key_claim, verdict};
 
-/// Backoff starts once an order has more tries than this.
+/// Backoff starts once more than this many keys have tried to pay an order.
 const TRIES_WITHOUT_PAUSE: usize = 8;
 
-/// Quadratic backoff: this many µs times the square of the further tries. 3 s after 20 tries, 3 minutes after 100.
+/// Quadratic backoff between an order's payments: this many µs times the square of the number of payments above
+/// `TRIES_WITHOUT_PAUSE`. 3 s after 20 payments, 3 minutes after 100.
 const PAUSE_UNIT_US: u64 = 20_000;
 
 pub(super) fn claim(tries: &mut Tries, claim: &Claim, env: &Env) -> Decided {
@@ -59,13 +60,13 @@ pub(super) fn claim(tries: &mut Tries, claim: &Claim, env: &Env) -> Decided {
     tries.change(place, |_| step)
 }
 
-/// The index of the order's try that `claim` belongs to. `None` if the claim would start a new try.
+/// The index of the claim's own record among the order's per-key records. `None` if `claim` needs a new record.
 fn own_place(tries: &Tries, claim: &Claim) -> Option<usize> {
-    // Look for the execution first: the network can repeat a claim, and without a key the copy would look like a new
-    // try to pay after a decline.
+    // Match by execution id first. The network can repeat a claim, and without an idempotency key the copy would
+    // look like a new payment after a decline.
     tries.place_of(claim.execution).or_else(|| {
         let place = tries.last_place(|tried| is_own(tried, claim));
-        // Without a key, only the current try can be retried. An earlier try may have another derived key.
+        // A request without a key can retry only the order's current payment. Earlier ones may have other derived keys.
         place.filter(|_| !claim.subject.key.is_empty() || place == tries.current())
     })
 }
@@ -105,7 +106,8 @@ pub(in crate::transition) fn with_derived_key_of(stored: &Candidate, claim: &Cla
     claim
 }
 
-/// Adapts the derived key and `waited` of `claim` to its `own` try of the order. `declines` counts the declined tries.
+/// Adapts the derived key and the `waited` flag of `claim` to `own`, the claim's record within the order.
+/// `declines` counts the order's declined payments.
 fn as_claim_of<'c>(
     own: Option<&Record>,
     is_current: bool,
@@ -125,7 +127,7 @@ fn as_claim_of<'c>(
         Some(_) | None => {}
     }
     if claim.waited && !is_current {
-        // The request has waited for another try to pay the order, so that try's failure must not stop it.
+        // The request has waited for another key to pay the order. That key's failure must not keep it from running.
         own_claim.to_mut().waited = false;
     }
     own_claim
@@ -137,7 +139,7 @@ pub(in crate::transition) const fn pause_us(tries: usize) -> u64 {
     further.saturating_pow(2).saturating_mul(PAUSE_UNIT_US)
 }
 
-/// When the order's backoff ends, so that a try other than the current one may begin an attempt.
+/// When the order's backoff ends, so that a key other than its current one may begin an attempt.
 fn next_try_at(tries: &Tries) -> StoreTime {
     let pause_us = pause_us(tries.count());
     let after_pause =
@@ -149,17 +151,17 @@ fn next_try_at(tries: &Tries) -> StoreTime {
     }
 }
 
-/// Raises the fence in a `step` that grants a new attempt above `latest_fence`.
+/// If `step` grants a new attempt, raises that attempt's fencing token above `latest_fence`.
 fn begin_attempt(step: &mut Step, latest_fence: Fence) {
     let (Some(tried), Reply::Claimed(claimed)) = (&mut step.record, &mut step.reply) else {
         return;
     };
-    // Fences rise across all keys of an order, even if the clock stands still.
+    // Fencing tokens rise across all keys of an order, even if the clock stands still.
     tried.fence = tried.fence.max(Fence(latest_fence.0.saturating_add(1)));
     claimed.fence = tried.fence;
 }
 
-/// Answers `claim` while the try at index `place` blocks the order.
+/// Answers `claim` while another key, at index `place`, blocks the order.
 fn turn_away(tries: &mut Tries, place: usize, claim: &Claim, env: &Env) -> Decided {
     let refused = |verdict| Decided::unchanged(Reply::NotClaimed(verdict));
     let Some(holder) = tries.get(Some(place)) else { return refused(Verdict::Spent) };
@@ -174,8 +176,8 @@ fn turn_away(tries: &mut Tries, place: usize, claim: &Claim, env: &Env) -> Decid
     if !stuck::needs_person_for_other_keys(holder, env) {
         return refused(verdict(holder, env));
     }
-    // Answer "held" without a write. Only the order's current try can be stored as held, and it stays the current one
-    // unless it surely has not paid.
+    // Reply that the order is held for an operator, but write nothing. Only the order's current key can store that
+    // state, and another key replaces it as the current one only if it surely has not paid.
     if Some(place) != tries.current()
         && !tries.get(tries.current()).is_some_and(Record::frees_order)
     {

@@ -1,7 +1,8 @@
 //! Everything that can happen to an [order](crate::record::order).
 //!
-//! Each event belongs to one try, and the transitions for keys decide it there. This module adds one rule: **a try
-//! begins an attempt only while every other try [frees the order](Record::frees_order).**
+//! An order has one record, called a *try*, for each key that has tried to pay it. Each event belongs to one
+//! try, and the transitions for keys decide it there. This module adds one rule: **a try begins an attempt only
+//! while every other try [is not running and surely has not paid](Record::frees_order).**
 //!
 //! | file | decides |
 //! |---|---|
@@ -75,8 +76,8 @@ const fn execution_of(event: &FilterEvent) -> ExecutionId {
     }
 }
 
-/// Applies a gateway's report to its try of the order. A report from an unknown execution creates a new try: the store
-/// has lost that try, and its success must still count.
+/// Applies a gateway's renewal, outcome or failure to its key's record within the order. An unknown execution
+/// gets a new record: the store has lost the old one, and the execution's success must still count.
 fn apply_report(tries: &mut Tries, report: &FilterEvent, event: &Event, env: &Env) -> Decided {
     let place = tries.place_of(execution_of(report));
     if let Some(reopened) = tries.get(place).filter(|tried| tried.is_reopened()) {
@@ -85,7 +86,7 @@ fn apply_report(tries: &mut Tries, report: &FilterEvent, event: &Event, env: &En
     }
     tries.change(place, |tried| {
         let mut step = stuck::as_own_key_sees_it(tried, |own| apply_to_key(own, event, env));
-        // Operators find a held order by the client's key. Completing the try erased that key, so restore it.
+        // Operators find a stuck order by the client's key. Storing the result erased that key, so restore it.
         if let Some(tried) = &mut step.record
             && step.changed
             && stuck::has_unclear_result(tried)
@@ -125,7 +126,7 @@ fn apply_decision(
         if let Some(tried) = &mut step.record
             && revision_before != Some(tried.revision)
         {
-            // The decision about the order also applies to retries with this key.
+            // The operator's or the service's decision about the order also applies to retries with this key.
             tried.facts().own_state = None;
         }
         step
@@ -162,7 +163,7 @@ pub(super) fn standing_for(
     if is_replay && !has_own_result {
         return order.paid_try().or(own).map(stuck::own_standing);
     }
-    // Do not report "waits for retry" while another try blocks the order.
+    // Do not tell the client "waits for retry" while another key blocks the order.
     let is_turned_away = own.is_some_and(|own| own.try_standing() == Standing::WaitsForRetry)
         && !order.tries().all(Record::frees_order);
     own.filter(|_| !is_turned_away).map(stuck::own_standing)

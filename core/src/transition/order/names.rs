@@ -1,14 +1,14 @@
 //! Whether a key belongs to an order, and to which.
 //!
-//! Before a key claims an order, the key's own name gets a mark that leads to that order. So the key cannot pay
-//! a second order, and a gateway without `once_per` does not run it again. The mark costs one round trip.
-//! A crash after the mark leaves nothing that blocks the order.
+//! Before a key claims an order, a pointer to that order is stored under the key. So the key cannot pay
+//! a second order, and a gateway without `once_per` does not run it again. The pointer costs one round trip.
+//! A crash after that write leaves nothing that blocks the order.
 //!
-//! | the key's name holds | the request names | the request |
+//! | stored under the key | the request names | the request |
 //! |---|---|---|
-//! | a mark to this order | this order | claims the order |
-//! | a mark to another order | an order | is rejected |
-//! | a mark to an order | none, since `once_per` was switched off | claims that order |
+//! | a pointer to this order | this order | claims the order |
+//! | a pointer to another order | an order | is rejected |
+//! | a pointer to an order | none, since `once_per` was switched off | claims that order |
 //! | a record, from before `once_per` was switched on | an order | claims that record |
 
 use crate::key::identity::Identity;
@@ -19,7 +19,7 @@ use crate::record::{Record, State};
 use crate::time::StoreTime;
 use crate::transition::names::{self, NameInStore};
 
-/// Why a claim does not go to the record that it names.
+/// Why a claim cannot use the record that it asks for, as when its key belongs to another order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Obstacle {
     /// The gateway has to change its claim, and send it again.
@@ -30,8 +30,8 @@ pub enum Obstacle {
     UnknownName,
 }
 
-/// The pointer to the order, to write under one name of the claim's key. `found` is what that name holds. `None` if no
-/// write is needed.
+/// The pointer to store under the claim's key, which ties the key to its order. `found` is what is stored there
+/// now. `None` if no write is needed.
 #[must_use]
 pub fn reserve(found: Option<&Stored>, claim: &Claim, now: StoreTime) -> Option<Mark> {
     let (digest, identity) = (claim.subject.order?, Identity::of(&claim.subject));
@@ -45,7 +45,9 @@ pub fn reserve(found: Option<&Stored>, claim: &Claim, now: StoreTime) -> Option<
     Some(Mark { until, kind })
 }
 
-/// Why `claim` may not use its record. `keys` has the names of the claim's key, and `records` the names of its record.
+/// Why `claim` may not use the record that it asks for, as when its key belongs to another order. `keys` is
+/// what the store has under the key's current and previous names, and `records` is the same for the record's
+/// names.
 #[must_use]
 pub fn obstacle(
     claim: &Claim,
@@ -60,7 +62,7 @@ pub fn obstacle(
         return Some(Obstacle::Detour(Detour::Order(Some(digest))));
     }
 
-    // A key that only waits for a retry would run, so it has to respect what the order's tries have done.
+    // A retryable key would run again, so first check the payments in the order's record.
     let is_order_in_the_way = records.iter().filter_map(|order| order.stored).any(|order| {
         let Stored::Record(order) = order else { return is_in_use(order) };
         let is_this_key = |tried: &Record| keys.iter().any(|key| tried.try_key() == Some(key.name));
@@ -88,7 +90,8 @@ pub fn obstacle(
     })
 }
 
-/// Tells the gateway to claim again under the previous name at `index`. `stored` is the value under that name.
+/// Tells the gateway to claim again under a previous rule's name for the record, the one at `index`. `stored`
+/// is what the store has under that name.
 #[must_use]
 pub fn detour_to(index: usize, stored: Option<&Stored>) -> Detour {
     match stored {

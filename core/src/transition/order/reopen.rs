@@ -1,9 +1,9 @@
-//! Frees an order whose pending payment has failed.
+//! Lets an order be paid again after its pending payment has failed.
 //!
-//! The service's call to reopen can arrive late. A newer try is safe, because it has another
-//! derived key. But a newer attempt of the same try has the same derived key: the 202 is lost, the
-//! payment fails, an operator releases the key, and its retry pays. So a call applies only to the
-//! attempts up to its fence, or to the first attempt if the call has no fence.
+//! The service's call to reopen the order can arrive late. A newer payment with another derived key is safe.
+//! But a newer attempt of the same key has the same derived key: the 202 is lost, the payment fails, an
+//! operator releases the key, and its retry pays. So a call applies only to the attempts up to its fencing
+//! token, or to the first attempt if the call has no such token.
 
 use super::Decided;
 use super::tries::Tries;
@@ -32,7 +32,8 @@ pub(super) fn reopen(
 ) -> Decided {
     let replied = |reply| Decided::unchanged(Reply::Operator(reply));
     let is_named = |tried: &Record| tried.upstream_key() == derived_key;
-    // Requests without a key share a derived key until one is declined. Use the latest try with that derived key.
+    // Requests without a key share a derived key until one is declined. Use the latest payment with that derived
+    // key.
     let latest = tries.iter().filter(|tried| is_named(tried)).map(|tried| tried.fence).max();
     let place = tries.last_place(|tried| is_named(tried) && Some(tried.fence) == latest);
     let Some(tried) = tries.get(place) else { return replied(OperatorReply::NotFound) };
@@ -46,7 +47,7 @@ pub(super) fn reopen(
     let last_failed = fence.or_else(|| payments.iter().map(|payment| payment.fence).min());
     let has_failed = |payment: &&Payment| Some(payment.fence) <= last_failed;
     if !payments.iter().all(|payment| has_failed(&payment)) {
-        // Without a fence, the service's call to reopen the order could also be about the newer attempt.
+        // Without a fencing token, the service's report of a failed payment could also be about the newer attempt.
         let is_known =
             fence.is_some() && payments.iter().filter(has_failed).all(|payment| payment.is_cleared);
         let is_done = is_known || is_declined;
@@ -64,7 +65,8 @@ pub(super) fn reopen(
     tries.change(place, |mut tried| {
         if let Some(tried) = &mut tried {
             tried.attempts.clear(ClearedBy::Operator, |_| true);
-            // A declined try keeps its response. Set `is_reopened` anyway, so that a late report of its 202 is ignored.
+            // A payment that is already declined keeps its response. Set `is_reopened` anyway, so that a gateway's late
+            // report of the payment's 202 is ignored.
             if is_declined {
                 tried.revision = tried.revision.saturating_add(1);
             } else {

@@ -7,16 +7,17 @@ use crate::record::order::{TRIES_MAX, Try};
 use crate::record::{ExecutionId, Fence, Record, State};
 use crate::transition::{Env, Step};
 
-/// How much of the responses of earlier tries an order keeps, since every renewal writes them again.
+/// How many bytes of its earlier keys' responses an order keeps, since every lease renewal rewrites them.
 const EARLIER_RESPONSES_BYTES_MAX: usize = 64 * 1024;
 
 pub(super) struct Tries {
-    /// The order's tries, oldest first, but with the current one last. Their own `earlier` lists are empty.
+    /// One record for each key that has tried to pay the order, oldest first, but with the current key last. Their
+    /// own `earlier` lists are empty.
     list: Vec<Record>,
     dropped_declines: u32,
     /// The revision of the stored order.
     revision: u64,
-    /// Whether a try other than the order's current one has changed.
+    /// Whether the record of any key other than the order's current key has changed.
     has_other_changed: bool,
 }
 
@@ -33,11 +34,11 @@ impl Tries {
         tries
     }
 
-    /// Packs the order's tries into the one record that is stored. `None` if there are none.
+    /// Packs the order's per-key records into the one record that is stored. `None` if there are none.
     pub(super) fn close(mut self) -> Option<Record> {
         let mut current = self.list.pop()?;
         if self.has_other_changed {
-            // Raise the revision, so that a decision based on the old view is rejected.
+            // Raise the revision, so that an operator's decision based on a stale view of the order is rejected.
             current.revision = current.revision.max(self.revision.saturating_add(1));
         }
         let facts = current.facts();
@@ -65,13 +66,13 @@ impl Tries {
         self.list.iter().rposition(is_wanted)
     }
 
-    /// The index of the order's try that `execution` has claimed.
+    /// The index of the order's per-key record that `execution` has claimed.
     pub(super) fn place_of(&self, execution: ExecutionId) -> Option<usize> {
         self.last_place(|tried| tried.knows(execution))
     }
 
-    /// The index of another try that may pay or have paid the order, and so blocks the try at
-    /// `place`. Prefers a success.
+    /// The index of another key that may pay or have paid the order, and so blocks the key at index `place`.
+    /// Prefers a key that has succeeded.
     pub(super) fn holder_besides(&self, place: Option<usize>) -> Option<usize> {
         let others = self.list.iter().enumerate().filter(|(other, _)| Some(*other) != place);
         let holders = others.filter(|(_, tried)| !tried.frees_order());
@@ -84,13 +85,14 @@ impl Tries {
         self.list.iter().map(|tried| tried.fence).max().unwrap_or_default()
     }
 
-    /// How many tries the order has ever had declined.
+    /// How many payments of this order have ever been declined.
     pub(super) fn declines(&self) -> u32 {
         let kept = self.list.iter().filter(|tried| tried.try_standing() == Standing::Declined);
         self.dropped_declines.saturating_add(kept.count() as u32)
     }
 
-    /// Lets `decide` change the order's try at index `place`, or add one. That try does not become the current one yet.
+    /// Lets `decide` change the order's per-key record at index `place`, or add one. That record does not become
+    /// the order's current, top-level record yet.
     pub(super) fn change(
         &mut self,
         place: Option<usize>,
@@ -108,8 +110,8 @@ impl Tries {
         Decided { reply, changed, counts }
     }
 
-    /// Call this after a change. Makes the try that blocks the order the current try, so that
-    /// lists, questions and operators see it.
+    /// Call this after a change. Makes the record of the key that blocks the order the top-level record, so that
+    /// key listings and operators see that key, and the service is asked about it.
     pub(super) fn settle(&mut self, counts: &mut Counts, env: &Env) {
         if self.list.last().is_some_and(Record::frees_order)
             && let Some(holder) = self.holder_besides(self.current())
@@ -128,7 +130,7 @@ impl Tries {
         self.list.push(current);
     }
 
-    /// Drops earlier tries that surely have not paid the order, if they have expired or the order has too many tries.
+    /// Drops the records of earlier keys that surely have not paid, if they have expired or the order has too many.
     fn drop_expired(&mut self, env: &Env) {
         let mut too_many = self.list.len().saturating_sub(TRIES_MAX - 1);
         self.list.retain(|tried| {
@@ -143,7 +145,8 @@ impl Tries {
         });
     }
 
-    /// Drops old responses that exceed the size limit. A decline keeps its status, and never runs again.
+    /// Drops an order's old responses that exceed the size limit. A declined key keeps its status, and never
+    /// reruns.
     fn drop_old_responses(&mut self) {
         let mut room = EARLIER_RESPONSES_BYTES_MAX;
         for tried in self.list.iter_mut().rev().filter(|tried| tried.frees_order()) {
@@ -163,10 +166,10 @@ impl Tries {
     }
 }
 
-/// Lets `change` add, remove and alter the tries of `order`, outside of any claim or report.
+/// Lets `change` add, remove and alter the per-key records of `order`, outside of any claim or gateway report.
 ///
-/// The try that matters most becomes the current one: a running or held try, or else a success, or else any other
-/// that stops the order.
+/// The most important record becomes the top-level one: a key that is running or held for an operator, or else
+/// a success, or else any key that keeps other keys from paying the order.
 pub(crate) fn rearrange(
     order: Option<Record>,
     change: impl FnOnce(&mut Vec<Record>),

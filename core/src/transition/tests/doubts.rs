@@ -92,7 +92,7 @@ fn held_after(timing: Timing, status: Option<u16>) -> Store {
     store
 }
 
-/// A key that is held after a 500, so the service no longer works on its request.
+/// A key that is held for an operator after a 500, so the service no longer works on its request.
 fn held() -> Store {
     held_after(Timing::InTime, Some(500))
 }

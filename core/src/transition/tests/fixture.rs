@@ -403,7 +403,7 @@ pub(super) fn held() -> (Store, Ticket) {
     (store, ticket)
 }
 
-/// A key that is held, because execution 2 found that the lease of execution 1 had expired.
+/// A key that is held for an operator, because execution 2 found that the lease of execution 1 had expired.
 pub(super) fn held_by_lost_lease() -> (Store, Ticket) {
     let (mut store, ticket) = lost(HOLD);
     let held = Verdict::Held { last_status: None };

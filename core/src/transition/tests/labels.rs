@@ -39,7 +39,7 @@ fn released(accepts_other_keys: bool) -> Store {
     store
 }
 
-// --- a held key runs again ---
+// --- a key runs again after it was held for an operator ---
 
 #[test]
 fn a_held_key_runs_again_only_if_no_other_key_may_have_paid() {

@@ -71,7 +71,8 @@ fn a_key_rewritten_by_an_older_server_keeps_its_state_warnings_and_reply_to_retr
         }
         let mut reply = store.claim(claim(3, REEXECUTE));
         let older_reply = older.claim(claim(3, REEXECUTE));
-        // An older server does not note that a call has ended, so the gateway must look at its own calls.
+        // An older server does not record that an upstream call has ended, so its reply may tell the gateway to check
+        // whether an earlier call is still open.
         if let (Reply::Claimed(claimed), Reply::Claimed(older)) = (&mut reply, &older_reply) {
             claimed.may_meet_open_call |= older.may_meet_open_call;
         }

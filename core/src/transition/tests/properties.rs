@@ -219,8 +219,8 @@ impl Key {
     }
 }
 
-/// Checks that a response replayed to a rejected or fenced execution is the stored one,
-/// and belongs to that execution's request.
+/// Checks that a response replayed to an execution that was refused a claim, or has lost its claim, is the
+/// stored response, and belongs to that execution's request.
 fn check_told(by: u8, before: Option<&Record>, reply: &Reply) {
     let (Reply::NotClaimed(told) | Reply::Fenced(told)) = reply else { return };
     let Verdict::Completed(outcome) = told else { return };

@@ -55,7 +55,7 @@ fn unknown(store: &Store) -> Option<UnknownOutcome> {
     store.the_record().unknown_outcome(store.env.now, store.env.resumed_at)
 }
 
-// --- Close: the service answers "not done" ---
+// --- the `Close` operation: the service answers that an attempt did not take effect ---
 
 #[test]
 fn the_services_not_done_answer_frees_only_a_key_with_an_unknown_outcome() {
@@ -322,7 +322,7 @@ fn the_backoff_between_questions_to_the_service_doubles_up_to_twenty_seconds() {
     assert_eq!(pauses, [1, 1, 2, 4, 16, 20, 20]);
 }
 
-// --- the service answers "done" ---
+// --- the service answers that an attempt took effect ("done") ---
 
 #[test]
 fn the_services_done_answer_holds_a_key_that_its_not_done_answer_had_freed() {
@@ -353,7 +353,7 @@ fn a_done_answer_about_another_request_changes_nothing() {
     assert!(!store.the_record().is_said_done());
 }
 
-// --- warnings against acting on the service's answer ---
+// --- warnings before acting on the service's answer about an unknown outcome ---
 
 #[test]
 fn the_services_answer_ends_the_still_working_warning_unless_a_gateways_call_is_open() {

@@ -65,7 +65,7 @@ fn a_renewal_keeps_a_long_execution_from_expiring() {
     assert_eq!(store.counts.restored, 0);
 }
 
-// --- keys whose clients have no answer ---
+// --- retention of stuck keys, whose clients have no final response ---
 
 /// A key whose only attempt is running.
 fn on_last_attempt() -> (Store, Ticket) {

@@ -110,7 +110,7 @@ fn the_last_executions_are_remembered_in_a_bounded_history() {
     }
 }
 
-// --- the fence never restarts ---
+// --- the fencing token never restarts ---
 
 #[test]
 fn the_fence_keeps_rising_after_a_delete() {
@@ -136,7 +136,7 @@ fn the_fence_rises_where_the_clock_stands_still_or_goes_back() {
     assert_eq!(store.claimed(2, REEXECUTE).fence, Fence(first.fence.0 + 1));
 }
 
-// --- an operator's change needs the fence and revision that the operator saw ---
+// --- an operator's change needs the fencing token and revision that the operator saw ---
 
 #[test]
 fn an_operators_action_is_rejected_if_the_fence_has_changed_since_they_looked() {
@@ -305,7 +305,7 @@ fn an_outage_does_not_shorten_a_lease() {
     assert_eq!(left, Some(store.env.now.plus(LEASE)));
 }
 
-// --- a `Fenced` reply carries the key's current state ---
+// --- the reply to an execution that has lost its claim carries the key's current state ---
 
 #[test]
 fn a_fenced_execution_is_told_the_keys_current_state_like_a_refused_claim() {

@@ -47,7 +47,7 @@ fn a_copy_of_the_running_claim_is_granted_again() {
 
 #[test]
 fn a_double_click_gets_the_first_clicks_response_even_after_another_request() {
-    // The identical request ends two operations before the claim, and each takes a microsecond.
+    // The first click's request ends 2 µs before the second click's claim: two store operations of 1 µs each.
     for (request, age_us, is_replayed) in [(1, 3, true), (1, 2, false), (3, SECOND, false)] {
         let mut store = after_first_request();
         run(&mut store, &of(2, 2));

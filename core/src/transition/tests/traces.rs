@@ -1,5 +1,5 @@
-//! Counterexamples that an exhaustive model found in an earlier design. Each must end correctly
-//! with today's transitions.
+//! Counterexamples that a model checker found in an earlier design. Each must end correctly with today's
+//! transitions.
 
 use super::fixture::*;
 use super::sender::{ClientGets, client_gets, good_until};
@@ -276,7 +276,7 @@ fn a12_an_execution_that_renews_after_it_was_held_is_not_released_without_force(
 }
 
 #[test]
-fn a13_a_key_held_for_a_lost_lease_is_freed_by_the_refusal_that_its_owner_brings() {
+fn a13_a_key_held_for_a_lost_lease_is_freed_when_its_owner_reports_no_effect() {
     let mut store = Store::new();
     let second = store.claimed(2, HOLD);
     store.pass(LEASE);

@@ -94,7 +94,7 @@ impl Lock<'_> {
 /// The inputs for encrypting arbitrary bytes, such as an operator's proposal. Decryption needs the same values.
 #[derive(Clone, Copy, Debug)]
 pub struct BytesLock<'a> {
-    /// The name of the store's entry. The bytes cannot be decrypted under another name.
+    /// The name under which the encrypted bytes are stored. They cannot be decrypted under another name.
     pub identity: &'a Identity,
     /// What the bytes are for. They cannot be decrypted with another purpose.
     pub purpose: &'a str,
@@ -102,7 +102,8 @@ pub struct BytesLock<'a> {
     pub secret: &'a Secret,
 }
 
-/// For compatibility with existing stores, the bytes are wrapped in a response with this status.
+/// For compatibility with existing stores, arbitrary bytes are encrypted as the body of a response with this
+/// status.
 const BYTES_STATUS: u16 = 200;
 
 impl BytesLock<'_> {

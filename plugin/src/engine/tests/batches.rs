@@ -278,7 +278,7 @@ fn a_batch_that_did_not_reach_the_server_is_retried_whole() {
 }
 
 #[test]
-fn a_claim_survives_ten_refusals_by_servers_without_a_store() {
+fn a_claim_is_retried_after_ten_refusals_by_servers_that_lost_their_store() {
     let mut it = Fixture::greeted();
     let stream = it.submit("k1");
     for _ in 0..10 {

@@ -102,7 +102,7 @@ fn a_request_whose_leases_all_arrive_expired_gives_up_and_withdraws_its_claim() 
 }
 
 #[test]
-fn a_claim_granted_after_its_lease_expired_is_withdrawn_without_its_fence() {
+fn a_claim_granted_after_its_lease_expired_is_withdrawn_without_its_fencing_token() {
     let mut it = Fixture::greeted();
     it.submit("k1");
     let late = it.call();

@@ -7,7 +7,7 @@ use super::fixture::{Fixture, LEASE, MS};
 use super::replies::claimed;
 
 #[test]
-fn a_claim_omits_its_redirect_digests_until_the_server_asks() {
+fn a_claim_omits_the_digests_for_recognising_redirects_until_the_server_asks() {
     let mut it = Fixture::greeted();
     it.submit("a");
     let first = it.call();
@@ -29,7 +29,7 @@ fn after_an_older_server_has_refused_a_claim_all_claims_include_their_redirect_d
     it.pass(50 * MS);
     let second = it.call();
     assert_eq!(second.claim().deliveries.len(), 2);
-    // Claims keep their redirect digests even after a newer server has replied.
+    // Claims still include the digests for recognising redirected requests after a newer server has replied.
     it.has_older_server = false;
     it.reply(&second, vec![claimed(&second, LEASE)]);
     it.sent();

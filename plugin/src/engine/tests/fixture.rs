@@ -22,7 +22,7 @@ pub(super) const PATIENCE: u64 = 3 * TIMEOUT;
 pub(super) const LEASE: u64 = 6_000 * MS;
 /// How far the store's clock is ahead of the engine's.
 pub(super) const AHEAD: u64 = 1_000_000_000_000;
-/// Once a call is this old, the engine sends a second call, however few operations are queued.
+/// Once a call to the server is this old, the engine sends a second call, however few operations are queued.
 pub(super) const SECOND_CALL: u64 = 10 * MS;
 /// The tick interval in tests, which is shorter than the usual interval in Envoy.
 const TICK: u64 = 5 * MS;
@@ -47,7 +47,7 @@ pub(super) struct Fixture {
     pub(super) warnings: Vec<String>,
     /// The metric that was reported for each duplicate that waited.
     pub(super) waited: Vec<String>,
-    /// Whether replies come from an older server, which cannot ask for the redirect digests that a claim omits.
+    /// Whether to simulate an older server, which cannot ask for the digests that identify a redirected request.
     pub(super) has_older_server: bool,
     streams: u32,
 }

@@ -27,7 +27,7 @@ enum Step {
 
 #[derive(Clone, Debug)]
 enum StateSays {
-    /// A reply with these kinds of results, and with this skew of the store's clock in µs.
+    /// A server's reply: numbers that select each operation's result, and the skew of the store's clock in µs.
     Results(Vec<u8>, i64),
     Bytes(Vec<u8>),
     Ends(End),

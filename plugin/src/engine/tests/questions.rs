@@ -1,4 +1,4 @@
-//! What clients get under `on_ambiguous: ask`, while the server asks the service.
+//! What clients get under `on_ambiguous: ask`, while the server asks the service if an attempt took effect.
 
 use latchkey_core::http::classify::{ATTEMPTS_HEADER, DETAILS_HEADER};
 use latchkey_core::operation::{Claimed, FailKind, Reply, Verdict};
@@ -34,7 +34,7 @@ fn paid() -> Verdict {
     completed(Outcome::Response(Response::new(201, vec![], b"paid".to_vec())))
 }
 
-/// Sends a retry while the server is asking the service about the key.
+/// Sends a retry while the server is asking the service whether the key's earlier attempt took effect.
 fn retry(it: &mut Fixture) -> u32 {
     let stream = it.submit("k1");
     let claim = it.call();

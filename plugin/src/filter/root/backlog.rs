@@ -1,5 +1,5 @@
-//! A queue of actions on streams and calls to upstreams. Clients control how many arrive at once, so each callback runs
-//! only a limited number.
+//! A queue of commands that act on an HTTP stream or call an upstream. Clients control how many commands arrive
+//! at once, so each callback from Envoy runs only a limited number.
 
 use std::collections::VecDeque;
 
@@ -25,8 +25,8 @@ impl Backlog {
         self.0.push_back(act);
     }
 
-    /// Queues the commands that act on a stream or call an upstream. Returns the others, whose number the engine
-    /// limits.
+    /// Queues the commands that act on an HTTP stream or call an upstream. Returns the other commands, which can
+    /// run at once because the engine already limits their number.
     pub(super) fn take_from(&mut self, mut commands: Vec<Command>) -> Vec<Command> {
         self.0.extend(commands.extract_if(.., |command| is_act(command)));
         commands

@@ -11,7 +11,8 @@ use crate::filter::host::Host;
 /// The key in Envoy's shared data for each worker's count of upstream calls with an extended timeout.
 const NAME: &str = "latchkey-long-calls";
 
-/// Between two ticks, a root context publishes its count of calls only if the count has changed by this much.
+/// Between two ticks, a root context publishes its count of upstream calls with an extended timeout to the
+/// other workers only if the count has changed by this much.
 const STEP: usize = 16;
 
 /// The age at which a count in Envoy's shared data belongs to a dead root context. A live root

@@ -65,9 +65,10 @@ struct StateStream {
     phase: Phase,
     /// When the gRPC stream's current step times out, or when an idle stream gets its next ping.
     until_us: u64,
-    /// From this time on, the stream gets no new calls.
+    /// From this time on, the gRPC stream is not used for new calls to the server.
     retires_at_us: u64,
-    /// Whether a ping has returned. Some proxies stop forwarding a request's body once the response has begun.
+    /// Whether the server has answered a ping on this gRPC stream. Some proxies break streams: they stop forwarding
+    /// a request's body once the response has begun.
     is_proven: bool,
 }
 
@@ -141,7 +142,7 @@ impl StateStreams {
         }
     }
 
-    /// Asks the next tick to open a stream. A call over HTTP has succeeded, so the server is reachable.
+    /// Asks the next tick to open a gRPC stream. A call over HTTP has succeeded, so the server is reachable.
     pub(super) const fn want(&mut self) {
         self.is_wanted = true;
     }
@@ -268,7 +269,7 @@ impl StateStreams {
         }
     }
 
-    /// Whether a stream has opened, and still gets calls.
+    /// Whether any gRPC stream to the server has opened, and still accepts new calls.
     pub(super) fn is_in_use(&self, now_us: u64) -> bool {
         self.open.iter().any(|it| it.gets_calls(now_us))
     }
@@ -320,7 +321,8 @@ impl Phase {
 fn as_http_reply(status: Option<u16>, body: Vec<u8>) -> CallResult {
     // Without this header, the server's error about its store would be mistaken for a local reply of Envoy.
     let mut headers = vec![(SERVICE_TIME_HEADER.to_owned(), Vec::new())];
-    // After a 401, the call can go out again at once: a new connection may have a new certificate.
+    // Mark a 401 as "not applied" too, so that the call is retried without waiting for its deadline: a new
+    // connection may have a new TLS certificate.
     if matches!(status, Some(NOT_APPLIED | 401)) {
         headers.push((NOT_APPLIED_HEADER.to_owned(), Vec::new()));
     }

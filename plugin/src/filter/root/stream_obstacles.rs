@@ -1,4 +1,5 @@
-//! Why a worker gives up its streams to the server for a while, and what all workers of an Envoy share about that.
+//! Why a worker temporarily falls back from gRPC streams to HTTP for its calls to the server, and how it tells
+//! Envoy's other workers.
 
 use std::collections::BTreeMap;
 
@@ -37,7 +38,7 @@ impl Obstacle {
     }
 }
 
-/// Detects when streams may be using up the connections or requests that HTTP calls need.
+/// Detects when gRPC streams may be using up the connections or requests that HTTP calls need.
 ///
 /// A stream counts towards `max_connections` and `max_requests` of its cluster, also while it is idle. With
 /// `max_requests: 2`, the streams of one worker would make every call of the other workers fail. So if a circuit
@@ -48,7 +49,8 @@ impl Obstacle {
 pub(super) struct Shortage {
     name: String,
     seen_version: u32,
-    /// The HTTP calls in flight that began while a stream was open, and when each has used half of its timeout.
+    /// The HTTP calls in flight that began while a gRPC stream was open, and when each counts as slow: after half
+    /// of its timeout.
     slow_at_us: BTreeMap<u32, u64>,
 }
 
@@ -58,7 +60,7 @@ impl Shortage {
         Self { name, seen_version: 0, slow_at_us: BTreeMap::new() }
     }
 
-    /// Watches an HTTP call, which may be waiting for the connection that a stream holds.
+    /// Starts timing an HTTP call to the server. A slow call may be waiting for a connection held by a gRPC stream.
     pub(super) fn watch(&mut self, host: &dyn Host, token: u32, timeout_ms: u32) {
         let half_us = u64::from(timeout_ms).saturating_mul(500);
         self.slow_at_us.insert(token, host.now_us().saturating_add(half_us));
@@ -68,7 +70,8 @@ impl Shortage {
         self.slow_at_us.remove(&token);
     }
 
-    /// Tells all workers that Envoy has rejected a call. A concurrent write by another worker has the same effect.
+    /// Tells all workers that Envoy has rejected an HTTP call to the server, by bumping a shared value's version.
+    /// A concurrent write by another worker has the same effect.
     pub(super) fn announce(&self, host: &dyn Host) {
         let (_, version) = host.shared_data(&self.name);
         host.set_shared_data(&self.name, b"1", version);
@@ -87,7 +90,7 @@ impl Shortage {
         is_slow || was_rejected
     }
 
-    /// Discards earlier rejections and slow calls, so that they are not blamed on the next stream.
+    /// Forgets earlier HTTP calls that were slow or rejected by Envoy, so that the next gRPC stream is not blamed.
     pub(super) fn skip_news(&mut self, host: &dyn Host) {
         self.slow_at_us.clear();
         self.seen_version = host.shared_data(&self.name).1;

@@ -23,7 +23,8 @@ pub(super) struct Choosing {
     rule: usize,
     /// The size of the body in Envoy's buffer.
     pub(super) buffered: usize,
-    /// A copy of the body, if all rules that may match are in observe mode, so that Envoy does not buffer it.
+    /// A copy of the request body. Set if all rules that may match are in observe mode, because Envoy then does not
+    /// buffer the body.
     passed: Option<Copied>,
 }
 

@@ -89,7 +89,8 @@ impl Stream {
     /// is unknown, unless the service is known to have finished the response.
     pub(super) fn cut_short(&self, sent: Sent, mut answer: Response) -> Input {
         let details = self.details();
-        // If only the client hung up, the status counts: a service that sent `Content-Length` had its whole response.
+        // If the client hung up, the response's status still decides the outcome, provided that the service sent
+        // `Content-Length`: that shows that it had already produced the whole response.
         let has_only_client_left = answer.length().is_some() && is_ended_by_client(&details);
         // The response may have ended unseen: when a paused body continues, trailers that Envoy
         // already has skip this filter (`commonContinue`).

@@ -89,7 +89,7 @@ fn plan_with(config: &Config, headers: &Headers, attributes: &dyn Attributes) ->
     *plan
 }
 
-/// Attributes by their paths, joined with slashes.
+/// Fake Envoy request attributes, as pairs of a slash-separated path and a value.
 struct Known(&'static [(&'static str, &'static [u8])]);
 
 impl Attributes for Known {

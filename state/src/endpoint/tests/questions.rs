@@ -79,7 +79,7 @@ async fn on_ambiguous_ask_behaves_as_hold_without_a_service_url_whose_answers_de
 }
 
 #[tokio::test]
-async fn the_service_is_asked_about_a_held_key_once_its_url_is_configured() {
+async fn the_service_is_asked_about_an_earlier_unknown_outcome_once_its_url_is_configured() {
     let bench = server(&[], &[]).await;
     hold_key(&bench).await;
     let mut asked_rules = AskedRules::default();

@@ -31,7 +31,7 @@ impl Filter {
         Ok(filter)
     }
 
-    /// Sends a message that says it has `length` bytes after its kind, in pieces of three bytes.
+    /// Sends a stream message in chunks of three bytes. Its prefix declares `length` bytes after the `kind` byte.
     fn send(&self, kind: u8, length: usize, body: &[u8]) {
         let length = u32::try_from(length + 1).unwrap().to_be_bytes();
         for piece in [&[0][..], &length, &[kind], body].concat().chunks(3) {

@@ -11,7 +11,7 @@ use latchkey_core::wire::{FirstRecord, Message as _};
 
 pub(super) type Fields = BTreeMap<String, Vec<u8>>;
 
-/// `None` if the record is damaged.
+/// Parses a key's record in the first release's format. `None` if the record is damaged.
 pub(super) fn read(fields: &Fields) -> Option<FirstRecord> {
     let text = |name| str::from_utf8(fields.get(name)?).ok();
     let ["1", letter, execution, fence, attempt, sent, revision, changed_at, rest] =

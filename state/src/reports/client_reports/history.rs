@@ -9,10 +9,11 @@ use serde::{Deserialize, Serialize};
 use crate::statistics::{ResultCount, Statistic, Who, seconds};
 use crate::tables::buffered::Mergeable;
 
-/// How many days are kept, with today.
+/// How many days of a client's request outcomes are kept, including today.
 pub const HISTORY_DAYS: u64 = 90;
 
-/// How long an idle client without rejections is kept. Each user of an app can be a client.
+/// How long the request history of an idle client without rejections is kept. Short, since each user of an app
+/// can be a separate client.
 pub const IDLE_DAYS: u64 = 3;
 
 /// The most namespaces in which request outcomes are kept for one client name.
@@ -28,7 +29,7 @@ const EXAMPLES_MAX: usize = 5;
 pub struct History {
     /// The request counts of each UTC day, by the day's number since the Unix epoch.
     pub days: BTreeMap<u64, BTreeMap<usize, u64>>,
-    /// For each reason, the keys with the most rejections among the latest ones.
+    /// For each reason of rejection, the recent keys that were rejected most often.
     pub examples: BTreeMap<usize, Vec<Example>>,
 }
 
@@ -150,7 +151,7 @@ impl History {
         let examples = self.examples.entry(reason).or_default();
         let earlier = examples.extract_if(.., |it| it.identity == example.identity);
         example.count += earlier.map(|it| it.count).sum::<u64>();
-        // Always keep the newest key, so that its count can grow.
+        // Always make room for the newest key among the examples, so that its count of rejections can grow.
         examples.truncate(EXAMPLES_MAX - 1);
         examples.insert(0, example);
         examples.sort_by_key(|it| Reverse((it.last_at_us / DAY_US, it.count)));

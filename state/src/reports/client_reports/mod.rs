@@ -21,7 +21,8 @@ const HISTORY_US: u64 = HISTORY_DAYS * DAY_US;
 pub struct ClientReports {
     clients: Buffered<Histories>,
     strangers_clients: Allowances,
-    /// Limits the clients in gateways' error reports. A request that is rejected without a claim can name any client.
+    /// Limits how many distinct clients are tracked from gateways' error reports. A request that is rejected
+    /// without a claim can carry any client name.
     rejected_clients: Allowances,
 }
 
@@ -56,7 +57,8 @@ impl ClientReports {
         let client = who.client.as_bytes();
         match who.strangers {
             Some(_) => self.strangers_clients.admit(share, client, KEYS_MAX_DEFAULT, now),
-            // Only a claim says whether its sender is authenticated. So skip the outcomes of clients over the quota.
+            // Only claims say whether the sender is authenticated. So skip any other operation if the quota for
+            // unauthenticated clients has no room for its client.
             None => !self.strangers_clients.excludes(share, client, KEYS_MAX_DEFAULT),
         }
     }

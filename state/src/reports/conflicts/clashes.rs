@@ -17,7 +17,7 @@ use crate::tables::buffered::Mergeable;
 /// microseconds.
 pub const CLASHES_MAX: usize = 512;
 
-/// A key stays as long as the statistics that count its rejections.
+/// A key stays in the list of recent conflicts as long as the statistics that count its rejections are kept.
 const KEPT_US: u64 = Width::Minute.kept_s() * SECOND_US;
 
 /// A key that was rejected recently.

@@ -52,8 +52,8 @@ impl Conflicts {
         lifetime_us: u64,
     ) -> bool {
         let Some(strangers) = who.strangers else { return true };
-        // Exempt a stuck key whose sender may be authenticated from the quota: the key is never evicted, and operators
-        // need to know whether its client waits.
+        // The quota for unauthenticated senders exempts a stuck key if its sender might be authenticated: that key is
+        // never evicted, and operators need to know whether its client waits.
         let is_stuck = matches!(what, Statistic::Held | Statistic::Asking | Statistic::Exhausted);
         let stays = !strangers.is_certain && is_stuck;
         let share = Share { namespace: &who.namespace, rule: &who.rule, lifetime_us };

@@ -47,7 +47,8 @@ pub(super) async fn note(
     }
     let (names, groups): (Vec<_>, Vec<_>) = by_content.into_iter().unzip();
     let table = Table::<RecentRequest>::new(driver.side_data(), Collection::Observed);
-    // Count a match only after its compare-and-swap succeeds: another report can replace the stored request any time.
+    // Count a likely retry only after the compare-and-swap succeeds: another gateway's report can replace the
+    // stored request that it was compared with.
     let comparing = table.update_all(&names, |place, mut latest, _| {
         let mut found = Vec::new();
         for (observation, request) in &groups[place] {

@@ -1,4 +1,4 @@
-//! A bounded list of the last day's entries, to which all servers add.
+//! A bounded list of the last day's findings of observe mode, to which all servers add.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -10,10 +10,10 @@ use serde::{Deserialize, Serialize};
 use crate::statistics::Width;
 use crate::tables::buffered::Mergeable;
 
-/// An entry stays as long as the statistics that count it.
+/// A finding of observe mode is kept as long as the statistics that count it.
 const KEPT_US: u64 = Width::Minute.kept_s() * SECOND_US;
 
-/// The most entries in a list: a few screens of them. A full list evicts its oldest entry.
+/// The most findings of observe mode in one list: a few screens of them. A full list evicts its oldest finding.
 pub const LISTED_MAX: usize = 512;
 
 /// An entry of a [`LatestList`].
@@ -21,10 +21,10 @@ pub(super) trait ListEntry: Clone + Serialize + DeserializeOwned {
     /// The list's [`Mergeable::KIND`].
     const KIND: &str;
 
-    /// When the entry was last reported, in µs.
+    /// When this finding of observe mode was last reported, in µs.
     fn last_at_us(&self) -> u64;
 
-    /// Combines this entry with a `later` report under the same key.
+    /// Combines this finding of observe mode with a `later` occurrence of the same finding.
     fn merged_with(self, later: Self) -> Self;
 
     /// Whether a full list evicts this entry even before older entries.
@@ -33,7 +33,7 @@ pub(super) trait ListEntry: Clone + Serialize + DeserializeOwned {
     }
 }
 
-/// Up to [`LISTED_MAX`] entries, by key.
+/// Up to [`LISTED_MAX`] of the latest findings of observe mode, each under a unique string.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct LatestList<T>(BTreeMap<String, T>);
 

@@ -53,10 +53,11 @@ pub struct Listed {
     pub resent: bool,
     /// How often this finding occurred.
     pub count: u64,
-    /// How many occurrences to subtract from `count`, because a later report has corrected the prediction.
+    /// How much to subtract from `count`, because a gateway's later report has corrected observe mode's prediction.
     #[serde(default)]
     pub(super) withdrawn: u64,
-    /// What the client would have got: an error's code, or `replay`. Empty if it would have run, or that is unknown.
+    /// What the client would have got in enforce mode: an error's code, or `replay`. Empty if the request would
+    /// have run, or if that is unknown.
     #[serde(default)]
     pub code: String,
     /// When this finding last occurred, in µs.
@@ -84,7 +85,7 @@ impl Listed {
         }
     }
 
-    /// An entry that cancels this finding's count when the two are merged.
+    /// A negative copy of this finding of observe mode: merging the two cancels the finding's count.
     pub(super) fn withdrawal(self) -> Self {
         Self { count: 0, withdrawn: self.count, ..self }
     }
@@ -156,7 +157,8 @@ impl ListEntry for Listed {
         Self { count, withdrawn, ..if later.count > 0 { later } else { self } }
     }
 
-    /// Rejections are evicted first: clients can cause them on any number of paths, and they must not evict duplicates.
+    /// The list of observe mode's findings evicts rejections first: clients can cause them on any number of paths,
+    /// and they must not evict duplicates.
     fn is_low_priority(&self) -> bool {
         self.what == What::Rejected
     }

@@ -57,7 +57,7 @@ impl ListEntry for ListedOrder {
     }
 
     fn merged_with(self, later: Self) -> Self {
-        // Servers write in any order, and the entry with more payments is the more recent one.
+        // Servers' writes arrive in any sequence, so treat the order's summary with more payments as the newer one.
         if self.payments > later.payments { self } else { later }
     }
 }

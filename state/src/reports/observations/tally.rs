@@ -48,8 +48,8 @@ pub(super) struct Tally<'a> {
 }
 
 impl Tally<'_> {
-    /// Counts the findings that need no record: rejections and Envoy's own retries. `named` is the request's identity
-    /// and subject, if it has a record.
+    /// Counts the findings of observe mode that need no key record: rejections and Envoy's own retries. `named` has
+    /// the key's identity and the request's details, if the request has a record.
     pub(super) fn add_observation(
         &mut self,
         observation: &Observation,
@@ -89,7 +89,8 @@ impl Tally<'_> {
         );
     }
 
-    /// Counts and lists what enforcing would have done with the requests just stored in the record of `identity`.
+    /// Adds to the statistics and findings what enforce mode would have done with the observed requests that were
+    /// just stored in the record of `identity`.
     pub(super) fn add_noted(
         &mut self,
         identity: Identity,
@@ -167,12 +168,13 @@ impl Tally<'_> {
         Listed::new(what, &observation.subject(self.namespace), self.now)
     }
 
-    /// The list entries that show what enforcing would have done with a request, each with the name of its list.
+    /// The findings that show what enforce mode would have done with a request, each with the name of the list of
+    /// findings that it belongs in.
     fn entries(&self, forecast: &Forecast) -> Vec<(&'static [u8], Listed)> {
         let Forecast { subject, cannot_tell, finding, .. } = forecast;
         let mut entries =
             Vec::from_iter(cannot_tell.map(|reason| (CANNOT_TELL, self.unknown(subject, reason))));
-        // If enforcing would stop a request that has no other finding, the request is a duplicate.
+        // If enforce mode would stop the request and no other finding applies, report it as a prevented duplicate.
         if let Some(finding) = finding.or(code(forecast).map(|_| Finding::Prevented)) {
             let (code, other_request_id) = (
                 code(forecast).unwrap_or_default().to_owned(),
@@ -230,7 +232,8 @@ impl Tally<'_> {
             rule,
             client,
             label,
-            // The service got the client's key. Store it only for orders: other keys can decrypt responses.
+            // In observe mode, the upstream got the client's own key. Store that key only if it belongs to an order:
+            // any other key can decrypt its stored response.
             upstream_key: order.map(|_| key).unwrap_or_default(),
             request_id,
             created_at_us: created_at.0,

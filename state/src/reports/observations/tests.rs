@@ -25,7 +25,8 @@ fn run(address: u8, redirects: bool) -> Observation {
     }
 }
 
-/// Reports `first`, and then each of `at_once` in a report of its own. Returns how often each finding is listed.
+/// Reports the observed request `first`, and then those in `at_once` concurrently. Returns the count of each
+/// kind of finding of observe mode.
 async fn findings(first: Observation, at_once: Vec<Observation>) -> BTreeMap<Statistic, u64> {
     let (store, driver) =
         Faulty::empty(&StoreClock::manual(StoreTime(1_800_000_000_000_000))).await;

@@ -20,13 +20,13 @@ use crate::StoreError;
 use crate::stores::network::{IF_FAR, TimeLimit, keep_renewing};
 use crate::stores::risks::{Risks, StoreRisk};
 
-/// How long requests fail at once after a connection failed.
+/// After connecting has failed, requests fail fast for this long.
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// How long connecting may take. It continues after the request that needs it has failed.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How much longer than its caller a connection waits for an answer, before it is replaced.
+/// How long a connection still waits for Postgres after its caller has timed out, before it is replaced.
 const GRACE: Duration = Duration::from_secs(1);
 
 /// For this long after a lock timeout, other requests that time out report the same lock.
@@ -67,7 +67,7 @@ struct State {
 // === impl Connections ===
 
 impl Connections {
-    /// Connects and prepares the schema. Also returns the risks that failed connection renewals report.
+    /// Connects and prepares the schema. Also returns the warnings that are raised if periodic reconnects fail.
     pub(super) async fn open(settings: Settings) -> Result<(Self, Arc<Risks>), StoreError> {
         let settings = Arc::new(settings);
         let primary = Primary::follow(&settings).await;
@@ -94,7 +94,7 @@ impl Connections {
         Ok((Self(inner), risks))
     }
 
-    /// The risks found in the primary's settings.
+    /// The ways in which the Postgres primary's settings could lose commits.
     pub(super) fn risks(&self) -> Vec<StoreRisk> {
         self.0.settings.risks.list()
     }
@@ -108,7 +108,7 @@ impl Connections {
         self.0.settings.timeout.get() * 3 / 4
     }
 
-    /// The lowest recent latency.
+    /// The lowest latency of the recent requests to Postgres.
     pub(super) fn round_trip(&self) -> Duration {
         self.0.state().pool.round_trip()
     }

@@ -50,7 +50,7 @@ struct Warning {
     at: Instant,
 }
 
-/// Who has a snapshot open.
+/// The session, replication slot or prepared transaction that keeps a Postgres snapshot open.
 #[derive(Debug, PartialEq, Eq)]
 struct Holder {
     pid: Option<i32>,
@@ -67,7 +67,8 @@ struct Snapshot {
 }
 
 impl Holder {
-    /// The statement that ends this holder's snapshot. Only a session has a process to end.
+    /// The SQL statement that releases the Postgres snapshot of this session, replication slot or prepared
+    /// transaction. Only a session has a process to terminate.
     fn remedy(&self) -> &'static str {
         match self.pid {
             None if self.application.starts_with("prepared") => "ROLLBACK PREPARED 'NAME'",

@@ -20,8 +20,8 @@ use crate::{Collection, StoreError, SwapResult, Swapped, Value, Version, Write};
 ///
 /// * The `DELETE` changes nothing. It fails wherever a write would: on a standby, in a database that
 ///   is read-only, and behind a lock on the table.
-/// * An old snapshot also keeps all versions of a row that changes often, such as the stamp. The index
-///   has them in the order of their places, and new versions get later places. So a backward scan meets
+/// * An old snapshot also keeps all versions of a row that changes often, such as the last write time. The index
+///   has them in physical order, and new versions lie later in the table. So a backward scan meets
 ///   the current version first. With `=` instead of two bounds, the planner would scan forward.
 pub(super) fn script(
     schema: &str,

@@ -21,7 +21,8 @@ use crate::{Collection, StoreError};
 /// For how long a kind of scan counts as slow. Lists have pages, so one quick scan proves nothing.
 const SLOW_REMEMBERED: Duration = Duration::from_secs(300);
 
-/// How often a slow expiry scan restarts from the beginning. A restore can add entries in the skipped range.
+/// How often a slow expiry scan restarts from the beginning, instead of skipping the range that it has deleted.
+/// Restoring a backup can add entries in that range.
 const EXPIRY_RESTART_INTERVAL: Duration = Duration::from_secs(60);
 
 /// A kind of scan.

@@ -87,8 +87,9 @@ impl Connection {
         talk: impl Future<Output = Result<T, StoreError>>,
     ) -> Result<T, StoreError> {
         timeout_at(deadline, talk).await.unwrap_or_else(|_| {
-            // Drop the connection only after a full timeout of silence. A caller that waited for it has little time
-            // left. If such callers dropped connections, each reconnect would cause the next one.
+            // Drop the connection only if Redis has been silent for a full timeout. A caller that had to wait
+            // for a reconnect times out sooner. If that dropped the connection, each reconnect would cause
+            // another.
             if self.silent_since.lock().elapsed() >= self.settings.timeout.get() {
                 self.fail();
             }

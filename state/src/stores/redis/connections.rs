@@ -57,7 +57,7 @@ impl<K: Clone + Eq + Hash> Connections<K> {
         made.filter(|connection| connection.works()).collect()
     }
 
-    /// The connection for `key`, made by `connect` unless one works.
+    /// The cached connection for `key`. Calls `connect` if the cache has no working connection.
     pub(super) async fn get<F: Future<Output = Connected> + Send + 'static>(
         &self,
         key: K,

@@ -208,7 +208,7 @@ impl Masters {
             })
         };
         let reply = master.until(self.deadline(), check).await?;
-        // Measure the connection's silence from now, because callers could not use it earlier.
+        // Restart the timer that drops an unresponsive connection, because callers could not use it until now.
         master.heard();
         let forbidden = |result: &Value| {
             let Value::ServerError(error) = result else { return None };

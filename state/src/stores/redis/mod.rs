@@ -48,7 +48,7 @@ pub struct RedisStore {
 /// A page of statistics with more entries than this is read over the connections for large requests.
 const SMALL_PAGE: usize = 32;
 
-/// The results of one group of shards, with the indexes of their writes and extra entries in the batch.
+/// The write results and the successful dependent inserts of one group of shards, by their index in the batch.
 struct GroupAnswers {
     results: Vec<(usize, Result<SwapResult, StoreError>)>,
     made_additions: Vec<usize>,
@@ -257,6 +257,7 @@ impl Store for RedisStore {
         for info in nodes.into_values() {
             let number = |name| policy::field(info, name).and_then(|it| it.parse::<u64>().ok());
             let used = number("used_memory").ok_or_else(script::unexpected)?;
+            // Redis does not count some buffers towards `maxmemory`:
             // https://redis.io/docs/latest/develop/reference/eviction/
             let counted = used.saturating_sub(number("mem_not_counted_for_evict").unwrap_or(0));
             let limit =

@@ -52,8 +52,8 @@ impl Call {
         call
     }
 
-    /// Appends the extra entries to create if their writes succeed. Each comes with the index of its
-    /// write in this call.
+    /// Adds dependent inserts to the Lua script call. Each comes with the index of a write in this call, and runs
+    /// only if that write succeeds.
     pub(super) fn with_additions(mut self, additions: &[(usize, &Addition)]) -> Self {
         if additions.is_empty() {
             return self;

@@ -33,7 +33,7 @@ pub(super) struct Settings {
 /// How to find a master.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Topology {
-    /// There is one server.
+    /// A standalone Redis server, without Sentinels or a cluster.
     Server,
     /// Sentinels know the master of this name.
     Sentinel(String),

@@ -32,7 +32,8 @@ pub(super) struct StepLock(Arc<Mutex<()>>);
 /// How far the background integrity check has come.
 struct Position {
     checked_id: i64,
-    /// The last id to check. Later entries were added since the check began, perhaps faster than it can read them.
+    /// The last row id that the integrity check reads. Later rows were added since the check began, perhaps
+    /// faster than it can read them.
     last_id: Option<i64>,
 }
 
@@ -116,7 +117,8 @@ fn run(
     }
 }
 
-/// Checks the next entries. The look-ups share the transaction of the running `SELECT`, so writes cannot confuse them.
+/// Checks the next SQLite rows against their indexes. The index look-ups share the transaction of the running
+/// `SELECT`, so concurrent writes cannot look like damage.
 fn step(connection: &Connection, position: &mut Position) -> rusqlite::Result<Progress> {
     let started = Instant::now();
     let last_id = match position.last_id {

@@ -17,7 +17,7 @@ const CHECK_WAIT: Duration = Duration::from_secs(2);
 /// For this long after another connection has written, a change of the file may be that connection's checkpoint.
 const SHARED_FOR: Duration = Duration::from_secs(30);
 
-/// The first damage that was found in a file.
+/// Remembers the first corruption that was found in a SQLite file.
 #[derive(Clone, Debug)]
 pub(super) struct Damage {
     path: PathBuf,
@@ -76,7 +76,7 @@ impl Damage {
         Ok(())
     }
 
-    /// Makes the next server check the file thoroughly before it serves.
+    /// Makes the next server that starts run a full integrity check of the SQLite file before it serves.
     pub(super) fn suspect(&self) {
         Trust::revoke(&self.path);
     }
@@ -112,8 +112,8 @@ impl Overwrites {
         Self { file, names, folder, data_version, shared_at: None, check: None }
     }
 
-    /// Checks the SQLite file if it has changed since [`Self::after_write`], and no other connection explains
-    /// that.
+    /// Checks the SQLite file for damage if it has changed since [`Self::after_write`], unless a write by another
+    /// connection explains the change.
     pub(super) fn before_write(&mut self, connection: &Connection, damage: &Damage) {
         if let Some(name) = self.removed() {
             damage.note(&format!("another program has removed or replaced {}", name.display()));

@@ -3,7 +3,7 @@
 //! One thread writes. Waiting compare-and-swaps share one transaction and one flush to the disk, and get their results
 //! after it. Lists use a second connection, so they do not block writes.
 //!
-//! A server checks the whole file before it serves, unless the file is large and `trust` has no reason to doubt it.
+//! A server checks the whole file before it serves, unless the file is large and an earlier check is valid (`trust`).
 //! Then `background_check` looks for damage while the server serves.
 
 mod background_check;

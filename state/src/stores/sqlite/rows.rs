@@ -11,7 +11,7 @@ pub(super) struct Rows<'a> {
     pub(super) has_small_pages: bool,
 }
 
-/// An entry's row, without its value.
+/// The id, version and expiry time of a store entry's SQLite row.
 #[derive(Clone, Copy)]
 pub(super) struct FoundRow {
     id: i64,

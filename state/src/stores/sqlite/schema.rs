@@ -153,7 +153,8 @@ pub(super) fn open_to_read(path: &Path) -> Result<Connection, StoreError> {
     }
 }
 
-/// With `keep`, SQLite does not checkpoint on close. The WAL of another file would corrupt a restored backup.
+/// With `keep`, SQLite does not checkpoint on close. If a backup was copied over the database file, a
+/// checkpoint of the old file's WAL would corrupt that backup.
 pub(super) fn keep_log(connection: &Connection, keep: bool) -> rusqlite::Result<()> {
     connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, keep).map(drop)
 }

@@ -1,14 +1,14 @@
 //! Records across restarts that the SQLite file has passed its integrity check, and that only Latchkey has changed it
 //! since.
 //!
-//! A note next to the file, such as `state.sqlite-checked`, says one of three things:
+//! A marker file next to it, such as `state.sqlite-checked`, says one of three things:
 //!
-//! * **Open.** This counts only while a process holds a shared lock on the note, so a crash ends it.
-//! * **Closed**, with the file's inode, size and time. This counts only while the file still has them, and has no log.
+//! * **Open.** This counts only while a process holds a shared lock on the marker, so a crash ends it.
+//! * **Closed**, with the file's inode, size and time. This counts only while the file still has them, and has no WAL.
 //! * **Doubted.** Somebody has found damage, or could not finish looking for it. The next check must also compare the
 //!   indexes, because SQLite's quick check passes a file whose index lacks keys.
 //!
-//! Only a server that has checked the file creates the note. Commands and later servers pass it on.
+//! Only a server that has checked the file creates the marker. CLI commands and later servers update it.
 //! If anything here fails, the next server checks the whole file before it serves.
 
 use std::fs::{File, OpenOptions, metadata};
@@ -74,8 +74,9 @@ impl Trust {
         Self::hold(store, note)
     }
 
-    /// Makes the next server check the file thoroughly before it serves. Running processes only have the unlinked
-    /// `-checked` file open, so they cannot undo this. A file that no server has used, such as a backup, gets none.
+    /// Makes the next server run a full integrity check of the SQLite file, by replacing its `-checked` marker
+    /// file. Running processes only have the unlinked marker open, so they cannot undo this. A SQLite file that
+    /// no server has used, such as a backup, gets no marker.
     pub(super) fn revoke(store: &Path) {
         let path = next_to(store, NOTE_SUFFIX);
         if Self::is_revoked(store) || std::fs::remove_file(&path).is_err() {

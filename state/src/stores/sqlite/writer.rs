@@ -38,7 +38,7 @@ pub(super) enum Job {
     DropExpired(usize, Waiting<usize>),
 }
 
-/// The result of a job, which counts once the transaction is committed.
+/// The result of a job of the SQLite writer thread. It is valid only once the transaction is committed.
 enum Done {
     Swap { swapped: Vec<Swapped>, added: Vec<bool> },
     DropExpired(usize),

@@ -9,7 +9,7 @@ use crate::support::{EVER, name, put, value};
 
 #[tokio::test]
 async fn inserts_that_depend_on_a_compare_and_swap_are_sent_without_waiting_for_its_answer() {
-    // A relay that holds back Postgres' answer to the compare-and-swap until the client has sent the extra entries.
+    // A proxy that delays Postgres' answer to the compare-and-swap until the client sends the dependent inserts.
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
     tokio::spawn(async move {

@@ -75,7 +75,8 @@ pub(super) fn has_path_parts(field: &Field<'_>, rule: &Rule) {
             let Part::Path(name) = part else { continue };
             let has_it = |path: &&PathMatch| matches!(path, PathMatch::Regex(pattern) if pattern.has_group(name));
             let count = rule.matches.paths.iter().filter(has_it).count();
-            // One path with the parameter is enough if it is only for `label`, `previous` or a key with a fallback.
+            // The path parameter need only be in one of the rule's paths if it is read for `label`, for `previous`, or
+            // for a key that has `key.fallback`.
             let is_optional =
                 matches!(place, "label" | "previous") || place == key && rule.key.forms.len() > 1;
             if count == 0 || count < rule.matches.paths.len() && !is_optional {

@@ -52,7 +52,8 @@ pub(super) fn rule(field: &Field<'_>, raw: raw::Rule, mode: RuleMode, namespace:
     let fingerprints = fingerprints(&field.at("fingerprint"), raw.fingerprint, &key);
     let stranger_keys_max = raw.stranger_keys_max.unwrap_or(KEYS_MAX_DEFAULT);
     field.at("stranger_keys_max").range(stranger_keys_max, 1, KEYS_MAX_LIMIT);
-    // Include the profiles in `previous`: their stored fingerprints only match with their account headers.
+    // Include the API profiles of the rule's earlier settings (`previous`): fingerprints that were stored under
+    // them only match with their account headers, such as `Stripe-Account`.
     let profiles = raw.profile.into_iter().chain(raw.previous.iter().filter_map(|it| it.profile));
     let account_headers = profiles.map(Profile::account_headers).find(|it| !it.is_empty());
     if raw.orders.is_some() && raw.once_per.is_none() {
@@ -164,7 +165,8 @@ fn time_to_ask(field: &Field<'_>, rule: &Rule) {
         Execute::Detached { listen_ms, .. } => u64::from(listen_ms) * 1_000,
         Execute::Attached => 0,
     };
-    // Allow the time for which the server asks the service, and as long again to tell clients to stop retrying.
+    // Keep the key while the server asks the upstream about its unknown outcome, and as long again to tell
+    // clients to stop retrying.
     let needed_s = (listen_us + 2 * PATIENCE_US).div_ceil(1_000_000);
     let held_ttl_s = rule.terms.held_ttl_us / 1_000_000;
     if held_ttl_s < needed_s {

@@ -63,14 +63,16 @@ pub(in crate::config::validate) fn keeps_promise(field: &Field<'_>, rule: &Rule)
              number can block that order. Name each client, or make the numbers unguessable and set this to `false`",
         );
     }
-    // Halve the limit of `previous`, because each order is looked up both with and without the `orders` name.
+    // Allow only half as many earlier settings in `previous`, because each takes two lookups of an order: with and
+    // without the name of the rule's set of orders (`orders`).
     if once_per.orders.is_some() {
         field.at("previous").at_most(rule.previous.len(), PREVIOUS_MAX / 2);
     }
 }
 
-/// Requires `orders` if several rules have `once_per`. No default is safe: shared orders would
-/// block refunds, and separate orders would let card and wallet both pay.
+/// If several rules have `once_per`, each must name its set of orders in `orders`. No default is safe: in a
+/// shared set, a payment would block its refund. With separate sets, a card rule and a wallet rule could both
+/// pay one order.
 pub(in crate::config::validate) fn say_who_shares(list: &Field<'_>, rules: &[Rule]) {
     if rules.iter().filter(|rule| rule.once_per.is_some()).count() < 2 {
         return;

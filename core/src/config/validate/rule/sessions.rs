@@ -1,4 +1,5 @@
-//! Checks `one_at_a_time`, and rejects each setting that has no meaning for a session.
+//! Validates `one_at_a_time`, which runs a customer session's requests one after another, and rejects each
+//! setting that does not apply to it.
 
 use super::Field;
 use crate::budget::Budget;

@@ -1,4 +1,4 @@
-//! The actions that can happen next in a state of the model.
+//! The actions that can happen next in a state of the model checker.
 
 use super::Config;
 use super::actors::driver::{Answer, At};
@@ -23,7 +23,7 @@ pub(super) enum Action {
     UpstreamEnds(u8, End),
     ServerAssumes(At, Expected, i8),
     ServerReads(At, Clock, Answer),
-    /// A server says by its own clock that an operation came too late.
+    /// A server rejects an operation as past its deadline, by its own clock instead of the store's.
     ServerSaysVoid(At),
     WriteArrives(At, Answer),
     /// The network repeats a message.
@@ -52,7 +52,7 @@ pub(super) enum Action {
 const ENDS: [End; 5] = [End::Success, End::Declined, End::Refused, End::NeverSent, End::Ambiguous];
 
 impl Config {
-    /// Everything that can happen in `world`.
+    /// Adds every action that can happen next in the state `world` to `into`.
     pub(super) fn actions(&self, world: &World, into: &mut Vec<Action>) {
         into.clear();
         for number in 0..self.executions.len() {
@@ -237,7 +237,7 @@ impl Config {
         }
     }
 
-    /// The clocks by which a server may decide about a record that the store has just returned.
+    /// Calls `each` with every clock reading that a server may use for a record that the store has just returned.
     fn clocks(&self, world: &World, mut each: impl FnMut(Clock)) {
         let (behind, ahead) = if self.keeps(ServerSafeguard::ClockOfAnswer) {
             (0, 0)

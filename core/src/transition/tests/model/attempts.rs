@@ -1,8 +1,9 @@
-//! Packs a record's attempts into a compact form without fences and times, and unpacks them.
+//! Packs a record's attempts for the model checker, without fencing tokens and times, and unpacks them.
 //!
-//! The transitions only ask whether two attempts' fences are equal, so an attempt is named by its execution.
-//! Its times are always long ago. A gateway's wait for a late response is then over, although the response may still
-//! come, and so are the five minutes in which the service may still work. Both only forbid steps, so no run is lost.
+//! The transitions only compare attempts' tokens for equality, so an attempt is identified by its execution.
+//! Unpacked times are always long ago. Two waits are then over: a gateway's wait for a late response, which may
+//! still come, and the five minutes in which the service may still work. These waits only forbid steps, so the
+//! search misses no behaviour.
 
 use super::execution::Execution;
 use super::time::PackedFence;
@@ -13,7 +14,8 @@ use crate::time::StoreTime;
 
 const LONG_AGO: StoreTime = StoreTime(0);
 
-/// The first placeholder fence. No claim gets a fence this high within the clock's first tick.
+/// The first dummy fencing token, for attempts whose token is unknown. Real tokens are timestamps, and no claim
+/// gets one this high within the clock's first tick.
 const UNUSED_FENCES: u64 = 100;
 
 /// The attempt of each execution, if the record has an entry for it.
@@ -36,11 +38,11 @@ enum PackedCall {
     Ended,
 }
 
-/// The fence that stands for each execution's attempt in an unpacked record.
+/// The fencing token that stands for each execution's attempt in an unpacked record.
 pub(super) type Fences = [Fence; EXECUTIONS];
 
-/// The fence of each execution's attempt. An earlier attempt has the fence that its execution reports,
-/// or an unused placeholder if the execution knows none.
+/// The fencing token of each execution's attempt. An earlier attempt has the fencing token that its execution
+/// reports, or an unused placeholder if the execution knows none.
 pub(super) fn fences(
     owner: u8,
     fence: PackedFence,
@@ -68,8 +70,8 @@ impl PackedAttempts {
             };
             let Some(execution) = execution else { continue };
             let call = match attempt.call {
-                // Treat an earlier attempt that may still run as unreported: a further report
-                // can only say the same, or say how the attempt has ended.
+                // Treat an earlier attempt that may still run as if its gateway had not reported yet: a further report
+                // can only repeat that the attempt may still run, or say how it has ended.
                 _ if !is_latest && attempt.fate == Fate::MayRun => PackedCall::Unreported,
                 Call::Unreported => PackedCall::Unreported,
                 Call::Open { .. } => PackedCall::Open,
@@ -110,8 +112,8 @@ impl PackedAttempts {
         self.0.iter().flatten().any(|attempt| attempt.is_said_done)
     }
 
-    /// `execution` reports nothing more, so keep its attempt only if it affects whether the key counts as paid.
-    /// An unknown attempt affects that only after a decline.
+    /// `execution` sends no more reports, so keep its attempt only if it affects whether the key counts as paid. An
+    /// attempt with an unknown outcome matters only if the service can decline.
     pub(super) fn end_reports(&mut self, execution: usize, has_declines: bool) {
         let Some(attempt) = self.0[execution] else { return };
         let counts = attempt.cleared_by.is_none()

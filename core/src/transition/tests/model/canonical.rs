@@ -1,4 +1,4 @@
-//! A canonical form, so that equivalent states count as one.
+//! A canonical form of the model checker's states, so that equivalent states count as one.
 
 use super::Config;
 use super::message::{Expected, Operation, Stage, Write};
@@ -8,7 +8,8 @@ use super::time::{PackedFence, TICK_US};
 use super::world::{EXECUTIONS, World};
 use crate::record::REST_US;
 
-/// How many fence values a model state has: in executions, records, `Past`, the operator's view and questions.
+/// How many fencing tokens one state of the model checker has: in executions, records, the history in `Past`,
+/// the operator's view, and queries to the service.
 const FENCES: usize = EXECUTIONS + 8;
 /// How many ticks a record must stay unchanged before it can be deleted.
 const REST: i8 = REST_US.div_ceil(TICK_US) as i8;
@@ -23,7 +24,7 @@ impl Config {
         if is_short { 1 } else { 3 }
     }
 
-    /// After this many ticks, an outage no longer matters.
+    /// How many ticks after its end a store outage can no longer affect a lease.
     pub(super) fn long_ago(&self) -> u8 {
         self.lease + self.oldest_write() as u8 + 1
     }
@@ -37,7 +38,8 @@ impl World {
         let old = config.oldest_write();
         for (execution, messages) in self.executions.iter_mut().zip(&mut self.messages) {
             for message in messages.iter_mut().flatten() {
-                // Only claims ask whether a lease is lost.
+                // The time of the last outage matters only to a claim on an existing record, which checks for an
+                // expired lease.
                 if let Stage::Writing(Write { expected, clock }) = &mut message.stage
                     && (*expected == Expected::Absent || message.operation != Operation::Claim)
                 {
@@ -76,7 +78,8 @@ impl World {
         });
     }
 
-    /// Resets the operator's view if its fence no longer exists, because it can never match a record again.
+    /// Resets the operator's snapshot of the record if its fencing token no longer exists, because the snapshot can
+    /// never match a record again.
     fn blur_view(&mut self) {
         let Some(view) = &mut self.view else { return };
         let is_record = self.record.is_some_and(|record| record.fence == view.fence);
@@ -86,7 +89,8 @@ impl World {
         }
     }
 
-    /// Replaces fences with their ranks. Old fences only matter by their order, but recent ones also keep their tick.
+    /// Renumbers fencing tokens by rank. Only the order of old tokens matters, but recent ones also keep the tick
+    /// in which they were issued.
     fn rank_fences(&mut self, old: i8) {
         let mut known = [PackedFence::NONE; FENCES];
         let mut at = 0;
@@ -121,7 +125,7 @@ impl World {
         record.revision = 1;
     }
 
-    /// Calls `each` on every fence in the model's state.
+    /// Calls `each` on every fencing token in this state of the model checker.
     pub(super) fn fences(&mut self, mut each: impl FnMut(&mut PackedFence)) {
         for execution in &mut self.executions {
             each(&mut execution.fence);

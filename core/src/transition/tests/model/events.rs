@@ -1,4 +1,4 @@
-//! Builds the events that the model passes to the production transition code.
+//! Builds the events that the model checker passes to the production transition code.
 
 use super::execution::Execution;
 use super::message::Operation;
@@ -39,7 +39,7 @@ pub(super) fn outcome_by(outcome: &Sealed) -> u8 {
 }
 
 impl Config {
-    /// An outcome that says who reported it.
+    /// A test outcome whose salt identifies `by`, the execution or operator that reported it.
     pub(super) fn outcome(&self, by: u8, is_success: bool) -> Sealed {
         let status = if is_success { 201 } else { self.decline.unwrap_or(402) };
         let redirects = by != OPERATOR && self.has_redirects() && self.plan(by.into()).request == 0;
@@ -48,7 +48,7 @@ impl Config {
             kind: FinalKind::of(status, None),
             version: 1,
             salt: [by; 16],
-            // An outcome without a text is not replayed.
+            // An outcome with an empty ciphertext is not replayed.
             text: "x".into(),
             redirect: redirects.then(|| Box::new(Redirect { from: [0; 32], to: [FOLLOWER; 32] })),
             ..Sealed::default()

@@ -7,7 +7,7 @@ use super::time::PackedFence;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Execution {
     pub(super) phase: Phase,
-    /// The fence that the execution got with its claim.
+    /// The fencing token that the execution got with its claim.
     pub(super) fence: PackedFence,
     pub(super) sent: u8,
     pub(super) hold: bool,
@@ -32,7 +32,7 @@ pub(super) enum Phase {
     Reporting(End),
     /// The timeout was reported, and the upstream is still processing the request.
     Listening,
-    /// The execution has nothing left to report. `None` if it was refused.
+    /// The execution has nothing left to report. `None` if its claim was refused.
     Over(Option<End>),
     /// The execution's gateway died.
     Dead,
@@ -41,9 +41,9 @@ pub(super) enum Phase {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum End {
     Success,
-    /// A final response, without an effect.
+    /// The service returned a final failure, such as a declined card, and the request had no effect.
     Declined,
-    /// No effect, and a retry may run.
+    /// The service refused the request without any effect, so a retry may run.
     Refused,
     NeverSent,
     Ambiguous,
@@ -58,13 +58,15 @@ pub(super) struct Facts {
     pub(super) ran: bool,
     /// The execution may have run under the current record, so no other request may use the key, even after a release.
     pub(super) binds: bool,
-    /// The request ran again under `reexecute`, before any claim asked for `hold`.
+    /// The request ran again as the `reexecute` policy allows, before any claim had the `hold` policy, which blocks
+    /// retries.
     pub(super) repeated: bool,
     /// The execution reached the store in this tick.
     pub(super) heard: bool,
-    /// The execution could have reached the store in some tick, and did not.
+    /// The execution let a tick pass without contacting the reachable store, so its lease may rightly expire.
     pub(super) silent: bool,
-    /// An operator decided about the execution's record, or the record is gone: it may be executed again.
+    /// The request may run again without a violation, because an operator has decided its key, or its record is
+    /// gone.
     pub(super) excused: bool,
     /// The execution may run without a claim: an operator forced a decision while it ran, the store
     /// lost its record, or an earlier execution's success completed the record.
@@ -99,7 +101,7 @@ impl Execution {
             self.lease_left = 0;
         }
         if !self.phase.is_live() && !has_messages {
-            // Keep the fence while the service needs it to answer whether the attempt took effect.
+            // Keep the fencing token while the service needs it to answer whether the attempt took effect.
             if !asks || self.facts.effect == Effect::None {
                 self.fence = PackedFence::NONE;
             }

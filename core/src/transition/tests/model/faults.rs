@@ -1,4 +1,4 @@
-//! Advances the model's time, and injects faults.
+//! Advances the model checker's time, and injects faults.
 
 use super::Config;
 use super::execution::{Facts, Phase};
@@ -10,12 +10,12 @@ use super::world::{Outage, World};
 
 /// A write in flight expires after this many ticks.
 const WRITES_LIVE: i8 = 1;
-/// The cap on ages, in ticks. The model does not tell older times apart.
+/// The cap on ages, in ticks. The model checker does not tell older times apart.
 const OLDEST: i8 = 20;
 
 impl Config {
-    /// For how many ticks after it was sent the store accepts a message. Gateways go by the store's
-    /// clock, and do not know that it went back.
+    /// For how many ticks after its sending the store still accepts a message. That can exceed the timeout:
+    /// gateways set deadlines by the store's clock, and do not know if that clock went back.
     pub(super) fn counts_for(&self) -> u8 {
         self.timeout + self.late
     }
@@ -143,7 +143,7 @@ impl Config {
         }
     }
 
-    /// So much time goes by that only the expired record is left.
+    /// Advances time until all leases, all messages in flight and the record itself have expired.
     pub(super) fn retention_ends(&self, world: &mut World) {
         world.left.retentions -= 1;
         for _ in 0..=self.lease + self.counts_for() {

@@ -5,7 +5,7 @@ pub(super) struct Message {
     pub(super) operation: Operation,
     /// How many ticks ago the message was sent.
     pub(super) age: u8,
-    /// Whether the message's gateway has the answer, or waits for none.
+    /// Whether the gateway that sent this message has the server's reply, or no longer waits for a reply.
     pub(super) answered: bool,
     pub(super) stage: Stage,
 }
@@ -28,7 +28,7 @@ pub(super) enum Operation {
 pub(super) enum Stage {
     /// The message is on its way to a server, or that server is reading the record from the store.
     Sent,
-    /// A server has decided, and its write is on the way to the store.
+    /// A server has computed the new record, and its write is on the way to the store.
     Writing(Write),
     /// The write took effect, and its answer was lost.
     Done,
@@ -41,17 +41,18 @@ pub(super) struct Write {
     pub(super) clock: Clock,
 }
 
-/// Which record a write expects.
+/// Which record a compare-and-swap write expects to find in the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(super) enum Expected {
     Absent,
     /// The record that the store has now.
     Present,
-    /// The record before the last delete. Its version can recur only if a safeguard is removed.
+    /// The record as it was before the last delete. Its version number can recur only in tests that let the store
+    /// reuse versions.
     Deleted,
 }
 
-/// The time by which a server decides.
+/// A server's view of the store's clock when it computes a transition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(super) struct Clock {
     /// The offset of the server's clock reading from the store's current time, in ticks.

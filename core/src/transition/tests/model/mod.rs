@@ -1,4 +1,4 @@
-//! An exhaustive model of one key: gateways, a network, servers, and a store.
+//! A model checker for one key: gateways, a network, servers, and a store.
 //!
 //! It searches everything that can happen, breadth first. Its servers call the same [`apply`] and
 //! [`swap`](crate::transition::swap) as real ones. It stops at the first [`Violation`], with the
@@ -10,7 +10,7 @@
 //!   may be wrong, is a choice at every step.
 //! * **Executions** keep the safeguards of gateways. Otherwise they wait, give up or retry as they like.
 //! * **Late answers** come after an execution has reported its timeout, while others claim and run.
-//! * **Questions** about a held key reach the service late, twice or never, and so do its answers. The
+//! * **Questions** about an outcome reach the service late, twice or never, and so do its answers. The
 //!   service says "done", "not done", "still working" or "not found". A request can reach it, or commit,
 //!   after the question. A server may stop asking at any time.
 //! * **Declines** end an attempt that has had no effect with a final 402 or 422.
@@ -32,7 +32,7 @@
 //! * **No claim is granted after a success** has reached the record, from an attempt, an operator or the
 //!   service's "done". Only an operator who has seen that success can overrule it.
 //! * **Only the latest attempt's failure** becomes the key's result.
-//! * **A key that took effect never has the standing `Declined`.** Once the success has reached the record,
+//! * **A key that took effect never counts as `Declined`.** Once the success has reached the record,
 //!   only an operator can overrule it. Until then, this needs three assumptions:
 //!   1. The store keeps the record, and no operator deletes it.
 //!   2. Operators tell the truth: an attempt that they release, or resolve as failed, never takes effect.
@@ -64,7 +64,7 @@
 //! * **Operators** release, resolve and delete, but never extend a key's retention. They see no warnings.
 //! * **Worlds that ask or decline** have one request and exact clocks, and their store keeps the record.
 //!   The network has only the latest question and the latest answer, and no "done" names a decline. A server
-//!   notes a "done" in one step. In another, it reads the record and applies the answer, without doubts.
+//!   saves a "done" in one step. In another, it reads the record and applies the answer, without warnings.
 //! * **The store's clock** is never distrusted, and no key was used in observe mode.
 //!
 //! Tests of single cases check these: those next to the model, and those of `state` and `plugin`.
@@ -99,10 +99,11 @@ mod world;
 use checks::violation::Violation;
 use safeguards::AnySafeguard;
 
-/// The number of the request that follows a redirect. If a scenario has it, every success of request 0 redirects to it.
+/// The id of the request that a client sends to follow a redirect. In scenarios with this request, every
+/// success of request 0 redirects to it.
 const FOLLOWER: u8 = 2;
 
-/// A scenario (world) whose states the model searches. Times are in ticks.
+/// A scenario (world) whose states the model checker searches. Times are in ticks.
 #[derive(Clone, Copy, Debug)]
 struct Config {
     /// The executions that compete for the key: at most [`world::EXECUTIONS`].
@@ -129,7 +130,7 @@ struct Config {
     timeouts: u8,
     /// How many gateways die.
     deaths: u8,
-    /// How often the operator changes something.
+    /// How many changes the operator may make to the key in one run.
     acts: u8,
     /// How many times the record may expire.
     retentions: u8,
@@ -137,22 +138,23 @@ struct Config {
     losses: u8,
     /// Whether a refused execution may claim again.
     claims_again: bool,
-    /// Whether rules that hold a key after an unknown outcome also ask the service whether the request took effect.
+    /// Whether rules that block retries after an unknown outcome also ask the service whether the request took
+    /// effect.
     asks: bool,
     /// The status with which the service may end an attempt that has had no effect: 402 or 422.
     decline: Option<u16>,
-    /// Whether an execution starts only when the others have ended. Such worlds are much smaller.
+    /// Whether an execution starts only when the others have ended. Such scenarios have far fewer states.
     in_turn: bool,
-    /// The safeguard that is removed.
+    /// The safety rule that this scenario disables, to show that the rule is needed.
     without: Option<AnySafeguard>,
 }
 
-/// The gateway, rule and request of one execution in the model.
+/// The gateway, rule and request of one execution in the model checker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Plan {
     /// The gateway that runs the execution: 0 or 1.
     gateway: u8,
-    /// Whether the execution's rule holds on ambiguous outcomes.
+    /// Whether the execution's rule blocks retries after an unknown outcome.
     hold: bool,
     /// Which request the execution belongs to.
     request: u8,
@@ -165,13 +167,14 @@ impl Config {
         self.without != Some(safeguard.into())
     }
 
-    /// Whether different requests use the key. If not, no request can take the key over,
-    /// so records need no `Trail` and the model has fewer states.
+    /// Whether different requests use the key in this scenario. If not, no other request can take the key over, so
+    /// records need not track their attempts' effects in a `Trail`, and the model checker has fewer states.
     fn has_requests(&self) -> bool {
         self.executions.iter().any(|plan| plan.request != 0)
     }
 
-    /// Whether the model tracks each attempt's real effect at the service. Without that, it has fewer states.
+    /// Whether the model checker tracks each attempt's real effect at the service. Without that, it has fewer
+    /// states.
     fn has_ledger(&self) -> bool {
         self.asks || self.decline.is_some()
     }

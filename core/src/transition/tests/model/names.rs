@@ -1,6 +1,6 @@
-//! A model of one request at gateways that store its key under different names, with store operations in any order. A
-//! gateway may stop at any step, and begin again. Only one name ever gets a record, so the rest of the
-//! model holds for that name.
+//! Model checks one request at gateways that store its key under different names, with store operations in any
+//! order. A gateway may stop at any step, and begin again. Only one name ever gets a record, so the invariants
+//! that are checked for a single record apply to that name.
 
 use std::collections::HashSet;
 
@@ -145,11 +145,11 @@ fn gateways_with_the_old_and_the_new_configuration_never_both_run_a_request() {
     for [old, new, newer] in [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]] {
         let fleets: [&[&[u8]]; 5] = [
             &[&[new, old], &[new, old], &[old]],
-            // One gateway's configuration no longer has the old name under `previous`.
+            // One gateway no longer knows the key's old storage name, because its `previous` setting was removed.
             &[&[new, old], &[new, old], &[new]],
             // The configuration change is rolled back.
             &[&[new, old], &[old, new], &[old]],
-            // A second configuration change gives the key a third name.
+            // A second configuration change gives the key a third storage name.
             &[&[newer, new, old], &[new, old], &[old]],
             &[&[newer, new, old], &[new, newer, old], &[old]],
         ];

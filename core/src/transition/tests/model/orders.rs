@@ -3,10 +3,10 @@
 //! Three executions claim, run and report in any order. Claims and reports can come twice, reports late or never,
 //! and leases can end. An operator and the service decide stuck orders. The search checks six invariants:
 //!
-//! 1. At most one of the order's payment tries is running, unknown or succeeded.
+//! 1. At most one of the keys that try to pay the order is running, unknown or succeeded.
 //! 2. Under `hold` and `ask`, the order takes effect at most once.
 //! 3. No attempt starts after a reported success.
-//! 4. No key that took effect hears a plain decline.
+//! 4. No key that took effect is reported to its client as declined.
 //! 5. A response reaches only its own request, and a decline only its own key.
 //! 6. If no attempt has had an effect and all have said so, a fresh key runs.
 //!
@@ -68,7 +68,7 @@ struct World {
     order: Option<Record>,
     attempts: [Option<(Ticket, Work)>; 3],
     is_reported: [bool; 3],
-    /// Whether the leases of the attempts so far have ended. That happens once.
+    /// Whether the clock has jumped past the leases of all attempts so far. It jumps at most once in a run.
     has_time_passed: bool,
     has_decided: bool,
 }
@@ -84,7 +84,7 @@ impl World {
         attempts.filter_map(|(number, attempt)| Some((number, attempt.as_ref()?.1)))
     }
 
-    /// Applies an event of the execution `number`, and checks what its client hears.
+    /// Applies an event of the execution `number`, and checks the result that its client gets.
     fn send(
         &mut self,
         number: usize,
@@ -164,7 +164,8 @@ impl World {
         Ok(Some(next))
     }
 
-    /// The states that can follow when an operator or the service decides the order's current payment try.
+    /// The states that can follow when an operator or the service decides the outcome of the key that is now paying
+    /// the order.
     fn after_decisions(&self, setting: Setting) -> Vec<Self> {
         let Some(order) = self.order.as_ref().filter(|order| order.unresolved()) else {
             return Vec::new();
@@ -225,7 +226,8 @@ impl World {
         Ok(())
     }
 
-    /// The state's key for deduplication. It omits revisions: they only rise, and decisions see the latest one.
+    /// The value by which the search recognises a state that it has visited. It omits record revisions, because
+    /// they only rise, and operators and the service always decide on the latest revision.
     fn essence(&self) -> impl std::hash::Hash + Eq + use<> {
         let order = self.order.clone().map(|mut order| {
             order.revision = 0;

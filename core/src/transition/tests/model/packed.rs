@@ -1,4 +1,4 @@
-//! Packs a record into the model's compact form, and unpacks it.
+//! Packs a record into the model checker's compact form, and unpacks it.
 
 use super::Config;
 use super::attempts::{Fences, PackedAttempts, fences};
@@ -13,7 +13,8 @@ use crate::time::StoreTime;
 pub(super) struct Packed {
     pub(super) request: u8,
     pub(super) hold: bool,
-    /// Whether the service is asked: the rule holds, and the key was not left to an operator.
+    /// Whether servers ask the service about an unknown outcome: the rule blocks retries after such an outcome, and
+    /// the key was not left to an operator.
     pub(super) asks: bool,
     pub(super) execution: u8,
     pub(super) fence: PackedFence,

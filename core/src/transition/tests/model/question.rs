@@ -1,15 +1,18 @@
-//! A server's question whether a held key's request took effect, and the service's answer.
+//! A server's query whether a request with an unknown outcome took effect, and the service's answer.
 
 use super::time::PackedFence;
 
-/// What servers have asked the service about the key, and its answer. Stays at the default if the rule does not ask.
+/// The servers' queries whether the key's request took effect, and the service's answer. Stays at the default
+/// if the rule does not query the service.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Questions {
-    /// The latest question. The service may get it at any time, several times, or never.
+    /// A server's latest query whether the request took effect. The service may get it at any time, several times,
+    /// or never.
     pub(super) asked: Option<Question>,
-    /// The service's latest answer. A server may get it at any time, several times, or never.
+    /// The service's latest answer to "Did this request take effect?". A server may get it at any time, several
+    /// times, or never.
     pub(super) answer: Option<ServiceAnswer>,
-    /// The service lets no attempt up to this fence take effect.
+    /// The service lets no attempt up to this fencing token take effect.
     pub(super) closed_up_to: PackedFence,
 }
 
@@ -28,7 +31,7 @@ pub(super) struct ServiceAnswer {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Statement {
     Done,
-    /// No attempt up to the fence has taken effect, and none ever will.
+    /// No attempt up to the fencing token that the service was asked about has taken effect, and none ever will.
     NotDone,
     StillWorking,
     /// A 404: nothing has taken effect so far, but an attempt still may.

@@ -1,8 +1,8 @@
-//! The safeguards outside the transitions. Tests remove them one by one.
+//! The safety rules of gateways, servers and stores. Tests disable them one by one in the model checker.
 
 use crate::transition::Safeguard;
 
-/// Any safeguard that can be removed.
+/// Any safety rule that a test can disable in the model checker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum AnySafeguard {
     Transitions(Safeguard),
@@ -22,11 +22,12 @@ pub(super) enum GatewaySafeguard {
     ExpiredClaimsClaimAgain,
     /// An execution is forwarded only after its claim was acknowledged.
     AcknowledgedFirst,
-    /// A fenced execution answers its client from the record, not with its own response.
+    /// An execution that has lost its claim answers its client from the record, not with its own response.
     FencedReturnsRecord,
-    /// An execution that ends without being forwarded reports that until it gets an answer.
+    /// An execution that ends without being forwarded reports "never sent" until the server replies.
     NeverSentIsReported,
-    /// An execution whose claim gets `Spent` reports "never sent", because the answer to an earlier copy was lost.
+    /// An execution whose claim is rejected as already used (`Spent`) reports that it never sent its request: an
+    /// earlier copy of the claim was granted, but that reply was lost.
     SpentIsReported,
     /// A gateway resends an outcome until the server replies.
     OutcomesAreRepeated,
@@ -39,13 +40,14 @@ pub(super) enum GatewaySafeguard {
 pub(super) enum ServerSafeguard {
     /// A server uses a cached record only for the execution that owns it.
     RemembersForOwners,
-    /// Once the store has answered, only the clock in its answer counts.
+    /// Once the store has replied, a server uses the time in that reply instead of its own estimate of the store's
+    /// clock.
     ClockOfAnswer,
-    /// Only the store decides that an operation came too late.
+    /// Only the store, never a server, decides that an operation has missed its deadline.
     StoreDecidesVoid,
     /// A write expires soon after the clock reading that it is based on.
     WritesAreShortLived,
-    /// An operator's write also expires soon after it was decided.
+    /// An operator's write, like a gateway's, expires soon after the server has computed it.
     OperatorsWritesToo,
     /// A server that just started treats every lease as live for one whole lease.
     StartsWithLiveLeases,
@@ -53,7 +55,7 @@ pub(super) enum ServerSafeguard {
     CountsWithTheWrite,
     /// Only an explicit "not done" lets a retry run. "Not found" does not.
     OnlyNotDoneReleases,
-    /// The service's answer about an attempt counts only while the record still has that attempt's fence.
+    /// The service's answer about an attempt counts only while the record still has that attempt's fencing token.
     AnswersCountForTheirFence,
 }
 
@@ -64,7 +66,7 @@ pub(super) enum StoreSafeguard {
     UniqueVersions,
     /// A write cannot take effect after its deadline, `void_after`.
     VoidWritesFail,
-    /// A request from before a failover never runs after it.
+    /// A request sent to the store before a failover never runs after the failover.
     FailoversEndRequests,
 }
 

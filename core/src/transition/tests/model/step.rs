@@ -1,4 +1,4 @@
-//! Computes the model's next state after an action, and checks its invariants.
+//! Computes the model checker's next state after an action, and checks its invariants.
 
 use super::Config;
 use super::actions::Action;

@@ -1,18 +1,21 @@
-//! Time in the model. The store's clock always reads [`NOW`]: each tick moves all other times into the past instead.
+//! Time in the model checker. The store's clock always reads [`NOW`]: each tick moves all other times into the
+//! past instead.
 
 use crate::record::Fence;
 use crate::time::StoreTime;
 
-/// The length of the model's time step, in µs. Clock skew is smaller, and no server notices a shorter outage.
+/// The length of the model checker's time step, in µs. Clock skew is smaller, and no server notices a shorter
+/// outage.
 pub(super) const TICK_US: u64 = 2_000_000;
 /// The store's clock, in ticks. Large enough that every past time that still matters is above zero.
 pub(super) const NOW: u16 = 2_000;
-/// The retention of records, in ticks. It is longer than any run of the model.
+/// The retention of records, in ticks. It is longer than any run of the model checker.
 pub(super) const RETENTION: u16 = 500;
-/// How many fences there can be within a tick.
+/// How many fencing tokens can be issued in one time step of the model checker.
 const FENCES_PER_TICK: u16 = 16;
 
-/// A fence in compact form. Fences are timestamps, so this is a tick and a sequence number within that tick.
+/// A fencing token in compact form. Tokens are timestamps, so this is a tick and a sequence number within that
+/// tick.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct PackedFence(pub(super) u16);
 
@@ -40,17 +43,17 @@ impl PackedFence {
         Fence(u64::from(self.0 / FENCES_PER_TICK) * TICK_US + u64::from(self.0 % FENCES_PER_TICK))
     }
 
-    /// The first fence of the tick that is `ticks` from now.
+    /// The lowest fencing token of the time step that is `ticks` from now.
     pub(super) fn from_now(ticks: i32) -> Self {
         Self((i32::from(NOW) + ticks) as u16 * FENCES_PER_TICK)
     }
 
-    /// The first fence of this fence's tick.
+    /// Rounds this fencing token, which is a timestamp, down to the start of its tick.
     pub(super) fn tick(self) -> Self {
         Self(self.0 - self.0 % FENCES_PER_TICK)
     }
 
-    /// This fence after the model's time has advanced by one tick.
+    /// This fencing token, a timestamp, moved one tick into the past. That is how the model checker advances time.
     pub(super) fn older(self) -> Self {
         Self(self.0 - FENCES_PER_TICK)
     }

@@ -1,4 +1,4 @@
-//! What the operator saw, and what the operator asks for.
+//! The simulated operator's snapshot of a record, and the change that the operator requests.
 
 use super::message::Clock;
 use super::packed::{Packed, PackedState};

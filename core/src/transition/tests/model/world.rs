@@ -1,4 +1,4 @@
-//! One state of the model, small enough to keep millions in memory.
+//! One state of the system in the model checker, small enough to keep millions in memory.
 
 use super::Config;
 use super::execution::{Execution, Phase};
@@ -8,7 +8,7 @@ use super::question::Questions;
 use super::time::PackedFence;
 use super::view::{Acting, View};
 
-/// How many executions there can be.
+/// The most executions that a scenario of the model checker can have.
 pub(super) const EXECUTIONS: usize = 3;
 /// How many messages of one execution can be under way.
 pub(super) const SLOTS: usize = 2;
@@ -22,7 +22,7 @@ pub(super) struct World {
     pub(super) counted: u8,
     pub(super) executions: [Execution; EXECUTIONS],
     pub(super) messages: [[Option<Message>; SLOTS]; EXECUTIONS],
-    /// What the operator sees.
+    /// The record as the operator last saw it.
     pub(super) view: Option<View>,
     /// The operator's write that is in flight.
     pub(super) acting: Option<Acting>,
@@ -44,7 +44,7 @@ pub(super) enum Outage {
     Noticed,
 }
 
-/// How many more faults of each kind the model may inject.
+/// How many more faults of each kind the model checker may inject.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Left {
     pub(super) copies: u8,
@@ -56,22 +56,23 @@ pub(super) struct Left {
     pub(super) losses: u8,
 }
 
-/// Facts about earlier steps that the model needs to recognise violations. No part of the system knows them.
+/// Facts about earlier steps that the model checker needs to recognise violations. No part of the system knows
+/// them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Past {
     /// One bit for each outcome of this record that a client got.
     pub(super) returned: u8,
     /// How many executions reached the upstream since the record was last released.
     pub(super) sent: u8,
-    /// The highest fence that the upstream has seen.
+    /// The highest fencing token that the upstream has seen.
     pub(super) top_forwarded: PackedFence,
-    /// The highest fence that a claim got.
+    /// The highest fencing token that a claim got.
     pub(super) top_claimed: PackedFence,
-    /// Whether a claim on this record asked for `hold`.
+    /// Whether any claim on this record had the `hold` policy, which blocks retries after an unknown outcome.
     pub(super) hold_asked: bool,
     /// Whether the key has passed to the request that follows a redirect.
     pub(super) followed: bool,
-    /// Whether the owner of the held record renewed, and it stayed held.
+    /// Whether the key stayed blocked (`Held`) although the execution that owns it renewed its lease.
     pub(super) owner_ignored: bool,
     /// Whether a success has reached this record, and no operator has overruled it since.
     pub(super) success_known: bool,
@@ -127,7 +128,7 @@ impl World {
         }
     }
 
-    /// Resets the facts about the record once it is gone or replaced.
+    /// Resets what the model checker tracks about the record's history, once the record is gone or replaced.
     pub(super) fn new_life(&mut self) {
         let Past { top_forwarded, top_claimed, .. } = self.past;
         self.past = Past { top_forwarded, top_claimed, ..Past::default() };

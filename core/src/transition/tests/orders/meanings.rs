@@ -23,7 +23,7 @@ pub(super) fn read(answer: &str) -> (u16, Meaning) {
     (status, means(UpstreamResponse { outcome, correction, ..<_>::default() }, status))
 }
 
-/// A final response with `status`. A 307 redirects to the request with card 7.
+/// A final response with `status`. A 307 redirects to the test request that pays with card number 7.
 pub(super) fn result(status: u16, kind: FinalKind) -> Sealed {
     let redirect = (status == 307).then(|| Box::new(Redirect { from: [1; 32], to: [7; 32] }));
     Sealed { status, kind, redirect, shows_no_work: true, ..outcome(1) }

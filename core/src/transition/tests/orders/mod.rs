@@ -1,4 +1,4 @@
-//! Orders under `once_per`: what the exhaustive model of orders leaves out.
+//! Tests of orders under `once_per`, for the cases that the model checker leaves out.
 
 mod duplicates;
 mod meanings;

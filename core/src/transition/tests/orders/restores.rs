@@ -1,4 +1,4 @@
-//! Restoring a backup merges an order's payment tries from the backup with those that have run since the data loss.
+//! Restoring a backup merges an order's keys from the backup with the keys that have run since the data loss.
 
 use super::*;
 use crate::data_loss::{ran_twice, suspect};

@@ -92,7 +92,7 @@ fn a_keyless_request_for_an_order_keeps_its_upstream_key_when_it_follows_a_redir
 }
 
 #[test]
-fn a_late_report_finds_an_orders_earlier_key_and_raises_the_orders_revision() {
+fn a_late_outcome_of_an_orders_earlier_key_is_recorded_and_raises_the_orders_revision() {
     let (mut store, first) = first_try(HOLD);
     store.fail(&first, FailKind::NotDone);
     store.runs(order_claim(2, "b", 2, HOLD));

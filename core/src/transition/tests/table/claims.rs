@@ -143,7 +143,7 @@ fn a_client_that_waited_for_an_execution_that_failed_does_not_start_the_next() {
     let (mut store, _) = retryable(REEXECUTE);
     assert_eq!(store.claim(waited(2)), Reply::NotClaimed(Verdict::RetryLater { after_us: 0 }));
     granted(store.claim(claim(3, REEXECUTE)));
-    // A lost gateway is not a failure: a waiting request takes over.
+    // An expired lease, unlike a reported failure, lets a waiting duplicate take over the key.
     store.pass(60 * SECOND);
     granted(store.claim(waited(2)));
 }
@@ -218,7 +218,7 @@ fn a_lost_lease_is_not_taken_over_once_the_key_has_reached_its_attempt_limit() {
 }
 
 #[test]
-fn a_held_key_stays_held() {
+fn a_key_blocked_by_an_unknown_outcome_stays_blocked() {
     for (mut store, _) in [held(), held_by_lost_lease()] {
         for number in [2, 3] {
             let told = store.claim(claim(number, HOLD));

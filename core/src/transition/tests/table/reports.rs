@@ -335,7 +335,7 @@ fn a_key_held_for_its_lost_lease_is_retryable_once_its_owner_says_that_nothing_w
 }
 
 #[test]
-fn a_key_held_for_its_lost_lease_stays_held_when_its_owner_does_not_know_either() {
+fn a_key_held_for_its_lost_lease_stays_held_when_its_owner_reports_an_unknown_outcome() {
     let (mut store, first) = held_by_lost_lease();
     assert_eq!(store.fail(&first, FailKind::Ambiguous), Reply::Reported);
     assert_eq!(store.state(), "held");

@@ -1,4 +1,5 @@
-//! A server that asks the service about a held key, and follows the answer.
+//! A simulated server that asks the service whether a request with an unknown outcome took effect, and applies
+//! the answer to the key.
 
 use crate::operation::{Event, OperatorEvent, OperatorReply, Reply, Seen};
 use crate::questions::UnknownOutcome;
@@ -19,8 +20,9 @@ impl Config {
             && self.unknown_outcome(world).is_some_and(|unknown| unknown.may_ask(now))
     }
 
-    /// A server gets the service's answer. It first notes a "done". In a later step, it applies the answer to
-    /// the record's current revision, if the fence is the same and the key still needs a decision.
+    /// A server gets the service's answer to "Did this request take effect?". A "done" is first saved in the
+    /// record. In a later step, the server applies the answer to the record's current revision, if the fencing
+    /// token is unchanged and the outcome is still unknown.
     pub(in crate::transition::tests::model) fn answer_arrives(
         &self,
         world: &mut World,
@@ -69,7 +71,8 @@ impl Config {
     }
 
     fn let_retry_run(&self, world: &mut World) -> Result<(), Violation> {
-        // The server believes that nothing ran. `TookEffectTwice` shows if it is wrong.
+        // The server believes that no attempt ran. If it is wrong, the model checker finds the violation
+        // `TookEffectTwice`.
         for execution in &mut world.executions {
             execution.facts.ran = false;
         }
@@ -78,7 +81,7 @@ impl Config {
         self.asker_writes(world, OperatorEvent::Close)
     }
 
-    /// Applies `event` to a key that needs a decision.
+    /// Applies `event` to a key with an unknown outcome, as the server that asks the service about that outcome.
     pub(in crate::transition::tests::model) fn asker_writes(
         &self,
         world: &mut World,

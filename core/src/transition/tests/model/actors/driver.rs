@@ -1,4 +1,5 @@
-//! The model's servers: they apply a transition to the record that they expect, and write it with compare-and-swap.
+//! The model checker's servers: they apply a transition to the record that they expect, and write it with
+//! compare-and-swap.
 
 use crate::operation::Reply;
 use crate::transition::Step;
@@ -20,14 +21,15 @@ pub(in crate::transition::tests::model) struct At {
 /// Whether the reply to a gateway's message arrives, and what the gateway does after a rejection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::transition::tests::model) struct Answer {
-    /// Whether the answer reaches the server and the gateway.
+    /// Whether the store's reply reaches the server and the gateway.
     pub(in crate::transition::tests::model) arrives: bool,
-    /// Whether the execution claims again if the answer rejects its claim.
+    /// Whether the execution claims again if the server's reply rejects its claim.
     pub(in crate::transition::tests::model) claims_again: bool,
 }
 
 impl Config {
-    /// A server decides with the record that it expects, and its estimate of the store's clock.
+    /// A server computes a transition without reading the store, from an assumed record and its estimate of the
+    /// store's clock.
     pub(in crate::transition::tests::model) fn server_assumes(
         &self,
         world: &mut World,
@@ -50,7 +52,7 @@ impl Config {
         Ok(())
     }
 
-    /// A server decides with the record and the clock that the store has returned.
+    /// A server computes a transition from the record and the clock that the store has returned.
     pub(in crate::transition::tests::model) fn server_reads(
         &self,
         world: &mut World,
@@ -74,7 +76,7 @@ impl Config {
         Ok(())
     }
 
-    /// A write arrives at the store, which has the record that it expects.
+    /// A compare-and-swap write arrives at the store, and finds the record that the write expects.
     pub(in crate::transition::tests::model) fn write_arrives(
         &self,
         world: &mut World,
@@ -101,7 +103,8 @@ impl Config {
             Expected::Deleted => world.deleted,
         };
         let mut step = self.decide(world, record, &event, write.clock);
-        // Skip a write that changes only fields that the model omits: it would add states, but no new behaviour.
+        // Skip a write that changes only fields that the model checker omits: it would add states, but no new
+        // behaviour.
         if step.changed && !matches!(message.operation, Operation::Claim | Operation::Renew) {
             step.changed = step.record.as_ref().map(|after| Packed::pack(after, self)) != record;
         }

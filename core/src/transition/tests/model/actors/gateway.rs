@@ -1,4 +1,4 @@
-//! The model's gateways: how they run an execution, and handle the server's replies.
+//! The model checker's gateways: how they run an execution, and handle the server's replies.
 
 use crate::operation::{Claimed, Reply, Verdict};
 use crate::record::Sealed;
@@ -200,14 +200,15 @@ impl Config {
             {
                 return Ok(());
             }
-            // A success may follow a failure. `check_standing` says when a failure is wrong.
+            // Ignore a replayed failure, since a success may replace it. `check_standing` detects a paid key that
+            // counts as declined.
             ClientGets::Record(Verdict::Completed(it)) if !it.is_success() => return Ok(()),
             ClientGets::Own(outcome) | ClientGets::Record(Verdict::Completed(outcome)) => {
                 1 << outcome_by(&outcome)
             }
             ClientGets::Record(_) | ClientGets::Nothing => return Ok(()),
         };
-        // The outcome of a record that is gone does not count for the present one.
+        // An outcome from an earlier record of the key is not compared with the current record's outcomes.
         if !world.executions[number].facts.excused || matches!(reply, Reply::NotClaimed(_)) {
             world.past.returned |= bit;
         }
@@ -224,7 +225,7 @@ fn take_claim(world: &mut World, number: usize, age: u8, claimed: &Claimed) {
     execution.lease_left = ticks_left(claimed.lease_left_us, age);
 }
 
-/// A lease counts from when its message was sent.
+/// The remaining lease in ticks, counted from when the claim or renewal was sent, `age` ticks ago.
 fn ticks_left(lease_left_us: u64, age: u8) -> u8 {
     (lease_left_us.div_ceil(TICK_US) as u8).saturating_sub(age)
 }

@@ -1,4 +1,4 @@
-//! The model's actors, such as gateways, servers and the store, and what each of them can do.
+//! The model checker's actors, such as gateways, servers and the store, and what each of them can do.
 
 mod asker;
 pub(super) mod driver;

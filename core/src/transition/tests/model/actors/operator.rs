@@ -1,4 +1,4 @@
-//! The operator, who sees a record and later changes it.
+//! The model checker's operator, who reads a record and later changes it.
 
 use crate::operation::{Event, OperatorEvent, Seen};
 use crate::transition::Step;
@@ -63,7 +63,8 @@ impl Config {
             Act::Decline | Act::Delete => false,
         };
         if !matches!(acting.act, Act::Resolve { .. }) {
-            // The operator has seen this revision, and so every success that the record knew of.
+            // The operator has seen this revision of the record, so the decision overrules every success recorded in
+            // it.
             world.past.success_known = false;
             for Execution { facts, phase, .. } in &mut world.executions {
                 facts.misjudged |= matches!(facts.effect, Effect::Pending | Effect::Committed)

@@ -1,8 +1,8 @@
-//! The model's service, in scenarios that track what each attempt has really done.
+//! The model checker's upstream service, in scenarios that track what each attempt has really done.
 //!
-//! If the rule holds or asks, the service keeps the promise of "not done", and no more than that: it does not
-//! remove duplicates, so every attempt that it has not closed can take effect. Under `reexecute`, it lets
-//! one attempt take effect, and replays or refuses the others.
+//! Under the policies `hold` and `ask`, the service only promises that an attempt which it has reported as
+//! "not done" never takes effect. It removes no duplicates, so every other attempt can take effect. Under
+//! `reexecute`, it lets one attempt take effect, and replays or refuses the others.
 
 use crate::transition::tests::model::Config;
 use crate::transition::tests::model::checks::violation::Violation;
@@ -11,7 +11,7 @@ use crate::transition::tests::model::question::{Effect, ServiceAnswer, Statement
 use crate::transition::tests::model::world::World;
 
 impl Config {
-    /// Whether the gateway can see `end`, given what the request has really done.
+    /// Whether the upstream call can end with the outcome `end`, given the request's real effect at the service.
     pub(in crate::transition::tests::model) fn may_end(
         &self,
         world: &World,
@@ -75,7 +75,8 @@ impl World {
         let Some(asked) = self.questions.asked else { return false };
         match statement {
             Statement::Done => self.has_effect(Effect::Committed),
-            // "Not done" covers only attempts up to the question's fence, and says nothing about later ones.
+            // The service's "not done" covers only attempts up to the fencing token that it was asked about, not later
+            // ones.
             Statement::NotDone => !self.executions.iter().any(|execution| {
                 execution.facts.effect == Effect::Committed && execution.fence <= asked.fence
             }),
@@ -84,7 +85,8 @@ impl World {
         }
     }
 
-    /// The service answers the latest question. An earlier answer that has not arrived is lost.
+    /// The service answers the latest query whether the request took effect. An earlier answer still in flight is
+    /// lost.
     pub(in crate::transition::tests::model) fn service_answers(&mut self, statement: Statement) {
         let Some(question) = self.questions.asked else { return };
         self.questions.answer = Some(ServiceAnswer { question, statement });

@@ -1,4 +1,4 @@
-//! The model's store, and the calls from its servers into the production transition code.
+//! The model checker's store, and the calls from its servers into the production transition code.
 
 use crate::operation::Event;
 use crate::time::StoreTime;
@@ -14,8 +14,8 @@ use crate::transition::tests::model::{Config, FOLLOWER};
 use crate::transition::{self, Env, Step};
 
 impl Config {
-    /// The store's clock, and the safeguard that is removed. The clock reads the end of this tick, because
-    /// the model's gateways round leases up to whole ticks.
+    /// The inputs of a transition: the store's clock, and the safety rule that the test disables. The clock reads
+    /// the end of this tick, because simulated gateways round leases up to whole ticks.
     pub(in crate::transition::tests::model) fn env(&self) -> Env {
         let mut env = Env::new(StoreTime(from_now(1).0 - 1), StoreTime(0));
         if let Some(AnySafeguard::Transitions(safeguard)) = self.without {
@@ -36,7 +36,7 @@ impl Config {
         transition::apply(record.map(|record| record.unpack(self, world)), event, &env)
     }
 
-    /// What a server with `clock` knows of the store.
+    /// The store's time and the end of its last outage, as a server with `clock` sees them.
     pub(in crate::transition::tests::model) fn env_by(&self, world: &World, clock: Clock) -> Env {
         let resumed_at = match clock.resumed {
             resumed if resumed < self.long_ago() => from_now(-i32::from(resumed)),
@@ -107,7 +107,8 @@ impl Config {
             && by != OPERATOR
             && by != before.execution
         {
-            // An earlier attempt's success has completed the key. The owner cannot know that, so it may still run.
+            // An earlier attempt's success has completed the key. The execution that has the claim cannot know that, so
+            // it may still run.
             world.executions[usize::from(before.execution)].facts.forced = true;
         }
         match (before.state, world.record) {
@@ -140,8 +141,8 @@ impl Config {
     }
 }
 
-/// The time on a clock that is `off` ticks wrong. Time also passes within a tick, so an exact clock is past
-/// every fence (a timestamp) so far. A skewed clock may be before them.
+/// The time on a clock that is skewed by `off` ticks. Fencing tokens are timestamps, and time also passes
+/// within a tick, so an exact clock is past every token issued so far. A skewed clock may be behind them.
 fn read_clock(world: &World, off: i8) -> StoreTime {
     let tick = PackedFence::from_now(off.into());
     let mut last = tick;

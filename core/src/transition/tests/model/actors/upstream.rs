@@ -1,4 +1,4 @@
-//! The model's upstream: forwarding a request to it, and how that call ends.
+//! The model checker's upstream: forwarding a request to it, and how that call ends.
 
 use crate::transition::tests::model::checks::violation::Violation;
 use crate::transition::tests::model::execution::{End, Phase};

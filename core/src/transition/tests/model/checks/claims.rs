@@ -10,7 +10,8 @@ use crate::transition::tests::model::time::PackedFence;
 use crate::transition::tests::model::world::World;
 
 impl Config {
-    /// The store has answered an operation of execution `by`. `before` is the record before it.
+    /// Checks the invariants after the store has answered an operation of execution `by`. `before` is the record
+    /// before the operation.
     pub(in crate::transition::tests::model) fn check_operation(
         &self,
         world: &mut World,
@@ -95,7 +96,7 @@ fn check_new_claim(
     world.executions[by].facts.forced = false;
     if let Some(before) = before {
         let last = &world.executions[usize::from(before.execution)];
-        // After its timeout, an execution has no claim that keeps retries out.
+        // A success that arrives after the timeout is exempt, because the execution's claim no longer blocks retries.
         let is_known = last.phase == Phase::Reporting(End::Success) && !last.is_late;
         if is_known && !last.facts.silent && !last.facts.excused {
             return Err(Violation::KnownSuccessRepeated);

@@ -1,4 +1,4 @@
-//! What must be true after a step, and at the end of a run.
+//! The invariants that the model checker checks after each step, and at the end of a run.
 
 mod claims;
 mod rest;

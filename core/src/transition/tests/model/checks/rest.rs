@@ -24,7 +24,7 @@ impl Config {
         let owner = &world.executions[usize::from(record.execution)];
         match record.state {
             PackedState::Completed { is_success: true, .. } => return Ok(()),
-            // A copy of a renewal may bring back a record that is gone, for one lease.
+            // Not a violation: a duplicated lease renewal may restore a record that is gone, until that lease ends.
             _ if owner.facts.excused => {}
             PackedState::InProgress { .. } => {
                 if let Phase::Over(_) = owner.phase {

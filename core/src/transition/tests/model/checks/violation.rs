@@ -1,4 +1,4 @@
-//! The invariant violations that the model searches for.
+//! The invariant violations that the model checker searches for.
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::transition::tests::model) enum Violation {
@@ -8,23 +8,24 @@ pub(in crate::transition::tests::model) enum Violation {
     ConcurrentExecution,
     /// Clients get two different successes for one key.
     TwoOutcomes,
-    /// A later claim, or a later request to the upstream, does not have a higher fence.
+    /// A later claim, or a later request to the upstream, does not have a higher fencing token.
     FenceFalls,
     /// A success is executed again although its gateway knew it and could have stored it.
     KnownSuccessRepeated,
-    /// A key stays held although nothing was ever sent.
+    /// A key's retries stay blocked although no request was ever sent upstream.
     HeldNeverRan,
-    /// A key stays held although every outcome is known.
+    /// A key's retries stay blocked although the outcome of every attempt is known.
     HeldAllKnown,
     /// An operator's change was applied to a state other than the one that the operator saw.
     OperatorOutdated,
     /// The upstream gets the request more often than allowed.
     TooManyAttempts,
-    /// A success was reported, and the key is open or has a failure as its result.
+    /// A success was reported, and the key is still unfinished, or has a failure as its result.
     SuccessDropped,
     /// An operator released or resolved a running execution without force.
     ReleasedRunning,
-    /// A key is claimed again under `hold` although an earlier execution may have run.
+    /// A key is claimed again although an earlier execution may have run, and the `hold` policy should block
+    /// retries.
     HoldBroken,
     /// A completed record changed, other than by a success after a failure, a delete or the end of its retention.
     CompletedChanged,
@@ -38,7 +39,8 @@ pub(in crate::transition::tests::model) enum Violation {
     TwoRequestsRan,
     /// Two attempts took effect at a service that removes no duplicates.
     TookEffectTwice,
-    /// A key needs a decision, but the transitions reject the change from the server that asked the service about it.
+    /// A server has asked the service about a key's unknown outcome, but its resulting change to the record is
+    /// rejected.
     AskerRefused,
     /// A claim is granted although a success has reached the record.
     RanAfterSuccess,

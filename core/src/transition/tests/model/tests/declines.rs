@@ -1,4 +1,5 @@
-//! Model scenarios whose service declines: with 402, or with a 422 that may be the refusal of a duplicate.
+//! Model checker scenarios whose service declines: with 402, or with a 422 that may be the refusal of a
+//! duplicate.
 
 use super::*;
 use crate::transition::Safeguard;

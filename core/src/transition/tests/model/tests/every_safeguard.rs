@@ -1,4 +1,4 @@
-//! Model scenarios with every safeguard enabled. No run may violate an invariant.
+//! Model checker scenarios with every safeguard enabled. No run may violate an invariant.
 
 use super::*;
 

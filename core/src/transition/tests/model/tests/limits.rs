@@ -1,8 +1,8 @@
-//! Known limits: violations that the model finds even with every safeguard.
+//! Known limits: violations that the model checker finds even with every safeguard.
 
 use super::*;
 
-/// Why a lease has to be longer than the gateways' timeout, by more than clocks are off.
+/// Shows why a lease must exceed the gateways' timeout by more than the clock skew.
 #[test]
 fn a_short_lease_is_lost_although_its_owner_reports_in_time() {
     let config = Config { behind: 1, timeout: 1, ..EXACT };

@@ -1,4 +1,5 @@
-//! With all safeguards, the model finds no violation. Other tests remove one safeguard, and expect a violation.
+//! With all safeguards, the model checker finds no violation. Other tests remove one safeguard, and expect a
+//! violation.
 
 mod declines;
 mod every_safeguard;
@@ -75,7 +76,7 @@ fn holds(config: Config) {
     }
 }
 
-/// Asserts that the model finds the violation `expected` without `safeguard`, and no violation with it.
+/// Asserts that the model checker finds the violation `expected` without `safeguard`, and no violation with it.
 #[track_caller]
 fn needs(safeguard: impl Into<AnySafeguard>, config: Config, expected: Violation) {
     let safeguard = safeguard.into();

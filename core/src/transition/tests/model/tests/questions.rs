@@ -1,4 +1,4 @@
-//! Model scenarios whose rule asks the service whether a request with an unknown outcome took effect.
+//! Model checker scenarios whose rule asks the service whether a request with an unknown outcome took effect.
 
 use super::super::safeguards::ServerSafeguard;
 use super::*;
@@ -32,7 +32,8 @@ fn releasing_a_key_when_the_service_answers_not_found_pays_twice() {
     needs(ServerSafeguard::OnlyNotDoneReleases, ASKING, Violation::TookEffectTwice);
 }
 
-/// "Not done" for attempt 1 arrives again while attempt 2 is held, and lets attempt 3 run.
+/// The service's "not done" for attempt 1 arrives again while attempt 2's outcome is unknown, and lets attempt
+/// 3 run.
 #[test]
 fn applying_a_not_done_answer_about_an_earlier_attempt_pays_twice() {
     let config = Config { executions: HOLD_3, ..ASKING_IN_TURN };

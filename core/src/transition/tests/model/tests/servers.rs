@@ -1,4 +1,4 @@
-//! Each test removes one server safeguard from the model, and expects a violation.
+//! Each test removes one server safeguard from the model checker, and expects a violation.
 
 use super::super::safeguards::ServerSafeguard;
 use super::*;

@@ -1,4 +1,4 @@
-//! Each test removes one safeguard of the state transitions from the model, and expects a violation.
+//! Each test removes one safeguard of the state transitions from the model checker, and expects a violation.
 
 use super::*;
 use crate::transition::Safeguard;
