@@ -11,7 +11,8 @@ pub(crate) const RULES_MAX: usize = 256;
 
 /// With a shorter timeout, most calls to the server over a network would fail.
 pub(crate) const STATE_TIMEOUT_MIN_MS: u32 = 10;
-/// The longest timeout for calls to the server. With more, a delayed copy of a call could outlive the shortest lease.
+/// The longest timeout for calls to the Latchkey server. With a longer timeout, a delayed duplicate of a call
+/// could arrive after the shortest lease has expired.
 pub const STATE_TIMEOUT_MAX_MS: u32 = 3_000;
 
 /// The shortest lease: twice the longest outage that a server does not notice, plus the error of its estimate of the
@@ -54,16 +55,16 @@ pub(crate) const MISMATCH_STATUSES: [u16; 3] = [422, 409, 400];
 
 /// The longest name in the configuration. Names are kept with every record and shown to people.
 pub(crate) const NAME_BYTES_MAX: usize = 128;
-/// Limited because each listed header is looked up in every request.
+/// The most headers in one list of a rule. Each is looked up in every request.
 pub(crate) const HEADERS_MAX: usize = 32;
 /// The most request parts, such as headers, that form a key, and the most fallback lists of them.
 /// Each is looked for in every request.
 pub(crate) const PARTS_MAX: usize = 8;
-/// More than the number of standard HTTP methods.
+/// The most HTTP methods that a rule may list. This exceeds the number of standard methods.
 pub(crate) const METHODS_MAX: usize = 16;
-/// Limited because each host is matched against every request.
+/// The most hosts that a rule may list. Each is matched against every request.
 pub(crate) const HOSTS_MAX: usize = 64;
-/// Limited because each path is matched against every request.
+/// The most paths that a rule may list. Each is matched against every request.
 pub(crate) const PATHS_MAX: usize = 256;
 /// The longest request line that most servers accept.
 pub(crate) const PATH_BYTES_MAX: usize = 8 * 1024;

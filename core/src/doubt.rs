@@ -17,12 +17,12 @@ use crate::time::StoreTime;
 /// How far a provider's clock may be behind the store's, in µs.
 const CLOCKS_DIFFER_US: u64 = 5_000_000;
 
-/// What an operator wants to do.
+/// What an operator wants to do with a key: allow a retry, or record its outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Decision {
     /// Let the next retry run.
     Release,
-    /// Record a result.
+    /// Record the key's final outcome, which retries then get.
     Resolve(FinalKind),
 }
 
@@ -30,7 +30,7 @@ pub enum Decision {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum NamedBy {
-    /// The order label, which several keys can have.
+    /// The order label: an order's id, such as its number, which several keys can share.
     Label,
     /// The idempotency key as the client sent it. Several clients can use the same value.
     Key,
@@ -99,13 +99,15 @@ pub struct OtherKey {
 /// Why some keys may be missing among the [`OtherKeys`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Gap {
-    /// Reading the keys from the store failed.
+    /// Reading the other keys with the same order label or key value from the store failed.
     Unreadable,
     /// Too many keys share the order label or key value to look at them all.
     TooManyKeys,
-    /// Too many keys share the order label, and at least this many of the client's keys have succeeded.
+    /// Too many keys share the order label to check them all. At least this many of them belong to the same
+    /// client and have succeeded.
     TooManyPayments(u64),
-    /// Too many keys of other clients share the order label. The keys of this key's own client were all found.
+    /// Too many keys of other clients share the order label to check them all. The search is complete only for
+    /// the client whose key the operator is deciding.
     OtherClients,
 }
 
@@ -147,7 +149,7 @@ pub enum Doubt {
     OtherKeySucceeded(OtherKey),
     /// The same order has another key, which may have had an effect or may still run.
     OtherKeyOpen(OtherKey),
-    /// The line of the provider's export could be about another key.
+    /// The line of the payment provider's export on which the decision is based could refer to another key.
     LineFitsOtherKey(OtherKey),
     /// The provider's export, or its line about this key, is older than the request.
     EvidenceTooOld {
@@ -176,14 +178,14 @@ pub fn doubts(case: &Case<'_>, now: StoreTime) -> Vec<Doubt> {
         return vec![Doubt::OrderPaid];
     }
     if !case.record.unresolved() {
-        // Nothing can be decided about a completed key, but to delete it would let a retry run.
+        // An operator can only delete a completed key. That lets a retry run, so it is checked as a `Release`.
         return if case.decision == Decision::Release { against_delete(case) } else { Vec::new() };
     }
     match case.decision {
         Decision::Release if case.record.lets_retry_run(now) => against_needless_release(case),
         Decision::Release => against_release(case, now),
         Decision::Resolve(kind) if kind.may_be_receipt() => against_success(case),
-        // A client that gets a failure may pay again with a new key.
+        // Resolving the key as failed is risky too: the client may then pay again with a new key.
         Decision::Resolve(_) => against_failure(case.record, now),
     }
 }
@@ -256,8 +258,8 @@ pub fn is_order_taken(record: &Record, others: &OtherKeys) -> bool {
         || others.keys.iter().any(|other| may_have_paid(other) && is_same_order(&case, other))
 }
 
-/// The warnings against deleting a completed key. None for a stored success: the operator knows
-/// that a retry pays again.
+/// The warnings for an operator who wants to delete a completed key. Empty if the stored outcome may be a
+/// success, because the operator already knows that a retry would pay again.
 fn against_delete(case: &Case<'_>) -> Vec<Doubt> {
     if case.record.may_have_stored_receipt() {
         return Vec::new();
@@ -279,7 +281,8 @@ fn against_needless_release(case: &Case<'_>) -> Vec<Doubt> {
     news.filter_map(|other| of_same_order(case, other)).collect()
 }
 
-/// The warning that the key `other` raises against a re-execution. `None` if it is declined, or is of another order.
+/// The warning against re-executing the key in `case` because the key `other` has paid, or may pay, the same
+/// order. `None` if `other` was declined, or belongs to another order.
 fn of_same_order(case: &Case<'_>, other: &OtherKey) -> Option<Doubt> {
     let doubt = match other.standing {
         Standing::Succeeded => Doubt::OtherKeySucceeded,
@@ -289,7 +292,7 @@ fn of_same_order(case: &Case<'_>, other: &OtherKey) -> Option<Doubt> {
     is_same_order(case, other).then(|| doubt(other.clone()))
 }
 
-/// The warnings against treating the request as if it had no effect.
+/// The warnings for an operator who wants to treat the record's request as if it had no effect.
 fn against_failure(record: &Record, now: StoreTime) -> Vec<Doubt> {
     if record.is_said_done() {
         return vec![Doubt::ServiceSaidDone];
@@ -320,7 +323,7 @@ fn against_success(case: &Case<'_>) -> Vec<Doubt> {
     }
     let mut doubts = Vec::new();
     for other in &case.others.keys {
-        // A key without an effect cannot be the reason why the order looks paid.
+        // Skip keys whose requests had no effect: they cannot have paid the order.
         if matches!(other.standing, Standing::Declined | Standing::WaitsForRetry) {
             continue;
         }
@@ -362,7 +365,8 @@ fn is_same_order(case: &Case<'_>, other: &OtherKey) -> bool {
         && (other.is_same_rule || !waives_other_rules)
 }
 
-/// Whether the same client has sent `other` under the same rule, as with two instalments.
+/// Whether `other` has the same namespace, client and rule as the key that an operator is deciding, as two
+/// instalments of one order do.
 const fn is_same_series(other: &OtherKey) -> bool {
     other.is_same_namespace && other.is_same_client && other.is_same_rule
 }
@@ -497,7 +501,7 @@ fn is_about_last_attempt(
 fn too_old_to_resolve(record: &Record, evidence: &Evidence) -> Option<Doubt> {
     let line_at = evidence.line_time.map(|line| line.latest);
     let evidence_at = line_at.into_iter().chain(evidence.exported_at).min()?;
-    // A restored record was created later than its attempt began.
+    // Use the earlier time: a record that was recreated after a data loss is newer than its attempt's claim.
     let needed_at = record.created_at.min(last_claim(record));
     let is_too_old = evidence_at.plus(CLOCKS_DIFFER_US) < needed_at;
     is_too_old.then_some(Doubt::EvidenceTooOld { evidence_at, needed_at })

@@ -22,7 +22,7 @@ pub const LARGE_BYTES: usize = 32 * 1024;
 pub struct RoundTrip(Option<u64>);
 
 impl RoundTrip {
-    /// Records how long a call took.
+    /// Updates the round-trip estimate with the duration of one network call.
     pub fn observe(&mut self, took_us: u64) {
         let risen = self.0.map(|us| us + took_us.saturating_sub(us) / 32);
         self.0 = Some(risen.map_or(took_us, |us| us.min(took_us)));

@@ -80,7 +80,7 @@ pub struct Claim {
     pub waited: bool,
     /// Under `one_at_a_time`: the time since the request arrived at its gateway, in µs.
     pub age_us: u64,
-    /// Whether the request must not run while the store has an unacknowledged loss of data.
+    /// Whether the request must not run while the store has a data loss that no operator has acknowledged.
     pub heeds_loss: bool,
     /// Digests of the request's [method, URL and body](crate::request::redirect::Delivery), to recognise a followed
     /// redirect. Each gateway secret gives two: without and with the URL's scheme and port. For an unauthenticated
@@ -120,8 +120,8 @@ impl Claim {
         [&self.subject].into_iter().chain(&self.previous)
     }
 
-    /// Whether an older filter sent this claim. Such filters report some unknown outcomes as retryable, so their
-    /// attempts never free a key for another request.
+    /// Whether an older filter version sent this claim. Such filters report some unknown outcomes as retryable, so
+    /// a different request may never reuse the key after their attempts.
     pub(crate) const fn is_of_older_filter(&self) -> bool {
         self.deliveries.is_empty() && !self.omits_deliveries
     }
@@ -187,7 +187,7 @@ pub struct Fail {
     pub execution: ExecutionId,
     /// The execution's fencing token. `None` only if its claim was never answered.
     pub fence: Option<Fence>,
-    /// The execution's fingerprint; `None` only where its claim was never answered.
+    /// The fingerprint of the execution's request. `None` only if its claim was never answered.
     pub fingerprint: Option<Fingerprint>,
     /// How the execution ended.
     pub kind: FailKind,
@@ -271,7 +271,7 @@ pub enum FailKind {
     NeedsHeader,
     /// The upstream asks for the same request again. It may have done a part of the work.
     SendAgain,
-    /// A 503 that the rule retries like `NotDone`, although a proxy may have sent it while the
+    /// A 503 that the rule retries as if the upstream had done nothing, although a proxy may have sent it while the
     /// service is still working.
     Unavailable,
     /// The request may have been executed, or may still be running.
@@ -315,7 +315,7 @@ pub enum OperatorEvent {
     Forget,
     /// Deletes the record only if its outcome is an error response with no sign that the request took effect.
     ForgetError {
-        /// For a redirect: the `Location` that the operator has named.
+        /// To delete a stored redirect: the digest of the `Location` that the operator expects it to have.
         location: Option<LocationDigest>,
     },
     /// Keeps a key without a result from expiring.
@@ -362,13 +362,13 @@ pub enum Reply {
     /// filter gets this reply with the budgets omitted, and repeats the claim in a server call reserved for
     /// retries.
     NeedsRetryToken(Budget),
-    /// To a claim: the request would run, but the store has lost data, so the request may have run before.
+    /// The claim is refused only because the store has lost data, so the request may have run before.
     Suspended,
     /// The claim of a new webhook event is refused: too many of its rule's events wait for an operator's decision.
     Full,
-    /// To a claim: nothing was decided. The gateway must change the claim as described, and send it again.
+    /// The claim is neither granted nor refused. The gateway must change it as the value says, and send it again.
     ClaimAgain(Detour),
-    /// To a renewal: the lease lasts this many µs, counted from when the renewal was sent.
+    /// The lease is renewed. It lasts for `lease_left_us`, counted from when the renewal was sent.
     Renewed {
         /// The remaining lease, in µs.
         lease_left_us: u64,
@@ -377,9 +377,9 @@ pub enum Reply {
     Reported,
     /// The execution no longer owns the key. The value says what its client gets.
     Fenced(Verdict),
-    /// To the report of a failed attempt: the key has no record.
+    /// A gateway has reported a failed attempt, but the key has no record.
     Gone,
-    /// The operation arrived too late and did nothing.
+    /// The operation on the record arrived after its deadline, and did nothing.
     Void,
     /// The reply to an operator's action.
     Operator(OperatorReply),
@@ -396,16 +396,17 @@ pub enum Detour {
     FirstFraming,
     /// Claim again with [`Claim::deliveries`], the digests that this record needs to recognise a followed redirect.
     Deliveries,
-    /// The key belongs to this order. With `None`, it has a record of its own, from before the rule had `once_per`.
+    /// The key belongs to the order with this digest. `None` means that the key has a record of its own, from
+    /// before the rule had `once_per`.
     Order(Option<OrderDigest>),
     /// The order's record is stored under an identity from the rule's earlier settings. Unless the setting `orders`
     /// names a group of rules that share orders, the record may be another rule's, which only the gateway can tell.
     OrderName {
         /// The index in [`Claim::previous`] of the earlier identity under which the order is stored.
         index: usize,
-        /// The stored [`Subject::rule`].
+        /// The rule's name, as stored in the order's record ([`Subject::rule`]).
         rule: String,
-        /// The stored [`Subject::request`].
+        /// The request's method and path, as stored in the order's record ([`Subject::request`]).
         request: String,
     },
 }
@@ -472,7 +473,8 @@ pub enum Verdict<O = Sealed> {
     Mismatch,
     /// The key was stored under an identity, a secret or fingerprint settings that the gateway does not know.
     RuleChanged,
-    /// The request ran, but there is no response to replay: it ran in observe mode, or only the service reported it.
+    /// The request ran, but there is no response to replay: it ran in observe mode, or its result is known only
+    /// from asking the service.
     Observed {
         /// The response's status.
         status: u16,
@@ -547,7 +549,7 @@ pub enum OperatorReply {
     Live,
     /// The record's state does not allow the operation.
     WrongState,
-    /// The record has just changed, and can be deleted in a few seconds.
+    /// The deletion is refused because the record has just changed. It can be deleted in a few seconds.
     TooSoon,
     /// The record is no longer what the operator saw.
     Changed,

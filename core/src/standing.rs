@@ -21,7 +21,7 @@ use crate::time::StoreTime;
 const INTERNAL_ERROR: u16 = 500;
 
 impl Fate {
-    /// What an attempt with a final response has done.
+    /// Whether an attempt has taken effect, given the `kind` of its final response.
     #[must_use]
     pub const fn of_result(kind: FinalKind) -> Self {
         match kind {
@@ -59,7 +59,8 @@ impl Standing {
             State::Completed { outcome, by: CompletedBy::Operator } => {
                 Self::with_result(outcome.kind, false)
             }
-            // Older servers have stored the failure of an earlier attempt as the key's result.
+            // Older server versions could store an earlier attempt's failure as the key's result. The latest attempt's
+            // outcome is then unknown.
             State::Completed { by: CompletedBy::Execution(by), .. } if *by != record.execution => {
                 Self::Unknown
             }
@@ -81,7 +82,8 @@ impl Standing {
         }
     }
 
-    /// Whether a key is unknown or waits for a retry once its latest attempt has ended without a final response.
+    /// Whether a key has an unknown outcome or just waits for a retry, once its latest attempt has ended without a
+    /// final response.
     #[must_use]
     pub const fn without_result(any_may_have_succeeded: bool) -> Self {
         if any_may_have_succeeded { Self::Unknown } else { Self::WaitsForRetry }
@@ -117,7 +119,8 @@ impl KeyStanding {
 
     fn for_client(standing: Standing, kind: FinalKind, status: u16) -> Self {
         Self {
-            // Answer "unknown": the key can still follow its redirect, so its client must not take a new key.
+            // Answer "unknown" after a trailing-slash redirect: the client can still follow it with the same key, and
+            // must not take a new key.
             standing: if kind == FinalKind::Moved { Standing::Unknown } else { standing },
             status: Some(if kind == FinalKind::Pending { PENDING_STATUS } else { status }),
         }
@@ -131,7 +134,8 @@ impl Sealed {
         self.kind.is_success()
     }
 
-    /// Whether this may be the response to a successful payment. A redirect that the same request follows is not.
+    /// Whether this may be the response to a successful payment. False for a redirect that asks the client to send
+    /// the same request to another URL, such as a 307.
     #[must_use]
     pub const fn may_be_receipt(&self) -> bool {
         self.is_success() || self.kind.may_be_receipt() && self.redirect.is_none()
@@ -165,7 +169,8 @@ impl Record {
     #[must_use]
     pub fn kind_of_resolution(&self, kind: FinalKind, is_answer: bool) -> Option<FinalKind> {
         if self.is_order() {
-            // Accept a redirect from the service too: the key's client still needs it, as after a direct response.
+            // Also accept a redirect that the service reports when asked about the key. The client still needs that
+            // redirect, as if it had been the response to its request.
             let is_of_use = kind.is_success()
                 || kind.is_failure()
                 || is_answer && kind == FinalKind::Redirected;
@@ -281,8 +286,8 @@ impl Record {
         self.attempts.iter().filter_map(Attempt::may_run_until).max().max(after_loss)
     }
 
-    /// Until when a retry is a duplicate of a call that is still open. `None` if no call is, or if an
-    /// operator has released the key in spite of that call.
+    /// Until when a retry would duplicate a timed-out upstream call whose response a gateway still waits for.
+    /// `None` if there is no such call, or if an operator has released the key in spite of it.
     #[must_use]
     pub fn open_call_until(&self, now: StoreTime) -> Option<StoreTime> {
         let counted = self.attempts.iter().filter(|attempt| attempt.cleared_by.is_none());

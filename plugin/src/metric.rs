@@ -62,7 +62,7 @@ pub enum Metric {
 /// The gauge of requests in flight: claiming their key, running, or storing their outcome.
 pub const EXECUTIONS_IN_FLIGHT: &str = "latchkey_executions_in_flight";
 
-/// The gauge of requests that have timed out, and only wait for a late answer.
+/// The gauge of requests that have timed out, and only wait for the upstream's late response.
 pub const EXECUTIONS_LISTENING: &str = "latchkey_executions_listening";
 
 /// The gauge with the Unix time at which a server last answered. It is 0 after a failed call.
@@ -138,7 +138,7 @@ impl Metric {
     }
 }
 
-/// Counts of requests without a claim, for the server's statistics.
+/// Counts of requests that had no key, or could not claim it, for the server's statistics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Unguarded {
     /// How many requests passed without an idempotency key.

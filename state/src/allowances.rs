@@ -65,7 +65,7 @@ impl Allowances {
         period.subjects.contains(&subject_hash)
     }
 
-    /// Whether `most` other keys or clients have used up the quota.
+    /// Whether `subject`, a key or a client, gets no place in the quota `share`, because `most` others fill it.
     pub(crate) fn excludes(&self, share: Share<'_>, subject: &[u8], most: u32) -> bool {
         self.periods.lock().get(&self.hasher.hash_one(share)).is_some_and(|period| {
             period.subjects.len() >= most as usize

@@ -40,7 +40,7 @@ pub struct Bookkeeping {
     pub expiries: ExpiryNotes,
     /// The requests that may have run twice.
     pub duplicates: Duplicates,
-    /// What senders without authentication have left in the store.
+    /// The eviction queues for the keys of unauthenticated senders.
     pub strangers: Strangers,
     /// The search index of completed keys.
     pub search: SearchIndex,
@@ -72,8 +72,8 @@ impl Bookkeeping {
         }
     }
 
-    /// Saves for the audit log the keys that have expired undecided, before they are deleted or replaced. After an
-    /// error, their records must stay.
+    /// Saves for the audit log the keys that have expired with an unknown outcome, before they are deleted or
+    /// replaced. If this fails, the caller must keep their records.
     pub(crate) async fn before_expired_keys_go(
         &self,
         expiries: &[Expiry],

@@ -1,4 +1,4 @@
-//! All collections in a store, and how long their entries stay, such as statistics, idle sessions and settlements.
+//! All collections (tables) in a store, such as statistics and login sessions, and how long their entries stay.
 //!
 //! Each collection has its name in stores, its kind, and its rule for expiry.
 //!
@@ -27,7 +27,8 @@ pub const SETTLEMENT_KEPT_US: u64 = 7 * DAY_US;
 /// Makes [`Collection`] from rows of the form `Variant: "name in stores", kind, expiry;`.
 macro_rules! collections {
     ($($(#[$doc:meta])+ $variant:ident: $name:literal, $kind:expr, $expiry:expr;)+) => {
-        /// A kind of entry, like a table in a database. Each collection has its own names, and is listed separately.
+        /// A kind of store entry, like a database table. Each collection has its own keyspace, and is scanned
+        /// separately.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum Collection {
             $($(#[$doc])+ $variant,)+
@@ -64,9 +65,10 @@ macro_rules! collections {
     };
 }
 
-// SQLite and Postgres store a row's position, and Redis stores its name. So never move, rename or remove a row.
+// SQLite and Postgres identify a collection by its position below, and Redis by its name. So never move,
+// rename or remove a collection.
 collections! {
-    /// One record for each key. The driver sweeps open records, and the store expires the others.
+    /// One record for each key. The server's sweep expires unfinished keys, and the store expires the others.
     Records: "records", OwnLayout, ByOwner;
 
     /// Retry budgets.
@@ -106,8 +108,8 @@ collections! {
     /// The webhook events that gateways have refused: one list for each namespace. Old events leave the list.
     Refusals: "refusals", Table, Never;
 
-    /// Uploaded files that decide stuck keys, and their results. The sweep deletes a file's progress entry, and the
-    /// store expires its other entries.
+    /// Files that operators upload to resolve or release stuck keys in bulk, and their results. The sweep deletes
+    /// the entry that tracks an upload's progress, and the store expires the upload's other entries.
     Settlements: "settlements", Table, SweptByField {
         ends: &[End::after("started_at_us", SETTLEMENT_KEPT_US)],
         in_doubt: InDoubt::Wait,
@@ -156,10 +158,11 @@ collections! {
     /// The eviction queues for the keys of unauthenticated senders.
     Strangers: "strangers", OwnLayout, ByOwner;
 
-    /// Pointers to keys that wait for a retry and had no effect, once they have left the list of open records.
+    /// An index of keys that wait for a retry and had no effect, once they have left the list of unfinished keys.
     Waiting: "waiting", OwnLayout, ByOwner;
 
-    /// Pointers to keys that wait for a retry and may have had an effect, once they have left the list of open records.
+    /// An index of keys that wait for a retry and may have had an effect, once they have left the list of
+    /// unfinished keys.
     Unconfirmed: "unconfirmed", OwnLayout, ByOwner;
 
     /// Keys that have expired with an unknown outcome, queued for the audit log.
@@ -168,7 +171,7 @@ collections! {
     /// For each key whose outcome a server has asked the service for: when to ask next, and the answers so far.
     Questions: "questions", Table, StoreDrops;
 
-    /// What the last notification of each kind has covered, and when it was sent.
+    /// For each kind of notification to operators: what the last one reported, and when it was sent.
     Notifications: "notifications", Table, Never;
 
     /// Requests that may have run twice, and retries after an operator released a stuck key. They stay as long as
@@ -181,7 +184,7 @@ collections! {
 pub enum CollectionKind {
     /// Durable, with compare and swap. See [`crate::tables::Table`].
     Table,
-    /// Best effort: gathered in memory, and written in the background. What is dropped is counted.
+    /// Best effort: updates are buffered in memory, and written in the background. Dropped updates are counted.
     Buffered,
     /// Append only. See [`crate::tables::Log`].
     Log,
@@ -194,7 +197,7 @@ pub enum CollectionKind {
 /// A store entry can either appear in scans or have a TTL, but not both. So the sweep must delete the former.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ExpiryRule {
-    /// The entries can be listed, and never expire.
+    /// The collection's entries appear in scans, and never expire.
     Never,
     /// Each entry is written with an expiry time, at which the store drops it. Scans do not return these entries.
     StoreDrops,
@@ -211,7 +214,7 @@ pub enum ExpiryRule {
     /// Each entry's name begins with a time in s, so the expiry sweep scans only the oldest entries. It does so
     /// even while the store's clock is distrusted after a large jump.
     SweptByName {
-        /// How long after the time in its name an entry expires, in µs.
+        /// How long a store entry lives after the timestamp that begins its storage name, in µs.
         after_us: u64,
     },
     /// The collection has a custom layout, so the expiry sweep calls a hook of the module that writes it.
@@ -223,12 +226,12 @@ pub enum ExpiryRule {
     ByOwner,
 }
 
-/// A time at which an entry expires.
+/// When a store entry expires: a timestamp field in its JSON, plus a delay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct End {
-    /// A field of the entry's JSON object. It has a time in µs since the Unix epoch.
+    /// The JSON field from which a store entry's expiry is computed. It has a time in µs since the Unix epoch.
     pub field: &'static str,
-    /// How long after the time in `field` the entry expires, in µs.
+    /// How long after the time in its JSON `field` the store entry expires, in µs.
     pub after_us: u64,
 }
 

@@ -20,8 +20,8 @@ use crate::{Collection, Kept, Name, StoreError};
 /// How long a server may take to write an expired key's audit entry before another server tries, in µs.
 const TAKEN_US: u64 = MINUTE_US;
 
-/// How long an [`Expiry`] stays after its audit entry, in µs. If the record could not be deleted, the `Expiry` keeps
-/// the next sweep from reporting it again.
+/// How long an expired key's [`Expiry`] is kept after it is written to the audit log, in µs. If the key's
+/// record could not be deleted, this keeps the next sweep from logging the key again.
 const REPORTED_US: u64 = HOUR_US;
 
 /// What the audit log needs about a key that has expired with an unknown outcome. It omits the client's key,
@@ -177,7 +177,7 @@ impl ExpiryNotes {
         Ok(taken)
     }
 
-    /// Records that these expiries have their audit entries.
+    /// Marks these expired keys as written to the audit log.
     ///
     /// # Errors
     /// If the store cannot be reached. The audit log may then get their entries twice.

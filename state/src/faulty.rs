@@ -25,7 +25,8 @@ pub enum Fault {
     IsSlow,
     /// The store applies all writes, but the answer for the entry with this name is lost.
     LosesAnswerFor(Name),
-    /// The store applies all writes, but loses the first answer, and reports the second entry as unreadable.
+    /// The store applies all writes of a call, but loses the first write's answer, and answers the second write
+    /// with an "unreadable" error.
     FailsFirstTwo,
     /// The write succeeds, but other tasks may run before and after it.
     Yields,

@@ -6,19 +6,19 @@
 //! |---|---|---|
 //! | [`collections`] | Lists all collections, each with its kind and expiry. | any other module |
 //! | [`stores`] | The contract of a [`Store`], and SQLite, Postgres, Redis and memory. A store keeps versioned values, and decides nothing. | what the bytes mean |
-//! | [`clocks`] | What a server knows of the store's clocks, and when they are in doubt. | records |
+//! | [`clocks`] | What a server knows of the store's clocks, and when they are distrusted after a jump. | records |
 //! | [`tables`] | The ways to keep side data, which is everything but the records of keys. | records, the driver |
-//! | `formats` | How records and stamps are stored. | the driver |
+//! | `formats` | How records and stamps (the store's id and last write time) are stored. | the driver |
 //! | `allowances` | Limits the side data that senders without authentication cause. | the driver |
 //! | `incidents` | What can go wrong with a request, and the record of [`duplicates`]. | the driver |
 //! | [`labels`] | Keeps the keys that have had each label, and compares the keys of one order. | the driver |
-//! | [`expiries`] | The notes of keys that have expired undecided. | the driver |
-//! | [`strangers`] | Drops what senders without authentication have left, oldest first. | the driver |
-//! | [`search`] | The index from the names of completed keys to their identities. | the driver |
+//! | [`expiries`] | Queues keys that have expired with an unknown outcome for the audit log. | the driver |
+//! | [`strangers`] | Evicts the keys of unauthenticated senders, oldest first. | the driver |
+//! | [`search`] | The index from the search terms of completed keys to their identities. | the driver |
 //! | [`bookkeeping`] | The one type through which the driver updates the side data of records. | the driver |
-//! | [`driver`] | Keeps records, clocks and stamps. It lets [`latchkey_core`] decide, and swaps. Every payment goes through [`Driver::apply`]. | operators' rights, statistics |
+//! | [`driver`] | Keeps records, clocks and stamps. It lets [`latchkey_core`] decide, and writes by compare-and-swap. Every payment goes through [`Driver::apply`]. | operators' rights, statistics |
 //! | [`statistics`] | The outcomes of requests, by minute. | HTTP |
-//! | [`reports`] | Conflicts, clients' reports, observations and refused events. | HTTP |
+//! | [`reports`] | Conflicts, clients' reports, findings of observe mode and refused webhooks. | HTTP |
 //! | [`budgets`] | Grants retry tokens, in front of the driver. | HTTP |
 //! | [`endpoint`] | What gateways call, and their tokens. | operators |
 //! | [`transfer`], `migration`, [`open`](mod@open), `faulty` | Copies, backups and restores. The format of the first release. Opening a store by its URL. A store that fails on demand, for tests. | |

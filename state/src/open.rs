@@ -13,7 +13,8 @@ use crate::{Driver, Inventory, Store, StoreClock, StoreError, StoreUrl, migratio
 /// What a store's URL looks like, for errors and help.
 pub const FORMS: &str = "sqlite:<file>, postgres://<host>/<database> or rediss://<host>:<port>";
 
-/// Redis and Valkey: one server over TCP, TLS or a socket, then behind Sentinel, then a cluster.
+/// The URL schemes of Redis and Valkey: for a single server (TCP, TLS or socket), for Sentinel, and for a
+/// cluster.
 const REDIS: [&str; 14] = [
     "redis",
     "valkey",

@@ -17,7 +17,7 @@ use crate::{
     Write,
 };
 
-/// Entries in one request: few enough that claims hardly wait behind it.
+/// How many entries a copy transfers in one request to the store: few enough that it hardly delays claims.
 const PAGE: usize = 256;
 
 /// If a store's recorded last write time does not change for this long, no server is using the store.
@@ -93,7 +93,8 @@ impl<'a> Filling<'a> {
         Ok(Some(Self { store, mark }))
     }
 
-    /// Writes the store's id and last write time from `whole`, which ends the copy, so that servers can use the store.
+    /// Completes a copy into this store by writing the store id and last write time from `whole`. Servers can then
+    /// use the store.
     ///
     /// # Errors
     /// If the store cannot be written, or was emptied meanwhile.
@@ -252,8 +253,8 @@ async fn count(store: &dyn Store, counts: Counts) -> Result<StoreTime, StoreErro
     Ok(store.swap(Collection::Stamps, vec![write]).await.remove(0)?.now)
 }
 
-/// Writes the stamp `new` (store id and last write time) to each part of the store. Fails if a server or another copy
-/// has written a stamp that is not among the `seen`.
+/// Writes the store id and last write time in `new` to each store partition. Fails if a server or another
+/// copy operation has written values that are not in `seen`.
 async fn replace_stamps(store: &dyn Store, seen: &[Stamp], new: &Stamp) -> Result<(), StoreError> {
     let entries = (0..store.parts()).map(|part| stamp_entry(part, new)).collect();
     let was_seen =

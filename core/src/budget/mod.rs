@@ -53,9 +53,9 @@ pub struct Budget {
 /// Whose retries a retry budget counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Scope {
-    /// All clients of a rule together.
+    /// The retry budget is shared by all clients of a rule.
     Rule,
-    /// One client of a rule.
+    /// The retry budget belongs to one client of a rule.
     Client,
 }
 
@@ -135,7 +135,8 @@ impl Limits {
     /// How long one slot of the retry budget's window is, in µs.
     #[must_use]
     pub const fn slot_us(&self) -> u64 {
-        // A tenth of a whole number of seconds is a whole number of µs, and never 0.
+        // A time slot is a tenth of the window, which is exact in µs. Return 1 for a window of 0, so that a
+        // slot's length is never 0.
         self.window_s as u64 * (1_000_000 / SLOTS) + (self.window_s == 0) as u64
     }
 

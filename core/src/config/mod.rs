@@ -50,7 +50,7 @@ pub const DEFAULT_NAMESPACE: &str = "default";
 /// position: stored keys, statistics and the server's settings refer to a rule by its name.
 pub const DEFAULT_RULE: &str = "default";
 
-/// How much of a method and path is stored, in bytes.
+/// The most bytes of a request's method and path that are stored with its key.
 pub const REQUEST_BYTES_MAX: usize = 200;
 
 /// A configuration that was checked.
@@ -62,7 +62,7 @@ pub struct Config {
     pub secrets: Vec<SecretRef>,
     /// The connection to the server.
     pub state: StateEndpoint,
-    /// Bounds per worker.
+    /// Resource limits per Envoy worker, such as for concurrent requests and buffered bytes.
     pub limits: Limits,
     /// What happens to an unsafe request that no rule matches.
     pub on_unmatched: OnUnmatched,
@@ -116,7 +116,7 @@ pub struct Limits {
     pub executions_max: u32,
     /// The most bytes of bodies that are buffered at one time.
     pub bytes_max: u64,
-    /// Duplicates that wait for an outcome at one time.
+    /// The most duplicate requests that may wait at one time for their original request's outcome.
     pub waiters_max: u32,
     /// One client's maximum share of the Envoy worker's capacity that other clients are not using, in percent.
     pub client_percent: u32,
@@ -167,7 +167,8 @@ impl Config {
         schemars::schema_for!(raw::Config).to_value()
     }
 
-    /// The rule that guards a request to this target if its `match.when` fits, and its index.
+    /// The rule that matches a request's method, host and path, and the rule's index. The caller must still
+    /// check the rule's `match.when` condition.
     #[must_use]
     pub fn rule_for(&self, target: &Target<'_>) -> Option<(usize, &Rule)> {
         let rules = self.rules.iter().enumerate();
@@ -195,12 +196,14 @@ impl Config {
         rules
     }
 
-    /// Whether a stored order that `rule` finds under a previous name belongs to a rule with a different `orders`
-    /// setting. The order's `request` and `rule_name` are as in its [`Subject`](crate::record::Subject).
+    /// Whether a stored order belongs to a rule whose `orders` setting, which names its set of orders, differs
+    /// from `rule`'s. `rule` has found the order under a previous storage name. The order's `request` and
+    /// `rule_name` are as in its [`Subject`](crate::record::Subject).
     ///
-    /// Say that a file had one rule for payments, and now also has one for refunds. Both also look up the orders that
-    /// were stored without an `orders` name. Such an order is foreign only if no rule with the same `orders` could have
-    /// stored it. In doubt, it belongs to both: that may block a refund, but pays nothing twice.
+    /// Say that a configuration had one rule for payments, and now also has one for refunds. Both also look up
+    /// the orders that were stored without an `orders` name. Such an order is foreign only if no rule with the
+    /// same `orders` could have stored it. If that is unclear, the order belongs to both rules: that may block
+    /// a refund, but pays nothing twice.
     #[must_use]
     pub fn is_foreign_order(&self, rule: &Rule, request: &str, rule_name: &str) -> bool {
         fn orders_of(rule: &Rule) -> Option<&Option<String>> {

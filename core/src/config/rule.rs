@@ -41,7 +41,7 @@ pub struct Rule {
     pub label: Vec<Part>,
     /// Whether the order label contains a credential, which is stored only as a keyed digest.
     pub is_label_credential: bool,
-    /// How the client is named.
+    /// How the client that sent a request is identified.
     pub client: ClientRule,
     /// Whether unauthenticated callers can send the rule's requests. If `None`, [`Self::terms_for`] infers that
     /// from the rule's `client` settings.
@@ -79,20 +79,20 @@ pub struct Rule {
     pub responses: ResponseRule,
     /// What is stored of a response.
     pub store: StoreRule,
-    /// When a key is tried again.
+    /// The rule's retry settings: backoff, the limit for `Retry-After`, and retry budgets.
     pub retry: RetryRule,
     /// What happens to Envoy's own retries of requests that are not guarded.
     pub unkeyed_retries: UnkeyedRetries,
 }
 
-/// How a rule named and compared keys before a change.
+/// A rule's settings from before a configuration change, used to find and compare the keys stored then.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Previous {
     /// The namespace in which the keys were stored.
     pub namespace: String,
     /// How the key was read from a request under the rule's earlier settings.
     pub key: KeyRule,
-    /// How the order's id was read from a request.
+    /// How the order's id was read from a request under the rule's earlier settings.
     pub once_per: Option<OncePer>,
     /// How the client was identified under the rule's earlier settings.
     pub client: ClientRule,
@@ -105,7 +105,8 @@ pub struct Previous {
 pub struct OncePer {
     /// The request parts, such as headers or body fields, whose values together identify an order.
     pub parts: Vec<Part>,
-    /// The name of the rule's set of orders, such as `payments`. Rules with the same name share that set.
+    /// The name of the scope in which order ids are unique, such as `payments`. Rules with the same `orders`
+    /// value share their orders.
     pub orders: Option<String>,
 }
 
@@ -124,8 +125,8 @@ pub enum RuleMode {
 /// How a rule reads keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyRule {
-    /// The headers that may have the key, in lower case. A request may have only one of them, once.
-    /// Errors name the first.
+    /// The headers that may carry the key, in lower case. A request may have only one of them, once.
+    /// Error messages mention the first header in this list.
     pub headers: Vec<String>,
     /// The path of the body field that has the key, if the key is not in a header.
     pub body: Option<Vec<String>>,
@@ -168,7 +169,7 @@ pub enum KeyScope {
 /// What the gateway's own responses look like.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ResponseRule {
-    /// The format of errors.
+    /// The format of the gateway's own error responses.
     pub errors: ErrorFormat,
     /// Request headers that every response repeats, in lower case.
     pub echo: Vec<String>,
@@ -189,7 +190,7 @@ pub enum UpstreamKey {
     Client,
 }
 
-/// How a rule names clients.
+/// How a rule identifies the client that sent a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClientRule {
     /// Where the client's name comes from.
@@ -205,7 +206,7 @@ pub struct ClientRule {
     pub is_credential: bool,
 }
 
-/// Where a client's name is.
+/// Where the name that identifies a client comes from, such as a header or a JWT claim.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ClientName {
     /// The client's name is in this header, given in lower case. Only an authentication filter may set the header.
@@ -267,9 +268,9 @@ pub enum ExecuteTo {
 /// What a duplicate of a running request gets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OnConflict {
-    /// How long the duplicate waits for the outcome, in ms. With 0 it is rejected at once.
+    /// How long a duplicate of a running request waits for the outcome, in ms. With 0 it is rejected at once.
     pub wait_ms: u32,
-    /// The duplicate's `Retry-After` if it is rejected, in s.
+    /// The `Retry-After` for a duplicate that is rejected while the original request is running, in s.
     pub retry_after_s: u32,
 }
 
@@ -332,7 +333,7 @@ pub struct StoreRule {
     pub no_store: NoStore,
     /// When the client gets its response.
     pub answer: AnswerWhen,
-    /// Whether operators see method, path and id of a request.
+    /// Whether a request's method, path and id are stored with its key, for operators to see.
     pub request: bool,
 }
 
@@ -405,8 +406,8 @@ impl Rule {
         response: &UpstreamResponse<'_>,
     ) -> Meaning {
         let mut for_key = meaning(origin, response, terms.on_ambiguous, &self.statuses);
-        // Treat a proxy's error page as an unknown outcome. It must neither unlock a customer's session, nor be
-        // replayed to all redeliveries of a webhook.
+        // Treat a proxy's error page as an unknown outcome. As a final outcome, it would let the customer's
+        // next request run under `one_at_a_time`, or be replayed to all redeliveries of a webhook.
         let is_error_page =
             response.described.is_unclear() && response.status.is_some_and(may_hide_success);
         if is_error_page

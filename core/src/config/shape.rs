@@ -19,7 +19,7 @@ pub(super) struct Shape {
     pub(super) errors: Vec<ConfigError>,
 }
 
-/// Why serde has stopped, and where.
+/// A serde error in the configuration, with the field at which parsing stopped.
 struct Stop {
     /// The field's path for a [`ConfigError`], such as `rules[0].lease_ms`.
     path: String,
@@ -153,9 +153,9 @@ fn shown(value: &Value) -> String {
     }
 }
 
-/// Whether validation may have found `later` only because the field of `earlier` was taken out. A
-/// mistyped `client.header` leaves a `client` without a name, and a mistyped `rules[0]` leaves a rule
-/// without a `client`.
+/// Whether the error `later` may only result from removing the invalid field that `earlier` reports.
+/// Removing a mistyped `client.header` leaves a `client` without a name, and removing a mistyped `rules[0]`
+/// leaves a rule without a `client`.
 pub(super) fn follows_from(later: &ConfigError, earlier: &ConfigError) -> bool {
     let contains = |outer: &str, inner: &str| {
         inner

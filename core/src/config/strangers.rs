@@ -11,7 +11,8 @@ impl Rule {
     }
 
     fn strangers(&self, client: &str) -> Option<Strangers> {
-        // Customer sessions are exempt from the limits for unauthenticated senders, so that a flood cannot evict one.
+        // Exempt the keys of customer sessions (`one_at_a_time`) from the cap on unauthenticated senders'
+        // keys, so that a flood of requests cannot evict a session's key.
         if self.key.is_session {
             return None;
         }

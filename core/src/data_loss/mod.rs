@@ -25,8 +25,8 @@ pub const INTERVAL_US: u64 = 1_000_000;
 /// If the store's clock jumps by more than an hour, it may be wrong. Time synchronisation corrects far less.
 pub const LARGE_JUMP_US: u64 = 60 * 60 * 1_000_000;
 
-/// After a large jump, servers trust the clock once it has been steady for six hours. That gives operators
-/// time to correct it.
+/// After the store's clock jumps by over an hour, servers trust it again once it has been steady for six
+/// hours. That gives operators time to correct it.
 pub const STEADY_US: u64 = 6 * 60 * 60 * 1_000_000;
 
 /// How many recent intervals between the store's timestamp writes are kept to detect data loss. Together they
@@ -51,9 +51,9 @@ pub type SeenStamp = state_v1::Sighting;
 pub struct Stamp {
     /// The store's random id. A copy of the store has the same id.
     pub id: u64,
-    /// When the store's first timestamp was written.
+    /// When a server first wrote a heartbeat timestamp to the store.
     pub born_us: u64,
-    /// When the store's latest timestamp was written. This only rises.
+    /// When a server last wrote a heartbeat timestamp to the store. This value never decreases.
     pub at_us: u64,
     /// Intervals between consecutive timestamp writes to the store. If a server or gateway saw a timestamp inside
     /// an interval, the store has lost that write. This proves data loss even after later writes.
@@ -109,7 +109,7 @@ pub enum Cause {
 /// Whether a store still knows an execution whose claim it has granted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trace {
-    /// The record still has the execution.
+    /// The store has not lost the execution from its key's record.
     Kept,
     /// The store has lost the execution, and the next retry would run.
     Missing,
@@ -142,7 +142,8 @@ impl Stamp {
         SeenStamp { store: self.id, born_us: self.born_us, at_us: self.at_us }
     }
 
-    /// When the timestamp was last written, for display. After a clock jump to 2028 and back, `at_us` stays in 2028.
+    /// When the store's heartbeat timestamp was last written, for display. `at_us` is unsuitable because it
+    /// never decreases: after a clock jump to 2028 and back, it stays in 2028.
     #[must_use]
     pub fn written_at_us(&self) -> u64 {
         self.clock_us.unwrap_or(self.at_us)
@@ -164,7 +165,8 @@ impl Stamp {
         now.0.abs_diff(self.at_us) >= INTERVAL_US
     }
 
-    /// Moves the store's timestamp forward, and remembers the interval since its last write.
+    /// Advances the store's heartbeat timestamp, and records the interval since the previous heartbeat to
+    /// detect data loss.
     pub fn advance(&mut self, now: StoreTime) {
         let last = self.loss.as_ref().map_or(0, |loss| loss.until_us).max(self.at_us);
         let next = now.0.max(last.saturating_add(1));
@@ -214,7 +216,7 @@ impl Stamp {
             return;
         }
         if found.cause == Cause::Empty && found.only.is_none() {
-            // Give the emptied store its old id back, so that its backups still match.
+            // Give the emptied store its old id back, so that a restored backup is recognised as the same store.
             (self.id, self.born_us) = (found.store, found.from_us);
         }
         found.until_us = found.until_us.max(now.0);
@@ -316,7 +318,8 @@ impl Trace {
     #[must_use]
     pub fn of(execution: ExecutionId, fence: Fence, record: Option<&Record>) -> Self {
         match record {
-            // The record's list of executions is full of later ones, so this one may have been evicted, not lost.
+            // The record's bounded history is full of later executions, so `execution` may have been evicted
+            // from it. That is no data loss.
             Some(record)
                 if record.history.iter().filter(|past| past.fence > fence).count()
                     == HISTORY_MAX =>

@@ -62,7 +62,7 @@ fn data_loss_reported_for_one_namespace_affects_no_other_and_hides_no_later_loss
 }
 
 #[test]
-fn a_late_report_extends_the_period_of_data_loss_unless_a_restored_backup_covers_it() {
+fn a_report_of_earlier_data_loss_extends_the_loss_period_unless_a_restored_backup_covers_it() {
     let mut stamp = Stamp::new(1, second(10));
     let since = |from| Loss::new(1, Cause::Older, second(from).0, second(20).0);
     stamp.record(since(15), second(30));

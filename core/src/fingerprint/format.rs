@@ -122,8 +122,8 @@ fn upload_type(content_type: &[u8], body: &[u8]) -> Option<(String, String)> {
     Some((format!("{before}\0{after}"), format!("--{}", boundary.trim_ascii().trim_matches('"'))))
 }
 
-/// Strips the boundary (RFC 2046 §5.1.1) from each line. A flag byte marks those lines, so content
-/// cannot imitate a boundary.
+/// Normalizes a multipart upload by stripping the boundary (RFC 2046 §5.1.1) from its delimiter lines. A flag
+/// byte marks those lines, so content cannot imitate a boundary.
 fn upload(content_type: &[u8], body: &[u8]) -> Option<(Vec<u8>, Vec<u8>)> {
     let (content_type, delimiter) = upload_type(content_type, body)?;
     let mut out = Vec::with_capacity(body.len());

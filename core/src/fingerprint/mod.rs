@@ -59,7 +59,7 @@ pub struct Fingerprint {
     pub version: u32,
     /// The id of the secret that keyed the digest.
     pub secret: String,
-    /// The keyed digest.
+    /// The request's digest, keyed with the deployment's secret (HMAC-SHA-256).
     pub digest: [u8; 32],
 }
 
@@ -89,7 +89,7 @@ impl Candidate {
     /// Whether both fingerprints belong to the same key, and were made with the same secret and
     /// settings (recipe). An unknown recipe matches any.
     pub(crate) fn is_comparable(&self, other: &Self) -> bool {
-        // Comparing the derived keys detects two different secrets with the same id.
+        // Also compare the upstream keys derived from the secrets, to detect different secrets with one id.
         (&self.fingerprint.secret, &self.derived_key)
             == (&other.fingerprint.secret, &other.derived_key)
             && (self.recipe == other.recipe || self.recipe == 0 || other.recipe == 0)
@@ -150,8 +150,8 @@ pub struct Recipe {
 pub struct DottedNames {
     /// Whether the fingerprint leaves out an excluded JSON member whose name has a dot.
     are_excluded: bool,
-    /// Whether the checksum of the fingerprint's settings records that members with dotted names
-    /// are excluded. 0.5.0 excluded them, but stored the same checksum as 0.4.0.
+    /// Whether excluding JSON members with a dot in their name changes the checksum of the fingerprint
+    /// settings. Latchkey 0.5.0 excluded such members, but stored the same checksum as 0.4.0.
     is_in_checksum: bool,
 }
 
@@ -176,7 +176,7 @@ pub struct Parts<'a> {
     pub body: &'a [u8],
 }
 
-/// A deployment's secret, known by its id.
+/// A deployment's HMAC secret, used for example for request fingerprints, with its public id.
 #[derive(Clone)]
 pub struct Secret {
     id: String,
@@ -196,7 +196,7 @@ pub struct RequestDigest {
     digest: [u8; 32],
 }
 
-/// What is hashed of a request, apart from its host.
+/// The hash input for a request's fingerprint. The host is left out, and added when the digest is computed.
 #[derive(Clone, Debug)]
 pub struct Framed {
     version: u32,
@@ -458,7 +458,7 @@ impl Secret {
         &self.id
     }
 
-    /// The fingerprint and derived key of a request under this secret.
+    /// Computes a request's fingerprint and the upstream's idempotency key with this secret.
     #[must_use]
     pub fn candidate(&self, identity: &Identity, digest: &RequestDigest) -> Candidate {
         let fingerprint = Fingerprint {

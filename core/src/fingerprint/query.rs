@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn remaining_parameters_keep_their_order_and_encoding() {
+    fn query_parameters_that_are_not_excluded_keep_their_order_and_encoding() {
         assert_eq!(kept("b=%41&a=1&&b=+", &["c"]), "b=%41&a=1&&b=+");
         assert_eq!(kept("sig=1", &[]), "sig=1");
         assert_eq!(kept("%zz=1&%=2&%4", &["sig"]), "%zz=1&%=2&%4");

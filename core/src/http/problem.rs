@@ -95,7 +95,7 @@ kinds! {
     /// The rule requires a key (draft §2.7).
     KeyMissing: "idempotency-key-missing", "key_missing",
         "Idempotency-Key is missing", retryable: false;
-    /// The key's field is not one valid key (RFC 9651 §4.2, draft §5).
+    /// The key's header or field does not hold exactly one valid key (RFC 9651 §4.2, IETF draft §5).
     KeyInvalid: "idempotency-key-invalid", "key_invalid",
         "Idempotency-Key is invalid", retryable: false;
     /// The key belongs to another request (draft §2.7).
@@ -172,7 +172,7 @@ pub struct Problem {
     pub status: u16,
     /// For people: what happened, and what to do.
     pub detail: String,
-    /// For the Retry-After field, which gets random jitter for each client.
+    /// The range from which each client's `Retry-After` is picked at random.
     pub retry_after: Option<RetryAfter>,
     /// Whether the same request with the same key may succeed later without a change.
     pub retryable: bool,
@@ -254,7 +254,7 @@ impl Problem {
         self
     }
 
-    /// The JSON body.
+    /// The error response's JSON body in the given `format`.
     #[must_use]
     pub fn body(&self, format: ErrorFormat) -> Vec<u8> {
         let (code, message) = (self.kind.slug(), self.detail.as_str());
@@ -330,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn the_documentation_has_a_row_for_every_kind_and_for_no_other() {
+    fn the_documentation_lists_exactly_the_gateways_error_codes() {
         let documented: BTreeSet<_> = include_str!("../../../docs/problems.md")
             .lines()
             .skip_while(|line| !line.starts_with("| `code` |"))

@@ -1,7 +1,8 @@
-//! A key's name in the store.
+//! The storage name under which a key's record is kept.
 //!
-//! It is the SHA-256 of namespace, client, key and scope. If a rule builds its key from several parts, all parts but
-//! the last count as the scope. An order's name is made of namespace, client and the order's digest.
+//! It is the SHA-256 of namespace, client, key and scope. If a rule builds its key from several request parts,
+//! all but the last count as the scope. An order's storage name is made of namespace, client and the order's
+//! digest.
 
 use sha2::{Digest, Sha256};
 
@@ -66,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn an_identity_round_trips_through_hex() {
+    fn a_keys_identity_digest_round_trips_through_hex() {
         let identity = Identity::new("prod", "acme", &key("k1"));
         assert_eq!(Identity::from_hex(&identity.to_hex()), Some(identity));
         assert_eq!(Identity::from_hex("ab"), None);

@@ -59,13 +59,13 @@ pub enum KeySyntax {
 /// Why a header or field does not have a valid idempotency key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KeyError {
-    /// More than one field line, even if they are equal (RFC 9651 §4.2).
+    /// The key's header appears more than once, which is invalid even with equal values (RFC 9651 §4.2).
     #[error("the request has {0} of these headers. Send one")]
     SeveralLines(usize),
     /// The value is empty, or is only a pair of quotes.
     #[error("the key is empty")]
     Empty,
-    /// Longer than the rule allows.
+    /// The key is longer than the rule allows.
     #[error("the key has {length} bytes; at most {max} are allowed")]
     TooLong {
         /// The key's length in bytes.
@@ -73,7 +73,7 @@ pub enum KeyError {
         /// The rule's limit in bytes.
         max: usize,
     },
-    /// Not a Structured Field String.
+    /// The key is not a valid quoted string (a Structured Field String, RFC 9651).
     #[error("write the key in double quotes, with ASCII characters only")]
     NotAString,
     /// A byte that keys may not have.

@@ -22,8 +22,8 @@ pub struct SecondSuccess<'a> {
     pub finding: Finding,
 }
 
-/// The double payments under `rule` among one client's `keys` with the same order label. A refund under another rule
-/// has the same label, and pays nothing twice.
+/// The double payments under `rule` among one client's `keys` with the same order label. Rules are compared
+/// because a refund under another rule has the same label, but is not a second payment.
 #[must_use]
 pub fn second_successes<'a>(
     rule: &str,

@@ -10,7 +10,7 @@ use crate::record::{ExecutionId, FinalKind, OnAmbiguous, Redirect, Subject};
 use crate::time::StoreTime;
 use crate::wire::state_v1::{Observation, ObservedOrder, OrderResult};
 
-/// Copies the observe-mode request `run` into the report's fields that older servers read.
+/// Copies the observe-mode request `run` into the deprecated fields of `observation`, which older servers read.
 pub fn describe(observation: &mut Observation, run: &ObservedRun) {
     let (subject, terms) = (&run.claim.subject, &run.claim.terms);
     (observation.ttl_us, observation.strangers) = (terms.ttl_us, terms.strangers.map(Into::into));

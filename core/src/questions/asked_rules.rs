@@ -80,7 +80,7 @@ impl AskedRules {
             Some(("", _)) | None => (None, name),
             Some((namespace, rule)) => (Some(namespace), rule),
         };
-        // A URL without a rule can have `=` in its query.
+        // Detect a bare URL in place of `RULE=URL`: it may have been split at a `=` in its query.
         let is_url = name.contains("://");
         if is_url || !is_word(rule) || !namespace.is_none_or(is_word) {
             return Err(AskedRuleError::InvalidName);

@@ -61,11 +61,12 @@ pub struct Attempt {
     pub fate: Fate,
     /// The status of the response that the attempt's gateway has got.
     pub status: Option<u16>,
-    /// What the attempt's gateway has reported.
+    /// What the attempt's gateway has reported about its call to the service, such as a timeout.
     pub call: Call,
     /// When the attempt's gateway last reported or lost its lease, or when the service said "done".
     pub at: StoreTime,
-    /// Who has declared that the attempt had no effect, which overrides `fate`. A later success unsets this.
+    /// Who has declared that the attempt had no effect. That overrides the effect recorded in `fate`. A later
+    /// success unsets this field.
     pub cleared_by: Option<ClearedBy>,
     /// The HTTP status that the service reported when it confirmed this attempt as done. `None` if the service
     /// reported that it had refused the request.

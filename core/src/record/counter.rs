@@ -1,4 +1,4 @@
-//! What the store counts, in the same step as a change to a record.
+//! Counters of rare events, such as suspected duplicates, which the store updates atomically with the record.
 
 /// Rare events that a store counts in the same atomic step that causes them, so that the count
 /// survives restarts and adds up over a fleet.

@@ -12,9 +12,9 @@ pub enum FinalKind {
     Declined,
     /// This attempt was refused, as with a 422. That says nothing about earlier attempts.
     Refused,
-    /// A redirect that only adds or removes a final slash, before any work.
+    /// A redirect that only adds or removes the path's trailing slash, sent before the service did any work.
     Moved,
-    /// Any other redirect. It may lead to the receipt, or to a login.
+    /// A redirect that does more than fix a trailing slash. It may lead to a payment's receipt, or to a login page.
     Redirected,
     /// The response does not say what was done. A 409 can mean "paid already".
     #[default]

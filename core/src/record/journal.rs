@@ -32,7 +32,7 @@ pub struct ObservedRun {
     pub may_mean_running: bool,
     /// How long the rule lets a duplicate wait, in ms.
     pub wait_ms: u32,
-    /// Whether the rule would have refused the request before its claim reached this record.
+    /// Whether enforce mode would have refused this observe-mode request before its claim reached the key's record.
     pub is_rejected: bool,
     /// Set if an enforcing gateway might have got another result.
     pub cannot_tell: Option<CannotTell>,
@@ -48,13 +48,13 @@ pub enum CannotTell {
     Timeout,
     /// The body is needed to classify the response, but was too large to copy, or has an unknown encoding.
     UnreadableBody,
-    /// Envoy sent the request again, and does not show the first answer.
+    /// Envoy retried the request itself, and does not show the first response to the filter.
     EnvoyRetried,
     /// Under `on_ambiguous: ask`, the server would have asked the service, whose answer is unknown.
     ServiceDecides,
     /// The key was stored under another rule, under another storage key, or with the host spelled differently.
     RuleChanged,
-    /// There were more retries than a retry budget's guaranteed minimum.
+    /// There were more retries than a retry budget always allows, so enforce mode might have refused this retry.
     RetryBudget,
     /// The gateway's report of an observe-mode request was lost before it reached the store.
     ReportLost,

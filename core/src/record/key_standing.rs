@@ -1,5 +1,5 @@
-//! A key's standing: running, succeeded, declined and so on. The label index stores it, and clients get it.
-//! [`crate::standing`] derives it.
+//! Whether a key's request has taken effect: running, succeeded, declined and so on. [`crate::standing`]
+//! derives this value. Clients get it, and the index of keys by order label stores it.
 
 use serde::{Deserialize, Serialize};
 

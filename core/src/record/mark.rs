@@ -1,30 +1,32 @@
-//! Marks: placeholders that are stored instead of a record, so that no request runs under that name.
+//! Placeholders, such as pointers to a record. Each occupies a key's storage name, so that no request runs
+//! under that storage name.
 
 use crate::key::identity::Identity;
 use crate::record::Record;
 use crate::record::order::OrderDigest;
 use crate::time::StoreTime;
 
-/// The value that the store has under a key's name.
+/// The value under a key's storage name: a record, or a placeholder such as a pointer to the record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(clippy::large_enum_variant, reason = "nearly all are records")]
 pub enum Stored {
     /// The key's record.
     Record(Record),
-    /// A placeholder instead of a record.
+    /// A placeholder instead of a record, such as a pointer to where the key's record is stored.
     Mark(Mark),
 }
 
-/// A placeholder that reserves one of a key's names in the store until it expires.
+/// A placeholder, such as a pointer to the key's record, that reserves one of the key's storage names until
+/// the placeholder expires.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mark {
-    /// When the placeholder expires.
+    /// When this placeholder, which the store holds instead of a key's record, expires.
     pub until: StoreTime,
     /// Why the store has this placeholder instead of a record.
     pub kind: MarkKind,
 }
 
-/// Why a name in the store has a placeholder instead of a record.
+/// Why a key's storage name holds a placeholder, such as a pointer, instead of a record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MarkKind {
     /// The key's record belongs under this other name in the store.
@@ -33,23 +35,24 @@ pub enum MarkKind {
     Order {
         /// The order's digest.
         digest: OrderDigest,
-        /// The name of the order's record.
+        /// The storage name of the order's record.
         identity: Identity,
     },
-    /// A version up to 0.5.0 has let the request pass in observe mode. See [`crate::transition::observed::deprecated`].
+    /// Latchkey 0.5.0 or older has let the key's request pass in observe mode. See
+    /// [`crate::transition::observed::deprecated`].
     Observed {
         /// The gateway's namespace. The gateway sent only the key's digest, so a server cannot check that the key is in
         /// this namespace.
         namespace: String,
         /// The keyed digest of the request.
         fingerprint: Vec<u8>,
-        /// The final status. `None` if the result is unknown.
+        /// The HTTP status of the request's final response. `None` if the result is unknown.
         status: Option<u16>,
     },
 }
 
 impl Mark {
-    /// Whether the placeholder has not expired, and applies to a key in `namespace`.
+    /// Whether this placeholder for a key's record has not expired, and applies to a key in `namespace`.
     #[must_use]
     pub fn counts(&self, namespace: &str, now: StoreTime) -> bool {
         let is_foreign =
@@ -59,7 +62,7 @@ impl Mark {
 }
 
 impl Stored {
-    /// The record, or `None` for a placeholder.
+    /// The stored record, or `None` if the store holds only a placeholder, such as a pointer to the record.
     #[must_use]
     pub fn record(self) -> Option<Record> {
         if let Self::Record(record) = self { Some(record) } else { None }

@@ -1,8 +1,8 @@
-//! Keeps a credential that names a client or a key out of the store.
+//! Keeps a credential out of the store if it serves as a client's name or as an idempotency key.
 //!
 //! A record's identity is made of the client's name and its key, and must never change. A server computes it itself,
 //! so that no gateway can write into another namespace. So a gateway sends both the credential and its keyed digest.
-//! The server notes the identities, and replaces the credential as soon as it has decoded the message.
+//! On decoding the message, the server computes the identities, and swaps the credential for its digest.
 
 use super::Subject;
 use crate::key::identity::Identity;
@@ -14,7 +14,8 @@ pub struct Mask {
     pub client: String,
     /// Sent by a gateway: the digest that replaces the key. Empty if the key is not a credential.
     pub key: String,
-    /// Set by the server: pairs of an identity computed from the credentials' digests, and the real identity.
+    /// Set by the server: pairs of storage names. The first is computed with digests in place of the credentials.
+    /// The second is the real storage name, computed from the credentials themselves.
     pub identities: Vec<[Identity; 2]>,
 }
 

@@ -36,7 +36,7 @@ use order::{OrderDigest, Try};
 /// of its messages can arrive for that long.
 pub const HISTORY_MAX: usize = 16;
 
-/// How many redirects a key can follow.
+/// The most redirects that a client can follow with one key.
 pub const HOPS_MAX: usize = 5;
 
 /// A record can be deleted this long after it last changed. Servers' clocks differ by less, so the key's next
@@ -100,8 +100,8 @@ impl OnAmbiguous {
 pub struct Terms {
     /// The policy for unknown outcomes. The record keeps the strictest policy of all claims.
     pub on_ambiguous: OnAmbiguous,
-    /// How many executions may have had an effect, at least 1. The record keeps the lowest value of
-    /// all claims.
+    /// The limit on the key's executions that may have had an effect, at least 1. The record keeps the lowest value
+    /// of all claims.
     pub attempts_max: u32,
     /// How long a claim holds without renewal, in µs.
     pub lease_us: u64,
@@ -113,11 +113,12 @@ pub struct Terms {
     pub strangers: Option<Strangers>,
     /// Whether the upstream gets the derived key. The first claim decides. `None` in older records.
     pub derives_key: Option<bool>,
-    /// Whether two operators have to agree on a change. One claim that asks for it is enough.
+    /// Whether two operators have to agree on a change to the key. True once any claim has carried this setting.
     pub second_person: bool,
     /// Whether different operations have the same order label on purpose, as instalments do.
     pub label_repeats: bool,
-    /// A checksum of the rule's `outcomes`. 0 from older filters, and for a rule that enforces without orders.
+    /// A checksum of the rule's `outcomes` setting, which classifies responses. 0 from older filters, and for a
+    /// rule in enforce mode without `once_per`.
     pub outcomes: u32,
 }
 
@@ -136,7 +137,8 @@ pub struct Strangers {
 }
 
 impl Strangers {
-    /// Merges the key's stored settings with a claim's settings, and keeps the values that protect the key more.
+    /// Merges the key's stored limits for unauthenticated requests with a claim's limits, and keeps the values that
+    /// protect the key more.
     pub(crate) fn strictest(stored: Option<Self>, claimed: Option<Self>) -> Option<Self> {
         let (stored, claimed) = (stored?, claimed?);
         Some(Self {
@@ -171,7 +173,7 @@ pub struct Subject {
     /// Under `once_per`: the order's digest, by which the record is stored. `key` is empty if the request has no
     /// key.
     pub order: Option<OrderDigest>,
-    /// If the order has a UUID with capitals: its digest with that UUID in lower case.
+    /// If the order id has a UUID with capital letters: the order's digest with that UUID in lower case.
     pub lower_case_order: Option<Box<OrderDigest>>,
     /// Whether `key` stands for a customer's login [session], under a rule with `one_at_a_time`.
     pub is_session: bool,
@@ -269,13 +271,13 @@ pub struct Sealed {
     pub text: Vec<u8>,
     /// Set if the outcome is a redirect that the same request may follow.
     pub redirect: Option<Box<Redirect>>,
-    /// The `Location` of a 3xx. Older gateways send none, and older servers drop it.
+    /// The digest of a 3xx response's `Location`. Older gateways send none, and older servers drop this field.
     pub location: Option<Box<LocationDigest>>,
-    /// For an error or a redirect: whether the gateway has seen no sign that work came before it. Only the
-    /// [deletion of stored errors](crate::transition::stored_error) needs this proof. Older gateways did not look.
+    /// For an error or a redirect: whether the gateway has seen no sign that the service did any work first. Only
+    /// the [deletion of stored errors](crate::transition::stored_error) needs this. Older gateways did not check.
     pub shows_no_work: bool,
     /// Whether an operator has recorded this failure while another key of the order had paid, or may have.
-    /// Older servers drop it.
+    /// Older servers drop this field.
     pub yields_to_other_key: bool,
     /// If the service has refused a webhook that may be forged: the keyed digest of its body. Only that body gets the
     /// refusal as a replay. Older servers drop this field.
@@ -287,7 +289,7 @@ pub struct Sealed {
 pub struct LocationDigest(pub [u8; 32]);
 
 impl LocationDigest {
-    /// The outcome's `salt` keeps the store from seeing which keys have the same `location`.
+    /// Hashes a redirect's `location`. The outcome's `salt` hides from the store which keys share a `location`.
     #[must_use]
     pub fn new(secret: &Secret, salt: &[u8; 16], location: &[u8]) -> Self {
         let parts = [salt.as_slice(), location.trim_ascii()];
@@ -305,7 +307,8 @@ impl Sealed {
     }
 }
 
-/// A redirect, as keyed digests of the [request and its address](crate::request::redirect::Delivery) before and after.
+/// A redirect, as two keyed digests of the [request](crate::request::redirect::Delivery): one with its original
+/// URL, and one with the URL in `Location`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Redirect {
     /// The keyed digest of the request that was redirected.
@@ -335,7 +338,7 @@ pub enum CompletedBy {
 pub struct Record {
     /// How operators identify the key.
     pub subject: Subject,
-    /// The fingerprint of the request that has the key, and the first claim's derived key.
+    /// The fingerprint of the request that owns the key, and the upstream's idempotency key from the first claim.
     pub candidate: Candidate,
     /// The rule's settings that apply to this key.
     pub terms: Terms,
@@ -347,7 +350,8 @@ pub struct Record {
     pub fence: Fence,
     /// The latest execution's number, from 1.
     pub attempt: u32,
-    /// How many executions have reached the service since the last release, apart from those that it turned away.
+    /// How many executions have reached the service since an operator last released the key, apart from those that
+    /// the service turned away.
     pub sent: u32,
     /// Starts at 1, and rises with every transition except an extension of the lease or of the retention. An
     /// operator's change must match both fencing token and revision. That pair never repeats: a new record has a
@@ -390,7 +394,7 @@ pub struct Trail {
     pub answered: Vec<session::Answered>,
 }
 
-/// A request that had the key until the client followed its redirect.
+/// An earlier request with this key that got a redirect, which the client then followed with the same key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Hop {
     /// The request's fingerprint.
@@ -554,12 +558,13 @@ impl Record {
         self.unresolved() && self.sent.saturating_sub(self.closed) >= self.terms.attempts_max
     }
 
-    /// The requests that had the key until the client followed their redirects, oldest first.
+    /// The key's earlier requests whose redirects the client has followed with the same key, oldest first.
     pub(crate) fn hops(&self) -> &[Hop] {
         self.trail.as_ref().map_or(&[], |trail| &trail.hops)
     }
 
-    /// Whether the service may know the key with its request, so that the key never passes to another request.
+    /// Whether the service may have stored the key for this request, so that no different request may reuse the
+    /// key.
     pub(crate) fn is_bound_to_request(&self) -> bool {
         self.trail.as_ref().is_none_or(|trail| trail.is_bound)
             || self.history.iter().any(|past| past.suspected)

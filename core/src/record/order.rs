@@ -9,7 +9,8 @@
 use super::{ExecutionId, Fence, Record, State, Subject};
 use crate::key::identity::{Identity, framed_digest};
 
-/// How many tries (keys) an order keeps. Backoff keeps an order below this limit, even with the longest retention.
+/// The most keys that an order's record keeps. The backoff between payment attempts keeps an order below this
+/// limit, even with the longest retention.
 pub const TRIES_MAX: usize = 1_200;
 
 /// Names an order among those of one client.
@@ -20,7 +21,7 @@ impl OrderDigest {
     /// The digest of the order with these `values`, in the group named `orders`. The rule's name is not included.
     #[must_use]
     pub fn new(orders: Option<&str>, values: &[Vec<u8>]) -> Self {
-        // A value can be a large body, and BLAKE3 is much faster than SHA-256 in the filter.
+        // A part of the order id can be a large request body, and BLAKE3 is much faster than SHA-256 in the filter.
         let mut hash = blake3::Hasher::new();
         let name = orders.unwrap_or_default().as_bytes();
         for part in [name].into_iter().chain(values.iter().map(Vec::as_slice)) {
@@ -40,7 +41,7 @@ pub(crate) fn is_uuid(value: &[u8]) -> bool {
     value.len() <= 45 && digits.clone().count() == 32 && digits.all(u8::is_ascii_hexdigit)
 }
 
-/// What an order knows about one key's try to pay it, besides that key's record.
+/// The order-specific fields in the record of a key that has tried to pay an order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Try {
     /// The digest that identifies the client's key in the store. `None` for a request without a key.
@@ -65,7 +66,7 @@ impl Try {
 }
 
 impl Identity {
-    /// The name of the record: that of the order if `subject` has one, and otherwise that of the key.
+    /// The record's storage name: that of the order if `subject` has one, and otherwise that of the key.
     #[must_use]
     pub fn of(subject: &Subject) -> Self {
         let Some(OrderDigest(order)) = &subject.order else { return Self::of_plain_key(subject) };
@@ -87,7 +88,7 @@ impl Identity {
     fn of_plain_key(subject: &Subject) -> Self {
         let Subject { namespace, client, key, scope, .. } = subject;
         let parts = [namespace, client, key].map(|part| part.as_bytes());
-        // A scope has 32 bytes, so `session` cannot collide with a key's scope.
+        // Hash the text `session` as a login session's scope. It cannot equal a key's scope, a digest of 32 bytes.
         let scope = if subject.is_session {
             Some(&b"session"[..])
         } else {
@@ -105,7 +106,8 @@ impl Subject {
         self.is_session || self.outcomes.is_some()
     }
 
-    /// The key that encrypts outcomes. An order has none, because its success is replayed to other keys too.
+    /// The idempotency key as an input to the encryption of outcomes. Empty for an order, because its success is
+    /// replayed to other keys too.
     #[must_use]
     pub fn lock_key(&self) -> &str {
         if self.order.is_some() { "" } else { &self.key }

@@ -17,7 +17,7 @@ const AGE_MAX_S: i128 = 1 << 31;
 
 /// Adds a header with the time when the response was made: its arrival at `now_s`, minus any `Age` from a cache.
 pub fn note_arrival(headers: &mut Vec<(String, Vec<u8>)>, now_s: u64) {
-    // The time is signed, because a very large `Age` puts it before the Unix epoch.
+    // Use a signed integer, because a very large `Age` puts the response's creation before the Unix epoch.
     let made_at_s = i128::from(now_s) - seconds(headers, AGE).unwrap_or(0).clamp(0, AGE_MAX_S);
     headers.retain(|(name, _)| name != MADE_AT_HEADER);
     headers.push((MADE_AT_HEADER.to_owned(), made_at_s.to_string().into_bytes()));

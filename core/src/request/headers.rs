@@ -81,7 +81,7 @@ const HOP_BY_HOP: [&str; 9] = [
 
 /// Response headers that are not stored, in addition to [`HOP_BY_HOP`].
 const NOT_STORED: [&str; 28] = [
-    // The first client's credentials and challenges.
+    // Credentials and authentication challenges, which are only for the sender of the original request.
     "proxy-authenticate",
     "proxy-authentication-info",
     "www-authenticate",
@@ -96,15 +96,16 @@ const NOT_STORED: [&str; 28] = [
     "x-csrf-token",
     "x-xsrf-token",
     "x-amz-security-token",
-    // Valid only at the time of the response. A replay gets its own Age, and Envoy makes its own Server.
+    // These headers are valid only at the time of the response. A replay gets its own `Age`, and Envoy sets its
+    // own `Server`.
     "age",
     "server",
     "via",
     "alt-svc",
     "server-timing",
-    // Computed again for each replay.
+    // Not stored, because the body's length is computed again for each replay.
     "content-length",
-    // The first request's trace.
+    // Tracing headers, which belong to the original request and not to its replays.
     "traceparent",
     "tracestate",
     "traceresponse",
@@ -242,7 +243,8 @@ pub fn with_derived_key(
         add(preferred, derived);
     }
     for (name, _) in client_key {
-        // Also fill a previous rule's key header, where an earlier attempt may have sent the derived key.
+        // Also set the key header of a previous version of the rule: an earlier attempt may have sent the derived
+        // key there.
         let had_derived = |old: &KeyRule| !keeps_key(old) && old.headers.contains(name);
         if rule.key.headers.contains(name) || rule.keys().any(had_derived) {
             add(name, derived);
@@ -260,7 +262,7 @@ fn keeps_key(key: &KeyRule) -> bool {
 
 /// Whether the client that caused the execution gets the response header `name`, in lower case.
 ///
-/// The service's headers pass as without this filter, where Envoy removes only a few of one connection
+/// The service's headers pass as without this filter, where Envoy removes only a few hop-by-hop headers
 /// (`mutateResponseHeaders` in its `conn_manager_utility.cc`). A signature may cover `Date`, and the
 /// listener's `server_header_transformation` decides about `Server`.
 #[must_use]
@@ -269,7 +271,8 @@ pub fn answered(name: &str) -> bool {
         ["connection", "keep-alive", "proxy-connection", "transfer-encoding", "upgrade"];
     !(name.starts_with(':')
         || name == "content-length"
-        // Drop the service time: the gateway's own call adds it, even if the listener's router is told not to.
+        // Drop `x-envoy-upstream-service-time`: the gateway's own upstream call adds this header, even if the
+        // listener's router is told not to.
         || name == crate::http::classify::SERVICE_TIME_HEADER
         || REMOVED_BY_ENVOY.contains(&name)
         || is_ours_in_responses(name))

@@ -92,8 +92,8 @@ impl Delivery {
         self.digest.unwrap_or_else(|| digest(&self.content, &self.host, &self.path, &self.query))
     }
 
-    /// The keyed digests by which the server recognises that this request follows a stored redirect: one for each
-    /// secret, and then one for each secret that also covers the scheme and port, for a 302.
+    /// The keyed digests by which the server recognises that this request follows a stored redirect. The first half
+    /// has one digest per secret. So does the second half, whose digests also cover the scheme and port, for a 302.
     #[must_use]
     pub fn signed(&self, secrets: &[Secret]) -> Vec<[u8; 32]> {
         let digest = self.digest();
@@ -124,8 +124,8 @@ impl Delivery {
         Some(Redirect { from: secret.keyed(b"delivery", &self.digest()), to })
     }
 
-    /// What a redirect corrects in the request's address. `None` for any other response. A 302 does not count,
-    /// because `POST /orders` can end with a 302 to the list `/orders/`.
+    /// What a redirect corrects in the request's URL: the scheme or port, or a trailing slash. `None` for any other
+    /// response. A 302 is never a correction, because `POST /orders` can end with a 302 to the list `/orders/`.
     #[must_use]
     pub fn correction(&self, status: u16, location: &[u8]) -> Option<AddressCorrection> {
         if !matches!(status, 301 | 307 | 308) {
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn a_redirect_that_changes_only_the_scheme_or_port_is_an_address_correction() {
+    fn a_301_307_or_308_that_changes_only_the_scheme_or_port_is_recognised_as_a_url_correction() {
         let first = delivery("127.0.0.1", "/pay?a=1", b"1");
         for (location, changes) in [
             ("https://127.0.0.1/pay?a=1", true),

@@ -47,7 +47,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replays_header_counts_as_duplicated_only_if_it_was_stored_and_gained_values() {
+    fn a_replayed_header_counts_as_duplicated_only_if_it_has_more_values_than_were_stored() {
         let sent = lines(&[
             ("x-frame-options", "DENY"),
             ("cache-control", "no-store"),

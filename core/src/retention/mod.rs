@@ -83,7 +83,8 @@ impl Record {
         match self.state {
             State::InProgress { .. } | State::Held { .. } => true,
             State::Completed { .. } | State::Retryable { released: true, .. } => false,
-            // If attempt 1 timed out and attempt 2 got 429, `sent` still counts attempt 1.
+            // Check earlier attempts too: if attempt 1 timed out and attempt 2 got 429, `sent` still counts attempt 1
+            // as one that may have had an effect.
             State::Retryable { unknown, .. } => unknown || self.sent > self.closed,
         }
     }

@@ -16,8 +16,8 @@ use crate::operation::FailKind;
 use crate::record::{CompletedBy, FinalKind, REST_US, Record, State, Strangers, Terms};
 use crate::time::StoreTime;
 
-/// The default of `stranger_keys_max`, which limits a rule's unauthenticated keys. With the longest keys, each kind
-/// (refused, failed, held) then takes about 15 MB.
+/// The default of `stranger_keys_max`, which limits a rule's unauthenticated keys. With the longest keys, each
+/// kind (refused, failed, held for an operator) then takes about 15 MB.
 pub const KEYS_MAX_DEFAULT: u32 = 10_000;
 
 /// The highest `stranger_keys_max`. A server reads a list of that many unauthenticated keys to find the oldest.
@@ -33,7 +33,7 @@ pub enum Leftover {
     Refused,
     /// The request may have had an effect, but a retry runs anyway.
     Failed,
-    /// The request may have had an effect, and only its key keeps a retry from running.
+    /// The request may have had an effect, and its key blocks retries. Evicting the key would let a retry run.
     Held,
 }
 
@@ -89,8 +89,9 @@ impl Terms {
         self.allows_forged_events() && is_event_refusal(status, kind.is_success())
     }
 
-    /// What a response with `status` means under the key's settings. A refused event may be a forgery, so the refusal
-    /// is final only if the rule says so (`is_stated`). Even then, it is replayed only for the same body.
+    /// Classifies a response with `status` under the key's settings. A webhook that the service has refused may be
+    /// forged, so the refusal is final only if the rule says so (`is_stated`). Even then, it is replayed only for
+    /// the same body.
     #[must_use]
     pub fn meaning(&self, meaning: Meaning, status: Option<u16>, is_stated: bool) -> Meaning {
         if let (Meaning::Final(kind), Some(status)) = (meaning, status)

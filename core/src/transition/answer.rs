@@ -92,7 +92,7 @@ impl Record {
         }
         self.attempts.put(attempt);
 
-        // A transition that changes the state raises the revision itself.
+        // Raise the record's revision here only if its state stays the same: a state transition raises it anyway.
         let keeps_state = fence != self.fence || !self.unresolved();
         if keeps_state && (attempt.contradicts_result || Standing::of(self) != standing_before) {
             self.revision = self.revision.saturating_add(1);

@@ -24,7 +24,8 @@ pub enum Cause {
     LateResponse,
     /// The service answered "done" after the key had run again, was deleted, or was resolved as failed.
     LateDone,
-    /// Another key has paid the same order. After the service's "done", that key may also be running.
+    /// Another key has paid the same order. If the service has confirmed this key's payment with "done", it is
+    /// enough that the other key is running.
     OrderPaidTwice,
     /// The service's answer contradicts the key's result, or the service's earlier "not done". Not counted as a
     /// duplicate, because nothing ran twice.
@@ -57,7 +58,7 @@ pub struct Finding {
     pub cause: Cause,
     /// The attempt's fencing token.
     pub fence: Fence,
-    /// When the second attempt began, or when the late answer came.
+    /// When the possibly duplicate attempt began, or when the service's late answer arrived.
     pub at: StoreTime,
 }
 
@@ -76,7 +77,8 @@ impl Finding {
         Self { cause, fence: record.fence, at }
     }
 
-    /// The possible duplicate that `event` has caused in `step`. `release` is [`release_of`] the key before the step.
+    /// The suspected duplicate, if any, that `event` has caused in the transition `step`. `release` is the result
+    /// of [`release_of`] for the record before that transition.
     #[must_use]
     pub fn in_step(
         event: &Event,
@@ -139,9 +141,10 @@ impl Finding {
         Some(Self { cause: Cause::Contradiction, fence, at: attempt.at })
     }
 
-    /// The entry in the list of duplicates for the retry that followed the key's last suspected duplicate.
+    /// The entry in the list of suspected duplicates for the retry that ran after the key's last attempt that was
+    /// flagged as a suspected duplicate.
     ///
-    /// The store can take a claim while its server crashes or stops waiting, and then no entry is written. So each
+    /// The store can commit a claim while the server crashes or times out, and then no entry is written. So each
     /// later claim of the key makes the same entry again.
     fn of_earlier_retry(record: &Record, now: StoreTime) -> Option<Self> {
         let suspect = record.history.iter().filter(|past| past.suspected).last()?;
@@ -169,7 +172,8 @@ impl Finding {
         Some(Self::of_done(fence, is_order_paid_twice, now))
     }
 
-    /// The entry in the list of duplicates if the service's "done" about the attempt with `fence` shows a second run.
+    /// The entry in the list of suspected duplicates when the service confirms that the attempt with this fencing
+    /// token took effect, and so reveals a second run.
     fn of_done(fence: Fence, is_order_paid_twice: bool, now: StoreTime) -> Self {
         if is_order_paid_twice {
             Self::of_second_payment(fence, now)
@@ -217,7 +221,7 @@ pub fn release_of(record: &Record) -> Option<Cause> {
 
 /// Why the attempt that this claim starts may be a duplicate. `None` if it cannot be one.
 fn cause_of_retry(claimed: &Claimed, release: Option<Cause>, step: &Step) -> Option<Cause> {
-    // After a release, an order's next attempt can be the first one of another key.
+    // A key's first attempt can be a duplicate too, if an operator has released its order after another key ran.
     let is_order = step.record.as_ref().is_some_and(Record::is_order);
     if (claimed.attempt == 1 && !is_order) || claimed.repeated {
         return None;

@@ -11,12 +11,13 @@ use crate::operation::{Claim, Verdict};
 use crate::record::attempts::{Attempt, Call, Fate};
 use crate::record::{HOPS_MAX, Hop, Record, Sealed, State, Trail};
 
-/// The largest redirect that a record keeps, since every renewal writes it again.
+/// The size limit of a redirect response that a record keeps, since every lease renewal rewrites that response.
 const HOP_BYTES_MAX: usize = 32 * 1024;
 
 /// A retryable copy of `record` that belongs to the request in `claim`. `None` if the key stays with its request.
 pub(super) fn hand_over(record: &Record, claim: &Claim, env: &Env) -> Option<Record> {
-    // A restored or older record has no `trail`, so nobody knows whether an earlier attempt has had an effect.
+    // Only `trail` says whether an earlier attempt had an effect. Records that were restored after data loss, or
+    // written by an older version, lack it.
     let trail = record.trail.as_ref()?;
     if !may_pass_on(record, trail, claim, env) || !may_take_key(record, claim) {
         return None;
@@ -62,7 +63,7 @@ const fn fate_once_followed(redirect: &Sealed) -> Fate {
     if may_have_acted { Fate::Partial } else { Fate::NoEffect }
 }
 
-/// Whether the key's state lets the key pass to the request in `claim`.
+/// Whether the key's state allows a different request, the one in `claim`, to take the key over.
 fn may_pass_on(record: &Record, trail: &Trail, claim: &Claim, env: &Env) -> bool {
     if forgery::may_be_forgery_of(record, claim) {
         return forgery::gives_way(record, env);
@@ -121,7 +122,8 @@ impl Record {
         })
     }
 
-    /// The replay for a request that was redirected before the key passed on.
+    /// The stored redirect to replay to the request with `fingerprint`, after the request that followed the
+    /// redirect has taken over the key.
     pub(super) fn redirect_of(&self, fingerprint: &Fingerprint) -> Option<Verdict> {
         let hop = self.hops().iter().rfind(|hop| hop.candidate.fingerprint == *fingerprint)?;
         Some(Verdict::Completed(hop.outcome.clone()))
@@ -156,9 +158,9 @@ impl Record {
             && !claim.deliveries.contains(&last_redirect.to)
     }
 
-    /// Whether the last response asked for the next request: it was a redirect, or a demand for payment.
-    /// The next request needs no retry token. The limit on attempts stops a client that never pays after a 402. The
-    /// record has only the status, so other challenges look like failures here.
+    /// Whether the last response asked the client for another request: a redirect, or 402 Payment Required. That
+    /// request is exempt from retry budgets. The attempt limit stops a client that never pays after a 402. The
+    /// record has only the status, so other responses that ask for another request look like failures here.
     pub(super) fn invites_next_request(&self) -> bool {
         let State::Retryable { last_status: Some(status), unknown: false, .. } = self.state else {
             return false;

@@ -140,7 +140,7 @@ pub enum Safeguard {
     StrictestTerms,
     /// An outage of the store does not end leases.
     OutageIsNotALostLease,
-    /// An outage extends a lease only for competing claims. The owner gets the lease that is in the record.
+    /// After a store outage, only competing claims see the lease as extended. Its owner is told the stored lease.
     OwnLeaseByRecord,
     /// The number of attempts is limited.
     AttemptsLimited,
@@ -148,15 +148,16 @@ pub enum Safeguard {
     LateSuccessKept,
     /// A late answer, which comes after the timeout, decides the key as if it had come in time.
     LateAnswerDecides,
-    /// A success also counts while a later attempt runs, and after a failure was stored.
+    /// A success becomes the key's result even while a later attempt runs, or after a failure was stored.
     SuccessOutranks,
     /// Only the latest attempt's failure can become the key's result.
     FailureOfLatestOnly,
-    /// An unknown attempt stays unknown when the next attempt begins, so a later refusal does not count as a decline.
+    /// An attempt's unknown outcome is remembered when the next attempt begins. So if the service rejects a later
+    /// attempt, the payment does not count as declined.
     UnknownIsRemembered,
-    /// An attempt whose end nobody has seen may still run.
+    /// An attempt may still be running at the service if no gateway has seen it end.
     UnseenEndMayRun,
-    /// An answer that contradicts the key's result is recorded.
+    /// If the service's answer contradicts the key's stored result, the contradiction is recorded.
     ContradictionsKept,
     /// An attempt that the service has closed with "not done" does not count towards `attempts_max`.
     ClosedAttemptsAreFree,
@@ -173,14 +174,14 @@ pub enum Safeguard {
     DeletedAtRest,
     /// A server replies without a write only if the store has just returned the record.
     RepliesAreCurrent,
-    /// After a write, the owner gets the lease that the record has left by the store's clock.
+    /// After a write, the key's owner is told the stored lease's remaining time, measured on the store's clock.
     LeaseOfRecord,
 }
 
 /// The result of an operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Step {
-    /// The record afterwards.
+    /// The key's record after the operation.
     pub record: Option<Record>,
     /// Whether the record has changed, so that the server has to write it.
     pub changed: bool,
@@ -367,12 +368,12 @@ impl Env {
 // === impl Step ===
 
 impl Step {
-    /// A step that needs no write.
+    /// The result of an operation that has left the record unchanged, and so needs no write to the store.
     fn unchanged(record: Option<Record>, reply: Reply) -> Self {
         Self { record, changed: false, reply, counts: Counts::default() }
     }
 
-    /// A step that needs a write.
+    /// The result of an operation that has changed the record, and so needs a write to the store.
     fn changed(record: Option<Record>, reply: Reply) -> Self {
         Self { record, changed: true, reply, counts: Counts::default() }
     }

@@ -1,13 +1,13 @@
-//! Under which name a key has its record, if the key has several names.
+//! Where a key's record is stored, if the key has several storage names.
 //!
-//! A key's name is its [`Identity`]. When a rule changes how it names clients, the key `order-7` has
+//! A key's storage name is its [`Identity`]. When a rule changes how it names clients, the key `order-7` has
 //! the name `old` at gateways with the old configuration, and the name `new` at the others. Those
 //! also know `old`, as a *previous* name. If each name got a record, the payment would run twice.
 //!
 //! So a claim with previous names takes two steps before its transition:
 //!
-//! 1. [`reserve`] writes the mark "moved to `new`" under `old`, if `old` is free. A gateway that knows
-//!    only `old` then finds either the record or this mark, and does not run the request.
+//! 1. [`reserve`] writes the pointer "moved to `new`" under `old`, if `old` is free. A gateway that knows
+//!    only `old` then finds either the record or this pointer, and does not run the request.
 //! 2. [`locate`] looks at what all names have now, and chooses the name for the record.
 
 use crate::bounds::EXECUTE_TIMEOUT_MAX_MS;
@@ -29,7 +29,7 @@ const STRANGERS_SPARE_US: u64 = 1_000_000;
 /// that relies on the pointer times out sooner. See [`reserve_for_stranger`].
 pub const STRANGERS_MARK_REST_US: u64 = STRANGERS_SPARE_US + REST_US;
 
-/// One name of a key, and what the store has under that name.
+/// One of the storage names that a key's record may have, and what is stored under that name.
 #[derive(Clone, Copy, Debug)]
 pub struct NameInStore<'a> {
     /// The digest under which the store keeps a record or a placeholder.
@@ -167,8 +167,8 @@ fn winner_of_common_cycle(names: &[NameInStore<'_>]) -> Option<Identity> {
     Some(winner)
 }
 
-/// Follows the stored pointers from the name `start`. If they lead to two names that point at each other, returns the
-/// lower name. `None` if the pointers end, leave `names`, or form a longer cycle.
+/// Follows the "moved to" pointers from the storage name `start`. If they lead to two names that point at each
+/// other, returns the lower name. `None` if the pointers end, leave `names`, or form a longer cycle.
 fn winner_of_cycle_from(names: &[NameInStore<'_>], start: Identity) -> Option<Identity> {
     // Following as many "moved to" pointers as the key has names visits one name twice, and so ends in a cycle.
     let mut in_cycle = start;

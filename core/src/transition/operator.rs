@@ -89,8 +89,8 @@ fn release(
     Step::changed(Some(record), Reply::Operator(OperatorReply::Released))
 }
 
-/// Lets the next retry run, as if the attempts so far had never reached the service. Backoff slows
-/// down a payment that always fails.
+/// Applies the service's "not done": the next retry may run, as if the attempts so far had never reached the
+/// service. Backoff slows down a payment that always fails.
 fn close(mut record: Record, seen: Seen, env: &Env) -> Step {
     let is_as_seen = is_as_seen(&record, seen, env);
     match &record.state {
@@ -107,7 +107,7 @@ fn close(mut record: Record, seen: Seen, env: &Env) -> Step {
     if env.holds(Safeguard::ClosedAttemptsAreFree) {
         record.closed = record.sent;
     }
-    // The service knows the key with this request, so the key is not free for another request.
+    // The service has recorded the key for this request, so a different request must not reuse the key.
     record.bind_to_request();
     // Older servers recognize by `not_before == 0` that the service has said "not done" about a key.
     let not_before = match pause_after_close_us(record.closed) {
@@ -213,7 +213,7 @@ fn resolve(mut record: Record, seen: Seen, outcome: &Sealed, force: bool, env: &
     Step::changed(Some(record), Reply::Operator(OperatorReply::Resolved))
 }
 
-/// Deletes a key that is neither running nor held.
+/// Deletes a key that is neither running nor held for an operator.
 fn forget(record: Record, seen: Seen, env: &Env) -> Step {
     if !is_as_seen(&record, seen, env) {
         return unchanged(record, OperatorReply::Changed);

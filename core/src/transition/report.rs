@@ -1,6 +1,6 @@
 //! Renew, Complete and Fail: what an execution reports.
 //!
-//! A report is first noted for its attempt, also if it comes after a timeout or a lost lease. Then a success
+//! A report is first recorded on its attempt, even if it comes after a timeout or a lost lease. Then a success
 //! completes the key, whichever attempt has it. A failure changes the key's state only for the latest attempt:
 //! "declined" for attempt 1 says nothing about attempt 2, but "paid" is true in any case.
 
@@ -213,7 +213,8 @@ fn note_earlier_failure(record: &mut Record, fail: &Fail, answer: Answer, env: &
     };
     let Some(&before) = record.attempts.get(fence) else { return false };
     let is_news = record.note_answer(fence, answer, env);
-    // An attempt from before an operator's release is no suspected duplicate, and no longer counts in `sent`.
+    // Skip attempts from before an operator's release: they are not suspected duplicates, and no longer count
+    // towards the attempt limit.
     if is_news
         && suspected
         && !answer.fate.may_be_success()
@@ -225,7 +226,7 @@ fn note_earlier_failure(record: &mut Record, fail: &Fail, answer: Answer, env: &
     is_news
 }
 
-/// The latest attempt's outcome was unknown, and still is. Operators see what its gateway has reported now.
+/// Keeps the latest attempt's outcome unknown, but stores the newly reported status for operators to see.
 fn stay_unknown(record: &mut Record, fail: &Fail, env: &Env) {
     let is_listening =
         matches!(record.attempts.get(record.fence), Some(Attempt { call: Call::Open { .. }, .. }));

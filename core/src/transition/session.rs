@@ -19,8 +19,8 @@ const ANSWERED_US: u64 = 10_000_000;
 const ANSWERED_MAX: usize = 16;
 const ANSWERED_BYTES_MAX: usize = 1024 * 1024;
 
-/// What a response with the service's `status` means under `one_at_a_time`. If the work has ended, the response is
-/// stored for a double click, also if it is an error.
+/// Classifies the service's response under a `one_at_a_time` rule. If the service has finished the request,
+/// even an error response is stored, to be replayed after a double click.
 #[must_use]
 pub fn meaning(for_key: Meaning, status: Option<u16>) -> Meaning {
     match for_key {

@@ -11,11 +11,11 @@ use crate::time::StoreTime;
 /// Which stored error responses an operator wants to delete.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Selection {
-    /// Only this namespace, or else all.
+    /// Selects only the keys in this key namespace. `None` selects keys in all namespaces.
     pub namespace: Option<String>,
     /// The rule of the key's first claim.
     pub rule: String,
-    /// The stored status.
+    /// The HTTP status of the stored responses to delete.
     pub status: u16,
     /// The earliest time at which the response was stored.
     pub from: StoreTime,

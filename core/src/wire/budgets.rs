@@ -1,4 +1,4 @@
-//! Messages about retry budgets.
+//! Encodes and decodes the protobuf messages for retry budgets.
 
 use super::WireError;
 use super::checks::{Decoded, micros};

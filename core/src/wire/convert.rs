@@ -605,8 +605,8 @@ pub fn decode_result(result: wire::Result) -> Decoded<OperationResult> {
             fence: fence(claimed.fence)?.ok_or(WireError::Missing("fence"))?,
             attempt: claimed.attempt,
             sent: claimed.sent,
-            // Older servers omit this field, so derive it from `sent`. That count includes attempts that the service
-            // has confirmed as not done, but a rule with `reexecute` has no such attempts.
+            // Older servers omit `earlier_may_have_succeeded`, so derive it from `sent`. That count includes attempts
+            // that the service has confirmed as not done, but a rule with `reexecute` has no such attempts.
             earlier_may_have_succeeded: claimed.earlier_may_have_succeeded.unwrap_or_else(|| {
                 let policy = claimed.terms.as_ref().map(wire::Terms::on_ambiguous);
                 claimed.sent > 1 && policy == Some(wire::OnAmbiguous::Reexecute)

@@ -69,7 +69,8 @@ mod tests {
     use crate::wire::{OperationResult, decode_result, encode_reply};
 
     #[test]
-    fn the_too_many_held_events_error_is_recognised_by_its_code_or_an_older_servers_text() {
+    fn the_error_for_too_many_blocked_webhooks_is_recognised_by_its_code_or_an_older_servers_text()
+    {
         let read = |failed| {
             let kind = Some(Kind::Failed(failed));
             decode_result(state_v1::Result { kind, ..state_v1::Result::default() }).unwrap()

@@ -19,7 +19,7 @@ pub struct FirstRecord {
     outcome: Option<Outcome>,
 }
 
-/// Only those protobuf fields of a first-release record that contain its unencrypted outcome.
+/// Only the protobuf fields with the unencrypted outcome, in a record written by Latchkey's first version.
 #[derive(PartialEq, Message)]
 struct Clear {
     #[prost(message, optional, tag = "13")]
@@ -40,7 +40,8 @@ impl FirstRecord {
         Self::new(record_v1::Record::decode(bytes).ok()?, &outcome)
     }
 
-    /// Combines a first-release record with its encoded, unencrypted `outcome`. `None` if either is corrupt.
+    /// Combines a record from Latchkey's first version with its encoded, unencrypted `outcome`. `None` if either is
+    /// corrupt.
     #[must_use]
     pub fn new(mut record: record_v1::Record, outcome: &[u8]) -> Option<Self> {
         let Some(record_v1::record::State::Completed(completed)) = &mut record.state else {

@@ -10,7 +10,7 @@ pub const SERVICE: &str = "latchkey.state.v2.State";
 /// The gRPC service's method.
 pub const METHOD: &str = "Calls";
 
-/// A request that only checks the stream.
+/// The first byte of a request that only checks that the gRPC stream to the server works.
 pub const PING: u8 = 0;
 
 /// The first byte of a stream request whose body is a `BatchRequest`.

@@ -1,4 +1,4 @@
-//! What observe mode found, in words.
+//! Summarizes the statistics of observe mode (not enforced) as readable sentences.
 
 use crate::Observed;
 

@@ -118,7 +118,7 @@ fn the_documented_table_of_webhook_senders_matches_the_code() {
 }
 
 #[test]
-fn the_example_is_valid_and_has_every_field() {
+fn the_example_configuration_is_valid_and_has_every_field() {
     let mut example = example();
     Config::from_json(example.to_string().as_bytes()).unwrap();
     for Leaf { path, .. } in all_leaves() {

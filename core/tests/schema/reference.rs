@@ -162,7 +162,7 @@ fn the_configuration_reference_lists_every_field_and_each_profiles_defaults() {
 }
 
 #[test]
-fn every_example_of_a_field_is_valid() {
+fn every_example_of_a_configuration_field_is_valid() {
     let schema = Config::json_schema();
     let mut examples = 0;
     for (object, pointer) in [(&schema, ""), (&schema["$defs"]["Rule"], "/rules/0")] {

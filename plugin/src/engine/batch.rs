@@ -164,7 +164,7 @@ impl Engine {
         rules.map(|rule| rule.name.clone()).collect()
     }
 
-    /// Whether the latest call got a server's reply. `None` if no call has ended since this was last asked.
+    /// Whether the latest call to the server got a reply. `None` if no call has ended since this method last ran.
     pub(crate) const fn take_server_reached(&mut self) -> Option<bool> {
         self.server_reached.take()
     }

@@ -80,7 +80,7 @@ pub enum Command {
 /// A call to the upstream.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Call {
-    /// Envoy's cluster.
+    /// The name of the Envoy cluster to call.
     pub cluster: String,
     /// The request's headers, including pseudo headers.
     pub headers: Vec<(String, String)>,

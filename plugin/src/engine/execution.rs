@@ -54,7 +54,7 @@ pub(super) struct Execution {
     /// The granted claim, with its fencing token and attempt number. `None` until the server has granted the claim.
     ticket: Option<Ticket>,
     pub(super) lease: Lease,
-    /// When the last operation that was sent can no longer take effect, on our clock.
+    /// When the last operation sent to the server can no longer take effect, on the gateway's clock.
     pub(super) void_us: u64,
     /// Whether the server has replied that a retry budget must be charged first. The claim then
     /// moves to the queue for retries.
@@ -94,7 +94,8 @@ pub(super) enum InternalRedirect {
     AwaitsStream {
         deadline_us: u64,
     },
-    /// The redirect's new stream has taken over the execution, or the deadline for that has passed.
+    /// The HTTP stream that Envoy creates for an internal redirect has taken over the execution, or the deadline
+    /// for that has passed.
     Followed,
 }
 
@@ -152,7 +153,7 @@ pub(super) struct Request {
     pub(super) client_key: Vec<(String, String)>,
 }
 
-/// How an execution ended, for the server.
+/// How an execution ended, as the gateway reports it to the server.
 #[derive(Debug)]
 pub(super) enum Report {
     Complete(Outcome),
@@ -205,7 +206,7 @@ pub(super) enum Listening {
     No,
     /// The rule's timeout has not passed yet. The upstream call may last `listen_ms` longer, for a late response.
     BeforeTimeout { timeout_at_us: u64, until_us: u64 },
-    /// The rule's timeout has passed, and the call is still open.
+    /// The rule's timeout has passed, and the call to the upstream stays open for a late response.
     AfterTimeout { until_us: u64 },
     /// The upstream has responded after the timeout. That response is reported once the server has
     /// acknowledged the timeout.
@@ -333,7 +334,7 @@ impl Execution {
         }
     }
 
-    /// Whether the execution's operation has failed before, and no client waits for the result.
+    /// Whether the execution is retrying a failed call to the server, and no client waits for the result.
     pub(super) const fn is_left_over(&self) -> bool {
         self.stream.is_none() && self.tries > 0
     }

@@ -37,7 +37,7 @@ enum CallFailure {
     Unknown,
 }
 
-/// Why a call has no reply.
+/// Why a call to the server got no reply.
 pub(super) struct CallError {
     failure: CallFailure,
     /// The cause of the failure, for the log.
@@ -114,7 +114,7 @@ impl Engine {
 }
 
 impl Execution {
-    /// The exponential backoff for the current number of tries.
+    /// The exponential backoff before the next call to the server, from the number of calls that got no reply.
     fn pause_us(&self) -> u64 {
         let doublings = self.tries.min(10);
         let pause_max_us = if matches!(self.stage, Stage::Abandoning) {

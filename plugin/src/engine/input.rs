@@ -13,7 +13,7 @@ use crate::request::{Guarded, size_of};
 /// An event that the filter passes to the engine.
 #[derive(Debug)]
 pub enum Input {
-    /// A stream submits a request and waits.
+    /// A client's HTTP stream hands its request to the engine, and waits for the response.
     Submit {
         /// The id of the client's HTTP stream.
         stream: u32,

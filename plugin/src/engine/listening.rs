@@ -187,7 +187,7 @@ impl Execution {
         self.stage = Stage::Reporting { report, answer: None, answer_by_us: u64::MAX };
         self.operation = OperationState::Idle;
         self.tries = 0;
-        // The execution's lease ended with the report of the timeout.
+        // The execution gave up its lease when it reported the upstream's timeout to the server.
         self.lease = Lease::NONE;
     }
 }

@@ -23,7 +23,7 @@ pub struct Ledger {
     clients: BTreeMap<String, Usage>,
 }
 
-/// A worker's limit on executions or on bytes.
+/// A worker's limit on concurrent executions, or on the memory that they use.
 struct Limit {
     max: u64,
     client_percent: u32,
@@ -62,7 +62,7 @@ impl Ledger {
         self.total
     }
 
-    /// Adds a request of `client` with `bytes`. Returns false if there is no room.
+    /// Counts a request of `client` and its `bytes` of memory. Returns false if that would exceed a limit.
     #[must_use]
     pub fn add(&mut self, client: &str, bytes: u64, limits: &Limits) -> bool {
         let has_room = self.has_room(client, Usage { executions: 1, bytes }, limits);
@@ -72,7 +72,7 @@ impl Ledger {
         has_room
     }
 
-    /// Adds a request that cannot be rejected, because it has already run.
+    /// Counts a request and its memory without checking the limits, as needed for a request that has already run.
     pub(super) fn add_regardless(&mut self, client: &str, bytes: u64) {
         let own = self.clients.entry(client.to_owned()).or_default();
         for usage in [own, &mut self.total] {

@@ -30,10 +30,10 @@
 //! The record's invariants need these rules:
 //!
 //! * An execution has one operation in flight at a time. It resends the operation only when the previous copy
-//!   was answered or is void.
-//! * An operation is void after the call's timeout, on the store's clock ([`clock`]): it can no longer take effect.
+//!   was answered or has expired.
+//! * An operation expires after the call's timeout, on the store's clock ([`clock`]): it can no longer take effect.
 //! * A claim is valid from when it was sent until its lease ends, on the monotonic clock. After
-//!   that the engine asks again before it sends anything.
+//!   that the engine repeats the claim before it sends the request upstream.
 //! * If another execution has taken over, the client gets what the record says.
 //! * An execution that ends without sending anything reports this until it is acknowledged.
 
@@ -167,7 +167,7 @@ impl Engine {
         self.executions.len().saturating_sub(self.executions_listening())
     }
 
-    /// The stream that waits for `execution`.
+    /// The id of the client's HTTP stream that waits for the response of `execution`.
     #[must_use]
     pub fn stream_of(&self, execution: u64) -> Option<u32> {
         self.executions.get(&execution)?.stream
@@ -201,7 +201,7 @@ impl Engine {
         self.handle_all([input], now_us)
     }
 
-    /// Handles all `inputs` first, so that their operations share a call.
+    /// Handles all `inputs` before calling the server, so that their operations can share a batch.
     pub fn handle_all(
         &mut self,
         inputs: impl IntoIterator<Item = Input>,

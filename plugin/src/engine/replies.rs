@@ -293,7 +293,8 @@ impl Engine {
                 let Some(verdict) = execution.opened(verdict, &self.secrets) else {
                     return self.forged(id, now_us, out);
                 };
-                // Count a lost claim, except for a late response: that execution's claim ended at its timeout.
+                // Count the lost claim in the metrics, unless the response came after the timeout, which had ended the
+                // claim.
                 if !execution.is_late() {
                     out.push(Command::Count(Metric::Fenced));
                 }

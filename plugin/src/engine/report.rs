@@ -31,7 +31,7 @@ pub(super) struct Arrival {
     at: Option<StoreTime>,
 }
 
-/// How an execution ends.
+/// The result of an execution: the report for the server, and the response for the client.
 pub(super) struct Ending {
     /// The outcome or failure to report to the server.
     pub(super) report: Report,
@@ -39,7 +39,7 @@ pub(super) struct Ending {
     response: FreshResponse,
 }
 
-/// What a response means for its execution.
+/// A response's classification: who sent it, its outcome, the key's new state, and retry advice for the client.
 #[derive(Clone, Copy)]
 struct Classified {
     origin: Origin,
@@ -358,7 +358,7 @@ impl Ending {
         }
     }
 
-    /// The request may have run, and the upstream has not answered.
+    /// Ends an execution with an unknown outcome: the request may have run, but the upstream has not answered.
     fn unknown(
         envoys_status: Option<u16>,
         on_ambiguous: OnAmbiguous,

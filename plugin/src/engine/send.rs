@@ -18,7 +18,7 @@ impl Engine {
         if !execution.may_send(now_us) {
             return;
         }
-        // The request leaves the execution here, so it cannot be sent twice.
+        // Move the request out of the execution's state, so that it cannot be sent twice.
         let stage = std::mem::replace(&mut execution.stage, Stage::Executing);
         let (Stage::Claiming { request, .. } | Stage::Waiting { request, .. }) = stage else {
             execution.stage = stage;
@@ -59,7 +59,7 @@ impl Execution {
         })
     }
 
-    /// The command that sends the client's request, with our headers.
+    /// The command that sends the client's request upstream, with Latchkey's headers added.
     fn command_to_send(&self, mut request: Request, rule: &Rule, id: u64) -> Option<Command> {
         let ticket = self.ticket()?;
         let mut our_headers = Vec::with_capacity(8);

@@ -1,7 +1,7 @@
-//! The end of a response that has streamed to its client.
+//! Handles the end of a response that has streamed to its client.
 //!
-//! A stream's 200 comes before the work, so its execution keeps running until the body has ended. Only then is
-//! there an outcome to report.
+//! A streaming service sends status 200 before it does the work, so the execution keeps running until the body
+//! has ended. Only then is there an outcome to report.
 
 use super::{CallResult, Command, Engine};
 
@@ -10,7 +10,7 @@ use super::{CallResult, Command, Engine};
 pub(super) struct PausedEnd {
     execution: u64,
     stream: u32,
-    /// When the client stops waiting for the server, on our clock.
+    /// When the response's last chunk is sent even if the outcome is not stored yet, on the gateway's clock.
     release_by_us: u64,
 }
 

@@ -39,7 +39,8 @@ impl Engine {
         }
     }
 
-    /// Answers the clients that have waited too long for the server, and finds what else is due.
+    /// Answers the clients that have waited too long for the server. Returns the executions that need an
+    /// action, such as a lease renewal.
     fn check_deadlines(&mut self, now_us: u64, out: &mut Vec<Command>) -> Due {
         let mut due = Due::default();
         for (&id, execution) in &mut self.executions {

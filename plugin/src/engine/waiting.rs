@@ -9,19 +9,19 @@
 //!   runs it, and the next one leads;
 //! * a duplicate times out or its client hangs up: only that duplicate leaves the queue.
 //!
-//! All waiters get a failure, so that a burst of duplicates does not use up the key's attempts in a second.
+//! All waiters share the running request's failure, so that a burst of them does not use up the key's attempts.
 //!
 //! Under `on_ambiguous: ask`, an unknown outcome is not such a failure. The duplicates wait until the
-//! service has answered. Then all get its response, or the leader runs the request.
+//! service has said whether the request ran. Then all get its response, or the leader runs the request.
 //!
 //! A duplicate only waits if it has the running request's fingerprint. Either the server has checked that, or the
 //! fingerprint equals that of a waiter which the server has checked.
 //!
-//! Webhook events without authentication are the exception to both rules. The failed request may
+//! Webhook events without authentication share no failures, and need no equal fingerprints. The failed request may
 //! have been forged, so the leader claims the key and runs. And deliveries with different
 //! fingerprints wait in one queue, but each gets only the response for its own fingerprint.
 //!
-//! Each request of a session waits alone, because only the store knows with which requests it has overlapped.
+//! Each request of a login session waits alone, because only the store knows which requests it has overlapped.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -47,8 +47,8 @@ const PAUSE_MIN_US: u64 = 50_000;
 /// The longest backoff between polls. A waiting duplicate sees an outcome from another worker at most this late.
 const PAUSE_MAX_US: u64 = 1_000_000;
 
-/// How many waiting requests of a login session claim immediately when its running request ends.
-/// The others finish their backoff.
+/// How many waiting requests of a login session retry their claim as soon as the session's running request
+/// ends. The others finish their backoff first.
 const WOKEN_MAX: usize = 16;
 
 /// All duplicates on this worker that wait for the outcome of their key.
@@ -77,15 +77,15 @@ struct Wait {
 /// Where waiting duplicates expect their key's outcome from: a running request, or a query to the service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Awaited {
-    /// The key's running request will decide the outcome.
+    /// The duplicates wait for the outcome of the request that is running with their key.
     Execution,
     /// The server is asking the service whether an earlier attempt took effect.
     Answer,
 }
 
 impl Wait {
-    /// Whether `execution` may join this queue of duplicates. Only unauthenticated webhook events
-    /// may have another fingerprint.
+    /// Whether `execution` may join this queue of duplicates. It needs the same fingerprint as the queue, unless
+    /// it is an unauthenticated webhook event.
     fn accepts(&self, execution: &Execution) -> bool {
         let is_same_request = execution.fingerprint() == Some(&self.fingerprint);
         self.rule == execution.rule
@@ -106,7 +106,7 @@ impl Engine {
         })
     }
 
-    /// The store has said that the key has no result yet.
+    /// Records when the store last told the waiting duplicate `id` that its key has no result yet.
     pub(super) fn seen_undecided(&mut self, id: u64, awaited: Awaited, now_us: u64) {
         if let Some(execution) = self.executions.get(&id)
             && let Some(wait) = self.waits.by_key.get_mut(&execution.line())

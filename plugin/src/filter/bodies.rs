@@ -28,7 +28,7 @@ pub(super) struct Bodies {
     rejected_until_us: Cell<u64>,
 }
 
-/// A request that waits for its body.
+/// A request that is watched to detect whether Envoy withholds its body from the filter.
 struct Watched {
     stream: u32,
     rule: usize,

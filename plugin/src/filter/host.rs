@@ -6,7 +6,7 @@
 
 use crate::responses::HttpResponse;
 
-/// Buffers of the host.
+/// The buffers that the filter can read from Envoy, such as a request's body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Buffer {
     /// The buffered request body of the stream whose context is active.
@@ -21,7 +21,7 @@ pub enum Buffer {
     Configuration = 7,
 }
 
-/// Header maps of the host.
+/// The sets of headers that the filter can access in Envoy, such as a request's headers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Map {
     /// The request headers of the stream whose context is active.
@@ -80,9 +80,9 @@ pub trait Host {
     fn set_header(&self, map: Map, name: &str, value: &[u8]);
     /// Adds a header, and keeps its existing values.
     fn add_header(&self, map: Map, name: &str, value: &[u8]);
-    /// Takes all lines of a header out of a map.
+    /// Removes all values of the header `name` from the request or response headers that `map` selects.
     fn remove_header(&self, map: Map, name: &str);
-    /// An attribute by its path, if the host has it.
+    /// Reads the Envoy attribute at `path`, such as the route's metadata, if it exists.
     fn property(&self, path: &[&str]) -> Option<Vec<u8>>;
     /// Sets the active stream's filter state `wasm.<name>`.
     fn set_property(&self, name: &str, value: &[u8]);
@@ -92,9 +92,9 @@ pub trait Host {
     fn register_queue(&self, name: &str) -> Option<u32>;
     /// Wakes the queue's root context in the next iteration of its worker's event loop.
     fn enqueue(&self, queue: u32) -> bool;
-    /// Removes a message. Returns false if the queue is empty.
+    /// Removes one message from a Proxy-Wasm shared queue. Returns false if the queue is empty.
     fn dequeue(&self, queue: u32) -> bool;
-    /// Makes the next functions act on `context`. Returns false if it is gone.
+    /// Makes later calls to Envoy act on the stream or root `context`. Returns false if that context is gone.
     fn set_effective_context(&self, context: u32) -> bool;
     /// Sends a local reply on the stream whose context is active.
     fn answer(&self, answer: &HttpResponse) -> bool;

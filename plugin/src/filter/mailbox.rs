@@ -39,7 +39,7 @@ impl Mailbox {
         }
     }
 
-    /// All inputs, oldest first.
+    /// Removes and returns all inputs that HTTP streams have queued for the engine, oldest first.
     pub(super) fn take(&self) -> VecDeque<Input> {
         self.woken.set(false);
         let taken = self.inputs.try_borrow_mut().map(|mut inputs| std::mem::take(&mut *inputs));

@@ -24,7 +24,7 @@ pub(super) struct Metrics {
     unguarded: Cell<Unguarded>,
 }
 
-/// All workers share a gauge, so each adds only its own change.
+/// One worker's contribution to an Envoy gauge. All workers share the gauge, so each adds only its own delta.
 struct Gauge {
     id: Option<u32>,
     own_part: Cell<i64>,

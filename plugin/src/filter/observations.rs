@@ -235,7 +235,7 @@ fn first<T>(reports: &mut Vec<T>, max: usize) -> Vec<T> {
 // === impl Copied ===
 
 impl Copied {
-    /// Appends `part`. Returns false if the worker's memory limit for copies would be exceeded.
+    /// Appends a chunk to the body's copy. Returns false if that would exceed the worker's limit for body copies.
     pub(super) fn add(&mut self, part: &[u8]) -> bool {
         let all = self.all.get().saturating_add(part.len());
         let fits = all <= COPIED_BYTES_MAX;

@@ -55,7 +55,8 @@ pub(super) fn replace(host: &dyn Host, answer: &mut HttpResponse) {
     host.answer(answer);
 }
 
-/// Removes the duplicate headers that the route and later filters have added to a replay with the headers `sent`.
+/// Removes the duplicate headers that the route and later filters have added to a replay. `sent` has the
+/// replay's original headers.
 pub(super) fn undo_doubling(host: &dyn Host, sent: &[(String, Vec<u8>)]) {
     let (_, now) = response(host.map(Map::ResponseHeaders));
     for name in doubled(sent, &now) {

@@ -30,7 +30,7 @@ const REPORT_EVERY_US: u64 = 5_000_000;
 /// accumulate for the next report.
 const UNSENT_MAX: usize = 24;
 
-/// A call to the server takes further reports of request counts until it has this many bytes of them.
+/// Reports of request counts are added to one call to the server until they reach this size, in bytes.
 const CALL_BYTES_MAX: usize = 256 * 1024;
 
 /// How often the filter asks for Envoy's log level, which operators can change at any time.

@@ -1,4 +1,4 @@
-//! What streams share with their root context.
+//! The state that a worker's HTTP streams share with their Proxy-Wasm root context.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -44,7 +44,7 @@ pub(super) enum RequestState {
     Unguarded,
 }
 
-/// A forwarded request.
+/// A guarded request that Envoy's router has forwarded to the upstream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Sent {
     /// The id of the execution that the forwarded request belongs to.
@@ -149,7 +149,7 @@ impl Shared {
         }
     }
 
-    /// Removes a stream, and returns its last state.
+    /// Drops everything that is saved for an HTTP stream, and returns the last state of its request.
     pub(super) fn forget(&self, stream: u32) -> Option<RequestState> {
         let _ = self.take_type(stream);
         let _ = self.take_replayed(stream);
@@ -312,7 +312,7 @@ pub(super) mod log {
     pub(in crate::filter) const IDENTITY: &str = "latchkey_identity";
     /// Set if a webhook event has got the replay of an earlier delivery with another body.
     pub(in crate::filter) const BODY_DIFFERS: &str = "latchkey_body_differs";
-    /// The request's outcome.
+    /// The access log's field for how the request was handled, such as `executed` or `replayed`.
     const OUTCOME: &str = "latchkey_outcome";
     /// Whether the response is a replay: `true` or `false`.
     const IS_REPLAY: &str = "latchkey_replayed";

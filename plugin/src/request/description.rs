@@ -1,4 +1,4 @@
-//! What operators see of a request, to find out whether it went through.
+//! Describes a request by method, path and request id, so that operators can check whether it took effect.
 
 use latchkey_core::config::{REQUEST_BYTES_MAX, Rule};
 

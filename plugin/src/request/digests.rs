@@ -11,14 +11,15 @@ use latchkey_core::wire::CLAIM_CANDIDATES_MAX;
 
 use super::Send;
 
-/// The largest request that is hashed again if the record spells its host differently. Kept small,
-/// because one callback may do that for a whole batch.
+/// The largest request whose fingerprint is recomputed if the key's record has another spelling of the
+/// request's host name. Kept small, because one callback may rehash a whole batch of requests.
 const FRAMED_BYTES_MAX: usize = 16 * 1024;
 
-/// The largest request body that the filter copies in attached mode, to compute the first release's fingerprint.
+/// The largest request body that is copied when Envoy's router sends the request (attached mode). The copy is
+/// needed to compute a fingerprint in the format of Latchkey's first version.
 const COPIED_BYTES_MAX: usize = 64 * 1024;
 
-/// The digests of a request.
+/// The hashes of a request's content, from which its fingerprints are computed.
 #[derive(Debug)]
 pub struct Digests {
     /// One digest for each way of computing the fingerprint (recipe).
@@ -27,7 +28,8 @@ pub struct Digests {
     /// first, and then those from before the rule changed.
     by_name: Vec<Vec<usize>>,
     host: Vec<u8>,
-    /// A copy of the body in attached mode, in case the key's record has a fingerprint in the first release's format.
+    /// A copy of the body if Envoy's router sends the request (attached mode). Needed if the key's record has a
+    /// fingerprint in the format of Latchkey's first version.
     body: Option<Vec<u8>>,
 }
 
@@ -50,8 +52,8 @@ impl Digests {
             // that select an account, to match keys whose stored fingerprint did not cover those headers.
             let mut variants: Vec<_> =
                 name.iter().flat_map(|recipe| recipe.variants(request)).collect();
-            // Under `once_per`, the fingerprint leaves out the key. Other rules add that variant
-            // last, to recognise requests that were stored under `once_per`.
+            // Under `once_per`, the fingerprint leaves out the idempotency key. Rules without `once_per` try
+            // such a fingerprint last, to recognise requests that were stored under `once_per`.
             let without_key = without_key(name, rule, request);
             if !without_key.is_empty() {
                 let place = if rule.once_per.is_some() { 0 } else { variants.len() };
@@ -108,8 +110,8 @@ impl Digests {
         identity: Identity,
         secrets: &[Secret],
     ) -> Vec<Candidate> {
-        // Derive the upstream's key from the client's key and not from the order, so that
-        // `once_per` does not change it.
+        // Derive the idempotency key for the upstream from the client's key and not from the order, so that
+        // enabling `once_per` does not change the derived key.
         let identity = &subject.order.and_then(|_| Identity::of_key(subject)).unwrap_or(identity);
         let digests = self.by_name.iter().take(1).flatten().filter_map(|at| self.digests.get(*at));
         let candidates = digests.flat_map(|Digest { recipe, value, .. }| {
@@ -120,8 +122,8 @@ impl Digests {
         candidates.take(CLAIM_CANDIDATES_MAX).collect()
     }
 
-    /// Changes `claim` as the server's reply asks, and returns the digest under which to claim
-    /// again. `None` if the change is impossible.
+    /// Changes `claim` as the server's reply asks, for example to use the key's previous storage name. Returns
+    /// the key's digest for the next claim, or `None` if the change is impossible.
     pub(crate) fn follow(
         &mut self,
         detour: Detour,
@@ -177,8 +179,7 @@ impl Digests {
         Some(identity)
     }
 
-    /// Removes from `claim` one of the names under which its key may have been stored earlier.
-    /// `None` if there is no name at `index`.
+    /// Removes the key's previous storage name at `index` from `claim`. `None` if there is no such name.
     pub(crate) fn drop_previous(&mut self, index: usize, claim: &mut Claim) -> Option<()> {
         let place = index.checked_add(1).filter(|place| *place < self.by_name.len())?;
         claim.previous.get(index)?;

@@ -37,13 +37,13 @@ use latchkey_core::request::redirect::Delivery;
 #[derive(Clone, Debug, Default)]
 pub struct Headers(pub Vec<(Vec<u8>, Vec<u8>)>);
 
-/// What else Envoy knows of a request: its attributes, by path.
+/// Looks up Envoy's attributes of a request, such as its route's metadata, by attribute path.
 pub trait Attributes {
-    /// The value of an attribute, `None` if there is none.
+    /// The value of Envoy's request attribute at `path`, or `None` if it is not set.
     fn get(&self, path: &[&str]) -> Option<Vec<u8>>;
 }
 
-/// A request without attributes.
+/// Lets `()` stand for a request that has no Envoy attributes, such as route metadata.
 impl Attributes for () {
     fn get(&self, _: &[&str]) -> Option<Vec<u8>> {
         None
@@ -86,8 +86,8 @@ pub enum Decision {
 #[derive(Debug)]
 pub struct Plan {
     rule: usize,
-    /// The client's name. An error is kept until the body shows whether the request needs a client.
-    /// `None` if only a previous version of the rule finds a name.
+    /// The client's name, or the error from identifying it, deferred until the body shows whether a client is
+    /// required. `None` if only a previous version of the rule identifies the client.
     client: Result<Option<String>, Problem>,
     previous_clients: Vec<Option<String>>,
     headers: Vec<(String, String)>,
@@ -108,17 +108,17 @@ pub struct Guarded {
     pub delivery: Delivery,
     /// Whether the request has a payment header, as in x402.
     pub has_payment: bool,
-    /// The headers with the client's key.
+    /// The request headers that carry the client's idempotency key.
     pub client_key: Vec<(String, String)>,
     /// How the request is sent to the upstream once the claim is granted.
     pub send: Send,
     /// Whether the request is cross-origin (CORS), so that the response must expose Latchkey's headers.
     pub cross_origin: bool,
-    /// Set if a replay must be checked or adapted for this request first.
+    /// Set for an unauthenticated webhook event or a JSON-RPC request, whose replay must be checked or adapted.
     pub recipient: Option<Recipient>,
 }
 
-/// How a guarded request is sent, without Latchkey's headers.
+/// How a guarded request is sent upstream. Latchkey's own headers are added later.
 #[derive(Debug)]
 pub enum Send {
     /// The gateway sends the request with an HTTP call of its own.
@@ -249,7 +249,8 @@ fn plan(
     Ok(Decision::Guard(Box::new(Plan { rule: index, client, previous_clients, headers })))
 }
 
-/// Lets a request from an unidentified client pass unguarded, unless its key looks like an unfilled [`key::template`].
+/// Lets a request from an unidentified client pass unguarded. Rejects it if its key looks like a placeholder
+/// that the client has not filled in: see [`key::template`].
 fn bypass(rule: &Rule, headers: &Headers) -> Result<Decision, Problem> {
     let request = find_key::Request { headers: &headers.0, body: &[], matches: &rule.matches };
     if !rule.key.reads_body()
@@ -261,7 +262,7 @@ fn bypass(rule: &Rule, headers: &Headers) -> Result<Decision, Problem> {
     Ok(Decision::Bypass)
 }
 
-/// What operators see of the client of a request with these `headers`. Empty if it is unknown.
+/// The client's name for display to operators, masked if it is a credential. Empty if the client is unknown.
 pub(crate) fn shown_client(
     rule: &Rule,
     headers: &Headers,
@@ -272,7 +273,7 @@ pub(crate) fn shown_client(
     masks::shown_client(&rule.client, &client.unwrap_or_default(), secrets)
 }
 
-/// Whether the response can be replayed.
+/// Whether the request is neither gRPC nor a protocol upgrade, so that its response can be replayed.
 fn is_guardable(headers: &Headers) -> bool {
     !is_grpc(headers) && !is_upgrade(headers)
 }
@@ -435,8 +436,8 @@ impl Guarded {
     }
 }
 
-/// Adds to `claim` the digests by which the server recognises a followed redirect or a webhook's
-/// body, unless the claim has them already.
+/// Adds to `claim` the digests by which the server recognises a request that follows an HTTP redirect, or a
+/// webhook event with the same body. Does nothing if the claim already has them.
 pub(crate) fn add_deliveries(
     claim: &mut Claim,
     delivery: &Delivery,
@@ -470,7 +471,7 @@ impl Plan {
         self.client.iter().chain(&self.previous_clients).flatten().next().map_or("", String::as_str)
     }
 
-    /// What operators see of the client. Empty if `rule` knows no name for it.
+    /// The client's name for display to operators, masked if it is a credential. Empty if `rule` finds no name.
     pub(crate) fn shown_client(&self, rule: &Rule, secrets: &[Secret]) -> String {
         let client = self.client.iter().flatten().next().map_or("", String::as_str);
         masks::shown_client(&rule.client, client, secrets)

@@ -1,6 +1,6 @@
-//! The names under which a request's key or order may be stored: the current one, and those from before a rule change.
+//! The storage names of a request's key or order: the current name, and those from before a rule change.
 //!
-//! If a rule sets `orders`, the order is also looked up as it was stored without that setting.
+//! If a rule sets `orders`, the order is also looked up under the storage name that it has without that option.
 
 use latchkey_core::config::{ClientRule, Config, KeyScope, OncePer, Rule, Target, plain_host};
 use latchkey_core::fingerprint::{Recipe, Secret, query_without};
@@ -51,8 +51,8 @@ fn first_exclusions(recipes: &[Recipe]) -> &[String] {
     recipes.first().map_or(&[], |recipe| &recipe.query_exclude)
 }
 
-/// The request's order, and the `once_per` that has found it. Previous rules are tried too, because clients do not
-/// switch to a new field at the moment that the rule changes.
+/// The request's order id, and the `once_per` setting that located it. The rule's previous versions are tried
+/// too, because clients do not move the id to a new field at the moment that the rule changes.
 fn order_of<'r>(
     request: &find_key::Request<'_, impl AsRef<[u8]>>,
     rule: &'r Rule,
@@ -130,8 +130,8 @@ impl Plan {
             let former_names = naming.key.iter().flat_map(Found::former_names);
             others.extend(former_names.map(|key| Naming { key: Some(key), ..*naming }));
             if naming.scope == KeyScope::Url {
-                // Also look for the key under older forms of its URL scope: earlier fingerprint
-                // settings excluded other query parameters, and 0.4.0 excluded none.
+                // Keys are scoped by URL, so also look the key up under older forms of the URL: earlier fingerprint
+                // settings excluded other query parameters, and Latchkey 0.4.0 excluded none.
                 let earlier = naming.recipes.iter().map(|recipe| recipe.query_exclude.as_slice());
                 for query_exclude in
                     earlier.chain([&[][..]]).filter(|excluded| *excluded != naming.query_exclude)

@@ -120,8 +120,8 @@ impl Plan {
         let names = self.names(config, rule, body, secrets).unwrap_or_else(|problem| {
             problem.kind.outcome().clone_into(&mut observation.rejected);
             is_unkeyed &= problem.kind == Kind::KeyMissing;
-            // The rule would have rejected this request, but it runs anyway. Under `once_per`,
-            // record it by whichever of key and order it has.
+            // The rule would have rejected this request, but observe mode lets it run. Under `once_per`,
+            // record the request even if it has only an idempotency key or only an order id.
             self.client = client;
             let relaxed = rule
                 .once_per
@@ -131,7 +131,8 @@ impl Plan {
                 .and_then(|rule| self.names(config, rule, body, secrets).ok())
                 .unwrap_or_default()
         });
-        // Equal content only suggests a retry, so rules with `once_per` or `one_at_a_time` do not match by content.
+        // Equal request content does not prove a retry. So under `once_per` or `one_at_a_time`, observe mode does
+        // not detect retries by comparing content.
         let client = (rule.once_per.is_none() && !rule.key.is_session)
             .then(|| identity(config, &observation.client));
         if names.is_empty() {

@@ -66,7 +66,7 @@ impl HttpResponse {
             "This attempt was not sent: {sender} too many retries for the number of new requests. \
              Retry later with the same key."
         );
-        // The budget refills during the window, so spread the retries over it.
+        // The retry budget refills during its time window, so spread the clients' retries over that window.
         let problem = Problem::new(Kind::OverBudget, status, detail)
             .retry_after(RetryAfter::spread(seconds, window_s));
         let mut answer = Self::problem(&problem, rule);
@@ -120,7 +120,7 @@ pub fn unknown(timed_out: bool, again: Option<RetryAfter>) -> Problem {
     )
 }
 
-/// The outcome is unknown, and the server will ask the service for it.
+/// The error for an unknown outcome when the server will ask the service whether the request took effect.
 #[must_use]
 pub fn unknown_until_asked(timed_out: bool, rule: &Rule) -> Problem {
     Problem::new(

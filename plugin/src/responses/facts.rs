@@ -1,4 +1,4 @@
-//! What is stored next to an encrypted response, in both enforce mode and observe mode.
+//! The unencrypted metadata that is stored with an encrypted response, in both enforce mode and observe mode.
 
 use latchkey_core::fingerprint::Secret;
 use latchkey_core::record::{FinalKind, Redirect, Sealed, Terms};
@@ -11,7 +11,7 @@ pub(crate) struct ResponseFacts {
     pub(crate) kind: FinalKind,
     /// The target of a redirect, if the client may follow it by resending the same request.
     pub(crate) redirect: Option<Box<Redirect>>,
-    /// Whether the service may have done its work before this response.
+    /// Whether something, such as a redirect or a retry by Envoy, suggests an effect that the response may hide.
     pub(crate) has_sign_of_work: bool,
 }
 

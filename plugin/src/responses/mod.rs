@@ -32,7 +32,7 @@ pub struct HttpResponse {
     pub status: u16,
     /// The headers in order, with repeated names as separate entries. `Retry-After` is added later.
     pub headers: Vec<(String, Vec<u8>)>,
-    /// The whole body.
+    /// The whole response body.
     pub body: Vec<u8>,
     /// The range from which [`HttpResponse::draw`] picks each client's `Retry-After`.
     pub retry_after: Option<RetryAfter>,
@@ -89,14 +89,15 @@ impl HttpResponse {
             echo: rule.echo.clone(),
             outcome: problem.kind.outcome(),
             is_problem: true,
-            // A sender of webhooks needs the 503, so never convert its error to gRPC-Web, Connect or HTML.
+            // A webhook sender must see status 503 to redeliver, so never convert its error to gRPC-Web, Connect or
+            // HTML.
             problem: (!is_event).then(|| Box::new(problem)),
             made_for: None,
             has_key_succeeded: false,
         }
     }
 
-    /// What the upstream answered to the execution that this client caused.
+    /// Builds the client's response from the upstream's response to its own request, as opposed to a replay.
     #[must_use]
     pub fn fresh(
         status: u16,
@@ -142,8 +143,8 @@ impl HttpResponse {
         if libraries_retry(status) { answer.without_retry() } else { answer }
     }
 
-    /// The replay for a double click under `one_at_a_time`. The client has sent no key, so it gets
-    /// none of Latchkey's headers.
+    /// The replay for a double click under `one_at_a_time`, which locks a login session. The client has sent no
+    /// idempotency key, so it gets none of Latchkey's headers.
     fn of_twin(response: Response, rule: &ResponseRule) -> Self {
         Self {
             outcome: REPLAYED,
@@ -166,7 +167,7 @@ impl HttpResponse {
         self
     }
 
-    /// Replaces the upstream's retry advice with the headers of `hint`, if there is a hint.
+    /// Replaces the upstream's headers on whether to retry with the gateway's own from `hint`, if that is set.
     #[must_use]
     pub fn with_hint(mut self, hint: Option<Hint>) -> Self {
         if let Some(hint) = hint {
@@ -178,8 +179,8 @@ impl HttpResponse {
         self
     }
 
-    /// Adds what is known about the `key`. An error gets the key's state, such as running or
-    /// succeeded, and its status. A replay gets retry advice if it needs any.
+    /// Adds the `key`'s state to this response. A gateway error gets the state, such as running or succeeded, and
+    /// the HTTP status of the key's result or last attempt. A replay gets headers on whether to retry, if needed.
     #[must_use]
     pub fn about(mut self, key: Option<KeyStanding>, rule: &ResponseRule) -> Self {
         let Some(key) = key else { return self };

@@ -55,7 +55,7 @@ fn names(headers: &[(String, Vec<u8>)]) -> Vec<&str> {
     headers.iter().map(|(name, _)| name.as_str()).collect()
 }
 
-/// Headers that are kept, always dropped, and dropped on replay.
+/// Sample upstream response headers: the gateway keeps some, always drops some, and drops some only on replay.
 const UPSTREAM: [(&str, &str); 18] = [
     (":status", "201"),
     ("content-type", "application/json"),
@@ -78,7 +78,7 @@ const UPSTREAM: [(&str, &str); 18] = [
 ];
 
 #[test]
-fn a_stored_response_is_replayed_as_it_is_and_says_so() {
+fn a_stored_response_is_replayed_unchanged_with_the_idempotent_replayed_header() {
     let headers = lines(&[("location", "/payments/1"), ("link", "<a>"), ("link", "<b>")]);
     let response = Response::new(201, headers.clone(), b"paid".to_vec());
     let (answer, metric) = response_to(Verdict::Completed(Outcome::Response(response)));
@@ -159,7 +159,7 @@ fn each_kind_of_refused_claim_has_its_status_problem_type_retry_after_and_metric
 }
 
 #[test]
-fn an_endless_wait_gives_the_largest_retry_after() {
+fn a_huge_retry_delay_saturates_the_retry_after_header() {
     let (mut answer, _) = response_to(Verdict::RetryLater { after_us: u64::MAX });
     answer.draw(u64::MAX);
     assert_eq!(text(&answer, "retry-after").as_deref(), Some("4294967295"));
@@ -180,7 +180,7 @@ fn the_error_for_a_spent_retry_budget_describes_it_in_ratelimit_headers() {
 }
 
 #[test]
-fn every_problem_and_every_replayed_failure_says_whether_to_retry() {
+fn every_latchkey_error_response_and_every_replayed_failure_says_whether_to_retry() {
     let replay = |status| {
         let headers = vec![("x-should-retry".to_owned(), b"true".to_vec())];
         Verdict::Completed(Outcome::Response(Response::new(status, headers, Vec::new())))
@@ -220,7 +220,7 @@ fn an_upstreams_retry_after_is_capped_and_counts_only_for_429_and_503() {
 }
 
 #[test]
-fn the_texts_of_all_problems() {
+fn the_texts_of_all_error_responses_match_the_snapshot() {
     let tombstone = Outcome::Tombstone { status: 201, location: None };
     let verdicts = [
         Verdict::InProgress { age_us: 1, lease_left_us: 1 },
@@ -244,7 +244,7 @@ fn the_texts_of_all_problems() {
     let answers = verdicts.into_iter().map(|verdict| response_to(verdict).0);
     let problem = |problem| HttpResponse::problem(problem, &ResponseRule::default());
     let answers = answers.chain(problems.iter().map(problem));
-    // Cut off the JSON members from `code` on, which only repeat the earlier members.
+    // Keep the error's JSON only up to the field `code`. The remaining fields repeat the same information.
     let problem = |answer: HttpResponse| {
         let body = String::from_utf8(answer.body).unwrap();
         body.split_once(",\"code\"").unwrap().0.to_owned() + "}"
@@ -338,7 +338,7 @@ fn outcome(
 }
 
 #[test]
-fn a_stored_body_is_moved_and_one_that_is_not_stored_stays_for_the_client() {
+fn building_an_outcome_takes_the_response_body_only_if_it_is_small_enough_to_store() {
     let mut body = b"paid".to_vec();
     let too_large = super::outcome(201, &[], Some(&mut body), &store(3));
     assert!(matches!(too_large, Outcome::Tombstone { .. }));
@@ -411,7 +411,7 @@ fn each_set_cookie_header_is_stored_if_the_rule_keeps_cookies() {
 }
 
 #[test]
-fn the_error_while_asking_the_service_for_an_outcome_is_in_progress_with_another_text() {
+fn while_the_service_is_asked_for_an_outcome_retries_get_a_reworded_in_progress_error() {
     for errors in [ErrorFormat::Problem, ErrorFormat::Acp, ErrorFormat::Ucp, ErrorFormat::Events] {
         let mut rule = rule();
         rule.responses.errors = errors;
@@ -434,7 +434,7 @@ fn the_error_while_asking_the_service_for_an_outcome_is_in_progress_with_another
 }
 
 #[test]
-fn retry_after_is_at_least_two_seconds_while_the_server_asks_the_service() {
+fn retry_after_is_at_least_two_seconds_while_the_service_is_asked_for_the_outcome() {
     let mut rule = rule();
     rule.on_conflict.retry_after_s = 1;
     let (asking, _) = HttpResponse::verdict(Verdict::Asking { last_status: None }, &rule);

@@ -2,7 +2,7 @@
 //!
 //! The SDK's wrappers panic on an unexpected status and on text that is not UTF-8, so a client
 //! could end a worker's VM with one header. Here every failure is an `Option` or a `bool`. Only
-//! calls use the SDK, which has to know their tokens.
+//! outgoing HTTP and gRPC calls use the SDK, which has to know their ids (tokens).
 
 #![expect(unsafe_code, reason = "the host's functions are foreign functions")]
 

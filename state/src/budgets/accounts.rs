@@ -11,7 +11,7 @@ use crate::clocks::Moment;
 use crate::tables::side_data::{SideData, Text, busy};
 use crate::{Collection, Kept, Name, StoreError, Value};
 
-/// How many accounts are cached. An uncached account costs one more round trip.
+/// How many accounts of retry budgets are cached. An uncached account costs one more round trip to the store.
 const KNOWN_MAX: usize = 4096;
 
 /// The accounts of all retry budgets.

@@ -108,7 +108,7 @@ impl Budgets {
         Ok(applied)
     }
 
-    /// The accounts that grant retry tokens.
+    /// The retry budgets' accounts, from which retries withdraw their retry tokens.
     #[must_use]
     pub const fn accounts(&self) -> &Accounts {
         &self.accounts

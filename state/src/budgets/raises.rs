@@ -63,7 +63,7 @@ fn table(driver: &Driver) -> Table<Raises> {
     Table::new(driver.side_data(), Collection::Budgets)
 }
 
-/// The separator is safe, because no namespace or rule name has a control character.
+/// Joins `namespace` and `rule` with a newline. That is unambiguous, because neither has a control character.
 fn key(namespace: &str, rule: &str) -> String {
     format!("{namespace}\n{rule}")
 }

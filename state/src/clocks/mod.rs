@@ -164,7 +164,8 @@ mod tests {
     const START: StoreTime = StoreTime(1_000_000_000);
     const NAME: Name = Name([0; 32]);
 
-    /// Gets replies at these times, in ms after the start. Returns when the last outage ended.
+    /// Simulates store replies at the times in `answers`, in ms after the start. Returns when the last outage
+    /// ended.
     fn resumed_after(clocks: &Clocks, answers: &[u64]) -> u64 {
         let mut last = 0;
         for ms in answers {
@@ -177,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn resumed_at_is_the_first_answer_or_the_end_of_the_last_outage() {
+    fn resumed_at_is_the_time_of_the_stores_first_reply_or_the_end_of_its_last_outage() {
         let clocks = Clocks::new(StoreClock::manual(START));
         assert_eq!(resumed_after(&clocks, &[500]), 500, "it has just started");
         assert_eq!(resumed_after(&clocks, &[2_500, 4_500]), 500, "pings that are late");
@@ -215,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn shards_have_clocks_of_their_own() {
+    fn the_clock_of_each_store_shard_is_estimated_separately() {
         let clocks = Clocks::new(StoreClock::manual(START));
         clocks.heard(&NAME, START);
         clocks.heard(&Name([0xff; 32]), START.plus(5));

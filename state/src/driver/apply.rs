@@ -70,7 +70,7 @@ impl Driver {
         operations: Vec<Operation>,
         seen: &SeenHistories,
     ) -> Result<Applied, StoreError> {
-        // The steps below replace each of these results.
+        // Start with placeholder errors. The steps below replace each with its operation's result.
         let mut results = vec![Err(busy()); operations.len()];
         let mut standings = vec![None; results.len()];
 
@@ -93,7 +93,7 @@ impl Driver {
             turns.push(turn);
         }
 
-        // 3. Some claims must not run after the store has lost data. Check for a loss on their behalf.
+        // 3. Check the store for data loss, if a claim's rule suspends requests after such a loss.
         self.look_for_data_loss(&mut turns).await;
 
         // 4. `core` decides, and the store writes the records. The same request can create the list of keys
@@ -196,8 +196,8 @@ impl Driver {
         }
     }
 
-    /// A record that has expired undecided must not be replaced before its expiry is saved for the audit log. If
-    /// that write fails, the operations on these keys fail. The other keys go on.
+    /// A record that has expired with an unknown outcome must not be replaced before its expiry is saved for the
+    /// audit log. If that write fails, the operations on these keys fail. The batch's other keys go on.
     async fn note_expired_keys(&self, asking: &mut Vec<&mut Turn<'_>>, writes: &mut Vec<Write>) {
         let mut expiries = Vec::new();
         for turn in &*asking {

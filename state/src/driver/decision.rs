@@ -17,7 +17,7 @@ use crate::incidents::duplicates::Duplicate;
 use crate::labels::LabelNote;
 use crate::search::KeyNames;
 
-/// An operation, and what its batch knows about it.
+/// An operation on a key, with its context in the batch, such as its index.
 pub(super) struct BatchOperation {
     /// The index of the operation in the batch, and of its result.
     pub(super) place: usize,
@@ -49,7 +49,7 @@ impl BatchOperation {
     }
 }
 
-/// The operations on one key, and the circumstances under which they are decided.
+/// The state machine's input for one key: a batch's operations on that key, and context such as the time.
 pub(super) struct Question<'a> {
     pub(super) name: Name,
     pub(super) operations: &'a [BatchOperation],
@@ -187,7 +187,7 @@ pub(super) fn grants_claim(replies: &[Reply]) -> bool {
     replies.iter().any(|reply| matches!(reply, Reply::Claimed(_)))
 }
 
-/// Whether a claim begins an attempt, and is not only granted again.
+/// Whether one of `replies` grants a new attempt, instead of repeating an earlier grant for a resent claim.
 pub(super) fn begins_attempt(replies: &[Reply]) -> bool {
     replies.iter().any(|reply| matches!(reply, Reply::Claimed(claimed) if !claimed.repeated))
 }

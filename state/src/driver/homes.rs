@@ -27,7 +27,7 @@ use super::marks::{Marked, Returned};
 use crate::tables::side_data::busy;
 use crate::{Name, StoreError};
 
-/// For each claim of a batch whose key has several names in the store: the name under which it must run.
+/// For each claim of a batch whose key has several storage names: the storage name that the claim must use.
 #[derive(Default)]
 pub(super) struct Homes {
     /// Whether each claim proceeds or is answered at once, by its index in the batch. Only for claims whose key has
@@ -136,7 +136,7 @@ impl Driver {
         }
     }
 
-    /// Lets `core` choose under which of its key's names `claim` runs, by what the store has under each name.
+    /// Lets `core` choose which of its key's storage names `claim` must use, by what the store has under each one.
     async fn way_of(&self, claim: &Claim, marked: &MarkedNames) -> Result<Way, StoreError> {
         let (mut records, mut keys) = (Vec::new(), Vec::new());
         for subject in claim.subjects() {

@@ -19,7 +19,7 @@ use crate::{
     Change, Collection, Kept, Name, StoreError, SwapResult, Swapped, Value, Version, Write,
 };
 
-/// What the store had under a key's name, and what this server has written there instead.
+/// A key's previous value in the store, and the record or pointer that this server has written in its place.
 #[derive(Clone, Debug)]
 pub(crate) struct Marked {
     pub(crate) before: Option<Stored>,
@@ -52,7 +52,7 @@ impl Marked {
         Some(Returned { version, stored: self.before?, moment })
     }
 
-    /// What the store now has under the key's name.
+    /// The key's current value in the store.
     pub(super) fn current(&self) -> Option<&Stored> {
         match &self.written {
             Some(mark) => Some(&mark.stored),

@@ -154,7 +154,7 @@ impl Driver {
         &self.side_data
     }
 
-    /// The part of the store that has `name`.
+    /// The index of the shard that holds the entry `name`. 0 if the store is not sharded.
     fn part(&self, name: &Name) -> usize {
         name.shard() % self.store.parts()
     }
@@ -167,7 +167,7 @@ impl Driver {
         self.store.swap(Collection::Records, writes).await
     }
 
-    /// How many parts of the store can fail on their own.
+    /// How many shards of the store can fail independently. 1 if the store is not sharded.
     pub(crate) fn parts(&self) -> usize {
         self.store.parts()
     }

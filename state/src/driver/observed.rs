@@ -68,7 +68,7 @@ impl Driver {
         decided
     }
 
-    /// Turns the placeholders that observe mode wrote for these `subjects` up to version 0.5.0 into records.
+    /// Up to 0.5.0, observe mode stored placeholders instead of records. Converts them for the keys in `subjects`.
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -124,7 +124,7 @@ impl Driver {
             }
             let pending = pending.entry(name).or_default();
             pending.news.append(&mut news);
-            // A request that enforcing would reject is stored only if it may have had an effect.
+            // If enforce mode would have rejected this observed request, store it only if it may have had an effect.
             if !run.is_rejected || run.fate().may_have_acted() {
                 pending.runs.push(run);
             }

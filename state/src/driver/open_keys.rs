@@ -1,5 +1,5 @@
-//! Reads the keys without a final result. Keys that wait for a retry have their own limits, so they never
-//! take the place of a stuck key.
+//! Scans the keys without a final result. Keys that wait for a retry have their own read limits, so they never
+//! crowd a stuck key out of the scan.
 
 use std::collections::HashSet;
 
@@ -16,15 +16,15 @@ const CHUNK: usize = 1_000;
 /// The most unfinished keys that a scan reads, by their state. More would slow down the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReadLimits {
-    /// Keys that are stuck or running.
+    /// The most stuck or running keys that a scan reads.
     pub stuck_or_running: usize,
-    /// Keys that wait for a retry, and may have had an effect ([`Waiting::Unconfirmed`]).
+    /// The scan's limit for keys that wait for a retry, and may have had an effect ([`Waiting::Unconfirmed`]).
     pub unconfirmed: usize,
-    /// Keys that wait for a retry, and had no effect ([`Waiting::WithoutEffect`]).
+    /// The scan's limit for keys that wait for a retry, and had no effect ([`Waiting::WithoutEffect`]).
     pub without_effect: usize,
 }
 
-/// The open records of a store, page by page. Keys that change meanwhile may be missing.
+/// A paged scan of the records without a final result. Keys that change during the scan may be missing.
 #[derive(Debug)]
 pub struct OpenRecords<'a> {
     driver: &'a Driver,
@@ -49,7 +49,7 @@ enum Source {
 }
 
 impl ReadLimits {
-    /// Stuck and running keys only.
+    /// Limits for a scan that reads only stuck and running keys.
     pub const STUCK: Self = Self { stuck_or_running: 250_000, unconfirmed: 0, without_effect: 0 };
 
     /// Limits for reading stuck and running keys, and keys that wait for a retry: up to `each` that may have had
@@ -96,7 +96,7 @@ impl OpenRecords<'_> {
         }
     }
 
-    /// Whether the store has more stuck or running keys than their limit.
+    /// Whether the scan left some stuck or running keys unread, because it reached its read limit.
     #[must_use]
     pub const fn lacks_stuck_keys(&self) -> bool {
         self.lacks_stuck_keys

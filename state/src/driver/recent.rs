@@ -13,7 +13,7 @@ use super::decision::grants_claim;
 use crate::formats::records::VersionedRecord;
 use crate::{Name, SwapResult, Swapped, Version, Write};
 
-/// How many executions are remembered: 10 MB, and 20 minutes of 100 payments per second.
+/// How many granted claims are remembered to check after a data loss: 10 MB, or 20 minutes at 100 per second.
 const CLAIMS_MAX: usize = 1 << 17;
 
 /// A restart or failover pauses writes for longer than this, in µs, and loses the newest writes first. So it is enough
@@ -49,7 +49,7 @@ pub(super) struct Unstamped {
     pub(super) written: Written,
 }
 
-/// Whether the store still has a write.
+/// The result of checking whether the store has kept or lost a write that it had acknowledged.
 pub(super) struct Fate {
     pub(super) trace: Trace,
     /// The key's record, if it has changed since the write.
@@ -82,8 +82,8 @@ impl Written {
             // Each request of a `one_at_a_time` session overwrites the previous one, which would look like data loss.
             return None;
         }
-        // A completed record is open again when the client follows its redirect, or when the real webhook event follows
-        // a refused forgery. That is no data loss.
+        // A completed key can run again: when the client follows its stored redirect, or when the real webhook event
+        // follows a refused forgery. Do not mistake that for data loss.
         let stays_completed = matches!(&record.state, State::Completed { outcome, .. }
             if outcome.redirect.is_none() && outcome.only_for.is_none());
         let is_final = stays_completed && replies.contains(&Reply::Reported);

@@ -57,7 +57,7 @@ impl GatewayReport {
     }
 }
 
-/// What the id and last write time of one part of the store are compared with, to detect data loss.
+/// The earlier observations that a store shard's id and last write time are compared with, to detect data loss.
 #[derive(Clone, Copy)]
 struct Comparison<'a> {
     inspection: Inspection,
@@ -253,7 +253,8 @@ impl Driver {
             comparisons.push(Comparison {
                 inspection,
                 last_seen: known.last.get(part).map(Stamp::as_seen),
-                // Gateways only see the id and write time of the store's first part.
+                // Gateways only see the store id and last write time of the first shard, so their reports apply only to
+                // it.
                 reports: if *part == 0 { reports } else { &[] },
                 lost_write_at: None,
             });

@@ -1,4 +1,4 @@
-//! Drops expired entries to free their space. They already count as absent.
+//! Deletes expired store entries to free their space. Reads already treat them as absent.
 
 use latchkey_core::retention::Waiting;
 use latchkey_core::transition;
@@ -17,7 +17,7 @@ const SCARCE_PART: u64 = 10;
 pub struct Swept {
     /// How many expired store entries this step of the sweep has deleted.
     pub dropped: usize,
-    /// How many keys that wait for a retry were moved out of the list of open records.
+    /// How many keys that wait for a retry were moved from the list of unfinished keys to separate indexes.
     pub unlisted: usize,
     /// The cursor for the sweep's next step. `None` after the last step.
     pub next: Option<Name>,
@@ -45,8 +45,8 @@ impl Driver {
         self.store.drop_expired(limit).await
     }
 
-    /// Reads up to `limit` records after `after` from the list of open records, and drops the expired ones. If the page
-    /// is full, it also moves the records that wait for a retry out of that list.
+    /// Reads up to `limit` records after `after` from the store's list of unfinished keys, and drops the expired
+    /// ones. If the page is full, it also moves the records that wait for a retry out of that list.
     ///
     /// # Errors
     /// If the store cannot be reached.

@@ -49,8 +49,8 @@ pub(super) struct Turn<'o> {
     sent: Option<SentChange>,
     /// The store's clock in its last answer.
     store_time: Option<StoreTime>,
-    /// `replies`, `standings`, `incidents` and `news` come from the latest decision. They are valid only if the
-    /// compare-and-swap succeeds.
+    /// The replies from the state machine's latest run on this key. Like the next three fields, they are valid only
+    /// if the compare-and-swap succeeds.
     replies: Vec<Reply>,
     standings: Vec<Option<KeyStanding>>,
     incidents: Vec<Incident>,
@@ -81,11 +81,11 @@ enum Basis {
     Unknown,
     /// A guess about the key's stored value, which the next compare-and-swap checks.
     Assumed(Content),
-    /// The store returned this content during the current batch, at this moment.
+    /// The key's value as the store returned it during the current batch, and the time of that answer.
     Confirmed(Content, Moment),
 }
 
-/// What the store has under a key's name.
+/// A key's value in the store: nothing, a record or a pointer.
 #[expect(clippy::large_enum_variant, reason = "a box would cost each payment an allocation")]
 #[derive(Clone)]
 enum Content {
@@ -100,7 +100,7 @@ struct SentChange {
     version: Version,
     /// Whether the compare-and-swap expects that the key does not exist in the store yet.
     is_new_key: bool,
-    /// The new record, if it is a running execution's.
+    /// The record being written, if the key's execution is running.
     running_record: Option<Record>,
     /// The claim or the outcome that this write stores, remembered to detect data loss.
     written: Option<Written>,
@@ -356,7 +356,7 @@ impl<'o> Turn<'o> {
                 return;
             }
             Status::Failed(error) => error,
-            // Another server has changed the record in every round.
+            // Every compare-and-swap attempt failed, because another server had changed the record.
             Status::Unfinished => busy(),
         };
         bookkeeping.after_write_is_unconfirmed(&self.news);
@@ -423,7 +423,7 @@ impl<'o> Turn<'o> {
         self.replies.iter().any(|reply| matches!(reply, Reply::Operator(_)))
     }
 
-    /// The key's namespace, if one of its claims must not run after a loss of data.
+    /// The key's namespace, if the rule of one of its claims suspends requests after the store has lost data.
     pub(super) fn namespace_that_heeds_losses(&self) -> Option<&'o str> {
         for BatchOperation { operation, .. } in self.operations {
             if let Event::Filter { event: FilterEvent::Claim(claim), .. } = &operation.event

@@ -23,7 +23,7 @@ use crate::{Change, Collection, Kept, Name, StoreError, Swapped, Value, Write};
 /// index of keys that wait for a retry.
 const REPORT_MARGIN_US: u64 = 30 * DAY_US;
 
-/// A record, and its value in the store.
+/// A key's decoded record, with its storage name and its raw value in the store.
 pub(super) struct Found {
     pub(super) name: Name,
     pub(super) value: Value,
@@ -56,7 +56,8 @@ pub(super) const fn collection_of(kind: Waiting) -> Collection {
 }
 
 impl Driver {
-    /// Moves the `records` that wait for a retry out of the list of open records, and returns how many.
+    /// Moves the `records` that wait for a retry from the list of unfinished keys to separate indexes. Returns how
+    /// many it moved.
     pub(super) async fn unlist_waiting(&self, records: &[Found]) -> Result<usize, StoreError> {
         let mut unlisted = 0;
         for kind in [Waiting::Unconfirmed, Waiting::WithoutEffect] {
@@ -80,8 +81,8 @@ impl Driver {
         Ok(unlisted)
     }
 
-    /// The write that moves a record out of the list of open records. The record keeps its bytes, so that fields of
-    /// newer releases stay.
+    /// The write that takes a record off the list of unfinished keys. The record is not re-encoded, so that fields
+    /// written by newer versions survive.
     fn unlisting(&self, found: &Found) -> Write {
         let margin_us = if found.record.is_undecided() { REPORT_MARGIN_US } else { 0 };
         let kept = Kept::Until(found.record.expires_at().plus(margin_us));

@@ -33,8 +33,8 @@ pub(super) struct Batch {
     waiting: Vec<Waiting>,
 }
 
-/// What is kept of a batch while the store applies it: each operation's kind and owner, or why it
-/// is invalid.
+/// What is kept of a batch while the store applies it: each operation's kind and what statistics need about it,
+/// or why it is invalid.
 pub(super) struct Pending(Vec<Result<PendingOperation, WireError>>);
 
 struct PendingOperation {
@@ -45,8 +45,8 @@ struct PendingOperation {
     is_rule_asked: bool,
 }
 
-/// A result's frame in the reply: its field's number, and its length in up to four bytes, which
-/// is enough for everything under [`REPLY_BYTES_MAX`].
+/// The protobuf overhead of one result in a batch's reply: its field tag, and its length in up to four bytes,
+/// which is enough for everything under [`REPLY_BYTES_MAX`].
 const FRAME_BYTES: usize = 5;
 
 // === impl Batch ===

@@ -81,7 +81,7 @@ pub struct GatewaySeen {
 pub struct LiveGateways {
     /// How many workers are live.
     pub workers: u64,
-    /// The executions that these workers have in flight.
+    /// How many executions the live Envoy workers have in flight.
     pub executions_in_flight: u64,
 }
 
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn a_gateway_leaves_the_list_after_a_day_of_silence() {
+    fn a_gateway_leaves_the_list_of_gateways_after_a_day_without_a_call() {
         let (gateways, start) = (Gateways::default(), Instant::now());
         gateways.note(gateway("a", 0), start);
         assert_eq!(gateways.list_at(start + GONE_AFTER).len(), 1);
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replaced_worker_leaves_the_list_before_a_gateway_that_has_stopped() {
+    fn a_replaced_envoy_worker_leaves_the_list_of_gateways_sooner_than_a_stopped_gateway() {
         let (gateways, start) = (Gateways::default(), Instant::now());
         let later = start + REPLACED_AFTER + Duration::from_secs(1);
         gateways.note(gateway("reloaded", 0), start);
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_list_drops_the_worker_that_called_longest_ago() {
+    fn a_full_list_of_gateways_drops_the_least_recently_seen_envoy_worker() {
         let gateways = Gateways::default();
         let start = Instant::now();
         for nth in 0..=GATEWAYS_MAX {
@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn a_gateway_whose_name_is_too_long_is_left_out_of_the_list() {
+    fn a_gateway_whose_name_is_too_long_is_left_out_of_the_list_of_gateways() {
         let gateways = Gateways::default();
         gateways.note(gateway(&"x".repeat(TEXT_BYTES_MAX + 1), 0), Instant::now());
         assert_eq!(gateways.list(), []);

@@ -9,7 +9,7 @@ use latchkey_core::operation::{Event, FilterEvent, Operation, Reply, Verdict};
 pub const STORE_BOUNDS_MS: [u64; 12] = [1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 2000, 5000];
 const BUCKETS: usize = STORE_BOUNDS_MS.len() + 1;
 
-/// Defines an enum whose values are counted: its values and their names in one place.
+/// Defines an enum whose variants are counted in metrics, together with each variant's name in those metrics.
 macro_rules! counted {
     ($(#[$doc:meta])* $name:ident { $($(#[$value_doc:meta])* $value:ident = $text:literal,)* }) => {
         $(#[$doc])*
@@ -20,7 +20,7 @@ macro_rules! counted {
             /// All values.
             pub const ALL: &'static [Self] = &[$(Self::$value),*];
 
-            /// The name in metrics.
+            /// This variant's name in metrics.
             #[must_use]
             pub const fn name(self) -> &'static str {
                 match self { $(Self::$value => $text,)* }
@@ -60,7 +60,7 @@ counted! {
         Exhausted = "exhausted",
         /// The outcome is unknown.
         Held = "held",
-        /// The outcome is unknown, and the server asks the service.
+        /// The outcome is unknown, and the server asks the upstream service whether the request took effect.
         Asking = "asking",
         /// The key was already used for a different request.
         Mismatch = "mismatch",
@@ -110,7 +110,7 @@ counted! {
 pub struct Meters {
     operations: [[AtomicU64; ResultKind::ALL.len()]; OperationKind::ALL.len()],
     batches: [AtomicU64; BatchResult::ALL.len()],
-    /// Batches by the bucket of the store's latency.
+    /// A histogram of the store's latency: the number of batches in each bucket.
     store_times: [AtomicU64; BUCKETS],
     store_us: AtomicU64,
 }
@@ -118,8 +118,7 @@ pub struct Meters {
 // === impl Meters ===
 
 impl Meters {
-    /// How many operations of `kind` were answered with `result`. Those in batches that were
-    /// not answered are in no count.
+    /// How many operations of `kind` were answered with `result`. Excludes batches that failed as a whole.
     #[must_use]
     pub fn operations(&self, kind: OperationKind, result: ResultKind) -> u64 {
         self.operations

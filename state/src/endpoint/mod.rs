@@ -81,19 +81,19 @@ const BATCH_PATH_V1: &str = "/state/v1/batch";
 /// The media type of requests and replies.
 pub const PROTOBUF: &str = "application/x-protobuf";
 
-/// The longest request, in bytes. Filters split what would be longer.
+/// The largest request from a filter to this server, in bytes. Filters split larger batches.
 pub const REQUEST_BYTES_MAX: u32 = 4 << 20;
 
-/// The longest reply to more than one operation, in bytes. Envoy drops responses at 32 MiB. A
-/// result that does not fit is `Alone`, and the filter asks for it again.
+/// The longest reply to more than one operation, in bytes. Envoy drops responses at 32 MiB. A result that does
+/// not fit is replaced by `Alone`, which tells the filter to resend that operation in its own batch.
 pub const REPLY_BYTES_MAX: usize = 4 << 20;
 
 /// The most operations in a batch: twice what a worker may execute at once by default, so that
 /// all its leases can be renewed together.
 pub const OPERATIONS_MAX: usize = 8192;
 
-/// How many bytes of request bodies the endpoint holds at once: a quarter of the Helm chart's memory limit, because
-/// decoding copies the bodies. Further requests wait. The number of batches has no limit.
+/// How many bytes of gateways' calls the server buffers at once: a quarter of the Helm chart's memory limit,
+/// because decoding copies the bodies. Further calls wait. The number of batches has no limit.
 const BODIES_BYTES_MAX: usize = 128 << 20;
 
 /// The share of [`BODIES_BYTES_MAX`] for one token or certificate that is limited to namespaces.
@@ -108,7 +108,7 @@ pub const STORE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The minimum interval between log lines about rejected gateways, because any caller can trigger them.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The state endpoint of one server. Clones are the same endpoint.
+/// The HTTP endpoint that filters call to claim keys and report outcomes. Clones share their state.
 #[derive(Clone)]
 pub struct Endpoint(Arc<Inner>);
 
@@ -136,13 +136,14 @@ struct Inner {
 // === impl Endpoint ===
 
 impl Endpoint {
-    /// An endpoint in front of `driver`, for callers with one of `tokens`.
+    /// Creates the HTTP endpoint that filters call, backed by `driver`. Callers need one of `tokens`.
     #[must_use]
     pub fn new(driver: Arc<Driver>, tokens: Tokens) -> Self {
         Self::with(driver, tokens, true)
     }
 
-    /// An endpoint in front of `driver`, for callers with one of `tokens`. It stores statistics only if `notes` is set.
+    /// Creates the HTTP endpoint that filters call, backed by `driver`. Callers need one of `tokens`. It stores
+    /// statistics only if `notes` is set.
     #[must_use]
     pub fn with(driver: Arc<Driver>, tokens: Tokens, notes: bool) -> Self {
         Self(Arc::new(Inner {
@@ -165,15 +166,15 @@ impl Endpoint {
         }))
     }
 
-    /// Tells the endpoint which rules this server asks the service about. All other rules with
-    /// `on_ambiguous: ask` behave as `hold`.
+    /// Sets the rules for which this server resolves unknown outcomes by asking the upstream service. All other
+    /// rules with `on_ambiguous: ask` behave as `hold`: their keys are held for an operator.
     #[must_use]
     pub fn with_asked_rules(self, asked_rules: AskedRules) -> Self {
         *self.0.asked_rules.write() = asked_rules;
         self
     }
 
-    /// The rules that this server asks the service about.
+    /// The rules for which this server resolves unknown outcomes by asking the upstream service.
     #[must_use]
     pub fn asked_rules(&self) -> AskedRules {
         self.0.asked_rules.read().clone()

@@ -14,9 +14,9 @@ const RULES_MAX: usize = 256;
 /// The names of a configuration's rules.
 #[derive(Debug, PartialEq, Eq)]
 pub struct RuleModes {
-    /// The rules that enforce.
+    /// The names of the rules in enforce mode.
     pub enforcing: Vec<String>,
-    /// The rules that only observe.
+    /// The names of the rules in observe mode.
     pub observing: Vec<String>,
 }
 

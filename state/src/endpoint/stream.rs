@@ -26,7 +26,7 @@ const GRPC: &str = "application/grpc";
 /// The size of a gRPC message's prefix: a compression flag and the message's length.
 const PREFIX_BYTES: usize = 5;
 
-/// The time limit for the next message. Filters send one every second.
+/// How long a gRPC stream waits for the filter's next message. Filters send one every second.
 const IDLE: Duration = Duration::from_secs(60);
 
 /// How long calls are still accepted after [`GO_AWAY`], because they may already be in flight.

@@ -13,13 +13,13 @@ use subtle::ConstantTimeEq;
 use tokio::sync::Semaphore;
 use tracing::warn;
 
-/// The shortest token, in bytes. `openssl rand -hex 32` makes longer ones.
+/// The minimum length of a gateway's bearer token, in bytes. `openssl rand -hex 32` makes longer ones.
 pub const TOKEN_BYTES_MIN: usize = 16;
 
 /// The most tokens and certificate names. Each request is compared with all of them.
 pub const TOKENS_MAX: usize = 256;
 
-/// Who may call. If it is empty, every caller may.
+/// The tokens and certificate names with which gateways may call this server. If empty, every caller may.
 #[derive(Clone, Default)]
 pub struct Tokens(Arc<[Access]>);
 
@@ -65,10 +65,10 @@ pub enum TokenError {
     /// A line of the token file has an unknown setting.
     #[error("line {0} has an unknown word. Use `namespace=`, `expires=` or `certificate=`")]
     Unknown(usize),
-    /// The date is invalid.
+    /// This line of the token file has an invalid expiry date.
     #[error("line {0} has an invalid date. Write for example `expires=2027-06-30`")]
     Date(usize),
-    /// The line has settings, but neither a token nor a certificate.
+    /// This line of the token file has settings, but neither a token nor a certificate.
     #[error("line {0} has neither a token nor a `certificate=`")]
     Nothing(usize),
 }
@@ -115,8 +115,8 @@ impl Tokens {
         self.0.iter().filter_map(|it| Some((it.line, it.expires?))).collect()
     }
 
-    /// Whether a caller with this `Authorization`, or with a certificate with these names, is accepted at
-    /// `now`, and what limits it. A token counts before a certificate.
+    /// Authenticates a caller at `now` by its `Authorization` header or its certificate's `names`, and returns its
+    /// access rights. A token takes precedence over a certificate.
     ///
     /// The token is compared with all tokens in constant time, so a wrong token takes as long as a right one.
     pub(super) fn admit(
@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn without_tokens_every_caller_is_accepted() {
+    fn every_caller_is_accepted_if_no_access_tokens_are_configured() {
         assert!(Tokens::none().admit(None, &[], SystemTime::now()).is_ok());
         assert!(admits(&Tokens::none(), "Basic x"));
     }

@@ -1,7 +1,8 @@
-//! The durable record of requests that may have run twice, and of retries that ran after a release.
+//! Two durable lists: requests that may have run twice, and retries that ran after their stuck key was
+//! released.
 //!
-//! An entry's name has three parts: its list, its time, and a digest of its attempt. So each list is in the
-//! order of time, and two servers that find the same attempt write one entry.
+//! An entry's storage name has three parts: its list, its time, and a digest of its attempt. So each list is in
+//! the order of time, and two servers that find the same attempt write one entry.
 //!
 //! A server writes an entry after the key's record, and before its reply. If that write fails, the task
 //! `flush_buffers` repeats it. The entries that unauthenticated senders can cause have a daily limit.
@@ -335,8 +336,8 @@ impl Duplicates {
         Ok(())
     }
 
-    /// Returns `duplicate`, unless its rule is over its daily limit of entries. The first entry above the limit is
-    /// kept, as a notice that the limit was reached.
+    /// Returns `duplicate`, unless its rule is over its daily limit in the list of suspected duplicates. The first
+    /// duplicate above the limit is kept, as a notice that the limit was reached.
     fn within_limit(&self, duplicate: Duplicate) -> Option<Duplicate> {
         let Some(limit) = duplicate.daily_limit else { return Some(duplicate) };
         let (name, now) = (duplicate.name(), self.side_data.moment().now);

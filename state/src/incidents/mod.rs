@@ -8,10 +8,10 @@ use latchkey_core::record::{Record, State, Subject};
 use latchkey_core::transition::Step;
 use tracing::warn;
 
-/// The most rules that are counted separately. Further rules count under [`NO_RULE`].
+/// The most rules that get their own counters. Further rules count under [`NO_RULE`].
 pub const RULES_MAX: usize = 256;
 
-/// The name for unknown rules, and those that are not counted separately. No rule may have it.
+/// The placeholder name for unknown rules, and for rules without their own counters. No real rule may have it.
 pub const NO_RULE: &str = "";
 
 /// Something that went wrong with a request.

@@ -92,7 +92,7 @@ pub struct Labels {
     unwritten: Mutex<WriteBuffer<Vec<LabelNote>, UNWRITTEN_MAX>>,
     /// A cache of the label histories that this server has created, so that their first update needs no read.
     created: Mutex<HashMap<Name, Value>>,
-    /// The keys that have succeeded, and whose order has another key that may have too.
+    /// The succeeded keys to check for a double payment, because another key of their order may have succeeded too.
     to_compare: Mutex<WriteBuffer<BTreeSet<Identity>, UNWRITTEN_MAX>>,
 }
 
@@ -235,7 +235,7 @@ impl Labels {
         }
     }
 
-    /// Writes how requests with an order label have ended since the last call.
+    /// Writes the buffered outcomes of requests to their order labels' key histories.
     ///
     /// # Errors
     /// If the store cannot be reached. The next call writes the rest.
@@ -302,7 +302,8 @@ impl Labels {
         notes.iter().map(result).collect()
     }
 
-    /// Tries to create each order label's key history. Those that exist already stay in `left`, and become `known`.
+    /// Tries to create each order label's key history. If a history exists already, its updates stay in `left`, and
+    /// its stored value is cached in `known`.
     async fn create_histories(
         &self,
         left: &mut NotesByHistory<'_>,

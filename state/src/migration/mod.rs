@@ -100,15 +100,15 @@ impl<'a> Migration<'a> {
     }
 }
 
-/// Converts an operator's token, but does not sign it. Otherwise anyone who can write to the store could get a token
-/// that reads responses.
+/// Migrates an operator's token, but does not sign it. Otherwise anyone who can write to the store could plant
+/// an old-format token, and get it signed with the right to read stored responses.
 pub(crate) fn token(id: &str, text: String) -> Result<Entry, StoreError> {
     let name = hex::decode(&format!("{id:0<64}")).and_then(|it| it.try_into().ok());
     let name = name.ok_or_else(|| failed(format_args!("the token {id} is damaged")))?;
     Ok(listed(Collection::Tokens, (Name(name), text)))
 }
 
-/// The statistics of one minute.
+/// Converts one minute's `rows` of statistics to a store entry. `None` if there are no rows.
 pub(crate) fn statistics(rows: Vec<Row>) -> Option<Entry> {
     Some(listed(Collection::Statistics, minute(rows.first()?.start_s, rows)))
 }

@@ -16,7 +16,7 @@ use crate::{Collection, Driver, Kept, Name, StoreError};
 const EVENTS_MAX: usize = 200;
 const COUNTS_MAX: usize = 1024;
 
-/// The most namespaces that are read. A deployment has a few.
+/// The most namespaces whose refused webhooks are read. A deployment has only a few namespaces.
 const NAMESPACES_MAX: usize = 256;
 
 /// How long a refused webhook stays in the list: a week, so that Friday night's are still there after a holiday.
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn refused_webhooks_leave_the_list_after_a_week_and_stay_counted() {
+    fn the_details_of_a_refused_webhook_expire_after_a_week_but_it_stays_in_the_totals() {
         let mut list = Refusals::default();
         refuse(&mut list, 1, "key_missing", 1);
         refuse(&mut list, 2, "key_missing", LISTED_US + 2);

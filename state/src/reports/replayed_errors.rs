@@ -28,7 +28,7 @@ pub struct Replays {
     pub namespace: String,
     /// The rule.
     pub rule: String,
-    /// The stored status.
+    /// The HTTP status of the stored responses.
     pub status: u16,
     /// How many replays there were since `first_at_us`.
     pub count: u64,

@@ -14,7 +14,8 @@ use crate::{Change, Collection, Kept, Name, StoreError, Swapped, Value, Version,
 
 const TAG_BYTES: usize = 5;
 
-/// A prefix of a search term's digest. Terms are hashed, because a client's key can decrypt its response.
+/// A prefix of a search term's digest. Terms are hashed, because a term may be a client's idempotency key,
+/// which can decrypt the stored response.
 pub(super) type Tag = [u8; TAG_BYTES];
 
 /// A hashed search term, and then the identity of a key that has this term.
@@ -37,7 +38,7 @@ pub(super) struct Item {
     pub(super) bytes: ItemBytes,
 }
 
-/// A partition of the index: the prefix of its entries' names.
+/// A partition of the search index, identified by the prefix of its entries' storage names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Page([u8; 2]);
 
@@ -47,7 +48,7 @@ pub(super) struct IndexEntry {
     pub(super) value: Value,
 }
 
-/// A change to an entry that must have the version `expected`.
+/// A change to an entry of the search index. It applies only if the entry has the version `expected`.
 struct EntryChange {
     name: Name,
     expected: Option<Version>,

@@ -78,8 +78,8 @@ impl SearchIndex {
         Ok(results)
     }
 
-    /// Calls `add` with each index item that has one of the hashed search terms in `tags`. Returns whether there was
-    /// too much to read.
+    /// Calls `add` with each search index item that has one of the hashed search terms in `tags`. Returns whether
+    /// the search reached its limit of bytes to read.
     pub(super) async fn visit(
         &self,
         tags: &BTreeSet<Tag>,

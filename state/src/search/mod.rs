@@ -40,8 +40,8 @@ const SORTED_AT_ONCE: usize = 256;
 /// How many of an index partition's oldest entries the sweep reads at once. They are large, and few have expired.
 const SWEPT_AT_ONCE: usize = 2;
 
-/// How many keys a server indexes on their replay within [`REPLAYED_PERIOD_US`]. Without a limit, clients
-/// could fill the store with retries.
+/// The most replayed keys that a server adds to the search index within [`REPLAYED_PERIOD_US`]. Without a
+/// limit, clients could fill the store with retries.
 const REPLAYED_MAX: usize = 50_000;
 const REPLAYED_PERIOD_US: u64 = HOUR_US;
 
@@ -58,7 +58,8 @@ pub struct SearchIndex {
     replayed: Mutex<Replayed>,
 }
 
-/// The keys that this server has indexed on their replay, each by its first search term.
+/// The keys that this server added to the search index when they were replayed. Each is identified by its first
+/// search term.
 #[derive(Debug, Default)]
 struct Replayed {
     keys: BTreeSet<Item>,
@@ -173,7 +174,7 @@ impl SearchIndex {
         Ok(())
     }
 
-    /// Moves the items of all servers' unsorted index entries to their partitions.
+    /// Moves the search terms from all servers' unsorted index entries to the search index's hash partitions.
     async fn sort_fresh_entries(&self) -> Result<(), StoreError> {
         loop {
             let start = Page::FRESH.start(StoreTime(0));

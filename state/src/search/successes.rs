@@ -14,7 +14,8 @@ use latchkey_core::time::StoreTime;
 use super::SearchIndex;
 use crate::StoreError;
 
-/// A success of a key that may have expired. Identity, client and rule are kept as truncated digests.
+/// The search index's trace of a successful request, whose key may have expired since. The key's identity,
+/// client and rule are kept as truncated digests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PastSuccess {
     identity: [u8; 8],
@@ -66,7 +67,8 @@ pub(super) struct IndexedSuccess {
 }
 
 impl IndexedSuccess {
-    /// `None` unless the key has a label and has succeeded, or has got a redirect that may lead to a confirmation page.
+    /// What the search index keeps of a successful request. `None` unless the key has an order label, and has
+    /// either succeeded or got a redirect that may lead to a confirmation page.
     pub(super) fn of(identity: &[u8; 32], record: &Record) -> Option<Self> {
         let name = index_name(&record.subject)?;
         if Standing::of(record) != Standing::Succeeded && !record.may_have_stored_receipt() {

@@ -40,7 +40,7 @@ const PARTS: usize = (SPAN.seconds() / PART.seconds()) as usize;
 /// between two calls.
 pub(super) const UNGUARDED_MAX: u64 = 100_000_000;
 
-/// How often each statistic was counted, by its position.
+/// One counter for each `Statistic`, indexed by the statistic's position.
 type Numbers = [u64; Statistic::COUNT];
 
 /// The request statistics of one rule and client in one minute.
@@ -119,7 +119,8 @@ impl Statistics {
         self.hours.flush(driver.side_data(), is_last).await
     }
 
-    /// The start and encoded totals of a minute that has changed. Also adds the new counts to the hourly totals.
+    /// Takes one minute of statistics with unflushed changes, and returns its start time and encoded totals. Also
+    /// adds the new counts to the hourly totals.
     fn changed(&self, now: StoreTime) -> Option<(u64, String)> {
         let mut spans = self.lock();
         let (start_s, span) = spans.iter_mut().find(|(_, span)| span.changed)?;
@@ -132,7 +133,7 @@ impl Statistics {
         Some((*start_s, text))
     }
 
-    /// Counts a batch that was answered at `now`. `took` is the store's latency.
+    /// Adds a batch of operations, answered at `now`, to the statistics. `took` is the store's latency.
     pub(crate) fn note(&self, now: StoreTime, took: Duration, notes: &[Note]) {
         if notes.is_empty() {
             return;
@@ -164,7 +165,7 @@ impl Statistics {
         }
     }
 
-    /// Counts the results of requests that waited at their gateway.
+    /// Adds to the statistics the results of requests that waited at their gateway for their key's outcome.
     pub(crate) fn note_waits(&self, now: StoreTime, notes: &[Note]) {
         for note in notes {
             let Some((who, what)) = note.seen_by_client() else { continue };
@@ -232,7 +233,7 @@ impl Statistics {
         (unkeyed, state_failures): (u64, u64),
     ) {
         let (at_s, names) = (seconds(now), [namespace, NO_RULE, OTHERS]);
-        // Cap the reported numbers at more than any gateway can count between two calls.
+        // Cap the reported request counts. The cap is more than any gateway can count between two calls to the server.
         let counted = |n: u64| n.min(UNGUARDED_MAX);
         self.add(at_s, names, Statistic::Unkeyed, counted(unkeyed));
         self.add(at_s, names, Statistic::StateFailures, counted(state_failures));
@@ -328,7 +329,7 @@ impl Span {
 }
 
 impl Tally {
-    /// The counts that are not in the hourly totals yet, by the statistic's position.
+    /// Takes the counts that are not in the hourly totals yet, as pairs of a statistic's id and its increase.
     fn take_news(&mut self) -> Vec<(u8, u64)> {
         let mut news = Vec::new();
         for (position, in_hour) in self.in_hour.iter_mut().enumerate() {

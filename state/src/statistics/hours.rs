@@ -35,12 +35,13 @@ pub(super) struct Hour {
 struct Row {
     /// Namespace, rule and client.
     names: [String; 3],
-    /// The count of each statistic, by its [position](Statistic::position).
+    /// The count of each statistic, keyed by the statistic's [numeric id](Statistic::position).
     numbers: BTreeMap<u8, u64>,
 }
 
 impl Hour {
-    /// Adds counts, keyed by the statistic's position, to the row of `names`. Call [`Self::trim`] after the last row.
+    /// Adds counts, keyed by each statistic's numeric id, to the row for the namespace, rule and client in `names`.
+    /// Call [`Self::trim`] after the last row.
     pub(super) fn add(&mut self, names: Names<'_>, numbers: impl IntoIterator<Item = (u8, u64)>) {
         let found =
             self.rows.binary_search_by(|row| row.names.each_ref().map(String::as_str).cmp(&names));
@@ -106,7 +107,7 @@ impl Mergeable for Hour {
     }
 }
 
-/// The buffer's key for the hour that `at_s` is in.
+/// The lookup key, in the write buffer of hourly statistics, of the hour that contains `at_s`.
 pub(super) const fn subject(at_s: u64) -> [u8; 8] {
     Width::Hour.start(at_s).to_be_bytes()
 }
@@ -154,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn trimming_many_rows_keeps_the_total_and_the_row_of_a_client_with_errors() {
+    fn trimming_hourly_statistics_keeps_the_total_and_the_row_of_a_client_with_errors() {
         let mut hour = Hour::default();
         hour.add(["prod", "payments", "broken"], numbers(RequestResult::KeyMissing, 1));
         for client in 0..1_000 {

@@ -29,8 +29,8 @@ impl Incidents {
         });
     }
 
-    /// Counts a granted claim, and starts the rule's other series at 0. Prometheus misses the first increase of a
-    /// series that starts above 0.
+    /// Counts the claim if it was granted, and starts the rule's other metrics at 0. Prometheus misses the first
+    /// increase of a series that starts above 0.
     pub(super) fn claim(&self, rule: &str, is_granted: bool) {
         self.count(rule, |counts| counts.claims += u64::from(is_granted));
     }
@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rules_beyond_the_limit_count_together() {
+    fn rules_beyond_the_cardinality_limit_share_one_set_of_incident_counters() {
         let incidents = Incidents::default();
         for rule in 0..RULES_MAX + 2 {
             let (identity, client, request_id) = (Identity([0; 32]), String::new(), String::new());

@@ -22,7 +22,7 @@ const UNKNOWN_ENTRY_BYTES: usize = 128 << 10;
 /// cursor, so a larger page would read past the wanted time range.
 const USUAL_SERVERS: usize = 8;
 
-/// A rule and a client, and their counts. It is stored as an array.
+/// The request statistics of one rule and client. Stored as a JSON array.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(from = "(String, String, Vec<Count>)", into = "(String, String, Vec<Count>)")]
 pub(super) struct Pair {
@@ -37,7 +37,7 @@ pub(super) struct Pair {
 pub(super) struct Count {
     /// Which ten seconds of the minute, from 0.
     pub(super) part: u8,
-    /// Which statistic was counted, as its [position](Statistic::position).
+    /// Which statistic was counted, as its [numeric id](Statistic::position).
     pub(super) position: u8,
     pub(super) number: u64,
 }
@@ -78,7 +78,8 @@ pub(super) fn pair(rule: &str, client: &str, parts: &[[u64; Statistic::COUNT]]) 
     Pair { rule: rule.to_owned(), client: client.to_owned(), counts }
 }
 
-/// A heading row that names the namespace of the rows after it. It has no counts, so older servers skip it.
+/// A heading row in stored statistics, which gives the key namespace of the rows after it. It has no counts, so
+/// older servers skip it.
 pub(super) fn heading(namespace: &str) -> Pair {
     Pair { rule: namespace.to_owned(), client: String::new(), counts: Vec::new() }
 }
@@ -99,7 +100,8 @@ pub(super) async fn write(
     driver.side_data().update(Collection::Statistics, name(start_s, server), put).await
 }
 
-/// The store entry with the `rows` of one minute, as if one server had counted them in its first ten seconds.
+/// The store entry for one minute of statistics, as if one server had counted all `rows` in the minute's first
+/// ten seconds.
 pub(crate) fn minute(start_s: u64, rows: Vec<Row>) -> (Name, String) {
     let mut pairs = BTreeMap::<_, Vec<_>>::new();
     for Row { rule, client, what, n, .. } in rows {
@@ -126,9 +128,9 @@ fn start_of(Name(name): &Name) -> u64 {
 /// The request statistics of one rule and client: from one server for ten seconds, or from all for an hour.
 #[derive(Clone, Copy, Debug)]
 pub struct Counted<'a> {
-    /// When the interval begins, in s.
+    /// The start of the time bucket that these statistics cover, in s.
     pub at_s: u64,
-    /// The namespace. Empty if it is unknown.
+    /// The namespace of the counted requests, which tells apart deployments that share a store. Empty if unknown.
     pub namespace: &'a str,
     /// The rule.
     pub rule: &'a str,

@@ -39,8 +39,8 @@ pub(crate) use results::{Report, ResultCount, ResultReports};
 /// How often a server writes its counts to the store.
 pub const FLUSH_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The name for all clients of a rule that are not counted separately. No client has it: a request
-/// without a client is rejected or not guarded.
+/// The placeholder client name under which statistics group a rule's clients that have no row of their own. No
+/// real client has an empty name: a request without a client is rejected, or passes without a claim.
 pub const OTHERS: &str = "";
 
 /// The dimensions of a statistic: namespace, rule and client. The namespace is empty if it is unknown.

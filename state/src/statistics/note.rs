@@ -1,4 +1,4 @@
-//! How an operation and its reply are counted.
+//! Decides which statistics to increment for an operation on a key and its reply.
 
 use latchkey_core::budget::Scope;
 use latchkey_core::key::identity::Identity;
@@ -12,7 +12,7 @@ use tracing::debug;
 
 use super::{Names, Statistic};
 
-/// What a granted claim counts as.
+/// The statistics that count granted claims.
 pub(super) const GRANTED: [Statistic; 2] = [Statistic::FirstExecutions, Statistic::ReExecutions];
 
 /// The details of an operation that statistics need. They are kept while the store applies the operation.
@@ -24,7 +24,7 @@ pub(crate) enum CountedOperation {
     Complete(Who, Option<Statistic>),
     /// An execution that ended without a final outcome, and how the upstream failed if it did.
     Fail(Who, Option<Statistic>),
-    /// An operation that is not counted.
+    /// An operation that the statistics ignore.
     Other,
 }
 
@@ -51,13 +51,14 @@ pub(crate) struct Who {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Waiting {
     No,
-    /// The client will wait if its key has no result yet.
+    /// The gateway will keep the client's request waiting if its key has no outcome yet.
     IfUndecided,
-    /// The client is already waiting. Unless the claim is granted, the gateway reports the result later.
+    /// The request is already waiting at the gateway for its key's outcome. Unless this claim is granted, the
+    /// gateway reports later what the client got.
     Already,
 }
 
-/// An operation and its result.
+/// What the statistics record about one operation on a key and its result.
 #[derive(Debug)]
 pub(crate) struct Note {
     pub(super) counted: CountedOperation,
@@ -77,7 +78,8 @@ impl CountedOperation {
             Event::Filter { event, .. } => match event {
                 FilterEvent::Claim(claim) => {
                     let Subject { key, label, request, request_id, .. } = &claim.subject;
-                    // Omit the key's prefix too: without `store.request`, a rule stores nothing of requests.
+                    // A rule without the setting `store.request` stores no request details, so omit even the key's
+                    // prefix.
                     let key = if request.is_empty() { "" } else { key };
                     Self::Claim(Who {
                         key_start: key_start(key).to_owned(),
@@ -91,8 +93,8 @@ impl CountedOperation {
                     })
                 }
                 FilterEvent::Complete { ticket, outcome } => {
-                    // Skip errors that need no operator: refusals of forged webhooks are expected, and a
-                    // `one_at_a_time` rule never replays an error to a retry.
+                    // Do not flag error responses that need no operator: the upstream is expected to reject forged
+                    // webhooks, and a `one_at_a_time` rule never replays an error to a retry.
                     let is_error = is_other_error(outcome)
                         && !ticket.terms.allows_forged_events()
                         && !ticket.subject.is_session;
@@ -232,7 +234,7 @@ impl Note {
         }
     }
 
-    /// Who has got a replay, and its status.
+    /// If the client got a replay, the request's key, rule and client, and the replayed HTTP status.
     pub(crate) fn replay(&self) -> Option<(&Who, u16)> {
         let (who, _) = self.seen_by_client()?;
         Some((who, self.stored_status?))
@@ -269,7 +271,8 @@ fn upstream_error(status: Option<u16>) -> Option<Statistic> {
 
 fn failure(fail: &Fail) -> Option<Statistic> {
     match fail.kind {
-        // Count only granted claims. Without a fencing token, the gateway gave up before it tried the upstream.
+        // Count an unsent request only if its claim was granted, which gave it a fencing token. Otherwise the
+        // gateway gave up before it tried the upstream.
         FailKind::NeverSent => fail.fence.map(|_| Statistic::NotSent),
         FailKind::NotDone
         | FailKind::NeedsHeader
@@ -279,7 +282,7 @@ fn failure(fail: &Fail) -> Option<Statistic> {
     }
 }
 
-/// A claim that is repeated, because its answer got lost, counts once.
+/// The statistic for a granted claim. `None` if the claim was resent after a lost reply, so it counts once.
 fn granted(claimed: &Claimed) -> Option<Statistic> {
     let first = claimed.attempt == 1;
     let what = if first { Statistic::FirstExecutions } else { Statistic::ReExecutions };
@@ -315,7 +318,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_readable_prefix_of_a_key_is_stored() {
+    fn statistics_store_only_a_human_readable_prefix_of_a_key() {
         let keys =
             ["customer-7", "pay_9f3", "abcdefab-0000-4000", "secret", "order-", "Zx9-a", "-1"];
         assert_eq!(keys.map(key_start), ["customer-", "pay_", "", "", "", "", ""]);

@@ -14,8 +14,8 @@ use super::{RequestResult, seconds};
 use crate::tables::dropped::{DropCounter, Dropped};
 use crate::{Collection, Driver, Kept, Name, StoreError};
 
-/// How long the store remembers that a report was counted. A copy that comes later, because its gateway was cut off,
-/// counts again.
+/// How long the store remembers that a gateway's statistics report was counted. A duplicate that arrives later,
+/// because the gateway was cut off, is counted again.
 const RECEIPT_KEPT_US: u64 = 15 * MINUTE_US;
 
 /// The most counters of request results that are buffered: up to 35 MB with the longest rule and client names.
@@ -25,14 +25,15 @@ const COUNTS_MAX: usize = 50_000;
 /// The most ids of gateway reports that one request to the store writes for deduplication.
 const RECEIPTS_AT_ONCE: usize = 500;
 
-/// The furthest that a gateway's report is backdated, in s, because readers treat older statistics as final.
+/// The furthest that a gateway's reported request counts are backdated, in s, because readers of the statistics
+/// assume that older time buckets no longer change.
 const AGE_MAX_S: u64 = 90;
 
-/// The request results of one Envoy worker within a few seconds.
+/// One Envoy worker's request counts for a few seconds, by rule, client and the result that the client got.
 #[derive(Debug)]
 pub(crate) struct Report {
     pub(crate) namespace: String,
-    /// When the results occurred, by the store's clock, in s.
+    /// When the reported requests got their results, by the store's clock, in s.
     pub(crate) at_s: u64,
     pub(crate) counts: Vec<ResultCount>,
 }

@@ -16,7 +16,7 @@ use crate::faulty::{Fault, Faulty};
 use crate::tables::Sweep;
 use crate::{Collection, Driver, Store, StoreClock};
 
-/// The start of a minute, in s.
+/// When the test clock starts, in Unix seconds. It is on a minute boundary.
 const START: u64 = 1_800_000_000;
 const LEASE_US: u64 = 15_000_000;
 
@@ -196,7 +196,7 @@ fn each_reply_to_an_operation_counts_under_at_most_one_statistic() {
 }
 
 #[test]
-fn an_unsent_reply_counts_only_if_it_grants_a_claim() {
+fn a_reply_not_sent_to_the_gateway_is_counted_in_statistics_only_if_it_grants_a_claim() {
     let again = |reply| note(&claim("r", "c"), &reply).unanswered().what;
     assert_eq!(again(claimed(1, false)), Some(Statistic::FirstExecutions));
     assert_eq!(again(Reply::NotClaimed(Verdict::Completed(outcome()))), None);

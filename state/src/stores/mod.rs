@@ -183,11 +183,11 @@ pub struct Space {
 pub struct SpaceLimit {
     /// The bytes that are still free.
     pub free: u64,
-    /// The whole disk, or the limit of the memory.
+    /// The total size of the store's disk, or its memory limit, in bytes.
     pub capacity: u64,
 }
 
-/// Entries, and where the next page begins unless this is the last.
+/// One page of a store scan: its entries, and the next page's cursor unless this page is the last.
 pub type Page = (Vec<Entry>, Option<Cursor>);
 
 /// An opaque position in a scan. The default is the beginning.
@@ -201,13 +201,13 @@ pub struct Cursor {
 /// An entry, with all that is needed to copy it to another store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
-    /// The collection that has the entry.
+    /// The store's collection (table) that contains the entry.
     pub collection: Collection,
-    /// The entry's name.
+    /// The name that identifies this entry within its collection in the store.
     pub name: Name,
-    /// What the entry holds.
+    /// The store entry's content and version.
     pub value: Value,
-    /// How long the entry is kept.
+    /// How long the store keeps the entry.
     pub kept: Kept,
 }
 
@@ -220,7 +220,7 @@ pub struct Name(pub [u8; 32]);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Version(pub u64);
 
-/// What an entry holds.
+/// The content and version of a store entry.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Value {
     /// The value's version.
@@ -234,9 +234,9 @@ pub struct Value {
 pub struct Write {
     /// The name of the entry to write.
     pub name: Name,
-    /// The version that the entry must have; `None` if there must be no such entry.
+    /// The version that the store entry must have for the write to apply; `None` if the entry must not exist.
     pub expected: Option<Version>,
-    /// The change to make.
+    /// What to do to the store entry if it has the expected version.
     pub change: Change,
     /// The deadline, by the store's clock. A later write has no effect.
     pub void_after: StoreTime,
@@ -244,21 +244,21 @@ pub struct Write {
     pub counts: Counts,
 }
 
-/// A change to an entry.
+/// What a conditional write does to a store entry.
 #[derive(Clone, Debug)]
 pub enum Change {
-    /// Leaves the entry unchanged. The write only compares versions.
+    /// Leaves the store entry unchanged. The write only checks that the entry has the expected version.
     Nothing,
     /// Only compares versions. Unlike with [`Self::Nothing`], the store need not wait for writes in progress. The
     /// answer has every write that was acknowledged. It does not prove that a write without an answer has failed.
     Read,
-    /// The entry gets this value.
+    /// Sets the store entry to this value.
     Put(Value, Kept),
-    /// The entry is deleted.
+    /// Deletes the store entry.
     Delete,
 }
 
-/// How long an entry is kept.
+/// How long the store keeps an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kept {
     /// The entry is kept until it is deleted, and [`Store::list`] returns it.
@@ -275,11 +275,11 @@ pub struct Addition {
     /// The collection (table) in which to create the entry. The writes of the same request must go to another
     /// collection.
     pub collection: Collection,
-    /// The new entry's name.
+    /// The storage name under which the store creates the entry.
     pub name: Name,
-    /// What the new entry holds.
+    /// The content and version of the new store entry.
     pub value: Value,
-    /// Until when the new entry is kept.
+    /// When the new store entry expires.
     pub end: StoreTime,
 }
 
@@ -288,8 +288,8 @@ pub struct Addition {
 pub struct Answers {
     /// One result for each write, in the order of the writes.
     pub results: Vec<Result<SwapResult, StoreError>>,
-    /// For each extra entry, whether the store says that it was created. If the result of its write is an error, the
-    /// entry may exist although this is `false`.
+    /// For each extra store entry that was sent along with a write, whether the store confirms creating it. If that
+    /// write returned an error, the entry may exist although this is `false`.
     pub added: Vec<bool>,
 }
 
@@ -305,7 +305,7 @@ pub struct SwapResult {
 /// What happened to a write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Swapped {
-    /// The entry was as expected, and the change is made.
+    /// The store entry had the expected version, so the write was applied.
     Done,
     /// The comparison failed, and nothing was changed. Holds the current value, or `None` if the entry is missing.
     Changed(Option<Value>),
@@ -397,14 +397,14 @@ impl Write {
         matches!(&self.change, Change::Put(value, _) if value.bytes.len() > LARGE_BYTES)
     }
 
-    /// Whether the write has no effect, and no deadline.
+    /// Whether this `Write` is a plain read: it changes no value or counter, and has no deadline.
     pub(crate) fn only_reads(&self) -> bool {
         matches!(self.change, Change::Read)
             && self.counts == Counts::default()
             && self.void_after == StoreTime(u64::MAX)
     }
 
-    /// A change that was decided at `now`. Its deadline is [`WRITE_LIVES_US`] later.
+    /// A write of `change`, which the caller chose at `now`. The write's deadline is [`WRITE_LIVES_US`] later.
     pub(crate) fn decided_at(
         now: StoreTime,
         name: Name,

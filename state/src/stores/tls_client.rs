@@ -164,7 +164,7 @@ impl ServerCertVerifier for Verifier {
                 || (self.allows_legacy_names(intermediates) && has_legacy_name(certificate, name))
         };
         if self.checks_name && !has_name(host) && !self.aliases.iter().any(has_name) {
-            // Verify again for the error, which lists the names in the certificate.
+            // Repeat the failed host name check to get its error, which lists the names in the certificate.
             verify_server_name(&parsed, host)?;
         }
         Ok(ServerCertVerified::assertion())

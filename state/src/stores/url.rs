@@ -285,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn an_invalid_url_is_an_error() {
+    fn an_invalid_store_url_is_an_error() {
         for text in
             ["localhost", "redis:/a", "redis://host:port", "redis://host?a", "redis://host/%ff"]
         {

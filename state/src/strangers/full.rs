@@ -19,7 +19,8 @@ use crate::StoreError;
 /// µs. Counting reads all of their records.
 const LOOK_EVERY_US: u64 = 5 * SECOND_US;
 
-/// The name and version of each queued webhook event whose record has since changed or expired.
+/// The storage name and version of each webhook event whose record has changed or expired since it was queued
+/// for eviction.
 pub(super) type Outdated = BTreeSet<(Vec<u8>, u64)>;
 
 /// When a rule was found at its limit of webhook events with an unknown outcome, and how many it had.

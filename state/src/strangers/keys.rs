@@ -82,7 +82,7 @@ impl Strangers {
 }
 
 impl Item {
-    /// Whether the record with this `version` is still the one that was queued.
+    /// Whether the record with this `version` is still the one that was queued for eviction.
     pub(super) fn is_of(&self, version: Version) -> bool {
         let queued = Version(self.version);
         version == queued || version == unlisted_version(queued)

@@ -53,7 +53,8 @@ const GROWTH_DIVISOR: usize = 20;
 /// How long after a key's expiry its record has surely left the store, in µs.
 const GONE_US: u64 = 2 * KEPT_LONGER_US;
 
-/// How many keys of unauthenticated senders this server has evicted to keep one rule within one limit.
+/// How many keys of unauthenticated senders this server has evicted, for one rule and one kind of key, to keep
+/// their number within its limit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DroppedKeys {
     /// The rule whose keys were evicted. All rules after the first 256 are counted together under an empty name.
@@ -129,7 +130,7 @@ impl Strangers {
         let mut notes = self.lock();
         notes.add(id, strangers.keys_max, item);
         notes.set_refusing(id, strangers.refuses_when_full(leftover));
-        // Start the series at 0, or Prometheus would miss its first increase.
+        // Start the metric of evicted keys at 0, or Prometheus would miss its first increase.
         notes.count_dropped(&record.subject.rule, leftover, 0);
     }
 

@@ -1,9 +1,9 @@
-//! The store's eviction queues for the unconfirmed keys of unauthenticated senders.
+//! Eviction queues for unauthenticated senders' keys that the upstream has not confirmed as genuine.
 //!
-//! An entry holds a batch of items. Its name is the queue's id, the time and a random number, so a
-//! list returns one queue's entries in the order in which they were written.
+//! A store entry holds a batch of items. Its storage name is the queue's id, the time and a random number,
+//! so the store lists one queue's entries in the order in which they were written.
 //!
-//! A crash loses the items of the last second. Their keys stay until they expire.
+//! A crash loses the items that were queued in the last second. Their keys stay until they expire.
 
 use latchkey_core::key::identity::framed_digest;
 use latchkey_core::record::Subject;
@@ -14,14 +14,15 @@ use prost::Message as _;
 use super::Strangers;
 use crate::{Change, Collection, Kept, Name, StoreError, Swapped, Value, Version, Write};
 
-/// The format version, which is the first byte of an entry. A server skips entries with another version.
+/// The format version, which is the first byte of an eviction queue's store entry. A server skips entries with
+/// another version.
 const FORMAT: u8 = 1;
 
 /// The most eviction queue items in one store entry, which keeps the entry below
 /// [`latchkey_core::network::LARGE_BYTES`].
 const BATCH_ITEMS_MAX: usize = 200;
 
-/// The most entries in one request to the store. Claims wait while it reads them.
+/// The most eviction queue entries to read in one request. Claims wait while the store reads them.
 const PAGE_ENTRIES: usize = 100;
 
 const ID_BYTES: usize = 16;
@@ -59,7 +60,7 @@ pub(super) struct Item {
     pub(super) name: Vec<u8>,
     #[prost(fixed64, tag = "2")]
     pub(super) version: u64,
-    /// The item is not evicted before this time, however long the queue is.
+    /// The queued record or key pointer is not evicted before this time, however long the eviction queue is.
     #[prost(uint64, tag = "3")]
     pub(super) droppable_from_us: u64,
     /// After this time the item leaves the eviction queue, even if the queue is within its size limit.

@@ -19,10 +19,10 @@ use super::{RowChange, SideData, Table};
 use crate::clocks::Moment;
 use crate::{Collection, Kept, Name, StoreError};
 
-/// The most entries of one buffer that wait for the store. Further ones are dropped.
+/// The most unflushed store entries in one write buffer. Further entries are dropped.
 const UNWRITTEN_MAX: usize = 20_000;
 
-/// The most entries that one flush writes. The others keep accumulating in memory.
+/// The most store entries that one flush of a write buffer writes. The others keep accumulating in memory.
 const WRITTEN_AT_ONCE: usize = 200;
 
 /// A value, such as a statistic, that several servers update. Their updates merge into one store entry.
@@ -36,7 +36,7 @@ pub(crate) trait Mergeable: Clone + Default + Serialize + DeserializeOwned {
     /// Merges the `later` value into this value, and drops data that has expired or exceeds a size limit.
     fn merge(&mut self, later: &Self, now: StoreTime);
 
-    /// When the entry expires.
+    /// When the store entry that holds this value expires.
     fn until(&self, now: StoreTime) -> StoreTime;
 
     /// How long the value accumulates in memory before it is flushed, in s.

@@ -4,7 +4,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// How much one buffer has dropped since the server's start.
+/// How many updates one write buffer has dropped since the server's start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Dropped {
     /// The buffer's name in metrics and in the log.

@@ -1,4 +1,4 @@
-//! How the rows of a table become texts in the store.
+//! Serialises table rows into strings for the store, and parses them back.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -8,14 +8,15 @@ use crate::Name;
 /// Turns a row into its stored text, and back. An encoding gets the row's name, so that it can bind a
 /// signature or a cipher to that name.
 pub trait Encoding<T> {
-    /// The text that the store gets.
+    /// Serialises `row` into the string that is stored under `name`.
     fn encode(&self, name: Name, row: &T) -> String;
 
     /// The row, or `None` if the text is damaged.
     fn decode(&self, name: Name, text: &str) -> Option<T>;
 }
 
-/// The default encoding. A table uses another only for compatibility with a release, or to sign or encrypt rows.
+/// The default encoding of table rows. A table uses another only to stay compatible with an earlier release, or
+/// to sign or encrypt rows.
 #[derive(Clone, Copy, Debug)]
 pub struct Json;
 
@@ -30,7 +31,7 @@ impl<T: Serialize + DeserializeOwned> Encoding<T> for Json {
     }
 }
 
-/// The row is the text itself.
+/// The encoding that stores a `String` row unchanged.
 #[derive(Clone, Copy, Debug)]
 pub struct PlainText;
 

@@ -7,13 +7,13 @@ use serde_json::{Map, Value};
 use crate::collections::{End, ExpiryRule};
 use crate::{Collection, Name};
 
-/// When an entry expires, by the rule of its collection.
+/// When a store entry expires, according to its collection's expiry rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum EntryEnd {
     At(StoreTime),
-    /// The entry lacks a time field that its collection's expiry rule needs.
+    /// The store entry lacks a timestamp field from which its collection computes the expiry time.
     Unknown,
-    /// The collection's expiry rule does not derive a time from an entry's name or fields.
+    /// The store entry's collection does not derive expiry times from its entries' storage names or fields.
     NotDeclared,
 }
 
@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn the_earliest_expiry_field_wins_even_if_a_signature_follows_the_json() {
+    fn a_stored_session_expires_at_its_earliest_deadline_even_if_a_signature_follows_its_json() {
         let idle = end_of_session("{\"ends_at_us\":9000000000,\"used_at_us\":5}\n0a1b");
         assert_eq!(idle, EntryEnd::At(StoreTime(5 + SESSION_IDLE_US)));
         let over = end_of_session(r#"{"ends_at_us":7,"used_at_us":5}"#);
@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_that_lacks_one_of_its_time_fields_has_an_unknown_expiry() {
+    fn a_stored_session_that_lacks_one_of_its_timestamps_has_an_unknown_expiry() {
         for text in ["", "{", "[7]", r#"{"ends_at_us":7}"#, r#"{"ends_at_us":"7","used_at_us":5}"#]
         {
             assert_eq!(end_of_session(text), EntryEnd::Unknown, "{text}");

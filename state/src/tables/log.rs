@@ -21,14 +21,14 @@ pub struct Log {
     collection: Collection,
 }
 
-/// A row of a log, as the store lists it.
+/// A stored row of an append-only log, such as the audit log.
 #[derive(Debug)]
 pub struct LogRow {
     /// The log row's name in the store, which begins with its sequence number. Several rows can share a number.
     pub name: Name,
     /// The row's sequence number in the log.
     pub number: u64,
-    /// The row's text. Empty if it is unreadable.
+    /// The log row's stored content. Empty if it is unreadable.
     pub text: String,
 }
 
@@ -39,7 +39,8 @@ impl LogRow {
         self.name == Log::name(self.number)
     }
 
-    /// Whether the row has the name that [`Log::add_displaced`] gives a restored row whose number was taken.
+    /// Whether this log row has the alternative storage name that [`Log::add_displaced`] gives a row from a backup
+    /// whose sequence number was already in use.
     #[must_use]
     pub fn has_displaced_name(&self) -> bool {
         self.name == displaced_name(self.number, &self.text)
@@ -129,8 +130,8 @@ impl Log {
     /// # Errors
     /// If the store cannot be reached.
     pub async fn add_displaced(&self, row: &Entry) -> Result<(), StoreError> {
-        // Skip a damaged block of the audit chain: it must not stop the restore of keys. Verifying the audit log
-        // reports the block's entries.
+        // Skip a damaged block of the audit log's hash chain: it must not stop the restore of keys. Verifying the
+        // audit log later flags the audit entries that the block covered.
         let Ok(text) = read(&row.value) else { return Ok(()) };
         let name = displaced_name(Self::number(&row.name), text);
         self.side_data.add(self.collection, name, text.to_owned(), Kept::Listed).await.map(drop)

@@ -12,7 +12,7 @@ const NAME: Name = Name([0; 32]);
 /// How many revoked ids are kept: enough to replace each of 256 tokens every three months for four years.
 const REVOKED_MAX: usize = 4_096;
 
-/// The revoked tokens in the store, and in the memory of this server.
+/// The operators' revoked access tokens, kept in the store and cached in this server's memory.
 #[derive(Debug)]
 pub struct RevokedTokens(SideData);
 
@@ -26,7 +26,7 @@ impl RevokedTokens {
         Self(side_data.clone())
     }
 
-    /// The ids of the revoked tokens. Writes those that the store has lost.
+    /// The ids of the operators' revoked tokens. Writes back any cached ids that the store has lost.
     ///
     /// # Errors
     /// If the store cannot be reached.

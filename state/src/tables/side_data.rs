@@ -13,7 +13,8 @@ use parking_lot::Mutex;
 use crate::clocks::{Clocks, Moment};
 use crate::{Change, Collection, Kept, Name, Store, StoreError, SwapResult, Swapped, Value, Write};
 
-/// The format version, which is the first byte of every text. A server treats any other version as unreadable.
+/// The format version, which is the first byte of every string value in the store. A server treats any other
+/// version as unreadable.
 const FORMAT: u8 = 1;
 
 /// The most compare-and-swap rounds before an entry is reported as busy. Each lost round is another server's success.
@@ -34,7 +35,7 @@ pub struct SideData {
     remembered: Arc<Remembered>,
 }
 
-/// What one server keeps in its memory about logs and revoked tokens.
+/// One server's in-memory state: the last audit log sequence number that it used, and revoked token ids.
 #[derive(Debug, Default)]
 pub(super) struct Remembered {
     /// The last sequence number that this server has used for an audit log row, so that its own appends do not
@@ -75,7 +76,7 @@ impl SideData {
         Ok((self.clocks.heard(&name, answer.now), answer.result))
     }
 
-    /// Changes one text. `decide` gets the current text, and returns an optional change and a
+    /// Updates a store entry's string value. `decide` gets the current value, and returns an optional change and a
     /// result. It may be called several times.
     ///
     /// # Errors
@@ -180,7 +181,7 @@ impl SideData {
         texts
     }
 
-    /// Adds each versioned value unless its name is taken, and returns the existing values. Names must be distinct.
+    /// Creates each store entry unless it exists, and returns the existing values. Storage names must be distinct.
     /// Build each value with [`value()`].
     pub(crate) async fn add_values(
         &self,
@@ -195,7 +196,7 @@ impl SideData {
         self.values_before(collection, writes).await
     }
 
-    /// Reads `names`, which must be distinct, in one round trip.
+    /// Reads the values that are stored under `names`, which must be distinct, in one round trip.
     pub(crate) async fn values(
         &self,
         collection: Collection,
@@ -205,7 +206,7 @@ impl SideData {
         self.values_before(collection, reads.collect()).await
     }
 
-    /// Sends `writes` that expect missing entries. Returns the existing value for each name that was taken.
+    /// Sends `writes`, each of which expects that its store entry does not exist. Returns the values that do exist.
     async fn values_before(
         &self,
         collection: Collection,
@@ -294,7 +295,7 @@ impl SideData {
 pub struct ListedText {
     /// The name that identifies this entry in the store.
     pub name: Name,
-    /// The entry's text, or why this version cannot read it.
+    /// The store entry's string value, or why this version of Latchkey cannot read it.
     pub text: Result<String, StoreError>,
 }
 
@@ -347,14 +348,14 @@ impl<T> Turn<T> {
 /// A write or deletion of a store entry whose value is a string.
 #[derive(Debug)]
 pub enum Text {
-    /// Writes this text.
+    /// Sets the store entry's value to this string.
     Put(String, Kept),
-    /// Deletes the text.
+    /// Deletes the store entry.
     Delete,
 }
 
 impl Text {
-    /// This change as a write that expects the entry to be missing. Its deadline counts from `now`.
+    /// Builds a conditional write that expects no store entry under `name`. Its deadline counts from `now`.
     pub(crate) fn write(self, name: Name, now: StoreTime) -> Write {
         let change = match self {
             Self::Put(text, kept) => Change::Put(value(&text), kept),

@@ -17,17 +17,19 @@ use crate::clocks::Moment;
 use crate::collections::{ExpiryRule, IfDamaged, InDoubt};
 use crate::{Collection, Name, StoreError};
 
-/// The most entries in one request to the store. Claims wait while the store deletes them.
+/// The most entries that the expiry sweep handles in one request. Claims wait while the store deletes them.
 const PAGE: usize = 200;
 
-/// The most pages of one collection in a round of the sweep. A round reads on only while most of a page has expired.
+/// The most pages of one collection that one run of the expiry sweep reads. It reads another page only if most
+/// entries of the previous page had expired.
 const PAGES_MAX: usize = 10;
 
 /// How many of the oldest entries one expiry sweep reads in a collection whose entry names begin with a
 /// timestamp. Such entries are large, and each server adds only one a minute.
 const OLDEST_PAGE: usize = 8;
 
-/// A collection's own sweep. It gets the round's number, so that it can sweep its partitions round-robin.
+/// A custom function that deletes one collection's expired entries. It gets the number of the sweep's run, so
+/// that it can visit the collection's partitions round-robin.
 type Hook = Box<dyn Fn(u64) -> BoxFuture<'static, Result<(), StoreError>> + Send + Sync>;
 
 /// One server's periodic deletion of expired entries, other than keys' records.
@@ -45,7 +47,7 @@ struct Position {
 }
 
 impl Sweep {
-    /// A sweep that starts at the beginning of each collection.
+    /// Creates a sweep for expired store entries, which starts at the beginning of each collection.
     #[must_use]
     pub fn new(side_data: &SideData) -> Self {
         let (hooks, position) = Default::default();
@@ -67,7 +69,7 @@ impl Sweep {
         self
     }
 
-    /// Runs one round over all collections.
+    /// Runs the expiry sweep once over all of the store's collections.
     ///
     /// # Errors
     /// The first error of any collection. The other collections are swept all the same.

@@ -39,7 +39,7 @@ pub struct Table<T, E = Json> {
     row: PhantomData<fn() -> T>,
 }
 
-/// A change to a row.
+/// A write or deletion of a table row in the store.
 #[derive(Debug)]
 pub enum RowChange<T> {
     /// Writes this row.
@@ -73,8 +73,8 @@ impl<T, E> Table<T, E> {
         Self { side_data: side_data.clone(), collection, encoding, row: PhantomData }
     }
 
-    /// Deletes an entry, and returns whether it existed. This also deletes a newer version's unreadable entry, so call
-    /// it only on an explicit request.
+    /// Deletes a row, and returns whether it existed. This also deletes an unreadable row that a newer version of
+    /// Latchkey wrote, so call it only when a user asks for the deletion.
     ///
     /// # Errors
     /// If the store cannot be reached.
@@ -148,7 +148,8 @@ impl<T, E: Encoding<T>> Table<T, E> {
         Ok(listed)
     }
 
-    /// Adds a row in one round trip, unless any entry has the name, even an expired one. Returns whether it did.
+    /// Adds a row in one round trip, unless a row is stored under `name`, even an expired one. Returns whether it
+    /// was added.
     ///
     /// # Errors
     /// If the store cannot be reached. Whether the row was added is unknown then.
@@ -156,7 +157,8 @@ impl<T, E: Encoding<T>> Table<T, E> {
         self.side_data.add(self.collection, name, self.encode(name, row, kept), kept).await
     }
 
-    /// Adds each row unless its name is taken. Names must be distinct. Returns the existing row of each taken name.
+    /// Adds each row unless one exists under its storage name, and returns the existing rows. The storage names
+    /// must be distinct.
     pub async fn add_all(&self, rows: Vec<(Name, T, Kept)>) -> Vec<Result<Option<T>, StoreError>> {
         let (mut names, mut texts) = (Vec::new(), Vec::new());
         for (name, row, kept) in rows {
@@ -172,8 +174,8 @@ impl<T, E: Encoding<T>> Table<T, E> {
         earlier_rows
     }
 
-    /// Writes a row, whatever row the name has now. If the row or the decision to write it depends on what the name
-    /// had, use [`Self::update`]: another server may have changed that since.
+    /// Writes `row`, overwriting any row under `name`. If `row` or the decision to write it depends on the previous
+    /// row, use [`Self::update`]: another server may have changed that row since.
     ///
     /// # Errors
     /// If the store cannot be reached, the entry is unreadable, or other servers keep changing it.

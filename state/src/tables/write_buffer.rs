@@ -35,7 +35,7 @@ impl<C: Default + ItemCount, const LIMIT: usize> WriteBuffer<C, LIMIT> {
         &self.items
     }
 
-    /// For changing or removing items. To add items, use [`Self::admit`].
+    /// The buffered items, for changing or removing them. To add items, use [`Self::admit`].
     pub(crate) const fn items_mut(&mut self) -> &mut C {
         &mut self.items
     }
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn taking_the_items_frees_the_buffer_and_keeps_the_drop_count() {
+    fn draining_the_write_buffer_makes_room_and_keeps_the_count_of_dropped_updates() {
         let mut buffer = buffer_with(&[1, 2, 3]);
         assert_eq!(buffer.take(), [1_u8, 2]);
         assert!(buffer.admit().is_some());
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn an_update_that_crosses_the_buffers_limit_is_kept_whole() {
+    fn an_update_that_crosses_the_write_buffers_size_limit_is_kept_whole() {
         let mut buffer = buffer_with(&[1]);
         buffer.admit().unwrap().extend_from_slice(&[2, 3]);
         assert_eq!(*buffer.items(), [1_u8, 2, 3]);

@@ -14,7 +14,7 @@ async fn an_empty_batch_returns_the_stores_time() {
 }
 
 #[tokio::test]
-async fn answers_come_in_the_order_of_their_operations() {
+async fn a_batchs_results_come_in_the_order_of_its_operations() {
     let world = World::start().await;
     // The identities are unsorted, so a store that sorts them has to restore the order of its answers.
     let keys: Vec<u8> = (0..40).map(|n: u8| n.wrapping_mul(97)).collect();

@@ -12,7 +12,7 @@ use tokio::task::JoinSet;
 
 use crate::support::{SECOND_US, World, claim, claiming, fail, identity, in_time, subject};
 
-/// Ten re-executions in ten seconds, and one more for ten first executions.
+/// A retry budget of ten retries in ten seconds, plus one for every ten first executions.
 pub(crate) const LIMITS: Limits = Limits { ratio_permille: 100, min_per_s: 1, window_s: 10 };
 /// Two re-executions in two seconds, however many first executions there are.
 const TIGHT: Limits = Limits { ratio_permille: 0, min_per_s: 1, window_s: 2 };

@@ -48,7 +48,7 @@ async fn an_absent_key_is_claimed_and_recorded() {
 }
 
 #[tokio::test]
-async fn a_live_claim_is_repeated_for_its_owner_and_rejected_for_others() {
+async fn a_claim_with_a_live_lease_is_granted_again_to_its_owner_and_refused_to_others() {
     let world = World::start().await;
     let ticket = world.win(1, 1).await;
     world.pass(4 * SECOND_US).await;
@@ -95,7 +95,7 @@ async fn a_retry_takes_over_an_expired_lease_if_the_rule_reexecutes_unknown_outc
 }
 
 #[tokio::test]
-async fn an_expired_lease_blocks_retries_if_the_rule_holds_unknown_outcomes() {
+async fn an_expired_lease_blocks_retries_if_the_rule_holds_unknown_outcomes_for_an_operator() {
     let world = World::start().await;
     world.win_as(1, claim_under(1, OnAmbiguous::Hold)).await;
     world.pass(LEASE_US).await;
@@ -244,7 +244,7 @@ async fn a_retry_can_only_tighten_the_settings_stored_with_its_key() {
 }
 
 #[tokio::test]
-async fn switching_to_hold_stops_the_retry_of_an_unknown_outcome_unless_it_was_released() {
+async fn switching_a_rule_to_block_unknown_outcomes_applies_to_existing_keys_unless_released() {
     let world = World::start().await;
     for key in 1..=2 {
         let ticket = world.win(key, 1).await;

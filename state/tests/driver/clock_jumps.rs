@@ -79,7 +79,8 @@ impl Site {
 }
 
 #[tokio::test]
-async fn held_and_resolved_keys_outlast_a_large_clock_jump_until_the_clock_is_steady() {
+async fn blocked_and_resolved_keys_do_not_expire_after_a_large_clock_jump_until_the_clock_is_steady()
+ {
     let site = Site::start().await;
     site.store_clock.advance(TWO_YEARS_US);
     assert_eq!(site.retries_that_run().await, 0);
@@ -90,7 +91,7 @@ async fn held_and_resolved_keys_outlast_a_large_clock_jump_until_the_clock_is_st
 }
 
 #[tokio::test]
-async fn a_held_keys_retry_does_not_run_even_if_it_is_the_first_to_see_a_clock_jump() {
+async fn a_key_held_for_an_operator_stays_blocked_even_if_its_retry_is_first_to_see_a_clock_jump() {
     let site = Site::start().await;
     site.store_clock.advance(TWO_YEARS_US);
     assert!(matches!(site.claim(HELD, 2).await, Reply::NotClaimed(_)));
@@ -107,7 +108,7 @@ async fn small_clock_jumps_add_up_until_the_clock_is_distrusted() {
 }
 
 #[tokio::test]
-async fn a_clock_jump_during_downtime_is_detected_and_restarts_neither_end_nor_renew_the_distrust()
+async fn a_clock_jump_during_downtime_pauses_expiry_and_restarts_neither_end_nor_extend_the_pause()
 {
     let mut site = Site::start().await;
     site.store_clock.advance(TWO_YEARS_US);

@@ -31,7 +31,7 @@ async fn exactly_one_of_many_concurrent_claims_of_a_key_wins() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_take_over_never_overwrites_a_completion() {
+async fn taking_over_an_expired_lease_never_overwrites_a_concurrently_stored_outcome() {
     let world = World::start().await;
     let mut taken_over = 0;
     for key in 0..60 {
@@ -88,7 +88,7 @@ async fn serve(store: Arc<Driver>, gateway: u8) -> Vec<u8> {
 
 fn of(gateway: u8) -> latchkey_core::operation::Claim {
     let claim = claim(gateway);
-    // Longer than the test may take on any machine, so that no lease is lost in it.
+    // Make the lease longer than the test can take on any machine, so that it never expires.
     let terms = Terms { lease_us: 1000 * LEASE_US, ..claim.terms };
     latchkey_core::operation::Claim { terms, ..claim }
 }

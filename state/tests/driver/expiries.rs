@@ -30,7 +30,7 @@ async fn noted_labels(world: &World) -> Vec<String> {
 }
 
 #[tokio::test]
-async fn the_sweep_and_a_retry_both_save_an_undecided_keys_expiry_for_the_audit_log() {
+async fn the_sweep_and_a_retry_both_audit_the_expiry_of_a_key_with_an_unknown_outcome() {
     let swept = world_with_expired_key().await;
     swept.driver().sweep(None, 100).await.unwrap();
     assert_eq!(noted_labels(&swept).await, ["order-7012"]);
@@ -55,7 +55,7 @@ async fn a_retry_in_a_new_namespace_saves_the_old_records_expiry_for_the_audit_l
 }
 
 #[tokio::test]
-async fn an_undecided_keys_expiry_is_saved_for_the_audit_log_whichever_store_call_fails() {
+async fn the_expiry_of_a_key_with_an_unknown_outcome_is_audited_whichever_store_call_fails() {
     for failing in 1..=4 {
         let world = world_with_expired_key().await;
         world.store.fail_all(Fault::IsDown);
@@ -70,7 +70,7 @@ async fn an_undecided_keys_expiry_is_saved_for_the_audit_log_whichever_store_cal
 }
 
 #[tokio::test]
-async fn a_second_server_audits_an_expiry_only_if_the_first_does_not_finish() {
+async fn a_second_server_writes_a_keys_expiry_to_the_audit_log_only_if_the_first_does_not_finish() {
     let world = world_with_expired_key().await;
     world.driver().sweep(None, 100).await.unwrap();
     assert_eq!(world.driver().bookkeeping().expiries.take(10).await.unwrap().len(), 1);

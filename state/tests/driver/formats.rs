@@ -23,7 +23,7 @@ fn the_stored_identity_of_a_scoped_key_never_changes() {
 }
 
 #[test]
-fn stored_key_pointers_and_checksums_of_fingerprint_settings_keep_their_bytes() {
+fn the_stored_formats_of_key_pointers_and_of_fingerprint_settings_checksums_never_change() {
     let mark = |kind| Ok(Stored::Mark(Mark { until: StoreTime(5), kind }));
     assert_eq!(
         decode_stored(&[&b"m\x08\x05\x12\x20"[..], &[7; 32]].concat()),

@@ -49,7 +49,7 @@ enum Step {
     Post(Vec<(usize, u64, Entry)>),
 }
 
-/// What is done to a key.
+/// An operation on a key in a random test sequence.
 #[derive(Clone, Debug)]
 enum Act {
     Claim { execution: u8, request: Request, terms: usize, late: bool },
@@ -191,7 +191,7 @@ struct Model {
 }
 
 impl Model {
-    /// Notes that `server` got an answer from the store at `now`, and detects an outage before it.
+    /// Records that the store answered `server` at `now`. A long gap since the previous answer counts as an outage.
     fn heard(&mut self, server: usize, now: StoreTime) -> Moment {
         let last = &mut self.servers[server];
         let resumed_at = if now.since(last.now) > SILENCE_US { now } else { last.resumed_at };

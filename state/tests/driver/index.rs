@@ -9,7 +9,7 @@ use crate::support::{
     HELD_TTL_US, World, claim, claiming, completing, identity, mismatched, response, subject,
 };
 
-/// The keys that another server finds when it searches for `name`.
+/// The keys that a newly started server finds in the search index for the search term `name`.
 async fn found(world: &World, name: &str) -> Vec<Identity> {
     world
         .another()
@@ -62,7 +62,7 @@ async fn buffered_search_terms_survive_an_outage_of_the_store() {
 }
 
 #[tokio::test]
-async fn search_terms_are_sorted_into_pages_and_expire() {
+async fn the_search_index_packs_its_terms_into_pages_and_drops_them_when_they_expire() {
     let world = World::start().await;
     let driver = world.driver();
     for key in 0..=255 {

@@ -127,7 +127,7 @@ async fn no_claim_is_granted_before_its_key_is_in_the_order_label_index_whicheve
 }
 
 #[tokio::test]
-async fn an_expired_success_stays_in_the_label_index_while_another_key_of_its_order_is_held() {
+async fn an_expired_success_stays_indexed_while_another_key_of_its_order_has_an_unknown_outcome() {
     let world = World::start().await;
     let held = world.win_as(1, labelled(1)).await;
     world.fail(1, &held, FailKind::Ambiguous).await;

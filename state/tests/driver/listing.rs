@@ -32,7 +32,7 @@ async fn unresolved_keys_are_listed_and_completed_ones_are_not() {
 }
 
 #[tokio::test]
-async fn pages_of_open_keys_meet_without_gap_or_overlap() {
+async fn paginating_unfinished_keys_returns_each_key_exactly_once() {
     let world = World::start().await;
     let keys: Vec<u8> = (0..30).collect();
     let claims = keys.iter().map(|key| claiming(scattered(*key), claim(*key))).collect();

@@ -1,4 +1,4 @@
-//! Data loss: a store loses its latest writes, or everything that a gateway has seen.
+//! Tests data loss: a store loses its latest writes, or all the data that it had when a gateway last used it.
 
 use latchkey_core::operation::{Claim, Reply, Verdict};
 use latchkey_core::transition::duplicates::Cause;
@@ -12,7 +12,7 @@ fn heeding(execution: u8) -> Claim {
 }
 
 #[tokio::test]
-async fn the_loss_of_an_outcome_written_after_the_stores_last_timestamp_is_detected() {
+async fn the_loss_of_an_outcome_written_after_the_stores_last_heartbeat_is_detected() {
     let world = World::start().await;
     let driver = world.driver();
     driver.watch().await.unwrap();
@@ -36,8 +36,7 @@ async fn the_loss_of_an_outcome_written_after_the_stores_last_timestamp_is_detec
 }
 
 #[tokio::test]
-async fn a_store_timestamp_seen_through_another_server_shows_data_loss_only_if_the_store_lacks_it()
-{
+async fn data_loss_is_reported_only_if_the_store_lacks_a_heartbeat_that_another_server_saw_in_it() {
     let (world, elsewhere) = (World::start().await, World::start().await);
     let (ours, other) = (world.driver(), world.another().await);
     ours.watch().await.unwrap();

@@ -1,4 +1,4 @@
-//! Claims during a change of namespace, while a key has an old and a new name in the store.
+//! Tests claims while a deployment changes its key namespace, so each key has an old and a new storage name.
 
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Claim, Detour, Event, FilterEvent, Operation, Reply, Verdict};

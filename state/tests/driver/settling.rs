@@ -53,7 +53,7 @@ async fn the_owner_renews_its_lease_and_other_executions_are_fenced_off() {
 }
 
 #[tokio::test]
-async fn a_late_renewal_by_the_owner_resumes_a_key_held_for_its_expired_lease() {
+async fn a_late_renewal_by_the_owner_resumes_a_key_blocked_by_its_expired_lease() {
     let world = World::start().await;
     let ticket = world.win_as(1, claim_under(1, OnAmbiguous::Hold)).await;
     world.pass(LEASE_US).await;
@@ -109,7 +109,7 @@ async fn a_completion_is_final_and_may_be_repeated() {
 }
 
 #[tokio::test]
-async fn a_completion_keeps_the_fingerprint_and_deletes_the_clients_key() {
+async fn completing_a_record_keeps_the_fingerprint_and_erases_the_plaintext_idempotency_key() {
     let world = World::start().await;
     let ticket = world.win(1, 1).await;
     let before = world.record(1).await.unwrap();
@@ -177,7 +177,7 @@ async fn a_decline_from_a_superseded_attempt_gets_the_current_state_of_its_key()
 }
 
 #[tokio::test]
-async fn an_earlier_success_is_the_result_while_a_later_attempt_runs() {
+async fn an_earlier_attempts_success_becomes_the_keys_outcome_even_while_a_later_attempt_runs() {
     let world = World::start().await;
     let first = world.win(1, 1).await;
     world.pass(LEASE_US).await;
@@ -189,7 +189,7 @@ async fn an_earlier_success_is_the_result_while_a_later_attempt_runs() {
 }
 
 #[tokio::test]
-async fn a_completion_for_another_request_is_a_mismatch() {
+async fn completing_a_key_with_another_requests_fingerprint_is_rejected_as_a_mismatch() {
     let world = World::start().await;
     let ticket = world.win(1, 1).await;
     let before = world.record(1).await;
@@ -235,7 +235,7 @@ async fn the_state_after_a_failure_follows_its_kind_and_the_rules_settings() {
 }
 
 #[tokio::test]
-async fn a_failure_report_without_a_fence_is_accepted_only_if_the_request_was_never_sent() {
+async fn a_failure_report_without_a_fencing_token_is_accepted_only_if_the_request_was_never_sent() {
     let world = World::start().await;
     let ticket = world.win(1, 1).await;
     let unanswered = |kind| {
@@ -251,7 +251,7 @@ async fn a_failure_report_without_a_fence_is_accepted_only_if_the_request_was_ne
 }
 
 #[tokio::test]
-async fn a_definite_failure_makes_a_key_held_for_its_expired_lease_retryable() {
+async fn a_failure_without_effect_makes_a_key_blocked_by_its_expired_lease_retryable() {
     let world = World::start().await;
     for (key, kind) in [(1, FailKind::NeverSent), (2, FailKind::NotDone), (3, FailKind::Ambiguous)]
     {

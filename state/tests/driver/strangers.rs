@@ -97,7 +97,8 @@ async fn history(world: &World, label: &str) -> OrderHistory {
 }
 
 #[tokio::test]
-async fn the_oldest_unauthenticated_keys_of_each_kind_are_evicted_with_their_order_labels() {
+async fn the_oldest_unauthenticated_keys_of_each_failure_kind_are_evicted_with_their_order_labels()
+{
     let world = World::start().await;
     let open_payments = Strangers { are_events: false, ..EVENTS };
     for key in 0..5 {
@@ -115,7 +116,7 @@ async fn the_oldest_unauthenticated_keys_of_each_kind_are_evicted_with_their_ord
 }
 
 #[tokio::test]
-async fn too_many_held_webhook_events_block_new_ones_until_an_operator_decides_enough() {
+async fn too_many_webhooks_held_for_an_operator_block_new_webhooks_until_enough_are_resolved() {
     let world = World::start().await;
     run(&world, 20, under_hold(event(20, 1)), 400).await;
     for key in 0..4 {
@@ -136,7 +137,7 @@ async fn too_many_held_webhook_events_block_new_ones_until_an_operator_decides_e
 }
 
 #[tokio::test]
-async fn a_higher_limit_of_held_webhook_events_lets_new_events_in_at_once() {
+async fn raising_the_limit_of_webhooks_held_for_an_operator_admits_new_webhooks_at_once() {
     let world = World::start().await;
     for key in 0..LIMIT {
         run(&world, key, under_hold(event(key, 1)), 500).await;
@@ -272,7 +273,7 @@ async fn other_servers_finish_an_eviction_that_failed_at_any_step() {
             b.bookkeeping().strangers.trim_all()
         )
         .unwrap();
-        // These order label updates come after their keys were evicted.
+        // Flush the buffered updates to the index of keys by order label only now, after those keys were evicted.
         world.driver().bookkeeping().labels.flush().await.unwrap();
         assert_eq!(stored(&world, 0..10).await, [7, 8, 9]);
         assert_eq!(entries(&world, Collection::Labels), 3);
@@ -305,7 +306,7 @@ async fn evicting_forged_events_that_flooded_an_order_label_leaves_only_its_real
 }
 
 #[tokio::test]
-async fn one_event_id_sent_with_many_order_labels_leaves_no_more_labels_than_the_key_limit() {
+async fn order_labels_sent_with_one_webhook_id_are_trimmed_to_the_limit_of_unauthenticated_keys() {
     let world = World::start().await;
     for number in 1..20 {
         let candidates = vec![candidate(number, "2026-12")];
@@ -330,7 +331,7 @@ async fn a_real_webhooks_late_success_takes_its_key_back_from_a_forged_event() {
 }
 
 #[tokio::test]
-async fn the_pointer_under_a_keys_old_name_is_evicted_only_after_that_key() {
+async fn the_pointer_under_a_keys_old_storage_name_is_evicted_only_after_that_key() {
     let world = World::start().await;
     let driver = world.driver();
     let old_name = |key: u8| Subject { key: format!("old-{key}"), ..subject() };
@@ -361,7 +362,7 @@ async fn the_pointer_under_a_keys_old_name_is_evicted_only_after_that_key() {
 }
 
 #[tokio::test]
-async fn unauthenticated_keys_are_evicted_even_after_they_leave_the_list_of_open_records() {
+async fn unauthenticated_keys_are_evicted_even_after_they_leave_the_list_of_unfinished_keys() {
     let world = World::start().await;
     forge(&world, 0..10, 500).await;
     forge(&world, 10..20, 400).await;
@@ -391,7 +392,8 @@ async fn a_key_whose_retention_an_operator_has_extended_is_not_evicted() {
 }
 
 #[tokio::test]
-async fn failed_webhook_events_expire_without_an_audit_entry_unless_they_are_held() {
+async fn failed_webhook_events_expire_without_an_audit_entry_unless_they_are_held_for_an_operator()
+{
     let world = World::start().await;
     forge(&world, 0..2, 500).await;
     run(&world, 2, under_hold(event(2, 1)), 500).await;

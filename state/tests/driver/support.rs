@@ -25,7 +25,7 @@ pub(crate) const HELD_TTL_US: u64 = 90 * SECOND_US;
 /// Clocks start in 2027, so that times have a realistic number of digits.
 pub(crate) const START: StoreTime = StoreTime(1_800_000_000_000_000);
 
-/// A driver and its clock.
+/// A test fixture: a fault-injecting store, the `Driver` that applies operations to it, and a manual clock.
 pub(crate) struct World {
     pub(crate) store: Arc<Faulty>,
     pub(crate) clock: StoreClock,
@@ -149,7 +149,7 @@ impl World {
         self.driver.counts().await.unwrap()
     }
 
-    /// The keys in the list of open records, read in pages of `limit`.
+    /// The keys without a final outcome that the store lists, read in pages of `limit`.
     pub(crate) async fn listed(&self, limit: usize) -> Vec<(Identity, Record)> {
         let (mut listed, mut after) = (Vec::new(), None);
         loop {
@@ -174,7 +174,7 @@ pub(crate) fn identity(key: u8) -> Identity {
     Identity(bytes)
 }
 
-/// These identities are spread over all shards.
+/// The identity of test key number `key`. Different numbers are spread over all shards.
 pub(crate) fn scattered(key: u8) -> Identity {
     let mut bytes = [key; 32];
     bytes[0] = key.wrapping_mul(37);

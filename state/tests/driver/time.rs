@@ -9,7 +9,7 @@ use crate::support::{
 };
 
 #[tokio::test]
-async fn the_fence_keeps_growing_after_a_key_expires() {
+async fn the_fencing_token_keeps_growing_after_a_key_expires() {
     let world = World::start().await;
     let first = world.win(1, 1).await;
     world.pass(SECOND_US).await;
@@ -26,7 +26,8 @@ async fn the_fence_keeps_growing_after_a_key_expires() {
 }
 
 #[tokio::test]
-async fn a_key_that_expires_unresolved_counts_once() {
+async fn a_key_that_expires_with_an_unknown_outcome_increments_the_expired_unresolved_counter_once()
+{
     let world = World::start().await;
     let ticket = world.win(1, 1).await;
     world.fail(1, &ticket, FailKind::Ambiguous).await;
@@ -112,7 +113,7 @@ async fn leases_do_not_expire_during_an_outage_of_the_store() {
 }
 
 #[tokio::test]
-async fn a_claim_detects_an_outage_without_a_ping() {
+async fn a_claim_detects_a_past_store_outage_without_waiting_for_a_ping_of_the_store() {
     let world = World::start().await;
     world.win(1, 1).await;
     world.pass(LEASE_US - SILENCE_US).await;

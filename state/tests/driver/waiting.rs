@@ -1,4 +1,4 @@
-//! Keys that wait for a retry never crowd stuck keys out of the operators' list.
+//! Keys that wait for a retry never crowd stuck keys out of the list of unfinished keys that operators see.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -79,7 +79,7 @@ async fn pointers(world: &World) -> usize {
 }
 
 #[tokio::test]
-async fn stuck_keys_are_all_found_and_after_a_sweep_without_reading_the_waiting_ones() {
+async fn listing_stuck_keys_finds_them_all_and_after_a_sweep_skips_keys_that_await_a_retry() {
     let world = crowded_world().await;
     let limits = ReadLimits { stuck_or_running: STUCK.len(), ..ReadLimits::STUCK };
     assert_eq!(read(&world, limits).await, keys(STUCK));
@@ -90,7 +90,7 @@ async fn stuck_keys_are_all_found_and_after_a_sweep_without_reading_the_waiting_
 }
 
 #[tokio::test]
-async fn keys_that_wait_for_a_retry_are_still_read_after_a_sweep_with_a_limit_for_each_kind() {
+async fn keys_awaiting_a_retry_can_be_listed_after_a_sweep_either_all_or_only_unknown_outcomes() {
     let world = crowded_world().await;
     sweep(&world).await;
     assert_eq!(read(&world, ReadLimits::with_waiting(5_000)).await, keys(0..UNKNOWN.end));
@@ -113,7 +113,7 @@ async fn no_key_is_missing_or_read_twice_whichever_store_call_of_a_sweep_fails()
 }
 
 #[tokio::test]
-async fn a_retried_key_moves_from_the_waiting_list_back_to_the_list_of_open_records() {
+async fn a_retried_key_leaves_the_index_of_keys_awaiting_a_retry_and_is_listed_as_running() {
     let world = crowded_world().await;
     sweep(&world).await;
     let retries = (REJECTED.start..UNKNOWN.end).map(|number| claiming(key(number), claim(2)));
@@ -125,7 +125,8 @@ async fn a_retried_key_moves_from_the_waiting_list_back_to_the_list_of_open_reco
 }
 
 #[tokio::test]
-async fn the_store_drops_no_undecided_waiting_key_before_its_expiry_is_saved_for_the_audit_log() {
+async fn the_store_drops_no_retryable_key_with_an_unknown_outcome_before_its_expiry_can_be_audited()
+{
     let world = crowded_world().await;
     sweep(&world).await;
     world.pass(TTL_US + 600 * SECOND_US).await;

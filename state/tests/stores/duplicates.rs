@@ -1,4 +1,4 @@
-//! The record of requests that may have run twice.
+//! Tests the list of suspected duplicates: requests that may have run twice.
 
 use latchkey_core::time::DAY_US;
 use latchkey_core::transition::duplicates::Cause;

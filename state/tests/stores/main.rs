@@ -11,7 +11,7 @@ mod swaps;
 mod tables;
 mod whole;
 
-/// Turns the suite into tests of one store.
+/// Generates a test for each function of the shared store test suite, run against the store `$fixture`.
 macro_rules! suite {
     ($fixture:ty: $($part:ident { $($test:ident),+ $(,)? })+) => {
         $(mod $part {

@@ -31,13 +31,13 @@ pub(crate) async fn only_one_of_many_concurrent_writers_creates_an_entry(fixture
     }
 }
 
-/// A compare-and-swap as its caller saw it. Times are drawn from one counter.
+/// A compare-and-swap as its caller saw it. Its start and end are logical times from one shared counter.
 struct Call {
     began: u64,
     ended: u64,
-    /// The entry's version after the call.
+    /// The store entry's version after this compare-and-swap.
     after: Option<Version>,
-    /// The entry's version before the call, if the call changed it.
+    /// The store entry's version before this compare-and-swap, if the swap changed it.
     replaced: Option<Option<Version>>,
 }
 

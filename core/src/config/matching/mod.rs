@@ -14,15 +14,15 @@ pub use target::{Target, overrides_method, plain_host};
 
 use crate::http::condition::Condition;
 
-/// Which requests a rule guards. All parts must match.
+/// Which requests a rule guards. A request must match every field.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Match {
-    /// One of these methods, in capitals.
+    /// The HTTP methods that the rule matches, in upper case.
     pub methods: Vec<String>,
-    /// One of these hosts. Empty means all hosts.
+    /// The hosts that the rule matches. Empty means all hosts.
     pub hosts: Vec<Host>,
-    /// One of these paths, without its query, in lower case if case is ignored. If there are none, the
-    /// rule only guards routes that name it.
+    /// The paths that the rule matches, without a query, and in lower case if case is ignored. If empty, the
+    /// rule guards only the Envoy routes whose metadata names the rule.
     pub paths: Vec<PathMatch>,
     /// Whether `/Payments` is `/payments`.
     pub ignore_case: bool,

@@ -26,7 +26,7 @@ pub struct Target<'a> {
     pub(super) host: Vec<u8>,
     /// The path as it was sent, without its query.
     path: &'a [u8],
-    /// The path for servers that remove path parameters and then resolve segments.
+    /// The path as normalized by upstream servers that strip `;name=value` and then resolve `.` and `..`.
     resolved: Vec<u8>,
     /// Further ways in which upstream servers may normalize the path. Empty for an ordinary path.
     readings: Vec<Vec<u8>>,

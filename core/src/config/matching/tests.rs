@@ -112,7 +112,7 @@ fn a_path_is_matched_also_if_envoy_does_not_normalise_it() {
         "/b/%2e%2E/a/payments",
         "/b%2F..%2Fa/payments",
         "/a/payments%3Bx",
-        // Only one kind of server normalizes each of these paths to `/a/payments`.
+        // Upstream servers normalize paths differently. Each path below is `/a/payments` for only one kind.
         "/b%2Fc/../a/%70ayments",
         "/b%2Fc\\..\\a/payments",
         "/b\\c%2F..%2Fa/payments",

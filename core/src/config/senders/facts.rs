@@ -1,7 +1,7 @@
-//! What each sender of events documents. Each fact has its source next to it.
+//! The documented behaviour of each webhook sender. Each fact has its source next to it.
 //!
-//! "Quoted" marks a page that was only available as a quote or copy in other projects. Requests
-//! that may be different events get different names, because a loss is worse than a second run.
+//! "Quoted" marks a page that was only available as a quote or copy in other projects. Requests that may be
+//! different events get different keys, because losing an event is worse than processing it twice.
 
 use super::Sender;
 
@@ -25,11 +25,12 @@ pub(super) const STANDARD_WEBHOOKS: Sender = Sender {
     timeout_s: Some(15),
     // The Standard Webhooks example retry schedule ends after 76 hours ("Deliverability and reliability").
     retries: true,
-    // Svix keeps payloads for 90 days (retention.mdx). A manual resend after a week runs again.
+    // Svix keeps payloads for 90 days (retention.mdx), but keys expire after a week. So an event that is
+    // resent manually after that runs again.
     days: 7,
 };
 
-// Sources: docs.stripe.com/webhooks (quoted), and stripe-python.
+// Sources: docs.stripe.com/webhooks (quoted second-hand), and stripe-python.
 pub(super) const STRIPE: Sender = Sender {
     // Both of Stripe's event formats, snapshot and thin, have a unique `id` (`_event.py`, `v2/core/_event.py`).
     forms: &[&["body:id"]],
@@ -83,7 +84,7 @@ pub(super) const CLOUD_EVENTS: Sender = Sender {
     endpoint_check: Some("Some senders check with OPTIONS. Your service must answer it."),
     // No upper limit. Consumers should accept at least 64 KiB (spec.md).
     body_max_bytes: UNKNOWN_MAX_BYTES,
-    // The timeout and the retries depend on the sender. No source says that all of them retry.
+    // Timeouts and retries differ between CloudEvents senders. No documentation says that all of them retry.
     timeout_s: None,
     retries: false,
     days: 7,
@@ -112,7 +113,8 @@ pub(super) const PUBSUB: Sender = Sender {
     body_max_bytes: 16 * MIB,
     // `ack_deadline_seconds` is also the timeout of a push. Its default is 10 s.
     timeout_s: Some(10),
-    // Pub/Sub redelivers until the message is acknowledged. `message_retention_duration` is at most 31 days (quoted).
+    // Pub/Sub redelivers until the message is acknowledged. `message_retention_duration` is at most 31 days
+    // (Google's docs, quoted second-hand).
     retries: true,
     days: 31,
 };
@@ -165,8 +167,8 @@ pub(super) const PAYPAL: Sender = Sender {
     forms: &[
         // PayPal's API finds and resends an event by its id, so the id identifies it (paypalrestsdk/notifications.py).
         &["body:event_type", "body:id"],
-        // IPN reports each status of a transaction (nvp-soap/ipn/IPNIntro). No source found for an
-        // id of the message, so only the same bytes are a duplicate.
+        // PayPal's IPN sends a message for each status of a transaction (nvp-soap/ipn/IPNIntro). No
+        // documentation found on a message id, so only an identical body counts as a duplicate.
         &["body", "body:txn_id"],
     ],
     first_id: None,
@@ -191,8 +193,9 @@ pub(super) const ADYEN: Sender = Sender {
             "body:notificationItems.1.NotificationRequestItem.eventCode",
             "body:notificationItems.0.NotificationRequestItem.pspReference",
         ],
-        // Duplicates have the same `eventCode` and `pspReference`, and can differ in `eventDate`
-        // (handle-webhook-events, quoted). Another result or amount is a new event, so it runs.
+        // Adyen's duplicate webhooks have the same `eventCode` and `pspReference`, and can differ in
+        // `eventDate` (handle-webhook-events, quoted second-hand). A webhook with a different `success` or
+        // amount is a new event, so it runs.
         &[
             "body:notificationItems.0.NotificationRequestItem.merchantAccountCode",
             "body:notificationItems.0.NotificationRequestItem.eventCode",
@@ -221,14 +224,15 @@ pub(super) const ADYEN: Sender = Sender {
     body_max_bytes: UNKNOWN_MAX_BYTES,
     // From hookdeck.com, "How to Solve Adyen Webhook Timeout Errors".
     timeout_s: Some(10),
-    // Adyen retries for up to 30 days (troubleshoot).
+    // Adyen retries for up to 30 days (the "troubleshoot" page of its webhook docs).
     retries: true,
     days: 31,
 };
 
 // Source: api.slack.com.
 pub(super) const SLACK: Sender = Sender {
-    // `event_id` is unique across workspaces (quoted). Several apps can share a URL (types/event).
+    // Slack's `event_id` is unique across workspaces (its docs, quoted second-hand). The key includes the
+    // app's id, because several apps can share a URL (types/event).
     forms: &[&["body:api_app_id", "body:event_id"], &["body:event_id"]],
     first_id: None,
     // Slack's `app_rate_limited` has no event id (events/app_rate_limited). Slash commands and interactions are
@@ -298,7 +302,8 @@ pub(super) const TWILIO: Sender = Sender {
     // Twilio retries a webhook only after a failed connection, unless its URL ends in `#rp=5xx`
     // (usage/webhooks/webhooks-connection-overrides, as third parties describe that page).
     retries: false,
-    // Event Streams retries for 4 hours (events/event-delivery-and-duplication).
+    // Keeping keys for 7 days covers the 4 hours for which Twilio Event Streams retries
+    // (events/event-delivery-and-duplication).
     days: 7,
 };
 

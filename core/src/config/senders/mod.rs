@@ -45,13 +45,14 @@ pub struct Sender {
     /// The request parts that identify an event, with one list for each payload format. The first list becomes
     /// `key.parts`, and the others `key.fallback`.
     pub forms: &'static [&'static [&'static str]],
-    /// Where version 0.2.0 read the event id, if it knew this sender. Its stored keys consist of that id alone.
+    /// The header or body field from which Latchkey 0.2.0 read the event id, if it supported this webhook
+    /// sender. Keys stored by 0.2.0 consist of that id alone.
     pub first_id: Option<&'static str>,
-    /// The sender's documented POST requests that have no event id. They pass unguarded.
+    /// Describes the POST requests that the webhook sender documents without an event id. They pass unguarded.
     pub without_id: Option<&'static str>,
     /// How the sender verifies a new endpoint, and what you have to do for that.
     pub endpoint_check: Option<&'static str>,
-    /// The largest body, in bytes.
+    /// The largest webhook body that is accepted from this sender, in bytes.
     pub body_max_bytes: u32,
     /// The sender's default response timeout, in s. `None` if it is not documented.
     pub timeout_s: Option<u32>,

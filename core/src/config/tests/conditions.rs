@@ -145,7 +145,7 @@ fn a_compressed_response_is_read_up_to_a_limit() {
 }
 
 #[test]
-fn a_condition_that_could_never_fit_is_an_error() {
+fn a_condition_that_could_never_match_is_a_configuration_error() {
     for (condition, error) in [
         (json!({}), ": must be an object"),
         (json!({ "result": "a" }), ".result: unknown field"),

@@ -16,7 +16,7 @@ fn each(field: &str, values: impl IntoIterator<Item = Value>) -> String {
 }
 
 #[test]
-fn an_error_names_the_field_and_says_what_would_be_right() {
+fn a_configuration_error_names_the_field_and_its_valid_values() {
     let cases = [
         with("/rules/0/lease_ms", json!(0)),
         with("/rules/0/lease_ms", json!(-1)),
@@ -415,7 +415,7 @@ fn the_error_for_an_empty_configuration_shows_a_valid_example_rule() {
 }
 
 #[test]
-fn a_field_that_is_written_twice_is_an_error() {
+fn a_duplicate_field_in_the_configuration_is_an_error() {
     for first in [r#"["/a"]"#, "1"] {
         let rule = format!(r#""paths": {first}, "paths": ["/b"], "client": {{ "fixed": "a" }}"#);
         let error = only_error(&format!(r#"{{ "rules": [{{ {rule} }}] }}"#));

@@ -48,7 +48,7 @@ fn only_error(text: &str) -> ConfigError {
     errors.iter().next().unwrap().clone()
 }
 
-/// Reads the configuration with `value` at `pointer`.
+/// Parses the example configuration with the field at the JSON `pointer` set to `value`.
 fn changed(pointer: &str, value: Value) -> Result<Config, String> {
     let mut config = example();
     let (parent, field) = pointer.rsplit_once('/').unwrap();
@@ -151,7 +151,7 @@ fn trailing_text_after_the_configuration_is_an_error() {
 }
 
 #[test]
-fn invalid_json_is_an_error_without_a_field() {
+fn invalid_json_gives_a_configuration_error_that_names_no_field() {
     for text in ["", "rules:", "{", "{rules", "[]"] {
         let error = only_error(text);
         assert_eq!(error.path, ".", "{text}: {error}");

@@ -79,7 +79,7 @@ fn several_once_per_rules_must_declare_which_of_them_share_their_orders() {
 }
 
 #[test]
-fn an_old_order_is_assigned_to_a_rule_by_path_then_by_rule_name_or_else_to_all_rules() {
+fn an_older_versions_order_is_assigned_to_a_rule_by_path_then_by_name_or_else_to_all_rules() {
     let config = read(&[json!({ "orders": "payments" }), json!({ "orders": "refunds" })]).unwrap();
     let owners = |request, name| {
         Vec::from_iter(
@@ -92,7 +92,7 @@ fn an_old_order_is_assigned_to_a_rule_by_path_then_by_rule_name_or_else_to_all_r
 }
 
 #[test]
-fn an_old_order_belongs_to_every_rule_that_could_have_stored_it() {
+fn an_order_from_an_older_version_belongs_to_every_rule_that_could_have_stored_it() {
     let rule = |orders, matches| json!({ "orders": orders, "paths": null, "match": matches });
     let config = read(&[
         rule("of-one-host", json!({ "hosts": ["127.0.0.1"], "path_prefix": "/pay" })),

@@ -14,7 +14,7 @@ fn rule(fields: &Value) -> Result<Rule, String> {
 }
 
 #[test]
-fn every_profile_and_source_has_valid_defaults() {
+fn every_rule_profile_and_webhook_source_has_valid_defaults() {
     for profile in ["stripe", "acp", "ucp", "events"] {
         rule(&json!({ "profile": profile })).unwrap();
     }
@@ -104,7 +104,7 @@ fn a_webhook_rejection_is_permanent_if_no_retry_can_pass_or_the_sender_never_ret
 }
 
 #[test]
-fn a_status_in_a_rules_outcomes_overrides_the_default_of_its_profile_or_source() {
+fn a_rules_outcomes_setting_overrides_the_defaults_of_its_profile_or_webhook_source() {
     let stripe = rule(&json!({"profile": "stripe", "outcomes": {"retryable": [500]}})).unwrap();
     assert_eq!((stripe.statuses.finals, stripe.statuses.retryable), (vec![], vec![500]));
     let events = rule(&json!({"source": "sns", "outcomes": {"final": [410]}})).unwrap().statuses;

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::{documented, read};
 use crate::config::Config;
 
-/// Any JSON, with names and texts that a configuration has.
+/// Generates arbitrary JSON that includes field names and string values from real configurations.
 fn any_json() -> impl Strategy<Value = Value> {
     let text = prop_oneof![
         Just("off".to_owned()),
@@ -106,7 +106,7 @@ proptest! {
         check(&config)?;
     }
 
-    /// A missing range check would leave a worker without limits.
+    /// Detects a missing range check, which would let an Envoy worker run with an unbounded lease or timeout.
     #[test]
     fn an_accepted_configuration_has_a_lease_between_six_server_timeouts_and_the_ttl(lease_ms: u64, ttl_s: u64, timeout_ms: u32) {
         let mut config = documented();

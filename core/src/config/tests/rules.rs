@@ -132,7 +132,7 @@ fn a_rule_that_reexecutes_waits_for_late_answers_only_if_configured() {
 }
 
 #[test]
-fn a_rule_for_events_waits_for_late_answers_by_default() {
+fn a_webhook_rule_waits_for_the_upstreams_response_after_a_timeout_by_default() {
     let own_sender = json!({"profile": "events", "key": {"header": "x-event-id"}});
     for mut fields in [json!({"source": "sns"}), own_sender] {
         assert_eq!(listen_ms("reexecute", &fields), 300_000, "{fields}");
@@ -142,7 +142,7 @@ fn a_rule_for_events_waits_for_late_answers_by_default() {
 }
 
 #[test]
-fn a_duplicate_is_rejected_at_once_or_waits() {
+fn on_conflict_configures_whether_a_concurrent_duplicate_is_rejected_or_waits() {
     let on_conflict = |value| {
         let OnConflict { wait_ms, retry_after_s } = rule("on_conflict", value).on_conflict;
         (wait_ms, retry_after_s)
@@ -161,7 +161,7 @@ fn the_status_for_a_reused_key_can_be_422_409_or_400() {
 }
 
 #[test]
-fn outcomes_can_override_the_meaning_of_a_status() {
+fn the_outcomes_setting_can_list_http_statuses_as_final_retryable_or_ambiguous() {
     let outcomes = json!({"final": [200, 503], "retryable": [300, 409], "ambiguous": [599]});
     let Statuses { finals, retryable, ambiguous, .. } = rule("outcomes", outcomes).statuses;
     assert_eq!((finals, retryable, ambiguous), (vec![200, 503], vec![300, 409], vec![599]));
@@ -203,7 +203,7 @@ fn a_lease_of_four_seconds_is_raised_to_five() {
 }
 
 #[test]
-fn the_client_and_the_profile_say_whether_requests_may_be_unauthenticated() {
+fn a_rules_client_and_profile_settings_decide_whether_requests_may_be_unauthenticated() {
     let strangers = |fields: Value, client: &str| {
         let mut config = example();
         config["rules"][0] = json!({

@@ -57,7 +57,7 @@ fn only_one_rule_can_have_the_default_name() {
 }
 
 #[test]
-fn paths_that_would_guard_nothing_are_refused() {
+fn rule_paths_that_would_match_no_request_are_configuration_errors() {
     let patterns = [
         "/pay/*",
         "/orders/{id/pay",

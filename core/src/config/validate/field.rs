@@ -28,7 +28,7 @@ impl<'a> Field<'a> {
         Self { path: format!("{}{dot}{name}", self.path), errors: self.errors }
     }
 
-    /// An item of this list.
+    /// The configuration field for item `index` of this list field.
     pub(super) fn item(&self, index: usize) -> Self {
         Self { path: format!("{}[{index}]", self.path), errors: self.errors }
     }
@@ -87,7 +87,7 @@ impl<'a> Field<'a> {
         result.map_err(|mistake| note(mistake.into())).ok()
     }
 
-    /// Returns the header's name in lower case.
+    /// Validates a header name from the configuration, and returns it in lower case.
     pub(super) fn header(&self, header: &str) -> String {
         let header = header.strip_prefix("header:").unwrap_or(header);
         if self.name(header) && !is_header_name(header) {

@@ -25,11 +25,11 @@ enum Value<'a> {
     /// A string without its escapes.
     Text(Text<'a>),
     Array(Vec<Value<'a>>),
-    /// The members by name.
+    /// A JSON object's members, sorted by name.
     Object(Vec<(Text<'a>, Value<'a>)>),
 }
 
-/// How numbers are compared.
+/// Whether a fingerprint compares JSON numbers as written or by value.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Numbers {
     AsWritten,

@@ -2,10 +2,10 @@
 
 use super::{Text, Value};
 
-/// The deepest nesting. Common parsers accept it, and it fits the stack of a WebAssembly VM.
+/// The deepest JSON nesting allowed. Common parsers accept it, and it fits the stack of a WebAssembly VM.
 pub(super) const DEPTH_MAX: usize = 64;
 
-/// The most values in a body. Even a short value takes up to 100 bytes of the worker's memory.
+/// The most JSON values in a body. Even a short value takes up to 100 bytes of the Envoy worker's memory.
 pub(super) const VALUES_MAX: usize = 100_000;
 
 pub(super) struct Reader<'a> {

@@ -80,7 +80,7 @@ fn json_strings_are_compared_unescaped_but_without_unicode_normalisation() {
 }
 
 #[test]
-fn ambiguous_json_is_not_parsed() {
+fn the_json_parser_rejects_invalid_json_and_duplicate_member_names() {
     let bodies: [&[u8]; 30] = [
         b"",
         b" ",
@@ -231,7 +231,7 @@ proptest! {
 }
 
 #[test]
-fn exact_values_of_numbers_are_equal_however_they_are_written() {
+fn equal_json_numbers_normalise_to_the_same_value_in_any_notation_without_rounding() {
     let equal = |numbers: &[&str]| {
         let values: Vec<_> = numbers.iter().map(|it| exact(it.as_bytes()).unwrap()).collect();
         assert!(values.windows(2).all(|pair| pair[0] == pair[1]), "{numbers:?} {values:?}");

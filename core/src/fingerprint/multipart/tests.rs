@@ -18,7 +18,7 @@ fn request<'a>(content_type: &'a str, body: &'a str) -> Parts<'a> {
     }
 }
 
-/// The digest with which a new key is stored.
+/// The request digest for the fingerprint that a new key would store for this content type and body.
 fn stored(content_type: &str, body: &str) -> RequestDigest {
     let request = request(content_type, body);
     recipe().variants(&request)[0].digest(&request)

@@ -39,12 +39,12 @@ impl Body<'_> {
 }
 
 impl Fields<'_> {
-    /// Whether the body is an array, although `paths` name the members of an object.
+    /// Whether the body is a batch: a JSON array, although the field `paths` expect a single object.
     pub(crate) fn is_batch(&self, paths: &[&[String]]) -> bool {
         is_batch(decode::text(&self.content).as_bytes(), paths)
     }
 
-    /// The fields of each member of a batch. `None` if it is invalid or too long.
+    /// The values at `paths` in each element of a JSON array body. `None` if the array is invalid or too long.
     pub(crate) fn of_members(&self, paths: &[&[String]]) -> Option<Vec<Vec<Field>>> {
         let text = decode::text(&self.content);
         let members: Vec<&RawValue> = serde_json::from_slice(text.as_bytes()).ok()?;

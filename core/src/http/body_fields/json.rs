@@ -102,7 +102,8 @@ impl Value<'_> {
         self.deserialize(&mut reader).and_then(|()| reader.end()).is_ok()
     }
 
-    /// Descends into a member or an item. `steps` returns how many of a path's segments that child matches.
+    /// Descends into a JSON object member or array item. `steps` returns how many leading segments of a
+    /// requested field path that child matches.
     fn inner(&mut self, steps: impl Fn(&[String]) -> Option<usize>) -> Value<'_> {
         let wanted = self.wanted.iter().filter_map(|it| {
             let taken = steps(it.rest)?;

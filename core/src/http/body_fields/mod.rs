@@ -49,11 +49,11 @@ pub(crate) struct Fields<'a> {
     pub(crate) is_plain: bool,
 }
 
-/// Whether the fields of a body are known.
+/// Whether the filter could parse a body to look up the requested fields.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Reading {
     Complete,
-    /// Rules cannot name a field of this format, such as XML.
+    /// The body has a format, such as XML, from which rules cannot read fields.
     OtherFormat,
     /// The body may contain the requested fields, but the filter cannot read it.
     Unreadable(FieldError),

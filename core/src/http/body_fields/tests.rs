@@ -90,7 +90,7 @@ fn rejects_json_that_servers_could_read_differently() {
 }
 
 #[test]
-fn reads_forms() {
+fn reads_a_field_from_a_url_encoded_form_body() {
     let form = |body: &str| {
         let path = ["idempotency_key".to_owned()];
         text(b"application/x-www-form-urlencoded; charset=utf-8", body.as_bytes(), &path)

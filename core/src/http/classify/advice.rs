@@ -57,7 +57,7 @@ impl Advice {
             409 | 413 => self.has_retry_after,
             // Retry later: the resource is locked (RFC 4918 §11.3).
             423 => true,
-            // These look similar, but stay final:
+            // These statuses may seem to ask for a retry, but are final outcomes:
             // * 406: Rails sends it after the action has run (rails/rails#23160).
             // * 412: it is a decision about the operation. Twirp sends it for `failed_precondition`.
             // * 415: the content type is part of the fingerprint, so the same request cannot succeed.
@@ -94,7 +94,7 @@ mod tests {
     const BY_STATUS: [u16; 11] = [411, 417, 419, 423, 426, 428, 431, 440, 449, 494, 498];
 
     #[test]
-    fn some_statuses_ask_for_a_later_retry_or_another_header() {
+    fn some_http_statuses_always_invite_a_retry_but_409_and_413_only_with_retry_after() {
         assert_eq!(asking(&[]), BY_STATUS);
         assert_eq!(asking(&[("x-should-retry", "yes"), ("retry-after", " ")]), BY_STATUS);
         let mut with_time = asking(&[("retry-after", "0")]);

@@ -39,8 +39,8 @@ const RESULTS_OF_WORK: [u16; 4] = [409, 410, 422, 423];
 pub enum Challenge {
     /// The challenge's protocol says that the service has not begun the work, so the key can be used again.
     BeforeWork,
-    /// An authentication challenge on a rejection such as a 404, which other credentials might
-    /// change. Only the same request may run again.
+    /// The response is a rejection, such as a 404, with an authentication challenge, so other credentials
+    /// might succeed. The key may run again, but only with the same request.
     WithRejection,
 }
 
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn every_authentication_scheme_is_a_challenge_but_only_in_a_4xx_rejection() {
+    fn an_authenticate_header_of_any_scheme_is_a_challenge_only_with_certain_4xx_statuses() {
         for name in ["www-authenticate", "proxy-authenticate"] {
             for value in ["Payment id=\"1\"", "bearer", "Negotiate", "NTLM abc, Basic", "New\ta=b"]
             {

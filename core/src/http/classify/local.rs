@@ -58,7 +58,7 @@ const REJECTIONS: &[&str] = &[
     "invalid_scheme_for_basic_auth",
     "invalid_format_for_basic_auth",
     "invalid_credential_for_basic_auth",
-    // A limit is reached.
+    // Envoy rejected the request because of a limit, such as a rate or concurrency limit.
     "local_rate_limited",
     "request_rate_limited",
     "rate_limited_by_quota",
@@ -87,8 +87,9 @@ const INTERRUPTIONS: &[&str] = &[
     "wasm_fail_stream",
 ];
 
-/// Whether these `details` say that the client has ended the request: it has closed its connection, or reset its
-/// stream. Only the codec on the client's side names its protocol there (`ActiveStream::onResetStream`).
+/// Whether Envoy's response code `details` say that the client has closed its connection or reset its stream.
+/// Only the client-side codec sets details that start with `http2.` or `http3.`
+/// (`ActiveStream::onResetStream`).
 #[must_use]
 pub fn is_ended_by_client(details: &[u8]) -> bool {
     ["downstream_", "http2.", "http3."].iter().any(|start| details.starts_with(start.as_bytes()))

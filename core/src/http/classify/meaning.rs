@@ -32,7 +32,7 @@ pub enum Word {
     Pending,
     /// The request has failed, and no money has moved.
     Declined,
-    /// The response is the key's result, and its status says what was done.
+    /// The response is the key's final outcome, and its HTTP status says whether the request succeeded.
     Final,
     /// This attempt did nothing.
     NotDone,
@@ -113,7 +113,7 @@ fn without_word(
         return Meaning::Failed(FailKind::NotDone);
     }
     if let Origin::Filter(500..) = origin {
-        // The outcome is unknown, because a filter often says 503 if its own call to the service has timed out.
+        // The outcome is unknown: a later Envoy filter often returns 503 if its own upstream call timed out.
         return Meaning::Failed(FailKind::Ambiguous);
     }
     if response.ending == Some(Ending::Failed(Code::RESOURCE_EXHAUSTED)) {
@@ -123,8 +123,8 @@ fn without_word(
     }
     let usual = status::usual(status, on_ambiguous);
     let Meaning::Final(kind) = usual else { return usual };
-    // The service may still be working on the earlier attempt. It says so with 409 (the draft, §2.7),
-    // or with 423. That is not the operation's result, whatever its headers advise.
+    // The service may still be working on an earlier attempt with an unknown outcome. It says so with 409
+    // (IETF Idempotency-Key draft, §2.7) or 423. Such a response is not final, whatever its retry headers say.
     let is_still_running = response.follows_unknown && matches!(status, 409 | 423);
     // Ignore retry advice after a redirect: a retry would also go to the first hop, which has not asked for it.
     let asks_again = !response.redirected && response.advice.asks_again(status);

@@ -41,19 +41,20 @@ pub const SERVICE_TIME_HEADER: &str = "x-envoy-upstream-service-time";
 /// How a call reaches the upstream, which decides how to tell who answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Route {
-    /// Straight to the upstream's cluster. The upstream's responses have [`SERVICE_TIME_HEADER`].
+    /// The call goes straight to the upstream's cluster. The upstream's responses have [`SERVICE_TIME_HEADER`].
     Direct,
-    /// Through an internal listener. Its local replies look like an upstream's responses, so
-    /// [`DETAILS_HEADER`] decides.
+    /// The call goes through an Envoy internal listener. That listener's local replies look like an upstream's
+    /// responses, so [`DETAILS_HEADER`] tells them apart.
     Internal,
 }
 
-/// The only thing that a redirect changes in a request's address: see [`crate::request::redirect`].
+/// What a redirect changes if it only corrects the request's URL, such as the scheme or a trailing slash.
+/// See [`crate::request::redirect`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AddressCorrection {
     /// The redirect changes only the URL's scheme or port, as from `http` to `https`.
     Transport,
-    /// The path's trailing slash, which routers add or remove before any handler runs.
+    /// The redirect only adds or removes the path's trailing slash, as routers do before any handler runs.
     TrailingSlash,
 }
 
@@ -69,7 +70,7 @@ pub struct PaymentHeaders {
 /// The parts of an upstream's response that are needed to classify it.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct UpstreamResponse<'a> {
-    /// `:status`; `None` where the call-out ended without headers.
+    /// The response's `:status`. `None` if the upstream call ended without response headers.
     pub status: Option<u16>,
     /// Envoy's response code details, from [`DETAILS_HEADER`].
     pub details: Option<&'a [u8]>,
@@ -95,7 +96,7 @@ pub struct UpstreamResponse<'a> {
     pub follows_unknown: bool,
     /// How a gRPC-Web, Connect or transcoded call has failed, if it has. Set it with [`Self::with_ending`].
     pub ending: Option<Ending>,
-    /// The body. In a local reply it is a short text.
+    /// The response body. If Envoy itself generated the response, this is a short text.
     pub body: &'a [u8],
 }
 
@@ -147,7 +148,7 @@ pub enum Origin {
     Unknown,
 }
 
-/// Who answered a call-out over `route`.
+/// Whether the upstream, a filter or Envoy itself responded to the gateway's upstream call over `route`.
 #[must_use]
 pub fn origin(route: Route, response: &UpstreamResponse<'_>) -> Origin {
     // An invalid status has no meaning, and cannot be sent to a client.
@@ -181,11 +182,11 @@ fn is_reset(body: &[u8]) -> bool {
 
 const RESET: &[u8] = b"upstream connect error or disconnect/reset before headers. ";
 
-/// Decides from the internal listener's `%RESPONSE_CODE_DETAILS%` (with underscores for spaces) and
-/// its router's number of tries.
+/// Determines who responded, and whether the request was sent, from the internal listener's
+/// `%RESPONSE_CODE_DETAILS%` (with underscores for spaces) and its router's attempt count.
 ///
 /// If the request did not reach the router, a filter or the codec responded. A failed connection
-/// means "not sent" only on the first try: a retry policy may have sent the request before.
+/// means "not sent" only on the first attempt: a retry policy may have sent the request before.
 fn by_details(status: u16, details: &[u8], attempts: Option<&[u8]>) -> Origin {
     // Envoy 1.40 sets these response code details before it sends the request, or after the upstream has rejected
     // the whole stream. Checked in its source and by experiment.
@@ -266,7 +267,7 @@ mod tests {
                            delayed_connect_error:_Connection_refused}";
 
     #[test]
-    fn an_internal_listeners_details_header_identifies_who_responded() {
+    fn envoys_response_code_details_show_whether_the_upstream_or_envoy_responded() {
         let reset = "upstream_reset_before_response_started";
         assert_eq!(internal(201, "via_upstream", "1"), Origin::Upstream(201));
         assert_eq!(internal(503, "via_upstream", "1"), Origin::Upstream(503));
@@ -321,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn retry_headers_change_only_a_rejection_that_would_be_final() {
+    fn a_should_retry_header_affects_only_4xx_responses_that_would_otherwise_be_final() {
         let advice = Advice::of(|name| (name == "x-should-retry").then_some("true"));
         let advised = UpstreamResponse { advice, ..saying(None) };
         let redirected = UpstreamResponse { redirected: true, ..advised };
@@ -358,7 +359,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_with_an_invalid_status_may_have_run() {
+    fn a_response_with_an_invalid_http_status_means_that_the_request_may_have_run() {
         for status in [0, 100, 199, 600, 700, 999] {
             assert_eq!(internal(status, "via_upstream", "1"), Origin::Unknown, "{status}");
             assert_eq!(direct(status, true, ""), Origin::Unknown, "{status}");
@@ -366,7 +367,7 @@ mod tests {
     }
 
     #[test]
-    fn an_internal_listeners_response_without_the_details_header_has_an_unknown_origin() {
+    fn an_internal_listeners_response_has_an_unknown_origin_without_response_code_details() {
         let response = UpstreamResponse {
             status: Some(201),
             service_time: true,
@@ -391,7 +392,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sidecars_503_is_not_the_services_refusal_if_the_request_was_sent() {
+    fn a_sidecars_503_is_an_unknown_outcome_if_the_request_may_have_reached_the_service() {
         let text = "upstream connect error or disconnect/reset before headers. reset reason: ";
         let ended = format!("{text}connection termination");
         assert_eq!(direct(503, true, &ended), Origin::Unknown);
@@ -431,7 +432,7 @@ mod tests {
     }
 
     #[test]
-    fn the_outcome_header_counts_only_on_responses_from_the_upstream() {
+    fn the_outcome_header_is_obeyed_only_on_responses_from_the_upstream() {
         let means = |origin, outcome: &[u8]| {
             meaning(origin, &saying(Some(outcome)), OnAmbiguous::Hold, &Statuses::default())
         };
@@ -473,7 +474,7 @@ mod tests {
     }
 
     #[test]
-    fn a_retry_redirect_payment_header_or_rpc_message_shows_that_work_may_be_done() {
+    fn an_envoy_retry_redirect_payment_header_or_rpc_message_signals_a_possible_effect() {
         let first_try = UpstreamResponse { attempts: Some(b"1"), ..UpstreamResponse::default() };
         assert!(!first_try.has_sign_of_work());
         assert!(!first_try.with_ending(Some(Ending::Failed(Code::UNKNOWN))).has_sign_of_work());
@@ -495,7 +496,7 @@ mod tests {
     }
 
     #[test]
-    fn an_rpc_that_fails_after_a_response_message_never_counts_as_not_done() {
+    fn an_rpc_that_fails_after_a_response_message_never_counts_as_having_had_no_effect() {
         let statuses = Statuses { retryable: vec![404], ..Statuses::default() };
         let unknown = Meaning::Failed(FailKind::Ambiguous);
         for policy in [OnAmbiguous::Hold, OnAmbiguous::Reexecute] {

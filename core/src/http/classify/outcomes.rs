@@ -26,7 +26,8 @@ pub struct Statuses {
     pub retryable: Vec<u16>,
     /// The statuses that the rule classifies as [`Word::Ambiguous`].
     pub ambiguous: Vec<u16>,
-    /// A matching condition takes precedence over the lists of statuses.
+    /// Conditions on a response, each with the classification that it gives, such as `declined`. A matching
+    /// condition takes precedence over the rule's lists of HTTP statuses.
     pub conditions: Vec<(Word, Condition)>,
     /// The rule's `outcomes` as JSON, for servers, which do not know the rules. Empty unless the
     /// rule [redefines success](Self::redefines_success).
@@ -36,14 +37,14 @@ pub struct Statuses {
 /// The result of matching a response against the conditions in a rule's `outcomes`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Described {
-    /// No condition matches.
+    /// No condition in the rule's `outcomes` matches the response.
     #[default]
     Nothing,
-    /// All matching conditions have this classification.
+    /// All `outcomes` conditions that match the response give it this classification, such as `declined`.
     As(Word),
-    /// Conditions with different classifications match.
+    /// The response matches `outcomes` conditions that disagree, such as `succeeded` and `declined`.
     Contradiction,
-    /// A condition needs the body, and cannot read it.
+    /// A condition in the rule's `outcomes` needs the response body, which cannot be read.
     Unreadable,
 }
 
@@ -100,7 +101,7 @@ impl Statuses {
         Ok(())
     }
 
-    /// The classification for a bare `status`.
+    /// How the status lists in the rule's `outcomes` classify `status`, for example as `declined`.
     #[must_use]
     pub fn word(&self, status: u16) -> Option<Word> {
         let lists = [
@@ -115,7 +116,8 @@ impl Statuses {
         lists.into_iter().find_map(|(list, word)| list.contains(&status).then_some(word))
     }
 
-    /// Classifies a response by the conditions' result in `described`, or by `status` if no condition matches.
+    /// Classifies a response by `described`, the result of matching it against the rule's `outcomes`
+    /// conditions, or by `status` if no condition matches.
     #[must_use]
     pub fn word_for(&self, status: u16, described: Described) -> Option<Word> {
         match described {
@@ -156,7 +158,7 @@ impl Statuses {
             || failures.any(|status| *status < 300)
     }
 
-    /// Whether a condition needs the body of a response with this `status` and these `headers`.
+    /// Whether an `outcomes` condition needs the body of a response with this `status` and these `headers`.
     #[must_use]
     pub fn needs_body(&self, status: u16, headers: &[(String, Vec<u8>)]) -> bool {
         self.conditions
@@ -164,7 +166,7 @@ impl Statuses {
             .any(|(_, condition)| reads_body(condition) && fits_head(condition, status, headers))
     }
 
-    /// Whether a condition reads the body of any response.
+    /// Whether any condition in the rule's `outcomes` reads response bodies.
     #[must_use]
     pub fn reads_bodies(&self) -> bool {
         self.conditions.iter().any(|(_, condition)| reads_body(condition))
@@ -204,7 +206,8 @@ impl Statuses {
                 Fit::No => {}
             }
         }
-        // An unreadable body matters only if its condition could change the classification.
+        // An unreadable response body matters only if an `outcomes` condition that needs the body could
+        // classify the response differently.
         if unreadable.into_iter().any(|word| Some(word) != fitting.or_else(|| self.word(status))) {
             return Described::Unreadable;
         }

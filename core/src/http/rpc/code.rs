@@ -14,7 +14,7 @@ pub struct Code {
 impl Code {
     /// The call has succeeded.
     pub const OK: Self = Self::new(0, "ok", 200);
-    /// Also stands for every code that gRPC does not define.
+    /// gRPC's code for an unknown error. Also used for every code that gRPC does not define.
     pub const UNKNOWN: Self = Self::new(2, "unknown", 500);
     /// The request is wrong, whatever the state of the service.
     pub const INVALID_ARGUMENT: Self = Self::new(3, "invalid_argument", 400);
@@ -22,7 +22,7 @@ impl Code {
     pub const RESOURCE_EXHAUSTED: Self = Self::new(8, "resource_exhausted", 429);
     /// A retry is useless until somebody has changed something.
     pub const FAILED_PRECONDITION: Self = Self::new(9, "failed_precondition", 400);
-    /// The only code that retry policies should list (AIP-194).
+    /// The only gRPC code that clients should retry automatically (Google's AIP-194).
     pub const UNAVAILABLE: Self = Self::new(14, "unavailable", 503);
 
     const ALL: [Self; 17] = [

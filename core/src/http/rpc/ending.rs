@@ -59,8 +59,8 @@ impl Ending {
     pub fn of(status: u16, headers: &Headers, body: Option<&[u8]>) -> Option<Self> {
         match status {
             200 => Self::inside_success(headers, body),
-            // `RESOURCE_EXHAUSTED` is the only code that differs from its HTTP status: unlike a
-            // 429, it can follow the work.
+            // `RESOURCE_EXHAUSTED` is the only gRPC code whose meaning differs from that of its HTTP status: unlike a
+            // 429, it can come after the service has done the work.
             429 => is_exhausted(headers, body).then_some(Self::Failed(Code::RESOURCE_EXHAUSTED)),
             _ => None,
         }

@@ -44,7 +44,7 @@ impl Protocol {
     #[must_use]
     pub fn of_request<'a>(header: impl Fn(&'static str) -> Option<&'a [u8]>) -> Option<Self> {
         let framed = header("content-type").and_then(Self::of_media_type);
-        // A unary call has an ordinary content type, such as JSON.
+        // Detect a unary Connect call by its version header, because it has an ordinary content type, such as JSON.
         framed.or_else(|| header("connect-protocol-version").map(|_| Self::ConnectUnary))
     }
 

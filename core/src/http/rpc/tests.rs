@@ -66,7 +66,7 @@ fn an_rpc_response_that_cannot_be_decompressed_has_no_grpc_status() {
 }
 
 #[test]
-fn a_failed_rpc_counts_as_begun_only_if_its_response_has_a_message_frame() {
+fn an_rpc_failure_counts_as_mid_stream_only_if_the_response_has_a_message_frame() {
     let failed = Some(Ending::Failed(Code::UNAVAILABLE));
     let trailers = frame(0x80, b"grpc-status: 14");
     let end = frame(0x02, br#"{"error": {"code": "unavailable"}}"#);

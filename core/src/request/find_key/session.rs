@@ -13,7 +13,7 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         let Some(part) = rule.forms.iter().flatten().next() else { return Ok(None) };
         let mut values = self.head_values(part);
         if let Part::Cookie(_) = part {
-            // Express and PHP decode cookies.
+            // Percent-decode the cookie's values, as Express and PHP do.
             for value in &mut values {
                 *value = percent_encoding::percent_decode(value).collect();
             }

@@ -109,7 +109,7 @@ fn a_key_that_includes_the_body_differs_for_batches_with_the_same_first_id() {
 }
 
 #[test]
-fn only_events_that_0_2_0_could_read_are_also_looked_up_by_their_id_alone() {
+fn only_cloud_events_that_version_0_2_0_could_read_are_also_looked_up_by_their_id_alone() {
     let old = |rule: &KeyRule, headers: &[(&str, &str)], body: &str| {
         Request { headers, body: body.as_bytes(), matches: Match::NONE }
             .key(rule)

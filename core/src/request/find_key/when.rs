@@ -16,7 +16,7 @@ const SMALL_BYTES: u64 = 64 * 1024;
 pub enum Arrived {
     /// Only the request's headers have arrived.
     Headers,
-    /// The start of a body that is too large to read.
+    /// Only the start of the request's body is available, because the body is too large to read.
     TooMuch,
     /// The headers and the whole body.
     Whole,
@@ -35,7 +35,8 @@ pub enum Selection {
     TooLarge,
     /// The condition needs the body, which is invalid or ambiguous.
     Unreadable(FieldError),
-    /// A JSON batch with an operation that may match. The batch's single response cannot give that operation's outcome.
+    /// The body is a JSON batch with an operation that may match the rule's condition. The batch's single response
+    /// cannot give that operation's outcome.
     Batch,
 }
 

@@ -1,4 +1,4 @@
-//! What the replay of an event contains: a request with only the same id gets a confirmation, never content.
+//! Redacts a webhook's replay: a request that shares only the event id gets a confirmation, never content.
 //!
 //! Anyone can post `{"update_id": 1001}` to a webhook, and the service, which checks secrets and signatures,
 //! does not see a replayed request. So the service's body and headers go only to the very request that it has
@@ -106,7 +106,7 @@ fn note_of(digests: [[u8; 32]; 2]) -> String {
     digests.map(|digest| hex::encode(digest.get(..DIGEST_BYTES).unwrap_or_default())).join(" ")
 }
 
-/// The body's digest, which is the first of the two digests in `note`.
+/// The body's digest: the first of the two digests in `note`, which together identify a webhook request.
 fn body_part(note: &[u8]) -> &[u8] {
     note.get(..2 * DIGEST_BYTES).unwrap_or(note)
 }

@@ -20,7 +20,7 @@ use crate::record::Response;
 /// The longest list of JSON-RPC ids that is stored with a response. A longer list is stored as a digest.
 const NOTE_BYTES_MAX: usize = 8 * 1024;
 
-/// With one of these headers, a changed body would be invalid.
+/// Response headers that depend on the body's exact bytes, so that rewriting the body would invalidate them.
 const SEALS: [&str; 6] =
     ["content-digest", "content-encoding", "content-md5", "digest", "repr-digest", "signature"];
 
@@ -62,7 +62,7 @@ enum NewIds<'a> {
 
 impl<'a> Message<'a> {
     fn read(json: &'a str) -> Option<Self> {
-        // Serde would also read a message from an array.
+        // Accept only a JSON object: Serde would also deserialize the struct from an array.
         is_object(json).then(|| serde_json::from_str(json).ok()).flatten()
     }
 
@@ -78,7 +78,7 @@ impl<'a> Message<'a> {
 }
 
 impl Calls {
-    /// `None` unless `body` is JSON-RPC.
+    /// Reads the ids of the JSON-RPC calls in a request's `body`. `None` unless `body` is JSON-RPC.
     pub(super) fn of(body: &[u8]) -> Option<Self> {
         let (mut ids, mut has_call, mut is_understood) = (Vec::new(), false, true);
         for json in messages(std::str::from_utf8(body).ok()?)? {

@@ -63,7 +63,7 @@ impl Recipient {
         }
     }
 
-    /// Marks `response` as the service's answer to this request.
+    /// Stores this request's webhook digests or JSON-RPC ids in `response`, to record which request it answers.
     pub fn leave_note(&self, response: &mut Response) {
         let header = match self {
             Self::Stranger(delivery) => {
@@ -93,7 +93,8 @@ impl Recipient {
         }
     }
 
-    /// The keyed digest of an event's whole body. A stored refusal is replayed only to that body.
+    /// The keyed digest of a webhook's whole body. If the service has refused the webhook, only requests with the
+    /// same body get that refusal as a replay.
     #[must_use]
     pub fn signed_body(&self, secret: &Secret) -> Option<[u8; 32]> {
         let Self::Stranger(delivery) = self else { return None };

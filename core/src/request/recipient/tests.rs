@@ -183,7 +183,7 @@ fn a_body_that_only_acknowledges_a_webhook_is_replayed_to_any_sender() {
 }
 
 #[test]
-fn an_events_stored_digest_is_keyed_survives_secret_rotation_and_is_not_a_header() {
+fn a_webhooks_stored_digest_needs_the_secret_survives_its_rotation_and_is_not_a_header() {
     let rule = json!({ "paths": ["/"], "source": "stripe-events" });
     let under = |secrets| with_secrets(secrets, &rule, &[("authorization", "weak")], "{}").unwrap();
     let mut stored = Response::new(200, Vec::new(), Vec::new());
@@ -200,7 +200,8 @@ fn an_events_stored_digest_is_keyed_survives_secret_rotation_and_is_not_a_header
 
 #[test]
 fn a_webhook_response_stored_by_0_5_0_is_replayed_whole_only_to_an_identical_request() {
-    // 0.5.0 stored two unkeyed digests: one of the body, and here one of the empty query's length.
+    // Version 0.5.0 identified a webhook request by two unkeyed digests. The first covers the body. Without a query
+    // or credentials, the second covers only the query's length prefix: eight zero bytes.
     let digests = [&b"{}"[..], &[0; 8]].map(|part| blake3::hash(part).to_hex()[..32].to_owned());
     let header = (MADE_FOR_HEADER.to_owned(), digests.join(" ").into_bytes());
     let mut stored = Response::new(200, vec![header], Vec::new());

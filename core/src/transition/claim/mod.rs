@@ -99,7 +99,7 @@ fn not_claimed(record: Record, env: &Env) -> Step {
     Step::unchanged(Some(record), reply)
 }
 
-/// The claim's execution has had the key before, and never gets it again.
+/// Rejects a claim whose execution has owned the key before: an execution never gets the key twice.
 fn spent(record: Record) -> Step {
     Step::unchanged(Some(record), Reply::NotClaimed(Verdict::Spent))
 }

@@ -23,7 +23,7 @@ pub(super) fn claim(record: Record, claim: &Claim, env: &Env) -> Step {
         if let Reply::Claimed(_) = step.reply {
             return step;
         }
-        // The request may not run now, so the key stays with the old request.
+        // The new request is not allowed to run now, so the key still belongs to the request that used it before.
         return Step::unchanged(Some(record), step.reply);
     }
     if reply == Reply::NotClaimed(Verdict::Mismatch) && forgery::may_be_forgery_of(&record, claim) {

@@ -192,7 +192,7 @@ fn with_latest_attempt_listed(mut tried: Record, run: &ObservedRun, env: &Env) -
     passed_on.unwrap_or(tried)
 }
 
-/// Makes `run` the request that has the key.
+/// Makes the observe-mode request `run` the owner of the key.
 fn take_over(tried: &mut Record, run: &ObservedRun, env: &Env) {
     let ObservedRun { claim, result, .. } = run;
     tried.note_unreported_attempt(env);

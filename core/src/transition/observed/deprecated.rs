@@ -96,7 +96,8 @@ impl Mark {
         Some(record)
     }
 
-    /// Converts this observe-mode placeholder into a record, with the names and settings of the `claim` that found it.
+    /// Converts this placeholder for an observe-mode request into a record. The `claim` that found the placeholder
+    /// supplies the settings, and identifying details such as the client and the rule.
     #[must_use]
     pub fn record_for(&self, claim: &Claim, now: StoreTime) -> Option<Record> {
         let mut subject = Subject { request_id: String::new(), ..claim.subject.clone() };
@@ -115,7 +116,8 @@ impl Mark {
     }
 }
 
-/// Fills in from `claim` what a record with only a fingerprint's digest needs to be compared and resolved.
+/// If `record` has only the digest of its fingerprint, fills in the rest from `claim`, so that requests can be
+/// compared with the record and an operator can resolve it.
 pub(super) fn complete_record(record: &mut Record, claim: &Claim) {
     let stored = &record.candidate.fingerprint;
     let is_resolved = matches!(record.state, State::Completed { by: CompletedBy::Operator, .. });

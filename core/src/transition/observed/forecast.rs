@@ -18,7 +18,7 @@ use crate::transition::{Env, apply};
 /// What the client of an observe-mode request would have got if the rule had enforced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// The service's response, provided that these retry budgets had granted a retry token.
+    /// The request would have run, provided that these retry budgets had allowed it.
     Runs(Budget),
     /// A replay of an earlier response.
     Replay,
@@ -59,7 +59,7 @@ pub struct Forecast {
     pub pays_again: bool,
     /// Whether Envoy itself has retried the request, and the service has answered that retry.
     pub is_resent: bool,
-    /// The id of the request that had its key or order before. Empty if there is none.
+    /// The id of the earlier request that used the same key or order. Empty if there is none.
     pub earlier_request_id: String,
 }
 
@@ -174,7 +174,7 @@ enum Phase {
 /// The record as it would be if its rule had enforced.
 struct Rehearsal {
     record: Option<Record>,
-    /// Set once the simulated record depends on a guess.
+    /// Why observe mode cannot tell what enforcing would have done. Set once the simulation depends on a guess.
     cannot_tell: Option<CannotTell>,
     env: Env,
 }
@@ -216,7 +216,8 @@ impl Rehearsal {
                     }
                     (Some(Answer::of(&verdict)), self.cannot_tell)
                 }
-                // Only a gateway can change its claim and send it again, because that needs the request.
+                // The simulation cannot change and resend a claim as a gateway would, because it lacks the original
+                // request.
                 _ => (None, Some(CannotTell::RuleChanged)),
             };
             answers.insert(place, answer);

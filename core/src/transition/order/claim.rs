@@ -95,7 +95,8 @@ fn is_same_request(claim: &Claim, stored: &Candidate) -> bool {
     with_derived_key_of(stored, claim).is_request_of(stored)
 }
 
-/// A copy of `claim` with the derived key of `stored`. Fingerprint settings are compared only for equal derived keys.
+/// A copy of `claim` with the upstream key (`derived_key`) of `stored`, because fingerprint settings are
+/// compared only between requests with the same upstream key.
 pub(in crate::transition) fn with_derived_key_of(stored: &Candidate, claim: &Claim) -> Claim {
     let mut claim = claim.clone();
     for candidate in &mut claim.candidates {

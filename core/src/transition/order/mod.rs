@@ -143,9 +143,9 @@ pub fn standing_of_key(order: &Record, key: Identity) -> Option<KeyStanding> {
     order.tries().rfind(|tried| tried.try_key() == Some(key)).map(stuck::own_standing)
 }
 
-/// What the client of `event` learns about its own key's payment, together with the reply `verdict`.
+/// The payment state of the client's own key, which the client of `event` gets together with `verdict`.
 ///
-/// `None` for a key without an effect that another key of the order blocks. The client would
+/// `None` if that key has had no effect and is blocked by another key of the order. The client would
 /// mistake the other key's state for its own.
 pub(super) fn standing_for(
     order: &Record,

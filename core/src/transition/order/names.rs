@@ -24,9 +24,9 @@ use crate::transition::names::{self, NameInStore};
 pub enum Obstacle {
     /// The gateway has to change its claim, and send it again.
     Detour(Detour),
-    /// The key belongs to the order with this name.
+    /// The key already belongs to another order, which has this storage name.
     OtherOrder(Identity),
-    /// The key points to a name in the store that the gateway's rule does not know.
+    /// The pointer stored for the key leads to a storage name that the gateway's rule does not know.
     UnknownName,
 }
 

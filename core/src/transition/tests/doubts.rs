@@ -1,4 +1,4 @@
-//! Warnings (doubts) against an operator's decision on a stuck key, for records that real transitions have made.
+//! Tests the warnings that an operator gets before deciding a stuck key, on records made by real transitions.
 
 use super::fixture::{
     HOLD, REEXECUTE, SECOND, Store, completed, failure, held_by_lost_lease, live, lost, retryable,
@@ -45,7 +45,7 @@ fn alone(store: &Store, decision: Decision) -> Vec<&'static str> {
     against(store, decision, None, &OtherKeys::default())
 }
 
-/// Another key with the same client, rule and order label, which reached `standing` just now.
+/// Another key with the same client, rule and order label, which has just reached the payment state `standing`.
 fn sibling(store: &Store, standing: Standing) -> OtherKey {
     OtherKey {
         shares: NamedBy::Label,
@@ -98,7 +98,7 @@ fn held() -> Store {
 }
 
 #[test]
-fn a_service_that_nobody_saw_finish_may_work_for_five_more_minutes() {
+fn releasing_a_key_warns_for_five_minutes_that_the_service_may_still_be_working() {
     let stores = [
         held_after(Timing::HungUp, None),
         held_after(Timing::TimedOut { listens_us: 0 }, None),
@@ -119,7 +119,7 @@ fn a_service_that_nobody_saw_finish_may_work_for_five_more_minutes() {
 }
 
 #[test]
-fn the_still_working_warning_lasts_while_a_gateway_waits_for_a_late_answer() {
+fn a_release_warns_that_the_service_may_still_be_working_while_a_gateway_awaits_its_response() {
     let mut store = held_after(Timing::TimedOut { listens_us: 2 * SERVICE_WORKS_US }, None);
     store.pass(SERVICE_WORKS_US + SECOND);
     assert_eq!(alone(&store, Decision::Release), ["still working"]);
@@ -138,7 +138,7 @@ fn a_release_raises_no_warning_after_the_service_has_answered_500() {
 }
 
 #[test]
-fn warnings_against_a_decision_depend_on_the_state_of_the_orders_other_key() {
+fn warnings_about_an_operators_decision_depend_on_the_state_of_the_orders_other_key() {
     let store = held();
     let table: [(Standing, &[&str], &[&str]); 5] = [
         (Standing::Succeeded, &["other succeeded"], &["other succeeded"]),
@@ -156,7 +156,7 @@ fn warnings_against_a_decision_depend_on_the_state_of_the_orders_other_key() {
 }
 
 #[test]
-fn another_clients_order_with_the_same_number_warns_only_when_deciding_from_an_export() {
+fn another_clients_equal_order_number_warns_only_if_a_provider_export_decides_the_key() {
     let store = held();
     let others = only(OtherKey { is_same_client: false, ..sibling(&store, Standing::Succeeded) });
     assert!(against(&store, Decision::Release, None, &others).is_empty());
@@ -166,7 +166,7 @@ fn another_clients_order_with_the_same_number_warns_only_when_deciding_from_an_e
 }
 
 #[test]
-fn an_earlier_instalment_raises_a_warning_only_if_the_export_line_could_be_about_it() {
+fn an_earlier_instalment_warns_only_if_the_payment_providers_export_row_could_refer_to_it() {
     let mut store = held();
     store.record.as_mut().unwrap().terms.label_repeats = true;
     let now = store.env.now.0;
@@ -182,7 +182,7 @@ fn an_earlier_instalment_raises_a_warning_only_if_the_export_line_could_be_about
 }
 
 #[test]
-fn a_provider_export_line_with_the_upstream_key_resolves_a_key_without_warnings() {
+fn a_payment_providers_export_row_with_the_upstream_key_resolves_a_key_without_warnings() {
     let store = held();
     let keys = vec![sibling(&store, Standing::Succeeded)];
     let others = OtherKeys { keys, gap: Some(Gap::Unreadable) };
@@ -215,7 +215,7 @@ fn a_release_from_a_provider_export_warns_if_the_line_may_be_older_than_the_atte
 }
 
 #[test]
-fn a_later_failure_in_an_export_releases_a_key_only_if_no_other_payment_can_explain_it() {
+fn a_failure_in_a_provider_export_releases_a_key_only_if_no_other_payment_can_explain_it() {
     let mut store = held();
     let began = store.the_record().fence.0;
     store.pass(HOUR);
@@ -248,7 +248,7 @@ fn a_provider_export_line_about_the_first_attempt_does_not_release_the_second() 
 }
 
 #[test]
-fn an_exported_payment_that_is_older_than_the_key_does_not_resolve_the_key() {
+fn a_payment_in_a_provider_export_does_not_resolve_a_key_that_was_created_later() {
     let store = held();
     let yesterday = store.env.now.0 - 24 * HOUR;
     for evidence in [line_between(yesterday, yesterday), exported_at(yesterday)] {
@@ -257,7 +257,7 @@ fn an_exported_payment_that_is_older_than_the_key_does_not_resolve_the_key() {
 }
 
 #[test]
-fn a_decision_raises_a_warning_if_the_orders_other_keys_cannot_be_checked() {
+fn an_operators_decision_raises_a_warning_if_the_orders_other_keys_cannot_be_checked() {
     let store = held();
     for gap in [Gap::Unreadable, Gap::TooManyKeys] {
         let others = OtherKeys { keys: Vec::new(), gap: Some(gap) };

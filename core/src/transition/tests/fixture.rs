@@ -396,7 +396,7 @@ pub(super) fn retryable(on_ambiguous: OnAmbiguous) -> (Store, Ticket) {
     (store, ticket)
 }
 
-/// A key that is held, because its execution reported an unknown outcome.
+/// A key that is held for an operator, because its execution reported an unknown outcome.
 pub(super) fn held() -> (Store, Ticket) {
     let (mut store, ticket) = live(HOLD);
     assert_eq!(store.fail(&ticket, FailKind::Ambiguous), Reply::Reported);

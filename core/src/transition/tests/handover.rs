@@ -49,7 +49,7 @@ fn redirect(store: &mut Store, ticket: &Ticket, to: u8) -> Verdict {
 }
 
 #[test]
-fn a_claim_is_asked_for_its_redirect_digests_only_after_a_redirect() {
+fn a_claim_may_omit_the_digests_for_matching_redirects_until_its_key_gets_a_redirect() {
     let omitting = |number, request| Claim {
         deliveries: Vec::new(),
         omits_deliveries: true,
@@ -151,7 +151,7 @@ fn a_retry_after_a_301_302_307_or_308_needs_no_retry_budget() {
 }
 
 #[test]
-fn a_redirected_request_never_runs_again() {
+fn a_request_that_was_answered_with_a_redirect_never_runs_again() {
     let mut store = Store::new();
     let first = run(&mut store, of(1, 1));
     let stored = redirect(&mut store, &first, 2);
@@ -186,7 +186,7 @@ fn each_redirect_hop_runs_once_even_with_the_same_fingerprint() {
 }
 
 #[test]
-fn an_older_server_keeps_the_key_for_a_request_that_may_be_sent_again() {
+fn an_older_server_lets_a_retry_run_after_a_419_but_rejects_a_different_request() {
     let mut store = Store::new();
     let ticket = run(&mut store, of(1, 1));
     let fail = Fail { status: Some(419), ..failure(&ticket, FailKind::SendAgain) };
@@ -196,7 +196,7 @@ fn an_older_server_keeps_the_key_for_a_request_that_may_be_sent_again() {
     assert_eq!(decode_operation(message.clone()), Ok(operation));
 
     let Some(wire::operation::Kind::Fail(fail)) = &mut message.kind else { panic!("a failure") };
-    // An older server does not know this field.
+    // Simulate an older server, which does not know `send_again_status`.
     fail.send_again_status = 0;
     assert_eq!(store.apply(&decode_operation(message).unwrap().event), Reply::Reported);
     assert_eq!(store.claim(of(2, 2)), MISMATCH);
@@ -204,7 +204,7 @@ fn an_older_server_keeps_the_key_for_a_request_that_may_be_sent_again() {
 }
 
 #[test]
-fn a_client_follows_a_redirect_that_two_attempts_have_got() {
+fn a_client_can_follow_a_redirect_even_if_two_attempts_both_returned_it() {
     let mut store = Store::new();
     let first = run(&mut store, of(1, 1));
     store.pass(LEASE);
@@ -268,7 +268,7 @@ fn a_webhook_needs_no_retry_budget_after_a_forgery_with_its_id_was_refused() {
 }
 
 #[test]
-fn a_webhook_waits_for_a_running_forgery_and_is_held_only_after_the_lease_expires() {
+fn a_webhook_waits_for_a_running_forgery_and_needs_an_operator_only_after_the_lease_expires() {
     let delivery = |number| event(Claim { terms: terms(HOLD), ..of(number, number) });
     let mut store = Store::new();
     run(&mut store, delivery(1));
@@ -278,7 +278,7 @@ fn a_webhook_waits_for_a_running_forgery_and_is_held_only_after_the_lease_expire
 }
 
 #[test]
-fn a_request_for_another_host_is_compared_using_the_stored_host_if_its_filter_supports_it() {
+fn a_filter_that_supports_it_is_told_to_claim_again_with_the_keys_stored_host_if_it_differs() {
     for (recipe, reply) in [(7, Reply::ClaimAgain(Detour::Host(subject().host))), (0, MISMATCH)] {
         let (mut store, mut first, mut second) = (Store::new(), of(1, 1), of(2, 2));
         (first.candidates[0].recipe, second.candidates[0].recipe) = (recipe, recipe);

@@ -65,7 +65,7 @@ fn a_non_final_response_tells_the_client_whether_a_retry_helps() {
 }
 
 #[test]
-fn a_streamed_response_gets_hint_headers_if_it_could_be_mistaken_for_a_decline_or_success() {
+fn a_streamed_response_is_marked_outcome_unknown_if_its_status_could_mislead_the_client() {
     let accepted = |outcome| UpstreamResponse { outcome: Some(outcome), ..response(202) };
     for plain in [response(200), response(401), response(503), accepted(b"final")] {
         assert_eq!(Hint::for_stream(&plain), None, "{plain:?}");

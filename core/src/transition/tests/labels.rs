@@ -1,4 +1,5 @@
-//! Keys that share an order label: the label index, a held key that runs again, and second payments of the order.
+//! Keys that share an order label: the index of keys by label, a key that runs again after it was held for an
+//! operator, and second payments of the order.
 
 use super::fixture::*;
 use crate::key::identity::Identity;
@@ -12,7 +13,8 @@ use crate::time::StoreTime;
 use crate::transition::OtherKeysVerdict::{Hold, Run, Wait};
 use crate::transition::duplicates::Finding;
 
-/// The label index's entry for a key that ran and reached `standing` `number` seconds after the start.
+/// An entry in the index of keys by order label. Its key ran, and reached the payment state `standing` at
+/// `number` seconds after the test's start.
 fn note(number: u8, standing: Standing) -> LabelledKey {
     let at_us = START.0 + u64::from(number) * SECOND;
     LabelledKey {
@@ -42,7 +44,7 @@ fn released(accepts_other_keys: bool) -> Store {
 // --- a key runs again after it was held for an operator ---
 
 #[test]
-fn a_held_key_runs_again_only_if_no_other_key_may_have_paid() {
+fn a_released_key_runs_again_only_if_no_other_key_of_its_order_may_have_paid() {
     let table = [
         (Succeeded, false, Hold),
         (Running, true, Wait),
@@ -64,7 +66,7 @@ fn a_held_key_runs_again_only_if_no_other_key_may_have_paid() {
 }
 
 #[test]
-fn a_payment_learned_of_after_a_release_holds_the_key_even_if_a_third_key_is_running() {
+fn a_released_key_is_blocked_by_another_keys_newly_known_payment_even_if_a_third_key_runs() {
     let running = OrderKey { note: note(15, Running), is_open: true };
     let paid_late = LabelledKey { at_us: START.0 + 20 * SECOND, ..note(5, Succeeded) };
     let others = [running, OrderKey { note: paid_late, is_open: false }];
@@ -72,7 +74,7 @@ fn a_payment_learned_of_after_a_release_holds_the_key_even_if_a_third_key_is_run
 }
 
 #[test]
-fn another_keys_success_dates_from_the_services_done_answer() {
+fn a_released_key_is_blocked_if_the_service_later_confirms_another_keys_payment_of_the_order() {
     let (mut other, ticket) = held();
     other.pass(20 * SECOND);
     other.note_done(&ticket);
@@ -82,13 +84,13 @@ fn another_keys_success_dates_from_the_services_done_answer() {
 }
 
 #[test]
-fn a_released_key_is_held_if_its_orders_keys_are_unreadable_unless_an_operator_overrode_it() {
+fn a_released_key_is_blocked_if_its_orders_keys_are_unreadable_unless_an_operator_overrides() {
     assert_eq!(recheck::verdict(released(false).the_record(), None), Hold);
     assert_eq!(recheck::verdict(released(true).the_record(), None), Run);
 }
 
 #[test]
-fn a_released_keys_retry_waits_or_is_held_depending_on_the_orders_other_keys() {
+fn the_orders_other_keys_decide_whether_a_released_keys_retry_waits_or_needs_an_operator() {
     let mut store = released(false);
     store.env.other_keys = Wait;
     assert!(matches!(store.claim(claim(2, HOLD)), Reply::NotClaimed(Verdict::RetryLater { .. })));
@@ -97,7 +99,7 @@ fn a_released_keys_retry_waits_or_is_held_depending_on_the_orders_other_keys() {
 }
 
 #[test]
-fn an_orders_other_keys_do_not_stop_an_instalment_or_a_key_that_was_never_held() {
+fn an_orders_other_keys_block_neither_an_instalment_nor_a_key_never_held_for_an_operator() {
     let (mut never_held, _) = retryable(HOLD);
     never_held.record.as_mut().unwrap().subject.label = "order-1001".to_owned();
     let mut instalment = released(false);
@@ -133,7 +135,7 @@ fn each_further_payment_of_an_order_under_one_rule_is_a_duplicate_however_keys_a
 }
 
 #[test]
-fn the_order_label_check_and_the_services_done_answer_report_the_same_second_payment() {
+fn a_second_payment_is_reported_identically_if_found_by_order_label_or_by_asking_the_service() {
     let (paid, _) = completed();
     let (mut asked, ticket) = held();
     let execution = ticket.execution;
@@ -204,7 +206,7 @@ fn other_clients_that_fill_an_order_labels_index_do_not_hide_a_clients_keys() {
 }
 
 #[test]
-fn a_label_index_is_incomplete_until_the_keys_that_an_older_server_left_out_have_expired() {
+fn an_orders_key_index_is_incomplete_until_the_keys_that_an_older_server_omitted_expire() {
     let until = START.plus(TTL);
     let mut shared = LabelHistory { overflows_until_us: Some(until.0), ..LabelHistory::default() };
     let lacks_own_keys = |shared: &LabelHistory, now: StoreTime| {
@@ -216,7 +218,7 @@ fn a_label_index_is_incomplete_until_the_keys_that_an_older_server_left_out_have
 }
 
 #[test]
-fn a_clients_full_order_label_index_evicts_a_decline_to_add_a_success() {
+fn a_full_index_of_a_clients_keys_for_an_order_evicts_a_decline_to_add_a_success() {
     let history = history_of_client([Declined; 2 * KEYS_MAX].into_iter().chain([Succeeded]));
     assert_eq!(history.keys.last().map(|key| key.standing), Some(Succeeded));
     assert_eq!((history.keys.len(), history.overflows_until_us), (KEYS_MAX, None));

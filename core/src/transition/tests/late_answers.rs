@@ -40,7 +40,7 @@ fn listens_for(store: &Store) -> Option<u64> {
 }
 
 #[test]
-fn the_stored_record_says_until_when_the_gateway_waits_for_a_late_answer() {
+fn a_record_stores_until_when_the_gateway_waits_for_the_response_to_a_timed_out_call() {
     let (mut store, ticket) = timed_out(HOLD);
     assert_eq!((store.state(), listens_for(&store)), ("held", Some(LISTENS)));
     let record = store.the_record().clone();
@@ -79,7 +79,7 @@ fn a_late_final_answer_completes_the_key_also_after_a_release() {
 }
 
 #[test]
-fn a_late_refusal_lets_the_retry_run_and_costs_no_attempt() {
+fn a_timed_out_attempt_that_later_reports_no_effect_allows_a_retry_and_uses_up_no_attempt() {
     for on_ambiguous in [HOLD, REEXECUTE] {
         for (kind, status) in [(FailKind::NotDone, Some(429)), (FailKind::NeverSent, None)] {
             let (mut store, ticket) = timed_out(on_ambiguous);
@@ -94,7 +94,7 @@ fn a_late_refusal_lets_the_retry_run_and_costs_no_attempt() {
 }
 
 #[test]
-fn a_late_server_error_ends_the_wait_for_an_answer_and_the_key_stays_held() {
+fn a_500_after_the_timeout_ends_the_gateways_wait_and_the_key_stays_held_for_an_operator() {
     let (mut store, ticket) = timed_out(HOLD);
     assert_eq!(late_failure(&mut store, &ticket, FailKind::Ambiguous, Some(500)), Reply::Reported);
     let held = State::Held { last_status: Some(500), lost_lease: false };
@@ -103,7 +103,7 @@ fn a_late_server_error_ends_the_wait_for_an_answer_and_the_key_stays_held() {
 }
 
 #[test]
-fn a_late_success_counts_while_a_later_attempt_runs() {
+fn a_timed_out_attempts_success_becomes_the_keys_result_even_while_a_later_attempt_runs() {
     let (mut store, first) = timed_out(REEXECUTE);
     store.pass(LISTENS);
     let second = store.claimed(2, REEXECUTE);
@@ -151,7 +151,7 @@ fn a_late_failure_or_redirect_does_not_decide_the_key_once_a_newer_attempt_has_s
 }
 
 #[test]
-fn a_key_expects_a_late_answer_until_its_last_open_call_has_ended() {
+fn a_key_awaits_a_response_until_its_last_timed_out_upstream_call_has_ended() {
     let (mut store, first) = timed_out(REEXECUTE);
     store.release(false);
     let second = store.claimed(2, REEXECUTE);
@@ -245,7 +245,7 @@ fn a_replaced_attempt_that_reports_no_effect_stops_counting_towards_the_attempt_
 }
 
 #[test]
-fn a_late_500_or_the_services_not_done_answer_ends_the_wait_for_a_late_response() {
+fn the_wait_for_a_timed_out_call_ends_on_a_500_or_when_the_service_reports_no_effect() {
     let (mut store, ticket) = live(HOLD);
     store.unknown(&ticket, Timing::TimedOut { listens_us: 60 * SECOND }, None);
     let attempt = |store: &Store| store.the_record().attempts.get(ticket.fence).copied().unwrap();

@@ -102,7 +102,7 @@ fn a_422_after_a_503_is_not_a_decline_even_after_an_older_servers_write() {
 }
 
 #[test]
-fn the_services_done_answer_outranks_a_resolve_as_failed_after_an_older_servers_write() {
+fn a_success_confirmed_by_the_service_overrides_an_operator_after_an_older_servers_write() {
     let (mut store, ticket) = held();
     store.resolve_as_failed();
     store.note_done(&ticket);
@@ -110,7 +110,7 @@ fn the_services_done_answer_outranks_a_resolve_as_failed_after_an_older_servers_
 }
 
 #[test]
-fn a_409_for_an_attempt_answered_not_done_is_not_the_result_after_an_older_servers_write() {
+fn a_409_of_an_attempt_known_to_have_no_effect_is_not_stored_after_an_older_servers_write() {
     let (mut store, first) = lost(ASK);
     store.close();
     let mut store = rewritten(&store);

@@ -58,7 +58,7 @@ fn unknown(store: &Store) -> Option<UnknownOutcome> {
 // --- the `Close` operation: the service answers that an attempt did not take effect ---
 
 #[test]
-fn the_services_not_done_answer_frees_only_a_key_with_an_unknown_outcome() {
+fn the_services_report_of_no_effect_releases_only_a_key_with_an_unknown_outcome() {
     let cases = [
         (live(ASK), OperatorReply::Live),
         (lost(ASK), OperatorReply::Released),
@@ -90,7 +90,7 @@ fn the_services_answer_about_one_attempt_does_not_affect_the_next_attempt() {
 }
 
 #[test]
-fn a_payment_always_answered_not_done_gets_growing_backoff_and_never_runs_out_of_attempts() {
+fn attempts_that_the_service_says_had_no_effect_increase_the_backoff_but_never_run_out() {
     let mut store = Store::new();
     for (number, pause_s) in (1..).zip([0, 1, 2, 4, 8, 16, 20, 20]) {
         let ticket = store.claimed(number, ASK);
@@ -110,7 +110,7 @@ fn a_payment_always_answered_not_done_gets_growing_backoff_and_never_runs_out_of
 }
 
 #[test]
-fn a_retry_after_a_not_done_answer_uses_the_rules_retry_budget_but_not_the_clients() {
+fn a_retry_after_the_service_reports_no_effect_uses_the_rules_retry_budget_not_the_clients() {
     let limits = Some(Limits { ratio_permille: 100, min_per_s: 1, window_s: 10 });
     let budget = Budget { rule: limits, client: limits };
     let (mut store, _) = closed();
@@ -119,7 +119,7 @@ fn a_retry_after_a_not_done_answer_uses_the_rules_retry_budget_but_not_the_clien
 }
 
 #[test]
-fn one_waiting_retry_runs_after_a_not_done_answer_and_the_others_do_not_run_if_it_fails() {
+fn only_one_waiting_retry_runs_after_the_service_reports_no_effect_even_if_that_retry_fails() {
     let waiting = |number| Claim { waited: true, ..claim(number, ASK) };
     let (mut store, _) = closed();
     let second = ticket(2, &granted(store.claim(waiting(2))));
@@ -128,7 +128,7 @@ fn one_waiting_retry_runs_after_a_not_done_answer_and_the_others_do_not_run_if_i
 }
 
 #[test]
-fn a_not_done_answer_does_not_free_the_key_for_a_different_request() {
+fn the_services_report_of_no_effect_does_not_free_the_key_for_a_different_request() {
     let request = |number| Claim {
         candidates: vec![candidate(number)],
         deliveries: vec![[number; 32]],
@@ -142,7 +142,7 @@ fn a_not_done_answer_does_not_free_the_key_for_a_different_request() {
 }
 
 #[test]
-fn a_409_for_an_attempt_already_answered_not_done_is_not_the_keys_result() {
+fn an_attempts_409_is_not_the_keys_result_once_the_service_has_said_that_it_had_no_effect() {
     for is_late in [false, true] {
         let (mut store, first) = lost(ASK);
         let rejection = FilterEvent::Complete {
@@ -162,7 +162,7 @@ fn a_409_for_an_attempt_already_answered_not_done_is_not_the_keys_result() {
 }
 
 #[test]
-fn the_attempt_after_the_services_not_done_answer_can_be_declined() {
+fn a_retrys_402_is_a_decline_if_the_service_said_that_the_earlier_attempt_had_no_effect() {
     let (mut store, _) = closed();
     let ticket = store.claimed(2, ASK);
     store.filter(FilterEvent::Complete {
@@ -173,7 +173,7 @@ fn the_attempt_after_the_services_not_done_answer_can_be_declined() {
 }
 
 #[test]
-fn a_success_counts_although_the_service_has_answered_not_done_for_its_attempt() {
+fn an_attempts_success_is_stored_even_after_the_service_said_that_it_had_no_effect() {
     let (mut store, first) = closed();
     let mut retried = store.clone();
     assert_eq!(store.complete(&first), Reply::Reported);
@@ -185,7 +185,7 @@ fn a_success_counts_although_the_service_has_answered_not_done_for_its_attempt()
 }
 
 #[test]
-fn a_key_answered_not_done_waits_for_a_retry_and_does_not_expire_as_unresolved() {
+fn a_key_that_the_service_says_had_no_effect_awaits_a_retry_and_does_not_expire_as_unresolved() {
     let (mut store, _) = closed();
     assert_eq!(Standing::of(store.the_record()), Standing::WaitsForRetry);
     assert!(!store.the_record().is_undecided());
@@ -195,7 +195,7 @@ fn a_key_answered_not_done_waits_for_a_retry_and_does_not_expire_as_unresolved()
 }
 
 #[test]
-fn unauthenticated_senders_cannot_fill_the_store_with_keys_answered_not_done() {
+fn unauthenticated_senders_cannot_fill_the_store_with_keys_the_service_says_had_no_effect() {
     let (mut store, mut stranger) = (Store::new(), claim(1, ASK));
     stranger.terms.strangers = Some(Strangers { keys_max: 1, is_certain: true, are_events: false });
     let first = ticket(1, &granted(store.claim(stranger)));
@@ -218,7 +218,7 @@ fn a_record_restored_after_data_loss_keeps_its_attempt_count_and_the_service_is_
 // --- the server stops asking the service about a key, and leaves the key to an operator ---
 
 #[test]
-fn a_key_that_is_left_to_a_person_stays_held_and_keeps_its_revision() {
+fn a_key_is_held_for_an_operator_with_the_same_revision_once_the_service_is_no_longer_asked() {
     for (mut store, _) in [asking(), lost(ASK)] {
         let seen = store.seen();
         assert_eq!(stop_asking(&mut store), OperatorReply::StoppedAsking);
@@ -230,7 +230,7 @@ fn a_key_that_is_left_to_a_person_stays_held_and_keeps_its_revision() {
 }
 
 #[test]
-fn stop_asking_changes_nothing_if_the_keys_rule_does_not_ask_the_service() {
+fn the_stop_asking_event_changes_nothing_if_the_keys_rule_never_asks_the_service_for_outcomes() {
     let cases = [
         (completed(), OperatorReply::AlreadyCompleted),
         (held(), OperatorReply::StoppedAsking),
@@ -251,7 +251,7 @@ fn retries_are_told_to_come_back_for_a_limited_time_even_if_no_server_asks_the_s
 }
 
 #[test]
-fn ask_is_stricter_than_reexecute_and_hold_is_stricter_than_ask() {
+fn policies_for_unknown_outcomes_get_stricter_from_reexecute_to_ask_to_hold() {
     let cases =
         [(REEXECUTE, ASK, ASKING), (ASK, REEXECUTE, ASKING), (ASK, HOLD, HELD), (HOLD, ASK, HELD)];
     for (first, retry, expected) in cases {
@@ -278,7 +278,7 @@ fn the_service_is_not_asked_about_a_request_that_ran_in_observe_mode() {
 // --- when a server asks the service about an unknown outcome ---
 
 #[test]
-fn the_question_to_the_service_says_why_the_outcome_is_unknown() {
+fn asking_the_service_about_an_attempt_includes_the_reason_why_its_outcome_is_unknown() {
     let cases = [
         (live(ASK), None),
         (closed(), None),
@@ -317,7 +317,7 @@ fn a_store_outage_is_no_reason_to_ask_the_service_about_a_running_key_or_to_free
 }
 
 #[test]
-fn the_backoff_between_questions_to_the_service_doubles_up_to_twenty_seconds() {
+fn the_backoff_for_asking_the_service_about_an_outcome_doubles_up_to_twenty_seconds() {
     let pauses = [0, 1, 2, 3, 5, 6, u32::MAX].map(|count| pause_us(count) / SECOND);
     assert_eq!(pauses, [1, 1, 2, 4, 16, 20, 20]);
 }
@@ -325,7 +325,7 @@ fn the_backoff_between_questions_to_the_service_doubles_up_to_twenty_seconds() {
 // --- the service answers that an attempt took effect ("done") ---
 
 #[test]
-fn the_services_done_answer_holds_a_key_that_its_not_done_answer_had_freed() {
+fn a_key_is_blocked_again_if_the_service_reports_success_after_reporting_no_effect() {
     let (mut store, ticket) = closed();
     assert_eq!(store.note_done(&ticket), OperatorReply::NotedDone);
     assert_eq!(store.filter(FilterEvent::Claim(claim(2, ASK))), ASKING);
@@ -336,7 +336,7 @@ fn the_services_done_answer_holds_a_key_that_its_not_done_answer_had_freed() {
 }
 
 #[test]
-fn a_second_done_answer_does_not_undo_the_release_of_an_operator_who_knew_of_the_first() {
+fn the_service_repeating_its_report_of_success_does_not_undo_an_operators_release() {
     let (mut store, ticket) = asking();
     store.note_done(&ticket);
     assert_eq!(store.release(false), OperatorReply::Released);
@@ -346,7 +346,7 @@ fn a_second_done_answer_does_not_undo_the_release_of_an_operator_who_knew_of_the
 }
 
 #[test]
-fn a_done_answer_about_another_request_changes_nothing() {
+fn the_services_report_of_success_for_an_unknown_execution_changes_nothing() {
     let (mut store, ticket) = asking();
     let stranger = Ticket { execution: execution(9), ..ticket };
     assert_eq!(store.note_done(&stranger), OperatorReply::Changed);
@@ -356,7 +356,7 @@ fn a_done_answer_about_another_request_changes_nothing() {
 // --- warnings before acting on the service's answer about an unknown outcome ---
 
 #[test]
-fn the_services_answer_ends_the_still_working_warning_unless_a_gateways_call_is_open() {
+fn the_services_answer_ends_the_warning_that_it_may_still_be_working_unless_a_call_is_open() {
     let others = OtherKeys::default();
     for decision in [Decision::Release, Decision::Resolve(FinalKind::Declined)] {
         for ((store, _), remaining) in [(lost(ASK), 0), (listening(), 1)] {
@@ -369,7 +369,7 @@ fn the_services_answer_ends_the_still_working_warning_unless_a_gateways_call_is_
 }
 
 #[test]
-fn other_keys_of_the_order_raise_warnings_for_a_not_done_answer_but_not_for_done() {
+fn an_orders_other_keys_raise_warnings_if_the_service_reports_no_effect_but_not_on_success() {
     let (store, _) = asking();
     let paid = OtherKey {
         shares: NamedBy::Label,
@@ -395,7 +395,7 @@ fn other_keys_of_the_order_raise_warnings_for_a_not_done_answer_but_not_for_done
 // --- wire compatibility with older versions ---
 
 #[test]
-fn an_older_server_reads_the_ask_policy_as_hold_and_attempts_answered_not_done_as_unknown() {
+fn an_older_server_reads_the_ask_policy_as_hold_and_drops_the_services_reports_of_no_effect() {
     let record = closed().0.the_record().clone();
     let bytes = encode_record(record.clone());
     assert_eq!(decode_record(&bytes), Ok(record));
@@ -409,7 +409,7 @@ fn an_older_server_reads_the_ask_policy_as_hold_and_attempts_answered_not_done_a
 }
 
 #[test]
-fn an_older_filter_sees_a_key_as_held_while_the_service_is_asked_about_it() {
+fn an_older_filter_sees_a_key_as_held_for_an_operator_while_the_service_is_asked_about_it() {
     let reply = Reply::NotClaimed(Verdict::Asking { last_status: Some(503) });
     let message = encode_reply(reply.clone());
     assert_eq!(decode_result(message.clone()), Ok(OperationResult::Reply(reply)));
@@ -420,7 +420,7 @@ fn an_older_filter_sees_a_key_as_held_while_the_service_is_asked_about_it() {
 }
 
 #[test]
-fn the_services_done_answer_after_its_not_done_answer_is_recorded_as_a_contradiction() {
+fn the_service_reporting_success_after_reporting_no_effect_is_recorded_as_a_contradiction() {
     let (mut store, ticket) = live(ASK);
     store.fail(&ticket, FailKind::Ambiguous);
     store.close();

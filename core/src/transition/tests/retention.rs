@@ -41,7 +41,7 @@ fn a_record_is_there_up_to_the_last_microsecond_of_its_retention() {
 }
 
 #[test]
-fn any_operation_counts_and_drops_an_expired_record() {
+fn any_operation_on_an_expired_unresolved_record_deletes_it_and_counts_the_expiry() {
     let (mut store, first) = held();
     let seen = store.seen();
     store.pass(HELD_TTL + 1);
@@ -67,7 +67,7 @@ fn a_renewal_keeps_a_long_execution_from_expiring() {
 
 // --- retention of stuck keys, whose clients have no final response ---
 
-/// A key whose only attempt is running.
+/// A key that is limited to one attempt, with that attempt running.
 fn on_last_attempt() -> (Store, Ticket) {
     let (mut store, mut only) = (Store::new(), claim(1, REEXECUTE));
     only.terms.attempts_max = 1;
@@ -105,7 +105,7 @@ fn keep(store: &mut Store, for_us: u64) -> OperatorReply {
 }
 
 #[test]
-fn a_resolved_key_stays_as_long_as_a_held_one_also_on_older_servers() {
+fn a_resolved_key_is_retained_as_long_as_one_held_for_an_operator_also_on_older_servers() {
     let (mut released, _) = held();
     released.release(false);
     for mut store in [held().0, lost(REEXECUTE).0, out_of_attempts().0, released] {
@@ -116,7 +116,7 @@ fn a_resolved_key_stays_as_long_as_a_held_one_also_on_older_servers() {
 }
 
 #[test]
-fn a_stuck_key_keeps_its_retention_when_its_answer_comes_after_all() {
+fn a_stuck_key_keeps_its_longer_retention_when_the_upstreams_response_finally_arrives() {
     for (mut store, first) in [held(), held_by_lost_lease(), out_of_attempts()] {
         store.complete(&first);
         assert_eq!((store.state(), retention_us(&store)), ("completed", HELD_TTL));
@@ -124,7 +124,7 @@ fn a_stuck_key_keeps_its_retention_when_its_answer_comes_after_all() {
 }
 
 #[test]
-fn a_key_out_of_attempts_stays_as_long_as_a_held_one_also_on_older_servers() {
+fn a_key_out_of_attempts_is_kept_as_long_as_one_held_for_an_operator_also_on_older_servers() {
     let (mut by_stricter_rule, first) = live(REEXECUTE);
     by_stricter_rule.fail(&first, FailKind::Ambiguous);
     let mut stricter = claim(2, REEXECUTE);
@@ -142,7 +142,7 @@ fn a_key_out_of_attempts_stays_as_long_as_a_held_one_also_on_older_servers() {
 }
 
 #[test]
-fn the_last_allowed_attempt_extends_its_keys_retention_only_if_its_gateway_is_lost() {
+fn the_last_allowed_attempt_extends_its_keys_retention_if_its_lease_expires_not_on_success() {
     let (mut lost, only) = on_last_attempt();
     let mut completed = lost.clone();
     assert!(!lost.the_record().is_out_of_attempts(lost.env.now, StoreTime(0)));
@@ -191,7 +191,7 @@ fn an_operator_cannot_extend_the_retention_of_a_key_that_has_changed_or_complete
 }
 
 #[test]
-fn only_keys_that_may_have_had_an_effect_expire_undecided() {
+fn an_expired_key_counts_as_unresolved_only_if_it_may_have_had_an_effect() {
     use FailKind::{Ambiguous, NeverSent, NotDone};
     for (attempts, is_released, waiting, counted) in [
         (&[NotDone, NeverSent][..], false, Waiting::WithoutEffect, 0),
@@ -230,7 +230,7 @@ fn stuck_and_resolved_keys_do_not_expire_while_the_stores_clock_is_distrusted() 
 // --- records that a gateway's report restores after data loss ---
 
 #[test]
-fn a_record_restored_by_a_lease_renewal_keeps_its_owner_fence_and_attempt_count() {
+fn a_record_restored_by_a_lease_renewal_keeps_its_owner_fencing_token_and_attempt_count() {
     let (mut store, _) = lost(REEXECUTE);
     let second = store.claimed(2, REEXECUTE);
     store.lose();
@@ -244,7 +244,7 @@ fn a_record_restored_by_a_lease_renewal_keeps_its_owner_fence_and_attempt_count(
 }
 
 #[test]
-fn an_operator_who_looked_before_the_record_was_lost_is_out_of_date() {
+fn an_operators_action_is_rejected_if_the_record_was_lost_and_recreated_since_they_read_it() {
     let (mut store, first) = live(REEXECUTE);
     let seen = store.seen();
     store.lose();

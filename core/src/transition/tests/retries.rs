@@ -17,7 +17,7 @@ fn data_loss_suspends_a_retry_only_if_its_rule_is_configured_to_stop_after_data_
 }
 
 #[test]
-fn a_fingerprint_with_another_secret_is_a_mismatch_only_at_another_endpoint() {
+fn a_fingerprint_with_another_secret_counts_as_key_reuse_only_for_another_method_or_path() {
     for (request, rule, verdict) in [
         ("POST /refunds", "payments", Verdict::Mismatch),
         ("POST /payments", "renamed", Verdict::RuleChanged),
@@ -43,7 +43,7 @@ fn a_retry_stores_its_rules_outcomes_setting_and_never_erases_the_stored_setting
 }
 
 #[test]
-fn a_webhook_takes_the_key_of_a_possible_forgery_only_if_the_forgerys_retry_could_run() {
+fn a_webhook_takes_over_a_possibly_forged_requests_key_only_if_the_key_allows_a_retry() {
     for (place, ((store, _), expected)) in [
         (retryable(HOLD), true),
         (lost(REEXECUTE), true),
@@ -60,7 +60,7 @@ fn a_webhook_takes_the_key_of_a_possible_forgery_only_if_the_forgerys_retry_coul
 }
 
 #[test]
-fn a_key_remembers_that_it_was_held_after_the_service_has_freed_it() {
+fn a_key_remembers_that_an_unknown_outcome_blocked_it_after_the_service_reports_no_effect() {
     let (mut store, ticket) = live(ASK);
     store.unknown(&ticket, Timing::InTime, Some(500));
     assert!(store.the_record().attempts.was_held);

@@ -51,7 +51,7 @@ fn a_claim_without_any_fingerprint_matches_nothing() {
 }
 
 #[test]
-fn a_record_is_matched_by_any_of_the_secrets_that_a_gateway_knows_and_keeps_its_own() {
+fn a_record_matches_under_any_of_a_gateways_secrets_and_keeps_its_original_fingerprint() {
     let of = |secret: &str, request: u8| {
         let mut candidate = candidate(request);
         secret.clone_into(&mut candidate.fingerprint.secret);
@@ -113,7 +113,7 @@ fn the_last_executions_are_remembered_in_a_bounded_history() {
 // --- the fencing token never restarts ---
 
 #[test]
-fn the_fence_keeps_rising_after_a_delete() {
+fn the_fencing_token_keeps_rising_after_a_key_is_deleted() {
     let (mut store, first) = retryable(REEXECUTE);
     assert_eq!(store.forget(), OperatorReply::Forgotten);
     let next = granted(store.claim(claim(2, REEXECUTE)));
@@ -122,14 +122,14 @@ fn the_fence_keeps_rising_after_a_delete() {
 }
 
 #[test]
-fn the_fence_keeps_rising_after_the_record_expires() {
+fn the_fencing_token_keeps_rising_after_the_record_expires() {
     let (mut store, first) = completed();
     store.pass(TTL + 2);
     assert!(store.claimed(2, REEXECUTE).fence > first.fence);
 }
 
 #[test]
-fn the_fence_rises_where_the_clock_stands_still_or_goes_back() {
+fn the_fencing_token_rises_even_if_the_clock_stands_still_or_goes_back() {
     let (mut store, first) = retryable(REEXECUTE);
     store.release(false);
     store.env.now.0 -= 3_600 * SECOND;
@@ -139,7 +139,7 @@ fn the_fence_rises_where_the_clock_stands_still_or_goes_back() {
 // --- an operator's change needs the fencing token and revision that the operator saw ---
 
 #[test]
-fn an_operators_action_is_rejected_if_the_fence_has_changed_since_they_looked() {
+fn an_operators_action_is_rejected_if_the_fencing_token_changed_since_they_read_the_key() {
     let (mut store, _) = lost(REEXECUTE);
     let seen = store.seen();
     store.claimed(2, REEXECUTE);
@@ -155,7 +155,7 @@ fn an_operators_action_is_rejected_if_the_fence_has_changed_since_they_looked() 
 }
 
 #[test]
-fn an_operators_action_is_rejected_if_the_state_has_changed_even_with_the_same_fence() {
+fn an_operators_action_is_rejected_if_the_keys_state_changed_but_its_fencing_token_did_not() {
     let (mut store, first) = live(HOLD);
     let seen = store.seen();
     store.fail(&first, FailKind::Ambiguous);
@@ -215,7 +215,7 @@ fn later_claims_only_make_a_keys_settings_stricter() {
 }
 
 #[test]
-fn a_claim_with_the_hold_policy_holds_a_key_whose_lease_was_lost_under_reexecute() {
+fn a_rule_that_blocks_unknown_outcomes_also_blocks_a_key_that_lost_its_lease_under_reexecute() {
     let (mut store, _) = lost(REEXECUTE);
     let held = Reply::NotClaimed(Verdict::Held { last_status: None });
     assert_eq!(store.claim(claim(2, HOLD)), held);
@@ -223,7 +223,7 @@ fn a_claim_with_the_hold_policy_holds_a_key_whose_lease_was_lost_under_reexecute
 }
 
 #[test]
-fn a_claim_with_the_hold_policy_holds_an_unknown_outcome_that_reexecute_left_retryable() {
+fn a_rule_that_blocks_unknown_outcomes_also_blocks_one_that_a_laxer_rule_left_retryable() {
     let (mut store, first) = live(REEXECUTE);
     let fail =
         Fail { status: Some(504), retry_after_us: SECOND, ..failure(&first, FailKind::Ambiguous) };
@@ -263,7 +263,7 @@ fn the_latest_claim_sets_the_keys_lease_and_retention() {
 // --- an outage is not a lost lease ---
 
 #[test]
-fn after_an_outage_nothing_is_taken_over_until_a_whole_lease_has_gone_by() {
+fn after_a_store_outage_no_running_key_is_taken_over_until_a_whole_lease_has_passed() {
     for policy in [REEXECUTE, HOLD] {
         let (mut store, first) = live(policy);
         store.outage(10 * LEASE);
@@ -283,7 +283,7 @@ fn after_an_outage_nothing_is_taken_over_until_a_whole_lease_has_gone_by() {
 }
 
 #[test]
-fn an_outage_extends_a_lease_for_others_but_not_for_its_owner() {
+fn a_store_outage_does_not_extend_the_lease_that_is_reported_to_its_owner() {
     let (mut store, _) = live(REEXECUTE);
     store.outage(LEASE / 2);
     let again = granted(store.claim(claim(1, REEXECUTE)));
@@ -292,7 +292,7 @@ fn an_outage_extends_a_lease_for_others_but_not_for_its_owner() {
 }
 
 #[test]
-fn an_outage_does_not_shorten_a_lease() {
+fn a_store_outage_does_not_shorten_a_lease() {
     let (mut store, _) = live(REEXECUTE);
     store.outage(SECOND);
     let left = store.the_record().lease_until(store.env.resumed_at);
@@ -308,7 +308,7 @@ fn an_outage_does_not_shorten_a_lease() {
 // --- the reply to an execution that has lost its claim carries the key's current state ---
 
 #[test]
-fn a_fenced_execution_is_told_the_keys_current_state_like_a_refused_claim() {
+fn an_execution_with_a_stale_fencing_token_gets_the_keys_current_state_like_a_refused_claim() {
     let (mut store, first) = lost(REEXECUTE);
     let second = store.claimed(2, REEXECUTE);
     for kind in [FailKind::NotDone, FailKind::Ambiguous] {
@@ -349,7 +349,7 @@ fn a_failure_report_without_a_fingerprint_never_gets_the_stored_response() {
 }
 
 #[test]
-fn a_held_key_needs_a_second_persons_approval_once_any_claim_has_required_it() {
+fn deciding_a_stuck_key_needs_a_second_operators_approval_once_any_claim_has_required_it() {
     let (mut store, _) = held();
     for (number, second_person) in [(2, true), (3, false)] {
         let mut retry = claim(number, HOLD);

@@ -4,10 +4,10 @@ use crate::operation::{Claimed, Reply, Verdict};
 use crate::seal::Sealed;
 use crate::time::StoreTime;
 
-/// Until when, on the clock that `dispatched` was read from, a claim that was sent at
-/// `dispatched` may be forwarded without renewing it first.
+/// The deadline for forwarding a request without renewing its lease, if its claim was sent at `dispatched`.
+/// Both times are on the same clock.
 ///
-/// Counted from the dispatch, not from the answer: the lease began somewhere in between.
+/// Counted from when the claim was sent, not from the server's reply: the lease began somewhere in between.
 pub(super) fn good_until(dispatched: StoreTime, claimed: &Claimed) -> StoreTime {
     dispatched.plus(claimed.lease_left_us)
 }

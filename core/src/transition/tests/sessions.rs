@@ -39,7 +39,7 @@ fn an_identical_request_in_a_login_session_runs_again_unless_it_overlapped_with_
 }
 
 #[test]
-fn a_copy_of_the_running_claim_is_granted_again() {
+fn a_resent_claim_of_the_running_execution_is_granted_again() {
     let mut store = Store::new();
     run(&mut store, &of(1, 1));
     assert!(granted(store.claim(of(1, 1))).repeated);

@@ -114,7 +114,7 @@ fn a_422_becomes_a_decline_once_the_earlier_attempt_is_known_to_have_done_nothin
 }
 
 #[test]
-fn an_attempt_that_was_released_or_answered_not_done_no_longer_makes_its_key_unknown() {
+fn a_keys_outcome_is_no_longer_unknown_after_a_release_or_the_services_report_of_no_effect() {
     for clear in [|store: &mut Store| store.release(false), Store::close] {
         let (mut store, _) = held();
         assert_eq!(store.standing(), Unknown);
@@ -127,7 +127,7 @@ fn an_attempt_that_was_released_or_answered_not_done_no_longer_makes_its_key_unk
 }
 
 #[test]
-fn releasing_an_already_retryable_key_leaves_it_unknown_if_its_attempt_may_still_run() {
+fn releasing_a_retryable_key_leaves_its_outcome_unknown_if_its_attempt_may_still_be_running() {
     for (waited_us, expected) in [(0, Unknown), (SERVICE_WORKS_US, WaitsForRetry)] {
         let (mut store, first) = live(REEXECUTE);
         store.fail(&first, FailKind::Ambiguous);
@@ -138,7 +138,7 @@ fn releasing_an_already_retryable_key_leaves_it_unknown_if_its_attempt_may_still
 }
 
 #[test]
-fn the_failure_of_an_earlier_attempt_is_not_the_result() {
+fn an_attempts_failure_does_not_become_the_keys_result_after_a_newer_attempt_has_run() {
     let (mut store, first, second) = after_unknown();
     store.fail(&second, FailKind::Ambiguous);
     assert!(matches!(store.answer(&first, 402), Reply::Fenced(Verdict::RetryLater { .. })));
@@ -146,7 +146,7 @@ fn the_failure_of_an_earlier_attempt_is_not_the_result() {
 }
 
 #[test]
-fn after_the_services_done_answer_no_attempt_starts_and_no_failure_is_stored() {
+fn after_the_service_reports_success_no_attempt_starts_and_no_failure_is_stored() {
     for decline in [None, Some(402)] {
         let (mut store, first, second) = after_unknown();
         store.note_done(&first);
@@ -160,7 +160,7 @@ fn after_the_services_done_answer_no_attempt_starts_and_no_failure_is_stored() {
 }
 
 #[test]
-fn a_failure_is_no_longer_replayed_after_the_services_done_answer() {
+fn a_stored_failure_is_no_longer_replayed_after_the_service_reports_success() {
     let (mut store, first) = held();
     store.resolve_as_failed();
     store.note_done(&first);
@@ -178,7 +178,7 @@ fn a_422_after_an_unknown_attempt_is_not_a_decline_in_a_record_restored_after_da
 }
 
 #[test]
-fn a_late_refusal_from_before_a_release_does_not_lower_the_new_attempt_count() {
+fn an_attempt_from_before_a_release_reporting_no_effect_does_not_lower_the_new_attempt_count() {
     let (mut store, first) = live(REEXECUTE);
     store.unknown(&first, TIMED_OUT, None);
     store.pass(LISTENS);
@@ -205,7 +205,7 @@ fn a_full_list_of_attempts_keeps_those_that_may_have_paid() {
 // --- the service may work on an attempt for five minutes after the last contact ---
 
 #[test]
-fn an_attempt_may_run_for_five_minutes_after_any_unknown_outcome_but_a_500() {
+fn an_attempt_counts_as_possibly_running_for_five_minutes_after_any_unknown_outcome_but_a_500() {
     let table = [
         (Timing::InTime, None, Some(SERVICE_WORKS_US)),
         (Timing::InTime, Some(502), Some(SERVICE_WORKS_US)),
@@ -222,7 +222,7 @@ fn an_attempt_may_run_for_five_minutes_after_any_unknown_outcome_but_a_500() {
 }
 
 #[test]
-fn an_attempt_may_run_for_five_minutes_from_the_end_of_its_lease_not_from_the_next_retry() {
+fn an_attempt_counts_as_possibly_running_for_five_minutes_after_its_lease_despite_retries() {
     for on_ambiguous in [HOLD, REEXECUTE] {
         let (mut store, _) = live(on_ambiguous);
         let expected = Some(store.env.now.plus(LEASE + SERVICE_WORKS_US));
@@ -235,7 +235,7 @@ fn an_attempt_may_run_for_five_minutes_from_the_end_of_its_lease_not_from_the_ne
 }
 
 #[test]
-fn a_late_503_extends_how_long_an_attempt_may_run_but_a_repeated_report_does_not() {
+fn a_503_after_a_timeout_resets_only_once_how_long_the_attempt_counts_as_possibly_running() {
     let (mut store, ticket) = live(HOLD);
     store.unknown(&ticket, TIMED_OUT, None);
     store.pass(LISTENS / 2);
@@ -246,7 +246,7 @@ fn a_late_503_extends_how_long_an_attempt_may_run_but_a_repeated_report_does_not
 }
 
 #[test]
-fn an_attempt_may_still_run_after_a_release_but_not_after_the_services_not_done_answer() {
+fn an_attempt_may_still_be_running_after_a_release_but_not_once_the_service_reports_no_effect() {
     let (mut released, _) = held();
     let mut closed = released.clone();
     released.release(false);

@@ -121,7 +121,7 @@ fn a_selection_of_stored_errors_must_match_a_keys_namespace_rule_status_and_time
 }
 
 #[test]
-fn successes_redirects_and_declines_do_not_count_as_errors_that_point_to_a_fault() {
+fn the_other_error_category_excludes_successes_redirects_and_declines() {
     let statuses = [201, 302, 402, 405];
     assert_eq!(statuses.map(is_error_or_redirect), [false, true, true, true]);
     assert_eq!(

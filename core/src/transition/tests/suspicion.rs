@@ -66,7 +66,7 @@ fn a_retry_is_reported_as_a_suspected_duplicate_with_its_cause_and_again_on_a_re
 }
 
 #[test]
-fn only_duplicates_that_unauthenticated_senders_can_cause_have_a_daily_limit() {
+fn only_duplicates_that_unauthenticated_senders_can_cause_have_a_daily_reporting_limit() {
     let mut record = completed().0.record.unwrap();
     record.terms.strangers = Some(Strangers { keys_max: 1, is_certain: true, are_events: true });
     let limit = |cause| Finding::of_latest_attempt(&record, cause, START).daily_limit(&record);
@@ -74,7 +74,7 @@ fn only_duplicates_that_unauthenticated_senders_can_cause_have_a_daily_limit() {
 }
 
 #[test]
-fn the_services_done_answer_counts_a_suspected_duplicate_only_if_a_retry_has_run_since() {
+fn a_success_that_the_service_confirms_is_a_suspected_duplicate_only_if_a_retry_has_run_since() {
     let (mut store, first) = held();
     store.note_done(&first);
     assert_eq!(store.counts.suspected_duplicates, 0);

@@ -19,7 +19,7 @@ fn is_free(store: &Store, next: u8, attempt: u32) {
 }
 
 #[test]
-fn a1_a_delayed_copy_of_a_claim_leaves_no_claim_without_an_owner() {
+fn a_delayed_copy_of_a_claim_is_not_granted_after_its_execution_has_ended() {
     let mut store = Store::new();
     let first = store.claimed(1, REEXECUTE);
     assert_eq!(store.fail(&first, FailKind::NotDone), Reply::Reported);
@@ -28,7 +28,7 @@ fn a1_a_delayed_copy_of_a_claim_leaves_no_claim_without_an_owner() {
 }
 
 #[test]
-fn a2_a_copy_of_its_own_claim_does_not_hold_a_key_whose_outcome_is_known() {
+fn repeating_a_claim_after_its_lease_expired_does_not_block_a_key_whose_outcome_is_known() {
     let mut store = Store::new();
     let first = store.claimed(1, HOLD);
     store.pass(LEASE);
@@ -38,7 +38,7 @@ fn a2_a_copy_of_its_own_claim_does_not_hold_a_key_whose_outcome_is_known() {
 }
 
 #[test]
-fn a2_a_copy_of_its_own_claim_does_not_hold_a_key_that_never_ran() {
+fn repeating_a_claim_after_its_lease_expired_does_not_block_a_key_that_never_ran() {
     let mut store = Store::new();
     store.claimed(1, HOLD);
     store.pass(LEASE);
@@ -49,7 +49,7 @@ fn a2_a_copy_of_its_own_claim_does_not_hold_a_key_that_never_ran() {
 }
 
 #[test]
-fn a3_a_claim_whose_answer_was_lost_is_ended_by_its_sender() {
+fn a_gateway_can_withdraw_a_claim_whose_reply_was_lost() {
     let mut store = Store::new();
     granted(store.claim(claim(1, REEXECUTE)));
     store.pass(SECOND);
@@ -59,7 +59,7 @@ fn a3_a_claim_whose_answer_was_lost_is_ended_by_its_sender() {
 }
 
 #[test]
-fn a3_a_claim_whose_answer_was_lost_does_not_hold_the_key_for_good() {
+fn a_claim_whose_reply_was_lost_does_not_block_the_key_forever() {
     let mut store = Store::new();
     granted(store.claim(claim(2, HOLD)));
     store.pass(LEASE);
@@ -69,7 +69,7 @@ fn a3_a_claim_whose_answer_was_lost_does_not_hold_the_key_for_good() {
 }
 
 #[test]
-fn a4_a_late_reply_to_a_claim_gives_no_right_to_run() {
+fn a_claim_whose_reply_arrives_after_its_lease_expired_gives_no_right_to_run() {
     let mut store = Store::new();
     let dispatched = store.env.now;
     let claimed = granted(store.claim(claim(1, REEXECUTE)));
@@ -82,7 +82,7 @@ fn a4_a_late_reply_to_a_claim_gives_no_right_to_run() {
 }
 
 #[test]
-fn a4b_the_owner_that_repeats_its_claim_after_its_lease_gets_the_same_fence() {
+fn an_owner_that_repeats_its_claim_after_its_lease_expired_gets_the_same_fencing_token() {
     let mut store = Store::new();
     let dispatched = store.env.now;
     let claimed = granted(store.claim(claim(1, REEXECUTE)));
@@ -94,7 +94,7 @@ fn a4b_the_owner_that_repeats_its_claim_after_its_lease_gets_the_same_fence() {
 }
 
 #[test]
-fn a4b_the_fence_at_the_upstream_does_not_fall() {
+fn the_fencing_token_that_the_upstream_sees_never_decreases() {
     let mut store = Store::new();
     let dispatched = store.env.now;
     let claimed = granted(store.claim(claim(1, REEXECUTE)));
@@ -117,7 +117,7 @@ fn success_in_an_outage() -> (Store, crate::operation::Ticket) {
 }
 
 #[test]
-fn a5_a_known_success_is_not_executed_again_after_an_outage() {
+fn a_request_that_succeeded_during_a_store_outage_is_not_executed_again() {
     let (mut store, first) = success_in_an_outage();
     let refused = store.claim(claim(2, REEXECUTE));
     assert!(matches!(refused, Reply::NotClaimed(Verdict::InProgress { .. })), "{refused:?}");
@@ -126,7 +126,7 @@ fn a5_a_known_success_is_not_executed_again_after_an_outage() {
 }
 
 #[test]
-fn a5_an_unstored_response_is_stored_after_the_outage() {
+fn a_response_that_could_not_be_stored_during_an_outage_is_stored_afterwards() {
     let (mut store, first) = success_in_an_outage();
     let unstored = outcome(1);
     let refused = store.claim(claim(2, REEXECUTE));
@@ -140,7 +140,7 @@ fn a5_an_unstored_response_is_stored_after_the_outage() {
 }
 
 #[test]
-fn a5_clients_get_one_outcome_after_an_outage() {
+fn a_retry_after_a_store_outage_does_not_give_the_key_a_second_outcome() {
     let (mut store, first) = success_in_an_outage();
     assert!(matches!(store.claim(claim(2, REEXECUTE)), Reply::NotClaimed(_)), "not executed");
     let reply = store.complete(&first);
@@ -149,7 +149,7 @@ fn a5_clients_get_one_outcome_after_an_outage() {
 }
 
 #[test]
-fn a6_the_client_of_a_running_request_gets_the_outcome_that_an_operator_forced() {
+fn the_client_of_a_running_request_gets_the_outcome_that_an_operator_forced() {
     let mut store = Store::new();
     let first = store.claimed(1, REEXECUTE);
     assert_eq!(store.resolve(true), OperatorReply::Resolved);
@@ -159,7 +159,7 @@ fn a6_the_client_of_a_running_request_gets_the_outcome_that_an_operator_forced()
 }
 
 #[test]
-fn a6b_a_fenced_execution_answers_its_client_from_the_record_not_with_its_own_response() {
+fn a_superseded_execution_answers_its_client_from_the_record_not_with_its_own_response() {
     let mut store = Store::new();
     let first = store.claimed(1, REEXECUTE);
     store.pass(LEASE);
@@ -176,7 +176,7 @@ fn a6b_a_fenced_execution_answers_its_client_from_the_record_not_with_its_own_re
 }
 
 #[test]
-fn a7_the_fence_at_the_upstream_keeps_rising_after_a_delete() {
+fn the_fencing_token_keeps_rising_after_a_key_is_deleted() {
     let mut store = Store::new();
     let first = store.claimed(1, REEXECUTE);
     store.fail(&first, FailKind::Ambiguous);
@@ -185,7 +185,7 @@ fn a7_the_fence_at_the_upstream_keeps_rising_after_a_delete() {
 }
 
 #[test]
-fn a7_attempts_after_a_delete_have_different_fences() {
+fn attempts_before_and_after_a_key_is_deleted_have_different_fencing_tokens() {
     let mut store = Store::new();
     let first = store.claimed(1, REEXECUTE);
     store.fail(&first, FailKind::Ambiguous);
@@ -197,7 +197,7 @@ fn a7_attempts_after_a_delete_have_different_fences() {
 }
 
 #[test]
-fn a8_an_operator_with_a_view_from_before_retention_ended_changes_nothing() {
+fn an_operators_release_based_on_a_record_that_has_since_expired_changes_nothing() {
     let mut store = Store::new();
     let first = store.claimed(1, REEXECUTE);
     store.complete(&first);
@@ -211,7 +211,7 @@ fn a8_an_operator_with_a_view_from_before_retention_ended_changes_nothing() {
 }
 
 #[test]
-fn a8b_a_release_is_rejected_if_the_key_became_held_after_the_operator_looked() {
+fn a_release_is_rejected_if_the_key_became_blocked_after_the_operator_read_its_record() {
     let mut store = Store::new();
     store.claimed(2, HOLD);
     store.pass(LEASE);
@@ -223,7 +223,7 @@ fn a8b_a_release_is_rejected_if_the_key_became_held_after_the_operator_looked() 
 }
 
 #[test]
-fn a9_a_rule_that_reexecutes_does_not_break_another_rules_hold() {
+fn a_rule_that_reexecutes_cannot_take_over_a_key_that_another_rule_holds_for_an_operator() {
     let mut store = Store::new();
     let first = store.claimed(1, HOLD);
     store.pass(LEASE);
@@ -232,7 +232,7 @@ fn a9_a_rule_that_reexecutes_does_not_break_another_rules_hold() {
 }
 
 #[test]
-fn a10_a_key_whose_leases_are_lost_is_not_executed_more_often_than_allowed() {
+fn a_key_whose_leases_keep_expiring_stops_at_its_attempt_limit() {
     let mut store = Store::new();
     for number in 1..=4 {
         let mut next = claim(number, REEXECUTE);
@@ -248,7 +248,7 @@ fn a10_a_key_whose_leases_are_lost_is_not_executed_more_often_than_allowed() {
 }
 
 #[test]
-fn a11_a_success_that_comes_after_its_successor_failed_is_kept() {
+fn an_attempts_late_success_is_stored_even_after_the_next_attempt_has_failed() {
     let mut store = Store::new();
     let first = store.claimed(1, REEXECUTE);
     store.pass(LEASE);
@@ -262,7 +262,7 @@ fn a11_a_success_that_comes_after_its_successor_failed_is_kept() {
 }
 
 #[test]
-fn a12_an_execution_that_renews_after_it_was_held_is_not_released_without_force() {
+fn releasing_a_key_needs_force_once_its_owner_has_renewed_the_expired_lease() {
     let mut store = Store::new();
     let second = store.claimed(2, HOLD);
     store.pass(LEASE);
@@ -276,7 +276,7 @@ fn a12_an_execution_that_renews_after_it_was_held_is_not_released_without_force(
 }
 
 #[test]
-fn a13_a_key_held_for_a_lost_lease_is_freed_when_its_owner_reports_no_effect() {
+fn a_key_blocked_by_an_expired_lease_is_freed_when_its_owner_reports_no_effect() {
     let mut store = Store::new();
     let second = store.claimed(2, HOLD);
     store.pass(LEASE);

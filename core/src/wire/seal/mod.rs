@@ -21,9 +21,9 @@ use crate::record::{FinalKind, LocationDigest, Outcome, Response};
 /// The inputs from which an outcome's encryption key is derived. Decryption needs the same values.
 #[derive(Clone, Copy, Debug)]
 pub struct Lock<'a> {
-    /// The key's name in the store.
+    /// The digest under which the key's record is stored.
     pub identity: &'a Identity,
-    /// The client's own key.
+    /// The idempotency key that the client has sent.
     pub key: &'a str,
     /// The fingerprint of the request.
     pub fingerprint: &'a Fingerprint,
@@ -66,7 +66,7 @@ impl Lock<'_> {
         Some(LocationDigest::new(secret, salt, outcome.location()?))
     }
 
-    /// Decrypts `sealed`. Returns `None` if it belongs to something else or was changed.
+    /// Decrypts `sealed`. Returns `None` if it was encrypted for another key or request, or was tampered with.
     #[must_use]
     pub fn open(self, secrets: &[Secret], sealed: &Sealed) -> Option<Outcome> {
         let cipher = self.cipher(secrets, &sealed.salt, sealed.status)?;
@@ -98,7 +98,7 @@ pub struct BytesLock<'a> {
     pub identity: &'a Identity,
     /// What the bytes are for. They cannot be decrypted with another purpose.
     pub purpose: &'a str,
-    /// The deployment's secret.
+    /// The configured secret from which the encryption key is derived.
     pub secret: &'a Secret,
 }
 
@@ -118,7 +118,8 @@ impl BytesLock<'_> {
         Some([salt.as_slice(), &sealed.text].concat())
     }
 
-    /// Decrypts what [`Self::seal`] has returned. `None` if it belongs to something else or was changed.
+    /// Decrypts what [`Self::seal`] has returned. `None` if it was encrypted with another identity, purpose or
+    /// secret, or was tampered with.
     #[must_use]
     pub fn open(self, sealed_bytes: &[u8]) -> Option<Vec<u8>> {
         let (salt, text) = sealed_bytes.split_first_chunk()?;

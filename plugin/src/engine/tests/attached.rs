@@ -176,7 +176,7 @@ fn a_response_that_streams_through_unbuffered_is_stored_without_its_body() {
 }
 
 #[test]
-fn a_redirected_request_goes_on_as_another_stream_of_the_same_execution() {
+fn after_an_internal_redirect_the_same_execution_continues_on_a_new_http_stream() {
     let mut it = fixture();
     let (_, execution) = sent_on(&mut it);
     it.feed_all(vec![Input::Redirected { execution }, Input::Adopted { execution, stream: 99 }]);

@@ -1,4 +1,4 @@
-//! Group commit, and calls that fail for some or all of their operations.
+//! Tests of batching operations into calls to the server, and of calls that fail for some or all operations.
 
 use latchkey_core::operation::Verdict;
 use latchkey_core::wire::{Message, NOT_APPLIED_HEADER, encode_operation};
@@ -35,7 +35,7 @@ fn simultaneous_operations_are_batched_in_one_call() {
 }
 
 #[test]
-fn counts_of_unclaimed_requests_are_resent_to_the_server_until_a_call_succeeds() {
+fn counts_of_requests_without_a_key_or_a_claim_are_resent_to_the_server_until_a_call_succeeds() {
     let counted =
         |call: &super::fixture::StateCall| (call.gateway.unkeyed, call.gateway.state_failures);
     let mut it = Fixture::greeted();
@@ -169,7 +169,7 @@ fn a_call_to_the_server_carries_256_operations_at_most() {
 }
 
 #[test]
-fn a_call_stays_below_the_servers_cap_however_large_the_responses_are() {
+fn a_batch_stays_below_the_servers_size_limit_however_large_the_responses_are() {
     const LARGEST: usize = 3 * 1024 * 1024;
     let mut it = Fixture::greeted_with(|json| {
         json["rules"][0]["store"]["response_body_max_bytes"] = LARGEST.into();

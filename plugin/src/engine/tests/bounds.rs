@@ -1,4 +1,4 @@
-//! The memory in use is counted, bounded, and given back.
+//! Tests that the engine counts, limits and frees the memory of requests in flight.
 
 use latchkey_core::http::retry_after::RetryAfter;
 use latchkey_core::operation::Verdict;
@@ -24,7 +24,7 @@ fn bounded(bytes_max: u64) -> Fixture {
 }
 
 #[test]
-fn more_executions_than_allowed_are_rejected_before_they_claim() {
+fn requests_over_the_limit_of_concurrent_executions_are_rejected_before_they_claim_a_key() {
     let mut it = Fixture::greeted_with(|json| json["limits"]["executions_max"] = 2.into());
     let (running, _) = (it.running("k1"), it.running("k2"));
     let third = it.submit("k3");
@@ -56,7 +56,7 @@ fn a_request_over_the_memory_limit_is_rejected_before_it_claims_its_key() {
 }
 
 #[test]
-fn a_request_stops_counting_as_memory_once_it_is_sent() {
+fn a_request_stops_counting_towards_the_memory_limit_once_it_is_sent_upstream() {
     let mut it = bounded(1_000_000);
     let input = it.submission("k1", &[b'a'; 1000]);
     it.feed(input);
@@ -133,7 +133,7 @@ fn a_response_over_the_memory_limit_is_returned_at_once_and_stored_without_its_b
 }
 
 #[test]
-fn a_failure_over_the_memory_limit_is_returned_at_once_and_still_reported() {
+fn an_error_response_over_the_memory_limit_is_returned_at_once_and_reported_to_the_server() {
     let mut it = bounded(1_000);
     let running = it.running("k1");
     it.upstream(running.execution, answered(429, &[b'a'; 1_001]));

@@ -1,4 +1,5 @@
-//! A claim includes the digests for recognising redirects (`deliveries`) only when a server needs them.
+//! A claim includes `deliveries`, the digests that identify a request as following an HTTP redirect, only
+//! when the server needs them.
 
 use latchkey_core::operation::{Detour, Reply};
 use latchkey_core::wire::{encode_reply, state_v1 as wire};

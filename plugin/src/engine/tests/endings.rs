@@ -37,7 +37,7 @@ fn upstream_says(status: u16, outcome: &str) -> CallResult {
 }
 
 #[test]
-fn a_final_answer_is_stored_before_it_is_returned() {
+fn a_final_upstream_response_is_stored_before_the_client_gets_it() {
     let mut it = Fixture::greeted();
     let (running, call) = it.completing("k1");
     let FilterEvent::Complete { ticket, .. } = call.event() else { panic!("a completion") };
@@ -92,7 +92,7 @@ fn a_failure_of_the_upstream_is_passed_on_as_it_is() {
 }
 
 #[test]
-fn the_upstreams_outcome_header_decides_and_is_hidden_from_the_client() {
+fn the_upstreams_outcome_header_overrides_its_status_and_is_hidden_from_the_client() {
     let (kind, status, answer, _) = failure("hold", upstream_says(200, "retryable"));
     assert_eq!((kind, status), (FailKind::NotDone, Some(200)));
     assert_eq!((answer.status, answer.body.as_slice()), (200, &b"body"[..]));

@@ -18,7 +18,7 @@ fn values<'a>(call: &'a Call, name: &str) -> Vec<&'a str> {
 }
 
 #[test]
-fn the_request_goes_to_the_routes_cluster_with_our_headers_once() {
+fn the_request_goes_to_the_routes_cluster_with_one_copy_of_each_idempotency_header() {
     let mut it = Fixture::greeted();
     let derived_key = it.request("k1", b"").claim.candidates[0].derived_key.clone();
     let call = it.running("k1").call;
@@ -57,7 +57,7 @@ fn a_later_attempt_sends_its_own_attempt_number_and_fencing_token_upstream() {
 }
 
 #[test]
-fn a_claim_that_was_granted_to_another_request_sends_nothing() {
+fn nothing_is_sent_upstream_if_the_servers_reply_grants_another_requests_claim() {
     let mut it = Fixture::greeted();
     let stream = it.submit("k1");
     let mut claim = it.call();

@@ -40,7 +40,7 @@ fn has_body(call: &StateCall) -> bool {
 }
 
 #[test]
-fn if_a_large_response_never_reaches_the_server_its_status_is_encrypted_with_a_new_salt() {
+fn a_large_response_that_never_reaches_the_server_is_resent_with_no_body_and_a_new_salt() {
     let mut it = with_a_large_outcome();
     let calls = serve(&mut it, |call| !has_body(call));
     assert_eq!(calls.iter().filter(|call| has_body(call)).count(), 4);

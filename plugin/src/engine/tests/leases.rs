@@ -60,7 +60,7 @@ fn a_lease_renewal_carries_the_key_and_fencing_token_of_its_claim() {
 }
 
 #[test]
-fn a_lease_with_little_left_is_renewed_when_it_runs_out_at_the_latest() {
+fn a_lease_granted_with_little_time_left_is_renewed_no_later_than_its_expiry() {
     let mut it = Fixture::greeted();
     it.submit("k1");
     let claim = it.call();

@@ -58,7 +58,7 @@ fn an_idle_gateway_sends_a_heartbeat_every_ten_seconds() {
 }
 
 #[test]
-fn any_call_postpones_the_next_heartbeat() {
+fn any_call_to_the_server_postpones_the_gateways_next_heartbeat() {
     let mut it = Fixture::greeted();
     it.pass(HEARTBEAT / 2);
     let (_, completion) = it.completing("k1");
@@ -77,7 +77,7 @@ fn a_failed_heartbeat_keeps_the_estimate_of_the_stores_clock() {
 }
 
 #[test]
-fn another_services_200_does_not_count_as_reaching_a_server() {
+fn a_200_without_a_valid_latchkey_reply_does_not_count_as_reaching_the_server() {
     for body in ["", "OK", "{}"] {
         let mut it = Fixture::greeted();
         assert_eq!(it.engine.take_server_reached(), Some(true));

@@ -93,7 +93,7 @@ fn a_late_upstream_response_is_reported_only_after_the_server_acknowledges_the_t
 }
 
 #[test]
-fn failures_after_the_timeout_are_reported_as_late_but_the_metric_omits_unknown_outcomes() {
+fn failures_after_the_timeout_are_reported_but_the_late_answers_metric_omits_unknown_outcomes() {
     let broken = CallResult::Ended { status: None, headers: vec![], body: vec![] };
     for (answer, kind, counted) in [
         (answered(429, b""), FailKind::NotDone, 1),

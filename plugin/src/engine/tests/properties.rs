@@ -20,7 +20,7 @@ enum Step {
     Leave(u8),
     Overload,
     Drain,
-    /// Ends a call to the server, which may or may not be in flight.
+    /// A generated test step that delivers the result of a call to the server, even of a call not in flight.
     State(u8, StateSays),
     Upstream(u8, End),
 }

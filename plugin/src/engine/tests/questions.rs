@@ -57,8 +57,8 @@ fn next_claim(it: &mut Fixture) -> StateCall {
     (0..300).find_map(|_| tick(it)).expect("the leader claims again")
 }
 
-/// Runs a request whose claim is granted as attempt `sent` under `on_ambiguous`. Returns how it
-/// failed, and what its client gets.
+/// Runs a request as attempt number `sent`, with the policy `on_ambiguous` for unknown outcomes. Returns the
+/// kind of failure that is reported to the server, and the client's response.
 fn first_response(
     on_ambiguous: OnAmbiguous,
     sent: u32,
@@ -115,7 +115,7 @@ fn an_unknown_outcome_says_not_to_retry_if_the_server_holds_such_keys_for_an_ope
 }
 
 #[test]
-fn the_services_no_retry_header_is_overridden_if_it_will_be_asked_for_the_outcome() {
+fn the_upstreams_no_retry_header_is_overridden_if_the_server_will_query_the_outcome() {
     let mut answer = answered(500, b"oops");
     if let CallResult::Ended { headers, .. } = &mut answer {
         headers.push(("x-should-retry".to_owned(), b"false".to_vec()));
@@ -125,7 +125,7 @@ fn the_services_no_retry_header_is_overridden_if_it_will_be_asked_for_the_outcom
 }
 
 #[test]
-fn with_on_ambiguous_ask_the_services_409_to_a_second_attempt_is_retryable() {
+fn an_upstream_409_to_a_second_attempt_is_retryable_if_the_rule_queries_unknown_outcomes() {
     let (kind, _) = first_response(OnAmbiguous::Ask, 2, answered(409, b"locked"));
     assert_eq!(kind, FailKind::SendAgain);
 }
@@ -147,7 +147,7 @@ fn a_forwarded_request_with_an_unknown_outcome_tells_the_client_to_retry() {
 }
 
 #[test]
-fn a_retry_while_the_service_is_asked_for_the_outcome_gets_409_but_counts_as_no_conflict() {
+fn a_retry_while_the_service_is_asked_for_the_outcome_gets_409_but_skips_the_conflict_metric() {
     let mut it = asking_with(|_| {});
     let stream = retry(&mut it);
     let response = it.response(stream);
@@ -192,7 +192,7 @@ fn a_waiting_retry_gets_outcome_unknown_once_the_key_is_held_for_an_operator() {
 }
 
 #[test]
-fn a_retry_whose_wait_times_out_is_told_that_the_service_is_still_being_asked() {
+fn a_retry_whose_wait_times_out_is_told_that_the_service_is_still_being_asked_for_the_outcome() {
     let mut it = with_waiting();
     let stream = retry(&mut it);
     while it.waits(stream) {

@@ -130,7 +130,7 @@ fn a_client_waits_three_call_timeouts_for_its_outcome_to_be_stored() {
 }
 
 #[test]
-fn an_outcome_stored_just_in_time_is_not_returned_as_unstored() {
+fn a_response_stored_just_in_time_does_not_get_the_unstored_header() {
     let mut it = Fixture::greeted();
     let (running, completion) = it.completing("k1");
     it.end(&completion, connection_refused());

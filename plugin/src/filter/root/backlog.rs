@@ -6,11 +6,12 @@ use std::collections::VecDeque;
 use super::Running;
 use crate::engine::{CallResult, Command, Input};
 
-/// The most actions in one callback. Envoy runs them when the callback returns, each nested in the
-/// one before. About 300 responses overflow V8's stack, which ends the VM and every request in it.
+/// The most actions, such as responses or upstream calls, in one callback. Envoy runs them when the callback
+/// returns, each nested in the one before. About 300 responses overflow V8's stack, which ends the VM and
+/// every request in it.
 pub(super) const ACTS_PER_TURN: usize = 32;
 
-/// Queued commands, oldest first.
+/// The engine's commands that have yet to run, such as answering a client, oldest first.
 #[derive(Default)]
 pub(super) struct Backlog(VecDeque<Command>);
 
@@ -34,7 +35,7 @@ impl Backlog {
 }
 
 impl Running {
-    /// Runs up to `left` actions from the backlog. Returns the failures, for the engine.
+    /// Runs up to `left` queued commands, such as answering a client. Returns failures as inputs for the engine.
     pub(super) fn work_off(&mut self, left: &mut usize, now_us: u64) -> Vec<Input> {
         let mut rejected = Vec::new();
         while *left > 0

@@ -39,7 +39,8 @@ impl LongCalls {
         Self(Entry { root, ..Entry::default() })
     }
 
-    /// Whether `calls` differs so much from the published count that it must be published before the next tick.
+    /// Whether the number of upstream `calls` with an extended timeout has changed so much that it must be
+    /// published to the other workers before the next tick.
     pub(super) fn is_far_from(&self, calls: usize) -> bool {
         self.0.calls.abs_diff(calls as u64) >= STEP as u64
     }

@@ -36,7 +36,7 @@ use crate::metric::Metric;
 use crate::request::{self, value};
 use crate::responses::{BYPASSED, EXECUTED, HttpResponse, REPLAYED};
 
-/// The version, with the commit if the build names one: `0.2.0+0123456789ab`.
+/// The filter's version, with the Git commit if the build provides it: `0.2.0+0123456789ab`.
 const VERSION: &str = match option_env!("LATCHKEY_BUILD_VERSION") {
     Some(version) => version,
     None => env!("CARGO_PKG_VERSION"),
@@ -145,7 +145,7 @@ impl Root {
 
     /// Handles the inputs that HTTP streams have queued for the root context.
     pub fn woken(&mut self, queue: u32) {
-        // One callback empties the mailbox, however many messages wait.
+        // Discard all wake-up messages: this one callback handles every input that HTTP streams have queued.
         while self.host.dequeue(queue) {}
         if let Some(running) = &mut self.running {
             running.feed([]);
@@ -299,7 +299,7 @@ impl Running {
             Command::AnswerAll { mut streams, mut answer } => {
                 let stream = streams.pop()?;
                 self.answer(stream, &mut answer, None);
-                // Requeue the rest at the back, so that many duplicates do not delay another client's payment.
+                // Requeue the unanswered duplicates at the back, so that they do not delay another client's payment.
                 self.backlog.push(Command::AnswerAll { streams, answer });
                 None
             }
@@ -538,7 +538,7 @@ impl Running {
         self.feed(input);
     }
 
-    /// Handles the end of a call, and returns the input for the engine, if there is one.
+    /// Handles a finished call to the server or an upstream. Returns the resulting input for the engine, if any.
     fn ended(&mut self, (pending, answer): Ended) -> Option<Input> {
         match pending {
             Pending::State { batch } => Some(Input::StateAnswered { batch, answer }),

@@ -27,11 +27,12 @@ const OVERLOADED_HEADER: &str = "x-envoy-overloaded";
 /// The most gRPC streams to the server per worker. A worker rarely has more concurrent calls.
 const STREAMS_MAX: usize = 2;
 
-/// A stream's lifetime, so that load is rebalanced between servers. Envoy itself resets a stream when it drops the
-/// cached gRPC client, after 50 s (`grpc_async_client_manager_config.max_cached_entry_idle_duration`).
+/// The lifetime of a gRPC stream to a server, limited so that load is rebalanced between servers. Envoy itself
+/// resets a stream when it drops the cached gRPC client, after 50 s
+/// (`grpc_async_client_manager_config.max_cached_entry_idle_duration`).
 const LIFE_US: u64 = 30_000_000;
 
-/// A stream that was idle for this long gets a ping. Health checks take longer to find an unresponsive server.
+/// A gRPC stream is pinged after this idle time. Envoy's health checks find an unresponsive server more slowly.
 const IDLE_US: u64 = 1_000_000;
 
 /// The timeout for opening, closing or pinging a gRPC stream. No client request waits for these steps.
@@ -47,7 +48,7 @@ const DOUBLINGS_MAX: u32 = 8;
 /// The gRPC status for HTTP's 404 (`http-grpc-status-mapping.md` in the sources of gRPC).
 const UNIMPLEMENTED: u32 = 12;
 
-/// A call that has ended.
+/// The purpose and the result of a finished call to the server or an upstream.
 pub(super) type Ended = (Pending, CallResult);
 
 pub(super) struct StateStreams {
@@ -158,7 +159,7 @@ impl StateStreams {
             return None;
         }
         if matches!(phase, Phase::Opening) {
-            // The next tick sends the first ping.
+            // The gRPC stream has just opened, so make its first ping due at the next tick.
             stream.enter(Phase::Free, now_us, 0);
         } else {
             stream.enter(Phase::Free, now_us, IDLE_US);
@@ -192,7 +193,7 @@ impl StateStreams {
         stream.phase.ended(without_reply(None))
     }
 
-    /// Opens, checks and ends streams. Returns the calls that have timed out.
+    /// Opens, pings and closes gRPC streams to the server. Returns the calls that have timed out.
     pub(super) fn tick(
         &mut self,
         host: &dyn Host,
@@ -261,7 +262,7 @@ impl StateStreams {
         });
     }
 
-    /// Ends all streams that have no call, and opens no more.
+    /// Cancels all gRPC streams to the server that have no call in flight, and opens no more.
     pub(super) fn drain(&mut self, host: &dyn Host) {
         self.is_draining = true;
         for stream in self.open.extract_if(.., |it| !matches!(it.phase, Phase::Calling(_))) {
@@ -274,7 +275,7 @@ impl StateStreams {
         self.open.iter().any(|it| it.gets_calls(now_us))
     }
 
-    /// Whether no stream is open.
+    /// Whether no gRPC stream to the server is open.
     pub(super) const fn is_empty(&self) -> bool {
         self.open.is_empty()
     }
@@ -319,7 +320,7 @@ impl Phase {
 
 /// Converts a reply on a gRPC stream to the result that the call would have had over HTTP.
 fn as_http_reply(status: Option<u16>, body: Vec<u8>) -> CallResult {
-    // Without this header, the server's error about its store would be mistaken for a local reply of Envoy.
+    // Add the service time header, or the server's report of a store failure would look like Envoy's own error.
     let mut headers = vec![(SERVICE_TIME_HEADER.to_owned(), Vec::new())];
     // Mark a 401 as "not applied" too, so that the call is retried without waiting for its deadline: a new
     // connection may have a new TLS certificate.

@@ -101,7 +101,7 @@ impl Stream {
         )
     }
 
-    /// The first `size` bytes in Envoy's buffer. `None` if it does not hand all of them over.
+    /// The first `size` bytes of the buffered request body. `None` if Envoy returns fewer bytes.
     pub(super) fn body_start(&self, size: usize) -> Option<Vec<u8>> {
         let bytes =
             if size == 0 { Vec::new() } else { self.host.buffer(Buffer::RequestBody, size) };

@@ -19,8 +19,8 @@ impl Stream {
         }
     }
 
-    /// The rule and client under which the request is counted. This copies the headers from Envoy
-    /// again, so guarded requests use the client that they have already read instead.
+    /// The rule and client under which the statistics count the request. This copies the headers from Envoy
+    /// again, so guarded requests avoid it and reuse the client's name that is already known.
     pub(super) fn origin(&self, shared: &Shared) -> Origin {
         let rule = self.rule.and_then(|index| shared.config.rules.get(index));
         let client = rule.map(|rule| {
@@ -43,7 +43,7 @@ impl Stream {
         names.chain([ours::KEY]).any(|name| headers.first(name).is_some())
     }
 
-    /// The result of a guarded request whose stream has ended before the filter answered it.
+    /// The statistics label for a guarded request whose stream has ended before the filter answered it.
     pub(super) fn result_without_answer(&self) -> &'static str {
         let details = self.details();
         // Count an internal redirect as executed: the request has reached the service. Its next hop is not counted.

@@ -36,7 +36,7 @@ use crate::metric::Metric;
 use crate::request::{self, Admission, Attributes, BodySoFar, Decision, Headers, Plan};
 use crate::responses::{self, BYPASSED, HttpResponse, Reader};
 
-/// The state of a stream.
+/// How far the filter has processed one HTTP request and its response.
 enum StreamState {
     /// The request headers have not arrived.
     New,
@@ -60,7 +60,7 @@ enum StreamState {
     Streaming { sent: Sent, answer: Response, body: Option<Copied> },
     /// The filter pauses the response until the root context resumes or replaces it.
     ResponsePaused,
-    /// The client has a response. The status is set if this stream's context sent it, and not the root context.
+    /// The client has a response. Holds its status if this stream, and not the root context, sent the response.
     Answered(Option<u16>),
 }
 
@@ -73,7 +73,7 @@ struct Progress {
     is_whole: bool,
 }
 
-/// A response with its headers.
+/// The status, headers and body size of the response to a forwarded request.
 #[derive(Clone)]
 struct Response {
     status: Option<u16>,
@@ -81,7 +81,7 @@ struct Response {
     size: usize,
 }
 
-/// A request's context.
+/// The filter's Proxy-Wasm context for one HTTP request.
 pub struct Stream {
     id: u32,
     host: Rc<dyn Host>,
@@ -495,8 +495,8 @@ impl Stream {
         Turn::Continue
     }
 
-    /// Removes the headers that the route has added to a replay a second time. Only in attached
-    /// mode: a detached response is stored without the route's headers.
+    /// Removes the headers that the route has added to a replay a second time. Needed only if Envoy's router sends
+    /// the requests (attached mode), because only then does the stored response include the route's headers.
     fn mend_replay(&self, shared: &Shared) {
         if let Some(sent) = shared.take_replayed(self.id).filter(|_| self.is_attached) {
             reply::undo_doubling(self.host.as_ref(), &sent);

@@ -177,7 +177,7 @@ impl Stream {
             .and_then(|claim| reading.result(claim, &request, &shared.secrets));
         let Watched { mut observation, claim, .. } = request;
         reading.note_whether_it_ran(&mut observation);
-        // Until the report is sent, `ago_us` holds the time at which the request ended, on this VM's monotonic clock.
+        // Until it is sent, `observation.ago_us` holds the request's end time on this VM's monotonic clock, not an age.
         let ago_us = self.host.unix_us().saturating_sub(ended_at.0);
         observation.ago_us = self.host.now_us().saturating_sub(ago_us);
         if let Some((claim, result)) = claim.zip(result) {

@@ -113,7 +113,7 @@ fn a_rejected_key_is_not_repeated_in_the_answer() {
 }
 
 #[test]
-fn a_client_without_a_name_is_rejected_or_bypassed_as_the_rule_says() {
+fn a_request_from_an_unidentified_client_is_rejected_or_bypassed_as_the_rule_says() {
     let reject = config(&json!({"client": {"header": "X-Client"}}));
     let bypass = config(&json!({"client": {"header": "x-client", "missing": "bypass"}}));
     for nameless in [request(&[]), request(&[("x-client", b"")])] {
@@ -256,7 +256,7 @@ fn the_key_must_be_in_exactly_one_of_the_rules_key_headers() {
 const ROUTE: &str = "xds/route_metadata/filter_metadata/latchkey/rule";
 
 #[test]
-fn a_route_names_its_rule_and_the_path_does_not_matter_then() {
+fn a_rule_named_in_route_metadata_applies_to_any_path() {
     let config = config(&json!({"match": {"methods": ["POST"]}}));
     assert_eq!(admitted(&config, &request(&[])), PASSES, "no path matches");
     let named = Known(&[(ROUTE, b"payments")]);

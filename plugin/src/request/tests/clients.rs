@@ -10,7 +10,7 @@ fn client(rule: &Value, attributes: &dyn Attributes) -> String {
 }
 
 #[test]
-fn a_claim_of_a_verified_token_names_the_client() {
+fn a_verified_jwt_claim_identifies_the_client() {
     assert_eq!(client(&json!({"jwt_claim": "sub"}), &Known(&[(CLAIM, b"acme")])), "acme");
     let config = config(&json!({"client": {"jwt_claim": "sub", "jwt_payload": "other"}}));
     let elsewhere = admitted_with(&config, &request(&[]), &Known(&[(CLAIM, b"acme")]));
@@ -24,7 +24,7 @@ fn a_certificate_names_the_client() {
 }
 
 #[test]
-fn a_token_claim_that_is_not_text_is_always_rejected() {
+fn a_jwt_claim_that_is_not_text_is_always_rejected() {
     for missing in ["reject", "anonymous", "bypass"] {
         let config = config(&json!({"client": {"jwt_claim": "sub", "missing": missing}}));
         for claim in [&Known(&[(CLAIM, b"\0\0\0\0\0\0Y@")]), &Known(&[(CLAIM, b"a\nb")])] {

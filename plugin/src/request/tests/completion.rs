@@ -3,7 +3,7 @@
 
 use super::*;
 
-/// The request's fingerprint under the preferred secret.
+/// The request's fingerprint, keyed with the first of the gateway's secrets.
 fn fingerprint(config: &Config, headers: &Headers, body: &[u8]) -> [u8; 32] {
     complete(config, headers, body).claim.candidates[0].fingerprint.digest
 }
@@ -16,7 +16,7 @@ fn assert_all_differ(prints: &[[u8; 32]]) {
 }
 
 #[test]
-fn each_part_of_a_request_counts_in_its_fingerprint() {
+fn method_url_content_headers_and_body_each_change_the_fingerprint() {
     let mut config = config(&json!({}));
     config.rules[0].matches.methods.push("PATCH".to_owned());
     let of = |lines: &[(&str, &[u8])]| fingerprint(&config, &request(lines), b"pay 1");
@@ -240,7 +240,7 @@ fn with_endpoint_scope_the_same_key_on_another_path_is_a_different_key() {
 }
 
 #[test]
-fn a_key_in_the_body_is_read_when_the_body_is_here() {
+fn a_key_in_the_request_body_is_read_once_the_body_has_arrived() {
     let key = |required: bool| json!({"key": {"body": "idempotency_key", "required": required}});
     let complete = |required, body: &[u8]| {
         let config = config(&key(required));
@@ -259,12 +259,12 @@ fn a_key_in_the_body_is_read_when_the_body_is_here() {
 }
 
 #[test]
-fn keys_of_the_first_release_are_recognised_with_large_bodies_and_json() {
+fn fingerprints_stored_by_the_first_version_still_match_for_large_and_json_bodies() {
     use latchkey_core::key::identity::Identity;
     use latchkey_core::operation::{Event, FilterEvent, Reply, Verdict};
     use latchkey_core::transition::{Env, apply};
     let large = format!("\"{}\"", "a".repeat(20_000));
-    // These fingerprints are in the first release's format, computed by the code of commit ee00a7c.
+    // These fingerprints have the format of Latchkey's first version. The code of commit ee00a7c computed them.
     let stored = [
         (&*large, "raw", 1, "4ecc6105e7093e15d19bf0d5c1bd88459e5e6bb091765134ebfcb4b2d4935084"),
         (&*large, "json", 2, "1d20adf3894946dffc152e4c0a95a305f5b142f25e206f5376c5a1092262e9ab"),

@@ -1,4 +1,4 @@
-//! What a server stores of a request with a credential, and what an older server can read.
+//! Tests of what the server stores if a key or client name is a credential, and what an older server can read.
 
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Claim, Event, FilterEvent, Operation};
@@ -91,7 +91,7 @@ fn only_the_named_cookie_counts_in_a_fingerprint() {
 }
 
 #[test]
-fn newer_encodings_are_used_only_for_claims_that_0_5_0_would_misread() {
+fn newer_encodings_are_used_only_for_claims_that_version_0_5_0_would_misread() {
     for (fields, is_newer) in [
         (json!({ "outcomes": { "declined": [200] }, "once_per": "body:id" }), true),
         (json!({ "outcomes": { "not_done": [204] } }), true),

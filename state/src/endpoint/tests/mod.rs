@@ -29,7 +29,7 @@ mod streams;
 const NOW: StoreTime = StoreTime(1_000_000_000);
 const TOKEN: &str = "0123456789abcdef";
 
-/// An endpoint in front of a store with faults.
+/// A test fixture: the HTTP endpoint that filters call, backed by a store with injectable faults.
 struct Bench {
     endpoint: Endpoint,
     store: Arc<Faulty>,
@@ -108,7 +108,7 @@ async fn a_gateways_counts_of_requests_without_a_key_or_a_claim_are_capped() {
     let rows = read(&driver, Width::Minute, 0, u64::MAX).await.unwrap();
     let found: Vec<_> = rows.iter().map(|row| (row.what, row.n, row.rule.as_str())).collect();
     let most = 200_000_000;
-    // This gateway reports no results, so the server infers them.
+    // This gateway does not report which responses its clients got, so the server infers those statistics.
     let expected = [
         (Statistic::Unkeyed, 10, ""),
         (Statistic::StateFailures, most, ""),
@@ -276,7 +276,7 @@ async fn an_undecodable_operation_does_not_fail_its_batch() {
 }
 
 #[tokio::test]
-async fn an_invalid_body_is_rejected() {
+async fn a_batch_request_that_is_not_valid_protobuf_gets_400() {
     let bench = Bench::new().await;
     let (status, headers, body) = bench.send(request("not protobuf")).await;
     assert_eq!(status, StatusCode::BAD_REQUEST);
@@ -287,7 +287,7 @@ async fn an_invalid_body_is_rejected() {
 }
 
 #[tokio::test]
-async fn an_empty_batch_returns_the_time_and_lists_the_gateway() {
+async fn an_empty_batch_returns_the_stores_time_and_adds_its_sender_to_the_list_of_gateways() {
     let bench = Bench::new().await;
     assert_eq!(bench.answers(&[]).await, []);
     let list = bench.endpoint.gateways().list();
@@ -297,7 +297,7 @@ async fn an_empty_batch_returns_the_time_and_lists_the_gateway() {
 }
 
 #[tokio::test]
-async fn requests_are_bounded_in_bytes_and_in_operations() {
+async fn a_gateways_batch_request_with_too_many_bytes_or_operations_gets_413() {
     let bench = Bench::new().await;
     let (status, ..) = bench.send(request(vec![0; REQUEST_BYTES_MAX as usize + 1])).await;
     assert_eq!(status, StatusCode::PAYLOAD_TOO_LARGE);
@@ -477,7 +477,7 @@ async fn a_gateway_is_known_by_its_certificate() {
 }
 
 #[tokio::test]
-async fn replaced_tokens_take_effect_at_once() {
+async fn replacing_the_gateways_access_tokens_takes_effect_at_once() {
     let bench = Bench::new().await;
     assert_eq!(bench.send(request(batch(&[]))).await.0, StatusCode::OK);
     bench.endpoint.replace_tokens(Tokens::parse(TOKEN).unwrap());

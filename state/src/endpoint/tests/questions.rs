@@ -60,7 +60,7 @@ async fn clients_must_retry_later_while_the_service_is_asked_about_an_unknown_ou
 }
 
 #[tokio::test]
-async fn on_ambiguous_ask_behaves_as_hold_without_a_service_url_whose_answers_decide_keys() {
+async fn an_unknown_outcome_is_held_for_an_operator_if_no_service_url_is_configured_to_decide_it() {
     let other_namespace = "other/payments=http://127.0.0.1:9/questions";
     let servers = [
         server(&[], &[]).await,
@@ -90,7 +90,8 @@ async fn the_service_is_asked_about_an_earlier_unknown_outcome_once_its_url_is_c
 }
 
 #[tokio::test]
-async fn a_retry_while_the_service_is_asked_counts_as_blocked_but_not_as_a_rejection() {
+async fn a_retry_while_the_service_is_asked_for_the_outcome_is_counted_as_blocked_not_as_rejected()
+{
     let bench = server(&[ADDRESS], &[]).await;
     hold_key(&bench).await;
     reply_to(&bench, asking_claim(2)).await;

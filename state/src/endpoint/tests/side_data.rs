@@ -5,7 +5,7 @@ use crate::tables::dropped::Dropped;
 use crate::{Change, Collection, Kept, Name, Store as _, Value, Write};
 
 #[tokio::test]
-async fn metrics_count_claims_and_unknown_outcomes_without_statistics() {
+async fn metrics_count_claims_and_unknown_outcomes_even_if_stored_statistics_are_turned_off() {
     let bench = Bench::new().await;
     let endpoint = Endpoint::with(bench.driver.clone(), Tokens::none(), false);
     let bench = Bench { endpoint, ..bench };
@@ -31,7 +31,7 @@ async fn metrics_count_claims_and_unknown_outcomes_without_statistics() {
 }
 
 #[tokio::test]
-async fn client_reports_that_overflow_the_buffer_are_counted_as_dropped() {
+async fn per_client_statistics_that_overflow_the_write_buffer_are_counted_as_dropped() {
     let bench = Bench::new().await;
     let claim_of_client = |client: usize| {
         let mut operation = claim(1, 1);
@@ -67,7 +67,7 @@ async fn the_expiry_sweep_keeps_a_retry_budget_entry_that_a_newer_version_wrote(
 }
 
 #[tokio::test]
-async fn a_heartbeat_asks_the_store_only_after_a_failed_ping() {
+async fn a_gateways_heartbeat_queries_the_store_only_if_the_last_ping_of_the_store_failed() {
     let Bench { endpoint, store, driver } = Bench::new().await;
     let heartbeat = async || endpoint.router().oneshot(request(batch(&[]))).await.unwrap();
     endpoint.note_ping(Ok(driver.ping().await.unwrap()));

@@ -105,7 +105,7 @@ impl RedisStore {
             .into_iter()
             .map(|(id, text)| migration::token(&id, text))
             .collect::<Result<_, _>>()?;
-        // Do not revive old tokens in a store that is already used with the current format.
+        // Do not revive operators' old access tokens in a store that is already used with the current format.
         self.keep(tokens, writes && !self.is_in_use().await?).await?;
         self.keep(vec![migration.stamp()], writes).await?;
         Ok(migration.keys)
@@ -125,7 +125,7 @@ impl RedisStore {
         keys.dedup();
         let hashes: Vec<record::Fields> = self.script(HASHES, &keys, "").await?;
         let mut entries = Vec::new();
-        // An empty hash has expired since the scan.
+        // Skip empty Redis hashes: their keys have expired since the scan.
         for (key, fields) in keys.iter().zip(hashes).filter(|(_, it)| !it.is_empty()) {
             entries.extend(match key.split_once(":r:") {
                 Some((_, identity)) => migration.record(identity, record::read(&fields))?,

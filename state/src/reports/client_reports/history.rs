@@ -178,7 +178,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_clients_with_rejections_are_kept_for_months() {
+    fn a_clients_history_is_kept_for_months_only_if_it_has_rejected_requests() {
         let days = |history: &Histories| history.until(StoreTime(0)).0 / DAY_US;
         let mut history = Histories::default();
         assert_eq!(days(&history), 3);

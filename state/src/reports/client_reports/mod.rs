@@ -36,7 +36,7 @@ impl ClientReports {
         }
     }
 
-    /// Adds the errors in a gateway's `report`.
+    /// Adds the error counts in a gateway's `report` to each client's daily request outcomes.
     pub(crate) fn note_results(&self, now: StoreTime, report: &Report) {
         let Report { namespace, counts, .. } = report;
         for count in counts.iter().filter(|count| count.result.is_error() && count.client != OTHERS)

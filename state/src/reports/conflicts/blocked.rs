@@ -1,4 +1,4 @@
-//! The requests with one key that were rejected. They show whether its client still waits.
+//! Counts each key's rejected requests. The counts show whether the key's client is still retrying.
 
 use latchkey_core::time::StoreTime;
 use serde::{Deserialize, Serialize};

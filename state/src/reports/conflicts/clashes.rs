@@ -34,7 +34,7 @@ pub struct Clash {
     pub label: String,
     /// How often another request with the key was running.
     pub conflicts: u64,
-    /// How often the key belonged to another request.
+    /// How often a request was rejected because it reused the key of a different request.
     pub mismatches: u64,
     /// How often the key's request may have run twice.
     pub duplicates: u64,
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn the_key_that_is_rejected_most_comes_first() {
+    fn the_list_of_key_conflicts_starts_with_the_most_rejected_key() {
         let mut clashes = Clashes::default();
         [1, 2, 2].into_iter().for_each(|number| clashes.add(identity(number), conflict(10)));
         let found: Vec<_> = clashes.list().into_iter().map(|(it, n)| (it, n.conflicts)).collect();
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_list_evicts_the_oldest_key_unless_it_may_have_run_twice() {
+    fn a_full_list_of_key_conflicts_evicts_the_oldest_key_unless_it_may_have_run_twice() {
         let mut clashes = Clashes::default();
         clashes.add(identity(0), Clash { duplicates: 1, ..Clash::default() });
         (1..=512).for_each(|number| clashes.add(identity(number), conflict(number.into())));
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn old_rejections_expire() {
+    fn old_entries_expire_from_the_list_of_key_conflicts() {
         let mut clashes = Clashes::default();
         clashes.add(identity(1), conflict(10));
         for (now, left) in [(10 + KEPT_US, 1), (11 + KEPT_US, 0)] {

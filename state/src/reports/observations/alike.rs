@@ -14,8 +14,8 @@ use crate::allowances::Share;
 use crate::tables::{RowChange, Table};
 use crate::{Collection, Driver, Kept, Name, StoreError};
 
-/// Compares each request that ran with the latest request of the same content. Skips failed requests, after which a
-/// client is right to use a new key.
+/// Finds likely retries in observe mode, by comparing each request that ran with the latest request of the same
+/// content. Skips failed requests, after which a client is right to use a new key.
 pub(super) async fn note(
     driver: &Driver,
     tally: &Tally<'_>,

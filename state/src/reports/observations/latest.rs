@@ -16,9 +16,9 @@ const KEPT_US: u64 = Width::Minute.kept_s() * SECOND_US;
 /// The most findings of observe mode in one list: a few screens of them. A full list evicts its oldest finding.
 pub const LISTED_MAX: usize = 512;
 
-/// An entry of a [`LatestList`].
+/// A finding of observe mode that can be kept in a [`LatestList`].
 pub(super) trait ListEntry: Clone + Serialize + DeserializeOwned {
-    /// The list's [`Mergeable::KIND`].
+    /// The tag that keeps this type of list apart from other values in the store. See [`Mergeable::KIND`].
     const KIND: &str;
 
     /// When this finding of observe mode was last reported, in µs.
@@ -27,7 +27,7 @@ pub(super) trait ListEntry: Clone + Serialize + DeserializeOwned {
     /// Combines this finding of observe mode with a `later` occurrence of the same finding.
     fn merged_with(self, later: Self) -> Self;
 
-    /// Whether a full list evicts this entry even before older entries.
+    /// Whether a full list of observe mode findings evicts this finding even before older ones.
     fn is_low_priority(&self) -> bool {
         false
     }

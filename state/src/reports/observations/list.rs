@@ -14,17 +14,17 @@ use crate::statistics::Statistic;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum What {
-    /// The request ran twice. The rule would have prevented that.
+    /// The request ran twice in observe mode. Enforcing the rule would have prevented that.
     Prevented,
-    /// The request ran twice. The rule would have allowed that.
+    /// The request ran twice in observe mode. Enforcing the rule would have allowed that too.
     Allowed,
-    /// The rule would have refused the request, or replayed an error.
+    /// In enforce mode, the rule would have refused the request, or replayed an error.
     Blocked,
     /// The request has a new key or none, and looks like a retry.
     Alike,
     /// The request's key belongs to a different request.
     KeyReused,
-    /// The rule would have rejected the request for another reason.
+    /// In enforce mode, the rule would have rejected the request, for a reason that no other variant covers.
     Rejected,
 }
 
@@ -33,7 +33,7 @@ pub enum What {
 pub struct Listed {
     /// What the rule would have done if it were enforced.
     pub what: What,
-    /// The namespace.
+    /// The namespace of the gateway that reported the request.
     pub namespace: String,
     /// The rule.
     pub rule: String,
@@ -41,17 +41,17 @@ pub struct Listed {
     pub client: String,
     /// Method and path.
     pub request: String,
-    /// The id of the last request with this finding.
+    /// The id of the last request with this finding of observe mode.
     pub request_id: String,
     /// The id of the other run of this request. Empty if there is none.
     pub other_request_id: String,
     /// The access log's reason for the rejection, or why observe mode cannot predict the result.
     pub rejected: String,
-    /// Whether Envoy's own retries ran the request twice. This is no variant of [`What`], because older servers
-    /// could then not read the list.
+    /// Whether Envoy's own retries ran the request twice. This is not a variant of [`What`], because older servers
+    /// could then not parse the stored findings of observe mode.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub resent: bool,
-    /// How often this finding occurred.
+    /// How often this finding of observe mode occurred.
     pub count: u64,
     /// How much to subtract from `count`, because a gateway's later report has corrected observe mode's prediction.
     #[serde(default)]
@@ -60,7 +60,7 @@ pub struct Listed {
     /// have run, or if that is unknown.
     #[serde(default)]
     pub code: String,
-    /// When this finding last occurred, in µs.
+    /// When this finding of observe mode last occurred, in µs.
     pub last_at_us: u64,
 }
 

@@ -11,7 +11,7 @@ use super::latest::{LatestList, ListEntry};
 /// An order that was paid more than once.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListedOrder {
-    /// The namespace.
+    /// The namespace of the order's keys.
     pub namespace: String,
     /// The rule of the payment that was reported last.
     pub rule: String,

@@ -24,7 +24,8 @@ use crate::tables::buffered::Buffered;
 /// The name of the list of requests whose result observe mode cannot predict. Older servers do not read it.
 pub(super) const CANNOT_TELL: &[u8] = b"cannot tell";
 
-/// The most duplicates of a rule in observe mode that a server lists in a day. No retry budget limits clients there.
+/// The most duplicates of a rule in observe mode that a server lists for operators in a day. Retry budgets do
+/// not limit clients in observe mode.
 const DAILY_DUPLICATES_MAX: u32 = 10_000;
 
 /// The buffered findings and the quotas of observe mode, which a server keeps between gateways' reports.
@@ -151,7 +152,7 @@ impl Tally<'_> {
             .extend([What::Allowed, What::Prevented].map(|what| (execution, what.statistic())));
     }
 
-    /// Lists a finding of observe mode, and counts it in these `statistics`.
+    /// Adds a finding of observe mode to the list for operators, and counts it in these `statistics`.
     pub(super) fn add(&self, name: &[u8], listed: Listed, statistics: &[Statistic]) {
         for statistic in statistics {
             self.statistics.add(

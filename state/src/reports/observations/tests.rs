@@ -132,7 +132,8 @@ async fn observe_mode_lists_an_order_once_with_all_payments_from_concurrent_repo
 }
 
 #[tokio::test(start_paused = true)]
-async fn after_an_unknown_outcome_observe_mode_counts_a_payment_as_blocked_the_next_as_duplicate() {
+async fn observe_mode_counts_two_payments_after_an_orders_unknown_outcome_as_blocked_then_duplicate()
+ {
     let mut unknown = Observation { status: 0, ago_us: 1, ..payment(1) };
     unknown.order.as_mut().unwrap().set_result(OrderResult::Unknown);
     let found = findings(unknown, vec![payment(2), payment(3)]).await;

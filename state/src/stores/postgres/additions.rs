@@ -28,7 +28,8 @@ impl Request for SwapAndAdd {
         let adding = async { self.additions.as_ref()?.run(client).await.ok() };
         // The client sends requests in the order in which their futures are first polled.
         let (swapped, added) = join(self.swap.run(client), adding).await;
-        // After an error, report the extra entries as skipped. The caller then writes them separately.
+        // If inserting the batch's extra store entries failed, report them as skipped. The caller then writes
+        // them separately.
         let added = added.unwrap_or_default();
         let versions: Vec<_> = added.iter().filter_map(|row| row.get(0)?.parse().ok()).collect();
         Ok(swapped?.into_iter().map(|row| (row, versions.clone())).collect())

@@ -14,9 +14,9 @@ const COUNTER_ROWS: u8 = 64;
 /// The writes in flight, sorted by name.
 pub(super) struct Batch(Vec<Sent>);
 
-/// One write in flight. A missing entry has version 0.
+/// One write that was sent to Postgres. Version 0 stands for a row that does not exist.
 struct Sent {
-    /// The index among the caller's writes.
+    /// This write's index in the caller's batch, before sorting.
     place: usize,
     deadline: i64,
     expected: i64,
@@ -89,8 +89,8 @@ impl Batch {
                     let version = Version(version.cast_unsigned());
                     (began, Swapped::Changed(content.map(|bytes| Value { version, bytes })))
                 } else if sent.new == sent.expected {
-                    // Report the start time: a mere comparison holds no lock, so the entry may have
-                    // changed before `ended`.
+                    // Report the batch's start time: a write that only compares versions holds no lock, so the
+                    // row may have changed before the batch ended.
                     (began, Swapped::Done)
                 } else {
                     (ended, Swapped::Done)

@@ -244,7 +244,7 @@ impl Inventory for PostgresStore {
     }
 }
 
-/// A row that begins with a name, a version and a value.
+/// Parses a Postgres row whose first columns are a store entry's name, version and value.
 fn named(row: &Row) -> Result<(Name, Value), StoreError> {
     let name = row.get::<_, &[u8]>(0).try_into();
     let name = name.map_err(|_| StoreError::Unreadable("its name is too short".into()))?;

@@ -163,7 +163,7 @@ impl Primary {
 async fn is_lasting(client: &Client, error: &Error) -> bool {
     let code = error.code().map_or("", |code| code.code());
     let passes = PASSING_ERROR_CLASSES.iter().any(|class| code.starts_with(class));
-    // Check that other queries work. With `serializable` as the default isolation level, a standby rejects every query,
-    // but only until its promotion.
+    // Treat the error as permanent only if other queries work. With `serializable` as the default isolation level,
+    // a standby rejects every query, but only until its promotion.
     !passes && client.query_typed_one("SELECT 1", &[]).await.is_ok()
 }

@@ -56,7 +56,7 @@ pub(super) fn script(
     ))
 }
 
-/// The answers to `reads`, in their order, from the `rows` of their script.
+/// Parses the `rows` that Postgres returned for `reads` into one result per read, in the same order.
 pub(super) fn answers(
     reads: &[Write],
     rows: &[SimpleQueryRow],

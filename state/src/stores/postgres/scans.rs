@@ -18,14 +18,15 @@ use super::pool::Weight;
 use super::request::Statement;
 use crate::{Collection, StoreError};
 
-/// For how long a kind of scan counts as slow. Lists have pages, so one quick scan proves nothing.
+/// How long a kind of Postgres scan is treated as slow after a slow run. One quick run does not reset this,
+/// because it may be just one page of a long listing.
 const SLOW_REMEMBERED: Duration = Duration::from_secs(300);
 
 /// How often a slow expiry scan restarts from the beginning, instead of skipping the range that it has deleted.
 /// Restoring a backup can add entries in that range.
 const EXPIRY_RESTART_INTERVAL: Duration = Duration::from_secs(60);
 
-/// A kind of scan.
+/// A kind of Postgres statement that scans many rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Scan {
     List(Collection),

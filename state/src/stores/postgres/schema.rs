@@ -35,7 +35,8 @@ pub(super) async fn prepare(client: &Client, schema: &str) -> Result<(), StoreEr
     }
 }
 
-/// Names the statement that grants what this user lacks. It needs no superuser, since managed services have none.
+/// Builds an error that shows the `GRANT` statement for the privileges that the Postgres user lacks. The
+/// statement needs no superuser, since managed services have none.
 async fn missing_rights(client: &Client, schema: &str, why: &str) -> StoreError {
     let select = format!(
         "SELECT CASE

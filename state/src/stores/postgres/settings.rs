@@ -35,7 +35,7 @@ pub(super) struct Settings {
     pub(super) schema: String,
     /// How many connections there are at most.
     pub(super) connections: usize,
-    /// How long a request may take.
+    /// How long a request to Postgres may take.
     pub(super) timeout: TimeLimit,
     pub(super) risks: Risks,
 }

@@ -193,7 +193,8 @@ impl Masters {
         if self.0.settings.topology == Topology::Cluster {
             match master.until(self.deadline(), locate::in_cluster(&master, group)).await? {
                 Some(address) => master = self.server(address).await?,
-                // A sharding proxy serves all slots. Accept only a single host: several could be separate stores.
+                // Without `CLUSTER SLOTS`, assume a sharding proxy that serves all hash slots. Accept that only if
+                // the URL has a single host: several could be separate stores.
                 None if self.0.settings.hosts == [master.address().clone()] => hides_nodes = true,
                 None => return Err(unnamed_nodes(master.address())),
             }

@@ -214,7 +214,7 @@ impl Store for RedisStore {
             page.extend(
                 Self::entries(if is_bulk { &self.bulk } else { &self.masters }, &keys).await?,
             );
-            // A page is only short if it is the last one.
+            // Return fewer than `limit` entries only if Redis has no more: callers take a short page for the last.
             if keys.len() < wanted || page.len() == limit {
                 return Ok(page);
             }

@@ -21,7 +21,8 @@ pub(super) async fn check(server: &Connection, settings: &Settings) -> Result<()
     let info = answer.ok().and_then(|info| redis::from_redis_value::<String>(info).ok());
     let (info, address) = (info.unwrap_or_default(), server.address());
     let policy = field(&info, "maxmemory_policy");
-    // Redis shows this field only with `min-replicas-to-write` and `min-replicas-max-lag`.
+    // `INFO` shows `min_slaves_good_slaves` only if `min-replicas-to-write` and `min-replicas-max-lag` are set.
+    // Without them, a master that is cut off from its replicas keeps accepting writes.
     let is_unfenced = matches!(settings.topology, Topology::Sentinel(_))
         && field(&info, "min_slaves_good_slaves").is_none();
     let risks = [

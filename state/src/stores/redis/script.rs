@@ -75,7 +75,7 @@ impl Call {
         Self::new(Collection::Records, checks.iter())
     }
 
-    /// Runs the script once.
+    /// Runs the Lua script in Redis, at most once.
     pub(super) async fn run(&self, redis: &Connection) -> RedisResult<Reply> {
         let answer = redis.send(&self.command("EVALSHA", SCRIPT.get_hash())).await;
         let unknown = ErrorKind::Server(ServerErrorKind::NoScript);

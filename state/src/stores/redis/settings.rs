@@ -24,7 +24,7 @@ pub(super) struct Settings {
     encrypted: bool,
     /// How long a request may take.
     pub(super) timeout: TimeLimit,
-    /// Whether the URL states that Redis evicts no keys. That counts only if Redis does not show its policy.
+    /// Whether the URL states that Redis evicts no keys. Used only if Redis hides its `maxmemory-policy`.
     pub(super) states_policy: bool,
     /// The risks found in the configuration of each Redis server.
     pub(super) risks: Risks,

@@ -205,7 +205,7 @@ impl Store for SqliteStore {
         names: Vec<Name>,
     ) -> Result<Vec<(Name, Value)>, StoreError> {
         let look_up = move |connection: &Connection| {
-            // One transaction takes the file's lock once for all names.
+            // Use one transaction, so that all lookups together lock the SQLite file only once.
             let transaction = connection.unchecked_transaction()?;
             let mut select = transaction.prepare_cached(
                 "SELECT version, value FROM entries WHERE collection = ?1 AND name = ?2",

@@ -60,7 +60,8 @@ impl Trust {
         if was_closed || is_open {
             return Self::hold(store, note).ok();
         }
-        // Empty the stale `-checked` file. A process that starts now could mistake our lock for a running server's.
+        // Empty the `-checked` file, whose proof of an integrity check is stale. Otherwise a process that starts
+        // now could mistake our lock on it for a running server's, and trust that proof.
         if holders == Holders::OnlyThisProcess && text != DOUBTED_TEXT {
             let _emptied = note.set_len(0);
         }

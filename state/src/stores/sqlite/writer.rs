@@ -116,7 +116,7 @@ impl Writer {
 
 impl Drop for Writer {
     fn drop(&mut self) {
-        // The thread ends with the last sender. What was accepted is written first.
+        // Dropping the last sender stops the writer thread, once it has finished the queued jobs.
         drop(self.jobs.take());
         if let Some(thread) = self.thread.take()
             && thread.join().is_err()

@@ -67,7 +67,7 @@ async fn a_postgres_crash_under_load_loses_no_acknowledged_write() {
 }
 
 #[tokio::test]
-async fn a_full_server_is_an_error_and_a_lost_connection_is_replaced() {
+async fn reaching_the_postgres_connection_limit_is_an_error_and_a_lost_connection_is_replaced() {
     SHARED.run("CREATE ROLE crowded LOGIN SUPERUSER").await;
     let url = SHARED.url("crowded", &new_schema());
     let store = connect(&url).await.unwrap();

@@ -17,7 +17,7 @@ fn assert_unfit<T: std::fmt::Debug>(result: Result<T, StoreError>, expected: &st
 }
 
 #[tokio::test]
-async fn unusable_urls_are_errors() {
+async fn unusable_postgres_urls_are_errors() {
     let cases = [
         ("postgres:///db", "name hosts"),
         ("postgres://host?host=/run", "name hosts"),

@@ -50,7 +50,7 @@ async fn expired_entries_are_deleted_even_if_that_takes_longer_than_the_request_
     let options = new_schema().replace("60000", "1000");
     let store = connect(&SHARED.url("postgres", &options)).await.unwrap();
     let schema = schema_in(&options);
-    // A scan that times out can still delete an entry, so insert many.
+    // An expiry scan that times out can still delete a row, so insert enough expired rows for the retries.
     let expired = format!(
         "INSERT INTO {schema}.entries (version, until, collection, name, value)
          SELECT 1, number, 0, sha256(int4send(number)), '' FROM generate_series(1, 100) AS number"

@@ -165,7 +165,7 @@ const SETUPS: [(&str, &str, &str, Connects); 25] = [
     ("self-signed and expired", "localhost", "sslmode=verify-ca&sslrootcert=CA", Connects::Neither),
     ("expired", "127.0.0.1", "sslmode=verify-ca&sslrootcert=CA", Connects::Neither),
     ("of another authority", "127.0.0.1", "sslmode=verify-ca&sslrootcert=CA", Connects::Neither),
-    // These modes of psql check no name, or nothing at all, or go on without TLS.
+    // In these SSL modes, psql skips the host name check, skips all certificate checks, or goes on without TLS.
     ("Cloud SQL", "127.0.0.1", "sslmode=require&sslrootcert=CA", Connects::OnlyPsql),
     ("address", "127.0.0.1", "sslmode=require", Connects::OnlyPsql),
     ("address", "127.0.0.1", "", Connects::OnlyPsql),

@@ -101,7 +101,7 @@ async fn writes_resume_after_a_sentinel_failover_and_none_lands_late() {
 }
 
 #[tokio::test]
-async fn sentinels_that_name_an_old_master_do_not_count() {
+async fn redis_sentinels_that_report_an_outdated_master_are_ignored() {
     let (old, new) = (RedisServer::start(&[]).await, RedisServer::start(&[]).await);
     let (behind, mut latest) =
         (RedisServer::sentinel(&old).await, RedisServer::sentinel(&new).await);
@@ -143,7 +143,7 @@ async fn a_store_replica_is_not_used_for_requests() {
     let refused = connect(&replica.url("")).await;
     assert!(matches!(&refused, Err(error) if error.is_temporary()), "{refused:?}");
 
-    // The connection stays, and the server becomes a replica.
+    // Demote the Redis master to a replica while the store's connection to it stays open.
     let port = replica.port.to_string();
     let () = replica.ask(redis::cmd("REPLICAOF").arg("NO").arg("ONE")).await;
     let () = master.ask(redis::cmd("REPLICAOF").arg("127.0.0.1").arg(port)).await;

@@ -175,7 +175,7 @@ async fn a_unix_socket_url_can_select_a_redis_database() {
 }
 
 #[tokio::test]
-async fn too_many_clients_is_not_reported_as_a_wrong_login() {
+async fn the_redis_error_for_too_many_clients_is_not_reported_as_an_authentication_failure() {
     let server = RedisServer::start(&[]).await;
     let mut only = redis::Client::open(server.url("")).unwrap().get_connection().unwrap();
     for setting in [["maxclients", "1"], ["requirepass", "right"]] {

@@ -68,7 +68,7 @@ async fn proxy(authority: &Authority, redis: u16) -> u16 {
 }
 
 #[tokio::test]
-async fn private_authorities_and_client_certificates_work() {
+async fn tls_to_redis_works_with_a_private_ca_and_a_client_certificate() {
     let server = RedisServer::start(&[]).await;
     let (ours, other) = (authority(), authority());
     let port = proxy(&ours, server.port).await;
@@ -117,7 +117,8 @@ async fn private_authorities_and_client_certificates_work() {
 }
 
 #[tokio::test]
-async fn a_node_that_a_cluster_announces_may_show_the_certificate_of_the_urls_host() {
+async fn a_discovered_redis_cluster_node_may_present_the_certificate_of_the_host_in_the_store_url()
+{
     let (server, authority) = (start_whole_cluster("CLUSTER").await, authority());
     let port = proxy(&authority, server.port).await;
     server.set("cluster-announce-port", &port.to_string()).await;

@@ -53,7 +53,7 @@ pub(super) fn matches(rule: &Field<'_>, raw: raw::Match, prefixes: Option<Vec<St
     Match { methods: raw.methods, hosts, paths, ignore_case: raw.ignore_case, when }
 }
 
-/// Each of the rule's paths must have every `path:NAME` that the rule reads.
+/// Checks that each of the rule's paths captures every path parameter (`path:NAME`) that the rule reads.
 pub(super) fn has_path_parts(field: &Field<'_>, rule: &Rule) {
     let key = if rule.key.is_session { "one_at_a_time" } else { "key.parts" };
     let of_previous = rule

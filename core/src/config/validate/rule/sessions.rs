@@ -24,7 +24,8 @@ pub(super) fn part(rule: &Field<'_>, raw: &raw::Rule) -> Option<Part> {
         ("on_ambiguous", raw.on_ambiguous != OnAmbiguous::Hold),
         ("stranger_keys_max", raw.stranger_keys_max.is_some()),
         ("responses.errors", raw.responses.errors == ErrorFormat::Events),
-        // With `at_once`, the next purchase could arrive before the response is stored, and get the previous receipt.
+        // `at_once` responds before storing the response. The customer's next purchase could arrive in
+        // between, be treated as a duplicate, and get the previous purchase's response.
         ("store.answer", raw.store.answer == AnswerWhen::AtOnce),
     ];
     for (name, _) in unwanted.into_iter().filter(|(_, is_set)| *is_set) {

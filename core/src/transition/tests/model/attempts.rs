@@ -18,7 +18,7 @@ const LONG_AGO: StoreTime = StoreTime(0);
 /// gets one this high within the clock's first tick.
 const UNUSED_FENCES: u64 = 100;
 
-/// The attempt of each execution, if the record has an entry for it.
+/// The record's list of attempts in the model checker's compact form, with one optional attempt per execution.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct PackedAttempts([Option<PackedAttempt>; EXECUTIONS]);
 

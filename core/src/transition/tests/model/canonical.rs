@@ -33,7 +33,8 @@ impl Config {
 // === impl World ===
 
 impl World {
-    /// Makes the state canonical: drops data that no later step reads, and renumbers fences and revisions by rank.
+    /// Makes the model checker's state canonical: drops data that no later step reads, and renumbers fencing tokens
+    /// and revisions by rank.
     pub(super) fn simplify(&mut self, config: &Config) {
         let old = config.oldest_write();
         for (execution, messages) in self.executions.iter_mut().zip(&mut self.messages) {

@@ -1,4 +1,4 @@
-//! An execution: its gateway's view, and the ground truth.
+//! An execution in the model checker: what its gateway knows, and what has really happened.
 
 use super::message::Operation;
 use super::question::Effect;
@@ -56,7 +56,8 @@ pub(super) enum End {
 pub(super) struct Facts {
     /// The upstream may have executed the request.
     pub(super) ran: bool,
-    /// The execution may have run under the current record, so no other request may use the key, even after a release.
+    /// The execution may have run since the key's record was created, so no different request may use the key, even
+    /// after an operator's release.
     pub(super) binds: bool,
     /// The request ran again as the `reexecute` policy allows, before any claim had the `hold` policy, which blocks
     /// retries.
@@ -68,8 +69,8 @@ pub(super) struct Facts {
     /// The request may run again without a violation, because an operator has decided its key, or its record is
     /// gone.
     pub(super) excused: bool,
-    /// The execution may run without a claim: an operator forced a decision while it ran, the store
-    /// lost its record, or an earlier execution's success completed the record.
+    /// Running without a claim is not a violation for this execution: an operator forced a decision while it ran,
+    /// the store lost its record, or an earlier execution's success completed the record.
     pub(super) forced: bool,
     /// An operator has treated the execution as without effect, although it has had one or still could.
     pub(super) misjudged: bool,

@@ -30,11 +30,11 @@ pub(super) enum Stage {
     Sent,
     /// A server has computed the new record, and its write is on the way to the store.
     Writing(Write),
-    /// The write took effect, and its answer was lost.
+    /// The write took effect, but the store's reply was lost.
     Done,
 }
 
-/// A conditional write.
+/// A compare-and-swap write of the record, on its way to the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(super) struct Write {
     pub(super) expected: Expected,

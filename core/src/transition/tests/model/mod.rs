@@ -124,7 +124,7 @@ struct Config {
     restarts: bool,
     /// How many messages the network repeats.
     copies: u8,
-    /// How often the store is unreachable.
+    /// How many store outages the scenario allows.
     outages: u8,
     /// How many executions time out, and keep waiting for the service's late response.
     timeouts: u8,
@@ -134,7 +134,7 @@ struct Config {
     acts: u8,
     /// How many times the record may expire.
     retentions: u8,
-    /// How often the store loses the record.
+    /// How many times the store may lose the record in the scenario.
     losses: u8,
     /// Whether a refused execution may claim again.
     claims_again: bool,

@@ -26,7 +26,8 @@ enum Violation {
     Stuck,
 }
 
-/// The storage names that a gateway has for the key, its preferred one first, each with its content once read.
+/// A simulated gateway: the storage names under which it looks for the key, the preferred name first. Each name
+/// is paired with the value stored there, once the gateway has read that value.
 type Gateway = Vec<(u8, Option<Held>)>;
 type Held = Option<Stored>;
 
@@ -160,7 +161,7 @@ fn gateways_with_the_old_and_the_new_configuration_never_both_run_a_request() {
 }
 
 #[test]
-fn without_a_pointer_under_the_keys_old_name_a_request_runs_twice() {
+fn without_a_pointer_under_the_keys_old_storage_name_a_request_runs_twice() {
     assert_eq!(
         search(&[&[1, 0], &[0]], Some(Safeguard::NamesAreMarked)),
         Err(Violation::RunsTwice)

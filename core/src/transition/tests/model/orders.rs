@@ -273,7 +273,7 @@ const SAME_CARD: Requests = [("a", 1), ("b", 1), ("b", 1)];
 const WITHOUT_KEYS: Requests = [("", 1), ("", 2), ("", 1)];
 
 #[test]
-fn two_keys_pay_an_order_once_in_every_order_of_events() {
+fn two_keys_pay_an_order_at_most_once_in_every_interleaving_of_events() {
     for (requests, policy) in
         [(ANOTHER_CARD, HOLD), (SAME_CARD, ASK), (WITHOUT_KEYS, HOLD), (ANOTHER_CARD, REEXECUTE)]
     {
@@ -293,7 +293,7 @@ fn after_an_operators_wrong_decision_a_reported_success_still_blocks_further_pay
 }
 
 #[test]
-fn without_the_rule_of_one_payment_try_at_a_time_a_paid_order_runs_again() {
+fn a_paid_order_runs_again_unless_its_keys_run_one_at_a_time() {
     let without = Some(Safeguard::OneTryAtATime);
     let setting =
         Setting { requests: ANOTHER_CARD, policy: HOLD, decisions_are_true: true, without };

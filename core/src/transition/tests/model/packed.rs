@@ -31,7 +31,7 @@ pub(super) struct Packed {
     pub(super) attempts: PackedAttempts,
     /// Whether the key counts as `Declined`, given all its attempts.
     pub(super) is_declined: bool,
-    /// Ticks since the last transition.
+    /// Ticks since the record's last state transition.
     pub(super) age: i8,
     pub(super) state: PackedState,
     /// The record's retention is over, and it was not dropped yet.

@@ -50,7 +50,7 @@ pub(super) enum Effect {
     /// The request is on its way, or the service works on it. It can commit long after its gateway has given up.
     Pending,
     Committed,
-    /// The service has declined the whole key, so no attempt commits any more.
+    /// The service has declined the payment for all of the key's attempts, so none can take effect any more.
     KeyDeclined,
 }
 

@@ -49,9 +49,9 @@ pub(super) enum ServerSafeguard {
     WritesAreShortLived,
     /// An operator's write, like a gateway's, expires soon after the server has computed it.
     OperatorsWritesToo,
-    /// A server that just started treats every lease as live for one whole lease.
+    /// For one lease duration after it starts, a server treats no lease as expired.
     StartsWithLiveLeases,
-    /// Counters are updated atomically with the write.
+    /// The store's counters are updated atomically with the write of the record.
     CountsWithTheWrite,
     /// Only an explicit "not done" lets a retry run. "Not found" does not.
     OnlyNotDoneReleases,
@@ -59,10 +59,10 @@ pub(super) enum ServerSafeguard {
     AnswersCountForTheirFence,
 }
 
-/// What stores promise.
+/// The safety guarantees that every store must provide.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum StoreSafeguard {
-    /// The store never reuses a version number for an entry, even after a delete.
+    /// The store never reuses a version number for a key's record, even after a delete.
     UniqueVersions,
     /// A write cannot take effect after its deadline, `void_after`.
     VoidWritesFail,

@@ -107,7 +107,7 @@ impl World {
         }
     }
 
-    /// Whether nothing is under way, and no gateway has anything left to do.
+    /// Whether the store is up, no message or write is in flight, and no gateway has anything left to do.
     pub(super) fn is_quiet(&self) -> bool {
         self.down.is_none()
             && self.acting.is_none()

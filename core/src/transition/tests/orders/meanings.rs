@@ -145,7 +145,7 @@ fn only_an_attempt_that_did_nothing_frees_its_key_for_another_request() {
 }
 
 #[test]
-fn an_error_after_a_retry_redirect_or_receipt_does_not_prove_that_nothing_ran() {
+fn an_error_after_an_envoy_retry_a_redirect_or_a_payment_receipt_does_not_rule_out_an_effect() {
     let plain =
         UpstreamResponse { correction: Some(AddressCorrection::TrailingSlash), ..<_>::default() };
     let (retried, redirected) = (
@@ -189,7 +189,7 @@ fn the_key_status_that_a_client_gets_is_202_for_any_pending_result() {
 }
 
 #[test]
-fn an_order_stays_held_if_the_services_done_answer_contains_a_redirect() {
+fn an_order_stays_blocked_if_the_service_reports_a_redirect_as_the_attempts_result() {
     let (mut store, ticket) = first_try(ASK);
     store.gets(&ticket, "500");
     let (execution, status, kind) = (ticket.execution, 302, FinalKind::Redirected);
@@ -208,7 +208,7 @@ fn an_order_stays_held_if_the_services_done_answer_contains_a_redirect() {
 }
 
 #[test]
-fn a_late_302_that_may_lead_to_a_receipt_holds_a_released_order_again() {
+fn a_302_that_arrives_after_a_release_blocks_the_order_again_because_it_may_have_paid() {
     let (mut store, first) = first_try(HOLD);
     store.gets(&first, "504");
     store.release(false);
@@ -251,7 +251,7 @@ fn order_results_stored_by_the_previous_version_are_classified_when_read() {
 }
 
 #[test]
-fn an_unclear_error_cannot_resolve_an_order_but_from_an_operator_it_declines_a_plain_key() {
+fn an_operator_resolving_with_an_ambiguous_error_declines_a_key_but_is_refused_for_an_order() {
     use FinalKind::{Declined, Redirected, Refused, Succeeded, Unclear};
     let (order, key) = (answered(409), crate::transition::tests::fixture::completed().0);
     for (kind, is_answer, of_order, of_key) in [

@@ -92,7 +92,7 @@ fn a_declined_key_keeps_its_decline_after_another_key_has_paid() {
 }
 
 #[test]
-fn a_key_that_has_waited_for_another_runs_after_that_ones_failure() {
+fn a_key_that_waited_for_another_key_of_its_order_runs_after_the_other_key_fails() {
     for status in [402, 429] {
         let (mut store, first) = first_try(HOLD);
         if status == 402 {
@@ -105,7 +105,7 @@ fn a_key_that_has_waited_for_another_runs_after_that_ones_failure() {
 }
 
 #[test]
-fn an_unclear_result_holds_the_order_and_is_still_replayed_to_its_key() {
+fn an_ambiguous_response_blocks_the_orders_other_keys_and_is_replayed_to_its_own_key() {
     for status in [409, 424, 500] {
         let mut store = answered(status);
         assert_eq!((store.state(), store.counts.holds), ("held", 1), "{status}");
@@ -119,7 +119,7 @@ fn an_unclear_result_holds_the_order_and_is_still_replayed_to_its_key() {
 }
 
 #[test]
-fn the_service_is_asked_about_an_unclear_result() {
+fn the_service_is_asked_whether_an_order_was_paid_after_an_ambiguous_response() {
     let (mut store, ticket) = first_try(ASK);
     store.answer(&ticket, 409);
     assert_eq!(
@@ -144,7 +144,7 @@ fn a_retryable_key_that_may_have_paid_blocks_the_orders_other_keys_but_not_its_o
 }
 
 #[test]
-fn a_redirect_keeps_the_order_for_the_request_that_follows_it() {
+fn a_redirect_reserves_the_order_for_the_request_that_follows_the_redirect() {
     for key in ["a", ""] {
         let mut store = Store::new();
         let ticket = store.runs(order_claim(1, key, 1, HOLD));
@@ -220,7 +220,7 @@ fn backoff_grows_with_an_orders_declines_but_never_blocks_it_for_good() {
 }
 
 #[test]
-fn backoff_keeps_an_order_below_its_limit_of_payment_tries_for_the_longest_retention() {
+fn backoff_keeps_an_order_below_its_key_limit_even_over_the_longest_retention() {
     let total_us: u64 = (0..TRIES_MAX).map(crate::transition::order::pause_us).sum();
     assert!(total_us > crate::bounds::TTL_MAX_S * SECOND);
 }
@@ -294,7 +294,7 @@ fn reopening_makes_an_order_payable_again_and_repeating_it_never_undoes_a_newer_
 
 #[test]
 fn a_late_call_to_reopen_an_order_never_undoes_a_newer_attempt_with_the_same_upstream_key() {
-    // Without keys, a request with another card has the same derived key too.
+    // Requests for one order that have no idempotency key send the same key upstream, even with different cards.
     for (key, card) in [("a", 1), ("", 1), ("", 2)] {
         let mut store = Store::new();
         let first = store.runs(order_claim(1, key, 1, HOLD));
@@ -347,7 +347,7 @@ fn a_key_from_observe_mode_is_checked_against_its_paid_order_before_it_runs_agai
 }
 
 #[test]
-fn a_retryable_status_that_can_hide_a_success_lets_only_its_own_key_run() {
+fn a_retryable_status_that_can_hide_a_success_allows_a_retry_but_blocks_the_orders_other_keys() {
     for (status, lets_other_key_run) in [(429, true), (500, false), (503, false)] {
         let (mut store, first) = first_try(HOLD);
         let fail = Fail { status: Some(status), ..failure(&first, FailKind::of_retryable(status)) };
@@ -454,7 +454,7 @@ fn an_older_server_cannot_decode_the_operations_or_records_of_orders() {
 }
 
 #[test]
-fn a_clients_key_encrypts_its_response_except_in_an_order() {
+fn the_idempotency_key_is_used_to_encrypt_the_stored_response_except_for_orders() {
     assert_eq!(super::fixture::claim(1, HOLD).subject.lock_key(), "k1");
     assert_eq!(order_claim(1, "a", 1, HOLD).subject.lock_key(), "");
 }

@@ -1,4 +1,4 @@
-//! Which storage name has an order's record while a rule change gives the order an old and a new name.
+//! Where an order's record is stored while a rule change gives the order an old and a new storage name.
 
 use super::*;
 use crate::transition::names::{Home, locate, reserve, reserve_for_stranger};
@@ -16,7 +16,7 @@ fn home(under_new: &Stored, under_old: &Stored) -> Home {
 }
 
 #[test]
-fn an_order_stored_under_two_names_uses_the_possibly_paid_record_not_the_declined_one() {
+fn an_order_with_two_storage_names_uses_the_possibly_paid_record_not_the_declined_one() {
     let [declined, held] =
         [402, 409].map(|status| Stored::Record(answered(status).record.unwrap()));
     assert_eq!(home(&declined, &held), Home::Previous(0));
@@ -54,7 +54,7 @@ fn nothing_runs_under_a_storage_name_that_points_to_another_unless_the_pointer_i
 }
 
 #[test]
-fn the_pointer_under_an_unauthenticated_keys_old_name_is_rewritten_after_a_second() {
+fn the_pointer_under_an_unauthenticated_keys_old_storage_name_is_rewritten_after_a_second() {
     let mark = reserve_for_stranger(None, NEW, TTL, START).map(Stored::Mark);
     assert!(reserve_for_stranger(mark.as_ref(), NEW, TTL, START.plus(SECOND + 1)).is_some());
 }

@@ -53,7 +53,7 @@ impl Store {
 }
 
 #[test]
-fn an_order_from_observe_mode_blocks_keys_like_an_enforced_one_but_is_not_held_until_then() {
+fn an_order_from_observe_mode_blocks_keys_in_enforce_mode_but_needs_no_operator_before_that() {
     for (answers, expected) in HISTORIES {
         for is_reversed in [false, true] {
             let (mut store, mut reports) = (Store::new(), claims(answers));
@@ -100,7 +100,7 @@ fn a_key_in_observe_mode_keeps_the_response_closest_to_a_success() {
 }
 
 #[test]
-fn a_retry_in_observe_mode_is_classified_by_its_result_and_what_enforcing_would_answer() {
+fn a_retry_in_observe_mode_is_classified_by_its_result_and_what_enforce_mode_would_answer() {
     let unknown = Some("idempotency-outcome-unknown");
     for (policy, first, second, code, finding) in [
         (HOLD, "201", "201", Some("replay"), Some(Finding::Prevented)),
@@ -198,7 +198,7 @@ fn a_success_from_observe_mode_becomes_unknown_when_the_rules_outcomes_setting_c
 }
 
 #[test]
-fn a_payment_in_observe_mode_also_counts_for_an_order_that_was_enforced_before() {
+fn a_payment_in_observe_mode_marks_an_order_paid_even_if_it_was_created_in_enforce_mode() {
     for key in ["a", "b"] {
         for answer in ["402", "429", "500", "302"] {
             let (mut store, ticket) = first_try(HOLD);
@@ -228,7 +228,7 @@ fn an_order_stays_small_and_keeps_its_payment_however_many_requests_are_observed
 }
 
 #[test]
-fn an_attempt_in_observe_mode_counts_towards_the_limit_if_unknown_but_not_if_it_did_nothing() {
+fn in_observe_mode_an_unknown_outcome_counts_towards_the_attempt_limit_but_a_429_does_not() {
     for (answer, attempt, sent) in [("429", 1, 1), ("419", 2, 1), ("500", 2, 2)] {
         let mut store = Store::new();
         store.observes(run(key_claim(1, REEXECUTE), answer));
@@ -386,7 +386,7 @@ fn observe_mode_reports_which_retry_budgets_a_retry_would_have_used() {
 }
 
 #[test]
-fn a_late_report_in_observe_mode_corrects_the_forecast_for_the_following_request() {
+fn a_request_observed_out_of_order_corrects_what_enforce_mode_would_answer_to_the_next_one() {
     let mut store = Store::new();
     let before = store.observes(run(key_claim(2, HOLD), "201")).remove(0).forecast;
     let news = store.observes(run(key_claim(1, HOLD), "201"));
@@ -409,7 +409,7 @@ fn in_observe_mode_a_409_after_an_attempt_that_may_still_run_is_not_a_final_resu
 }
 
 #[test]
-fn a_login_session_in_observe_mode_keeps_the_request_that_ends_last() {
+fn a_login_sessions_record_in_observe_mode_keeps_the_latest_end_time_of_its_requests() {
     let of = |number| Claim {
         subject: Subject { is_session: true, ..subject() },
         ..key_claim(number, HOLD)

@@ -91,7 +91,7 @@ fn a_key_that_succeeds_again_after_data_loss_has_run_twice_however_many_attempts
 }
 
 #[test]
-fn a_result_restored_from_a_backup_ends_the_hold_that_losing_the_result_caused() {
+fn restoring_a_lost_result_from_a_backup_unblocks_its_key() {
     let (mut store, first) = live(HOLD);
     let mut before_loss = store.clone();
     before_loss.complete(&first);

@@ -32,7 +32,7 @@ fn an_orders_second_card_needs_no_backoff_even_if_the_clock_has_gone_back() {
 }
 
 #[test]
-fn a_held_order_lists_its_unclear_answer_as_an_unknown_attempt() {
+fn an_order_blocked_by_an_ambiguous_response_lists_that_attempts_outcome_as_unknown() {
     let order = answered(409).record.unwrap();
     let attempts: Vec<_> =
         order.attempts.iter().map(|attempt| (attempt.fate, attempt.status, attempt.call)).collect();
@@ -40,7 +40,7 @@ fn a_held_order_lists_its_unclear_answer_as_an_unknown_attempt() {
 }
 
 #[test]
-fn a_retryable_key_still_shows_as_waiting_for_a_retry_while_its_order_is_held() {
+fn a_retryable_key_shows_as_waiting_for_a_retry_while_its_order_is_held_for_an_operator() {
     let (mut store, first) = first_try(HOLD);
     store.fail(&first, FailKind::SendAgain);
     store.refuses(order_claim(2, "b", 2, HOLD));
@@ -50,7 +50,7 @@ fn a_retryable_key_still_shows_as_waiting_for_a_retry_while_its_order_is_held() 
 }
 
 #[test]
-fn an_earlier_decline_keeps_a_response_of_up_to_64_kib() {
+fn an_order_keeps_the_response_of_an_earlier_declined_key_only_up_to_64_kib() {
     for (bytes, is_kept) in [(64 * 1024, true), (64 * 1024 + 1, false)] {
         let (mut store, ticket) = first_try(HOLD);
         let outcome = Sealed {
@@ -69,7 +69,7 @@ fn an_earlier_decline_keeps_a_response_of_up_to_64_kib() {
 }
 
 #[test]
-fn an_order_drops_its_oldest_declines_at_the_limit_of_payment_tries() {
+fn an_order_at_its_key_limit_drops_its_oldest_declined_keys() {
     let (mut store, ticket) = first_try(HOLD);
     let mut declined = answered(402).record.unwrap();
     (declined.execution, declined.fence) =
@@ -107,7 +107,7 @@ fn a_late_outcome_of_an_orders_earlier_key_is_recorded_and_raises_the_orders_rev
 }
 
 #[test]
-fn a_release_lets_the_key_with_the_unclear_result_run_again() {
+fn releasing_an_order_lets_the_key_that_got_an_ambiguous_response_run_again() {
     let mut store = answered(409);
     store.release(false);
     store.runs(order_claim(2, "a", 1, HOLD));

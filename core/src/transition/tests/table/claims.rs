@@ -10,7 +10,7 @@ fn in_progress(age_us: u64, lease_left_us: u64) -> Reply {
 }
 
 #[test]
-fn an_unseen_key_is_claimed_as_attempt_1_with_the_clock_as_its_fence() {
+fn a_new_key_is_claimed_as_attempt_1_with_the_current_time_as_its_fencing_token() {
     let mut store = Store::new();
     let claimed = granted(store.claim(claim(1, REEXECUTE)));
     assert_eq!(claimed.fence, Fence(START.0 + 1));
@@ -79,7 +79,7 @@ fn a_lost_lease_is_taken_over_under_reexecute_and_counts_as_a_suspected_duplicat
 }
 
 #[test]
-fn a_key_with_a_lost_lease_is_held_under_the_hold_policy() {
+fn a_key_whose_lease_expired_is_held_for_an_operator_under_the_hold_policy() {
     let (mut store, ticket) = held_by_lost_lease();
     assert_eq!(store.the_record().state, State::Held { last_status: None, lost_lease: true });
     assert_eq!(store.owner(), (execution(1), ticket.fence), "the owner may still come back");
@@ -110,7 +110,7 @@ fn an_execution_that_ended_never_executes_again() {
 }
 
 #[test]
-fn an_early_retry_gets_the_time_to_wait() {
+fn a_retry_before_its_retry_after_is_told_how_long_to_wait() {
     let (mut store, ticket) = live(REEXECUTE);
     let fail = crate::operation::Fail {
         retry_after_us: 5 * SECOND,

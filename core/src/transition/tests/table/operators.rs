@@ -51,7 +51,7 @@ fn releasing_or_resolving_a_running_execution_needs_force() {
 }
 
 #[test]
-fn a_lost_lease_is_released_or_resolved_without_force() {
+fn an_operator_can_release_or_resolve_a_key_with_an_expired_lease_without_force() {
     for policy in [REEXECUTE, HOLD] {
         let (mut store, _) = lost(policy);
         let mut other = store.clone();
@@ -105,7 +105,7 @@ fn releasing_a_retryable_key_clears_its_retry_after_and_its_attempt_count() {
 }
 
 #[test]
-fn an_exhausted_key_executes_again_once_released() {
+fn a_key_at_its_attempt_limit_executes_again_once_an_operator_releases_it() {
     let mut store = Store::new();
     let mut once = claim(1, REEXECUTE);
     once.terms.attempts_max = 1;
@@ -130,7 +130,7 @@ fn a_release_that_is_repeated_says_so_and_changes_nothing() {
 }
 
 #[test]
-fn a_retryable_or_held_key_is_resolved() {
+fn an_operator_can_resolve_a_key_that_is_retryable_or_blocked_by_an_unknown_outcome() {
     for (mut store, _) in [retryable(REEXECUTE), held(), held_by_lost_lease()] {
         assert_eq!(store.resolve(false), OperatorReply::Resolved);
         assert!(is_resolved(&store));
@@ -139,7 +139,7 @@ fn a_retryable_or_held_key_is_resolved() {
 }
 
 #[test]
-fn a_held_key_is_released() {
+fn an_operator_can_release_a_key_blocked_by_an_unknown_outcome() {
     for (mut store, _) in [held(), held_by_lost_lease()] {
         assert_eq!(store.release(false), OperatorReply::Released);
         assert!(is_released(&store));
@@ -174,7 +174,7 @@ fn a_key_that_has_just_changed_cannot_be_deleted_yet() {
 }
 
 #[test]
-fn a_completed_record_erases_the_clients_key() {
+fn a_completed_record_no_longer_contains_the_plaintext_idempotency_key() {
     let (mut resolved, _) = held();
     assert_eq!(resolved.the_record().subject.key, "k1", "an operator has to decide");
     assert_eq!(resolved.resolve(false), OperatorReply::Resolved);

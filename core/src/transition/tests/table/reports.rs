@@ -30,7 +30,7 @@ fn completed_by(store: &Store) -> (&Sealed, CompletedBy) {
     (outcome, *by)
 }
 
-// --- Renew ---
+// --- Renew: an execution extends its lease ---
 
 #[test]
 fn renewing_a_record_that_the_store_lost_restores_it() {
@@ -73,7 +73,7 @@ fn a_replaced_execution_cannot_renew() {
 }
 
 #[test]
-fn a_report_with_the_owners_execution_id_but_another_fence_is_rejected() {
+fn an_operation_with_the_owners_execution_id_but_another_fencing_token_is_rejected() {
     let (mut store, mut first) = live(REEXECUTE);
     first.fence.0 -= 1;
     assert_eq!(store.renew(&first), running(&store));
@@ -95,7 +95,7 @@ fn an_ended_execution_cannot_renew_its_lease() {
 }
 
 #[test]
-fn the_owner_of_a_key_held_for_its_lost_lease_comes_back_by_renewing() {
+fn the_owner_resumes_a_key_blocked_by_its_expired_lease_by_renewing_the_lease() {
     let (mut store, first) = held_by_lost_lease();
     let seen = store.seen();
     assert_eq!(store.renew(&first), Reply::Renewed { lease_left_us: LEASE });
@@ -105,13 +105,13 @@ fn the_owner_of_a_key_held_for_its_lost_lease_comes_back_by_renewing() {
 }
 
 #[test]
-fn only_the_owner_can_resume_a_held_key_by_renewing_its_lost_lease() {
+fn only_the_owners_renewal_resumes_a_key_blocked_by_an_expired_lease() {
     let (mut store, mut other) = held_by_lost_lease();
     other.execution = execution(2);
     assert_eq!(store.renew(&other), Reply::Fenced(Verdict::Held { last_status: None }));
 }
 
-// --- Complete ---
+// --- Complete: an execution reports its final outcome ---
 
 #[test]
 fn completing_a_record_that_the_store_lost_restores_it() {
@@ -133,7 +133,7 @@ fn the_owner_completes_its_key_whether_its_lease_is_live_or_lost() {
 }
 
 #[test]
-fn a_replaced_executions_decline_is_fenced_and_counts_no_second_suspected_duplicate() {
+fn a_decline_from_a_superseded_execution_is_rejected_and_adds_no_second_suspected_duplicate() {
     let (mut store, first, second) = taken_over();
     assert_eq!(store.counts.suspected_duplicates, 1, "by the take-over");
     assert_eq!(store.answer(&first, 402), running(&store));
@@ -168,7 +168,7 @@ fn a_repeated_completion_keeps_the_outcome_that_was_stored_first() {
 }
 
 #[test]
-fn a_success_after_a_resolve_gets_the_operators_outcome() {
+fn an_execution_that_succeeds_after_an_operator_resolved_its_key_gets_the_operators_outcome() {
     let (mut store, first) = held();
     store.resolve(false);
     assert_eq!(store.complete(&first), Reply::Fenced(replay(99)));
@@ -200,10 +200,10 @@ fn a_late_success_of_an_earlier_execution_is_stored_and_counts_as_one_suspected_
     }
 }
 
-// --- Fail ---
+// --- Fail: an execution reports that it has no final outcome ---
 
 #[test]
-fn failing_where_there_is_no_record_is_answered_gone() {
+fn a_failure_report_for_a_missing_record_gets_the_reply_gone() {
     let (mut store, first) = live(REEXECUTE);
     store.lose();
     for kind in EVERY_KIND {
@@ -233,7 +233,7 @@ fn an_owner_whose_upstream_did_nothing_makes_the_key_retryable_even_after_a_lost
 }
 
 #[test]
-fn an_execution_that_was_never_sent_does_not_count_as_sent() {
+fn an_execution_that_was_never_sent_upstream_does_not_count_towards_the_attempt_limit() {
     for (mut store, first) in [live(HOLD), lost(REEXECUTE)] {
         assert_eq!(store.fail(&first, FailKind::NeverSent), Reply::Reported);
         assert_eq!(store.fail(&first, FailKind::NeverSent), Reply::Reported);
@@ -255,7 +255,7 @@ fn an_unknown_outcome_is_retried_under_reexecute_and_the_retry_is_a_suspected_du
 }
 
 #[test]
-fn a_key_with_an_unknown_outcome_is_held_under_the_hold_policy() {
+fn a_key_with_an_unknown_outcome_is_held_for_an_operator_under_the_hold_policy() {
     for (mut store, first) in [live(HOLD), lost(HOLD)] {
         let fail = Fail { status: Some(504), ..failure(&first, FailKind::Ambiguous) };
         assert_eq!(store.filter(FilterEvent::Fail(fail)), Reply::Reported);
@@ -268,7 +268,7 @@ fn a_key_with_an_unknown_outcome_is_held_under_the_hold_policy() {
 }
 
 #[test]
-fn a_replaced_execution_cannot_fail_the_running_one() {
+fn a_superseded_executions_failure_report_does_not_affect_the_running_execution() {
     for kind in EVERY_KIND {
         let (mut store, first, _) = taken_over();
         assert_eq!(store.fail(&first, kind), running(&store));
@@ -288,7 +288,7 @@ fn a_failure_does_not_undo_a_completion() {
 }
 
 #[test]
-fn a_repeated_failure_is_ok_and_changes_nothing() {
+fn a_repeated_failure_report_is_acknowledged_and_changes_nothing() {
     for kind in EVERY_KIND {
         for policy in [REEXECUTE, HOLD] {
             let (mut store, first) = live(policy);
@@ -301,7 +301,7 @@ fn a_repeated_failure_is_ok_and_changes_nothing() {
 }
 
 #[test]
-fn a_failure_of_an_earlier_execution_is_fenced_in_retryable_and_held() {
+fn an_earlier_executions_failure_is_rejected_if_the_key_is_retryable_or_held_for_an_operator() {
     for end in [FailKind::NotDone, FailKind::Ambiguous] {
         let (mut store, first) = retryable(HOLD);
         let second = store.claimed(2, HOLD);
@@ -324,7 +324,7 @@ fn a_failure_of_an_earlier_execution_is_fenced_in_retryable_and_held() {
 }
 
 #[test]
-fn a_key_held_for_its_lost_lease_is_retryable_once_its_owner_says_that_nothing_was_done() {
+fn a_key_blocked_by_an_expired_lease_is_retryable_once_its_owner_reports_no_effect() {
     for kind in [FailKind::NeverSent, FailKind::NotDone] {
         let (mut store, first) = held_by_lost_lease();
         assert_eq!(store.fail(&first, kind), Reply::Reported);
@@ -335,7 +335,7 @@ fn a_key_held_for_its_lost_lease_is_retryable_once_its_owner_says_that_nothing_w
 }
 
 #[test]
-fn a_key_held_for_its_lost_lease_stays_held_when_its_owner_reports_an_unknown_outcome() {
+fn a_key_blocked_by_an_expired_lease_stays_blocked_when_its_owner_reports_an_unknown_outcome() {
     let (mut store, first) = held_by_lost_lease();
     assert_eq!(store.fail(&first, FailKind::Ambiguous), Reply::Reported);
     assert_eq!(store.state(), "held");
@@ -343,7 +343,7 @@ fn a_key_held_for_its_lost_lease_stays_held_when_its_owner_reports_an_unknown_ou
 }
 
 #[test]
-fn a_late_failure_does_not_free_a_key_that_its_owner_reported_as_unknown() {
+fn a_second_failure_report_does_not_unblock_a_key_whose_owner_reported_an_unknown_outcome() {
     for kind in EVERY_KIND {
         let (mut store, first) = held();
         assert_eq!(store.fail(&first, kind), Reply::Reported);
@@ -353,7 +353,7 @@ fn a_late_failure_does_not_free_a_key_that_its_owner_reported_as_unknown() {
 }
 
 #[test]
-fn a_failure_without_a_fence_is_accepted_only_as_never_sent() {
+fn a_failure_report_needs_a_fencing_token_unless_the_request_was_never_sent() {
     let (mut store, _) = live(HOLD);
     for kind in [FailKind::NotDone, FailKind::Ambiguous] {
         let fail = Fail { kind, ..unheard(1) };

@@ -2,7 +2,7 @@
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::transition::tests::model) enum Violation {
-    /// A claim stays although its gateway lives and has nothing left to report.
+    /// A key stays claimed although the claim's gateway is alive and has nothing left to report.
     OrphanedClaim,
     /// An execution is forwarded without a live claim.
     ConcurrentExecution,
@@ -10,7 +10,7 @@ pub(in crate::transition::tests::model) enum Violation {
     TwoOutcomes,
     /// A later claim, or a later request to the upstream, does not have a higher fencing token.
     FenceFalls,
-    /// A success is executed again although its gateway knew it and could have stored it.
+    /// A request that has succeeded runs again, although its gateway knew of the success and could have stored it.
     KnownSuccessRepeated,
     /// A key's retries stay blocked although no request was ever sent upstream.
     HeldNeverRan,
@@ -27,9 +27,9 @@ pub(in crate::transition::tests::model) enum Violation {
     /// A key is claimed again although an earlier execution may have run, and the `hold` policy should block
     /// retries.
     HoldBroken,
-    /// A completed record changed, other than by a success after a failure, a delete or the end of its retention.
+    /// A completed record changed. Only deletion, expiry, or a success that replaces a failure may change it.
     CompletedChanged,
-    /// A response was returned to another request.
+    /// One request's response was returned to a different request.
     ForeignResponse,
     /// More or fewer suspected duplicates were counted than there are.
     Miscounted,

@@ -8,7 +8,7 @@ const DECLINING: Config = Config { decline: Some(402), ..EXACT };
 const REFUSING: Config = Config { decline: Some(422), ..EXACT };
 
 #[test]
-fn a_paid_key_is_never_declined_among_retries_and_late_answers() {
+fn a_paid_key_is_never_reported_as_declined_despite_retries_and_responses_after_timeouts() {
     holds(DECLINING);
     holds(Config { timeouts: 1, ..REFUSING });
     holds(Config { executions: REEXECUTE_3, in_turn: true, ..REFUSING });

@@ -4,7 +4,7 @@ use super::super::safeguards::GatewaySafeguard;
 use super::*;
 
 #[test]
-fn two_operations_in_flight_can_orphan_a_claim() {
+fn two_concurrent_server_calls_from_one_execution_can_orphan_its_claim() {
     needs(GatewaySafeguard::OneInFlight, EXACT, Violation::OrphanedClaim);
 }
 
@@ -14,7 +14,7 @@ fn forwarding_after_the_lease_allows_concurrent_executions() {
 }
 
 #[test]
-fn renewing_an_expired_claim_can_lower_the_fence() {
+fn renewing_an_expired_claim_can_lower_the_fencing_token() {
     let config = Config { acts: 1, ..EXACT };
     needs(GatewaySafeguard::ExpiredClaimsClaimAgain, config, Violation::FenceFalls);
 }
@@ -25,17 +25,17 @@ fn forwarding_before_the_claim_is_acknowledged_allows_concurrent_executions() {
 }
 
 #[test]
-fn a_fenced_execution_must_return_the_stored_outcome() {
+fn an_execution_with_a_stale_fencing_token_must_return_the_stored_outcome() {
     needs(GatewaySafeguard::FencedReturnsRecord, EXACT, Violation::TwoOutcomes);
 }
 
 #[test]
-fn not_reporting_an_unsent_request_orphans_its_claim() {
+fn a_claim_is_orphaned_unless_the_gateway_reports_that_it_never_sent_the_request() {
     needs(GatewaySafeguard::NeverSentIsReported, EXACT, Violation::OrphanedClaim);
 }
 
 #[test]
-fn not_reporting_never_sent_after_an_already_used_claim_holds_a_key_that_never_ran() {
+fn a_key_that_never_ran_gets_stuck_unless_an_execution_refused_a_second_claim_reports_back() {
     let config = Config { executions: HOLD_2, ..EXACT };
     needs(GatewaySafeguard::SpentIsReported, config, Violation::HeldNeverRan);
 }

@@ -16,8 +16,8 @@ fn a_repeated_claim_after_data_loss_can_leave_a_key_claimed_without_an_owner() {
     finds(Config { losses: 1, copies: 1, ..EXACT }, Violation::OrphanedClaim);
 }
 
-/// A gateway that gave up a claim cannot know that the store's clock went back, and that the claim
-/// still counts. The key stays claimed, and is held if the rule says so. Nothing runs twice.
+/// A gateway that gave up a claim cannot know that the store's clock went back, so that the store still accepts
+/// the claim. The key stays claimed, and is held for an operator if the rule says so. Nothing runs twice.
 #[test]
 fn a_store_clock_that_goes_back_may_leave_a_key_claimed_by_nobody() {
     let config = Config { executions: HOLD_2, late: 1, lease: 3, ..EXACT };

@@ -6,11 +6,11 @@ use super::*;
 /// A scenario that asks the service about unknown outcomes, with two executions that may overlap in any way.
 const ASKING: Config = Config { executions: HOLD_2, asks: true, ..EXACT };
 
-/// A client that retries only after its last request has ended.
+/// Like `ASKING`, but the client retries only after its last request has ended.
 const ASKING_IN_TURN: Config = Config { in_turn: true, ..ASKING };
 
 #[test]
-fn nothing_takes_effect_twice_with_answers_that_are_late_repeated_or_lost() {
+fn nothing_takes_effect_twice_if_the_services_answers_are_late_repeated_or_lost() {
     holds(ASKING);
     holds(Config { executions: HOLD_3, ..ASKING_IN_TURN });
 }
@@ -35,13 +35,13 @@ fn releasing_a_key_when_the_service_answers_not_found_pays_twice() {
 /// The service's "not done" for attempt 1 arrives again while attempt 2's outcome is unknown, and lets attempt
 /// 3 run.
 #[test]
-fn applying_a_not_done_answer_about_an_earlier_attempt_pays_twice() {
+fn applying_the_services_no_effect_report_to_a_later_attempt_pays_twice() {
     let config = Config { executions: HOLD_3, ..ASKING_IN_TURN };
     needs(ServerSafeguard::AnswersCountForTheirFence, config, Violation::TookEffectTwice);
 }
 
 #[test]
-fn attempts_stay_within_the_limit_between_two_not_done_answers() {
+fn the_attempt_limit_applies_between_two_reports_of_no_effect_from_the_service() {
     holds(Config { attempts_max: 1, ..ASKING });
 }
 

@@ -16,7 +16,7 @@ fn using_a_cached_record_for_non_owners_allows_concurrent_executions() {
 }
 
 #[test]
-fn ignoring_the_clock_in_the_stores_answer_allows_concurrent_executions() {
+fn ignoring_the_timestamp_in_the_stores_reply_allows_concurrent_executions() {
     let config = Config { ahead: 1, ..EXACT };
     needs(ServerSafeguard::ClockOfAnswer, config, Violation::ConcurrentExecution);
 }
@@ -34,7 +34,7 @@ fn granting_a_longer_lease_than_the_stored_one_allows_concurrent_executions() {
 }
 
 #[test]
-fn writes_without_a_short_deadline_can_repeat_a_known_success() {
+fn store_writes_without_a_short_deadline_can_let_a_successful_request_run_again() {
     let config = Config { lease: 3, timeout: 1, outages: 1, ..EXACT };
     needs(ServerSafeguard::WritesAreShortLived, config, Violation::KnownSuccessRepeated);
 }
@@ -52,6 +52,6 @@ fn a_restarted_server_must_treat_all_leases_as_live() {
 }
 
 #[test]
-fn counters_must_be_updated_atomically_with_the_write() {
+fn statistics_counters_must_be_updated_atomically_with_the_record() {
     needs(ServerSafeguard::CountsWithTheWrite, EXACT, Violation::Miscounted);
 }

@@ -4,7 +4,7 @@ use super::super::safeguards::StoreSafeguard;
 use super::*;
 
 #[test]
-fn a_store_that_reuses_versions_can_lower_the_fence() {
+fn a_store_that_reuses_record_versions_can_lower_the_fencing_token() {
     needs(StoreSafeguard::UniqueVersions, Config { losses: 1, ..EXACT }, Violation::FenceFalls);
 }
 
@@ -14,7 +14,7 @@ fn a_store_that_accepts_expired_writes_can_orphan_a_claim() {
 }
 
 #[test]
-fn a_write_that_survives_a_failover_can_lower_the_fence() {
+fn an_in_flight_write_that_survives_a_store_failover_can_lower_the_fencing_token() {
     let config = Config { executions: HOLD_2, lease: 3, timeout: 1, losses: 1, ..EXACT };
     needs(StoreSafeguard::FailoversEndRequests, config, Violation::FenceFalls);
 }
