@@ -3,7 +3,9 @@
 from collections.abc import Iterable, Iterator
 from typing import Any
 
-from corpus_rules import EVENTS, GATEWAYS, KEYED, OWN_KEYED, PAYMENT, Json, event
+from corpus_rules import (
+    ACTION, CONDITIONS, EVENTS, GATEWAYS, KEYED, MASKED, OWN_KEYED, PAYMENT, SESSIONS, WHEN, Json, event,
+)
 from traffic import ID_DIGITS
 
 # For what Envoy's file has no part in.
@@ -62,7 +64,7 @@ def case(name: str, rules: Iterable[str], gateway: str = "main", /, **fields: An
 
 def keys_and_credentials() -> Iterator[Json]:
     for gateway, rules in GATEWAYS.items():
-        origins = {"origins": RELEASE_ONLY} if gateway in ("no-server", "once-per") else {}
+        origins = {"origins": RELEASE_ONLY} if gateway in ("no-server", "once-per", "shop") else {}
         yield case("valid", rules, gateway, **origins)
         yield case("no-key", rules, gateway, request={"headers": {}, "body": "{}"}, **origins)
         yield case("no-credentials", rules, gateway, request={"credentials": {}}, **origins)
@@ -163,8 +165,61 @@ def orders() -> Iterator[Json]:
     yield case("only-an-order", rules, "once-per", request={"headers": {}}, origins=RELEASE_ONLY)
 
 
+def shop_case(name: str, rules: Iterable[str], **fields: Any) -> Json:
+    return case(name, rules, "shop", origins=RELEASE_ONLY, **fields)
+
+
+def sessions() -> Iterator[Json]:
+    retries = {
+        "double-click": {},
+        "other-card": {"body": ACTION.replace("1250", "1251")},
+        "other-session": {"more_headers": {"cookie": "session=other-$ID"}},
+        "other-token": {"more_headers": {"authorization": "Bearer other-$ID"}},
+        "unrelated-cookie": {"more_headers": {"cookie": "session=session-$ID; theme=dark"}},
+    }
+    for name, retry in retries.items():
+        yield shop_case(f"{name}-overlaps", SESSIONS, retry=retry, timing="overlap")
+    for status in (302, 402, 429, 500, 502, 503):
+        yield shop_case(f"status-{status}", ["session-reject"], answer={"status": status})
+    yield shop_case("hang-up", ["session-reject"], answer={"hang_up": True})
+    yield shop_case("headers", ["session"], notes="request")
+
+
+def conditions() -> Iterator[Json]:
+    responses: dict[str, Json] = {
+        "thanks": {"status": 302, "headers": {"location": "/thanks/1"}},
+        "login": {"status": 302, "headers": {"location": "/login"}},
+        "unreadable": {"status": 200, "body": "<html>"},
+        "maintenance": {"status": 503},
+    }
+    for result in ("paid", "waiting", "refused", "unlisted"):
+        responses[result] = {"status": 200, "body": f'{{"result": "{result}"}}'}
+    second_card = {"more_headers": {"idempotency-key": "other-$ID"}, "body": ACTION.replace("1250", "1251")}
+    for name, answer in responses.items():
+        yield shop_case(f"retry-after-{name}", CONDITIONS, answer=answer)
+        yield shop_case(f"second-card-after-{name}", ["conditions-order"], answer=answer, retry=second_card)
+
+
+def operations() -> Iterator[Json]:
+    requests = {
+        "other-action": {"body": ACTION.replace("pay", "look"), "suffix": "?action=look"},
+        "form": {"body": "action=pay", "more_headers": {"content-type": "application/x-www-form-urlencoded"}},
+        "batch": {"body": f"[{ACTION}]"},
+        "invalid-json": {"body": '{"action": '},
+    }
+    for name, request in requests.items():
+        yield shop_case(name, WHEN, request=request)
+
+
+def masked_credentials() -> Iterator[Json]:
+    others = {"authorization": "Bearer other-$ID", "cookie": "session=other-$ID", "idempotency-key": "other-$ID"}
+    for header, value in others.items():
+        yield shop_case(f"other-{header}", MASKED, retry={"more_headers": {header: value}})
+
+
 def cases(effective_rules: Json) -> list[Json]:
     return [
         *keys_and_credentials(), *addresses(), *other_retries(), *sizes(effective_rules), *answers(),
         *rollbacks(), *what_the_service_gets(), *upgrades(), *orders(),
+        *sessions(), *conditions(), *operations(), *masked_credentials(),
     ]

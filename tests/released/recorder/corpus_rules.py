@@ -88,6 +88,36 @@ SOURCES: dict[str, Json] = {
     name: {"source": name, "client": {"fixed": name}, "on_ambiguous": "reexecute"} for name in EVENTS
 }
 
+# A request that waits for its session outlasts the 20 s of an overlap.
+SESSION = {"one_at_a_time": "cookie:session", "execute": {"direct": True, "timeout_ms": 60000}}
+SESSIONS: dict[str, Json] = {
+    "session": SESSION,
+    "session-reject": SESSION | {"on_conflict": {"reject": {}}},
+    "session-observe": SESSION | {"mode": "observe"},
+}
+OUTCOMES = {
+    "succeeded": [{"body:result": "paid"}, {"status": 302, "header:location": {"prefix": "/thanks"}}],
+    "pending": [{"body:result": "waiting"}],
+    "declined": [{"body:result": ["refused", "cancelled"]}],
+    "not_done": [503],
+}
+CONDITIONS: dict[str, Json] = {
+    "conditions": {"outcomes": OUTCOMES},
+    "conditions-order": {"outcomes": OUTCOMES, "once_per": "body:order", "orders": "conditions"},
+}
+WHEN: dict[str, Json] = {
+    "when-body": {"match": {"path_exact": "/when-body", "when": {"body:action": "pay"}}},
+    "when-query": {"match": {"path_exact": "/when-query", "when": {"query:action": "pay"}}},
+}
+# The store gets only digests of these credentials.
+MASKED: dict[str, Json] = {
+    "masked-client": {"client": {"header": "authorization"}},
+    "masked-order": {"once_per": "header:cart-token", "orders": "masked", "label": "cookie:session"},
+    "masked-fingerprint": {"fingerprint": {"headers": ["authorization", "cookie:session"]}},
+}
+LOGIN = {"cookie": "session=session-$ID", "authorization": "Bearer token-$ID", "cart-token": "cart-$ID"}
+ACTION = '{"action": "pay", "order": "order-$ID", "amount": 1250}'
+
 GATEWAYS: dict[str, dict[str, Json]] = {
     "main": KEYED | OWN_KEYED | SPECIAL | SOURCES,
     # No rule reads a client's name from a header here.
@@ -97,6 +127,7 @@ GATEWAYS: dict[str, dict[str, Json]] = {
         "order-keyless": {"once_per": "body:order", "orders": "keyless", "key": {"required": False}},
         "order-observe": {"once_per": "body:order", "orders": "observed", "mode": "observe"},
     },
+    "shop": SESSIONS | CONDITIONS | WHEN | MASKED,
     "no-server": {
         "down-reject": {},
         "down-pass": {"key": {"required": False}, "on_state_failure": "pass"},
@@ -123,10 +154,15 @@ def config(rules: list[Json], **fields: Any) -> Json:
     }
 
 
+def without_budgets(fields: Json) -> Json:
+    """With a budget, one case's result would depend on the speed of the others. Sessions have no budgets."""
+    if "one_at_a_time" in fields:
+        return fields
+    return fields | {"retry": {"budget": None, "client_budget": None} | fields.get("retry", {})}
+
+
 def gateway_config(gateway: str) -> Json:
-    # With a budget, one case's result would depend on the speed of the others.
-    retry = {"budget": None, "client_budget": None}
-    rules = [rule(name, it | {"retry": retry | it.get("retry", {})}) for name, it in GATEWAYS[gateway].items()]
+    rules = [rule(name, without_budgets(fields)) for name, fields in GATEWAYS[gateway].items()]
     return config(rules, on_unmatched="reject") if gateway == "one-client" else config(rules)
 
 
@@ -134,7 +170,8 @@ def defaults_config() -> Json:
     """Each profile and source, with as few fields as possible."""
     profiles = {name: KEYED[name] for name in ("hold", "attached", "stripe", "acp", "ucp")}
     shortest = {"name": "shortest", "paths": ["/shortest"], "client": {"header": "x-client-id"}}
-    return config([*(rule(*it) for it in (profiles | OWN_KEYED | SOURCES).items()), shortest])
+    session = {"name": "shortest-session", "paths": ["/shortest-session"], "one_at_a_time": "cookie:session"}
+    return config([*(rule(*it) for it in (profiles | OWN_KEYED | SOURCES).items()), shortest, session])
 
 
 def event(headers: Json, body: Any) -> Json:
@@ -144,6 +181,9 @@ def event(headers: Json, body: Any) -> Json:
 def sample(name: str) -> Json:
     if name in EVENTS:
         return {"path": f"/{name}", "credentials": {}, **event(*EVENTS[name][0])}
+    if name in GATEWAYS["shop"]:
+        address = {"path": f"/{name}", "suffix": "?action=pay"}
+        return address | {"credentials": API_KEY, "headers": KEY | LOGIN, "body": ACTION}
     headers = {"x-own-id": "$ID"} if name in OWN_KEYED else KEY
     path = NESTED_PATH if name == "nested" else f"/{name}"
     return {"path": path, "credentials": API_KEY, "headers": headers, "body": PAYMENT}

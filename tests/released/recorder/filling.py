@@ -11,6 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import filling_rules
+import filling_shop
 from client import PATIENCE_S, Response, send
 from filling_orders import Shopper
 from releases import Json
@@ -51,7 +52,7 @@ class Filling:
     def __init__(self, stage: Stage, store: Store, key_prefix: str) -> None:
         self.stage, self.store = stage, store
         # What the tests need to know: tokens, secrets of links, and figures.
-        self.about: Json = {"key_prefix": key_prefix}
+        self.about: Json = {"key_prefix": key_prefix, "credential": filling_shop.CREDENTIAL}
         # The key of each request that the client's report has to count.
         self.enforced: list[str] = []
         self.shopper = Shopper(stage.service, key_prefix)
@@ -75,6 +76,7 @@ class Filling:
         self.send_events()
         self.run_twice()
         self.observe()
+        filling_shop.leave_sessions_and_keys(self.gateway, self.stage.service)
         self.wait_for_buffers()
         self.lose_gateways()
         return self.about | self.summary()

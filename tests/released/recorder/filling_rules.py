@@ -6,6 +6,8 @@ paths of `payments`, `orders` and `direct` are the same here.
 
 from typing import Any
 
+import filling_shop
+
 Json = dict[str, Any]
 
 # The longest that a rule can keep a key.
@@ -45,6 +47,7 @@ ENFORCING = config(
     rule("expiring", ttl_s=LEASE_S, held_ttl_s=LEASE_S, execute={"direct": True, "listen_ms": 0}),
     rule("flood", ttl_s=FLOOD_KEPT_S),
     rule("events", source="stripe-events", client={"fixed": "stripe"}),
+    *filling_shop.RULES,
 )
 
 # The rules of a second gateway, which is killed during a payment.

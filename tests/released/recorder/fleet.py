@@ -51,11 +51,15 @@ class Fleet:
             config = envoy_config(programs.latchkey, rules, "--filter", str(programs.filter))
             self.gateways[version, server] = stages[server].start_gateway(f"{version}-filter", config)
 
-    def send(self, port: int, request: Request, case_id: str, status: int = 201) -> tuple[Response, Visit]:
-        path, body, key, signature = (part.replace("$ID", case_id) for part in request)
-        visit = self.service.expect({"status": status, "body": ANSWER})
+    def send(
+        self, port: int, request: Request, case_id: str, status: int = 201, answer: str = ANSWER,
+    ) -> tuple[Response, Visit]:
+        path, body, key, signature, login = (part.replace("$ID", case_id) for part in request)
+        visit = self.service.expect({"status": status, "body": answer})
         headers = {"content-type": "application/json", "x-api-key": "acme-demo-key", VISIT_HEADER: visit.id}
         headers |= {"idempotency-key": key, "stripe-signature": signature}
+        if login:
+            headers |= {"authorization": f"Bearer {login}", "cookie": f"session={login}", "cart-token": login}
         return send(port, "POST", path, headers, body.encode()), visit
 
     def retry(self, port: int, case: Case, case_id: str, first: Visit) -> str:
@@ -63,7 +67,7 @@ class Fleet:
         response, visit = self.send(port, case.request._replace(**case.changes or {}), case_id)
         words = [describe(response, visit), *(name for name in response.headers if name.startswith("x-latchkey-"))]
         if "idempotent-replayed" in response.headers:
-            words.append("whole" if response.body.decode() == ANSWER else f"body={response.body.decode()}")
+            words.append("whole" if response.body.decode() == case.answer else f"body={response.body.decode()}")
         if visit.runs:
             words.append("same-key" if upstream_key(visit) == upstream_key(first) else "new-key")
         return " ".join(words)
@@ -74,7 +78,7 @@ class Fleet:
 
     def play(self, name: str, first: tuple[str, str], second: tuple[str, str]) -> Observation:
         case, case_id = CASES[name], secrets.token_hex(8)
-        response, visit = self.send(self.gateways[first], case.request, case_id, case.status)
+        response, visit = self.send(self.gateways[first], case.request, case_id, case.status, case.answer)
         steps = [describe(response, visit), self.retry(self.gateways[second], case, case_id, visit)]
         return f"requests.{name}.{first[0]}-then-{second[0]}-filter", name, steps
 

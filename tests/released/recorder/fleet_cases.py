@@ -2,8 +2,7 @@
 
 from typing import NamedTuple
 
-from corpus_rules import config, rule
-from filling_rules import NO_BUDGETS
+from corpus_rules import CONDITIONS, MASKED, SESSIONS, WHEN, config, rule, without_budgets
 from releases import Json
 
 JSON_WITHOUT = {"body": "json", "body_exclude": ["id", "meta.ts"]}
@@ -14,13 +13,17 @@ RULE_FIELDS: dict[str, Json] = {
     "attached": {"execute": {"mode": "attached"}},
     "ask": {"on_ambiguous": "ask"},
     "observe": {"mode": "observe"},
-    "order": {"once_per": "body:order"},
+    "order": {"once_per": "body:order", "orders": "plain"},
     "excluding": {"fingerprint": JSON_WITHOUT},
     "events": EVENTS,
     "compared-events": EVENTS | {"fingerprint": {"body": "raw"}},
     "steps": {"match": {"path_prefix": "/steps"}, "label": "body:order"},
+    **SESSIONS, **CONDITIONS, **WHEN, **MASKED,
 }
-RULES = config([rule(name, {"retry": NO_BUDGETS, **fields}) for name, fields in RULE_FIELDS.items()])
+RULES = config([rule(name, without_budgets(fields)) for name, fields in RULE_FIELDS.items()])
+
+# The service's usual body. It also answers `calls(1)`.
+ANSWER = '[{"id": 1, "result": "paid"}, {"id": 2, "result": "paid"}]'
 
 
 class Request(NamedTuple):
@@ -30,6 +33,8 @@ class Request(NamedTuple):
     body: str = '{"order": "$ID"}'
     key: str = "key-$ID"
     signature: str = "first"
+    # The secret in the request's token, cookie and cart. Without a secret, the request has none of these.
+    login: str = ""
 
 
 class Case(NamedTuple):
@@ -38,14 +43,12 @@ class Case(NamedTuple):
     status: int = 201
     # The members that the retry changes.
     changes: dict[str, str] | None = None
+    answer: str = ANSWER
 
 
 def calls(first_id: int) -> str:
     return "[" + ",".join(f'{{"jsonrpc": "2.0", "method": "pay", "id": {first_id + it}}}' for it in (0, 1)) + "]"
 
-
-# The service's body for each request. It also answers `calls(1)`.
-ANSWER = '[{"id": 1, "result": "paid"}, {"id": 2, "result": "paid"}]'
 
 SECOND_TAB = {"key": "other-$ID"}
 OTHER_BODY = {"body": '{"order": "$ID", "card": 2}'}
@@ -67,6 +70,19 @@ for status in (201, 202, 302, 402, 409, 429, 500, 503):
 for name in ("events", "compared-events"):
     CASES[name] = Case(Request(f"/{name}", '{"id": "evt_$ID"}'), 200)
     CASES[f"{name}-other-signature"] = CASES[name]._replace(changes={"signature": "other"})
+for status in (201, 402, 500, 502):
+    for name in ("session-reject", *MASKED):
+        CASES[f"{name}-{status}"] = Case(Request(f"/{name}", login="secret-$ID"), status)
+for name in MASKED:
+    CASES[f"{name}-second-tab"] = CASES[f"{name}-201"]._replace(changes=SECOND_TAB)
+    CASES[f"{name}-other-login"] = CASES[f"{name}-201"]._replace(changes={"login": "other-$ID"})
+for result in ("paid", "waiting", "refused", "unlisted"):
+    answer = f'{{"result": "{result}"}}'
+    CASES[f"conditions-{result}"] = Case(Request("/conditions"), 200, answer=answer)
+    CASES[f"second-card-{result}"] = Case(Request("/conditions-order"), 200, SECOND_TAB | OTHER_BODY, answer)
+for action in ("pay", "look"):
+    for name in WHEN:
+        CASES[f"{name}-{action}"] = Case(Request(f"/{name}?action={action}", f'{{"action": "{action}"}}'))
 
 # Each command line gives each server these commands, after a request of their own. `$UPSTREAM` is its upstream key.
 DECIDED = "--reason checked --yes"

@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use super::newer_collections::{Notifications, rule_for_events};
 use super::orders::rule_for_orders;
 use super::past::{self, Past, has};
+use super::shop::rules_for_the_shop;
 use super::{get, has_its_keys, retry};
 use crate::site::{SQLITE, Site, postgres_url, with_rules};
 
@@ -29,6 +30,9 @@ impl Past {
         self.shows_what_happened(site).await?;
         self.gives_the_same_access(site).await?;
         site.stage.gateway_process().start_again().await?;
+        if self.has_a_shop() {
+            self.keeps_its_shop(site).await?;
+        }
         self.has_its_labels_and_settlement(site).await?;
         self.has_its_proposal(site).await?;
         if self.has_newer_collections() {
@@ -165,7 +169,7 @@ async fn on_one_stage(proof: impl AsyncFnOnce(&mut Site<'_>) -> anyhow::Result<(
         setup.filter["rules"]
             .as_array_mut()
             .context("no rules")?
-            .extend([rule_for_events(), rule_for_orders()]);
+            .extend([rule_for_events(), rule_for_orders()].into_iter().chain(rules_for_the_shop()));
         Ok(())
     };
     with_rules(SQLITE, rules, proof).await;

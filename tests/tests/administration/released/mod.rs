@@ -6,6 +6,7 @@ mod dumps;
 mod newer_collections;
 mod orders;
 mod past;
+mod shop;
 
 use std::process::Stdio;
 use std::time::Duration;

@@ -12,7 +12,7 @@ use crate::site::Site;
 use Expected::{Refused, Replay, Runs};
 
 #[derive(Clone, Copy)]
-enum Expected {
+pub(super) enum Expected {
     Replay(u16),
     /// 409 with this code.
     Refused(&'static str),
@@ -65,7 +65,7 @@ pub(super) fn rule_for_orders() -> Value {
 }
 
 impl Expected {
-    fn check(self, response: &Response) -> anyhow::Result<()> {
+    pub(super) fn check(self, response: &Response) -> anyhow::Result<()> {
         match self {
             Replay(status) => {
                 ensure!(response.is_replayed() && response.status == status, "{response}")
