@@ -10,6 +10,7 @@
 //! | `POST /payments` | pays: 201 with `Location`, `ETag` and two cookies |
 //! | `POST /payments/slow?ms=2000` | writes the payment down, and responds that much later |
 //! | `POST /payments/on-approval` | writes the payment down, and responds once it is approved |
+//! | `POST /payments/in-pairs` | writes the payment down, and responds once two such requests have come, such as a request and its hedge |
 //! | `POST /payments/flaky?status=503&times=1` | the first executions of a key return this status, then it pays |
 //! | `POST /payments/commit-then-close` | a key's first execution pays, and closes the connection without a response; later ones pay |
 //! | `POST /payments/commit-then-go-down` | the same, and the service goes down until it is taken up |

@@ -13,6 +13,7 @@ use axum::{Json, Router};
 use serde::Deserialize;
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
+use tokio::sync::Barrier;
 
 use super::approvals::Approvals;
 use super::gate::{Gate, HangUp};
@@ -54,6 +55,7 @@ enum Behaviour {
     Pay,
     Slow(Duration),
     OnApproval { failure: Option<StatusCode> },
+    InPairs,
     Flaky { status: StatusCode, times: u64 },
     CommitThenClose,
     CommitThenGoDown,
@@ -77,6 +79,7 @@ struct Service {
     ledger: Arc<Ledger>,
     approvals: Arc<Approvals>,
     gate: Arc<Gate>,
+    pairs: Arc<Barrier>,
 }
 
 /// The service.
@@ -88,7 +91,7 @@ pub(super) fn router(ledger: Arc<Ledger>, approvals: Arc<Approvals>, gate: Arc<G
         .route("/{book}", post(pay))
         .route("/{book}/{behaviour}", get(show).post(behave).patch(behave))
         .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
-        .with_state(Service { ledger, approvals, gate })
+        .with_state(Service { ledger, approvals, gate, pairs: Arc::new(Barrier::new(2)) })
 }
 
 /// A service that does nothing, quickly.
@@ -115,6 +118,7 @@ async fn behave(
             let failure = parameters.status.and_then(|status| StatusCode::from_u16(status).ok());
             Some(Behaviour::OnApproval { failure })
         }
+        "in-pairs" => Some(Behaviour::InPairs),
         "flaky" => StatusCode::from_u16(parameters.status.unwrap_or(503))
             .ok()
             .map(|status| Behaviour::Flaky { status, times: parameters.times.unwrap_or(1) }),
@@ -206,7 +210,7 @@ async fn carry_out(
     payment: Option<Payment>,
     arrival: &Arrival,
 ) -> Result<Response, LedgerError> {
-    let Service { ledger, approvals, gate } = service;
+    let Service { ledger, approvals, gate, pairs } = service;
     match behaviour {
         Behaviour::Document => {
             let id = ledger.write(arrival, true)?;
@@ -219,6 +223,7 @@ async fn carry_out(
         Behaviour::Pay
         | Behaviour::Slow(_)
         | Behaviour::OnApproval { .. }
+        | Behaviour::InPairs
         | Behaviour::Flaky { .. }
         | Behaviour::CommitThenClose
         | Behaviour::CommitThenGoDown
@@ -255,6 +260,11 @@ async fn carry_out(
         Behaviour::Slow(pause) => {
             let id = ledger.write(arrival, true)?;
             tokio::time::sleep(pause).await;
+            Ok(paid(book, id, &payment))
+        }
+        Behaviour::InPairs => {
+            let id = ledger.write(arrival, true)?;
+            pairs.wait().await;
             Ok(paid(book, id, &payment))
         }
         Behaviour::OnApproval { failure } => {

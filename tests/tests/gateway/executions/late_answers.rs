@@ -2,7 +2,7 @@
 //!
 //! A payment `on-approval` hangs until the test approves it, so no test depends on the service's speed.
 
-use anyhow::{Context as _, ensure};
+use anyhow::{Context as _, bail, ensure};
 use latchkey_tests::client::{Request, Response};
 use latchkey_tests::scenario::{
     Act, EVERY_MODE, OUTCOME_UNKNOWN, Variant, check_problem, check_status, pay, play_scripted,
@@ -15,6 +15,9 @@ use crate::operators::decisions::{Operator, run};
 
 const DETACHED_MODES: [Variant; 2] = [EVERY_MODE[0], EVERY_MODE[1]];
 
+/// The most payments that [`hang_up_on_the_service`] sends.
+const PAYMENTS_MAX: usize = 50;
+
 #[expect(clippy::unnecessary_wraps, reason = "a change may fail")]
 fn impatient(setup: &mut Setup) -> anyhow::Result<()> {
     for rule in ["payments", "orders"] {
@@ -23,12 +26,36 @@ fn impatient(setup: &mut Setup) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Sends a payment that hangs at the service, and sees it time out.
+/// Sends a payment that hangs at the service, and sees it time out. The gateway must go on listening.
 async fn time_out(act: &Act<'_>, path: &str, name: &str) -> anyhow::Result<Request> {
     let request = pay(path, name);
     check_problem(&act.send(&request).await?, 504, OUTCOME_UNKNOWN)?;
     act.begun(name, 1).await?;
     Ok(request)
+}
+
+/// Sends a payment `attempts` times under a rule that hangs up, and returns its name and its request.
+///
+/// On a busy machine, the gateway can hang up before the service has read the request. That is another situation
+/// than a service that hangs, so a new payment takes its place. The client must get 504 in both situations.
+pub(crate) async fn hang_up_on_the_service(
+    act: &Act<'_>,
+    rule: &str,
+    attempts: usize,
+) -> anyhow::Result<(String, Request)> {
+    for number in 0..PAYMENTS_MAX {
+        let name = format!("{rule}-{number}");
+        let request = pay(&format!("/{rule}/on-approval"), &name);
+        for _ in 0..attempts {
+            check_problem(&act.send(&request).await?, 504, OUTCOME_UNKNOWN)?;
+            all_answered(act).await?;
+        }
+        if act.stage.executions(&name).await?.len() >= attempts {
+            act.executed(&name, attempts).await?;
+            return Ok((name, request));
+        }
+    }
+    bail!("none of {PAYMENTS_MAX} payments has reached the service {attempts} times")
 }
 
 fn is_unknown(response: &Response) -> bool {
@@ -131,10 +158,7 @@ async fn under_reexecute_a_retry_is_a_duplicate_while_the_gateway_listens() {
 #[tokio::test(flavor = "multi_thread")]
 async fn under_reexecute_the_gateway_hangs_up_at_the_timeout_unless_the_rule_asks_it_to_listen() {
     play_scripted(&DETACHED_MODES, impatient, async |act, _, _| {
-        let request = time_out(act, "/orders/on-approval", "twice").await?;
-        all_answered(act).await?;
-        check_problem(&act.send(&request).await?, 504, OUTCOME_UNKNOWN)?;
-        act.begun("twice", 2).await.map(drop)
+        hang_up_on_the_service(act, "orders", 2).await.map(drop)
     })
     .await;
 }
@@ -147,7 +171,12 @@ async fn all_workers_share_the_limit_for_listening_and_new_payments_still_pass()
     };
     play_scripted(&DETACHED_MODES, narrow, async |act, _, _| {
         for number in 0..12 {
-            time_out(act, "/payments/on-approval", &format!("hangs-{number}")).await?;
+            let request = pay("/payments/on-approval", &format!("hangs-{number}"));
+            check_problem(&act.send(&request).await?, 504, OUTCOME_UNKNOWN)?;
+        }
+        // Only a call that stays open is sure to reach the service.
+        for number in 0..4 {
+            act.begun(&format!("hangs-{number}"), 1).await?;
         }
         let listening = statistic(act, "executions_listening").await?;
         // A worker can learn of the other's last call a moment too late.
@@ -167,11 +196,10 @@ async fn the_gateway_hangs_up_when_listening_ends_or_is_turned_off() {
     };
     play_scripted(&DETACHED_MODES, brief, async |act, _, _| {
         let operator = Operator::new(act)?;
-        for name in ["payments", "direct"] {
-            let request = time_out(act, &format!("/{name}/on-approval"), name).await?;
-            all_answered(act).await?;
-            act.stage.approve(name).await?;
-            let key = operator.find(act, name).await?;
+        for rule in ["payments", "direct"] {
+            let (name, request) = hang_up_on_the_service(act, rule, 1).await?;
+            act.stage.approve(&name).await?;
+            let key = operator.find(act, &name).await?;
             ensure!(key["state"] == "held" && key["listening_until_us"].is_null(), "{key}");
             check_problem(&act.send(&request).await?, 409, OUTCOME_UNKNOWN)?;
         }

@@ -4,7 +4,7 @@ mod attached;
 mod budgets;
 mod crowds;
 mod duplicates;
-mod late_answers;
+pub(crate) mod late_answers;
 mod questions;
 mod retries;
 mod retry_after;

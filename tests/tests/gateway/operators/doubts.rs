@@ -3,13 +3,14 @@
 use anyhow::{Context as _, ensure};
 use latchkey_tests::client::Request;
 use latchkey_tests::scenario::{
-    Act, EVERY_MODE, OUTCOME_UNKNOWN, any_mode, check_problem, check_status, pay, play_scripted,
+    Act, EVERY_MODE, OUTCOME_UNKNOWN, any_mode, check_problem, check_status, play_scripted,
 };
 use latchkey_tests::scripted::{path, response};
 use latchkey_tests::stage::Setup;
 use serde_json::json;
 
 use super::decisions::{Operator, run};
+use crate::executions::late_answers::hang_up_on_the_service;
 
 #[expect(clippy::unnecessary_wraps, reason = "a change may fail")]
 fn labelled(setup: &mut Setup) -> anyhow::Result<()> {
@@ -74,14 +75,12 @@ async fn an_order_that_was_paid_with_another_key_is_released_only_on_purpose() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_key_that_has_just_timed_out_is_not_released_while_its_service_may_work() {
     play_scripted(&EVERY_MODE[..2], hangs_up_early, async |act, _, _| {
-        let request = pay("/payments/on-approval", "slow");
-        check_problem(&act.send(&request).await?, 504, OUTCOME_UNKNOWN)?;
-        act.begun("slow", 1).await?;
+        let (name, request) = hang_up_on_the_service(act, "payments", 1).await?;
         let operator = Operator::new(act)?;
-        release(act, &operator, &["slow", "--client", "acme"], (1, "may still be working"))?;
+        release(act, &operator, &[&name, "--client", "acme"], (1, "may still be working"))?;
         check_problem(&act.send(&request).await?, 409, OUTCOME_UNKNOWN)?;
-        act.stage.approve("slow").await?;
-        act.executed("slow", 1).await.map(drop)
+        act.stage.approve(&name).await?;
+        act.executed(&name, 1).await.map(drop)
     })
     .await;
 }

@@ -348,7 +348,7 @@ async fn orders_that_were_paid_twice_are_listed_and_stay_paid_once_the_rule_enfo
     .await;
 }
 
-/// Each route retries. `slow` is hedged, and `down` leads to a port at which nothing listens.
+/// Each route retries. `in-pairs` is hedged, and `down` leads to a port at which nothing listens.
 fn envoy_retries(setup: &mut Setup) -> anyhow::Result<()> {
     let (routes, cluster) =
         (include_str!("observe/routes.yaml"), include_str!("observe/down.yaml"));
@@ -367,8 +367,8 @@ async fn payments_that_envoy_itself_sent_twice_are_counted() {
         check_status(&day.send(0, &pay("/payments/down", "down")).await?, 503)?;
         day.paid(1, &pay("/payments/flaky?status=500&times=1", "retried")).await?;
         // The client's retry is hedged too, and still counts once.
-        day.paid(2, &pay("/payments/slow?ms=600", "hedged")).await?;
-        day.paid(1, &pay_without_key("/orders/slow?ms=600", "unkeyed")).await?;
+        day.paid(2, &pay("/payments/in-pairs", "hedged")).await?;
+        day.paid(1, &pay_without_key("/orders/in-pairs", "unkeyed")).await?;
         let found = until("all findings are listed", async || {
             let found = day.findings(6).await?;
             let is_duplicate = |it: &Value| it["resent"] == false;

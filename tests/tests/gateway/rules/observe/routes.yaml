@@ -1,6 +1,6 @@
 - match: { prefix: /payments/down }
   route: { cluster: down, retry_policy: { retry_on: 5xx, num_retries: 2 } }
-- match: { safe_regex: { regex: "/[a-z]+/slow" } }
+- match: { safe_regex: { regex: "/[a-z]+/in-pairs" } }
   route:
     cluster: payments
     retry_policy: { retry_on: 5xx, num_retries: 1, per_try_timeout: 0.1s }
