@@ -370,8 +370,8 @@ spec:
       type: Image
       image:
         # Build and push this image yourself, and pass its name with --filter: see docs/install.md#images.
-        # The default name is not in a registry of this project. Do not pull it.
-        url: "ghcr.io/latchkey/filter:0.6.0" # CHANGE
+        # This placeholder cannot be pulled. If you apply it, guarded requests fail.
+        url: "registry.invalid/filter:0.7.0" # CHANGE
         # If your registry needs a login, name a Secret from `kubectl create secret docker-registry`.
         # pullSecretRef: { name: latchkey-registry }
     env: { hostKeys: [ LATCHKEY_SECRET, LATCHKEY_TOKEN ] }

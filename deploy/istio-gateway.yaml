@@ -89,8 +89,8 @@ spec:
               vm_id: latchkey
               runtime: envoy.wasm.runtime.v8
               # Build and push this image yourself, and pass its name with --filter: see docs/install.md#images.
-              # The default name is not in a registry of this project. Do not pull it.
-              code: { remote: { http_uri: { uri: "oci://ghcr.io/latchkey/filter:0.6.0", timeout: 30s } } } # CHANGE
+              # This placeholder cannot be pulled. If you apply it, guarded requests fail.
+              code: { remote: { http_uri: { uri: "oci://registry.invalid/filter:0.7.0", timeout: 30s } } } # CHANGE
               environment_variables: { host_env_keys: [ LATCHKEY_SECRET, LATCHKEY_TOKEN ] }
             configuration:
               "@type": type.googleapis.com/google.protobuf.StringValue
@@ -115,8 +115,8 @@ spec:
     match: { context: GATEWAY }
     patch:
       operation: ADD
-      # CHANGE: the image's name is only a label here. Do not pull it.
-      value: { name: &vm "latchkey-vm oci://ghcr.io/latchkey/filter:0.6.0 LATCHKEY_SECRET LATCHKEY_TOKEN", typed_config: *filter }
+      # CHANGE: the image's name is only a label here.
+      value: { name: &vm "latchkey-vm oci://registry.invalid/filter:0.7.0 LATCHKEY_SECRET LATCHKEY_TOKEN", typed_config: *filter }
   - applyTo: LISTENER
     match: { context: GATEWAY }
     patch:

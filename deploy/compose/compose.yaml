@@ -7,7 +7,7 @@ services:
     build:
       dockerfile_inline: |
         FROM envoyproxy/envoy:v1.40.0
-        COPY --chmod=755 latchkey-0.6.0-linux-* /usr/bin/latchkey
+        COPY --chmod=755 latchkey-0.7.0-linux-* /usr/bin/latchkey
     user: envoy
     entrypoint: [ sh, -c ]
     command: # CHANGE: --upstream is your service.
@@ -29,8 +29,8 @@ services:
       retries: 60
 
   latchkey: # It starts when a token for its dashboard exists. docs/install.md says how to create one.
-    # Build and load this image yourself. Its name is not in a registry of this project. Do not pull it.
-    image: ghcr.io/latchkey/latchkey:0.6.0
+    # `docker load` gives the packed image this name.
+    image: registry.invalid/latchkey:0.7.0
     pull_policy: never
     environment:
       LATCHKEY_LISTEN: 0.0.0.0:7070

@@ -7,9 +7,8 @@ nameOverride: ""
 fullnameOverride: ""
 
 image:
-  # Build and push this image yourself, and set its name here: see docs/install.md#images.
-  # The default name is not in a registry of this project. Do not pull it.
-  repository: ghcr.io/latchkey/latchkey
+  # The server's image, with its registry and without a tag. If it is empty, you must set it: see docs/install.md#images.
+  repository: ""
   tag: "" # By default, the chart's appVersion.
   digest: "" # Pins the image, as sha256:HEX.
   pullPolicy: "" # Always, IfNotPresent or Never. By default, Kubernetes decides.

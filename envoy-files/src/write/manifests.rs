@@ -12,6 +12,7 @@ use super::authentication::{CERTIFICATE_HEADER, client_headers};
 use super::choices::{Choice, with_choices};
 use super::default_rules::default_rules;
 use super::dump::{self, Question};
+use super::image;
 use super::path_words::{path_words, unguarded_methods};
 use super::platform::{Platform, RouteName, Stage, Target};
 use super::site::{Inbound, Site};
@@ -25,9 +26,6 @@ use crate::{Document, Findings, InputError, Lint};
 
 /// The port of the state endpoint in the chart's Services.
 const CHART_PORT: u16 = 7070;
-
-/// The filter's image.
-pub const IMAGE: &str = concat!("ghcr.io/latchkey/filter:", env!("CARGO_PKG_VERSION"));
 
 /// The Service of `latchkey serve`.
 pub const STATE_SERVICE: &str = "latchkey.latchkey.svc.cluster.local:7070";
@@ -82,7 +80,7 @@ struct TemplateValues<'a> {
     headless_service: Option<String>,
     tls: Option<StateTls<'a>>,
     image: String,
-    is_default_image: bool,
+    is_placeholder_image: bool,
     filter_config: &'a str,
     client_header_set_by: Option<&'a str>,
     secret_variables: Vec<SecretVariable>,
@@ -166,7 +164,12 @@ pub(super) fn print(values: &Manifests, file: Option<&Document>) -> Result<Print
     if plan.site.mesh.inbound.is_some() && values.stage != Some(Stage::Switch) {
         notes.push(SIDECAR_REPLACES.to_owned());
     }
-    Ok(Printed { text: render(values, &plan.site, plan.rules)?, findings, notes })
+    let text = render(values, &plan.site, plan.rules)?;
+    // Stage 1 needs no image.
+    if text.contains(&values.filter) {
+        notes.extend(image::check(&values.filter, values.dump.is_some())?);
+    }
+    Ok(Printed { text, findings, notes })
 }
 
 /// Istio names the clusters of services, and balances and encrypts the way to them.
@@ -196,7 +199,7 @@ fn render(values: &Manifests, site: &Site, mut rules: Document) -> Result<String
         headless_service: headless_service(state),
         tls: state_tls.as_deref().map(|directory| StateTls::new(state, directory)),
         image: if platform.is_istio() { format!("oci://{filter}") } else { filter.clone() },
-        is_default_image: filter == IMAGE,
+        is_placeholder_image: image::is_placeholder(filter),
         filter_config: rules.text.trim(),
         client_header_set_by: values.client_header_set_by.as_deref(),
         secret_variables: variables.map(|it| SecretVariable::new(it)).collect(),

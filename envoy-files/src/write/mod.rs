@@ -8,6 +8,7 @@ mod bootstrap;
 mod choices;
 mod default_rules;
 mod dump;
+mod image;
 mod local;
 mod manifests;
 pub(crate) mod parts;
@@ -27,8 +28,9 @@ use authentication::Authentication;
 pub use bootstrap::Values;
 use bootstrap::Variant;
 pub use default_rules::default_rules;
+pub use image::IMAGE;
 pub use local::{Local, local};
-pub use manifests::{IMAGE, Manifests, STATE_SERVICE};
+pub use manifests::{Manifests, STATE_SERVICE};
 pub use platform::{
     Platform, PlatformError, RouteName, RouteNameError, Stage, StageError, Target, TargetError,
 };

@@ -412,3 +412,14 @@ fn a_sidecar_that_calls_directly_keeps_the_protocol_and_the_timeout_of_its_servi
     envoy.cluster["typed_extension_protocol_options"][OPTIONS] = sniffed;
     assert_refused(&envoy.print(&direct), "appProtocol");
 }
+
+#[test]
+fn a_running_envoy_gets_only_the_first_stage_without_an_image() {
+    let istio = Envoy::istio(Platform::IstioGateway, 39, &json!({ "istio": "ingress" }));
+    for envoy in [Envoy::gateway(39), istio] {
+        let unnamed = Manifests { dump: envoy.values().dump, ..values(envoy.platform) };
+        assert_refused(&with(BY_TOKEN, &unnamed), "--filter");
+        let first = with(BY_TOKEN, &Manifests { stage: Some(Stage::Prepare), ..unnamed });
+        assert_eq!(first.code, 0, "{first:?}");
+    }
+}

@@ -287,3 +287,33 @@ fn envoy_gateway_prefers_the_address_of_each_server_to_the_service_of_the_chart(
     assert_eq!(hosts_by_priority("keys.shop.svc:80"), ["keys.shop.svc"]);
     assert_eq!(hosts_by_priority("127.0.0.1:7070"), ["127.0.0.1"]);
 }
+
+#[test]
+fn without_a_registry_the_image_cannot_be_pulled_and_a_warning_names_the_flag() {
+    assert_eq!(IMAGE, concat!("registry.invalid/filter:", env!("CARGO_PKG_VERSION")));
+    for (platform, name) in PLATFORMS {
+        for (stage, has_image) in
+            [(None, true), (Some(Stage::Prepare), false), (Some(Stage::Switch), true)]
+        {
+            let printed = manifests(&Manifests { stage, ..values(platform) }, None);
+            assert_eq!(printed.code, 0, "{name}");
+            assert_eq!(printed.stdout.contains(IMAGE), has_image, "{name}");
+            assert_eq!(printed.stderr.contains("--filter"), has_image, "{}", printed.stderr);
+        }
+    }
+}
+
+#[test]
+fn a_named_image_gets_a_warning_only_if_it_is_the_old_default() {
+    for (platform, name) in PLATFORMS {
+        for (image, warns) in
+            [("127.0.0.1:5000/filter:1", false), ("ghcr.io/latchkey/filter:0.6.0", true)]
+        {
+            let printed =
+                manifests(&Manifests { filter: image.to_owned(), ..values(platform) }, None);
+            assert!(printed.code == 0 && printed.stdout.contains(image), "{name}");
+            assert!(!printed.stdout.contains("cannot be pulled"), "{name}");
+            assert_eq!(printed.stderr.contains("--filter"), warns, "{}", printed.stderr);
+        }
+    }
+}

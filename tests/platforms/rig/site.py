@@ -26,7 +26,8 @@ def start_server(cluster, with_proxy=None):
     """Runs Latchkey's server behind the Services of its chart. `with_proxy` starts a sidecar that was injected."""
     if not cluster.kubectl("get", "namespace", "latchkey", "--ignore-not-found"):
         cluster.add_namespace("latchkey")
-        cluster.add_chart("latchkey", "latchkey", REPOSITORY / "deploy/helm/latchkey")
+        cluster.add_chart("latchkey", "latchkey", REPOSITORY / "deploy/helm/latchkey",
+                          "--set=image.repository=127.0.0.1:5000/latchkey")
         values = {name: secrets.token_hex(16) for name in ["secret", "token"]}
         cluster.apply({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "latchkey", "namespace": "latchkey"}, "stringData": values})
     labels = cluster.get("latchkey", "service/latchkey")["spec"]["selector"]

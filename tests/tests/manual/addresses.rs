@@ -6,8 +6,6 @@ use std::path::{Path, PathBuf};
 use latchkey_core::http::problem::{ErrorFormat, Kind, Problem};
 use latchkey_tests::manual::{ROOT, pages};
 
-use crate::map::source_paths;
-
 /// Tests have no internet. Open an address before you add it here.
 const PUBLIC: [&str; 40] = [
     "https://api.slack.com/reference/surfaces/formatting#escaping",
@@ -53,7 +51,7 @@ const PUBLIC: [&str; 40] = [
 ];
 
 /// Names that look like addresses: types of problems (RFC 9457, 3.1.1), types in Envoy, the dialects of
-/// JSON Schema, and the constants for the names of images.
+/// JSON Schema, and the former default account for images, which we warn about.
 const NAMES: [&str; 8] = [
     "\"type\": \"https://latchkey.dev/problems/",
     "type: https://latchkey.dev/problems/",
@@ -61,21 +59,19 @@ const NAMES: [&str; 8] = [
     "type.googleapis.com/",
     "http://json-schema.org/draft-07/schema",
     "https://json-schema.org/draft/2020-12/schema",
-    "IMAGE: &str = concat!(\"ghcr.io/latchkey/",
-    "REGISTRY: &str = \"ghcr.io/latchkey",
+    "OLD_DEFAULT: &str = \"ghcr.io/latchkey/filter",
+    "`ghcr.io/latchkey`",
 ];
 
 /// Tests make up their addresses, and npm writes those in its lock files.
 const LEFT_OUT: [&str; 4] = ["target", "tests", "tests.rs", "package-lock.json"];
-
-/// A manifest can have the default name of an image in the line after this warning.
-const WARNING: &str = "Do not pull it.";
 
 /// Hosts that stand for the reader's own.
 fn is_own(host: &str) -> bool {
     !host.contains('.')
         || host == "127.0.0.1"
         || host == "example.com"
+        || host == "registry.invalid"
         || [".localhost", ".internal", ".example", ".example.com"]
             .iter()
             .any(|it| host.ends_with(it))
@@ -120,11 +116,7 @@ fn is_path(word: &str, in_page: bool) -> bool {
 }
 
 fn without_names(text: &str) -> String {
-    let lines = text.lines().zip(std::iter::once("").chain(text.lines()));
-    let lines =
-        lines.filter(|(it, above)| !(above.ends_with(WARNING) && it.contains("ghcr.io/latchkey/")));
-    let text = lines.map(|(line, _)| line).collect::<Vec<_>>().join("\n");
-    NAMES.iter().fold(text, |text, name| text.replace(name, ""))
+    NAMES.iter().fold(text.to_owned(), |text, name| text.replace(name, ""))
 }
 
 /// Manifests and sources below `folder`.
@@ -152,14 +144,17 @@ fn dead_ends(page: &Path, text: &str) -> BTreeSet<String> {
     let words = text.split(|it: char| it.is_whitespace() || "()[]<>\"'`\\".contains(it));
     let words = words.map(|it| it.trim_end_matches(['.', ',', ':', ';']));
     let readme = Path::new(ROOT).join("README.md");
-    // The map names files and folders by the ends of their paths.
-    let map_paths = if page.ends_with("architecture.md") { source_paths() } else { Vec::new() };
+    // The map names files by the ends of their paths.
+    let mut map_files = Vec::new();
+    if page.ends_with("architecture.md") {
+        sources(Path::new(ROOT), &mut map_files).unwrap();
+    }
     let named = words.filter(|word| match host(word) {
         Some(host) => !is_own(host) && !PUBLIC.iter().any(|it| word.ends_with(it)),
         None => {
             is_path(word, is_page)
                 && !exists(&readme, word)
-                && !map_paths.iter().any(|path| path.ends_with(word))
+                && !map_files.iter().any(|(path, _)| path.ends_with(word))
         }
     });
     let prose = text.split("```").step_by(2).collect::<String>();

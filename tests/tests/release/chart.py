@@ -13,7 +13,7 @@ import yaml
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[2]
 path = sys.argv[1]
-helm.run("lint", "--strict", path)
+helm.run("lint", "--strict", path, "--set-json", f"image={json.dumps(helm.IMAGE)}")
 LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 valid = set()
 
@@ -193,12 +193,17 @@ def notes(values):
     return next(text for name, text in files(values).items() if name.endswith("NOTES.txt"))
 
 
-assert "WARNING" in notes({}) and "WARNING" not in notes(options)
+# `helm upgrade --reuse-values` carries the default of 0.6.0 along.
+old_default = "ghcr.io/latchkey/latchkey"
+assert "does not own" in notes({"image": {"repository": old_default}})
+assert "does not own" in notes({"image": {"repository": ""}, "container": {"image": f"{old_default}:0.6.0"}})
+assert "WARNING" not in notes({}) and "WARNING" not in notes(options)
 assert "http://localhost:7072" in notes({}) and "https://localhost:7072" in notes(options)
 assert "port-forward" not in notes({"settings": {"admin_listen": "off"}})
 
 # Each error names what to change.
 for wrong, name in [
+    ({"image": {"repository": "", "tag": "1"}}, "set image.repository"),
     ({"replicas": 0}, "replicas"),
     ({"replica": 3}, "replica"),
     ({"pod": {"containers": [{"name": "latchkey"}]}}, "`container`"),

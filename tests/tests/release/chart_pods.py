@@ -256,8 +256,8 @@ def test_a_parent_chart_can_have_the_chart_twice_and_turn_it_off():
     dependencies = [{"name": "latchkey", "version": version, "alias": it} for it in ["state", "admin", "unused"]]
     values = {
         "global": {"region": "eu"},
-        "state": {"enabled": True, "nameOverride": "state", "podSecurityContext": {"runAsUser": ""}},
-        "admin": {"fullnameOverride": "dashboard", "settings": {"only": "admin"}},
+        "state": {"image": helm.IMAGE, "enabled": True, "nameOverride": "state", "podSecurityContext": {"runAsUser": ""}},
+        "admin": {"image": helm.IMAGE, "fullnameOverride": "dashboard", "settings": {"only": "admin"}},
         "unused": {**json.loads(Path(__file__).with_name("chart_values.json").read_text()), "enabled": False},
     }
     with tempfile.TemporaryDirectory() as folder:

@@ -19,7 +19,7 @@ import tarfile
 import time
 
 STATE = pathlib.Path(os.environ["STATE"])
-OURS = "ghcr.io/latchkey/"
+OURS = "registry.invalid/"
 
 
 def archive(name):

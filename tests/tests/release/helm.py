@@ -4,6 +4,9 @@ import json
 import os
 import subprocess
 
+# The chart has no default image unless it was packed with a registry.
+IMAGE = {"repository": "127.0.0.1:5000/latchkey"}
+
 
 class HelmError(Exception):
     pass
@@ -21,6 +24,7 @@ def run(*arguments, stdin=""):
 
 def render(chart, values, name, namespace):
     """The objects and the notes that an installation with these values has."""
+    values = {**values, "image": {**IMAGE, **values.get("image", {})}}
     flags = ["--namespace", namespace, "--values=-", "--dry-run=client", "--output=json"]
     release = json.loads(run("install", name, chart, *flags, stdin=json.dumps(values)))
     return {"manifest.yaml": release["manifest"], "NOTES.txt": release["info"]["notes"]}

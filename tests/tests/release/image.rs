@@ -114,7 +114,7 @@ fn skopeo_and_docker_can_read_the_images() -> anyhow::Result<()> {
         assert_eq!(oci["Layers"].as_array().map(Vec::len), Some(layers));
         assert_eq!(oci["Labels"]["org.opencontainers.image.version"], VERSION);
         // What `docker load` reads.
-        let name = format!("ghcr.io/latchkey/{image}:{VERSION}");
+        let name = format!("registry.invalid/{image}:{VERSION}");
         let docker = inspect(format!("docker-archive:{file}:{name}"))?;
         assert_eq!(docker["Os"], "linux");
     }

@@ -9,6 +9,7 @@ mod git;
 mod image;
 mod own_envoy;
 mod package;
+mod registry;
 mod site;
 mod up;
 
@@ -34,11 +35,17 @@ fn pack(name: &str) -> anyhow::Result<PathBuf> {
     let server = folder.join(format!("{name}-latchkey"));
     output(Command::new("strip").arg("-o").arg(&server).arg(&tools.latchkey))?;
     let release = folder.join(name);
+    output(&mut packer(&server, &release)?)?;
+    Ok(release)
+}
+
+/// The command that packs this server into the folder `release`.
+fn packer(server: &Path, release: &Path) -> anyhow::Result<Command> {
+    let tools = Tools::find()?;
     let mut pack = program(&tools.binary("latchkey-dist")?);
     pack.arg(server).arg(&tools.filter).arg(fetched(&["site"])?);
-    pack.arg(&release).env("SOURCE_DATE_EPOCH", "1000000000");
-    output(&mut pack)?;
-    Ok(release)
+    pack.arg(release).env("SOURCE_DATE_EPOCH", "1000000000");
+    Ok(pack)
 }
 
 /// The file of the release with this prefix and suffix.
@@ -87,7 +94,7 @@ fn files_for_users_name_this_version() {
     ];
     let names_one = |line: &&str| {
         let start = ["version: ", "appVersion: "].iter().any(|it| line.starts_with(it));
-        start || ["ghcr.io/latchkey/", "/filter:", "/latchkey:"].iter().any(|it| line.contains(it))
+        start || ["/filter:", "/latchkey:"].iter().any(|it| line.contains(it))
     };
     for line in files.iter().flat_map(|text| text.lines()).filter(names_one) {
         assert!(line.contains(VERSION), "write {VERSION} here: {line}");

@@ -8,10 +8,8 @@ use anyhow::{Context as _, ensure};
 use serde_json::{Value, json};
 
 use crate::archive::{Tree, gzip};
+use crate::registry::Registry;
 use crate::{VERSION, architecture, read, sha256};
-
-/// Only the name under which images are loaded. This project does not own it.
-const REGISTRY: &str = "ghcr.io/latchkey";
 
 /// The server's user, as in distroless images.
 const USER: u64 = 65532;
@@ -20,14 +18,19 @@ const USER: u64 = 65532;
 const AUTHORITIES: &str = "/etc/ssl/certs/ca-certificates.crt";
 
 /// The filter's image: one layer with `plugin.wasm`, as Istio and Envoy Gateway want it.
-pub(crate) fn filter(filter: &[u8], time: u64) -> anyhow::Result<Vec<u8>> {
+pub(crate) fn filter(registry: &Registry, filter: &[u8], time: u64) -> anyhow::Result<Vec<u8>> {
     let mut files = Tree::default();
     files.file("plugin.wasm", filter);
-    archive("filter", &[files], &json!({}), time)
+    archive(&registry.image("filter"), &[files], &json!({}), time)
 }
 
 /// The server's image: the program, and what it needs of the system.
-pub(crate) fn server(path: &Path, program: &[u8], time: u64) -> anyhow::Result<Vec<u8>> {
+pub(crate) fn server(
+    registry: &Registry,
+    path: &Path,
+    program: &[u8],
+    time: u64,
+) -> anyhow::Result<Vec<u8>> {
     let mut system = Tree::default();
     for library in libraries(path)? {
         system.program(library.trim_start_matches('/'), read(Path::new(&library))?);
@@ -51,7 +54,7 @@ pub(crate) fn server(path: &Path, program: &[u8], time: u64) -> anyhow::Result<V
         "Cmd": ["serve"],
         "ExposedPorts": { "7070/tcp": {}, "7071/tcp": {}, "7072/tcp": {} },
     });
-    archive("latchkey", &[system, latchkey], &run, time)
+    archive(&registry.image("latchkey"), &[system, latchkey], &run, time)
 }
 
 /// The loader and the libraries that a program is linked to. Since glibc 2.34, it needs no others to
@@ -66,7 +69,6 @@ fn libraries(program: &Path) -> anyhow::Result<Vec<String>> {
 }
 
 fn archive(name: &str, layers: &[Tree], run: &Value, time: u64) -> anyhow::Result<Vec<u8>> {
-    let name = format!("{REGISTRY}/{name}:{VERSION}");
     let mut files = Tree::default();
     let mut blob = |kind: &str, bytes: Vec<u8>| {
         let (digest, size) = (sha256(&bytes), bytes.len());

@@ -1,11 +1,12 @@
 //! Packs a release: `latchkey-dist SERVER FILTER SITE FOLDER`. `cargo xtask dist` builds these and runs it.
 //!
-//! The same files and the same `SOURCE_DATE_EPOCH` give the same bytes.
+//! The same files, `SOURCE_DATE_EPOCH` and `LATCHKEY_BUILD_REGISTRY` give the same bytes.
 
 mod archive;
 mod deb;
 mod image;
 mod manual;
+mod registry;
 mod sbom;
 mod site;
 
@@ -17,7 +18,8 @@ use anyhow::{Context as _, bail};
 use data_encoding::HEXLOWER;
 use sha2::{Digest as _, Sha256};
 
-use archive::{Tree, gzip};
+use archive::gzip;
+use registry::Registry;
 
 /// The version of everything in the release.
 const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -36,21 +38,22 @@ fn main() -> anyhow::Result<()> {
     site::add_to(&mut program, site)?;
     let filter = read(filter)?;
     let manual = manual::tree(site)?;
+    let registry = Registry::from_environment();
     let mut release = Release::create(folder)?;
 
     let binary = format!("latchkey-{VERSION}-linux-{}", architecture()?);
     release.add(&binary, &program)?;
     fs::set_permissions(folder.join(binary), fs::Permissions::from_mode(0o755))?;
     release.add("latchkey_plugin.wasm", &filter)?;
-    release.add("image-filter.tar", &image::filter(&filter, time)?)?;
+    release.add("image-filter.tar", &image::filter(&registry, &filter, time)?)?;
     let image = format!("image-latchkey-{}.tar", architecture()?);
-    release.add(&image, &image::server(server, &program, time)?)?;
+    release.add(&image, &image::server(&registry, server, &program, time)?)?;
     let package = format!("latchkey_{VERSION}_{}.deb", architecture()?);
     release.add(&package, &deb::package(program, filter, &manual, time)?)?;
     release.add("latchkey-manual.tar.gz", &gzip(&manual.tar(time)?)?)?;
-    let chart = Tree::read(Path::new(WORKSPACE).join("deploy/helm"))?;
+    let chart = registry.chart()?;
     release.add(&format!("latchkey-{VERSION}.tgz"), &gzip(&chart.tar(time)?)?)?;
-    release.add("compose.yaml", &source("deploy/compose/compose.yaml")?)?;
+    release.add("compose.yaml", &registry.compose_file()?)?;
     release.add("latchkey.cdx.json", &sbom::document()?)?;
     release.finish()
 }

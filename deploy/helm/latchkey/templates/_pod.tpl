@@ -17,7 +17,10 @@
 {{- $root := first . }}
 {{- $values := $root.Values }}
 {{- $settings := last . }}
-{{- $image := $values.image -}}
+{{- $image := $values.image }}
+{{- if not (or $image.repository ($values.container).image) }}
+  {{- fail "The server's image is missing, because this chart was built without a registry. Push the image to your registry, and set image.repository (docs/install.md#images)." }}
+{{- end -}}
 name: latchkey
 image: "{{ $image.repository }}:{{ $image.tag | default $root.Chart.AppVersion }}{{ with $image.digest }}@{{ . }}{{ end }}"
 {{- with $image.pullPolicy }}

@@ -44,9 +44,9 @@ Examples:
   latchkey envoy-config --upstream payments.internal:8080 --state latchkey.internal:7070
   latchkey envoy-config --config filter.json --filter /etc/envoy/latchkey_plugin.wasm
   latchkey envoy-config --for envoy-gateway --envoy http://127.0.0.1:19000 --config rules.json --stage 1 --output stage-1.yaml
-  latchkey envoy-config --for envoy-gateway --target default/eg/http --state-tls /run/tls
-  latchkey envoy-config --for istio-gateway --target istio-ingress/ingress/80 --config filter.json
-  latchkey envoy-config --for istio-sidecar --target payments/payments/8080";
+  latchkey envoy-config --for envoy-gateway --target default/eg/http --filter $REGISTRY/filter:$VERSION --state-tls /run/tls
+  latchkey envoy-config --for istio-gateway --target istio-ingress/ingress/80 --filter $REGISTRY/filter:$VERSION --config filter.json
+  latchkey envoy-config --for istio-sidecar --target payments/payments/8080 --filter $REGISTRY/filter:$VERSION";
 
 /// The arguments of `envoy-config`.
 #[derive(Args, Debug)]
