@@ -289,7 +289,7 @@ impl AdminPlane {
 
     /// The routes.
     pub fn router(&self) -> Router {
-        let (api, _) = openapi::routes().split_for_parts();
+        let api = openapi::router();
         let login = Router::new().route("/login", get(sign_in::session::login));
         let login =
             login.route(monitoring::client_reports::PATH, get(monitoring::client_reports::page));

@@ -1,8 +1,8 @@
 //! The OpenAPI document, made from the handlers.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
-use axum::Json;
+use axum::{Json, Router};
 use latchkey_api::PREFIX;
 use latchkey_api::problem::Problem;
 use utoipa::openapi::OpenApi as Document;
@@ -57,8 +57,14 @@ impl Modify for Schemes {
     }
 }
 
+/// The routes of the API. They are made once, because that makes their documentation too, and tests start many servers.
+pub(super) fn router() -> Router<Arc<Admin>> {
+    static ROUTER: LazyLock<Router<Arc<Admin>>> = LazyLock::new(|| routes().split_for_parts().0);
+    ROUTER.clone()
+}
+
 /// The routes of the API, and their documentation.
-pub(super) fn routes() -> OpenApiRouter<Arc<Admin>> {
+fn routes() -> OpenApiRouter<Arc<Admin>> {
     let api = OpenApiRouter::new()
         .routes(routes!(list::list))
         .routes(routes!(find::find))

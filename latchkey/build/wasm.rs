@@ -53,14 +53,18 @@ pub(crate) fn cargo(workspace: &Path) -> Command {
 /// A command of Cargo that builds, with more flags for the compiler.
 pub(crate) fn build(workspace: &Path, arguments: &[&str], flags: &[String]) -> Command {
     let mut command = cargo(workspace);
-    command.args(arguments);
-    // The compiler's allocator is jemalloc. With huge pages it spends a tenth less CPU time.
-    if Path::new("/sys/kernel/mm/transparent_hugepage").exists() {
-        command.env("MALLOC_CONF", "thp:always,metadata_thp:always");
-    }
+    with_huge_pages(&mut command).args(arguments);
     if !flags.is_empty() {
         // Cargo adds these to the flags in `.cargo/config.toml`. RUSTFLAGS would replace them.
         command.arg("--config").arg(format!("target.'cfg(all())'.rustflags = {flags:?}"));
+    }
+    command
+}
+
+/// The compiler's allocator is jemalloc. With huge pages it spends a tenth less CPU time.
+pub(crate) fn with_huge_pages(command: &mut Command) -> &mut Command {
+    if Path::new("/sys/kernel/mm/transparent_hugepage").exists() {
+        command.env("MALLOC_CONF", "thp:always,metadata_thp:always");
     }
     command
 }

@@ -1,6 +1,7 @@
-//! Code that `core` shares with the dashboard. The dashboard would build much more slowly if it used all of `core`.
+//! Small helpers of `core`, most of which the dashboard shares. The dashboard would build much more slowly if it used all of `core`.
 
 #![forbid(unsafe_code)]
 
+pub mod sort;
 pub mod success;
 pub mod time_units;

@@ -8,6 +8,7 @@ mod errors;
 mod matching;
 mod profile;
 mod raw;
+mod reader;
 mod rule;
 #[cfg(feature = "schema")]
 mod schema;
@@ -16,6 +17,7 @@ mod shape;
 mod strangers;
 mod validate;
 
+use latchkey_basics::sort::sort_by;
 use serde::{Deserialize, Serialize};
 
 pub use errors::{ConfigError, ConfigErrors};
@@ -143,7 +145,7 @@ impl Config {
         };
         if rules.iter().any(inherits) {
             defaults::add_defaults(rules, &mut value);
-            // Parse from text again: a second deserializer, for `Value`, would make the filter a sixth larger.
+            // Parse from text again: a second deserializer, for `Value`, would make the filter larger.
             let completed = shape::read(value.to_string().as_bytes())?;
             config = completed.config;
             errors.extend(completed.errors);
@@ -191,7 +193,7 @@ impl Config {
             .filter(|(_, rule)| rule.matches.matches(target))
             .collect();
         if target.has_parent_segment() {
-            rules.sort_unstable_by_key(|(index, rule)| (leniency(rule), *index));
+            sort_by(&mut rules, |(_, one), (_, other)| leniency(one).cmp(&leniency(other)));
         }
         rules
     }

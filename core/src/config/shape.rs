@@ -4,10 +4,10 @@
 //! in the end can be validated, so that one run reports the errors of both kinds.
 
 use serde_json::{Value, json};
-use serde_path_to_error::Segment;
 
-use super::errors::{ConfigError, ConfigErrors, ERRORS_MAX, WHOLE};
+use super::errors::{ConfigError, ConfigErrors, ERRORS_MAX};
 use super::raw;
+use super::reader::{Stop, parse};
 
 /// The most characters of an invalid value that an error repeats.
 const SHOWN_MAX: usize = 40;
@@ -17,15 +17,6 @@ pub(super) struct Shape {
     pub(super) config: raw::Config,
     pub(super) value: Value,
     pub(super) errors: Vec<ConfigError>,
-}
-
-/// A serde error in the configuration, with the field at which parsing stopped.
-struct Stop {
-    /// The field's path for a [`ConfigError`], such as `rules[0].lease_ms`.
-    path: String,
-    /// The field's path as a JSON pointer.
-    pointer: String,
-    message: String,
 }
 
 /// The type that a field expects.
@@ -67,30 +58,6 @@ pub(super) fn read(json: &[u8]) -> Result<Shape, ConfigErrors> {
         Some(config) => Ok(Shape { config, value, errors }),
         None => Err(ConfigErrors::new(errors)),
     }
-}
-
-fn parse(json: &[u8]) -> Result<raw::Config, Stop> {
-    let mut reader = serde_json::Deserializer::from_slice(json);
-    serde_path_to_error::deserialize(&mut reader).map_err(|error| {
-        let (mut path, mut pointer) = (String::new(), String::new());
-        for segment in error.path() {
-            let (in_path, in_pointer) = match segment {
-                Segment::Seq { index } => (format!("[{index}]"), index.to_string()),
-                Segment::Map { key } if key.is_empty() => (".\"\"".to_owned(), String::new()),
-                Segment::Map { key } => {
-                    (format!(".{}", key.escape_debug()), key.replace('~', "~0").replace('/', "~1"))
-                }
-                Segment::Enum { .. } | Segment::Unknown => break,
-            };
-            path += &in_path;
-            pointer = format!("{pointer}/{in_pointer}");
-        }
-        let path = path.strip_prefix('.').unwrap_or(WHOLE).to_owned();
-        // Drop serde's line number: it refers to the re-serialized JSON, not to the user's file.
-        let message = error.inner().to_string();
-        let message = message.rsplit_once(" at line ").map_or(&*message, |(text, _)| text);
-        Stop { path, pointer, message: message.to_owned() }
-    })
 }
 
 /// Removes the field at which serde has stopped. Returns what is wrong with the field.

@@ -1,5 +1,7 @@
 //! Reads one cookie of a request (RFC 6265 §5.4).
 
+use latchkey_basics::sort::sort;
+
 /// The values of the cookie `name` in these lines of `Cookie`, sorted and each once. A browser sends several if
 /// they were set for different paths or domains.
 pub(crate) fn cookie_values<'a>(
@@ -18,7 +20,7 @@ pub(crate) fn cookie_values<'a>(
         Some(if let [b'"', unquoted @ .., b'"'] = value { unquoted } else { value })
     };
     let mut values: Vec<_> = pairs.filter_map(value_of).collect();
-    values.sort_unstable();
+    sort(&mut values);
     values.dedup();
     values
 }

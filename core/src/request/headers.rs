@@ -156,6 +156,14 @@ pub fn is_clients_lookalike(name: &str, rules: &[Rule]) -> bool {
     rules.iter().any(|rule| is_client(&name, rule))
 }
 
+/// Whether the header `name` [is forged](is_forged) or [looks like a client's name](is_clients_lookalike).
+/// Every header of every request comes here, so an ordinary name is searched for underscores only once.
+#[must_use]
+pub fn is_spoofed(name: &str, rules: &[Rule]) -> bool {
+    let is_suspect = !name.starts_with(':') && (is_ours(name) || name.contains('_'));
+    is_suspect && (is_forged(name) || is_clients_lookalike(name, rules))
+}
+
 fn is_client(name: &str, rule: &Rule) -> bool {
     rule.clients().any(|client| matches!(&client.name, ClientName::Header(it) if it == name))
 }

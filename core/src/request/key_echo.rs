@@ -4,6 +4,8 @@
 //! key, which the client has never seen. Only headers for keys change: in `Location`, in `X-Payment-Id` or in
 //! the body, the derived key may be the name of what the service has made.
 
+use latchkey_basics::sort::sort;
+
 use crate::http::syntax::is_valid;
 
 /// The idempotency key that a client sent, and the derived key that the service got instead.
@@ -34,7 +36,7 @@ impl KeyEcho {
             // Drop the header if the client's key is not a valid header value, which can happen to a key from a body.
             is_valid(name, value)
         });
-        changed.sort_unstable();
+        sort(&mut changed);
         changed.dedup();
         changed
     }

@@ -5,6 +5,8 @@
 
 use std::collections::BTreeMap;
 
+use latchkey_basics::sort::sort;
+
 use super::headers::EXPOSE;
 
 /// The names of the headers that have more values `now` than in the replay that the filter `sent`.
@@ -21,7 +23,7 @@ pub fn doubled<'a>(sent: &'a [(String, Vec<u8>)], now: &[(String, Vec<u8>)]) -> 
             doubled.push(name.as_str());
         }
     }
-    doubled.sort_unstable();
+    sort(&mut doubled);
     doubled.dedup();
     doubled
 }

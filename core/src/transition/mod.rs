@@ -36,7 +36,7 @@
 //!
 //! # What is proven, and how
 //!
-//! The model checker in `tests/model` removes a variant of `Safeguard`, and shows what then goes
+//! The model checker in `core/tests/exhaustive` removes a variant of `Safeguard`, and shows what then goes
 //! wrong. Its header lists what it does not model. The repository's `tests/simulation` does the same for
 //! the variants that need times, labels or the list of duplicates.
 //!

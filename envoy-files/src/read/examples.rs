@@ -74,7 +74,9 @@ pub(crate) fn of(patterns: &BTreeSet<String>) -> Option<Vec<String>> {
     let cache = &mut dfa.create_cache();
     let start = dfa.start_state(cache, &start::Config::new().anchored(Anchored::Yes)).ok()?;
     let root = dfa.next_state(cache, start, b'/').ok()?;
-    let bytes = path_bytes();
+    // All bytes of a class lead to the same state, so the most readable byte stands for its class.
+    let (mut bytes, mut classes) = (path_bytes(), HashSet::new());
+    bytes.retain(|byte| classes.insert(dfa.byte_classes().get(*byte)));
 
     let mut queue = VecDeque::from([(root, "/".to_owned())]);
     let (mut seen, mut kinds, mut examples) = (HashSet::new(), HashSet::new(), Vec::new());

@@ -5,6 +5,8 @@
 //!
 //! After you change a template, update `deploy/` with `LATCHKEY_UPDATE=1 cargo test -p latchkey-envoy-files`.
 
+use std::sync::LazyLock;
+
 use minijinja::syntax::SyntaxConfig;
 use minijinja::value::Serde;
 use minijinja::{Environment, UndefinedBehavior};
@@ -59,8 +61,13 @@ const TEMPLATES: &[(&str, &str)] = templates![
 
 /// Fills in the template `name`. It fails if the template uses a name that `values` lacks.
 pub(super) fn render(name: &str, values: &impl Serialize) -> Result<String, InputError> {
-    let text = environment().and_then(|all| all.get_template(name)?.render(Serde(values)));
-    text.map_err(|error| InputError::whole(name, format!("Latchkey's template has a bug: {error}")))
+    static COMPILED: LazyLock<Result<Environment<'static>, minijinja::Error>> =
+        LazyLock::new(environment);
+    let bug = |error: &minijinja::Error| {
+        InputError::whole(name, format!("Latchkey's template has a bug: {error}"))
+    };
+    let template = COMPILED.as_ref().map_err(bug)?.get_template(name);
+    template.and_then(|template| template.render(Serde(values))).map_err(|error| bug(&error))
 }
 
 fn environment() -> Result<Environment<'static>, minijinja::Error> {

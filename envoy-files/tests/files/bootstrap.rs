@@ -1,10 +1,17 @@
 //! The valid files in `deploy/`, and ways to change them.
 
+use std::sync::LazyLock;
+
 use latchkey_envoy_files::{Document, Findings, check};
 use serde_json::{Value, json};
 
 const BOOTSTRAP: &str = include_str!("../../../deploy/envoy.yaml");
 const EXECUTE_LISTENER: &str = include_str!("../../../deploy/execute-listener.yaml");
+
+/// Hundreds of cases begin with these files, so each file is parsed once.
+static PLAIN: LazyLock<Value> =
+    LazyLock::new(|| serde_saphyr::from_str(&BOOTSTRAP.replace("-demo-key", "-own-key")).unwrap());
+static ADDED: LazyLock<Value> = LazyLock::new(|| serde_saphyr::from_str(EXECUTE_LISTENER).unwrap());
 
 /// Both documents as one, to be changed.
 #[derive(Clone, Debug)]
@@ -16,11 +23,10 @@ impl Bootstrap {
     /// Its rule executes through the listener, whose route is the reason for that.
     pub(crate) fn new() -> Self {
         let mut all = Self::plain();
-        let added: Value = serde_saphyr::from_str(EXECUTE_LISTENER).unwrap();
-        all.0["bootstrap_extensions"] = added["bootstrap_extensions"].clone();
+        all.0["bootstrap_extensions"] = ADDED["bootstrap_extensions"].clone();
         for list in ["listeners", "clusters"] {
             let resources = all.0["static_resources"][list].as_array_mut().unwrap();
-            resources.extend(added["static_resources"][list].as_array().unwrap().clone());
+            resources.extend(ADDED["static_resources"][list].as_array().unwrap().clone());
         }
         all.rule(|it| {
             it["execute"] = json!({ "cluster": "latchkey_execute", "timeout_ms": 30_000 });
@@ -31,8 +37,7 @@ impl Bootstrap {
 
     /// `deploy/envoy.yaml` with private API keys. Its rule executes directly.
     pub(crate) fn plain() -> Self {
-        let text = BOOTSTRAP.replace("-demo-key", "-own-key");
-        let mut plain = Self(serde_saphyr::from_str(&text).unwrap());
+        let mut plain = Self(PLAIN.clone());
         // Many tests add routes that choose a rule, and those need normalised paths.
         *plain.manager(0, "normalize_path") = json!(true);
         *plain.manager(0, "merge_slashes") = json!(true);

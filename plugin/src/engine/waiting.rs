@@ -294,8 +294,8 @@ impl Engine {
         let lines =
             self.waits.by_key.range(line_in(session, [0; 16])..=line_in(session, [u8::MAX; 16]));
         // Ids ascend, so the set sorts these waiters by arrival.
-        let waiters: BTreeSet<u64> =
-            lines.take(WOKEN_MAX).filter_map(|(_, wait)| wait.members.front().copied()).collect();
+        let mut waiters = BTreeSet::new();
+        waiters.extend(lines.take(WOKEN_MAX).filter_map(|(_, wait)| wait.members.front().copied()));
         for id in waiters {
             if self
                 .executions

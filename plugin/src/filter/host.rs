@@ -6,6 +6,10 @@
 
 use crate::responses::HttpResponse;
 
+/// A map by the id of a stream or a call. Envoy chooses these ids, so no client can provoke collisions. A `BTreeMap`
+/// has several times as much code for each type, which Envoy compiles at every start.
+pub(super) type IdMap<T> = rustc_hash::FxHashMap<u32, T>;
+
 /// The buffers that the filter can read from Envoy, such as a request's body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Buffer {

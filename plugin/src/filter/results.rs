@@ -11,7 +11,7 @@ use latchkey_core::config::Config;
 use latchkey_core::wire::Message as _;
 use latchkey_core::wire::state_v1::{ResultCount, ResultReport};
 
-use super::host::Host;
+use super::host::{Host, IdMap};
 
 /// The client has hung up before it had a response.
 pub(super) const ABANDONED: &str = "abandoned";
@@ -51,7 +51,7 @@ pub(super) struct Results {
     rule_names: Vec<String>,
     worker: [u8; 16],
     /// The rule and client of each guarded request that has not been answered and counted yet, by stream.
-    open: RefCell<BTreeMap<u32, Origin>>,
+    open: RefCell<IdMap<Origin>>,
     counts: RefCell<BTreeMap<(Origin, &'static str), u64>>,
     /// When a timer tick first saw request counts that are not yet in a statistics report for the server.
     counted_since_us: Cell<Option<u64>>,

@@ -1,7 +1,6 @@
 //! The state that a worker's HTTP streams share with their Proxy-Wasm root context.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use latchkey_core::config::{Config, Execute, RuleMode};
@@ -13,7 +12,7 @@ use latchkey_core::request::recipient::Recipient;
 
 use super::arriving::Arriving;
 use super::bodies::Bodies;
-use super::host::{Host, Map};
+use super::host::{Host, IdMap, Map};
 use super::mailbox::Mailbox;
 use super::metrics::Metrics;
 use super::observations::Observations;
@@ -71,17 +70,17 @@ pub(super) struct Shared {
     pub(super) attaches: bool,
     /// The worker's id. It is random, so that the filter state that marks a redirected request cannot be forged.
     worker: [u8; 16],
-    requests: RefCell<BTreeMap<u32, RequestState>>,
+    requests: RefCell<IdMap<RequestState>>,
     /// The content types to restore on local replies, by stream. Envoy changes some of them.
-    types: RefCell<BTreeMap<u32, Option<Vec<u8>>>>,
+    types: RefCell<IdMap<Option<Vec<u8>>>>,
     /// The headers of replays that are on their way through later filters, by stream.
-    replayed: RefCell<BTreeMap<u32, HeaderLines>>,
+    replayed: RefCell<IdMap<HeaderLines>>,
     /// The guarded streams whose clients need errors as gRPC-Web, Connect or HTML. Saved early,
     /// because later filters change the request's headers.
-    readers: RefCell<BTreeMap<u32, Reader>>,
+    readers: RefCell<IdMap<Reader>>,
     /// The requests whose replay must be checked or adapted first (unauthenticated webhook events
     /// and JSON-RPC), by stream. Each has the index of its rule.
-    recipients: RefCell<BTreeMap<u32, (Recipient, usize)>>,
+    recipients: RefCell<IdMap<(Recipient, usize)>>,
     /// The engine's memory use after it last ran, plus the requests that were submitted since.
     memory: RefCell<Ledger>,
     /// The jitter for the next Retry-After.

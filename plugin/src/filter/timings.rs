@@ -1,16 +1,15 @@
 //! Where a request's time went, for access logs and traces. Envoy makes no spans for a filter's calls.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 
-use super::host::Host;
+use super::host::{Host, IdMap};
 
 /// The names in Envoy's filter state that hold the duration of each step of a request, in the steps' order.
 const STEPS: [&str; 3] = ["latchkey_claim_us", "latchkey_upstream_us", "latchkey_store_us"];
 
 /// For each request in flight, when its steps began: the claim, the upstream's work, and storing the outcome.
 #[derive(Default)]
-pub(super) struct Timings(RefCell<BTreeMap<u32, [Option<u64>; STEPS.len()]>>);
+pub(super) struct Timings(RefCell<IdMap<[Option<u64>; STEPS.len()]>>);
 
 impl Timings {
     /// Starts timing a request's first step, the claim.

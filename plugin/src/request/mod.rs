@@ -17,6 +17,8 @@ pub(crate) use observe::Watched;
 pub use observe::rejected;
 pub(crate) use observe::seen;
 
+use std::borrow::Cow;
+
 use latchkey_core::config::{
     Config, Execute, KeyRule, Part, Rule, RuleMode, UnkeyedRetries, UpstreamKey, overrides_method,
 };
@@ -581,7 +583,10 @@ impl Plan {
 
     fn with_parts<T>(&self, body: &[u8], then: impl FnOnce(&Parts<'_>) -> T) -> T {
         // A method override makes this a different operation. A space is a safe separator, because no method has one.
-        let method = self.methods().join(" ");
+        let method = match self.methods().as_slice() {
+            [only] => Cow::Borrowed(*only),
+            several => Cow::Owned(several.join(" ")),
+        };
         let target = self.first(":path");
         let mut halves = target.splitn(2, |byte| *byte == b'?');
         let parts = Parts {

@@ -4,6 +4,5 @@ mod addresses;
 mod conformance;
 mod first_screen;
 mod last_release;
-mod map;
 mod nothing_left;
 mod pages;

@@ -2,6 +2,8 @@
 
 use std::borrow::Cow;
 
+use latchkey_basics::sort::sort;
+
 use super::spelling::{is_parent, normal_readings, readings, resolved};
 use crate::fingerprint::decoded;
 
@@ -56,7 +58,7 @@ impl<'a> Target<'a> {
     #[must_use]
     pub fn endpoint(&self) -> String {
         let mut methods: Vec<_> = self.methods.iter().map(|it| it.to_ascii_lowercase()).collect();
-        methods.sort();
+        sort(&mut methods);
         methods.dedup();
         let path = decoded(self.resolved.strip_suffix(b"/").unwrap_or(&self.resolved));
         let endpoint = [methods.join(&b' '), path].join(&b' ');

@@ -53,6 +53,50 @@ fn numeric_settings_reject_fractions_out_of_range_values_and_other_types() {
     }
 }
 
+#[test]
+fn any_value_in_any_field_is_read_as_serde_json_reads_it() {
+    use crate::config::{raw, reader};
+    let values = [
+        "null",
+        "true",
+        "7",
+        "-1",
+        "0.5",
+        "1e2",
+        "\"hold\"",
+        "\"\\u0061\"",
+        "[]",
+        "[ 7 ]",
+        "[7, 7, 7, 7]",
+        "[\"a\"]",
+        "{ }",
+        "{\"hold\": null}",
+        "{\"hold\": 1}",
+        "{\"header\": \"a\", \"header\": \"b\"}",
+    ];
+    let mut example = documented();
+    example["rules"].as_array_mut().unwrap().truncate(1);
+    let mut all = Vec::new();
+    objects(&example, "", "", &mut all);
+    for (_, pointer) in all {
+        for name in example.pointer(&pointer).unwrap().as_object().unwrap().keys() {
+            let mut config = example.clone();
+            config.pointer_mut(&pointer).unwrap()[name] = json!("VALUE");
+            let template = config.to_string();
+            for value in values {
+                let text = template.replace("\"VALUE\"", value);
+                let expected = serde_json::from_str::<raw::Config>(&text).ok();
+                let read = reader::parse(text.as_bytes()).ok();
+                assert_eq!(
+                    format!("{read:?}"),
+                    format!("{expected:?}"),
+                    "{pointer}/{name}: {value}"
+                );
+            }
+        }
+    }
+}
+
 /// Collects each number in `value`, as its path in error messages and its JSON pointer.
 fn numbers_of(value: &Value, path: &str, pointer: &str, out: &mut Vec<(String, String)>) {
     match value {

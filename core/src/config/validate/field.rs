@@ -2,6 +2,8 @@
 //!
 //! A check notes its error and goes on, so that users get all errors at once. It returns whether the
 //! value is valid, because a comparison with an invalid value would only add a confusing error.
+//!
+//! The checks run once and have many callers, so `#[inline(never)]` keeps the filter small.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -23,17 +25,20 @@ impl<'a> Field<'a> {
     }
 
     /// The field `name` of this object.
+    #[inline(never)]
     pub(super) fn at(&self, name: &str) -> Self {
         let dot = if self.path.is_empty() { "" } else { "." };
         Self { path: format!("{}{dot}{name}", self.path), errors: self.errors }
     }
 
     /// The configuration field for item `index` of this list field.
+    #[inline(never)]
     pub(super) fn item(&self, index: usize) -> Self {
         Self { path: format!("{}[{index}]", self.path), errors: self.errors }
     }
 
     /// Notes an error, unless this field already has one.
+    #[inline(never)]
     pub(super) fn error(&self, reason: impl Into<String>) {
         if let Ok(mut errors) = self.errors.try_borrow_mut()
             && errors.len() <= ERRORS_MAX
@@ -50,6 +55,7 @@ impl<'a> Field<'a> {
         is_valid
     }
 
+    #[inline(never)]
     pub(super) fn range<T: PartialOrd + Copy + Display>(&self, value: T, min: T, max: T) -> bool {
         let reason = || format!("{value} is out of range; it must be from {min} to {max}");
         self.require(value >= min && value <= max, reason)
@@ -70,10 +76,12 @@ impl<'a> Field<'a> {
         list.into_iter().enumerate().map(|(index, item)| (self.item(index), item)).collect()
     }
 
+    #[inline(never)]
     pub(super) fn at_most(&self, count: usize, max: usize) -> bool {
         self.require(count <= max, || format!("has {count} entries; at most {max} are allowed"))
     }
 
+    #[inline(never)]
     pub(super) fn name(&self, name: &str) -> bool {
         self.valid(check_name(name)).is_some()
     }
@@ -88,6 +96,7 @@ impl<'a> Field<'a> {
     }
 
     /// Validates a header name from the configuration, and returns it in lower case.
+    #[inline(never)]
     pub(super) fn header(&self, header: &str) -> String {
         let header = header.strip_prefix("header:").unwrap_or(header);
         if self.name(header) && !is_header_name(header) {

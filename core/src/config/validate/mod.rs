@@ -68,8 +68,9 @@ fn unchecked_config(root: &Field<'_>, raw: raw::Config) -> Config {
 }
 
 fn keep_realms_apart(rules: &mut [Rule]) {
-    let realms: BTreeSet<_> =
-        rules.iter().flat_map(Rule::clients).filter_map(|it| it.realm.clone()).collect();
+    // `collect` would add a copy of the standard sort to the filter.
+    let mut realms = BTreeSet::new();
+    realms.extend(rules.iter().flat_map(Rule::clients).filter_map(|it| it.realm.clone()));
     for Rule { client, previous, .. } in rules {
         let clients = previous.iter_mut().map(|it| &mut it.client).chain([client]);
         for client in clients.filter(|it| it.realm.is_none()) {

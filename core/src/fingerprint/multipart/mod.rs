@@ -9,6 +9,8 @@ mod split;
 
 pub(crate) use split::{BodyPart, HeaderValue, parts};
 
+use latchkey_basics::sort::sort_by;
+
 use super::query::field_names;
 
 /// The deepest nesting of multipart bodies. Deeper parts are hashed raw, because each level rescans the body.
@@ -49,7 +51,7 @@ fn digest_at(
     add(b't', &content_type.kind);
     let mut parameters: Vec<_> =
         content_type.parameters.iter().filter(|parameter| parameter.name != b"boundary").collect();
-    parameters.sort_by(|one, other| one.name.cmp(&other.name));
+    sort_by(&mut parameters, |one, other| one.name.cmp(&other.name));
     for parameter in parameters {
         add(b'p', &parameter.name);
         add(b'v', &parameter.value);

@@ -1,5 +1,6 @@
 //! A rule's `outcomes`, which classify a response by its status or by a condition.
 
+use latchkey_basics::sort::sort;
 use serde_json::Value;
 
 use super::{UpstreamResponse, Word};
@@ -283,6 +284,6 @@ fn canonical(word: Word, condition: &Condition) -> String {
 
 fn sorted(lines: impl Iterator<Item = String>) -> String {
     let mut lines: Vec<_> = lines.collect();
-    lines.sort_unstable();
+    sort(&mut lines);
     lines.join("\n")
 }

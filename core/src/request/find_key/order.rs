@@ -1,5 +1,7 @@
 //! Finds the order that a request pays under a rule with `once_per`, and says how requests for one order are compared.
 
+use latchkey_basics::sort::sort;
+
 use super::{Field, Reading, Request, one_line};
 use crate::config::{KeyRule, OncePer, Part};
 use crate::fingerprint::{BodyMode, Format, Recipe, Secret};
@@ -144,8 +146,8 @@ impl KeyRule {
                 Part::Cookie(_) | Part::Path(_) | Part::Query(_) | Part::Field(_) | Part::Body => {}
             }
         }
-        without.body_exclude.sort_unstable();
-        without.normalize.sort_unstable();
+        sort(&mut without.body_exclude);
+        sort(&mut without.normalize);
         without.normalize.dedup();
         (without != *recipe).then_some(without)
     }

@@ -5,6 +5,8 @@
 //! answered: one with the same body, query and credentials. Other headers do not count, because every proxy adds
 //! some that differ each time.
 
+use latchkey_basics::sort::sort;
+
 use super::Fit;
 use crate::fingerprint::{Parts, Secret};
 use crate::hex;
@@ -42,7 +44,7 @@ impl Delivery {
         let is_credential = |name: &str| CREDENTIAL_WORDS.iter().any(|word| name.contains(word));
         let mut credentials: Vec<_> =
             request.headers.iter().filter(|(name, _)| is_credential(name)).collect();
-        credentials.sort();
+        sort(&mut credentials);
         let lines = credentials.into_iter().flat_map(|(name, value)| [name, value]);
         let mut proof = blake3::Hasher::new();
         for part in lines.map(String::as_bytes).chain([request.query]) {

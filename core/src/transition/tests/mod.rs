@@ -1,5 +1,5 @@
 //! Tests of a record's state transitions: each event in each state, every safeguard, every run that once went
-//! wrong, random sequences of events, and an exhaustive model with gateways, servers and a store.
+//! wrong, and random sequences of events. The exhaustive model is in `core/tests/exhaustive`.
 
 mod doubts;
 mod fixture;
@@ -7,7 +7,6 @@ mod handover;
 mod hints;
 mod labels;
 mod late_answers;
-mod model;
 mod older_servers;
 mod orders;
 mod properties;

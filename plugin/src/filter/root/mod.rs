@@ -9,7 +9,6 @@ mod long_calls;
 mod state_streams;
 mod stream_obstacles;
 
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use latchkey_core::config::{Config, SecretRef};
@@ -25,7 +24,7 @@ use sha2::{Digest, Sha256};
 use self::backlog::{ACTS_PER_TURN, Backlog};
 use self::long_calls::LongCalls;
 use self::state_streams::{Ended, StateStreams};
-use super::host::{Buffer, Host, Map, response};
+use super::host::{Buffer, Host, IdMap, Map, response};
 use super::metrics::publish_rejection;
 use super::observations::Taken;
 use super::reply;
@@ -79,7 +78,7 @@ struct Running {
     shared: Rc<Shared>,
     engine: Engine,
     token: Option<String>,
-    pending: BTreeMap<u32, Pending>,
+    pending: IdMap<Pending>,
     state_streams: StateStreams,
     long_calls: LongCalls,
     is_reporting: bool,
@@ -227,7 +226,7 @@ impl Running {
             shared: Rc::new(shared),
             engine,
             token: token.map(|token| format!("Bearer {token}")),
-            pending: BTreeMap::new(),
+            pending: IdMap::default(),
             state_streams,
             long_calls: LongCalls::new(u128::from_le_bytes(worker) as u64),
             is_reporting: false,

@@ -1,9 +1,7 @@
 //! Why a worker temporarily falls back from gRPC streams to HTTP for its calls to the server, and how it tells
 //! Envoy's other workers.
 
-use std::collections::BTreeMap;
-
-use crate::filter::host::Host;
+use crate::filter::host::{Host, IdMap};
 
 /// Why calls to the server fall back from gRPC streams to HTTP.
 #[derive(Clone, Copy, Debug)]
@@ -51,13 +49,13 @@ pub(super) struct Shortage {
     seen_version: u32,
     /// The HTTP calls in flight that began while a gRPC stream was open, and when each counts as slow: after half
     /// of its timeout.
-    slow_at_us: BTreeMap<u32, u64>,
+    slow_at_us: IdMap<u64>,
 }
 
 impl Shortage {
     pub(super) fn new(cluster: &str) -> Self {
         let name = format!("latchkey-shortage-{cluster}");
-        Self { name, seen_version: 0, slow_at_us: BTreeMap::new() }
+        Self { name, seen_version: 0, slow_at_us: IdMap::default() }
     }
 
     /// Starts timing an HTTP call to the server. A slow call may be waiting for a connection held by a gRPC stream.

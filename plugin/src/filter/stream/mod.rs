@@ -20,9 +20,7 @@ use latchkey_core::http::retry_after::Backoff;
 use latchkey_core::http::rpc::{self, LAST_FRAME_MAX_BYTES};
 use latchkey_core::request::age;
 use latchkey_core::request::find_key::Arrived;
-use latchkey_core::request::headers::{
-    EXPOSE, is_clients_lookalike, is_forged, is_ours_in_responses, ours,
-};
+use latchkey_core::request::headers::{EXPOSE, is_ours_in_responses, is_spoofed, ours};
 use latchkey_core::request::key_echo::KeyEcho;
 
 use super::bodies::Bodies;
@@ -144,7 +142,7 @@ impl Stream {
         self.reader = Reader::of_request(|name| headers.first(name));
         if shared.guards {
             self.remove_all(Map::RequestHeaders, &headers.0, |name| {
-                is_forged(name) || is_clients_lookalike(name, &shared.config.rules)
+                is_spoofed(name, &shared.config.rules)
             });
         }
         let attributes = HostAttributes(self.host.as_ref());

@@ -97,10 +97,7 @@ async fn cargo_install_gives_a_program_that_guards_a_service() -> Result<()> {
     let page = read("docs/install.md")?;
     let line =
         page.lines().find(|it| it.starts_with("cargo install")).and_then(|it| it.split('#').next());
-    let quick = format!(
-        "--debug --config profile.dev.package.latchkey-core.opt-level=0 \
-         --config profile.dev.codegen-units={units}"
-    );
+    let quick = format!("--debug --config profile.dev.codegen-units={units}");
     let line = line.context("no command")?;
     assert!(read("README.md")?.contains(line), "the README has another command");
     let install = format!("{} --root . {quick}", line.replace("file://$PWD", &REPOSITORY));

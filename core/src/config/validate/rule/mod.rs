@@ -6,6 +6,8 @@ pub(super) mod orders;
 mod retry;
 mod sessions;
 
+use latchkey_basics::sort::sort;
+
 use super::field::Field;
 use crate::bounds::{
     ATTEMPTS_MAX, EXECUTE_TIMEOUT_DEFAULT_MS, EXECUTE_TIMEOUT_MAX_MS, HEADERS_MAX,
@@ -305,8 +307,8 @@ fn recipe(field: &Field<'_>, raw: raw::Recipe) -> Recipe {
         field.at("body_exclude").error(reason);
     }
     // Sort, so that the order in the configuration does not change the fingerprint settings.
-    body_exclude.sort_unstable();
-    normalize.sort_unstable();
+    sort(&mut body_exclude);
+    sort(&mut normalize);
     normalize.dedup();
     Recipe { body, headers, query_exclude, host, body_exclude, normalize, ..Recipe::default() }
 }

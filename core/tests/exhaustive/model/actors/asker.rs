@@ -1,20 +1,20 @@
 //! A simulated server that asks the service whether a request with an unknown outcome took effect, and applies
 //! the answer to the key.
 
+use crate::model::Config;
+use crate::model::checks::violation::Violation;
+use crate::model::events::{OPERATOR, execution_id};
+use crate::model::message::Clock;
+use crate::model::question::{Question, Statement};
+use crate::model::safeguards::ServerSafeguard;
+use crate::model::world::World;
 use crate::operation::{Event, OperatorEvent, OperatorReply, Reply, Seen};
 use crate::questions::UnknownOutcome;
 use crate::record::FinalKind;
-use crate::transition::tests::model::Config;
-use crate::transition::tests::model::checks::violation::Violation;
-use crate::transition::tests::model::events::{OPERATOR, execution_id};
-use crate::transition::tests::model::message::Clock;
-use crate::transition::tests::model::question::{Question, Statement};
-use crate::transition::tests::model::safeguards::ServerSafeguard;
-use crate::transition::tests::model::world::World;
 
 impl Config {
     /// Whether a server may now ask the service if the key's request took effect, or give up asking.
-    pub(in crate::transition::tests::model) fn may_ask(&self, world: &World) -> bool {
+    pub(in crate::model) fn may_ask(&self, world: &World) -> bool {
         let now = self.env_by(world, exact_clock(world)).now;
         world.record.is_some_and(|record| record.asks)
             && self.unknown_outcome(world).is_some_and(|unknown| unknown.may_ask(now))
@@ -23,10 +23,7 @@ impl Config {
     /// A server gets the service's answer to "Did this request take effect?". A "done" is first saved in the
     /// record. In a later step, the server applies the answer to the record's current revision, if the fencing
     /// token is unchanged and the outcome is still unknown.
-    pub(in crate::transition::tests::model) fn answer_arrives(
-        &self,
-        world: &mut World,
-    ) -> Result<(), Violation> {
+    pub(in crate::model) fn answer_arrives(&self, world: &mut World) -> Result<(), Violation> {
         let (Some(answer), Some(record)) = (world.questions.answer, world.record) else {
             return Ok(());
         };
@@ -82,7 +79,7 @@ impl Config {
     }
 
     /// Applies `event` to a key with an unknown outcome, as the server that asks the service about that outcome.
-    pub(in crate::transition::tests::model) fn asker_writes(
+    pub(in crate::model) fn asker_writes(
         &self,
         world: &mut World,
         event: OperatorEvent,

@@ -70,13 +70,17 @@ impl Packed {
         let is_final = record.has_stored_success() && !config.has_redirects();
         Self {
             request: record.candidate.fingerprint.digest[0],
-            hold: record.holds_on_ambiguous(),
+            hold: record.terms.on_ambiguous.holds(),
             asks: record.terms.on_ambiguous == OnAmbiguous::Ask,
             execution: record.execution.0[0],
             fence: PackedFence::pack(record.fence),
             sent: record.sent.saturating_sub(record.closed) as u8,
             may_have_acted: record.trail.as_ref().map(|trail| trail.is_bound),
-            hop: record.hops().first().map(|hop| outcome_by(&hop.outcome)),
+            hop: record
+                .trail
+                .as_ref()
+                .and_then(|trail| trail.hops.first())
+                .map(|hop| outcome_by(&hop.outcome)),
             revision: record.revision as u16,
             history: bits(false),
             suspected: bits(true),

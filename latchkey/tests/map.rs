@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use latchkey_state::Collection;
 
-const MAP: &str = include_str!("../../../docs/architecture.md");
+const MAP: &str = include_str!("../../docs/architecture.md");
 
 /// The source folders whose `lib.rs` has a table of layers.
 const SOURCES: [&str; 6] =
@@ -37,7 +37,7 @@ fn everything_in(path: &Path) -> Vec<PathBuf> {
 }
 
 /// All source files and their folders.
-pub(crate) fn source_paths() -> Vec<PathBuf> {
+fn source_paths() -> Vec<PathBuf> {
     let sources = SOURCES.into_iter().chain(OTHER_SOURCES);
     sources.flat_map(|source| everything_in(&root().join(source))).collect()
 }

@@ -14,7 +14,7 @@ use crate::time::StoreTime;
 pub(super) const OPERATOR: u8 = 7;
 
 pub(super) fn execution_id(execution: u8) -> ExecutionId {
-    crate::transition::tests::fixture::execution(execution)
+    crate::fixture::execution(execution)
 }
 
 pub(super) fn candidate(request: u8) -> Candidate {

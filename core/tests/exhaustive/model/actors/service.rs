@@ -4,20 +4,15 @@
 //! "not done" never takes effect. It removes no duplicates, so every other attempt can take effect. Under
 //! `reexecute`, it lets one attempt take effect, and replays or refuses the others.
 
-use crate::transition::tests::model::Config;
-use crate::transition::tests::model::checks::violation::Violation;
-use crate::transition::tests::model::execution::End;
-use crate::transition::tests::model::question::{Effect, ServiceAnswer, Statement};
-use crate::transition::tests::model::world::World;
+use crate::model::Config;
+use crate::model::checks::violation::Violation;
+use crate::model::execution::End;
+use crate::model::question::{Effect, ServiceAnswer, Statement};
+use crate::model::world::World;
 
 impl Config {
     /// Whether the upstream call can end with the outcome `end`, given the request's real effect at the service.
-    pub(in crate::transition::tests::model) fn may_end(
-        &self,
-        world: &World,
-        number: usize,
-        end: End,
-    ) -> bool {
+    pub(in crate::model) fn may_end(&self, world: &World, number: usize, end: End) -> bool {
         let has_committed = world.executions[number].facts.effect == Effect::Committed;
         let is_key_paid = world.has_effect(Effect::Committed);
         match end {
@@ -32,18 +27,14 @@ impl Config {
     }
 
     /// Whether the request can take effect now.
-    pub(in crate::transition::tests::model) fn may_commit(
-        &self,
-        world: &World,
-        number: usize,
-    ) -> bool {
+    pub(in crate::model) fn may_commit(&self, world: &World, number: usize) -> bool {
         world.executions[number].facts.effect == Effect::Pending
             && !world.has_effect(Effect::KeyDeclined)
             && !(self.removes_duplicates() && world.has_effect(Effect::Committed))
     }
 
     /// Whether a decline promises that no attempt of the key takes effect.
-    pub(in crate::transition::tests::model) fn declines_whole_key(&self) -> bool {
+    pub(in crate::model) fn declines_whole_key(&self) -> bool {
         self.decline == Some(402) && self.removes_duplicates()
     }
 
@@ -56,10 +47,7 @@ impl Config {
 
 impl World {
     /// A pending request takes effect.
-    pub(in crate::transition::tests::model) fn service_commits(
-        &mut self,
-        number: usize,
-    ) -> Result<(), Violation> {
+    pub(in crate::model) fn service_commits(&mut self, number: usize) -> Result<(), Violation> {
         if self.is_paid() && !self.executions[number].facts.misjudged {
             return Err(Violation::TookEffectTwice);
         }
@@ -68,10 +56,7 @@ impl World {
     }
 
     /// Whether `statement` is a true answer to the server's latest question, "Did this request take effect?".
-    pub(in crate::transition::tests::model) fn service_may_say(
-        &self,
-        statement: Statement,
-    ) -> bool {
+    pub(in crate::model) fn service_may_say(&self, statement: Statement) -> bool {
         let Some(asked) = self.questions.asked else { return false };
         match statement {
             Statement::Done => self.has_effect(Effect::Committed),
@@ -87,7 +72,7 @@ impl World {
 
     /// The service answers the latest query whether the request took effect. An earlier answer still in flight is
     /// lost.
-    pub(in crate::transition::tests::model) fn service_answers(&mut self, statement: Statement) {
+    pub(in crate::model) fn service_answers(&mut self, statement: Statement) {
         let Some(question) = self.questions.asked else { return };
         self.questions.answer = Some(ServiceAnswer { question, statement });
         if statement != Statement::NotDone {
@@ -102,7 +87,7 @@ impl World {
     }
 
     /// Whether an attempt has taken effect, apart from those that an operator has wrongly treated as without effect.
-    pub(in crate::transition::tests::model) fn is_paid(&self) -> bool {
+    pub(in crate::model) fn is_paid(&self) -> bool {
         self.executions.iter().any(|it| it.facts.effect == Effect::Committed && !it.facts.misjudged)
     }
 

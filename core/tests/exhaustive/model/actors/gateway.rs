@@ -1,55 +1,42 @@
 //! The model checker's gateways: how they run an execution, and handle the server's replies.
 
+use crate::model::Config;
+use crate::model::checks::violation::Violation;
+use crate::model::events::outcome_by;
+use crate::model::execution::{End, Execution, Phase};
+use crate::model::message::{Message, Operation, Stage};
+use crate::model::safeguards::GatewaySafeguard;
+use crate::model::time::{PackedFence, TICK_US};
+use crate::model::world::World;
 use crate::operation::{Claimed, Reply, Verdict};
 use crate::record::Sealed;
-use crate::transition::tests::model::Config;
-use crate::transition::tests::model::checks::violation::Violation;
-use crate::transition::tests::model::events::outcome_by;
-use crate::transition::tests::model::execution::{End, Execution, Phase};
-use crate::transition::tests::model::message::{Message, Operation, Stage};
-use crate::transition::tests::model::safeguards::GatewaySafeguard;
-use crate::transition::tests::model::time::{PackedFence, TICK_US};
-use crate::transition::tests::model::world::World;
-use crate::transition::tests::sender::{ClientGets, client_gets};
+use crate::sender::{ClientGets, client_gets};
 
 impl Config {
     /// Whether the gateway still waits for the server's reply to `message`.
-    pub(in crate::transition::tests::model) fn is_awaited(&self, message: &Message) -> bool {
+    pub(in crate::model) fn is_awaited(&self, message: &Message) -> bool {
         !message.answered && message.age <= self.timeout
     }
 
     /// Whether the execution waits for a reply from the server.
-    pub(in crate::transition::tests::model) fn is_waiting(
-        &self,
-        world: &World,
-        execution: usize,
-    ) -> bool {
+    pub(in crate::model) fn is_waiting(&self, world: &World, execution: usize) -> bool {
         world.messages[execution].iter().flatten().any(|message| self.is_awaited(message))
     }
 
-    pub(in crate::transition::tests::model) fn may_send(
-        &self,
-        world: &World,
-        execution: usize,
-    ) -> bool {
+    pub(in crate::model) fn may_send(&self, world: &World, execution: usize) -> bool {
         let has_room = world.messages[execution].iter().any(Option::is_none);
         has_room
             && (!self.is_waiting(world, execution) || !self.keeps(GatewaySafeguard::OneInFlight))
     }
 
-    pub(in crate::transition::tests::model) fn send(
-        &self,
-        world: &mut World,
-        execution: usize,
-        operation: Operation,
-    ) {
+    pub(in crate::model) fn send(&self, world: &mut World, execution: usize, operation: Operation) {
         if let Some(slot) = world.messages[execution].iter_mut().find(|slot| slot.is_none()) {
             *slot = Some(Message { operation, age: 0, answered: false, stage: Stage::Sent });
         }
     }
 
     /// The execution sends a claim, and discards what it knows from any earlier claim.
-    pub(in crate::transition::tests::model) fn claim_now(&self, world: &mut World, number: usize) {
+    pub(in crate::model) fn claim_now(&self, world: &mut World, number: usize) {
         let Execution { facts, .. } = world.executions[number];
         world.executions[number] =
             Execution { facts, phase: Phase::Claiming, ..Execution::default() };
@@ -58,7 +45,7 @@ impl Config {
 
     /// Sends or resends the execution's outcome report. Sending later needs no extra step, because the message
     /// may arrive later or never.
-    pub(in crate::transition::tests::model) fn report(&self, world: &mut World, number: usize) {
+    pub(in crate::model) fn report(&self, world: &mut World, number: usize) {
         if let Phase::Reporting(end) = world.executions[number].phase
             && self.may_send(world, number)
         {
@@ -67,7 +54,7 @@ impl Config {
     }
 
     /// The client has gone, or has waited for too long: the execution ends without being forwarded.
-    pub(in crate::transition::tests::model) fn give_up(&self, world: &mut World, number: usize) {
+    pub(in crate::model) fn give_up(&self, world: &mut World, number: usize) {
         world.executions[number].phase = if self.keeps(GatewaySafeguard::NeverSentIsReported) {
             Phase::Reporting(End::NeverSent)
         } else {
@@ -77,7 +64,7 @@ impl Config {
     }
 
     /// The gateway gets `reply` to `message`.
-    pub(in crate::transition::tests::model) fn gateway_hears(
+    pub(in crate::model) fn gateway_hears(
         &self,
         world: &mut World,
         number: usize,

@@ -1,18 +1,18 @@
 //! Checks of what an operation did to the record.
 
 use super::violation::Violation;
+use crate::model::Config;
+use crate::model::execution::{End, Phase};
+use crate::model::message::Operation;
+use crate::model::packed::{Packed, PackedState};
+use crate::model::time::PackedFence;
+use crate::model::world::World;
 use crate::operation::{Reply, Verdict};
-use crate::transition::tests::model::Config;
-use crate::transition::tests::model::execution::{End, Phase};
-use crate::transition::tests::model::message::Operation;
-use crate::transition::tests::model::packed::{Packed, PackedState};
-use crate::transition::tests::model::time::PackedFence;
-use crate::transition::tests::model::world::World;
 
 impl Config {
     /// Checks the invariants after the store has answered an operation of execution `by`. `before` is the record
     /// before the operation.
-    pub(in crate::transition::tests::model) fn check_operation(
+    pub(in crate::model) fn check_operation(
         &self,
         world: &mut World,
         by: usize,

@@ -14,15 +14,13 @@
 
 use std::collections::{HashSet, VecDeque};
 
+use crate::fixture::{ASK, HOLD, LEASE, REEXECUTE, START, failure, order_claim, outcome, release};
 use crate::operation::{
     Claim, Event, Fail, FailKind, FilterEvent, OperatorEvent, Reply, Seen, Ticket, Verdict,
 };
 use crate::record::key_standing::Standing;
 use crate::record::{FinalKind, OnAmbiguous, Record, Sealed, State};
 use crate::time::StoreTime;
-use crate::transition::tests::fixture::{
-    ASK, HOLD, LEASE, REEXECUTE, START, failure, order_claim, outcome, release,
-};
 use crate::transition::{Env, Safeguard, apply, standing_after};
 use crate::wire::{decode_record, encode_record};
 
@@ -171,7 +169,9 @@ impl World {
             return Vec::new();
         };
         let is_of_try = |number: &usize| {
-            self.attempts[*number].as_ref().is_some_and(|(it, _)| order.knows(it.execution))
+            self.attempts[*number].as_ref().is_some_and(|(it, _)| {
+                order.execution == it.execution || order.history.has(&it.execution)
+            })
         };
         let mut own_works = self.works().filter(|(number, _)| is_of_try(number));
         let Some((first, _)) = self.works().find(|(number, _)| is_of_try(number)) else {

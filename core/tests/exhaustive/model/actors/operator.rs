@@ -1,22 +1,18 @@
 //! The model checker's operator, who reads a record and later changes it.
 
+use crate::model::Config;
+use crate::model::checks::violation::Violation;
+use crate::model::events::OPERATOR;
+use crate::model::execution::{Execution, Phase};
+use crate::model::question::Effect;
+use crate::model::view::{Act, Acting, View};
+use crate::model::world::World;
 use crate::operation::{Event, OperatorEvent, Seen};
 use crate::transition::Step;
-use crate::transition::tests::model::Config;
-use crate::transition::tests::model::checks::violation::Violation;
-use crate::transition::tests::model::events::OPERATOR;
-use crate::transition::tests::model::execution::{Execution, Phase};
-use crate::transition::tests::model::question::Effect;
-use crate::transition::tests::model::view::{Act, Acting, View};
-use crate::transition::tests::model::world::World;
 
 impl Config {
     /// A server evaluates the operator's request, and starts a write if the request changes the record.
-    pub(in crate::transition::tests::model) fn operator_asks(
-        &self,
-        world: &mut World,
-        acting: Acting,
-    ) {
+    pub(in crate::model) fn operator_asks(&self, world: &mut World, acting: Acting) {
         let Some(view) = world.view else { return };
         if self.decide_act(world, view, acting).changed {
             world.acting = Some(acting);
@@ -39,10 +35,7 @@ impl Config {
     }
 
     /// The write with the operator's change arrives at the store.
-    pub(in crate::transition::tests::model) fn act_arrives(
-        &self,
-        world: &mut World,
-    ) -> Result<(), Violation> {
+    pub(in crate::model) fn act_arrives(&self, world: &mut World) -> Result<(), Violation> {
         let (Some(view), Some(acting), Some(before)) =
             (world.view.take(), world.acting.take(), world.record)
         else {

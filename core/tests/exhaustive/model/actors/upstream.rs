@@ -1,19 +1,15 @@
 //! The model checker's upstream: forwarding a request to it, and how that call ends.
 
-use crate::transition::tests::model::checks::violation::Violation;
-use crate::transition::tests::model::execution::{End, Phase};
-use crate::transition::tests::model::question::Effect;
-use crate::transition::tests::model::safeguards::GatewaySafeguard;
-use crate::transition::tests::model::world::World;
-use crate::transition::tests::model::{Config, FOLLOWER};
+use crate::model::checks::violation::Violation;
+use crate::model::execution::{End, Phase};
+use crate::model::question::Effect;
+use crate::model::safeguards::GatewaySafeguard;
+use crate::model::world::World;
+use crate::model::{Config, FOLLOWER};
 
 impl Config {
     /// Whether the gateway may forward the execution, for all that it knows.
-    pub(in crate::transition::tests::model) fn may_forward(
-        &self,
-        world: &World,
-        execution: usize,
-    ) -> bool {
+    pub(in crate::model) fn may_forward(&self, world: &World, execution: usize) -> bool {
         let execution = &world.executions[execution];
         match execution.phase {
             Phase::Claimed => {
@@ -30,18 +26,14 @@ impl Config {
     }
 
     /// Whether a request other than `request` may have had an effect.
-    pub(in crate::transition::tests::model) fn is_bound_to_other(
-        &self,
-        world: &World,
-        request: u8,
-    ) -> bool {
+    pub(in crate::model) fn is_bound_to_other(&self, world: &World, request: u8) -> bool {
         let mut executions = self.executions.iter().zip(&world.executions);
         executions.any(|(plan, it)| plan.request != request && it.facts.binds)
             || world.past.followed && request != FOLLOWER
     }
 
     /// The upstream gets the request.
-    pub(in crate::transition::tests::model) fn forward(
+    pub(in crate::model) fn forward(
         &self,
         world: &mut World,
         number: usize,
@@ -78,12 +70,7 @@ impl Config {
     }
 
     /// The upstream answers, or it is clear that it will not.
-    pub(in crate::transition::tests::model) fn upstream_ends(
-        &self,
-        world: &mut World,
-        number: usize,
-        end: End,
-    ) {
+    pub(in crate::model) fn upstream_ends(&self, world: &mut World, number: usize, end: End) {
         let facts = &mut world.executions[number].facts;
         match end {
             End::Success | End::Ambiguous => {}

@@ -1,17 +1,14 @@
 //! Invariants that must hold once no message is in flight and no gateway has work left.
 
 use super::violation::Violation;
-use crate::transition::tests::model::Config;
-use crate::transition::tests::model::execution::{End, Phase};
-use crate::transition::tests::model::packed::PackedState;
-use crate::transition::tests::model::world::World;
+use crate::model::Config;
+use crate::model::execution::{End, Phase};
+use crate::model::packed::PackedState;
+use crate::model::world::World;
 
 impl Config {
     /// Checks that `world` is a valid final state, if nothing is in flight.
-    pub(in crate::transition::tests::model) fn check_rest(
-        &self,
-        world: &World,
-    ) -> Result<(), Violation> {
+    pub(in crate::model) fn check_rest(&self, world: &World) -> Result<(), Violation> {
         let Some(record) = world.record.filter(|record| !record.expired && world.is_quiet()) else {
             return Ok(());
         };

@@ -135,7 +135,7 @@ fn every_alert_says_what_happened_and_where_to_read_on() {
             None => (annotations["runbook"].as_str(), None),
         };
         assert!(file.starts_with("docs/"), "{alert}: {file}");
-        let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
+        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..");
         let page = std::fs::read_to_string(root.join(file)).unwrap();
         let titles = page.lines().filter(|line| line.starts_with('#'));
         let mut anchors =
@@ -150,7 +150,7 @@ fn every_alert_says_what_happened_and_where_to_read_on() {
 #[test]
 fn alerts_fire_for_their_faults_and_only_then() {
     if let Some(promtool) = fetched_or_skip("promtool", "the alerts on recorded faults") {
-        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/deploy/alerts/run.py");
+        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/alerts/run.py");
         output(Command::new("python3").arg(script).env("PROMTOOL", promtool)).unwrap();
     }
 }

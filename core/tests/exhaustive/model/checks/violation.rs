@@ -1,7 +1,7 @@
 //! The invariant violations that the model checker searches for.
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::transition::tests::model) enum Violation {
+pub(in crate::model) enum Violation {
     /// A key stays claimed although the claim's gateway is alive and has nothing left to report.
     OrphanedClaim,
     /// An execution is forwarded without a live claim.
@@ -53,7 +53,7 @@ pub(in crate::transition::tests::model) enum Violation {
 // === impl Violation ===
 
 impl Violation {
-    pub(in crate::transition::tests::model) const ALL: [Self; 22] = [
+    pub(in crate::model) const ALL: [Self; 22] = [
         Self::OrphanedClaim,
         Self::ConcurrentExecution,
         Self::TwoOutcomes,

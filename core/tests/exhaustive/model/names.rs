@@ -4,13 +4,13 @@
 
 use std::collections::HashSet;
 
+use crate::fixture::{HOLD, START, TTL, claim};
 use crate::key::identity::Identity;
 use crate::operation::{Claim, Detour, Event, FilterEvent, Reply, Verdict};
 use crate::record::Subject;
 use crate::record::mark::{MarkKind, Stored};
 use crate::time::StoreTime;
 use crate::transition::names::{Home, NameInStore, locate, reserve};
-use crate::transition::tests::fixture::{HOLD, START, TTL, claim};
 use crate::transition::{Env, apply, apply_marked};
 
 #[derive(Clone, Copy, Debug, PartialEq)]

@@ -1,22 +1,22 @@
 //! The model checker's store, and the calls from its servers into the production transition code.
 
+use crate::model::checks::standing::check_result;
+use crate::model::checks::violation::Violation;
+use crate::model::events::OPERATOR;
+use crate::model::message::{Clock, Expected, Stage};
+use crate::model::packed::{Packed, PackedState};
+use crate::model::safeguards::{AnySafeguard, ServerSafeguard, StoreSafeguard};
+use crate::model::time::{PackedFence, from_now};
+use crate::model::world::World;
+use crate::model::{Config, FOLLOWER};
 use crate::operation::Event;
 use crate::time::StoreTime;
-use crate::transition::tests::model::checks::standing::check_result;
-use crate::transition::tests::model::checks::violation::Violation;
-use crate::transition::tests::model::events::OPERATOR;
-use crate::transition::tests::model::message::{Clock, Expected, Stage};
-use crate::transition::tests::model::packed::{Packed, PackedState};
-use crate::transition::tests::model::safeguards::{AnySafeguard, ServerSafeguard, StoreSafeguard};
-use crate::transition::tests::model::time::{PackedFence, from_now};
-use crate::transition::tests::model::world::World;
-use crate::transition::tests::model::{Config, FOLLOWER};
 use crate::transition::{self, Env, Step};
 
 impl Config {
     /// The inputs of a transition: the store's clock, and the safety rule that the test disables. The clock reads
     /// the end of this tick, because simulated gateways round leases up to whole ticks.
-    pub(in crate::transition::tests::model) fn env(&self) -> Env {
+    pub(in crate::model) fn env(&self) -> Env {
         let mut env = Env::new(StoreTime(from_now(1).0 - 1), StoreTime(0));
         if let Some(AnySafeguard::Transitions(safeguard)) = self.without {
             env.without = Some(safeguard);
@@ -25,7 +25,7 @@ impl Config {
     }
 
     /// Applies `event` to `record`, as a server whose time is `clock` would.
-    pub(in crate::transition::tests::model) fn decide(
+    pub(in crate::model) fn decide(
         &self,
         world: &World,
         record: Option<Packed>,
@@ -37,7 +37,7 @@ impl Config {
     }
 
     /// The store's time and the end of its last outage, as a server with `clock` sees them.
-    pub(in crate::transition::tests::model) fn env_by(&self, world: &World, clock: Clock) -> Env {
+    pub(in crate::model) fn env_by(&self, world: &World, clock: Clock) -> Env {
         let resumed_at = match clock.resumed {
             resumed if resumed < self.long_ago() => from_now(-i32::from(resumed)),
             _ => StoreTime(0),
@@ -46,7 +46,7 @@ impl Config {
     }
 
     /// Whether the record's owner has a live lease, as other executions see it.
-    pub(in crate::transition::tests::model) fn is_leased(&self, world: &World) -> bool {
+    pub(in crate::model) fn is_leased(&self, world: &World) -> bool {
         world.record.is_some_and(|record| match record.state {
             PackedState::InProgress { lease_left } => lease_left > 0 || world.resumed < self.lease,
             PackedState::Completed { .. }
@@ -57,11 +57,7 @@ impl Config {
 
     /// Replaces the stored record. Writes in flight that expect the old record will fail, so their servers
     /// read the new record and decide again.
-    pub(in crate::transition::tests::model) fn replace_record(
-        &self,
-        world: &mut World,
-        record: Option<Packed>,
-    ) {
+    pub(in crate::model) fn replace_record(&self, world: &mut World, record: Option<Packed>) {
         let before = std::mem::replace(&mut world.record, record);
         let comes_again = record.is_none() && !self.keeps(StoreSafeguard::UniqueVersions);
         if comes_again {
@@ -82,7 +78,7 @@ impl Config {
     }
 
     /// Stores the record of `step`, and checks the change. `is_answered`: the store's reply reaches the server.
-    pub(in crate::transition::tests::model) fn write(
+    pub(in crate::model) fn write(
         &self,
         world: &mut World,
         step: &Step,

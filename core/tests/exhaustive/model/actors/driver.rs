@@ -1,36 +1,36 @@
 //! The model checker's servers: they apply a transition to the record that they expect, and write it with
 //! compare-and-swap.
 
+use crate::model::Config;
+use crate::model::checks::violation::Violation;
+use crate::model::message::{Clock, Expected, Message, Operation, Stage, Write};
+use crate::model::packed::Packed;
+use crate::model::safeguards::GatewaySafeguard;
+use crate::model::world::World;
 use crate::operation::Reply;
 use crate::transition::Step;
 use crate::transition::swap::{self, Certainty, Next};
-use crate::transition::tests::model::Config;
-use crate::transition::tests::model::checks::violation::Violation;
-use crate::transition::tests::model::message::{Clock, Expected, Message, Operation, Stage, Write};
-use crate::transition::tests::model::packed::Packed;
-use crate::transition::tests::model::safeguards::GatewaySafeguard;
-use crate::transition::tests::model::world::World;
 
 /// Identifies a message in flight by its execution and its slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::transition::tests::model) struct At {
-    pub(in crate::transition::tests::model) by: u8,
-    pub(in crate::transition::tests::model) slot: u8,
+pub(in crate::model) struct At {
+    pub(in crate::model) by: u8,
+    pub(in crate::model) slot: u8,
 }
 
 /// Whether the reply to a gateway's message arrives, and what the gateway does after a rejection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::transition::tests::model) struct Answer {
+pub(in crate::model) struct Answer {
     /// Whether the store's reply reaches the server and the gateway.
-    pub(in crate::transition::tests::model) arrives: bool,
+    pub(in crate::model) arrives: bool,
     /// Whether the execution claims again if the server's reply rejects its claim.
-    pub(in crate::transition::tests::model) claims_again: bool,
+    pub(in crate::model) claims_again: bool,
 }
 
 impl Config {
     /// A server computes a transition without reading the store, from an assumed record and its estimate of the
     /// store's clock.
-    pub(in crate::transition::tests::model) fn server_assumes(
+    pub(in crate::model) fn server_assumes(
         &self,
         world: &mut World,
         at: At,
@@ -53,7 +53,7 @@ impl Config {
     }
 
     /// A server computes a transition from the record and the clock that the store has returned.
-    pub(in crate::transition::tests::model) fn server_reads(
+    pub(in crate::model) fn server_reads(
         &self,
         world: &mut World,
         at: At,
@@ -77,7 +77,7 @@ impl Config {
     }
 
     /// A compare-and-swap write arrives at the store, and finds the record that the write expects.
-    pub(in crate::transition::tests::model) fn write_arrives(
+    pub(in crate::model) fn write_arrives(
         &self,
         world: &mut World,
         at: At,
@@ -112,7 +112,7 @@ impl Config {
     }
 
     /// A server replies to a message.
-    pub(in crate::transition::tests::model) fn reply(
+    pub(in crate::model) fn reply(
         &self,
         world: &mut World,
         at: At,
@@ -145,7 +145,7 @@ impl Config {
 // === impl World ===
 
 impl World {
-    pub(in crate::transition::tests::model) fn message(&self, at: At) -> Option<Message> {
+    pub(in crate::model) fn message(&self, at: At) -> Option<Message> {
         self.messages[usize::from(at.by)][usize::from(at.slot)]
     }
 
