@@ -5,7 +5,7 @@ use std::process::{Command, ExitCode};
 use std::time::Instant;
 
 use crate::command::{Led, cargo, target, workspace};
-use crate::test::{count, everyday_skips, limit_parallelism};
+use crate::test::{UNOPTIMISED, count, everyday_skips, limit_parallelism};
 use crate::{Failure, Outcome, fail, scripts, wasm};
 
 /// The packages that `--core` tests.
@@ -67,7 +67,7 @@ impl Steps {
     /// Runs a `cargo test` without the long tests, and closes with the sums of all steps.
     fn end_with_tests(self, mut tests: Command) -> Outcome<ExitCode> {
         self.announce("tests");
-        tests.args(["--no-fail-fast", "--", "--format", "terse"]);
+        tests.args([UNOPTIMISED, "--no-fail-fast", "--", "--format", "terse"]);
         limit_parallelism(tests.args(everyday_skips()));
         let mut sums = count(&mut tests, |line| println!("{line}"))?;
         self.announce("done");
@@ -82,7 +82,7 @@ impl Steps {
 fn everything() -> Outcome<ExitCode> {
     let mut steps = Steps::start();
     steps.format()?;
-    steps.announce("Python and shell files");
+    steps.announce("scripts and workflows");
     steps.failed.extend(scripts::lint()?);
     steps.clippy("the workspace", &["--workspace", "--all-targets"].map(OsStr::new))?;
     // `--all-targets` leaves out the programs with `test = false`.

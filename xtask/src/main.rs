@@ -40,14 +40,15 @@ Latchkey's commands
         Takes a few minutes: format, Clippy, the linters for Python and shell, and the tests that need
         no Envoy, store or browser. Leaves the exhaustive searches to `test --all`, and closes with the sums.
         --core     after a change in `core` or `plugin`: only their lints, their tests and the simulation
-        --scripts  only ruff, mypy and shellcheck
+        --scripts  only ruff, mypy, shellcheck and actionlint
 
-  cargo xtask test [--all|--rest|--full-size] [--no-run]
+  cargo xtask test [--all|--rest|--lane LANE|--full-size] [--no-run]
         The test for every day: unit tests, the driver, the admin API, the command line, some seeds of
         the simulation, and payments through real Envoy. Downloads only Envoy, and closes with the sums.
         A test that this machine cannot run counts as skipped, and as failed if CI is set.
         --all        also the other tests, with Redis, Postgres, Chromium and more versions of Envoy
         --rest       only those other tests
+        --lane       only a part of those other tests: stores, gateway, chaos or manual
         --full-size  for a release: as --all, with larger sizes, every execution mode, and `cargo install`
         --no-run     only downloads and builds
   cargo xtask test [--full-size] [--test PROGRAM] [NAME] [ARGUMENTS FOR cargo test]
@@ -109,6 +110,8 @@ Latchkey's commands
 
 Environment
   CI                     if set, tools on the path are ignored, and their pinned downloads are used
+  LATCHKEY_BUILD_REGISTRY
+                         the registry that the packages of `dist` name, such as registry.example.com/team
   LATCHKEY_BUILD_VERSION the version that the server and the filter report, for builds without git
   LATCHKEY_ENVOY         a supported Envoy to use instead of the one on the path
   LATCHKEY_REDIS_SERVER  a redis-server or valkey-server binary, likewise

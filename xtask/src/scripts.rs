@@ -1,4 +1,4 @@
-//! Lints the Python and shell files: ruff, mypy and shellcheck.
+//! Lints the Python files, shell files and workflows: ruff, mypy, shellcheck and actionlint.
 
 use std::fs::{self, File};
 use std::io::Read as _;
@@ -22,6 +22,7 @@ const FIRST_LINE_BYTES: u64 = 200;
 enum Language {
     Python,
     Shell,
+    Workflow,
 }
 
 /// Runs the linters, which print their findings. Returns the names of those that found something.
@@ -47,6 +48,13 @@ pub(crate) fn lint() -> Outcome<Vec<&'static str>> {
     if !shell.is_empty() && !passes(Command::new(tools::shellcheck()?).args(&shell))? {
         failed.push("shellcheck");
     }
+    let workflows = files_in(Language::Workflow);
+    if !workflows.is_empty() {
+        let mut actionlint = Command::new(tools::actionlint()?);
+        if !passes(actionlint.arg("-shellcheck").arg(tools::shellcheck()?).args(&workflows))? {
+            failed.push("actionlint");
+        }
+    }
     // One by one, because mypy rejects two files with the same name.
     for file in python.iter().filter(|file| !is_test(file)) {
         let mut mypy = Command::new(tools::mypy()?);
@@ -55,7 +63,12 @@ pub(crate) fn lint() -> Outcome<Vec<&'static str>> {
             failed.push("mypy");
         }
     }
-    eprintln!("xtask: linted {} Python and {} shell files", python.len(), shell.len());
+    eprintln!(
+        "xtask: linted {} Python files, {} shell files and {} workflows",
+        python.len(),
+        shell.len(),
+        workflows.len()
+    );
     Ok(failed)
 }
 
@@ -85,6 +98,9 @@ fn language(path: &Path, start: &str) -> Option<Language> {
     match path.extension().and_then(|extension| extension.to_str()) {
         Some("py" | "pyi") => return Some(Language::Python),
         Some("sh" | "bash") => return Some(Language::Shell),
+        Some("yml" | "yaml") if path.starts_with(".github/workflows") => {
+            return Some(Language::Workflow);
+        }
         _ => {}
     }
     let interpreter = start.lines().next()?.strip_prefix("#!")?;
@@ -114,6 +130,8 @@ mod tests {
             (".ci/run", "#!/usr/bin/env bash\nset -e", Some(Language::Shell)),
             ("postinst", "#!/bin/sh -e", Some(Language::Shell)),
             ("settle", "#!/usr/bin/python3", Some(Language::Python)),
+            (".github/workflows/ci.yml", "", Some(Language::Workflow)),
+            ("deploy/envoy.yaml", "", None),
             ("lib.rs", "#![no_std]", None),
             ("notes", "Run it with\n#!/bin/sh", None),
         ] {

@@ -3,6 +3,7 @@
 //! `cargo-nextest` runs each test in its own process, so tests could not share the in-process pool of Envoys in
 //! `tests/src/stage/pool.rs`.
 
+mod lanes;
 mod plan;
 mod selection;
 pub(crate) mod timed;
@@ -18,7 +19,7 @@ use crate::command::{Led, cargo};
 use crate::sums::Sums;
 use crate::tools::{axe, chromium, envoy, postgres, redis};
 use crate::{Outcome, fail};
-pub(crate) use plan::everyday_skips;
+pub(crate) use plan::{UNOPTIMISED, everyday_skips};
 use selection::{Selection, Suite};
 pub(crate) use times::Times;
 
@@ -38,7 +39,7 @@ pub(crate) fn run(arguments: &[String], variables: &[(&str, String)]) -> Outcome
     let xtask = std::env::current_exe().map_err(|error| fail!("cannot find myself: {error}"))?;
     // Once a build has replaced this program, Linux adds " (deleted)" to its name.
     let xtask = xtask.with_file_name("xtask");
-    let selection = Selection::of(&arguments, !full_size.is_empty());
+    let selection = Selection::of(&arguments, !full_size.is_empty())?;
     let built = std::thread::scope(|scope| {
         let fetching = scope.spawn(|| prefetch(&selection));
         let built = everything(Profile::Test)?.set_aside()?;
@@ -46,12 +47,17 @@ pub(crate) fn run(arguments: &[String], variables: &[(&str, String)]) -> Outcome
         Outcome::Ok(built)
     })?;
 
+    let default_profile = plan::profile_for(&arguments);
     let command = |arguments: &[&str]| {
         let mut command = cargo()?;
         let runner = format!("target.'cfg(all())'.runner = [{xtask:?}, {:?}]", timed::COMMAND);
-        command
-            .args(["test", "--workspace", "--no-fail-fast", "--config", &runner])
-            .args(arguments);
+        command.args(["test", "--workspace", "--no-fail-fast", "--config", &runner]);
+        let is_profile =
+            |word: &&str| word.starts_with("--profile") || ["--release", "-r"].contains(word);
+        if !arguments.iter().any(is_profile) {
+            command.arg(default_profile);
+        }
+        command.args(arguments);
         built.tell(&mut command).env("LATCHKEY_XTASK", &xtask);
         if !full_size.is_empty() {
             command.env(FULL_SIZE_VARIABLE, "1");
@@ -84,7 +90,7 @@ fn prefetch(selection: &Selection<'_>) -> Outcome<()> {
     match selection {
         Selection::Chosen(_) => Ok(()),
         Selection::Suite(Suite::Everyday) => envoy().map(drop),
-        Selection::Suite(Suite::Rest | Suite::All | Suite::FullSize) => {
+        Selection::Suite(Suite::Lane(_) | Suite::Rest | Suite::All | Suite::FullSize) => {
             [envoy, redis, postgres, chromium, axe].iter().try_for_each(|fetch| fetch().map(drop))
         }
     }

@@ -2,28 +2,36 @@
 //! a time limit.
 //!
 //! The everyday suite is what plain `cargo test` runs, with [`SMOKE`] and without [`SEARCHES`] and [`HEAVY`].
-//! A program leaves that suite with `test = false` in its `Cargo.toml`, and is then not even compiled.
+//! A program leaves that suite with `test = false` in its `Cargo.toml`, and is then not even compiled. It needs a [`Lane`].
 
 use std::collections::BTreeSet;
 use std::process::Command;
 use std::thread::ScopedJoinHandle;
 
-use super::selection::{EVERY_PROGRAM, Suite};
+use super::lanes::{CHAOS, CORPUS, Lane, SMOKE};
+use super::selection::Suite;
 use super::timed::LOW_PRIORITY;
 use super::{THREADS, count, print, threads};
 use crate::sums::Sums;
-use crate::{Outcome, fail};
+use crate::{Outcome, fail, wasm};
 
 /// The everyday suite runs these programs after the unit tests, from the lowest level to the highest.
 const FIRST_PROGRAMS: [&str; 3] = ["driver", "audit", "cli"];
 
-/// The main job through real Envoy, with which the everyday suite ends.
-const SMOKE: &str = "smoke";
+/// Parts of the names of tests in everyday programs that search for long. They and [`CORPUS`] only compute, and have
+/// no time limit. They run with a low priority from the start, and so get the time in which the other tests wait.
+const SEARCHES: [&str; 2] = ["model::", "searches::"];
 
-/// Parts of the names of tests in everyday programs that search for long. They only compute.
-const SEARCHES: [&str; 2] = ["transition::tests::model::", "searches::"];
+/// The programs that have the [`SEARCHES`].
+const SEARCHING_PROGRAMS: [&str; 2] = ["exhaustive", "simulation"];
 
-/// The same for tests that need Redis, or prove a large size. They have time limits.
+/// The profile that the demo has built.
+pub(crate) const UNOPTIMISED: &str = "--profile=dev";
+
+/// The profile with an optimised `core`, which only pays off for long searches.
+const OPTIMISED: &str = "--profile=test";
+
+/// Parts of the names of tests in everyday programs that need Redis, or prove a large size. They have time limits.
 const HEAVY: [&str; 8] = [
     "redis::connection::",
     "uploads::",
@@ -34,14 +42,6 @@ const HEAVY: [&str; 8] = [
     "a_preview_sees_more_keys_than_a_list_reads",
     "a_huge_list_is_cut",
 ];
-
-/// Each chaos test starts a fleet, which misses its time limits on a machine that has other work.
-/// So the chaos tests run first, one on each processor.
-const CHAOS: &str = "chaos";
-
-/// This program and the [`SEARCHES`] have no time limit. They run with a low priority from the start, and so
-/// get the time in which the other tests wait.
-const CORPUS: &str = "corpus";
 
 /// These tests of the program `release` build or pack a second time, so only a run at full size has them.
 const REBUILDS: [&str; 2] = ["git::", "the_same_files_give_the_same_bytes"];
@@ -58,32 +58,46 @@ const SECOND_SETUPS: [&str; 4] = [
 type CargoTest<'a> = &'a dyn Fn(&[&str]) -> Outcome<Command>;
 
 pub(super) fn run(suite: Suite, only_builds: bool, cargo: CargoTest<'_>) -> Outcome<Sums> {
-    let mut sums = Sums::default();
-    let widest: &[&str] =
-        if suite == Suite::Everyday { &["--test", SMOKE] } else { &EVERY_PROGRAM };
-    let mut others = compile(cargo, widest, &mut sums)?;
-    let everyday = compile(cargo, &["--tests"], &mut sums)?;
+    let (mut sums, lanes) = (Sums::default(), suite.lanes());
+    let mut everyday = BTreeSet::new();
+    if suite.has_everyday() || lanes.contains(&Lane::Stores) {
+        everyday = compile(cargo, &["--tests"], &mut sums)?;
+    }
+    let mut others = programs_of(&lanes);
+    others.extend(suite.has_everyday().then(|| SMOKE.to_owned()));
+    let is_listed = !compile(cargo, &flags_without(&others, &[CORPUS]), &mut sums)?.is_empty();
+    if lanes.contains(&Lane::Chaos) {
+        compile(cargo, &optimised(&[&SEARCHING_PROGRAMS[..], &[CORPUS]].concat()), &mut sums)?;
+    }
     if only_builds || sums.failed > 0 {
         return Ok(sums);
     }
-    if !others.remove(SMOKE) {
+    if !is_listed {
         return Err(fail!(
             "Cargo has not listed the test programs. Unset `term.quiet` in its settings"
         ));
     }
-    if suite != Suite::Rest {
+    if suite.has_everyday() {
         sums.merge(run_everyday(cargo, &everyday)?);
     }
-    if suite != Suite::Everyday {
-        sums.merge(run_rest(cargo, &(&others - &everyday), suite == Suite::FullSize)?);
-    }
+    sums.merge(run_lanes(cargo, &lanes, suite == Suite::FullSize)?);
     Ok(sums)
+}
+
+/// The profile for a user's choice of tests: optimised if the arguments name a long search or its program.
+pub(super) fn profile_for(arguments: &[&str]) -> &'static str {
+    let names_search = |word: &str| {
+        let is_program = word == CORPUS || SEARCHING_PROGRAMS.contains(&word);
+        is_program || SEARCHES.iter().any(|name| format!("{word}::").starts_with(name))
+    };
+    let mut words = arguments.iter().flat_map(|argument| argument.split('='));
+    if words.any(names_search) { OPTIMISED } else { UNOPTIMISED }
 }
 
 /// Returns the names of the programs in `tests` folders. A failure counts in `sums`.
 fn compile(cargo: CargoTest<'_>, targets: &[&str], sums: &mut Sums) -> Outcome<BTreeSet<String>> {
     let mut programs = BTreeSet::new();
-    sums.merge(count(cargo(targets)?.arg("--no-run"), |line| {
+    sums.merge(count(wasm::with_huge_pages(&mut cargo(targets)?).arg("--no-run"), |line| {
         programs.extend(test_program(line).map(str::to_owned));
         print(line);
     })?);
@@ -92,55 +106,88 @@ fn compile(cargo: CargoTest<'_>, targets: &[&str], sums: &mut Sums) -> Outcome<B
 
 /// The arguments with which the everyday programs leave their long tests to `--all`.
 pub(crate) fn everyday_skips() -> impl Iterator<Item = &'static str> {
-    SEARCHES.into_iter().chain(HEAVY).flat_map(|name| ["--skip", name])
+    SEARCHES.into_iter().chain(HEAVY).flat_map(skip)
+}
+
+const fn skip(name: &str) -> [&str; 2] {
+    ["--skip", name]
 }
 
 fn run_everyday(cargo: CargoTest<'_>, programs: &BTreeSet<String>) -> Outcome<Sums> {
+    let named = [&FIRST_PROGRAMS[..], &SEARCHING_PROGRAMS].concat();
     let mut steps = vec![vec!["--lib", "--bins"]];
-    steps.extend(FIRST_PROGRAMS.map(|program| vec!["--test", program]));
-    steps.extend([flags_without(programs, &FIRST_PROGRAMS), vec!["--test", SMOKE]]);
+    steps.extend(named.iter().map(|program| vec!["--test", program]));
+    steps.push(flags_without(programs, &named));
     let mut sums = Sums::default();
     for targets in steps {
-        sums.merge(count(cargo(&targets)?.arg("--").args(everyday_skips()), print)?);
+        // No lane looks for the searches in other programs, so a test with a similar name must run here.
+        let has_searches = SEARCHING_PROGRAMS.iter().any(|program| targets.contains(program));
+        let skipped = HEAVY.into_iter().chain(SEARCHES.into_iter().filter(|_| has_searches));
+        sums.merge(count(cargo(&targets)?.arg("--").args(skipped.flat_map(skip)), print)?);
     }
+    sums.merge(count(&mut cargo(&["--test", SMOKE])?, print)?);
     Ok(sums)
 }
 
-fn run_rest(
-    cargo: CargoTest<'_>,
-    programs: &BTreeSet<String>,
-    is_full_size: bool,
-) -> Outcome<Sums> {
-    let skipped = |names| cargo(&[&["--tests", "--"][..], names].concat());
-    let mut computing = vec![skipped(&SEARCHES)?, cargo(&["--test", CORPUS])?];
+fn run_lanes(cargo: CargoTest<'_>, lanes: &[Lane], is_full_size: bool) -> Outcome<Sums> {
+    let mut left_out = REBUILDS.to_vec();
+    if !is_full_size {
+        left_out.extend(SECOND_SETUPS);
+    }
+    let with_skips = |targets: &[&str]| {
+        let mut command = cargo(targets)?;
+        command.arg("--").args(left_out.iter().copied().flat_map(skip));
+        Outcome::Ok(command)
+    };
+    let only = |targets: &[&str], names: &[&str]| cargo(&[targets, &["--"], names].concat());
+
+    let [mut alone, mut computing, mut compiling, mut others] = [const { Vec::new() }; 4];
+    if lanes.contains(&Lane::Chaos) {
+        alone.push(with_skips(&["--test", CHAOS])?);
+        computing.push(only(&optimised(&SEARCHING_PROGRAMS), &SEARCHES)?);
+        computing.push(cargo(&optimised(&[CORPUS]))?);
+    }
+    if lanes.contains(&Lane::Stores) {
+        others.push(only(&["--tests"], &HEAVY)?);
+    }
+    if lanes.contains(&Lane::Manual) {
+        compiling.push(cargo(&["--doc"])?);
+    }
+    if is_full_size {
+        compiling.push(only(&["--test", "release"], &REBUILDS)?);
+    }
+    let programs = programs_of(lanes);
+    let targets = flags_without(&programs, &[CHAOS, CORPUS]);
+    if !targets.is_empty() {
+        others.push(with_skips(&targets)?);
+    }
     for command in &mut computing {
         command.env(LOW_PRIORITY, "1").env(THREADS, threads(1));
-    }
-    let mut chaos = cargo(&["--test", CHAOS])?;
-    chaos.env(THREADS, threads(1)).arg("--");
-    let mut compiling = vec![cargo(&["--doc"])?];
-    if is_full_size {
-        compiling.push(cargo(&[&["--test", "release", "--"][..], &REBUILDS].concat())?);
-    }
-    let mut others = cargo(&flags_without(programs, &[CHAOS, CORPUS]))?;
-    others.arg("--").args(REBUILDS.iter().flat_map(|name| ["--skip", name]));
-    if !is_full_size {
-        for command in [&mut chaos, &mut others] {
-            command.args(SECOND_SETUPS.iter().flat_map(|name| ["--skip", name]));
-        }
     }
 
     std::thread::scope(|scope| {
         let computing = scope.spawn(|| in_background(computing));
-        let mut sums = count(&mut chaos, print)?;
+        let mut sums = Sums::default();
+        for mut command in alone {
+            sums.merge(count(command.env(THREADS, threads(1)), print)?);
+        }
         let compiling = scope.spawn(|| in_background(compiling));
-        sums.merge(count(&mut skipped(&HEAVY)?, print)?);
-        sums.merge(count(&mut others, print)?);
+        for mut command in others {
+            sums.merge(count(&mut command, print)?);
+        }
         for background in [computing, compiling] {
             sums.merge(finish(background)?);
         }
         Ok(sums)
     })
+}
+
+fn programs_of(lanes: &[Lane]) -> BTreeSet<String> {
+    lanes.iter().flat_map(|lane| lane.programs()).map(ToString::to_string).collect()
+}
+
+fn optimised(programs: &[&'static str]) -> Vec<&'static str> {
+    programs.iter().flat_map(|program| ["--test", program]).chain([OPTIMISED]).collect()
 }
 
 fn flags_without<'a>(programs: &'a BTreeSet<String>, left_out: &[&str]) -> Vec<&'a str> {
@@ -159,7 +206,7 @@ fn in_background(commands: Vec<Command>) -> Outcome<(Sums, Vec<String>)> {
 
 fn finish(background: ScopedJoinHandle<'_, Outcome<(Sums, Vec<String>)>>) -> Outcome<Sums> {
     let (sums, lines) = background.join().map_err(|_| fail!("a thread has panicked"))??;
-    print(&lines.join("\n"));
+    lines.iter().for_each(|line| print(line));
     Ok(sums)
 }
 

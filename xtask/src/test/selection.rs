@@ -1,16 +1,21 @@
 //! Which tests the arguments of `cargo xtask test` ask for.
 
+use super::lanes::Lane;
+use crate::{Outcome, fail};
+
 /// Flags with which Cargo chooses test programs.
 const TARGET_FLAGS: [&str; 5] = ["--bin", "--bins", "--doc", "--lib", "--test"];
 
 /// Unlike `--tests`, this includes the programs with `test = false`.
-pub(super) const EVERY_PROGRAM: [&str; 4] = ["--lib", "--bins", "--test", "*"];
+const EVERY_PROGRAM: [&str; 4] = ["--lib", "--bins", "--test", "*"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Suite {
     Everyday,
     /// [`Self::All`] without [`Self::Everyday`].
     Rest,
+    /// A part of [`Self::Rest`].
+    Lane(Lane),
     All,
     FullSize,
 }
@@ -23,7 +28,22 @@ pub(super) enum Selection<'a> {
 }
 
 impl<'a> Selection<'a> {
-    pub(super) fn of(arguments: &[&'a str], is_full_size: bool) -> Self {
+    pub(super) fn of(arguments: &[&'a str], is_full_size: bool) -> Outcome<Self> {
+        let words = arguments.iter().flat_map(|argument| argument.split('='));
+        let words: Vec<_> = words.filter(|word| *word != "--no-run").collect();
+        if !words.contains(&"--lane") {
+            return Ok(Self::without_lane(arguments, is_full_size));
+        }
+        match Lane::ALL.into_iter().find(|lane| words == ["--lane", lane.name()]) {
+            Some(lane) if !is_full_size => Ok(Self::Suite(Suite::Lane(lane))),
+            Some(_) | None => Err(fail!(
+                "use --lane {}, alone or with --no-run",
+                Lane::ALL.map(Lane::name).join("|")
+            )),
+        }
+    }
+
+    fn without_lane(arguments: &[&'a str], is_full_size: bool) -> Self {
         let has = |flag| arguments.contains(&flag);
         let mut for_cargo = arguments.to_vec();
         for_cargo.retain(|word| !["--all", "--rest"].contains(word));
@@ -54,6 +74,18 @@ impl<'a> Selection<'a> {
 }
 
 impl Suite {
+    pub(super) const fn has_everyday(self) -> bool {
+        matches!(self, Self::Everyday | Self::All | Self::FullSize)
+    }
+
+    pub(super) fn lanes(self) -> Vec<Lane> {
+        match self {
+            Self::Everyday => Vec::new(),
+            Self::Lane(lane) => vec![lane],
+            Self::Rest | Self::All | Self::FullSize => Lane::ALL.into(),
+        }
+    }
+
     /// What the suite does not run, and how to run that.
     pub(super) const fn left_out(self) -> &'static str {
         match self {
@@ -63,6 +95,9 @@ impl Suite {
                  Run everything with `cargo xtask test --all`, or some tests with `cargo xtask test NAME`."
             }
             Self::Rest => "Left out: the tests for every day. Run them with `cargo xtask test`.",
+            Self::Lane(_) => {
+                "Left out: the other lanes. Run everything with `cargo xtask test --all`."
+            }
             Self::All => {
                 "Left out: full sizes, second setups, `cargo install` and reproducible packing. Before a release, run `cargo xtask test --full-size`."
             }
@@ -73,10 +108,10 @@ impl Suite {
 
 #[cfg(test)]
 mod tests {
-    use super::{Selection, Suite};
+    use super::{Lane, Selection, Suite};
 
     fn select(line: &str) -> Selection<'_> {
-        Selection::of(&line.split_whitespace().collect::<Vec<_>>(), false)
+        Selection::of(&line.split_whitespace().collect::<Vec<_>>(), false).unwrap()
     }
 
     #[test]
@@ -84,7 +119,17 @@ mod tests {
         assert_eq!(select(""), Selection::Suite(Suite::Everyday));
         assert_eq!(select("--all --no-run"), Selection::Suite(Suite::All));
         assert_eq!(select("--rest"), Selection::Suite(Suite::Rest));
-        assert_eq!(Selection::of(&[], true), Selection::Suite(Suite::FullSize));
+        assert_eq!(Selection::of(&[], true).unwrap(), Selection::Suite(Suite::FullSize));
+    }
+
+    #[test]
+    fn a_lane_needs_a_known_name_and_no_other_choice() {
+        for line in ["--lane chaos", "--no-run --lane=chaos"] {
+            assert_eq!(select(line), Selection::Suite(Suite::Lane(Lane::Chaos)));
+        }
+        for invalid in [&["--lane"][..], &["--lane", "store"], &["--lane", "chaos", "--all"]] {
+            assert!(Selection::of(invalid, false).unwrap_err().0.contains("stores|gateway"));
+        }
     }
 
     #[test]

@@ -45,6 +45,7 @@ type Fetch = fn() -> Outcome<PathBuf>;
 
 /// The names for `cargo xtask tool`.
 const TOOLS: &[(&str, Fetch)] = &[
+    ("actionlint", actionlint),
     ("axe", axe),
     ("cargo-deny", || any_version("cargo-deny")),
     ("chromium", chromium),
@@ -221,6 +222,12 @@ pub(crate) fn shellcheck() -> Outcome<PathBuf> {
     let suits = |version: &str| !HAS_DOWNLOADS || version.contains("version: 0.11.");
     let found = suitable("shellcheck", "--version", suits);
     found.map_or_else(|| conda::program("shellcheck", "bin/shellcheck"), Ok)
+}
+
+pub(crate) fn actionlint() -> Outcome<PathBuf> {
+    let suits = |version: &str| !HAS_DOWNLOADS || version.lines().next() == Some("1.7.12");
+    let found = suitable("actionlint", "--version", suits);
+    found.map_or_else(|| conda::program("actionlint", "bin/actionlint"), Ok)
 }
 
 pub(crate) fn mypy() -> Outcome<PathBuf> {
