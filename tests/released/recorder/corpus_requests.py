@@ -4,7 +4,18 @@ from collections.abc import Iterable, Iterator
 from typing import Any
 
 from corpus_rules import (
-    ACTION, CONDITIONS, EVENTS, GATEWAYS, KEYED, MASKED, OWN_KEYED, PAYMENT, SESSIONS, WHEN, Json, event,
+    ACTION,
+    CONDITIONS,
+    EVENTS,
+    GATEWAYS,
+    KEYED,
+    MASKED,
+    OWN_KEYED,
+    PAYMENT,
+    SESSIONS,
+    WHEN,
+    Json,
+    event,
 )
 from traffic import ID_DIGITS
 

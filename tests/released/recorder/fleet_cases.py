@@ -2,7 +2,15 @@
 
 from typing import NamedTuple
 
-from corpus_rules import CONDITIONS, MASKED, SESSIONS, WHEN, config, rule, without_budgets
+from corpus_rules import (
+    CONDITIONS,
+    MASKED,
+    SESSIONS,
+    WHEN,
+    config,
+    rule,
+    without_budgets,
+)
 from releases import Json
 
 JSON_WITHOUT = {"body": "json", "body_exclude": ["id", "meta.ts"]}
