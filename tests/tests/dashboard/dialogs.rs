@@ -56,7 +56,12 @@ async fn a_typed_reason_arrives_in_its_field_and_triggers_no_shortcut() {
         anna.has_no_dialog().await?;
         anna.until("the focus is on the page", "document.activeElement !== document.body").await?;
 
-        anna.type_keys("jr").await?;
+        // The list's next update moves the last stuck key to the top.
+        anna.sees(
+            "#keys tr[data-state=held] ~ tr[data-state=retryable] ~ tr[data-state=retryable]",
+        )
+        .await?;
+        anna.type_keys("kkr").await?;
         anna.type_keys(REASON).await?;
         anna.press("Enter").await?;
         anna.click("dialog[open] .outcome a").await?;
