@@ -144,7 +144,7 @@ fn dead_ends(page: &Path, text: &str) -> BTreeSet<String> {
     let words = text.split(|it: char| it.is_whitespace() || "()[]<>\"'`\\".contains(it));
     let words = words.map(|it| it.trim_end_matches(['.', ',', ':', ';']));
     let readme = Path::new(ROOT).join("README.md");
-    // The map names files by the ends of their paths.
+    // The map names files and folders by the ends of their paths.
     let mut map_files = Vec::new();
     if page.ends_with("architecture.md") {
         sources(Path::new(ROOT), &mut map_files).unwrap();
@@ -154,7 +154,10 @@ fn dead_ends(page: &Path, text: &str) -> BTreeSet<String> {
         None => {
             is_path(word, is_page)
                 && !exists(&readme, word)
-                && !map_files.iter().any(|(path, _)| path.ends_with(word))
+                && !map_files
+                    .iter()
+                    .flat_map(|(file, _)| file.ancestors())
+                    .any(|path| path.ends_with(word))
         }
     });
     let prose = text.split("```").step_by(2).collect::<String>();
