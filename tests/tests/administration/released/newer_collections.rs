@@ -85,8 +85,10 @@ impl Past {
 
         // The release has told people of the first duplicate. 0.4.0 stored only a count, which names no entry.
         let new = if self.text("key_prefix").starts_with("0.4.") { 2 } else { 1 };
+        // Since 0.6.0, the list also has the key and the order that ran twice in observe mode.
+        let observed = if self.has_a_shop() { 2 } else { 0 };
         let message = notifications.first_of("latchkey.suspected_duplicates").await?;
-        has(&message["data"], &json!({ "new": new, "total": 2 }))?;
+        has(&message["data"], &json!({ "new": new + observed, "total": 2 + observed }))?;
 
         self.drops_its_forged_event(site).await
     }

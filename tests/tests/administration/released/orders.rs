@@ -112,7 +112,10 @@ impl Past {
         let twice = self.key("order-observed-paid-twice");
         let refused = self
             .latchkey(site, &format!("keys reopen --client globex {twice} --reason failed --yes"));
-        ensure!(format!("{refused:?}").contains("several payments"), "{refused:?}");
+        // 0.5.0 has stored only the first of the order's payments.
+        let is_partial = twice.starts_with("0.5.");
+        let reason = if is_partial { "several payments" } else { "not name exactly one try" };
+        ensure!(format!("{refused:?}").contains(reason), "{refused:?}");
         for (name, command) in
             [("observed-pending", "reopen"), ("observed-paid", "delete --despite order_paid")]
         {

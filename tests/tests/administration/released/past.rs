@@ -6,6 +6,7 @@
 use std::path::Path;
 
 use anyhow::{Context as _, ensure};
+use latchkey_state::Collection;
 use latchkey_tests::stage::SECRET;
 use latchkey_tests::tools::output;
 use serde_json::Value;
@@ -43,6 +44,11 @@ impl Past {
             }
             // It reads the aliases (9), but does not write them.
             dump.about["collections"] = (0..=18).filter(|number| *number != 9).collect();
+        }
+        // Since 0.6.0, the entries of `observed` last only a minute, so they have expired when the clock starts.
+        if !["0.3.0", "0.4.0", "0.5.0"].contains(&release) {
+            let collections = dump.about["collections"].as_array_mut().unwrap();
+            collections.retain(|number| *number != Collection::Observed as u8);
         }
         let clock = Clock::at(dump.about["written_s"].as_u64().unwrap() + 60).unwrap();
         Self { dump, clock }
