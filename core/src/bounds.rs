@@ -89,3 +89,9 @@ pub(crate) const CONDITIONS_MAX: usize = 64;
 
 /// The largest size of a rule's `outcomes` as JSON. Each claim carries them.
 pub(crate) const OUTCOMES_BYTES_MAX: usize = 8 * 1024;
+
+/// The longest cooldown of a session: a day. The customer cannot buy again during that time.
+pub(crate) const COOLDOWN_MAX_S: u32 = 24 * 60 * 60;
+
+/// The most cookies of one message that are compared. Chromium and Firefox keep 180 for a domain.
+pub(crate) const COOKIES_MAX: usize = 256;

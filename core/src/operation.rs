@@ -484,6 +484,8 @@ pub enum Verdict<O = Sealed> {
         /// The HTTP status with which the other request completed the order.
         status: u16,
     },
+    /// An earlier request of the session may have paid: its cooldown lasts, or it has changed this request's cookies.
+    MayHavePaid,
     /// The claim repeats that of an execution which has already ended.
     Spent,
     /// The retry budget is spent. The key is unchanged.
@@ -514,6 +516,7 @@ impl<O> Verdict<O> {
             Self::RuleChanged => Verdict::RuleChanged,
             Self::Observed { status } => Verdict::Observed { status },
             Self::OrderCompleted { status } => Verdict::OrderCompleted { status },
+            Self::MayHavePaid => Verdict::MayHavePaid,
             Self::Spent => Verdict::Spent,
             Self::OverBudget { scope, denied, window_s } => {
                 Verdict::OverBudget { scope, denied, window_s }

@@ -134,6 +134,23 @@ lints! {
         "A second click cancels the browser's first request. In attached mode nobody then sees its end, so \
          the session stays taken for five minutes."
         => "Use [a detached mode](modes.md), unless your clients never hang up.";
+    SessionCookieChanges = ("session-cookie-changes", Warning):
+        "Some frameworks encrypt their session's cookie again for each response. After a reload, the next payment \
+         then seems to have another session, and runs next to the first one."
+        => "Name a cookie whose value stays, such as the id of a session that is stored on the server. You can \
+         ignore this finding if your cookie has the same value on each page.";
+    SessionMissingRefused = ("session-missing-refused", Warning):
+        "A request without a session goes on to the next rule that matches. That rule refuses it with 400 if it \
+         has no key or order."
+        => "Narrow the later rule, or let guests pass with a rule between the two that has `key.required: false`.";
+    CooldownRefusesHonest = ("cooldown-refuses-honest", Warning):
+        "Each response that may have paid starts the cooldown. If a declined card or an earlier step looks like a \
+         payment, the customer's next request is refused."
+        => "Give `cooldown_s` only to the call that pays, and list its declines in `outcomes.declined`.";
+    InvisibleText = ("invisible-text", Warning):
+        "Texts are compared exactly. With a pasted space or an invisible character, a path or a condition fits \
+         nothing, and payments pass unguarded or are misread."
+        => "Type the text again.";
     SuccessRunsAgain = ("success-runs-again", Warning):
         "If a response with this status can follow a charge, the next attempt charges again. Many shops \
          answer 200 both for a declined card and for an error after the payment."
@@ -262,6 +279,10 @@ lints! {
          the rules see another request than the client sent, and payments can pass unguarded."
         => "Spell out the header's name in the script, or begin it with fixed text, as in `\"x-\" .. name`. If the \
          script does change paths, give the rules the paths as they are after the script.";
+    StreamHangs = ("stream-hangs", Warning):
+        "In attached mode, Latchkey pauses the end of a streamed response until it is stored. Behind a filter that \
+         pauses each piece too, such a response never ends for its client."
+        => "Move `ext_proc` after Latchkey, set its `response_body_mode` to `NONE` or `BUFFERED`, or use a detached mode.";
     GrpcBefore = ("grpc-before", Error):
         "This filter turns requests into gRPC, which Latchkey cannot replay. Latchkey rejects them \
          with 400, or lets them pass unguarded because their path has changed."
@@ -409,6 +430,14 @@ lints! {
         => "Raise the limit that the finding names above `request_body_max_bytes`. HTTP/1.1 uses the \
          listener's `per_connection_buffer_limit_bytes`, while HTTP/2 and HTTP/3 use \
          `initial_stream_window_size`. A route's `request_body_buffer_limit` raises all three.";
+    UploadHangs = ("upload-hangs", Error):
+        "`match.when` looks for its fields in the first MiB of an upload. Envoy stops reading when this \
+         buffer is full, so an upload without these fields waits until its timeout."
+        => "Raise the limit that the finding names, or lower `request_body_max_bytes` below it.";
+    RewrittenHostUnseen = ("rewritten-host-unseen", Warning):
+        "Envoy does not show a rewritten host to an attached rule. So a redirect to that host fits no \
+         path in `header:location`, and its order is unknown."
+        => "Add the whole URL to the condition, or execute the rule through an internal listener.";
     BufferTooSmallToStore = ("buffer-too-small-to-store", Error):
         "Envoy holds the response of an attached attempt until it is stored. If it exceeds this \
          buffer, the client gets a 500 although the service ran the request."
@@ -596,7 +625,7 @@ lints! {
         "Requests only wait for each other under `one_at_a_time`, with the same namespace, client and value."
         => "Keep `one_at_a_time`, unless the new rule has `once_per`. Change all gateways quickly, at a quiet time.";
     ServersFirst = ("servers-first", Note):
-        "Servers of 0.5.0 know neither sessions nor these `outcomes`, so the rule's requests get 503."
+        "Older servers do not know a field of this rule, so its requests get 503."
         => "[Upgrade](upgrading.md) all servers, then the filter, and then change the rules.";
     PreviousRemoved = ("previous-removed", Warning):
         "This is only safe after the retention has passed since a gateway or client last used the \

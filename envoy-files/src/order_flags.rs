@@ -177,7 +177,7 @@ impl OrderFlags {
 fn pattern(path: &str) -> String {
     let texts: Vec<_> = path.split(['{', '}']).step_by(2).map(regex_lite::escape).collect();
     // As for an entry of `paths`.
-    let format = if texts.len() > 1 { r"(\.json|\.xml)?" } else { "" };
+    let format = if texts.len() > 1 { r"(\.[^/.]+)?" } else { "" };
     texts.join("[^/]+") + format
 }
 

@@ -1,4 +1,4 @@
-//! Changes the filter's WebAssembly so that Envoy compiles it sooner.
+//! Changes the filter's WebAssembly so that Envoy compiles it sooner, and calls `plugin/src/shell/hold.rs`.
 //!
 //! Envoy lets V8 optimise all code before the first request. V8 then inlines direct calls without knowing which
 //! ones are hot (`NoLiftoffBudget` in its sources), and compiles several times as much code. It does not inline
@@ -21,9 +21,13 @@ struct IndirectCalls {
     slots: BTreeMap<FunctionId, (i32, TypeId)>,
 }
 
-/// The same module, with indirect calls.
-pub(crate) fn with_indirect_calls(filter: &[u8]) -> Result<Vec<u8>> {
+/// The module that Envoy gets.
+pub(crate) fn for_envoy(filter: &[u8]) -> Result<Vec<u8>> {
     let mut module = Module::from_buffer(filter)?;
+    let own_callback = module.exports.get_func("latchkey_on_request_body")?;
+    module.exports.remove("proxy_on_request_body")?;
+    module.exports.add("proxy_on_request_body", own_callback);
+
     let table = module.tables.main_function_table()?.ok_or("the filter has no table")?;
     let first_slot = i32::try_from(module.tables.get(table).initial)?;
     let large = module.funcs.iter_local().filter(|(_, it)| it.size() > INLINED_INSTRUCTIONS_MAX);

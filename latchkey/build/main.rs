@@ -52,6 +52,6 @@ fn embed() -> Result<()> {
         Ok(module.file(target))
     };
     let linked = fs::read(build(&wasm::FILTER)?)?;
-    fs::write(out.join("filter.wasm"), filter::with_indirect_calls(&linked)?)?;
+    fs::write(out.join("filter.wasm"), filter::for_envoy(&linked)?)?;
     dashboard::write(&build(&wasm::DASHBOARD)?, &workspace.join("dashboard/static"), &out)
 }

@@ -186,7 +186,11 @@ impl<'a> View<'a> {
             last_status: record.last_status(),
             created_at_us: record.created_at.0,
             changed_at_us: record.changed_at.0,
-            expires_at_us: record.expires_at().0,
+            expires_at_us: if record.subject.is_session {
+                record.session_ends_at().0
+            } else {
+                record.expires_at().0
+            },
             resolved_retention_us: record.resolved_retention_us(),
             lease_left_us: self.lease_left_us(record),
             listening_until_us: record.listening_at(now).map(|until| until.0),
@@ -214,6 +218,12 @@ impl<'a> View<'a> {
         KeyDetail {
             tries: tries::shown(record, self.moment),
             release_note: summary.release_note().map(str::to_owned),
+            missing_condition: match record.own_state() {
+                State::Completed { outcome, .. } => {
+                    outcome.missing_condition.as_deref().map(str::to_owned)
+                }
+                State::InProgress { .. } | State::Retryable { .. } | State::Held { .. } => None,
+            },
             summary,
             fingerprint_prefix: fingerprint.chars().take(FINGERPRINT_DIGITS).collect(),
             on_ambiguous: record.terms.on_ambiguous.name().to_owned(),

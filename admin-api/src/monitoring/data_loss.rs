@@ -80,6 +80,7 @@ pub async fn status(driver: &Driver) -> Result<StoreStatus, StoreError> {
 /// A loss as operators see it.
 pub fn loss_view(loss: &Loss) -> StoreLoss {
     let cause = match loss.cause {
+        _ if loss.is_eviction => "The store has evicted keys because its memory was full",
         Cause::Empty => "The store came back empty",
         Cause::Older => "The store went back to an earlier state",
         Cause::Other => "The store is another one than before",

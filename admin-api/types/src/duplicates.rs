@@ -74,6 +74,9 @@ pub struct DuplicateEntry {
     pub upstream_key: String,
     /// The id of the latest attempt in the gateway's log.
     pub request_id: String,
+    /// Under `one_at_a_time`: the id of the session's request whose end nobody saw. It began at `created_at_us`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub earlier_request_id: Option<String>,
     /// When the key was first used, in µs since the Unix epoch. After a loss of data, its first use since then.
     pub created_at_us: u64,
     /// When the second attempt began, or when the late answer came, in µs since the Unix epoch.
@@ -98,6 +101,9 @@ impl DuplicateEntry {
             }
             Some(DuplicateCause::UnknownOutcome) if self.observed => {
                 "Observe mode: the request ran again"
+            }
+            Some(DuplicateCause::UnknownOutcome) if self.earlier_request_id.is_some() => {
+                "A session succeeded after an unknown outcome"
             }
             _ => self.cause.text(DuplicateCause::label),
         }

@@ -21,11 +21,13 @@ pub(super) fn add_defaults(rules: &[raw::Rule], config: &mut Value) {
         for (at, previous) in rule.previous.iter().enumerate() {
             complete_previous(rule, written, at, previous);
         }
-        if rule.once_per.is_some() {
+        // `one_at_a_time` excludes these three. Their defaults would cause errors about fields that nobody wrote.
+        let has_keys = rule.one_at_a_time.is_none();
+        if rule.once_per.is_some() && has_keys {
             merge(written, json!({ "ttl_s": ORDER_TTL_S }));
         }
-        let profile = rule.profile.map(|it| it.defaults(rule.source));
-        let source = rule.source.map(Source::defaults);
+        let profile = rule.profile.filter(|_| has_keys).map(|it| it.defaults(rule.source));
+        let source = rule.source.filter(|_| has_keys).map(Source::defaults);
         let session = rule.one_at_a_time.as_ref().map(|part| session_defaults(rule, part));
         for mut defaults in [profile, source, session].into_iter().flatten() {
             keep_own_statuses(written, &mut defaults);
@@ -45,8 +47,7 @@ pub(super) fn add_defaults(rules: &[raw::Rule], config: &mut Value) {
 }
 
 fn session_defaults(rule: &raw::Rule, part: &str) -> Value {
-    // Add the caller's credentials to the fingerprint. A double click's replay has the first response's cookies, and a
-    // caller who only knows a cart's id must not get them.
+    // The fingerprint of 0.6.0. Each request adds its own `headers_of_caller`.
     let is_secret = part.parse().is_ok_and(|part: Part| part.is_credential());
     let credentials: &[&str] =
         if is_secret { &["authorization"] } else { &["authorization", "cookie"] };

@@ -21,9 +21,7 @@ use latchkey_basics::sort::sort_by;
 use serde::{Deserialize, Serialize};
 
 pub use errors::{ConfigError, ConfigErrors};
-pub use matching::{
-    Host, Match, PathMatch, PathRegex, Target, normalized_path, overrides_method, plain_host,
-};
+pub use matching::{Host, Match, PathMatch, PathRegex, Target, normalized_path, overrides_method};
 pub use profile::Profile;
 pub use rule::{
     AnswerWhen, ClientName, ClientRule, Execute, ExecuteTo, KeyRule, KeyScope, MissingClient,
@@ -34,6 +32,7 @@ pub use senders::{Sender, Source};
 
 pub use crate::bounds::{EXECUTE_TIMEOUT_DEFAULT_MS, EXECUTE_TIMEOUT_MAX_MS};
 pub use crate::http::part::Part;
+pub use crate::http::syntax::plain_host;
 
 /// Identifies a configuration's text in a gauge. It is never 0, and small enough for Prometheus to keep it exactly.
 #[must_use]
@@ -220,14 +219,25 @@ impl Config {
             |rule: &&Rule| target.as_ref().is_some_and(|target| rule.matches.has_endpoint(target));
 
         // An order's record has the request's path but not its host. So any rule that matches the path may have
-        // stored the order, up to the first such rule without `match.hosts` and `match.when`.
-        let mut owners = Vec::new();
+        // stored the order, up to the first rule that takes all these requests.
+        let mut reached = Vec::new();
         for owner in self.rules.iter().filter(has_path) {
-            owners.extend(orders_of(owner));
-            if owner.matches.hosts.is_empty() && owner.matches.when.is_none() {
+            reached.push(owner);
+            if owner.matches.hosts.is_empty() && !owner.may_pass_on() {
                 break;
             }
         }
+        // Of rules that differ only in `match.when`, the one that the order names has stored it.
+        if let Some(named) = reached
+            .iter()
+            .copied()
+            .find(|owner| owner.name == rule_name && owner.once_per.is_some())
+        {
+            reached.retain(|owner| {
+                owner.name == rule_name || owner.matches.hosts != named.matches.hosts
+            });
+        }
+        let mut owners: Vec<_> = reached.into_iter().filter_map(orders_of).collect();
         // The rule named in the order's record may also have stored the order: an Envoy route can select a rule by
         // name, and that rule then needs no path, and need not be the first match.
         if let Some((_, named)) = self.rule_named(rule_name.as_bytes())

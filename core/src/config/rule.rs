@@ -2,19 +2,17 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::matching::Match;
+use super::matching::{Match, PathMatch};
 use super::senders::Source;
 use crate::budget::Budget;
 use crate::fingerprint::Recipe;
-use crate::http::classify::status::may_hide_success;
 use crate::http::classify::{Meaning, Origin, Statuses, UpstreamResponse, meaning};
-use crate::http::part::Part;
+use crate::http::part::{Part, is_credential_name};
 use crate::http::problem::{ErrorFormat, Kind};
 use crate::http::retry_after::Backoff;
 use crate::key::KeySyntax;
 use crate::network::PLAIN_ROUND_TRIPS;
-use crate::operation::FailKind;
-use crate::record::{FinalKind, Terms};
+use crate::record::Terms;
 use crate::transition::session;
 
 /// The smallest response buffer if conditions in `outcomes` read bodies, even if the rule stores no bodies. This is
@@ -36,6 +34,8 @@ pub struct Rule {
     pub key: KeyRule,
     /// Set if each order may succeed only once.
     pub once_per: Option<OncePer>,
+    /// Under `one_at_a_time`: how long a session stays taken after a request that may have paid, in s.
+    pub cooldown_s: u32,
     /// The request parts, such as headers, that can hold a request's label, such as an order number. The first one
     /// with a value is used.
     pub label: Vec<Part>,
@@ -405,17 +405,7 @@ impl Rule {
         origin: Origin,
         response: &UpstreamResponse<'_>,
     ) -> Meaning {
-        let mut for_key = meaning(origin, response, terms.on_ambiguous, &self.statuses);
-        // Treat a proxy's error page as an unknown outcome. As a final outcome, it would let the customer's
-        // next request run under `one_at_a_time`, or be replayed to all redeliveries of a webhook.
-        let is_error_page =
-            response.described.is_unclear() && response.status.is_some_and(may_hide_success);
-        if is_error_page
-            && for_key == Meaning::Final(FinalKind::Unclear)
-            && (self.key.is_session || self.is_for_events())
-        {
-            for_key = Meaning::Failed(FailKind::Ambiguous);
-        }
+        let for_key = meaning(origin, response, terms.on_ambiguous, &self.statuses);
         if self.key.is_session {
             let is_answered = matches!(origin, Origin::Upstream(_) | Origin::Filter(_));
             return session::meaning(for_key, response.status.filter(|_| is_answered));
@@ -432,6 +422,20 @@ impl Rule {
     pub fn response_buffer_bytes(&self) -> u32 {
         let for_conditions = if self.statuses.reads_bodies() { CONDITION_BUFFER_BYTES } else { 0 };
         self.store.response_body_max_bytes.max(for_conditions)
+    }
+
+    /// The names of the path's parameters that operators must not see: sessions and credentials.
+    #[must_use]
+    pub fn hidden_path_parts(&self) -> Vec<&str> {
+        let mut names = Vec::new();
+        for path in &self.matches.paths {
+            let PathMatch::Regex(pattern) = path else { continue };
+            let is_session = |name: &str| matches!(self.one_at_a_time(), Some(Part::Path(session)) if session == name);
+            names.extend(
+                pattern.groups().filter(|name| is_session(name) || is_credential_name(name)),
+            );
+        }
+        names
     }
 
     /// The rule's key settings: the current ones, then those of `previous`.
@@ -456,6 +460,12 @@ impl Rule {
             }
         }
         recipes
+    }
+
+    /// Whether a request with the rule's method, host and path can still go on to the next rule.
+    #[must_use]
+    pub const fn may_pass_on(&self) -> bool {
+        self.matches.when.is_some() || self.key.is_session
     }
 
     /// Whether the rule guards webhooks or other events.

@@ -3,7 +3,7 @@
 //! Servers write the time into the store's [`Stamp`] every second, and they and their gateways remember
 //! it. A store that does not know a time that was [seen](SeenStamp) in it has lost data.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -45,6 +45,12 @@ const NAMESPACES_MAX: usize = 256;
 /// store's id and the time in the entry.
 pub type SeenStamp = state_v1::Sighting;
 
+/// For the address of each node of a store: the node's count of the keys that it has deleted to free memory.
+pub type Evictions = BTreeMap<String, u64>;
+
+/// How many nodes' counts are kept. A failover can bring any number of addresses.
+const NODES_MAX: usize = 64;
+
 /// A timestamp entry that reveals data loss, with the store's id and the time of its last write.
 /// Times are µs of the store's clock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -72,6 +78,9 @@ pub struct Stamp {
     /// starts resumes this countdown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clock_doubt_left_us: Option<u64>,
+    /// The evictions that servers have seen, so that a restart hides none. Older servers drop this field.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    evictions: Evictions,
 }
 
 /// A period for which the store has lost data.
@@ -92,6 +101,9 @@ pub struct Loss {
     pub is_restored: bool,
     /// Whether an operator has acknowledged the data loss.
     pub acknowledged: bool,
+    /// Whether the store has evicted some keys of this period. `cause` then has a value that older servers know.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_eviction: bool,
 }
 
 /// How a store's data loss was detected.
@@ -133,6 +145,7 @@ impl Stamp {
             doubts_tokens_before_us: 0,
             clock_us: None,
             clock_doubt_left_us: None,
+            evictions: BTreeMap::new(),
         }
     }
 
@@ -225,6 +238,29 @@ impl Stamp {
         self.advance(now);
     }
 
+    /// Records a loss if a node has evicted keys. `last` has the counts that this server has compared before.
+    ///
+    /// A node's first count proves nothing, because it may be older than our keys. A count can also be reset.
+    pub fn compare_evictions(
+        &mut self,
+        counts: &Evictions,
+        last: Option<&Evictions>,
+        now: StoreTime,
+    ) {
+        if self.evictions.len() > NODES_MAX {
+            self.evictions.retain(|node, _| counts.contains_key(node));
+        }
+        for (node, count) in counts {
+            let last = last.and_then(|last| last.get(node));
+            let known = self.evictions.entry(node.clone()).or_insert(*last.unwrap_or(count));
+            // An unchanged count says nothing, because another server may have read a newer one.
+            if last != Some(count) && std::mem::replace(known, *count) != *count && *count > 0 {
+                let loss = Loss::new(self.id, Cause::Older, self.born_us, now.0.max(self.at_us));
+                self.record(Loss { is_eviction: true, ..loss }, now);
+            }
+        }
+    }
+
     /// Records a data loss that a gateway or a backup proves. If the loss is new, admin tokens are distrusted,
     /// because no server remembers which were revoked. A loss from a gateway that is restricted to some namespaces
     /// leaves the tokens trusted: that gateway must not be able to lock operators out.
@@ -287,6 +323,7 @@ impl Loss {
             only: None,
             is_restored: false,
             acknowledged: false,
+            is_eviction: false,
         }
     }
 
@@ -302,12 +339,13 @@ impl Loss {
     }
 
     fn and(self, other: Self) -> Self {
-        let &Self { store, cause, .. } = if self.from_us < other.from_us { &self } else { &other };
+        let &Self { store, cause, is_eviction, .. } =
+            if self.from_us < other.from_us { &self } else { &other };
         let from_us = self.from_us.min(other.from_us);
         let until_us = self.until_us.max(other.until_us);
         let both = self.only.zip(other.only);
         let only = both.map(|(new, old)| old.into_iter().chain(new).take(NAMESPACES_MAX).collect());
-        Self { only, ..Self::new(store, cause, from_us, until_us) }
+        Self { only, is_eviction, ..Self::new(store, cause, from_us, until_us) }
     }
 }
 

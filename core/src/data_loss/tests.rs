@@ -81,3 +81,21 @@ fn confirming_older_admin_tokens_after_data_loss_leaves_newer_ones_distrusted() 
     stamp.confirm_tokens(9);
     assert_eq!(stamp.doubts_tokens_before_us, 0);
 }
+
+#[test]
+fn only_a_new_eviction_is_a_data_loss_also_across_a_servers_restart() {
+    let counts = |count| Evictions::from([("node".to_owned(), count)]);
+    for (last, count, is_loss) in [
+        (Some(5), 5, false),
+        (Some(4), 4, false),
+        (Some(5), 0, false),
+        (None, 5, false),
+        (None, 6, true),
+        (Some(5), 2, true),
+    ] {
+        let mut stamp = Stamp::new(1, second(10));
+        stamp.compare_evictions(&counts(5), None, second(11));
+        stamp.compare_evictions(&counts(count), last.map(counts).as_ref(), second(12));
+        assert_eq!(stamp.open_loss().is_some(), is_loss, "{last:?} {count}");
+    }
+}

@@ -8,19 +8,19 @@ pub(crate) fn cookie_values<'a>(
     lines: impl Iterator<Item = &'a [u8]>,
     name: &str,
 ) -> Vec<&'a [u8]> {
-    // Also split at NUL, which the filter appends to a header value that is not UTF-8.
-    let pairs = lines.flat_map(|line| line.split(|byte| matches!(byte, b';' | 0)));
-    let value_of = |pair: &'a [u8]| {
-        let value = pair
-            .trim_ascii()
-            .strip_prefix(name.as_bytes())?
-            .trim_ascii()
-            .strip_prefix(b"=")?
-            .trim_ascii();
-        Some(if let [b'"', unquoted @ .., b'"'] = value { unquoted } else { value })
-    };
-    let mut values: Vec<_> = pairs.filter_map(value_of).collect();
+    let named = lines.flat_map(cookie_pairs).filter(|(found, _)| *found == name.as_bytes());
+    let mut values: Vec<_> = named.map(|(_, value)| value).collect();
     sort(&mut values);
     values.dedup();
     values
+}
+
+/// The names and values in a `line` of `Cookie` or `Set-Cookie`, without quotes.
+pub(crate) fn cookie_pairs(line: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
+    // Also split at NUL, which the filter appends to a header value that is not UTF-8.
+    line.split(|byte| matches!(byte, b';' | 0)).filter_map(|pair| {
+        let mut halves = pair.splitn(2, |byte| *byte == b'=').map(<[u8]>::trim_ascii);
+        let (name, value) = (halves.next()?, halves.next()?);
+        Some((name, if let [b'"', unquoted @ .., b'"'] = value { unquoted } else { value }))
+    })
 }

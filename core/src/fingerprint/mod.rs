@@ -17,7 +17,7 @@ mod json;
 pub(crate) mod multipart;
 mod query;
 
-pub(crate) use cookie::cookie_values;
+pub(crate) use cookie::{cookie_pairs, cookie_values};
 pub use format::Format;
 pub(crate) use json::steps_in;
 pub use query::without as query_without;
@@ -27,6 +27,7 @@ use std::borrow::Cow;
 
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::{Digest, Sha256};
+use siphasher::sip::SipHasher24;
 use subtle::ConstantTimeEq;
 
 use crate::hex;
@@ -181,6 +182,7 @@ pub struct Parts<'a> {
 pub struct Secret {
     id: String,
     mac: Hmac<Sha256>,
+    short: SipHasher24,
 }
 
 impl std::fmt::Debug for Secret {
@@ -449,7 +451,9 @@ impl Secret {
             *to = from;
         }
         let mac = Hmac::<Sha256>::new(&block);
-        Self { id, mac }
+        let secret = Self { id, mac, short: SipHasher24::new() };
+        let key = secret.keyed(b"short digest", b"").first_chunk().copied().unwrap_or_default();
+        Self { short: SipHasher24::new_with_key(&key), ..secret }
     }
 
     /// The secret's id.
@@ -487,6 +491,11 @@ impl Secret {
     pub fn mask(&self, credential: &[u8]) -> String {
         let digest = self.keyed(b"credential", credential);
         format!("hidden-{}", hex::encode(digest.get(..12).unwrap_or_default()))
+    }
+
+    /// A keyed digest that is never 0. It costs far less than HMAC, so the filter can afford one for each cookie.
+    pub(crate) fn short_digest(&self, text: &[u8]) -> u64 {
+        self.short.hash(text).max(1)
     }
 
     /// Signs `text` for the admin API.

@@ -2,6 +2,7 @@
 //!
 //! Values are compared as text, because headers, queries and forms have no types. So `7` fits `"7"`.
 
+use memchr::memmem;
 use serde_json::Value;
 
 use super::body_fields::Field;
@@ -9,7 +10,7 @@ use super::part::{FORMS, Part};
 use crate::bounds::{CHOICES_MAX, PARTS_MAX, STATUS_MAX, STATUS_MIN};
 use crate::key::FieldError;
 
-const VALUES: &str = "is invalid. Use a text, a number, `true` or `false`, a list of these, {\"prefix\": \"…\"} or {\"present\": true}";
+const VALUES: &str = "is invalid. Use a text, a number, `true` or `false`, a list of these, {\"prefix\": \"…\"}, {\"contains\": \"…\"} or {\"present\": true}";
 
 const DOTS: &str = "write names and indexes with dots between them, such as `body:errors.0.code`";
 
@@ -45,6 +46,8 @@ pub enum Choice {
     Number(String),
     /// Matches any text with this prefix.
     Prefix(String),
+    /// Matches any text that has this text in it.
+    Contains(String),
     /// Whether the tested header, field or parameter must be present or absent. Null and `[]` count as absent.
     Present(bool),
 }
@@ -131,13 +134,17 @@ impl Condition {
 
     /// Whether the condition's parts outside the body, such as headers, all match. If a part has
     /// several `values`, one match is enough.
-    pub(crate) fn fits_head<V: AsRef<[u8]>>(&self, values: impl Fn(&Part) -> Vec<V>) -> bool {
+    pub(crate) fn fits_head<'a, V>(
+        &'a self,
+        values: impl Fn(&'a Part) -> Vec<V>,
+        fits: impl Fn(&Part, &[Choice], &V) -> bool,
+    ) -> bool {
         self.parts.iter().filter(|(part, _)| part.path().is_none()).all(|(part, choices)| {
             let values = values(part);
             if values.is_empty() {
                 return choices.contains(&Choice::Present(false));
             }
-            values.iter().any(|value| accept(choices, value.as_ref()))
+            values.iter().any(|value| fits(part, choices, value))
         })
     }
 
@@ -187,6 +194,7 @@ pub(crate) fn accept(choices: &[Choice], value: &[u8]) -> bool {
             std::str::from_utf8(value).is_ok_and(|text| without_final_zeros(text) == number)
         }
         Choice::Prefix(prefix) => value.starts_with(prefix.as_bytes()),
+        Choice::Contains(text) => memmem::find(value, text.as_bytes()).is_some(),
         Choice::Present(is_present) => *is_present,
     })
 }
@@ -201,6 +209,29 @@ fn without_final_zeros(number: &str) -> &str {
 }
 
 impl Choice {
+    /// The text that values are compared with.
+    #[must_use]
+    pub fn text(&self) -> Option<&str> {
+        match self {
+            Self::Text(text) | Self::Number(text) | Self::Prefix(text) | Self::Contains(text) => {
+                Some(text)
+            }
+            Self::Present(_) => None,
+        }
+    }
+
+    /// The choice as a rule writes it.
+    pub(crate) fn written(&self) -> String {
+        let quoted = Value::from(self.text());
+        match self {
+            Self::Text(_) => quoted.to_string(),
+            Self::Number(number) => number.clone(),
+            Self::Prefix(_) => format!(r#"{{"prefix": {quoted}}}"#),
+            Self::Contains(_) => format!(r#"{{"contains": {quoted}}}"#),
+            Self::Present(is_present) => format!(r#"{{"present": {is_present}}}"#),
+        }
+    }
+
     fn parse(written: &Value) -> Option<Self> {
         Some(match written {
             Value::String(text) => Self::Text(text.clone()),
@@ -208,12 +239,16 @@ impl Choice {
             Value::Number(number) => {
                 Self::Number(without_final_zeros(&number.to_string()).to_owned())
             }
-            Value::Object(members) if members.len() == 1 => match members.get("prefix") {
-                Some(prefix) => {
-                    Self::Prefix(prefix.as_str().filter(|prefix| !prefix.is_empty())?.to_owned())
+            Value::Object(members) if members.len() == 1 => {
+                let (name, value) = members.iter().next()?;
+                let text = || value.as_str().filter(|text| !text.is_empty()).map(str::to_owned);
+                match name.as_str() {
+                    "prefix" => Self::Prefix(text()?),
+                    "contains" => Self::Contains(text()?),
+                    "present" => Self::Present(value.as_bool()?),
+                    _ => return None,
                 }
-                None => Self::Present(members.get("present")?.as_bool()?),
-            },
+            }
             Value::Object(_) | Value::Array(_) | Value::Null => return None,
         })
     }

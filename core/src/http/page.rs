@@ -43,6 +43,11 @@ fn for_customers(problem: &Problem) -> (&'static str, &'static str) {
                          account or your email.";
     if problem.kind == Kind::RequestInProgress {
         ("Your form is still being processed", RELOAD)
+    } else if problem.kind == Kind::MayHavePaid {
+        (
+            "A payment may have gone through",
+            "Look at your orders first, in your account or your email. Pay again only if your order is not there.",
+        )
     } else if problem.retryable {
         ("We cannot show the result yet", RELOAD)
     } else if matches!(problem.kind, Kind::OutcomeUnknown | Kind::AttemptsExhausted) {

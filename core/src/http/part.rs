@@ -78,6 +78,24 @@ pub fn is_credential_header(name: &str) -> bool {
         || ends_with_any(name, &CREDENTIAL_HEADERS) && !name.contains("idempoten")
 }
 
+/// Whether the header `name` is a credential that stays the same between two clicks. Tokens against forgery and
+/// bots can change.
+#[must_use]
+pub fn names_caller(name: &[u8]) -> bool {
+    // This runs for each header of a request, so compare only the last two letters first.
+    let may_be_credential = CREDENTIALS
+        .iter()
+        .chain(&CREDENTIAL_HEADERS)
+        .any(|end| end.as_bytes().last_chunk::<2>() == name.last_chunk());
+    may_be_credential
+        && std::str::from_utf8(name).is_ok_and(|name| {
+            is_credential_header(name)
+                && !["csrf", "xsrf", "verification", "captcha", "turnstile"]
+                    .iter()
+                    .any(|word| name.contains(word))
+        })
+}
+
 fn ends_with_any(name: &str, ends: &[&str]) -> bool {
     ends.iter().any(|end| {
         let mut letters = name.bytes().rev().filter(u8::is_ascii_alphanumeric);

@@ -116,6 +116,9 @@ kinds! {
     /// Another request has completed the order.
     OrderCompleted: "idempotency-order-completed", "order_completed",
         "Another request has completed this order", retryable: false;
+    /// An earlier request of the session may have paid.
+    MayHavePaid: "idempotency-may-have-paid", "may_have_paid",
+        "An earlier payment may have gone through", retryable: false;
     /// The gateway cannot identify the client, and keys are stored per client.
     ClientUnknown: "idempotency-client-unknown", "client_unknown",
         "Unknown client", retryable: false;

@@ -26,3 +26,25 @@ pub fn connection_names(value: &[u8]) -> Vec<String> {
         .filter(|name| !name.is_empty())
         .collect()
 }
+
+/// The host of an authority: in lower case, without a port and a final dot.
+#[must_use]
+pub fn plain_host(authority: &[u8]) -> Vec<u8> {
+    bare_host(authority).to_ascii_lowercase()
+}
+
+/// Whether [`plain_host`] leaves `authority` as it is.
+#[must_use]
+pub fn is_plain_host(authority: &[u8]) -> bool {
+    bare_host(authority).len() == authority.len() && !authority.iter().any(u8::is_ascii_uppercase)
+}
+
+/// An authority without its port and its final dot. The colons of an IPv6 address are in brackets.
+fn bare_host(authority: &[u8]) -> &[u8] {
+    let at = authority.iter().rposition(|byte| *byte == b':');
+    let host = match at.and_then(|at| authority.split_at_checked(at)) {
+        Some((host, port)) if port.iter().skip(1).all(u8::is_ascii_digit) => host,
+        Some(_) | None => authority,
+    };
+    host.strip_suffix(b".").unwrap_or(host)
+}

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::{KEYS_MAX, LabelledKey, MARGIN_US, Standing};
 use crate::key::identity::Identity;
 use crate::operation::Seen;
+use crate::record::Subject;
 use crate::time::StoreTime;
 
 /// The keys that have had one order label in one namespace: the keys of all clients, or of one client.
@@ -74,6 +75,23 @@ impl OrderHistory {
             successes_left_out: own.successes_left_out.saturating_sub(1),
         }
     }
+
+    /// Adds the history under one of the names of `subject`. The keys of its client get the name that `subject` has.
+    pub fn merge(&mut self, other: Self, subject: &Subject) {
+        for mut note in other.keys {
+            if subject.clients().any(|name| note.has_client(name)) {
+                note.client.clone_from(&subject.client);
+            }
+            match self.keys.iter_mut().find(|known| known.identity == note.identity) {
+                Some(known) if note.is_later_than(known) => *known = note,
+                Some(_) => {}
+                None => self.keys.push(note),
+            }
+        }
+        self.lacks_own_keys |= other.lacks_own_keys;
+        self.lacks_other_clients |= other.lacks_other_clients;
+        self.successes_left_out = self.successes_left_out.max(other.successes_left_out);
+    }
 }
 
 impl LabelHistory {
@@ -117,8 +135,7 @@ impl LabelHistory {
         if self.overflows_until_us.is_none() || note.may_be_dropped {
             return Vec::new();
         }
-        let earlier =
-            self.keys.iter().filter(|key| key.client == note.client && !key.may_be_dropped);
+        let earlier = self.keys.iter().filter(|key| key.has_client_of(note) && !key.may_be_dropped);
         earlier.chain([note]).cloned().collect()
     }
 
@@ -160,7 +177,7 @@ impl LabelHistory {
     pub fn may_have_second_success(&self, note: &LabelledKey) -> bool {
         let is_rival = |key: &LabelledKey| {
             key.identity != note.identity
-                && key.client == note.client
+                && key.has_client_of(note)
                 && (key.rule == note.rule || key.is_order && note.is_order)
                 && key.standing != Standing::Declined
         };

@@ -40,11 +40,18 @@ impl Standing {
 /// The store's name for the list of keys with `subject`'s order label, in any letter case. `None` without a label.
 #[must_use]
 pub fn history_name(subject: &Subject) -> Option<[u8; 32]> {
-    if subject.label.is_empty() {
-        return None;
-    }
-    let label = subject.label.to_lowercase();
-    Some(framed_digest([subject.namespace.as_bytes(), label.as_bytes()]))
+    (!subject.label.is_empty()).then(|| name_of(&subject.namespace, &subject.label))
+}
+
+/// The history and the client's name for each of the subject's [aliases](Subject::aliases). A key is entered in all
+/// of these too, so that the keys from before a new secret find it.
+pub fn alias_histories(subject: &Subject) -> impl Iterator<Item = ([u8; 32], &String)> {
+    let labelled = subject.aliases().iter().filter(|alias| !alias.label.is_empty());
+    labelled.map(|alias| (name_of(&subject.namespace, &alias.label), &alias.client))
+}
+
+fn name_of(namespace: &str, label: &str) -> [u8; 32] {
+    framed_digest([namespace.as_bytes(), label.to_lowercase().as_bytes()])
 }
 
 /// The storage key for the list of `client`'s keys with one order label. That list is used once the label's
@@ -61,6 +68,9 @@ pub struct LabelledKey {
     pub identity: String,
     /// The key's client.
     pub client: String,
+    /// The client's names under the gateways' other secrets, if its name is a credential. Older servers drop them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub client_aliases: Vec<String>,
     /// The key's rule.
     pub rule: String,
     /// Whether the key's request has taken effect.
@@ -88,6 +98,16 @@ pub struct LabelledKey {
 }
 
 impl LabelledKey {
+    /// Whether `name` is the key's client, under any secret.
+    fn has_client(&self, name: &String) -> bool {
+        self.client == *name || self.client_aliases.contains(name)
+    }
+
+    fn has_client_of(&self, other: &Self) -> bool {
+        self.has_client(&other.client)
+            || other.client_aliases.iter().any(|alias| self.has_client(alias))
+    }
+
     /// Whether this snapshot of a key is newer than `known`. When an operator extends the key's retention, only
     /// `until_us` rises.
     fn is_later_than(&self, known: &Self) -> bool {
@@ -111,6 +131,12 @@ impl LabelledKey {
         Self {
             identity: identity.to_hex(),
             client: record.subject.client.clone(),
+            client_aliases: record
+                .subject
+                .clients()
+                .filter(|alias| **alias != record.subject.client)
+                .cloned()
+                .collect(),
             rule: record.subject.rule.clone(),
             standing,
             at_us: record.standing_since().0,

@@ -50,7 +50,8 @@ pub enum CannotTell {
     UnreadableBody,
     /// Envoy retried the request itself, and does not show the first response to the filter.
     EnvoyRetried,
-    /// Under `on_ambiguous: ask`, the server would have asked the service, whose answer is unknown.
+    /// Under `on_ambiguous: ask`, the server would have asked the service, whose answer is unknown. Or a session's
+    /// request would have run after the one that it has overlapped, and the service may then have refused it.
     ServiceDecides,
     /// The key was stored under another rule, under another storage key, or with the host spelled differently.
     RuleChanged,

@@ -17,6 +17,21 @@ pub struct Mask {
     /// Set by the server: pairs of storage names. The first is computed with digests in place of the credentials.
     /// The second is the real storage name, computed from the credentials themselves.
     pub identities: Vec<[Identity; 2]>,
+    /// The other names of the client and the label. A digest changes with the gateways' first secret, so a key from
+    /// before a rotation has one of these.
+    pub aliases: Vec<Alias>,
+}
+
+/// The most aliases of a subject: three spellings of a cookie under eight secrets.
+pub const ALIASES_MAX: usize = 24;
+
+/// A client and a label under another secret, or in another spelling.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Alias {
+    /// Stands for [`Subject::client`].
+    pub client: String,
+    /// Stands for [`Subject::label`].
+    pub label: String,
 }
 
 impl Subject {
@@ -34,7 +49,36 @@ impl Subject {
             }
         }
         let identities = names(self).zip(real).map(Into::into).collect();
-        self.mask = Some(Box::new(Mask { identities, ..Mask::default() }));
+        self.mask = Some(Box::new(Mask { identities, aliases: mask.aliases, ..Mask::default() }));
+    }
+
+    /// See [`Mask::aliases`].
+    #[must_use]
+    pub fn aliases(&self) -> &[Alias] {
+        self.mask.as_ref().map_or(&[], |mask| &mask.aliases)
+    }
+
+    /// The client's name, and then its aliases.
+    pub fn clients(&self) -> impl Iterator<Item = &String> {
+        [&self.client].into_iter().chain(self.aliases().iter().map(|alias| &alias.client))
+    }
+
+    /// The label, and then its aliases.
+    pub fn labels(&self) -> impl Iterator<Item = &String> {
+        [&self.label].into_iter().chain(self.aliases().iter().map(|alias| &alias.label))
+    }
+
+    /// Whether both have the same client, under any secret.
+    #[must_use]
+    pub fn has_client_of(&self, other: &Self) -> bool {
+        self.clients().any(|own| other.clients().any(|client| client == own))
+    }
+
+    /// Whether both have the same label, under any secret and in any letter case.
+    #[must_use]
+    pub fn has_label_of(&self, other: &Self) -> bool {
+        self.labels()
+            .any(|own| other.labels().any(|label| label.to_lowercase() == own.to_lowercase()))
     }
 
     /// Maps an identity that was computed from the masked client and key to the real identity.

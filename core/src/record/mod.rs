@@ -182,6 +182,10 @@ pub struct Subject {
     /// The rule's `outcomes` setting as JSON, if the HTTP status alone does not identify a success. Set to an empty
     /// string once the record has a clear result, and no longer needs the setting.
     pub outcomes: Option<Box<str>>,
+    /// If `outcomes` name a path in `Location`: the hosts on which that path is meant, with spaces between them.
+    pub own_hosts: Option<Box<str>>,
+    /// Under `one_at_a_time`: the cooldown and the cookies. `None` if there is nothing to say.
+    pub session: Option<Box<session::SessionRequest>>,
 }
 
 /// An HTTP response, as it was stored and will be replayed.
@@ -282,6 +286,9 @@ pub struct Sealed {
     /// If the service has refused a webhook that may be forged: the keyed digest of its body. Only that body gets the
     /// refusal as a replay. Older servers drop this field.
     pub only_for: Option<Box<[u8; 32]>>,
+    /// If only the host in `Location` kept a condition of `outcomes` from fitting: that condition with the host, as
+    /// JSON. Older servers drop this field.
+    pub missing_condition: Option<Box<str>>,
 }
 
 /// Lets a server with the gateways' secret compare a `Location` without decrypting the response.
@@ -392,6 +399,8 @@ pub struct Trail {
     pub hops: Vec<Hop>,
     /// For a login session under `one_at_a_time`: its last responses, oldest first.
     pub answered: Vec<session::Answered>,
+    /// For a login session: its earlier requests that may have paid, oldest first.
+    pub ended: Vec<session::Ended>,
 }
 
 /// An earlier request with this key that got a redirect, which the client then followed with the same key.
@@ -506,12 +515,12 @@ impl Record {
     /// When the current lease ends. `None` without a lease.
     ///
     /// `resumed_at` is the end of the store's last outage, or 0. After an outage, the owner has one whole lease to come
-    /// back. No request takes over a login session's lock, so that lease lasts until the record expires.
+    /// back. No request takes over a login session's lock, so that lease lasts until the session ends.
     #[must_use]
     pub fn lease_until(&self, resumed_at: StoreTime) -> Option<StoreTime> {
         match &self.state {
             State::InProgress { .. } if self.subject.is_session => {
-                Some(self.session_expires_at().plus(1))
+                Some(self.session_ends_at().plus(1))
             }
             State::InProgress { lease_until, .. } => {
                 Some((*lease_until).max(resumed_at.plus(self.terms.lease_us)))

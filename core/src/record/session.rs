@@ -1,13 +1,16 @@
 //! What is stored for a login session, under a rule with `one_at_a_time`. `transition::session` has the rules.
 
 use super::attempts::SERVICE_WORKS_US;
-use super::{Record, Sealed, State};
+use super::{ExecutionId, Fence, FinalKind, Record, Sealed, State, Subject};
 use crate::fingerprint::Candidate;
-use crate::time::StoreTime;
+use crate::time::{HOUR_US, StoreTime};
 
 /// How long a login session's record stays after its request has ended, in µs. Only requests that
 /// already wait still need the response.
 pub const KEPT_US: u64 = 60_000_000;
+
+/// A success within this time after an unseen end may be a second payment.
+const UNSEEN_KEPT_US: u64 = HOUR_US;
 
 /// The response to an earlier request of a login session, kept for a double click that may still be waiting.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,16 +23,151 @@ pub struct Answered {
     pub at: StoreTime,
 }
 
+/// What decides how a request affects the other requests of its session.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SessionRequest {
+    /// The rule's `cooldown_s`, in µs.
+    pub cooldown_us: u64,
+    /// If many guests may send this session, as with `JWT null`: the keyed digests of all cookies, one for each
+    /// secret. They tell the guests apart.
+    pub guest: Vec<u64>,
+    /// In the claim of a request that has waited: its cookies, under each secret.
+    pub cookies: Vec<CookieDigest>,
+    /// In a report: the cookies that the response sets or deletes.
+    pub set_cookies: Vec<CookieDigest>,
+    /// In a report: what the response means, if it was too large to store.
+    pub unstored: Option<FinalKind>,
+    /// The rule's `stranger_keys_max`, unless that is the default.
+    pub stranger_keys_max: Option<u32>,
+}
+
+/// The keyed digests of a cookie's name and value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CookieDigest {
+    /// The digest of the name.
+    pub name: u64,
+    /// The digest of the value, or 0 if a response deletes the cookie.
+    pub value: u64,
+}
+
+/// An earlier request of a session that may have paid.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Ended {
+    /// The request's execution.
+    pub execution: ExecutionId,
+    /// The request's fencing token, which is also the time at which it began.
+    pub fence: Fence,
+    /// When the response came, or when the gateway lost contact.
+    pub at: StoreTime,
+    /// See [`SessionRequest::guest`].
+    pub guest: Vec<u64>,
+    /// The cookies that the response has set or deleted.
+    pub set_cookies: Vec<CookieDigest>,
+    /// When the request's cooldown ends. 0 if its rule has none.
+    pub cooldown_until: StoreTime,
+    /// Set if nobody has seen the request's end.
+    pub unseen: Option<Unseen>,
+}
+
+/// A request that the service may still be working on, or may have charged.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Unseen {
+    /// The request's id in the gateway's log.
+    pub request_id: String,
+    /// Until when the session's next request waits.
+    pub locked_until: StoreTime,
+    /// The fencing token of the session's next success, which may have paid a second time.
+    pub repeated_by: Option<Fence>,
+}
+
+impl Ended {
+    /// Whether `later` can be from the same customer. Only guests with different cookies are surely not.
+    pub(crate) fn concerns(&self, later: &SessionRequest) -> bool {
+        self.guest.is_empty()
+            || later.guest.is_empty()
+            || self.guest.iter().any(|digest| later.guest.contains(digest))
+    }
+
+    pub(crate) fn locks_at(&self, now: StoreTime) -> bool {
+        self.unseen.as_ref().is_some_and(|unseen| now <= unseen.locked_until)
+    }
+
+    /// Whether the response has changed or deleted a cookie that `later` carries.
+    pub(crate) fn outdates(&self, later: &SessionRequest) -> bool {
+        self.set_cookies.iter().any(|set| {
+            later.cookies.iter().any(|carried| carried.name == set.name)
+                && !later.cookies.contains(set)
+        })
+    }
+
+    pub(crate) fn kept_until(&self) -> StoreTime {
+        let kept_us = if self.unseen.is_some() { UNSEEN_KEPT_US } else { KEPT_US };
+        self.at.plus(kept_us).max(self.cooldown_until)
+    }
+}
+
+impl Subject {
+    /// [`Self::session`], or its defaults.
+    #[must_use]
+    pub fn session_request(&self) -> &SessionRequest {
+        static PLAIN: SessionRequest = SessionRequest {
+            cooldown_us: 0,
+            guest: Vec::new(),
+            cookies: Vec::new(),
+            set_cookies: Vec::new(),
+            unstored: None,
+            stranger_keys_max: None,
+        };
+        self.session.as_deref().unwrap_or(&PLAIN)
+    }
+
+    /// Whether the request's rule has `cooldown_s`.
+    #[must_use]
+    pub fn has_cooldown(&self) -> bool {
+        self.session_request().cooldown_us > 0
+    }
+}
+
 impl Record {
-    /// When a login session's record expires. That also unlocks the session if nobody has seen the end of its request.
-    pub(crate) fn session_expires_at(&self) -> StoreTime {
+    /// The stored earlier requests of a session that may have paid, oldest first.
+    pub(crate) fn ended(&self) -> &[Ended] {
+        self.trail.as_ref().map_or(&[], |trail| &trail.ended)
+    }
+
+    /// When a session is done with its latest request. That also unlocks it if nobody has seen the request's end.
+    #[must_use]
+    pub fn session_ends_at(&self) -> StoreTime {
         match self.state {
             State::InProgress { lease_until, .. } => lease_until.plus(SERVICE_WORKS_US),
             // A request in observe mode has an unknown outcome. Under enforcement it would still block the session.
             State::Retryable { unknown: true, .. } => self.changed_at.plus(SERVICE_WORKS_US),
             State::Completed { .. } | State::Retryable { .. } | State::Held { .. } => {
-                self.changed_at.plus(KEPT_US)
+                self.changed_at.plus(KEPT_US.max(self.subject.session_request().cooldown_us))
             }
         }
+    }
+
+    pub(crate) fn session_expires_at(&self) -> StoreTime {
+        let mut end = self.session_ends_at();
+        if let State::InProgress { lease_until, .. } = self.state {
+            // A lost gateway reports nothing, so only the state says that nobody saw this request's end.
+            end = lease_until.plus(UNSEEN_KEPT_US.max(self.subject.session_request().cooldown_us));
+        }
+        self.ended().iter().map(Ended::kept_until).fold(end, StoreTime::max)
+    }
+
+    /// Whether this is a session that has ended, and is only kept for its earlier requests. Operators do not see it.
+    #[must_use]
+    pub fn is_past_session(&self, now: StoreTime) -> bool {
+        self.subject.is_session && now > self.session_ends_at()
+    }
+
+    /// Whether the session stops requests in a way that its state does not show.
+    pub(crate) fn has_cooldown_or_guests_lock(&self) -> bool {
+        let is_active = |ended: &Ended| {
+            self.changed_at < ended.cooldown_until
+                || ended.fence != self.fence && ended.locks_at(self.changed_at)
+        };
+        self.subject.has_cooldown() || self.ended().iter().any(is_active)
     }
 }

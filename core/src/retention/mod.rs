@@ -69,6 +69,12 @@ impl Record {
         now > self.expires_at()
     }
 
+    /// Whether operators see the record.
+    #[must_use]
+    pub fn is_shown(&self, now: StoreTime, is_clock_in_doubt: bool) -> bool {
+        !self.has_expired(now, is_clock_in_doubt) && !self.is_past_session(now)
+    }
+
     /// Whether an attempt may have had an effect, and neither a result nor a release has followed.
     /// The expiry of such a key is counted and reported.
     #[must_use]
@@ -169,7 +175,8 @@ impl Record {
     }
 
     pub(crate) fn try_counts_in(&self, namespace: &str) -> bool {
-        let did_nothing = self.is_only_observed() && !self.is_bound_to_request();
+        let did_nothing =
+            self.is_only_observed() && !self.is_bound_to_request() && self.ended().is_empty();
         !self.is_observed() || self.subject.namespace == namespace && !did_nothing
     }
 }

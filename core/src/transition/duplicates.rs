@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::Step;
 use crate::operation::{Claimed, Event, FilterEvent, OperatorEvent, OperatorReply, Reply};
 use crate::record::{Fence, Record, State};
-use crate::retention::strangers::Leftover;
+use crate::retention::strangers::{KEYS_MAX_DEFAULT, Leftover};
 use crate::time::StoreTime;
 
 /// An entry in the list of duplicates is kept much longer than a key. So the daily limit of entries for unauthenticated
@@ -86,7 +86,8 @@ impl Finding {
         step: &Step,
         now: StoreTime,
     ) -> Option<Self> {
-        let record = step.record.as_ref()?;
+        // `session::repeats` finds the duplicates of a session.
+        let record = step.record.as_ref().filter(|record| !record.subject.is_session)?;
         if let Some(second_payment) = Self::of_order(record, now) {
             return Some(second_payment);
         }
@@ -193,6 +194,12 @@ impl Finding {
     /// that an unauthenticated sender can cause alone: a forged webhook that makes the service fail, and its retry.
     #[must_use]
     pub fn daily_limit(&self, record: &Record) -> Option<u32> {
+        if record.subject.is_session {
+            // Anybody can make up a session.
+            let keys_max =
+                record.subject.session_request().stranger_keys_max.unwrap_or(KEYS_MAX_DEFAULT);
+            return Some(keys_max.div_ceil(KEYS_PER_DAILY_ENTRY));
+        }
         let strangers = record.terms.strangers?;
         let is_retry = matches!(self.cause, Cause::UnknownOutcome | Cause::GatewayLost);
         if is_retry && strangers.limits(Leftover::Failed) {

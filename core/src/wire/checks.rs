@@ -1,6 +1,7 @@
 //! Checks single fields of a message.
 
 use super::{TEXT_BYTES_MAX, WireError};
+use crate::bounds::OUTCOMES_BYTES_MAX;
 use crate::record::{ExecutionId, Fence};
 
 pub(super) type Decoded<T> = Result<T, WireError>;
@@ -15,6 +16,14 @@ pub(super) fn fixed<const N: usize>(bytes: &[u8], field: &'static str) -> Decode
 
 pub(super) fn text(text: String, field: &'static str) -> Decoded<String> {
     if text.len() > TEXT_BYTES_MAX { Err(WireError::OutOfRange(field)) } else { Ok(text) }
+}
+
+/// Checks a text that is made of a rule's settings.
+pub(super) fn long_text(text: Option<String>, field: &'static str) -> Decoded<Option<Box<str>>> {
+    match text {
+        Some(text) if text.len() > OUTCOMES_BYTES_MAX => Err(WireError::OutOfRange(field)),
+        text => Ok(text.map(Into::into)),
+    }
 }
 
 /// The largest time in µs, in the year 2255. Store scripts that compute with doubles are exact up to this value.

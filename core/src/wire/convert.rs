@@ -3,15 +3,19 @@
 use prost::Message as _;
 
 use super::budgets::{decode_budget, decode_over_budget, encode_budget, encode_over_budget};
-use super::checks::{Decoded, execution, fence, fixed, micros, optional_status, status, text};
+use super::checks::{
+    Decoded, execution, fence, fixed, long_text, micros, optional_status, status, text,
+};
 use super::final_kind::{decode_kind, encode_kind, give_older_result_its_kind};
 use super::mask::{decode_mask, encode_mask};
+use super::session::{decode_session, encode_session};
 use super::{
-    CANDIDATES_MAX, OperationResult, PREVIOUS_MAX, WireError, deprecated, state_v1 as wire,
+    CANDIDATES_MAX, OperationResult, PREVIOUS_MAX, PROTOCOL, WireError, deprecated,
+    state_v1 as wire,
 };
 use crate::bounds::{
     ATTEMPTS_MAX, CLAIM_CANDIDATES_MAX, LEASE_MAX_MS, LEASE_MIN_MS, LISTEN_MAX_MS,
-    OUTCOMES_BYTES_MAX, RETRY_AFTER_MAX_S, TTL_MAX_S,
+    RETRY_AFTER_MAX_S, TTL_MAX_S,
 };
 use crate::budget::Budget;
 use crate::fingerprint::{Candidate, Fingerprint};
@@ -29,12 +33,16 @@ use crate::record::{
 use crate::retention::strangers::KEYS_MAX_LIMIT;
 use crate::time::StoreTime;
 
+/// The first version of the protocol with cooldowns.
+const PROTOCOL_OF_COOLDOWNS: u32 = 1;
+
 // === operations ===
 
 /// Encodes a filter's operation as a protobuf message. `None` for an operator's operation.
 #[must_use]
 pub fn encode_operation(operation: Operation) -> Option<wire::Operation> {
     let Event::Filter { void_after, event } = operation.event else { return None };
+    let needs_protocol = if event.subject().has_cooldown() { PROTOCOL_OF_COOLDOWNS } else { 0 };
     let is_on_order = event.subject().order.is_some();
     let needs_newer_server = event.subject().needs_newer_server();
     let kind = match event {
@@ -52,6 +60,10 @@ pub fn encode_operation(operation: Operation) -> Option<wire::Operation> {
     };
     let message =
         wire::Operation { void_after_us: void_after.0, kind: Some(kind), ..Default::default() };
+    if needs_protocol > 0 {
+        let versioned = message.encode_to_vec();
+        return Some(wire::Operation { needs_protocol, versioned, ..Default::default() });
+    }
     if needs_newer_server {
         return Some(wire::Operation {
             for_newer_server: message.encode_to_vec(),
@@ -69,9 +81,12 @@ pub fn encode_operation(operation: Operation) -> Option<wire::Operation> {
 /// # Errors
 /// If it is invalid.
 pub fn decode_operation(mut message: wire::Operation) -> Decoded<Operation> {
-    let inner =
-        if message.on_order.is_empty() { &message.for_newer_server } else { &message.on_order };
-    if !inner.is_empty() {
+    if message.needs_protocol > PROTOCOL {
+        return Err(WireError::OldServer(message.needs_protocol));
+    }
+    let wrappers = [&message.versioned, &message.on_order, &message.for_newer_server];
+    let inner = wrappers.into_iter().find(|inner| !inner.is_empty());
+    if let Some(inner) = inner {
         message = wire::Operation::decode(inner.as_slice())
             .map_err(|error| WireError::Undecodable(error.to_string()))?;
     }
@@ -379,6 +394,8 @@ pub(super) fn encode_subject(subject: Subject) -> wire::Subject {
         is_session: subject.is_session,
         mask: subject.mask.map(|mask| encode_mask(*mask)).unwrap_or_default(),
         outcomes: subject.outcomes.map(Into::into),
+        own_hosts: subject.own_hosts.map(Into::into),
+        session: subject.session.map(|request| encode_session(*request)).unwrap_or_default(),
         scope: subject.scope.map(Vec::from).unwrap_or_default(),
         order: subject.order.map(|order| order.0.to_vec()).unwrap_or_default(),
         lower_case_order: subject
@@ -405,12 +422,9 @@ pub(super) fn decode_subject(subject: Option<wire::Subject>) -> Decoded<Subject>
         },
         is_session: subject.is_session && subject.order.is_empty(),
         mask: decode_mask(&subject.mask)?,
-        outcomes: match subject.outcomes {
-            Some(json) if json.len() > OUTCOMES_BYTES_MAX => {
-                return Err(WireError::OutOfRange("outcomes"));
-            }
-            outcomes => outcomes.map(Into::into),
-        },
+        outcomes: long_text(subject.outcomes, "outcomes")?,
+        own_hosts: long_text(subject.own_hosts, "own_hosts")?,
+        session: decode_session(&subject.session)?,
         order: decode_order(&subject.order)?,
         lower_case_order: decode_order(&subject.lower_case_order)?.map(Box::new),
     })
@@ -433,6 +447,7 @@ pub(super) fn encode_sealed(sealed: Sealed) -> wire::Sealed {
         kind,
         yields_to_other_key,
         only_for,
+        missing_condition,
     } = sealed;
     let redirect = redirect.map(|it| [it.from, it.to].concat()).unwrap_or_default();
     let location = location.map(|digest| digest.0.to_vec()).unwrap_or_default();
@@ -448,6 +463,7 @@ pub(super) fn encode_sealed(sealed: Sealed) -> wire::Sealed {
         is_said_declined: kind == FinalKind::Declined,
         kind: encode_kind(kind).into(),
         yields_to_other_key,
+        missing_condition: missing_condition.map(Into::into),
         only_for: only_for.map(|digest| digest.to_vec()).unwrap_or_default(),
     }
 }
@@ -472,6 +488,7 @@ pub(super) fn decode_sealed(sealed: wire::Sealed) -> Decoded<Sealed> {
             Some(Box::new(LocationDigest(fixed(&sealed.location, "location")?)))
         },
         shows_no_work: sealed.shows_no_work,
+        missing_condition: long_text(sealed.missing_condition, "missing_condition")?,
         yields_to_other_key: sealed.yields_to_other_key,
         only_for: if sealed.only_for.is_empty() {
             None
@@ -647,7 +664,9 @@ pub fn decode_result(result: wire::Result) -> Decoded<OperationResult> {
         wire::result::Kind::Alone(_) => return Ok(OperationResult::Alone),
         wire::result::Kind::Failed(failed) => match failed.code_of_any_version() {
             wire::FailureCode::RuleFull => Reply::Full,
-            wire::FailureCode::Unspecified => return Ok(OperationResult::Failed(failed.why)),
+            wire::FailureCode::ServerTooOld | wire::FailureCode::Unspecified => {
+                return Ok(OperationResult::Failed(failed.why));
+            }
         },
     };
     Ok(OperationResult::Reply(reply))
@@ -678,6 +697,7 @@ fn encode_verdict(verdict: Verdict) -> wire::Verdict {
         Verdict::RuleChanged => wire::verdict::Kind::RuleChanged(true),
         Verdict::Observed { status } => wire::verdict::Kind::Observed(status.into()),
         Verdict::OrderCompleted { status } => wire::verdict::Kind::OrderCompleted(status.into()),
+        Verdict::MayHavePaid => wire::verdict::Kind::MayHavePaid(true),
         Verdict::Spent => wire::verdict::Kind::Spent(wire::Spent {}),
         Verdict::OverBudget { scope, denied, window_s } => {
             wire::verdict::Kind::OverBudget(encode_over_budget(scope, denied, window_s))
@@ -706,6 +726,7 @@ fn decode_verdict(verdict: wire::Verdict) -> Decoded<Verdict> {
         wire::verdict::Kind::RuleChanged(_) => Verdict::RuleChanged,
         wire::verdict::Kind::Observed(it) => Verdict::Observed { status: status(it)? },
         wire::verdict::Kind::OrderCompleted(it) => Verdict::OrderCompleted { status: status(it)? },
+        wire::verdict::Kind::MayHavePaid(_) => Verdict::MayHavePaid,
         wire::verdict::Kind::Spent(_) => Verdict::Spent,
         wire::verdict::Kind::OverBudget(it) => decode_over_budget(it)?,
     })

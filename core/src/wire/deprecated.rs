@@ -8,7 +8,7 @@ pub(super) const RULE_FULL: &str =
     "the rule has `stranger_keys_max` held events. Decide some of them";
 
 /// The error text of a server that is too old to decode an operation. Version 0.4.0 returns it for operations
-/// in the protobuf field `on_order`, and 0.5.0 for those in `for_newer_server`.
+/// in the protobuf field `on_order`, 0.5.0 for those in `for_newer_server`, and 0.6.0 for those in `versioned`.
 const FORM_UNKNOWN: &str = "`kind` is missing";
 
 /// The metric names by which a 0.5.0 filter reports the result of a duplicate request that waited for the

@@ -6,11 +6,12 @@ use prost::Message as _;
 use super::checks::{Decoded, text};
 use super::{WireError, state_v1 as wire};
 use crate::key::identity::Identity;
-use crate::record::mask::Mask;
+use crate::record::mask::{ALIASES_MAX, Alias, Mask};
 
-pub(super) fn encode_mask(Mask { client, key, identities }: Mask) -> Vec<u8> {
+pub(super) fn encode_mask(Mask { client, key, identities, aliases }: Mask) -> Vec<u8> {
     let identities = identities.into_iter().flatten().flat_map(|identity| identity.0).collect();
-    wire::Mask { client, key, identities }.encode_to_vec()
+    let aliases = aliases.into_iter().flat_map(|alias| [alias.client, alias.label]).collect();
+    wire::Mask { client, key, identities, aliases }.encode_to_vec()
 }
 
 pub(super) fn decode_mask(bytes: &[u8]) -> Decoded<Option<Box<Mask>>> {
@@ -23,7 +24,12 @@ pub(super) fn decode_mask(bytes: &[u8]) -> Decoded<Option<Box<Mask>>> {
     // Each pair is a storage name computed with credentials masked, and the real storage name. There are at most
     // two pairs: one for the record, and in an order one for the client's key.
     let identities = pairs.iter().take(2).map(|pair| pair.map(Identity)).collect();
+    let mut aliases = Vec::new();
+    for [client, label] in mask.aliases.as_chunks().0.iter().take(ALIASES_MAX).cloned() {
+        aliases.push(Alias { client: text(client, "aliases")?, label: text(label, "aliases")? });
+    }
     Ok(Some(Box::new(Mask {
+        aliases,
         client: text(mask.client, "client")?,
         key: text(mask.key, "key")?,
         identities,

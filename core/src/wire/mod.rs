@@ -15,6 +15,7 @@ mod mask;
 mod observed;
 mod record_message;
 pub mod seal;
+mod session;
 mod stored;
 pub mod stream;
 
@@ -45,8 +46,11 @@ pub use crate::bounds::{CANDIDATES_MAX, CLAIM_CANDIDATES_MAX, PREVIOUS_MAX};
 use crate::operation::Reply;
 use crate::record::key_standing::KeyStanding;
 
-/// The server's batch endpoint. Its version changes with the messages, so that an older server
-/// cannot silently ignore fields.
+/// The version of the protocol that this server understands. Raise it if an older server must not ignore a new
+/// field, and let [`encode_operation`] ask for it in the operations that have this field.
+pub const PROTOCOL: u32 = 1;
+
+/// The server's batch endpoint.
 pub const BATCH_PATH: &str = "/state/v2/batch";
 
 /// A server's 503 has this header if none of the batch's operations has reached the store.
@@ -115,6 +119,11 @@ pub enum WireError {
     /// The filter is too old: it could run requests, but not store their outcomes.
     #[error("the filter is too old for this server. Upgrade it")]
     OldFilter,
+    /// The operation needs this version of the protocol, which is above [`PROTOCOL`].
+    #[error(
+        "the server is too old for this rule, which needs version {0} of the protocol. Upgrade all servers"
+    )]
+    OldServer(u32),
     /// A required field is missing.
     #[error("`{0}` is missing")]
     Missing(&'static str),

@@ -13,6 +13,7 @@ use super::convert::{
 };
 use super::final_kind::give_older_result_its_kind;
 use super::observed::{decode_run, encode_run};
+use super::session::{decode_ended, encode_ended};
 use super::{WireError, record_v1 as wire};
 use crate::key::identity::Identity;
 use crate::record::attempts::Attempts;
@@ -121,7 +122,7 @@ fn gateway(gateway: String, state: Option<&wire::record::State>) -> String {
     }
 }
 
-fn encode_trail(Trail { is_bound, hops, answered }: Trail) -> wire::Trail {
+fn encode_trail(Trail { is_bound, hops, answered, ended }: Trail) -> wire::Trail {
     let hop = |hop: Hop| wire::Hop {
         candidate: Some(encode_candidate(hop.candidate)),
         outcome: Some(encode_sealed(hop.outcome)),
@@ -134,11 +135,14 @@ fn encode_trail(Trail { is_bound, hops, answered }: Trail) -> wire::Trail {
     wire::Trail {
         is_bound,
         answered: answered.into_iter().map(earlier).collect(),
+        ended: ended.into_iter().map(encode_ended).collect(),
         hops: hops.into_iter().map(hop).collect(),
     }
 }
 
-fn decode_trail(wire::Trail { is_bound, hops, answered }: wire::Trail) -> Result<Trail, WireError> {
+fn decode_trail(
+    wire::Trail { is_bound, hops, answered, ended }: wire::Trail,
+) -> Result<Trail, WireError> {
     let hop = |hop: wire::Hop| {
         let outcome = decode_sealed(hop.outcome.ok_or(WireError::Missing("outcome"))?)?;
         Ok(Hop { candidate: decode_candidate(hop.candidate)?, outcome })
@@ -150,6 +154,7 @@ fn decode_trail(wire::Trail { is_bound, hops, answered }: wire::Trail) -> Result
     Ok(Trail {
         is_bound,
         answered: answered.into_iter().map(earlier).collect::<Decoded<_>>()?,
+        ended: ended.into_iter().map(decode_ended).collect::<Decoded<_>>()?,
         hops: hops.into_iter().map(hop).collect::<Result<_, WireError>>()?,
     })
 }

@@ -166,6 +166,38 @@ pub struct Trail {
     pub hops: ::prost::alloc::vec::Vec<Hop>,
     #[prost(message, repeated, tag = "3")]
     pub answered: ::prost::alloc::vec::Vec<Answered>,
+    #[prost(message, repeated, tag = "4")]
+    pub ended: ::prost::alloc::vec::Vec<Ended>,
+}
+/// An earlier request of a login session that may have paid.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Ended {
+    #[prost(bytes = "vec", tag = "1")]
+    pub execution: ::prost::alloc::vec::Vec<u8>,
+    #[prost(uint64, tag = "2")]
+    pub fence: u64,
+    #[prost(uint64, tag = "3")]
+    pub at_us: u64,
+    /// `guest` and `set_cookies` are as in `SessionRequest`.
+    #[prost(fixed64, repeated, tag = "4")]
+    pub guest: ::prost::alloc::vec::Vec<u64>,
+    #[prost(fixed64, repeated, tag = "5")]
+    pub set_cookies: ::prost::alloc::vec::Vec<u64>,
+    #[prost(uint64, tag = "6")]
+    pub cooldown_until_us: u64,
+    #[prost(message, optional, tag = "7")]
+    pub unseen: ::core::option::Option<Unseen>,
+}
+/// Nobody has seen the request's end.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Unseen {
+    #[prost(string, tag = "1")]
+    pub request_id: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub locked_until_us: u64,
+    /// The fence of the session's next success, or 0.
+    #[prost(uint64, tag = "3")]
+    pub repeated_by: u64,
 }
 /// The response to an earlier request of a login session, kept for a double click.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

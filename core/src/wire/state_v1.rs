@@ -276,6 +276,14 @@ pub struct Operation {
     /// refuses the operation instead of misreading it.
     #[prost(bytes = "vec", tag = "10")]
     pub for_newer_server: ::prost::alloc::vec::Vec<u8>,
+    /// The lowest version of the protocol that understands this operation. A server refuses a version above its own
+    /// with `FAILURE_CODE_SERVER_TOO_OLD`. 0 is the protocol of 0.6.0, and 1 adds cooldowns.
+    #[prost(uint32, tag = "11")]
+    pub needs_protocol: u32,
+    /// The encoded `Operation`, if `needs_protocol` is set. `kind` is then absent, so servers up to 0.6.0, which do not
+    /// know that field, refuse the operation too.
+    #[prost(bytes = "vec", tag = "12")]
+    pub versioned: ::prost::alloc::vec::Vec<u8>,
     #[prost(oneof = "operation::Kind", tags = "3, 4, 5, 6")]
     pub kind: ::core::option::Option<operation::Kind>,
 }
@@ -507,6 +515,33 @@ pub struct Subject {
     /// The rule's `outcomes` as JSON, if a status alone does not tell a success.
     #[prost(string, optional, tag = "14")]
     pub outcomes: ::core::option::Option<::prost::alloc::string::String>,
+    /// An encoded `SessionRequest`. Servers of 0.6.0 ignore it.
+    #[prost(bytes = "vec", tag = "15")]
+    pub session: ::prost::alloc::vec::Vec<u8>,
+    /// If `outcomes` name a path in `Location`: the hosts of that path, with spaces between them.
+    #[prost(string, optional, tag = "16")]
+    pub own_hosts: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// What decides how a request under `one_at_a_time` affects the other requests of its session.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SessionRequest {
+    #[prost(uint64, tag = "1")]
+    pub cooldown_us: u64,
+    /// If many guests may have this session: the keyed digests of all cookies, one for each secret.
+    #[prost(fixed64, repeated, tag = "2")]
+    pub guest: ::prost::alloc::vec::Vec<u64>,
+    /// The request's cookies under each secret, as pairs of keyed digests: a name, and then its value.
+    #[prost(fixed64, repeated, tag = "3")]
+    pub cookies: ::prost::alloc::vec::Vec<u64>,
+    /// The cookies that the response sets, as such pairs. The value of a deleted cookie is 0.
+    #[prost(fixed64, repeated, tag = "4")]
+    pub set_cookies: ::prost::alloc::vec::Vec<u64>,
+    /// What the response means, if it is reported as a failure because it was too large to store.
+    #[prost(enumeration = "FinalKind", tag = "5")]
+    pub unstored: i32,
+    /// 0 stands for the default.
+    #[prost(uint32, tag = "6")]
+    pub stranger_keys_max: u32,
 }
 /// What is stored in place of credentials.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -521,6 +556,9 @@ pub struct Mask {
     /// is the real one.
     #[prost(bytes = "vec", tag = "3")]
     pub identities: ::prost::alloc::vec::Vec<u8>,
+    /// The subject's other names, as pairs: a client, and then a label. Servers of 0.6.0 drop them.
+    #[prost(string, repeated, tag = "4")]
+    pub aliases: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// A running execution's proof of its claim. It has enough to restore the key's record if the store has lost it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -582,6 +620,9 @@ pub struct Sealed {
     /// is then derived from the other fields.
     #[prost(enumeration = "FinalKind", tag = "12")]
     pub kind: i32,
+    /// If only the host in `Location` kept a condition from fitting: that condition with the host, as JSON.
+    #[prost(string, optional, tag = "13")]
+    pub missing_condition: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Outcome {
@@ -764,7 +805,7 @@ pub struct Failed {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Verdict {
-    #[prost(oneof = "verdict::Kind", tags = "1, 9, 3, 4, 5, 6, 7, 8, 10, 11, 12")]
+    #[prost(oneof = "verdict::Kind", tags = "1, 9, 3, 4, 5, 6, 7, 8, 10, 11, 12, 13")]
     pub kind: ::core::option::Option<verdict::Kind>,
 }
 /// Nested message and enum types in `Verdict`.
@@ -795,6 +836,9 @@ pub mod verdict {
         /// Another request has completed the order, with this status.
         #[prost(uint32, tag = "12")]
         OrderCompleted(u32),
+        /// An earlier request of the session may have paid. Only for a claim with a cooldown or with cookies.
+        #[prost(bool, tag = "13")]
+        MayHavePaid(bool),
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1128,6 +1172,8 @@ pub enum FailureCode {
     Unspecified = 0,
     /// The rule has `stranger_keys_max` held events. A filter that does not know this code refuses the event too.
     RuleFull = 1,
+    /// The operation's `needs_protocol` is above the server's version. Nothing has changed.
+    ServerTooOld = 2,
 }
 impl FailureCode {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -1138,6 +1184,7 @@ impl FailureCode {
         match self {
             Self::Unspecified => "FAILURE_CODE_UNSPECIFIED",
             Self::RuleFull => "FAILURE_CODE_RULE_FULL",
+            Self::ServerTooOld => "FAILURE_CODE_SERVER_TOO_OLD",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -1145,6 +1192,7 @@ impl FailureCode {
         match value {
             "FAILURE_CODE_UNSPECIFIED" => Some(Self::Unspecified),
             "FAILURE_CODE_RULE_FULL" => Some(Self::RuleFull),
+            "FAILURE_CODE_SERVER_TOO_OLD" => Some(Self::ServerTooOld),
             _ => None,
         }
     }

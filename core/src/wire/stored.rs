@@ -23,6 +23,10 @@ const ORDER_FORMAT: u8 = 2;
 /// 0.5.0 server refuses this format, instead of mistaking a stored decline for a payment.
 const NEWER_FORMAT: u8 = 3;
 
+/// The first byte of a session with a cooldown, or with the lock of an earlier guest. A 0.6.0 server refuses this
+/// format, instead of dropping these.
+const COOLDOWN_FORMAT: u8 = 4;
+
 /// The first byte of a placeholder that reserves one of a key's storage names, such as a pointer to its record.
 /// Older servers do not know this format, so they run no request under that name.
 const MARK: u8 = b'm';
@@ -71,7 +75,9 @@ pub fn decode_stored(bytes: &[u8]) -> Result<Stored, WireError> {
 /// The record as bytes.
 #[must_use]
 pub fn encode_record(record: Record) -> Vec<u8> {
-    let format = if record.tries().any(|tried| tried.subject.needs_newer_server()) {
+    let format = if record.has_cooldown_or_guests_lock() {
+        COOLDOWN_FORMAT
+    } else if record.tries().any(|tried| tried.subject.needs_newer_server()) {
         NEWER_FORMAT
     } else if record.is_order() {
         ORDER_FORMAT
@@ -93,7 +99,7 @@ pub fn encode_record(record: Record) -> Vec<u8> {
 /// must never look like one whose lease is lost.
 pub fn decode_record(bytes: &[u8]) -> Result<Record, WireError> {
     let message = match bytes {
-        [FORMAT | ORDER_FORMAT | NEWER_FORMAT, message @ ..] => message,
+        [FORMAT | ORDER_FORMAT | NEWER_FORMAT | COOLDOWN_FORMAT, message @ ..] => message,
         [format, ..] => return Err(WireError::Format(*format)),
         [] => return Err(WireError::Missing("format")),
     };

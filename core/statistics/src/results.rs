@@ -75,6 +75,7 @@ results! {
     RuleMissing: "idempotency-rule-missing" = 84,
     RuleChanged: "idempotency-rule-changed" = 85,
     BodyUnavailable: "idempotency-body-unavailable" = 86,
+    MayHavePaid: "idempotency-may-have-paid" = 87,
 }
 
 impl RequestResult {
@@ -99,6 +100,12 @@ impl RequestResult {
     /// Whether the error has kept a request from running twice, as after a double click.
     #[must_use]
     pub const fn is_stopped_duplicate(self) -> bool {
-        matches!(self, Self::RequestInProgress | Self::OrderCompleted | Self::ReplayUnavailable)
+        matches!(
+            self,
+            Self::RequestInProgress
+                | Self::OrderCompleted
+                | Self::MayHavePaid
+                | Self::ReplayUnavailable
+        )
     }
 }

@@ -1,6 +1,6 @@
 //! What happens to the orders of requests that move from an old rule to a new one.
 
-use latchkey_core::config::{Previous, Rule, RuleMode};
+use latchkey_core::config::{Config, Previous, Rule, RuleMode};
 
 use super::report::retention;
 use super::requests::Move;
@@ -42,6 +42,19 @@ pub(super) fn check(moved: &Move, to: usize, report: &mut Report<'_>) {
         (Some(_), Some(_)) => {
             if !finds(&news, &olds[0]) {
                 reopened(&changes(&olds[0], &news[0]), keys, moved, to, report);
+            } else if stays_with_namesake(moved, old, new, &report.new.config) {
+                let what = format!(
+                    "a new key can pay a paid order again. The earlier orders on this path stay with the rule `{}`",
+                    old.name
+                );
+                let instead = "give both rules the same `orders`, or give both of them a new name";
+                report.add_for(
+                    &keys,
+                    Lint::OrdersReopened,
+                    &format!("rules[{to}].orders"),
+                    what,
+                    instead,
+                );
             } else if olds.iter().any(|it| it.once_per.is_some() && !finds(&news, it)) {
                 let what = "orders with an earlier name are no longer found".to_owned();
                 let instead = "keep `previous` and `previous_namespace` until their orders expire. If you \
@@ -51,6 +64,16 @@ pub(super) fn check(moved: &Move, to: usize, report: &mut Report<'_>) {
             }
         }
     }
+}
+
+/// Whether `old` is split by `match.when`, so that its unnamed orders belong to the new rule with its name.
+fn stays_with_namesake(moved: &Move, old: &Rule, new: &Rule, config: &Config) -> bool {
+    // An example begins like "`POST host/path`".
+    let target = moved.example.split('`').nth(1).and_then(|target| target.split_once(' '));
+    let request =
+        target.and_then(|(method, rest)| Some(format!("{method} /{}", rest.split_once('/')?.1)));
+    old.once_per.as_ref().is_some_and(|once_per| once_per.orders.is_none())
+        && request.is_some_and(|request| config.is_foreign_order(new, &request, &old.name))
 }
 
 /// Notes that the new rule `to` does not know the earlier orders of requests such as `example`.

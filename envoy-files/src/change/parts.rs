@@ -27,6 +27,7 @@ pub(super) fn examples<'a>(conditions: &[&'a Condition]) -> Option<Vec<Values<'a
         values.extend(choices.iter().filter_map(|choice| match choice {
             Choice::Text(text) | Choice::Number(text) => Some(text.clone()),
             Choice::Prefix(prefix) => Some(format!("{prefix}{OTHER}")),
+            Choice::Contains(text) => Some(format!("{OTHER}{text}{OTHER}")),
             Choice::Present(_) => None,
         }));
     }
@@ -48,6 +49,7 @@ pub(super) fn fit(values: &Values<'_>, condition: &Condition) -> bool {
         choices.iter().any(|choice| match choice {
             Choice::Text(text) | Choice::Number(text) => value == Some(text),
             Choice::Prefix(prefix) => value.is_some_and(|value| value.starts_with(prefix)),
+            Choice::Contains(text) => value.is_some_and(|value| value.contains(text)),
             Choice::Present(is_present) => value.is_some() == *is_present,
         })
     })

@@ -59,13 +59,20 @@ pub(super) fn check(moved: &Move, report: &mut Report<'_>) {
     }
 }
 
-/// Notes the first rule that servers of 0.5.0 refuse, unless the old rules needed newer servers too.
+/// Notes the first rule that older servers refuse, unless the old rules needed such new servers too.
 pub(super) fn servers_first(report: &mut Report<'_>) {
-    let is_newer = |rule: &Rule| rule.key.is_session || rule.statuses.redefines_success();
-    let first = |config: &Config| config.rules.iter().position(is_newer);
-    if let (None, Some(at)) = (first(&report.old.config), first(&report.new.config)) {
-        let what =
-            format!("the rule `{}` needs servers after 0.5.0", report.new.config.rules[at].name);
+    let too_old = |rule: &Rule| match rule.cooldown_s {
+        0 => (rule.key.is_session || rule.statuses.redefines_success()).then_some("0.5.0"),
+        _ => Some("0.6.0"),
+    };
+    let newest = |config: &Config| config.rules.iter().filter_map(too_old).max();
+    let (before, after) = (newest(&report.old.config), newest(&report.new.config));
+    let first = report.new.config.rules.iter().position(|rule| too_old(rule) == after);
+    if let Some((at, release)) = first.zip(after).filter(|_| after > before) {
+        let what = format!(
+            "the rule `{}` needs servers after {release}",
+            report.new.config.rules[at].name
+        );
         report.add(Lint::ServersFirst, &format!("rules[{at}]"), what, "upgrade all servers first");
     }
 }

@@ -1,6 +1,7 @@
 //! Buffer limits.
 
-use latchkey_core::config::{Execute, Rule};
+use latchkey_core::config::{Execute, Part, Rule, RuleMode};
+use latchkey_core::request::find_key::BEGINNING_BYTES;
 
 use super::{Case, Findings, Lint};
 use crate::node::Node;
@@ -29,6 +30,20 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     for limit in limits(case) {
         let requests = rules.clone().map(|it| (it, it.request_body_max_bytes));
         add(case, &limit, Lint::BufferTooSmall, "request_body_max_bytes", requests, found);
+        let holds_uploads = |rule: &&Rule| {
+            let reads_body = rule
+                .matches
+                .when
+                .iter()
+                .flat_map(|when| &when.parts)
+                .any(|(part, _)| matches!(part, Part::Field(_)));
+            reads_body
+                && rule.mode == RuleMode::Enforce
+                && limit.bytes.max(raised(case, rule)) < BEGINNING_BYTES as u64
+        };
+        let uploads =
+            rules.clone().filter(holds_uploads).map(|rule| (rule, rule.request_body_max_bytes));
+        add(case, &limit, Lint::UploadHangs, "request_body_max_bytes", uploads, found);
         let attached = rules.clone().filter(|it| it.execute == Execute::Attached);
         let answers = attached.map(|it| (it, it.store.response_body_max_bytes));
         add(

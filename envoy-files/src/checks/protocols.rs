@@ -1,6 +1,6 @@
 //! Settings that change how a client and the service talk: `100 Continue`, upgrades, and translations to gRPC.
 
-use latchkey_core::config::{Match, OnUnmatched, PathMatch, Rule, Target};
+use latchkey_core::config::{Execute, Match, OnUnmatched, PathMatch, Rule, Target};
 
 use super::{Case, Findings, Lint, executing};
 use crate::node::Node;
@@ -25,6 +25,8 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     for rule in &case.config.rules {
         upgrades(case, rule, found);
         before(case, rule, found);
+        streaming_processor(case, rule, found);
+        rewritten_host(case, rule, found);
         let inner =
             executing(case, rule).into_iter().filter(|it| !std::ptr::eq(*it, case.guard.manager));
         let inside = inner.flat_map(|it| &it.filters).find(|it| it.kind == TRANSCODER);
@@ -68,6 +70,66 @@ fn upgrades(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     }
 }
 
+fn rewritten_host(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
+    const REWRITES: [&str; 5] = [
+        "host_rewrite",
+        "host_rewrite_literal",
+        "host_rewrite_header",
+        "host_rewrite_path_regex",
+        "auto_host_rewrite",
+    ];
+    if rule.execute != Execute::Attached
+        || !rule.statuses.needs_hosts()
+        || rule.statuses.json.contains("://")
+    {
+        return;
+    }
+    for route in case.routes(rule) {
+        if let Some(rewrite) =
+            REWRITES.iter().find_map(|field| route.node.at(&format!("route.{field}")))
+        {
+            let what = format!("a route of the attached rule `{}` rewrites the host", rule.name);
+            found.add(
+                Lint::RewrittenHostUnseen,
+                case.place(rewrite.path()),
+                what,
+                "the whole URL as a further choice in `header:location`",
+            );
+        }
+    }
+}
+
+fn streaming_processor(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
+    const MODE: &str = "processing_mode.response_body_mode";
+    let processors = case.guard.before().iter().filter(|filter| filter.kind == "ExternalProcessor");
+    for filter in processors.filter(|_| rule.execute == Execute::Attached) {
+        let streams = |route: Option<&Route<'_>>| {
+            let own = route
+                .and_then(|route| route.per_filter(filter.name())?.get("overrides"))
+                .filter(|own| own.get("processing_mode").is_some());
+            own.or_else(|| filter.config()).is_some_and(|config| {
+                config.text(MODE).is_some_and(|mode| mode.contains("STREAMED"))
+            })
+        };
+        let routes = case.routes(rule);
+        if routes.iter().any(|route| route.runs(filter) && streams(Some(route)))
+            || routes.is_empty() && streams(None)
+        {
+            let what = format!(
+                "`{}` streams the responses of the attached rule `{}`",
+                filter.name(),
+                rule.name
+            );
+            found.add(
+                Lint::StreamHangs,
+                case.place(filter.node.path()),
+                what,
+                "put it after the Latchkey filter",
+            );
+        }
+    }
+}
+
 /// Finds filters that hand Latchkey gRPC.
 fn before(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     for filter in
@@ -91,6 +153,13 @@ fn before(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
         } else if case.may_lead_to_grpc(rule) {
             let what = format!(
                 "`{name}` comes before the rule `{}`, whose service may speak gRPC",
+                rule.name
+            );
+            found.add(Lint::BridgeBefore, place, what, MOVE);
+        } else if rule.execute == Execute::Attached && case.gateway.control_plane().is_none() {
+            // Control planes add this filter to every listener. In a file, somebody has such clients.
+            let what = format!(
+                "`{name}` comes before the rule `{}`, which answers each call that it translates with 400",
                 rule.name
             );
             found.add(Lint::BridgeBefore, place, what, MOVE);

@@ -194,7 +194,7 @@ impl<'a> Listener<'a> {
                     let request = Request { method, host: name.clone(), path: path.to_owned() };
                     let verdict = self.verdict(route, &request);
                     if !self.differs_only_in_case(route, &request, verdict) {
-                        if verdict.rule().is_some_and(|rule| rule.matches.when.is_some()) {
+                        if verdict.rule().is_some_and(|rule| rule.may_pass_on()) {
                             for rule in self.rules(route, &request).into_iter().skip(1) {
                                 route.taken.push((request.clone(), RouteVerdict::Rule(rule)));
                             }

@@ -125,5 +125,12 @@ fn set_new_option(cluster: &Node<'_>, field: &str, value: Value, plan: &mut Plan
         })
     });
     options[field] = value;
+    // Envoy demands both for this type of cluster, but supplies them only while the cluster has no options.
+    let kind =
+        cluster.text("cluster_type.typed_config.@type").or(cluster.text("cluster_type.name"));
+    if kind.is_some_and(|kind| kind.contains("dynamic_forward_proxy")) {
+        options["upstream_http_protocol_options"] =
+            json!({ "auto_sni": true, "auto_san_validation": true });
+    }
     plan.change(Change::set(path, options));
 }

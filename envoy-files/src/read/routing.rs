@@ -93,11 +93,13 @@ pub(crate) fn handlings(
 ) -> Vec<Handling> {
     let first = handling(config, named, target);
     let mut all = vec![first];
-    if first.when(config).is_some() {
+    let may_pass_on =
+        |handling: Handling| handling.rule(config).is_some_and(|rule| rule.may_pass_on());
+    if may_pass_on(first) {
         let rules = config.rules_for(target).into_iter().map(|(at, _)| Handling::Rule(at));
         for other in rules.filter(|other| *other != first).chain([Handling::Pass]) {
             all.push(other);
-            if other.when(config).is_none() {
+            if !may_pass_on(other) {
                 break;
             }
         }

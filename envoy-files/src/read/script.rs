@@ -24,6 +24,13 @@ impl Manager<'_> {
             || self.written_headers(filter).iter().any(is_computed)
     }
 
+    /// Whether a script removes the header `name`, and does not write it again.
+    pub(crate) fn script_removes(&self, filter: &Filter<'_>, name: &str) -> bool {
+        let quoted = format!("\"{name}\"");
+        self.code(filter).contains(&format!(":remove({quoted})"))
+            && !self.written_headers(filter).iter().any(|arguments| arguments.starts_with(&quoted))
+    }
+
     /// The settings and scripts of a user's Lua filter: in lower case, without white space, and with `"` for each quote.
     fn code(&self, filter: &Filter<'_>) -> String {
         if filter.kind != "Lua" || filter.is_carrier() {

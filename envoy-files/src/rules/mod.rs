@@ -7,6 +7,7 @@ mod orders;
 mod parts;
 mod proxies;
 mod questions;
+mod sessions;
 
 use latchkey_core::config::{
     ClientName, ClientRule, Config, Execute, ExecuteTo, Host, KeyScope, Match, MissingClient,
@@ -65,6 +66,7 @@ pub(crate) fn check(
         effect::check(config, rule, written, &place, found);
         orders::check(rule, written, &place, found);
         parts::check(rule, written, &place, found);
+        sessions::check(rule, &config.rules[at + 1..], &place, found);
         if has_keys && passes_without_key(rule) && written["key"]["required"].is_null() {
             let what = format!("the rule `{}` does not say whether it requires a key", rule.name);
             let instead = r#"`"required": true` to reject requests without a key, or `false` to let them pass"#;
@@ -78,7 +80,12 @@ pub(crate) fn check(
             let instead = "`\"on_state_failure\": \"reject\"`, unless a second attempt is harmless";
             found.add(Lint::StateFailurePasses, place(".on_state_failure"), what, instead);
         }
-        let mut earlier = config.rules.iter().take(at);
+        // A request without a session goes on to the next rule.
+        let mut earlier = config
+            .rules
+            .iter()
+            .take(at)
+            .filter(|it| !it.key.is_session || it.one_at_a_time() == rule.one_at_a_time());
         if let Some(by) = earlier.find(|it| covers(&it.matches, &rule.matches)) {
             let what = format!("the rule `{}` never matches: `{}` comes first", rule.name, by.name);
             let instead = format!("put `{}` before `{}`", rule.name, by.name);
@@ -271,19 +278,21 @@ fn covers_host(outer: &Host, inner: &Host) -> bool {
     }
 }
 
+fn has_path(listed: &PathMatch, path: &str) -> bool {
+    let only = Match {
+        methods: vec!["POST".to_owned()],
+        paths: vec![listed.clone()],
+        ..Match::NONE.clone()
+    };
+    only.matches(&Target::new(vec![b"POST"], b"", path.as_bytes()))
+}
+
 fn covers_path(outer: &PathMatch, inner: &PathMatch, ignore_case: bool) -> bool {
     // If case does not matter, the outer path is in lower case.
     let folded =
         |inner: &str| if ignore_case { inner.to_ascii_lowercase() } else { inner.to_owned() };
     // A template is its own example, because `{cart}` fits any name, and no fixed text.
-    let has = |path: &str| {
-        let only = Match {
-            methods: vec!["POST".to_owned()],
-            paths: vec![outer.clone()],
-            ..Match::NONE.clone()
-        };
-        only.matches(&Target::new(vec![b"POST"], b"", path.as_bytes()))
-    };
+    let has = |path: &str| has_path(outer, path);
     match (outer, inner) {
         (PathMatch::Prefix(outer), PathMatch::Prefix(inner) | PathMatch::Exact(inner)) => {
             folded(inner).starts_with(outer)

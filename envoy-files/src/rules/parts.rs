@@ -1,11 +1,11 @@
 //! Parts and outcomes that may not mean what their author thinks.
 
-use latchkey_core::config::{Execute, Part, PathMatch, Rule};
+use std::ops::RangeInclusive;
+
+use latchkey_core::config::{Part, PathMatch, Rule};
 use latchkey_core::http::classify::Word;
 use serde_json::Value;
 
-use super::logins::compares_credential;
-use super::orders::has_shared_client;
 use crate::finding::{Findings, Place};
 use crate::lint::Lint;
 
@@ -34,16 +34,8 @@ pub(super) fn check(
             "the order's own number, or `one_at_a_time` (`--one-at-a-time`) in place of `once_per`";
         found.add(Lint::OrderIsSession, place(".once_per"), what, instead);
     }
-    if let Some(part) = rule.one_at_a_time() {
-        if !part.is_credential() && has_shared_client(rule) && !compares_credential(rule) {
-            let what = format!("only `{part}` keeps the callers of the rule `{name}` apart");
-            let instead = "a value that is random and secret, such as the session's cookie";
-            found.add(Lint::SessionGuessable, place(".one_at_a_time"), what, instead);
-        }
-        if rule.execute == Execute::Attached {
-            let what = format!("the rule `{name}` has `one_at_a_time`, and runs attached");
-            found.add(Lint::SessionAttached, place(".execute"), what, "a detached mode");
-        }
+    invisible_texts(rule, place, found);
+    if rule.key.is_session {
         return;
     }
     for status in [200, 201] {
@@ -56,6 +48,62 @@ pub(super) fn check(
             found.add(Lint::SuccessRunsAgain, place(".outcomes"), what, instead);
         }
     }
+}
+
+/// Validation already refuses such characters in names.
+fn invisible_texts(rule: &Rule, place: &dyn Fn(&str) -> Place, found: &mut Findings) {
+    let mut texts = Vec::new();
+    for path in &rule.matches.paths {
+        texts.push((
+            ".match",
+            match path {
+                PathMatch::Exact(path) | PathMatch::Prefix(path) => path.as_str(),
+                PathMatch::Regex(regex) => regex.pattern(),
+            },
+        ));
+    }
+    let of_outcomes =
+        rule.statuses.conditions.iter().map(|(_, condition)| (".outcomes", condition));
+    for (field, condition) in
+        rule.matches.when.iter().map(|when| (".match.when", when)).chain(of_outcomes)
+    {
+        let choices = condition.parts.iter().flat_map(|(_, choices)| choices);
+        texts.extend(choices.filter_map(|choice| Some((field, choice.text()?))));
+    }
+    for (field, text) in texts {
+        let is_path_with_space = field == ".match" && text.contains(' ');
+        if text.trim() != text || is_path_with_space || text.contains(is_invisible) {
+            let what = format!(
+                "the rule `{}` has a space or an invisible character in \"{}\"",
+                rule.name,
+                text.escape_default()
+            );
+            found.add(Lint::InvisibleText, place(field), what, "the text without that character");
+        }
+    }
+}
+
+/// Controls, unusual spaces, and Unicode's `Default_Ignorable_Code_Point`.
+fn is_invisible(character: char) -> bool {
+    const IGNORABLE: [RangeInclusive<u32>; 14] = [
+        0xad..=0xad,
+        0x34f..=0x34f,
+        0x61c..=0x61c,
+        0x115f..=0x1160,
+        0x17b4..=0x17b5,
+        0x180b..=0x180f,
+        0x200b..=0x200f,
+        0x202a..=0x202e,
+        0x2060..=0x206f,
+        0x3164..=0x3164,
+        0xfe00..=0xfe0f,
+        0xfeff..=0xfeff,
+        0xffa0..=0xffa0,
+        0xe_0000..=0xe_0fff,
+    ];
+    character.is_control()
+        || character.is_whitespace() && character != ' '
+        || IGNORABLE.iter().any(|range| range.contains(&character.into()))
 }
 
 /// Outside of headers, `session_id` often names one checkout.

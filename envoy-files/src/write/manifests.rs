@@ -88,6 +88,8 @@ struct TemplateValues<'a> {
     execute_clusters: BTreeSet<&'a str>,
     path_words: Option<BTreeSet<String>>,
     unguarded_methods: Vec<&'static str>,
+    /// Whether the internal listener must tell the filter which host the service has got.
+    needs_hosts: bool,
     /// A protection that the same command once printed.
     dropped: Option<&'static str>,
     surroundings: Surroundings,
@@ -207,6 +209,7 @@ fn render(values: &Manifests, site: &Site, mut rules: Document) -> Result<String
             .chain(site.running.execute_clusters.iter().map(String::as_str))
             .collect(),
         unguarded_methods: unguarded_methods(&config),
+        needs_hosts: config.rules.iter().any(|rule| rule.statuses.needs_hosts()),
         path_words: path_words(&config).filter(|_| !site.mesh.routes_name_rules),
         dropped: dropped_protection(values),
         surroundings,

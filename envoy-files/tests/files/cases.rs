@@ -57,10 +57,59 @@ const CASES: &[Case] = &[
         (rule["client"], rule["open_to_strangers"]) = (json!({ "fixed": "shop" }), json!(false));
     })),
     ("order-is-session", |it| it.rule(|rule| (rule["once_per"], rule["ttl_s"]) = (json!("cookie:id"), json!(86_400)))),
-    ("session-guessable", |it| it.rule(|rule| {
-        rule["fingerprint"] = json!({ "headers": [] });
-        (rule["one_at_a_time"], rule["key"], rule["client"]) = (json!("body:cart"), json!({}), json!({ "fixed": "shop" }));
-    })),
+    ("session-guessable", |it| {
+        it.filters(0).remove(0);
+        session(it, "body:cart");
+        it.rule(|rule| (rule["fingerprint"], rule["client"]) = (json!({ "headers": [] }), json!({ "fixed": "shop" })));
+    }),
+    ("clients-collide", |it| {
+        session(it, "body:cart");
+        it.rule(|rule| rule["client"] = json!({ "fixed": "shop" }));
+    }),
+    ("clients-collide", |it| {
+        session(it, "header:cart-token");
+        let mut mutation = filter("mutation", "header_mutation.v3.HeaderMutation");
+        let removal = json!({ "remove_on_match": { "key_matcher": { "prefix": "cart-" } } });
+        mutation["typed_config"]["mutations"] = json!({ "request_mutations": [removal] });
+        it.filters(0).insert(0, mutation);
+    }),
+    ("rewritten-host-unseen", |it| {
+        it.execute_attached();
+        it.rule(|rule| rule["outcomes"] = json!({ "declined": [{ "header:location": "/cart" }] }));
+        *it.route(0, "route.host_rewrite_literal") = json!("127.0.0.2");
+    }),
+    ("session-cookie-changes", |it| session(it, "cookie:_shop_session")),
+    ("session-missing-refused", |it| {
+        let mut keyed = Value::Null;
+        it.rule(|rule| keyed = rule.clone());
+        keyed["name"] = json!("keyed");
+        session(it, "cookie:sid");
+        it.configure(|config| config["rules"].as_array_mut().unwrap().push(keyed));
+    }),
+    ("cooldown-refuses-honest", |it| {
+        session(it, "cookie:sid");
+        it.rule(|rule| rule["cooldown_s"] = json!(60));
+    }),
+    ("clients-collide", |it| {
+        session(it, "header:authorization");
+        it.filters(0)[0] = jwt("/", &json!({ "provider_name": "a" }));
+    }),
+    ("clients-collide", |it| {
+        session(it, "cookie:sid");
+        script(it, "request:headers():remove('Cookie')");
+    }),
+    ("invisible-text", |it| it.rule(|rule| rule["match"]["when"] = json!({ "body:op": "Pay " }))),
+    ("invisible-text", |it| it.rule(|rule| rule["outcomes"] = json!({ "declined": [{ "body:is": { "contains": "n\u{200b}o" } }] }))),
+    ("grpc-bridge-before", |it| {
+        it.execute_attached();
+        it.filters(0).insert(0, filter("web", "grpc_web.v3.GrpcWeb"));
+    }),
+    ("stream-hangs", |it| {
+        it.execute_attached();
+        let mut processor = filter("processor", "ext_proc.v3.ExternalProcessor");
+        processor["typed_config"]["processing_mode"] = json!({ "response_body_mode": "STREAMED" });
+        it.filters(0).insert(0, processor);
+    }),
     ("success-runs-again", |it| it.rule(|rule| rule["outcomes"] = json!({ "declined": [200] }))),
     ("bare-word", |it| it.rule(|rule| rule["label"] = json!("order"))),
     ("orders-need-storage", |it| it.rule(|rule| rule["once_per"] = json!("body:order"))),
@@ -625,8 +674,8 @@ fn each_change_causes_one_finding() {
 
 #[test]
 fn every_lint_has_a_change() {
-    // They need a second file, so they have tests of their own.
-    let apart = [Lint::CannotBeAdded, Lint::ConfigurationDiffers];
+    // They need a second file, or come with another finding, so they have tests of their own.
+    let apart = [Lint::UploadHangs, Lint::CannotBeAdded, Lint::ConfigurationDiffers];
     let made: Vec<&str> = CASES
         .iter()
         .map(|(id, _)| *id)
@@ -639,6 +688,10 @@ fn every_lint_has_a_change() {
         .collect();
     let missing = Lint::ALL.iter().filter(|it| !apart.contains(it) && !made.contains(&it.id()));
     assert_eq!(missing.collect::<Vec<_>>(), [&Lint::ConfigurationDiffers; 0]);
+}
+
+fn session(it: &mut Bootstrap, part: &str) {
+    it.rule(|rule| (rule["one_at_a_time"], rule["key"]) = (json!(part), json!({})));
 }
 
 /// Puts a script with this statement before all filters.
@@ -659,5 +712,15 @@ fn a_script_that_cannot_write_the_path_is_no_finding() {
         let mut it = Bootstrap::new();
         script(&mut it, statement);
         assert_eq!(it.ids(), [""; 0], "{statement}");
+    }
+}
+
+#[test]
+fn a_condition_on_the_body_needs_at_least_envoys_default_buffer() {
+    for (bytes, hangs) in [(32_768, true), (1 << 20, false)] {
+        let mut it = Bootstrap::new();
+        it.rule(|rule| rule["match"]["when"] = json!({ "body:op": "Pay" }));
+        it.listener(0)["per_connection_buffer_limit_bytes"] = json!(bytes);
+        assert_eq!(it.ids().contains(&"upload-hangs"), hangs);
     }
 }

@@ -55,7 +55,7 @@ const CHANGES: &[(&str, &str, &[&str])] = &[
     ("once_per: x-id", "once_per: x-id, key: {scope: endpoint}", &[FORGOTTEN]),
     ("once_per: x-no, previous: [{once_per: x-id}]", "once_per: x-no", &[REMOVED]),
     ("once_per: x-id", "once_per: 'header:X-Id'", &[]),
-    ("once_per: 'path:a', match: {}, paths: ['/{a}/pay']", "once_per: 'path:b', match: {path_regex: '/(?P<b>[^/]+)/pay(?:[.]json|[.]xml)?/?'}", &[]),
+    ("once_per: 'path:a', match: {}, paths: ['/{a}/pay']", "once_per: 'path:b', match: {path_regex: '/(?P<b>[^/]+)/pay(?:[.][^/.]+)?/?'}", &[]),
     ("once_per: 'path:a', match: {}, paths: ['/{a}/{b}']", "once_per: 'path:a', match: {}, paths: ['/{b}/{a}']", &[REOPENED]),
     ("once_per: 'path:a', match: {}, paths: ['/{a}/{b}']", "once_per: 'path:b', match: {}, paths: ['/{a}/{b}']", &[REOPENED]),
     ("", "outcomes: {succeeded: [201]}", &[SERVERS]),
@@ -179,6 +179,10 @@ const FINDINGS: &[(&str, &[&str])] = &[
     ("once_per: 'body:session_id', ttl_s: 86400", &[]),
     ("one_at_a_time: 'cookie:a', client: {fixed: a}, match: {path_exact: /rpc, hosts: ['*.localhost']}", &[]),
     ("one_at_a_time: 'cookie:a', execute: {mode: attached}", &[ATTACHED]),
+    ("one_at_a_time: 'cookie:a' | match: {path_regex: '/p.*'}", &["session-missing-refused"]),
+    ("one_at_a_time: 'cookie:a', match: {}, paths: ['/{a}/pay'] | ", &["session-missing-refused"]),
+    ("one_at_a_time: 'cookie:a', cooldown_s: 9, outcomes: {declined: [402]}", &[]),
+    ("one_at_a_time: 'cookie:a', cooldown_s: 9, outcomes: {declined: [402]}, match: {path_regex: '/(a|b)'}", &["cooldown-refuses-honest"]),
     ("match: {path_prefix: /pay, when: {'body:a': 1}} | ", &[]),
     ("match: {path_prefix: /pay, when: {'body:a': [1, 2]}} | match: {path_prefix: /pay, when: {'body:a': 2}}", &["rule-shadowed"]),
     (" | match: {}, paths: ['/pay/{id}']", &["rule-shadowed"]),
@@ -238,7 +242,7 @@ fn whole_paths_leave_out_their_neighbours() {
         (
             &["/pay.php", "/{a}/pay"],
             "match",
-            json!({ "path_regex": r"/pay\.php|/[^/]+/pay(\.json|\.xml)?" }),
+            json!({ "path_regex": r"/pay\.php|/[^/]+/pay(\.[^/.]+)?" }),
         ),
     ] {
         let mut request = once_per(paths);

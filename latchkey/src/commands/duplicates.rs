@@ -93,6 +93,18 @@ pub(crate) fn run(arguments: &DuplicatesArguments) -> Result<(), Failure> {
         print_json(&serde_json::to_string(&page).unwrap_or_default());
     } else {
         table(&page.entries).print("No entries.\n");
+        for entry in &page.entries {
+            if let Some(earlier) = &entry.earlier_request_id {
+                print_aside(&format!(
+                    "{}: request {} at {} has an unknown outcome. Request {} at {} succeeded.\n",
+                    text::shown(&entry.id),
+                    text::shown(earlier),
+                    text::time(entry.created_at_us),
+                    text::shown(&entry.request_id),
+                    text::time(entry.at_us)
+                ));
+            }
+        }
     }
     if page.unreadable > 0 {
         let number = count(page.unreadable);

@@ -121,3 +121,14 @@ fn the_store_commands_count_an_order_as_one_key_however_many_tries_it_has() {
     assert_eq!(kinds["keys"]["entries"], 1);
     assert!(kinds["key_aliases"]["entries"].as_u64() >= Some(2), "{kinds}");
 }
+
+#[test]
+fn a_success_is_reopened_by_its_number_key_or_request_only_despite_the_doubt() {
+    let world = World::start();
+    world.try_order("card-a", 1, 201);
+    let reopen = |more: &[&str]| world.run(&[&["keys", "reopen"], more, &WHY].concat());
+    for name in ["1001", "card-a", "request-of-card-a"] {
+        assert!(reopen(&[name]).code(1).err.contains("--despite order_paid"), "{name}");
+    }
+    assert!(reopen(&["1001", "--despite", "order_paid"]).ok().out.starts_with("reopened"));
+}

@@ -6,6 +6,8 @@ use std::net::{SocketAddr, TcpStream};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
+use latchkey_core::wire::Message as _;
+use latchkey_core::wire::state_v1::{BatchRequest, Gateway};
 use latchkey_harness::latchkey::http::{batch_head, connect};
 use latchkey_harness::latchkey::{Home, Server};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -140,5 +142,21 @@ fn a_gateway_of_one_namespace_cannot_take_the_room_of_others() {
             200
         );
         assert!(server.memory_kib() < 200_000_000 / 1024, "{} KiB", server.memory_kib());
+    }
+}
+
+#[test]
+fn a_gateway_with_another_namespaces_token_is_refused_before_its_first_payment() {
+    let home = Home::default();
+    let file = home.path("tokens");
+    std::fs::write(&file, "0123456789abcdef namespace=cards").unwrap();
+    let server = home.serve(&["--token-file", file.to_str().unwrap()], &[]);
+    for (namespace, status) in [("cards", 200), ("loans", 403)] {
+        let gateway = Some(Gateway { namespace: namespace.to_owned(), ..Gateway::default() });
+        let heartbeat = BatchRequest { gateway, operations: Vec::new() }.encode_to_vec();
+        assert_eq!(
+            server.batch(&["authorization: Bearer 0123456789abcdef"], &heartbeat).status,
+            status
+        );
     }
 }

@@ -109,6 +109,10 @@ impl CallResult {
         }
     }
 
+    pub(crate) fn headers(&self) -> &[(String, Vec<u8>)] {
+        if let Self::Ended { headers, .. } = self { headers } else { &[] }
+    }
+
     /// The status and the `Location`, if the response has both.
     pub(crate) fn location(&self) -> Option<(u16, &[u8])> {
         let Self::Ended { status: Some(status), headers, .. } = self else { return None };

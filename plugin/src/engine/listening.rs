@@ -127,7 +127,7 @@ impl Engine {
         let Some(arrival) = self.arrival(id, &answer, true, now_us) else { return };
         let Some(execution) = self.executions.get_mut(&id) else { return };
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
-        execution.response.redirect = execution.redirect_in(&answer, &self.secrets).map(Box::new);
+        execution.note_digests(&answer, arrival, &self.secrets);
         // Only the server gets this late response. The client has already got a timeout error.
         let report = execution.interpret(rule, answer, arrival).0.report;
         if !report.is_unknown() {

@@ -2,7 +2,7 @@
 
 use latchkey_core::fingerprint::Secret;
 use latchkey_core::operation::{Claim, Fail, FailKind, FilterEvent, Ticket, Timing};
-use latchkey_core::record::Outcome;
+use latchkey_core::record::{Outcome, Subject};
 use latchkey_core::seal::Lock;
 
 use super::STATE_TRIES;
@@ -10,6 +10,9 @@ use super::execution::{Execution, Need, Report, Stage};
 
 /// Changes the encryption salt when only the status is stored, after a large response has failed to reach the server.
 const DROPPED_BODY_SALT_MASK: u8 = 0xff;
+
+/// A session's request that has waited this long for a slow server may have stale cookies too.
+const SLOW_CLAIM_US: u64 = 20_000;
 
 impl Execution {
     /// The operation that the execution has to send to the server now.
@@ -38,15 +41,35 @@ impl Execution {
     /// Builds the operation that `need` asks for: a claim, a lease renewal, an outcome, or the withdrawal of a claim.
     pub(super) fn event(&self, need: Need, secrets: &[Secret], now_us: u64) -> Option<FilterEvent> {
         match need {
-            Need::Claim if self.claim.subject.is_session => Some(FilterEvent::Claim(Claim {
-                age_us: now_us.saturating_sub(self.arrived_us),
-                ..self.claim.clone()
-            })),
+            Need::Claim if self.claim.subject.is_session => {
+                Some(FilterEvent::Claim(self.claim_in_session(secrets, now_us)))
+            }
             Need::Claim => Some(FilterEvent::Claim(self.claim.clone())),
             Need::Renew => self.ticket().cloned().map(FilterEvent::Renew),
             Need::Report => self.report_event(secrets, now_us),
             Need::Abandon => Some(FilterEvent::Fail(self.fail(FailKind::NeverSent, None, 0))),
             Need::Nothing => None,
+        }
+    }
+
+    fn claim_in_session(&self, secrets: &[Secret], now_us: u64) -> Claim {
+        let mut claim =
+            Claim { age_us: now_us.saturating_sub(self.arrived_us), ..self.claim.clone() };
+        if let Stage::Claiming { request, .. } | Stage::Waiting { request, .. } = &self.stage
+            && (claim.waited || claim.age_us > SLOW_CLAIM_US)
+        {
+            request.digests.add_cookies(&mut claim.subject, secrets);
+        }
+        claim
+    }
+
+    fn add_set_cookies(&self, subject: &mut Subject) {
+        if !self.response.set_cookies.is_empty() {
+            subject
+                .session
+                .get_or_insert_default()
+                .set_cookies
+                .clone_from(&self.response.set_cookies);
         }
     }
 
@@ -59,14 +82,21 @@ impl Execution {
                 if *has_timed_out && timing == Timing::InTime {
                     timing = Timing::HungUp;
                 }
-                let fail = self.fail(*kind, *status, *retry_after_us);
+                let mut fail = self.fail(*kind, *status, *retry_after_us);
+                // In a session, only a final response that was not stored has this kind.
+                if fail.subject.is_session && *kind == FailKind::SendAgain {
+                    fail.subject.session.get_or_insert_default().unstored =
+                        Some(self.response.kind);
+                    self.add_set_cookies(&mut fail.subject);
+                }
                 Some(FilterEvent::Fail(Fail { timing, ..fail }))
             }
         }
     }
 
     fn complete(&self, outcome: &Outcome, secrets: &[Secret]) -> Option<FilterEvent> {
-        let ticket = Ticket { is_late: self.is_late(), ..self.ticket()?.clone() };
+        let mut ticket = Ticket { is_late: self.is_late(), ..self.ticket()?.clone() };
+        self.add_set_cookies(&mut ticket.subject);
         let lock = Lock {
             identity: &self.identity,
             key: ticket.subject.lock_key(),

@@ -44,7 +44,10 @@ impl Engine {
                 return self.retry_void(id, now_us);
             }
             OperationResult::Failed(mut why) => {
-                if execution.claim.subject.needs_newer_server() && is_refusal_of_form(&why) {
+                if execution.claim.subject.has_cooldown() && is_refusal_of_form(&why) {
+                    "the server is too old for cooldown_s. Upgrade all servers"
+                        .clone_into(&mut why);
+                } else if execution.claim.subject.needs_newer_server() && is_refusal_of_form(&why) {
                     "the server is too old for one_at_a_time, or for this rule's outcomes. Upgrade all servers".clone_into(&mut why);
                 } else if execution.claim.subject.order.is_some() && is_refusal_of_form(&why) {
                     "the server is too old for a rule with once_per. Upgrade all servers"

@@ -9,6 +9,7 @@ use latchkey_core::operation::{FailKind, Ticket};
 use latchkey_core::record::attempts::Fate;
 use latchkey_core::record::key_standing::{KeyStanding, Standing};
 use latchkey_core::record::{OnAmbiguous, Outcome, Redirect, Terms};
+use latchkey_core::request::cookies;
 use latchkey_core::time::StoreTime;
 
 use super::client::Stored;
@@ -64,7 +65,7 @@ impl Engine {
         // Only a request that was sent can have an outcome.
         let Stage::Executing = execution.stage else { return };
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
-        execution.response.redirect = execution.redirect_in(&answer, &self.secrets).map(Box::new);
+        execution.note_digests(&answer, arrival, &self.secrets);
         execution.begin_reporting(rule, answer, arrival, answer_by_us, out);
         execution.recount(&mut self.memory);
         // Queue the outcome's report. If a lease renewal is in flight, the report goes out after its reply.
@@ -95,8 +96,24 @@ impl Engine {
 }
 
 impl Execution {
+    /// Notes the keyed digests that the server gets of `answer`.
+    pub(super) fn note_digests(
+        &mut self,
+        answer: &CallResult,
+        arrival: Arrival,
+        secrets: &[Secret],
+    ) {
+        self.response.redirect = self.redirect_in(answer, secrets).map(Box::new);
+        if self.claim.subject.is_session
+            && let Some(secret) = secrets.first()
+        {
+            self.response.set_cookies =
+                cookies::set_by(answer.headers(), secret, arrival.at.unwrap_or_default());
+        }
+    }
+
     /// The target of a redirect in `answer`, if the client may follow it by resending the same request.
-    pub(super) fn redirect_in(&self, answer: &CallResult, secrets: &[Secret]) -> Option<Redirect> {
+    fn redirect_in(&self, answer: &CallResult, secrets: &[Secret]) -> Option<Redirect> {
         let (status, location) = answer.location()?;
         let secret_id = &self.ticket()?.candidate.fingerprint.secret;
         let secret = secrets.iter().find(|secret| secret.id() == secret_id)?;
@@ -183,7 +200,7 @@ impl Execution {
 
         if rule.key.is_session {
             // The response's body is not stored, so a duplicate, as from a double click, cannot get a replay.
-            // Report a retryable failure, so that the duplicate runs afterwards like any other request.
+            // Report a retryable failure, so that the duplicate counts like any other request.
             if let Report::Complete(Outcome::Tombstone { status, .. }) = ending.report {
                 ending.report = Report::Fail {
                     kind: FailKind::SendAgain,
@@ -234,6 +251,8 @@ impl Execution {
         let (key, hint) = match meaning {
             Meaning::Final(kind) => {
                 self.response.kind = kind;
+                self.response.missing_condition =
+                    rule.statuses.missing_condition(&response, answer.headers());
                 let status = status.unwrap_or_default();
                 let key = KeyStanding::with_result(
                     kind,
@@ -267,7 +286,12 @@ impl Execution {
             .classified_for(&self.request.delivery, self.request.has_payment)
             .with_ending(ending);
         if let (CallResult::Ended { headers, body, .. }, Some(status)) = (answer, response.status) {
-            response.described = rule.statuses.describe(status, headers, is_whole.then_some(body));
+            response.described = rule.statuses.describe_at(
+                self.claim.subject.own_hosts.as_deref(),
+                status,
+                headers,
+                is_whole.then_some(body),
+            );
         }
         response.redirected |= self.internal_redirect.has_happened();
         // An earlier attempt that got a 503 may still be running in the service. `Ticket::follows_unknown` does

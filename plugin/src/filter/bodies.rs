@@ -92,7 +92,7 @@ impl Bodies {
 }
 
 /// How many bytes Envoy has received of the active stream's request.
-fn received(host: &dyn Host) -> u64 {
+pub(super) fn received(host: &dyn Host) -> u64 {
     let size = host.property(&["request", "total_size"]);
     size.and_then(|bytes| Some(u64::from_le_bytes(bytes.try_into().ok()?))).unwrap_or(0)
 }

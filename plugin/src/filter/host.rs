@@ -52,6 +52,9 @@ pub enum Turn {
     Continue,
     /// Pause the request or response until the filter resumes or answers it.
     Pause,
+    /// Pause a request's body. Above its buffer limit, Envoy then stops reading instead of answering 413. The next
+    /// callback shows only the new bytes. This needs [`Host::can_hold`].
+    Hold,
 }
 
 /// Splits a response's header map into its status, and its headers without pseudo headers.
@@ -66,6 +69,11 @@ pub(super) fn response(map: Vec<(Vec<u8>, Vec<u8>)>) -> (Option<u16>, Vec<(Strin
 
 /// Envoy, as a filter sees it. Functions return failures and never panic.
 pub trait Host {
+    /// Whether the running callback for a request's body may return [`Turn::Hold`].
+    fn can_hold(&self) -> bool {
+        false
+    }
+
     /// Logs a warning.
     fn warn(&self, message: &str);
     /// Logs something that needs no action.

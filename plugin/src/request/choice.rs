@@ -1,4 +1,4 @@
-//! Chooses a request's rule: by its route, its target, and `match.when`.
+//! Chooses a request's rule: by its route, its target, `match.when`, and whether it has a session.
 
 use latchkey_core::config::{
     Config, NO_RULE, OnUnmatched, Rule, RuleMode, Target, overrides_method,
@@ -31,6 +31,10 @@ pub struct Undecided {
     pub must_wait: bool,
     /// The largest `request_body_max_bytes` of the rules that may apply.
     pub bytes_max: usize,
+    /// Whether the body may be a large upload, whose beginning can decide.
+    pub may_be_upload: bool,
+    /// The request's `Content-Length`.
+    pub length: Option<u64>,
 }
 
 /// The rule that the route names in its metadata, or the first that matches. If no rule can be
@@ -67,26 +71,54 @@ pub(super) fn rule<'a>(
             OnUnmatched::Reject => Decision::Reject(unmatched()),
         }));
     };
-    if rule.matches.when.is_none() {
+    let is_alone = config.rules.len() == 1;
+    if rule.matches.when.is_none()
+        && !rule.matches.is_path_too_long(&target)
+        && (is_alone || by_session(rule, headers, body) == Selection::Fits)
+    {
         return Ok((index, rule));
     }
     let mut candidates = config.rules_for(&target);
     candidates.retain(|(other, _)| *other != index);
     candidates.insert(0, (index, rule));
-    by_condition(candidates, headers, body)
+    by_condition(&candidates, &target, headers, body)
 }
 
-/// The first of the `candidates` whose `match.when` fits.
+/// A request without a session does not fit a rule with `one_at_a_time`.
+fn by_session(rule: &Rule, headers: &Headers, body: BodySoFar<'_>) -> Selection {
+    let Some(part) = rule.one_at_a_time() else { return Selection::Fits };
+    let request = Request { headers: &headers.0, body: body.bytes, matches: &rule.matches };
+    match body.arrived {
+        Arrived::Headers | Arrived::Beginning if part.path().is_some() => Selection::NeedsBody,
+        Arrived::TooMuch if part.path().is_some() => Selection::Fits,
+        _ if request.lacks_session(part) => Selection::Other,
+        Arrived::Headers | Arrived::Beginning | Arrived::TooMuch | Arrived::Whole => {
+            Selection::Fits
+        }
+    }
+}
+
+/// The first of the `candidates` whose `match.when` fits, and whose session the request has.
 fn by_condition<'a>(
-    candidates: Vec<(usize, &'a Rule)>,
+    candidates: &[(usize, &'a Rule)],
+    target: &Target<'_>,
     headers: &Headers,
     body: BodySoFar<'_>,
 ) -> Result<(usize, &'a Rule), Admission> {
     let mut possible = Vec::new();
     let mut observed_refusal = None;
-    for (index, rule) in candidates {
+    let mut without_session = None;
+    for &(index, rule) in candidates {
         let request = Request { headers: &headers.0, body: body.bytes, matches: &rule.matches };
-        let problem = match request.selection(body.arrived) {
+        let mut selection = request.selection(body.arrived);
+        if selection == Selection::Fits && candidates.len() > 1 {
+            selection = by_session(rule, headers, body);
+            if selection == Selection::Other {
+                without_session.get_or_insert((index, rule));
+            }
+        }
+        let problem = match selection {
+            _ if rule.matches.is_path_too_long(target) => path_too_long(),
             Selection::Other => continue,
             // The body of an upgrade or a gRPC request may never end, so such a request gets the
             // rule without waiting for its body.
@@ -118,13 +150,20 @@ fn by_condition<'a>(
             decision: Decision::ObserveRefused(problem),
         });
     }
-    let Some((index, _)) = possible.first() else {
+    let Some((index, first)) = possible.first() else {
+        // The session's rule lets the request pass, and counts it as `unkeyed`.
+        if let Some(rule) = without_session.filter(|_| observed_refusal.is_none()) {
+            return Ok(rule);
+        }
         // No `match.when` fits, so the request passes. `on_unmatched` does not reject it, because its path has a rule.
         return Err(
             observed_refusal.unwrap_or(Admission { rule: None, decision: Decision::Unmatched })
         );
     };
+    let request = Request { headers: &headers.0, body: &[], matches: &first.matches };
     let undecided = Undecided {
+        may_be_upload: request.may_be_upload(),
+        length: request.length(),
         headers: headers.clone(),
         must_wait: possible.iter().any(|(_, rule)| rule.mode == RuleMode::Enforce),
         bytes_max: possible
@@ -138,4 +177,8 @@ fn by_condition<'a>(
 
 fn not_guardable(why: &str) -> Problem {
     Problem::new(Kind::NotGuardable, 400, format!("This request was not sent, because {why}."))
+}
+
+fn path_too_long() -> Problem {
+    Problem { status: 414, ..not_guardable("its path is longer than 8 KiB. Send a shorter path") }
 }

@@ -1,13 +1,22 @@
 //! Describes a request by method, path and request id, so that operators can check whether it took effect.
 
-use latchkey_core::config::{REQUEST_BYTES_MAX, Rule};
+use latchkey_core::config::{Host, REQUEST_BYTES_MAX, Rule, Target, plain_host};
 
 use super::value::MARK;
 
 /// The longest request id that is stored, in bytes.
 const ID_BYTES_MAX: usize = 64;
 
-/// The request's method and path, without the query, which may hold secrets. A webhook event also
+/// The longest name in DNS, with a port.
+pub(super) const HOST_BYTES_MAX: usize = 260;
+
+/// How many hosts in a request's headers count as its own.
+const NAMED_HOSTS_MAX: usize = 8;
+
+/// How many bytes of a request's own hosts are stored.
+const OWN_HOSTS_BYTES_MAX: usize = 4096;
+
+/// The request's method and path, without the query and the parameters that may hold secrets. A webhook event also
 /// shows the `other_parts` of its key, which distinguish events with the same id.
 pub(super) fn request(rule: &Rule, headers: &[(String, String)], other_parts: &str) -> String {
     if !rule.store.request {
@@ -15,11 +24,58 @@ pub(super) fn request(rule: &Rule, headers: &[(String, String)], other_parts: &s
     }
     let method = value(headers, ":method");
     let path = value(headers, ":path").split(['?', '#']).next().unwrap_or_default();
-    let mut text = [method, " ", path].concat();
+    let hidden = rule.hidden_path_parts();
+    let shown = (!hidden.is_empty()).then(|| {
+        let target = Target::new(Vec::new(), b"", path.as_bytes());
+        rule.matches
+            .path_without(&target, &hidden)
+            .or_else(|| rule.matches.is_path_too_long(&target).then(String::new))
+    });
+    let mut text = [method, " ", shown.flatten().as_deref().unwrap_or(path)].concat();
     if rule.is_for_events() && !other_parts.is_empty() {
         text = format!("{text} ({other_parts})");
     }
     cut(&text, REQUEST_BYTES_MAX).to_owned()
+}
+
+/// The hosts under which the client and the proxies before the gateway know the service, and those of `rule`.
+pub(super) fn own_hosts(rule: &Rule, headers: &[(String, String)]) -> Box<str> {
+    let mut named = Vec::new();
+    for (name, value) in headers {
+        match name.as_str() {
+            ":authority" => named.insert(0, value.as_str()),
+            "x-forwarded-host" | "x-envoy-original-host" => {
+                named.extend(value.split(',').take(NAMED_HOSTS_MAX))
+            }
+            "forwarded" => {
+                let pairs = value.split([';', ',']).filter_map(|pair| pair.split_once('='));
+                named.extend(
+                    pairs
+                        .filter(|(name, _)| name.trim().eq_ignore_ascii_case("host"))
+                        .map(|(_, host)| host.trim_matches([' ', '"'])),
+                );
+            }
+            _ => {}
+        }
+    }
+    let mut hosts = String::new();
+    let mut add = |wildcard: &str, host: &str| {
+        if hosts.len().saturating_add(host.len()) < OWN_HOSTS_BYTES_MAX {
+            hosts.extend([wildcard, host, " "]);
+        }
+    };
+    for host in named.into_iter().take(NAMED_HOSTS_MAX).map(|host| host.as_bytes().trim_ascii()) {
+        if host.len() <= HOST_BYTES_MAX && !host.contains(&b'*') {
+            add("", std::str::from_utf8(&plain_host(host)).unwrap_or_default());
+        }
+    }
+    for host in &rule.matches.hosts {
+        match host {
+            Host::Exact(host) => add("", host),
+            Host::Below(end) => add("*", end),
+        }
+    }
+    hosts.into()
 }
 
 /// Envoy's request id, or else the id of the trace.

@@ -2,11 +2,12 @@
 
 use std::borrow::Cow;
 
-use latchkey_core::config::{Execute, Rule, normalized_path, plain_host};
+use latchkey_core::config::{Execute, Part, Rule, normalized_path, plain_host};
 use latchkey_core::fingerprint::{Candidate, Framed, Parts, Recipe, RequestDigest, Secret};
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Claim, Detour};
 use latchkey_core::record::Subject;
+use latchkey_core::request::{cookies, find_key};
 use latchkey_core::wire::CLAIM_CANDIDATES_MAX;
 
 use super::Send;
@@ -31,6 +32,8 @@ pub struct Digests {
     /// A copy of the body if Envoy's router sends the request (attached mode). Needed if the key's record has a
     /// fingerprint in the format of Latchkey's first version.
     body: Option<Vec<u8>>,
+    /// The `Cookie` header of a session's request. It is hashed only if the request has to wait.
+    cookies: Vec<u8>,
 }
 
 #[derive(Debug)]
@@ -99,7 +102,37 @@ impl Digests {
         let needs_body = is_attached && digests.iter().any(|digest| digest.framed.has_changed());
         let body =
             (needs_body && request.body.len() <= COPIED_BYTES_MAX).then(|| request.body.to_vec());
-        Self { digests, by_name, host: plain_host(request.authority), body }
+        Self { digests, by_name, host: plain_host(request.authority), body, cookies: Vec::new() }
+    }
+
+    /// Hashes a `request` whose `session` is in `part`.
+    pub(super) fn of_session(
+        request: &Parts<'_>,
+        part: &Part,
+        session: &Subject,
+        rule: &Rule,
+    ) -> Self {
+        let found = find_key::Request {
+            headers: request.headers,
+            body: request.body,
+            matches: &rule.matches,
+        };
+        let of_caller = found.headers_of_caller(part, session);
+        let stricter: Vec<_> =
+            rule.fingerprints.iter().map(|recipe| recipe.with_headers(&of_caller)).collect();
+        let recipes = stricter
+            .iter()
+            .zip(&rule.fingerprints)
+            .map(|(stricter, own)| stricter.as_ref().unwrap_or(own));
+        Self { cookies: found.cookies(), ..Self::new(request, &[recipes.collect()], rule) }
+    }
+
+    /// Adds the request's cookies to its `session`, so that the server can tell whether they are stale.
+    pub(crate) fn add_cookies(&self, session: &mut Subject, secrets: &[Secret]) {
+        if !self.cookies.is_empty() {
+            session.session.get_or_insert_default().cookies =
+                cookies::carried(&self.cookies, secrets);
+        }
     }
 
     /// The request's possible fingerprints and upstream keys, one for each fingerprint configuration and secret.
@@ -193,6 +226,7 @@ impl Digests {
         self.digests
             .iter()
             .map(|digest| digest.framed.size())
+            .chain([self.cookies.len()])
             .fold(self.body.as_ref().map_or(0, Vec::len), usize::saturating_add)
     }
 }

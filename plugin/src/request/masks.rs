@@ -2,7 +2,8 @@
 
 use latchkey_core::config::{ClientRule, Rule};
 use latchkey_core::fingerprint::Secret;
-use latchkey_core::record::mask::Mask;
+use latchkey_core::record::Subject;
+use latchkey_core::record::mask::{ALIASES_MAX, Alias, Mask};
 
 /// The client's name as operators see it: a keyed digest if the name is a credential.
 pub(super) fn shown_client(rule: &ClientRule, client: &str, secrets: &[Secret]) -> String {
@@ -25,9 +26,46 @@ pub(super) fn of_subject(
         Box::new(Mask {
             client: client.unwrap_or_default(),
             key: key.unwrap_or_default(),
-            identities: Vec::new(),
+            ..Mask::default()
         })
     })
+}
+
+/// Gives a labelled `subject` the client and the label that it has under each secret after the first. `labels` is
+/// empty if the label is no credential.
+pub(super) fn add_other_secrets(
+    subject: &mut Subject,
+    named_by: &ClientRule,
+    labels: &[String],
+    secrets: &[Secret],
+) {
+    if subject.label.is_empty() || labels.is_empty() && !named_by.is_credential {
+        return;
+    }
+    for (place, secret) in secrets.iter().skip(1).enumerate() {
+        let client = shown_client(named_by, &subject.client, std::slice::from_ref(secret));
+        let label = labels.get(place).unwrap_or(&subject.label).clone();
+        add_alias(subject, Alias { client, label });
+    }
+}
+
+/// Gives `subject` the labels of `other`, which is the same request with another spelling of a cookie.
+pub(super) fn add_aliases(subject: &mut Subject, other: &Subject) {
+    if other.label == subject.label {
+        return;
+    }
+    let masked = other.mask.as_ref().map(|mask| &mask.client).filter(|client| !client.is_empty());
+    let own = Alias { client: masked.unwrap_or(&other.client).clone(), label: other.label.clone() };
+    for alias in [own].into_iter().chain(other.aliases().iter().cloned()) {
+        add_alias(subject, alias);
+    }
+}
+
+fn add_alias(subject: &mut Subject, alias: Alias) {
+    let aliases = &mut subject.mask.get_or_insert_default().aliases;
+    if aliases.len() < ALIASES_MAX && !aliases.contains(&alias) {
+        aliases.push(alias);
+    }
 }
 
 /// The client's name as a keyed digest. Its issuer prefix (realm) stays readable. `None` if the

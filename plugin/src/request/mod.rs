@@ -216,6 +216,12 @@ fn decide(
 /// Whether the headers alone have a key, under the current rule or a previous one.
 fn has_key(rule: &Rule, headers: &Headers) -> Result<bool, Problem> {
     let request = find_key::Request { headers: &headers.0, body: &[], matches: &rule.matches };
+    match rule.one_at_a_time() {
+        // Patterns are slow, so a session in the path is read only once, with the body.
+        Some(Part::Path(_)) if is_guardable(headers) => return Ok(true),
+        Some(part) => return Ok(!request.lacks_session(part)),
+        None => {}
+    }
     let mut found =
         rule.keys().map(|source| Ok(!source.reads_body() && request.key(source)?.is_some()));
     let own = found.next().unwrap_or(Ok(false));
@@ -484,7 +490,7 @@ impl Plan {
     /// # Errors
     /// The error to send to the client if the request is rejected.
     pub fn complete(
-        mut self,
+        self,
         config: &Config,
         secrets: &[Secret],
         execution: ExecutionId,
@@ -514,7 +520,11 @@ impl Plan {
         let terms = rule.terms_for(&subject.client);
         let (digests, recipient, delivery) = self.with_parts(&body, |parts| {
             let recipient = Recipient::of(rule, &terms, parts, secrets);
-            (Digests::new(parts, &recipes, rule), recipient, Delivery::of(parts, self.scheme()))
+            let digests = match rule.one_at_a_time() {
+                Some(part) => Digests::of_session(parts, part, &subject, rule),
+                None => Digests::new(parts, &recipes, rule),
+            };
+            (digests, recipient, Delivery::of(parts, self.scheme()))
         });
         let has_payment = self.has_payment();
         let claim = Claim {
@@ -583,14 +593,15 @@ impl Plan {
 
     fn with_parts<T>(&self, body: &[u8], then: impl FnOnce(&Parts<'_>) -> T) -> T {
         // A method override makes this a different operation. A space is a safe separator, because no method has one.
-        let method = match self.methods().as_slice() {
-            [only] => Cow::Borrowed(*only),
-            several => Cow::Owned(several.join(" ")),
+        let method = if self.headers.iter().any(|(name, _)| overrides_method(name.as_bytes())) {
+            Cow::Owned(self.methods().join(" ").into_bytes())
+        } else {
+            Cow::Borrowed(self.first(":method"))
         };
         let target = self.first(":path");
         let mut halves = target.splitn(2, |byte| *byte == b'?');
         let parts = Parts {
-            method: method.as_bytes(),
+            method: &method,
             authority: self.first(":authority"),
             path: halves.next().unwrap_or_default(),
             query: halves.next().unwrap_or_default(),

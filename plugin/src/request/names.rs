@@ -2,18 +2,18 @@
 //!
 //! If a rule sets `orders`, the order is also looked up under the storage name that it has without that option.
 
-use latchkey_core::config::{ClientRule, Config, KeyScope, OncePer, Rule, Target, plain_host};
+use latchkey_core::config::{ClientRule, Config, KeyScope, OncePer, Rule, Target};
 use latchkey_core::fingerprint::{Recipe, Secret, query_without};
 use latchkey_core::http::problem::Problem;
+use latchkey_core::http::syntax::is_plain_host;
+use latchkey_core::key::identity::Identity;
 use latchkey_core::record::Subject;
 use latchkey_core::record::order::OrderDigest;
-use latchkey_core::request::find_key::{self, Found, Order};
+use latchkey_core::request::find_key::{self, Found, Order, Spelling};
 use latchkey_core::wire::PREVIOUS_MAX;
 
+use super::description::HOST_BYTES_MAX;
 use super::{Plan, description, key_invalid, key_missing, masks, order_missing};
-
-/// The longest name in DNS, with a port.
-const HOST_BYTES_MAX: usize = 260;
 
 /// The inputs for a record's name in the store, under the current rule or a previous version of it.
 struct Naming<'a, 'r> {
@@ -56,9 +56,10 @@ fn first_exclusions(recipes: &[Recipe]) -> &[String] {
 fn order_of<'r>(
     request: &find_key::Request<'_, impl AsRef<[u8]>>,
     rule: &'r Rule,
+    spelling: Spelling,
 ) -> Result<Option<(Order, &'r OncePer)>, Problem> {
     let Some(own) = &rule.once_per else { return Ok(None) };
-    let find = |once_per| request.order(once_per).map(|order| (order, once_per));
+    let find = |once_per| request.order_spelled(once_per, spelling).map(|order| (order, once_per));
     let mut earlier = rule.previous.iter().filter_map(|previous| previous.once_per.as_ref());
     let found =
         find(own).or_else(|error| earlier.find_map(|once_per| find(once_per).ok()).ok_or(error));
@@ -69,18 +70,46 @@ impl Plan {
     /// The distinct names under which the request's record may be stored, each with its fingerprint
     /// settings. Empty if the request has no key and needs none.
     pub(super) fn names<'r>(
-        &mut self,
+        &self,
+        config: &Config,
+        rule: &'r Rule,
+        body: &[u8],
+        secrets: &[Secret],
+    ) -> Result<Vec<(Subject, Vec<&'r Recipe>)>, Problem> {
+        let mut names = self.names_spelled(Spelling::Preferred, config, rule, body, secrets)?;
+        let request = find_key::Request { headers: &self.headers, body, matches: &rule.matches };
+        for spelling in request.other_spellings(rule) {
+            for (mut other, recipes) in
+                self.names_spelled(*spelling, config, rule, body, secrets).unwrap_or_default()
+            {
+                let Some((own, _)) = names.first_mut() else { break };
+                masks::add_aliases(own, &other);
+                masks::add_aliases(&mut other, own);
+                let identities =
+                    |subject: &Subject| (Identity::of(subject), Identity::of_key(subject));
+                if names.iter().all(|(known, _)| identities(known) != identities(&other)) {
+                    names.push((other, recipes));
+                }
+            }
+        }
+        names.truncate(PREVIOUS_MAX + 1);
+        Ok(names)
+    }
+
+    fn names_spelled<'r>(
+        &self,
+        spelling: Spelling,
         config: &Config,
         rule: &'r Rule,
         body: &[u8],
         secrets: &[Secret],
     ) -> Result<Vec<(Subject, Vec<&'r Recipe>)>, Problem> {
         let request = find_key::Request { headers: &self.headers, body, matches: &rule.matches };
-        let own = request.key(&rule.key);
+        let own = request.key_spelled(&rule.key, spelling);
         let old: Vec<_> = rule
             .previous
             .iter()
-            .map(|previous| request.key(&previous.key).ok().flatten())
+            .map(|previous| request.key_spelled(&previous.key, spelling).ok().flatten())
             .collect();
         // Accept the key where a previous rule had it, because clients do not switch at the moment that the rule
         // changes.
@@ -91,8 +120,8 @@ impl Plan {
             (Ok(None), None) if rule.once_per.is_none() => return Ok(Vec::new()),
             (Ok(None), None) => None,
         };
-        let client = std::mem::replace(&mut self.client, Ok(None))?;
-        let (order, once_per) = order_of(&request, rule)?.unzip();
+        let client = self.client.as_ref().map_err(Problem::clone)?;
+        let (order, once_per) = order_of(&request, rule, spelling)?.unzip();
 
         let present = Naming {
             key: key.cloned(),
@@ -108,7 +137,8 @@ impl Plan {
         for ((previous, old), client) in rule.previous.iter().zip(&old).zip(&self.previous_clients)
         {
             let old_rule = previous.once_per.as_ref().filter(|_| order.is_some());
-            let old_order = old_rule.and_then(|once_per| request.order(once_per).ok());
+            let old_order =
+                old_rule.and_then(|once_per| request.order_spelled(once_per, spelling).ok());
             namings.push(Naming {
                 key: old.as_ref().or(key).cloned(),
                 namespace: &previous.namespace,
@@ -141,15 +171,25 @@ impl Plan {
             }
         }
 
-        let label = match (
-            order.zip(once_per).filter(|_| rule.label.is_empty()),
-            secrets.first().filter(|_| rule.is_label_credential),
+        let labelling_order = order.as_ref().zip(once_per).filter(|_| rule.label.is_empty());
+        let label = |secret: Option<&Secret>| match (
+            labelling_order,
+            secret.filter(|_| rule.is_label_credential),
         ) {
             (Some((order, once_per)), Some(secret)) => order.masked_label(&once_per.parts, secret),
             (Some((order, _)), None) => order.label(),
-            (None, Some(secret)) => request.label_as(&rule.label, |value| secret.mask(value)),
+            (None, Some(secret)) => {
+                request.label_spelled(&rule.label, spelling, |value| secret.mask(value))
+            }
             (None, None) => request.label(&rule.label),
         };
+        let own_label = label(secrets.first());
+        let other_labels: Vec<_> = secrets
+            .iter()
+            .skip(1)
+            .filter(|_| rule.is_label_credential)
+            .map(|secret| label(Some(secret)))
+            .collect();
         let mut names = Vec::<(Subject, Vec<&Recipe>)>::new();
         for Naming { key, namespace, client, named_by, scope, query_exclude, orders, recipes } in
             namings.into_iter().chain(others)
@@ -157,7 +197,7 @@ impl Plan {
             let Some(client) = client else { continue };
             let other_parts = key.as_ref().map_or("", |key| &key.other_parts);
             let text = key.as_ref().map_or("", |key| key.key.as_str());
-            let subject = Subject {
+            let mut subject = Subject {
                 namespace: namespace.to_owned(),
                 rule: rule.name.clone(),
                 key: text.to_owned(),
@@ -167,7 +207,7 @@ impl Plan {
                 host: self.unusual_host(),
                 request: description::request(rule, &self.headers, other_parts),
                 request_id: description::request_id(rule, &self.headers),
-                label: label.clone(),
+                label: own_label.clone(),
                 client: client.to_owned(),
                 order: orders.own,
                 lower_case_order: orders.lower_case.map(Box::new),
@@ -175,19 +215,27 @@ impl Plan {
                 mask: masks::of_subject(rule, named_by, client, text, secrets),
                 outcomes: (!rule.statuses.json.is_empty())
                     .then(|| rule.statuses.json.as_str().into()),
+                own_hosts: rule
+                    .statuses
+                    .needs_hosts()
+                    .then(|| description::own_hosts(rule, &self.headers)),
+                session: key
+                    .as_ref()
+                    .filter(|_| rule.key.is_session)
+                    .and_then(|session| request.session_request(rule, session, secrets)),
             };
+            masks::add_other_secrets(&mut subject, named_by, &other_labels, secrets);
             match names.iter_mut().find(|(name, _)| *name == subject) {
                 Some((_, known)) => known.extend(recipes),
                 None => names.push((subject, recipes.iter().collect())),
             }
         }
-        names.truncate(PREVIOUS_MAX + 1);
         Ok(names)
     }
 
     fn unusual_host(&self) -> String {
         let host = Some(self.first(":authority"))
-            .filter(|host| host.len() <= HOST_BYTES_MAX && *host != plain_host(host));
+            .filter(|host| host.len() <= HOST_BYTES_MAX && !is_plain_host(host));
         String::from_utf8_lossy(host.unwrap_or_default()).into_owned()
     }
 

@@ -97,7 +97,7 @@ pub(crate) struct Watched {
 impl Plan {
     /// Collects what observe mode reports about the request, now that its `body` has arrived.
     pub(crate) fn observe(
-        mut self,
+        self,
         config: &Config,
         secrets: &[Secret],
         execution: ExecutionId,
@@ -115,14 +115,13 @@ impl Plan {
             .find_map(|(named_by, name)| Some(masks::shown_client(named_by, name?, secrets)));
         observation.client = shown.unwrap_or_default();
         observation.strangers = rule.terms_for(self.client()).strangers.map(Into::into);
-        let (client, relaxed) = (self.client.clone(), OnceCell::new());
-        let mut is_unkeyed = client.is_ok();
+        let relaxed = OnceCell::new();
+        let mut is_unkeyed = self.client.is_ok();
         let names = self.names(config, rule, body, secrets).unwrap_or_else(|problem| {
             problem.kind.outcome().clone_into(&mut observation.rejected);
             is_unkeyed &= problem.kind == Kind::KeyMissing;
             // The rule would have rejected this request, but observe mode lets it run. Under `once_per`,
             // record the request even if it has only an idempotency key or only an order id.
-            self.client = client;
             let relaxed = rule
                 .once_per
                 .as_ref()
@@ -150,11 +149,12 @@ impl Plan {
                 has_payment,
             });
         }
-        let Guarded { mut claim, recipient, delivery, has_payment, .. } =
+        let Guarded { mut claim, digests, recipient, delivery, has_payment, .. } =
             self.guarded(rule, names, secrets, execution, gateway, body.to_vec())?;
         // Add the digests that recognise a followed HTTP redirect to the claim now, because in observe mode the
         // server cannot ask for them later.
         super::add_deliveries(&mut claim, &delivery, recipient.as_ref(), secrets);
+        digests.add_cookies(&mut claim.subject, secrets);
         if let Some(key) = Identity::of_key(&claim.subject) {
             let fingerprint = claim.candidates.first()?.fingerprint.digest;
             (observation.name, observation.fingerprint) = (key.0.to_vec(), fingerprint.to_vec());

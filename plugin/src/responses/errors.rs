@@ -49,6 +49,7 @@ impl HttpResponse {
             Verdict::Asking { .. } => (asking(rule), Metric::Asking),
             Verdict::Mismatch => (mismatch(rule), Metric::Mismatches),
             Verdict::OrderCompleted { status } => (order_completed(status), Metric::OrderCompleted),
+            Verdict::MayHavePaid => (may_have_paid(), Metric::Conflicts),
             Verdict::Spent => (retry_later(0, rule), Metric::RetryLater),
         };
         (Self::problem(&problem, &rule.responses), metric)
@@ -259,6 +260,13 @@ fn order_completed(status: u16) -> Problem {
          up the order. A new key does not help."
     );
     Problem { order_status: Some(status), ..Problem::new(Kind::OrderCompleted, 409, detail) }
+}
+
+/// This error has no `Retry-After`, so that no client pays again by itself.
+fn may_have_paid() -> Problem {
+    let detail = "This request was not sent, because an earlier request of this session may have paid. Look at the \
+                  orders before you pay again.";
+    Problem::new(Kind::MayHavePaid, 409, detail)
 }
 
 fn held(rule: &Rule) -> Problem {

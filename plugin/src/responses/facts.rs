@@ -1,6 +1,7 @@
 //! The unencrypted metadata that is stored with an encrypted response, in both enforce mode and observe mode.
 
 use latchkey_core::fingerprint::Secret;
+use latchkey_core::record::session::CookieDigest;
 use latchkey_core::record::{FinalKind, Redirect, Sealed, Terms};
 use latchkey_core::request::recipient::Recipient;
 use latchkey_core::transition::stored_error::is_error_or_redirect;
@@ -13,6 +14,10 @@ pub(crate) struct ResponseFacts {
     pub(crate) redirect: Option<Box<Redirect>>,
     /// Whether something, such as a redirect or a retry by Envoy, suggests an effect that the response may hide.
     pub(crate) has_sign_of_work: bool,
+    /// See [`Sealed::missing_condition`].
+    pub(crate) missing_condition: Option<Box<str>>,
+    /// In a session: the cookies that the response sets or deletes.
+    pub(crate) set_cookies: Vec<CookieDigest>,
 }
 
 impl ResponseFacts {
@@ -35,6 +40,7 @@ impl ResponseFacts {
             kind: self.kind,
             only_for: refused.and_then(|recipient| recipient.signed_body(secret)).map(Box::new),
             redirect: self.redirect.clone(),
+            missing_condition: self.missing_condition.clone(),
             shows_no_work: is_error_or_redirect(sealed.status) && !self.has_sign_of_work,
             ..sealed
         }

@@ -162,6 +162,11 @@ fn pairs(bytes: &[u8]) -> Option<Vec<(Vec<u8>, Vec<u8>)>> {
     Some(pairs)
 }
 
+/// `Duration::as_micros` needs 128 bits, which are slow in WebAssembly. Envoy's clocks have only 64 bits of ns.
+fn micros(time: Duration) -> u64 {
+    time.as_secs().wrapping_mul(1_000_000).wrapping_add(time.subsec_micros().into())
+}
+
 /// Encodes a header map in the format of the Proxy-Wasm ABI.
 fn serialized(pairs: &[(String, Vec<u8>)]) -> Vec<u8> {
     let number = |count: usize| u32::try_from(count).unwrap_or(u32::MAX).to_le_bytes();
@@ -193,6 +198,10 @@ impl Envoy {
 // SAFETY of all below: the host reads during the call. Pointers come from live slices with their
 // lengths, or to live variables that the host writes.
 impl Host for Envoy {
+    fn can_hold(&self) -> bool {
+        super::hold::HOLDS.get().is_some()
+    }
+
     fn warn(&self, message: &str) {
         // SAFETY: the host only reads live slices, during the call.
         unsafe { proxy_log(LogLevel::Warn as u32, message.as_ptr(), message.len()) };
@@ -434,11 +443,11 @@ impl Host for Envoy {
     }
 
     fn now_us(&self) -> u64 {
-        u64::try_from(self.started.elapsed().as_micros()).unwrap_or(u64::MAX)
+        micros(self.started.elapsed())
     }
 
     fn unix_us(&self) -> u64 {
-        UNIX_EPOCH.elapsed().map_or(0, |since| u64::try_from(since.as_micros()).unwrap_or(u64::MAX))
+        UNIX_EPOCH.elapsed().map_or(0, micros)
     }
 
     fn shared_data(&self, name: &str) -> (Vec<u8>, u32) {

@@ -3,6 +3,7 @@
 //! Only the root context sends calls. Envoy gives a response to the context that sent the call, and
 //! drops it if that context is gone, as a stream is when its client hangs up.
 
+mod hold;
 mod host;
 
 use std::rc::Rc;
@@ -94,6 +95,10 @@ fn action(turn: Turn) -> Action {
     match turn {
         Turn::Continue => Action::Continue,
         Turn::Pause => Action::Pause,
+        Turn::Hold => {
+            hold::HOLDS.set(Some(true));
+            Action::Pause
+        }
     }
 }
 

@@ -108,6 +108,11 @@ impl Question<'_> {
             {
                 news.duplicates.push(Duplicate::new(operation.identity, record, finding));
             }
+            if let Some(record) = &step.record {
+                for repeat in transition::session::repeats(&operation.event, record) {
+                    news.duplicates.push(Duplicate::in_session(operation.identity, record, repeat));
+                }
+            }
             standings.push(transition::standing_after(&operation.event, &step));
             record = step.record;
             has_changed |= step.changed;

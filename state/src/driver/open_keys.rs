@@ -156,8 +156,8 @@ impl OpenRecords<'_> {
         let mut page = Vec::new();
         for found in pointers.into_iter().filter_map(|pointer| pointer.target) {
             let identity = Identity(found.name.0);
-            let has_expired = found.record.has_expired(moment.now, moment.is_clock_in_doubt);
-            if !has_expired && !self.listed_waiting.contains(&identity) {
+            let is_shown = found.record.is_shown(moment.now, moment.is_clock_in_doubt);
+            if is_shown && !self.listed_waiting.contains(&identity) {
                 page.push((identity, found.record));
             }
         }

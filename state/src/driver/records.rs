@@ -18,7 +18,7 @@ impl Driver {
             self.side_data.ask(Collection::Records, Write::read(name, None)).await?;
         let Swapped::Changed(Some(value)) = result else { return Ok(None) };
         let record = records::read(&name, &value)?.record();
-        Ok(record.filter(|record| !record.has_expired(moment.now, moment.is_clock_in_doubt)))
+        Ok(record.filter(|record| record.is_shown(moment.now, moment.is_clock_in_doubt)))
     }
 
     /// A page of records without a final outcome: up to `limit` after the cursor `after`, sorted by identity, and
@@ -41,7 +41,7 @@ impl Driver {
         for (name, value) in listed {
             if let Some(record) = records::read_record(&name, &value)
                 && record.unresolved()
-                && !record.has_expired(moment.now, moment.is_clock_in_doubt)
+                && record.is_shown(moment.now, moment.is_clock_in_doubt)
             {
                 open.push((Identity(name.0), record));
             }

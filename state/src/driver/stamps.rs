@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use latchkey_core::data_loss::{Cause, Loss, SeenStamp, Stamp};
+use latchkey_core::data_loss::{Cause, Evictions, Loss, SeenStamp, Stamp};
 use latchkey_core::time::StoreTime;
 use parking_lot::{Mutex, MutexGuard};
 
@@ -64,6 +64,9 @@ struct Comparison<'a> {
     /// The store id and write time that this server saw last. `None` at the server's start.
     last_seen: Option<SeenStamp>,
     reports: &'a [GatewayReport],
+    evictions: &'a Evictions,
+    /// The counts that this server has compared with this part's stamp before.
+    last_evictions: Option<&'a Evictions>,
     /// When this server wrote a record that this part of the store has since lost.
     lost_write_at: Option<StoreTime>,
 }
@@ -78,6 +81,8 @@ struct Known {
     last: BTreeMap<usize, Stamp>,
     /// For each part of the store: when this server last saw its write time advance, by the server's own clock.
     advanced_at: BTreeMap<usize, StoreTime>,
+    /// For each part of the store: the counts of evictions that were last compared with its stamp.
+    evictions: BTreeMap<usize, Evictions>,
     /// Whether the last background check for data loss could read or write no part of the store.
     is_failing: bool,
     /// The store ids and write times that gateways have seen, queued for the next data loss check.
@@ -206,7 +211,10 @@ impl Driver {
         // Copy the write times that gateways have seen before reading the store: a time seen after that read
         // proves no data loss.
         let reports = self.stamps.known().reports.clone();
-        let comparisons = self.comparisons(parts, inspection, &reports);
+        let last_evictions = self.stamps.known().evictions.clone();
+        let evictions = self.store.evictions().await;
+        let comparisons =
+            self.comparisons(parts, inspection, &reports, &evictions, &last_evictions);
         let names: Vec<_> = parts.iter().copied().map(Name::first_in).collect();
         let writes_max = match inspection {
             Inspection::Regular => UNSTAMPED_MAX,
@@ -235,6 +243,7 @@ impl Driver {
             let stamp = compared.flatten();
             if let Ok(stamp) = &stamp {
                 self.remember_stamp(parts[at], stamp, &reports);
+                self.stamps.known().evictions.insert(parts[at], evictions.clone());
             }
             stamps.push(stamp);
         }
@@ -246,6 +255,8 @@ impl Driver {
         parts: &[usize],
         inspection: Inspection,
         reports: &'a [GatewayReport],
+        evictions: &'a Evictions,
+        last_evictions: &'a BTreeMap<usize, Evictions>,
     ) -> Vec<Comparison<'a>> {
         let known = self.stamps.known();
         let mut comparisons = Vec::new();
@@ -256,6 +267,8 @@ impl Driver {
                 // Gateways only see the store id and last write time of the first shard, so their reports apply only to
                 // it.
                 reports: if *part == 0 { reports } else { &[] },
+                evictions,
+                last_evictions: last_evictions.get(part),
                 lost_write_at: None,
             });
         }
@@ -331,6 +344,7 @@ impl Comparison<'_> {
         for loss in seen_by_gateways {
             stamp.record_unwitnessed(loss, now);
         }
+        stamp.compare_evictions(self.evictions, self.last_evictions, now);
     }
 }
 

@@ -55,6 +55,7 @@ impl Driver {
         let next = listed.last().filter(|_| listed.len() == limit).map(|(name, _)| *name);
         let mut records = listed.into_iter().filter_map(Found::read).collect();
         let dropped = self.drop_expired_records(&mut records).await?;
+        self.unlist_past_sessions(&mut records).await?;
         // Move keys that wait for a retry out of the list of open records only if that list is long: a short
         // list is cheap to read, and older servers miss the moved keys.
         let unlisted = if next.is_some() { self.unlist_waiting(&records).await? } else { 0 };

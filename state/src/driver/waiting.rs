@@ -81,6 +81,22 @@ impl Driver {
         Ok(unlisted)
     }
 
+    /// Takes the sessions that have ended out of `records`, and off the list. Nobody looks for them, so they need no pointer.
+    pub(super) async fn unlist_past_sessions(
+        &self,
+        records: &mut Vec<Found>,
+    ) -> Result<(), StoreError> {
+        let now = self.moment().now;
+        let past = records.extract_if(.., |found| found.record.is_past_session(now));
+        let writes: Vec<_> = past.map(|found| self.unlisting(&found)).collect();
+        if !writes.is_empty() {
+            for answer in self.store.swap(Collection::Records, writes).await {
+                answer?;
+            }
+        }
+        Ok(())
+    }
+
     /// The write that takes a record off the list of unfinished keys. The record is not re-encoded, so that fields
     /// written by newer versions survive.
     fn unlisting(&self, found: &Found) -> Write {

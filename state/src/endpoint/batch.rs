@@ -6,10 +6,12 @@ use latchkey_core::operation::{Event, FilterEvent, Operation, Reply, Verdict};
 use latchkey_core::questions::AskedRules;
 use latchkey_core::record::Subject;
 use latchkey_core::wire::state_v1::{
-    Alone, BatchReply, Failed, Gateway, Operation as OperationMessage, Result as ResultMessage,
-    Unreadable, result,
+    Alone, BatchReply, Failed, FailureCode, Gateway, Operation as OperationMessage,
+    Result as ResultMessage, Unreadable, result,
 };
-use latchkey_core::wire::{Message, WireError, decode_operation, encode_reply, with_key_standing};
+use latchkey_core::wire::{
+    Message, TEXT_BYTES_MAX, WireError, decode_operation, encode_reply, with_key_standing,
+};
 
 use super::tokens::Access;
 use super::{CallError, Meters, OPERATIONS_MAX, OperationKind, REPLY_BYTES_MAX, ResultKind};
@@ -63,16 +65,27 @@ impl Batch {
         Ok((Self { operations, waiting }, envelope.gateway))
     }
 
-    /// Checks that all keys are in the caller's namespaces.
-    pub(super) fn check(&self, access: &Access) -> Result<(), CallError> {
+    /// Checks that the `gateway` and all keys are in the caller's namespaces. So a gateway with another namespace's
+    /// token fails at its first heartbeat, and not at its first payment.
+    pub(super) fn check(
+        &self,
+        gateway: Option<&Gateway>,
+        access: &Access,
+    ) -> Result<(), CallError> {
         if !access.is_limited() {
             return Ok(());
         }
-        let mut namespaces = self.operations.iter().flatten().filter_map(subjects).flatten();
-        let Some(other) = namespaces.find(|it| !access.allows(&it.namespace)) else {
+        // The first release's filters do not name their namespace.
+        let own = gateway
+            .map(|gateway| &gateway.namespace)
+            .filter(|name| (1..=TEXT_BYTES_MAX).contains(&name.len()));
+        let subjects = self.operations.iter().flatten().filter_map(subjects).flatten();
+        let Some(other) =
+            subjects.map(|subject| &subject.namespace).chain(own).find(|name| !access.allows(name))
+        else {
             return Ok(());
         };
-        let error = CallError::Namespace(other.namespace.clone());
+        let error = CallError::Namespace(other.clone());
         access.log_once(&error.detail());
         Err(error)
     }
@@ -163,9 +176,7 @@ impl Pending {
                         (result_kind, with_key_standing(message, standings.next().flatten())),
                     )
                 }
-                Err(error) => {
-                    (OperationKind::Invalid, None, failed(format!("not an operation: {error}")))
-                }
+                Err(error) => (OperationKind::Invalid, None, invalid(&error)),
             };
             // Reserve enough bytes to answer each remaining operation with `Alone` ("resend it in its own batch").
             let kept = (count - at) * FRAME_BYTES;
@@ -199,6 +210,14 @@ fn encode_result(result: Option<Result<Reply, StoreError>>) -> (ResultKind, Resu
         Some(Err(error)) => failed(error.reason().to_owned()),
         None => failed("the store gave no result".to_owned()),
     }
+}
+
+fn invalid(error: &WireError) -> (ResultKind, ResultMessage) {
+    let WireError::OldServer(_) = error else {
+        return failed(format!("not an operation: {error}"));
+    };
+    let failed = Failed { why: error.to_string(), code: FailureCode::ServerTooOld.into() };
+    (ResultKind::Failed, message_of(result::Kind::Failed(failed)))
 }
 
 fn failed(why: String) -> (ResultKind, ResultMessage) {

@@ -197,6 +197,7 @@ impl ResultKind {
                 Verdict::Asking { .. } => Self::Asking,
                 Verdict::Completed(_)
                 | Verdict::Observed { .. }
+                | Verdict::MayHavePaid
                 | Verdict::OrderCompleted { .. } => Self::Completed,
                 Verdict::RetryLater { .. } => Self::RetryLater,
                 Verdict::Exhausted { .. } => Self::Exhausted,

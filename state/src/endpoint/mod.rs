@@ -385,14 +385,12 @@ impl Endpoint {
     async fn apply(&self, body: Bytes, access: Option<&Access>) -> Result<Vec<u8>, CallError> {
         let (batch, gateway) = Batch::decode(body)?;
         if let Some(access) = access {
-            batch.check(access)?;
+            batch.check(gateway.as_ref(), access)?;
         }
         let unguarded = gateway.as_ref().map_or((0, 0), |it| (it.unkeyed, it.state_failures));
         let reports_results = gateway.as_ref().is_some_and(|gateway| gateway.reports_results);
         let namespace = gateway.as_ref().map(|it| it.namespace.clone());
-        let namespace = namespace.filter(|it| {
-            it.len() <= TEXT_BYTES_MAX && access.is_none_or(|access| access.allows(it))
-        });
+        let namespace = namespace.filter(|it| it.len() <= TEXT_BYTES_MAX);
         let sighting =
             gateway.as_ref().and_then(|gateway| self.exchange_seen_stamp(gateway, access));
         if let Some(gateway) = gateway {

@@ -14,6 +14,7 @@ use latchkey_core::key::identity::Identity;
 use latchkey_core::record::Record;
 use latchkey_core::time::DAY_US;
 use latchkey_core::transition::duplicates::{Cause, Finding};
+use latchkey_core::transition::session::Repeat;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
@@ -75,7 +76,10 @@ pub struct Duplicate {
     pub upstream_key: String,
     /// The id of the key's latest execution in the gateway's log.
     pub request_id: String,
-    /// When the key was first used, in µs.
+    /// In a session: the id of the request whose end nobody saw.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub earlier_request_id: Option<String>,
+    /// When the key was first used, or when the session's earlier request began, in µs.
     pub created_at_us: u64,
     /// When the second attempt began, or when the upstream's late response arrived, in µs.
     pub at_us: u64,
@@ -120,6 +124,7 @@ impl Duplicate {
             label: subject.label.clone(),
             upstream_key: record.loggable_upstream_key().to_owned(),
             request_id: subject.request_id.clone(),
+            earlier_request_id: None,
             created_at_us: record.created_at.0,
             at_us: finding.at.0,
             fence: finding.fence.0,
@@ -127,6 +132,18 @@ impl Duplicate {
             is_observed: record.is_observed(),
             check: None,
             daily_limit: finding.daily_limit(record),
+        }
+    }
+
+    /// A success in the session with this `record` has followed a request whose end nobody saw.
+    pub(crate) fn in_session(identity: Identity, record: &Record, repeat: Repeat<'_>) -> Self {
+        Self {
+            rule: repeat.subject.rule.clone(),
+            upstream_key: String::new(),
+            request_id: repeat.subject.request_id.clone(),
+            earlier_request_id: Some(repeat.earlier_request_id.to_owned()),
+            created_at_us: repeat.earlier_at.0,
+            ..Self::new(identity, record, repeat.finding)
         }
     }
 

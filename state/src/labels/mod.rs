@@ -46,6 +46,8 @@ const CREATED_BYTES_MAX: usize = 1024;
 #[derive(Clone, Debug)]
 pub(crate) struct LabelNote {
     history: Name,
+    /// The label's histories under the gateways' other secrets.
+    aliases: BTreeSet<Name>,
     key: LabelledKey,
     label_repeats: bool,
 }
@@ -55,7 +57,15 @@ impl LabelNote {
     pub(crate) fn of(identity: Name, record: &Record) -> Option<Self> {
         let history = Name(label::history_name(&record.subject)?);
         let key = LabelledKey::of(Identity(identity.0), record);
-        Some(Self { history, key, label_repeats: record.terms.label_repeats })
+        let aliases = label::alias_histories(&record.subject)
+            .map(|(alias, _)| Name(alias))
+            .filter(|alias| *alias != history)
+            .collect();
+        Some(Self { history, aliases, key, label_repeats: record.terms.label_repeats })
+    }
+
+    fn histories(&self) -> impl Iterator<Item = &Name> {
+        [&self.history].into_iter().chain(&self.aliases)
     }
 
     /// The key, if its request has succeeded and its label, such as an order number, is unique to one order.
@@ -65,9 +75,9 @@ impl LabelNote {
     }
 
     /// A new key history for the order label, with only this key. The store creates it together with the record's write
-    /// at index `write`.
+    /// at index `write`. `None` if the key belongs in several histories.
     pub(crate) fn to_addition(&self, write: usize) -> Option<Addition> {
-        let (value, end) = new_history(&self.key)?;
+        let (value, end) = new_history(&self.key).filter(|_| self.aliases.is_empty())?;
         Some(Addition { write, collection: Collection::Labels, name: self.history, value, end })
     }
 }
@@ -138,23 +148,34 @@ impl Labels {
         subjects: &[&Subject],
         seen: &SeenHistories,
     ) -> Vec<Result<OrderHistory, StoreError>> {
-        let shared_names: Vec<_> =
-            subjects.iter().map(|subject| label::history_name(subject).map(Name)).collect();
+        let (mut shared_names, mut clients) = (Vec::new(), Vec::new());
+        for (place, subject) in subjects.iter().enumerate() {
+            let own = label::history_name(subject).map(|name| (name, &subject.client));
+            for (name, client) in own.into_iter().chain(label::alias_histories(subject)) {
+                shared_names.push(Some(Name(name)));
+                clients.push((place, client));
+            }
+        }
         let shared = self.read(&shared_names, seen).await;
         let mut own_names = Vec::with_capacity(subjects.len());
-        for ((subject, name), history) in subjects.iter().zip(shared_names).zip(&shared) {
+        for (((_, client), name), history) in clients.iter().zip(shared_names).zip(&shared) {
             let is_full =
                 history.as_ref().is_ok_and(|history| history.overflows_until_us.is_some());
-            own_names
-                .push(name.filter(|_| is_full).map(|name| client_history(name, &subject.client)));
+            own_names.push(name.filter(|_| is_full).map(|name| client_history(name, client)));
         }
         let own = self.read(&own_names, seen).await;
         let now = self.side_data.moment().now;
-        shared
-            .into_iter()
-            .zip(own)
-            .map(|(shared, own)| Ok(OrderHistory::new(shared?, &own?, now)))
-            .collect()
+        let mut merged = vec![Ok(OrderHistory::default()); subjects.len()];
+        for (((place, _), shared), own) in clients.into_iter().zip(shared).zip(own) {
+            match (&mut merged[place], shared, own) {
+                (Ok(history), Ok(shared), Ok(own)) => {
+                    history.merge(OrderHistory::new(shared, &own, now), subjects[place])
+                }
+                (history, Err(error), _) | (history, _, Err(error)) => *history = Err(error),
+                (Err(_), Ok(_), Ok(_)) => {}
+            }
+        }
+        merged
     }
 
     /// Reads the order labels' key histories with the `wanted` names, in their order. `None` gives an empty history.
@@ -286,20 +307,22 @@ impl Labels {
     ) -> Vec<Result<(), StoreError>> {
         let mut left = NotesByHistory::new();
         for note in notes {
-            left.entry(note.history).or_default().push(note);
+            for history in note.histories() {
+                left.entry(*history).or_default().push(note);
+            }
         }
         let mut results = Results::new();
         if expect == Expect::NewLabel {
             self.create_histories(&mut left, &mut known, &mut results).await;
         }
         self.extend_histories(&left, known, &mut results).await;
-        let result = |note: &LabelNote| match results.get(&note.history) {
+        let result = |history: &Name| match results.get(history) {
             // Skip the update if the order label's history is unreadable: operators are warned about all its keys.
             Some(Ok(()) | Err(StoreError::Unreadable(_))) => Ok(()),
             Some(Err(error)) => Err(error.clone()),
             None => Err(busy()),
         };
-        notes.iter().map(result).collect()
+        notes.iter().map(|note| note.histories().try_for_each(result)).collect()
     }
 
     /// Tries to create each order label's key history. If a history exists already, its updates stay in `left`, and
@@ -360,12 +383,12 @@ impl Labels {
             if let Ok(Some(history)) = &answer {
                 self.look_for_second_success(history, &left[&name]);
                 for note in &left[&name] {
-                    let mut keys = history.for_client(&note.key);
-                    if !keys.is_empty() {
-                        let client =
-                            for_clients.entry(client_history(name, &note.key.client)).or_default();
-                        client.notes.push(note);
-                        client.keys.append(&mut keys);
+                    let keys = history.for_client(&note.key);
+                    let clients = [&note.key.client].into_iter().chain(&note.key.client_aliases);
+                    for client in clients.filter(|_| !keys.is_empty()) {
+                        let own = for_clients.entry(client_history(name, client)).or_default();
+                        own.notes.push(note);
+                        own.keys.extend_from_slice(&keys);
                     }
                 }
             }

@@ -69,9 +69,7 @@ impl Orders {
         let mut keys = Vec::new();
         for ((identity, note), record) in notes.into_iter().zip(self.records(&identities).await?) {
             // The record is more recent than the label's history, unless the key has since been used for another order.
-            let record = record.filter(|record| {
-                record.subject.label.to_lowercase() == subject.label.to_lowercase()
-            });
+            let record = record.filter(|record| record.subject.has_label_of(subject));
             let key = match &record {
                 Some(record) => OrderKey {
                     note: LabelledKey::of(identity, record),

@@ -294,6 +294,7 @@ fn refused(verdict: &Verdict) -> Option<Statistic> {
         Verdict::InProgress { .. } => Statistic::Conflicts,
         Verdict::Asking { .. } => Statistic::Asking,
         Verdict::Completed(_) | Verdict::Observed { .. } => Statistic::Replays,
+        Verdict::MayHavePaid => Statistic::Conflicts,
         Verdict::OrderCompleted { .. } => Statistic::OrderCompleted,
         Verdict::RetryLater { .. } | Verdict::RuleChanged => Statistic::RetryLater,
         Verdict::Exhausted { .. } => Statistic::Exhausted,

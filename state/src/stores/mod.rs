@@ -29,6 +29,7 @@ pub mod url;
 use std::fmt::Debug;
 
 use async_trait::async_trait;
+use latchkey_core::data_loss::Evictions;
 use latchkey_core::network::{LARGE_BYTES, WRITE_LIVES_US};
 use latchkey_core::record::counter::Counts;
 use latchkey_core::time::{MINUTE_US, StoreTime};
@@ -132,6 +133,11 @@ pub trait Store: Debug + Send + Sync + 'static {
     /// The risks that the store's latest checks have found, the worst first.
     fn risks(&self) -> Vec<StoreRisk> {
         Vec::new()
+    }
+
+    /// How many keys the store's nodes have evicted. This asks them only while they are known to evict.
+    async fn evictions(&self) -> Evictions {
+        Evictions::new()
     }
 
     /// How many parts of the store can lose data independently: 1, or one for each shard.

@@ -12,7 +12,7 @@ const SERVERS_MAX: usize = 256;
 pub enum StoreRisk {
     /// Redis has this `maxmemory-policy`, and so deletes keys when its memory is full.
     Evicts(String),
-    /// Redis has evicted keys, and had an evicting or unknown `maxmemory-policy` while this server ran.
+    /// Deprecated. No store reports it, because an eviction is a loss of data.
     HasEvicted,
     /// Redis does not show its `maxmemory-policy`, and its URL does not state it.
     UnknownPolicy,
@@ -41,10 +41,6 @@ impl Risks {
         } else if all.len() < SERVERS_MAX || all.contains_key(source) {
             all.insert(source.to_owned(), risks);
         }
-    }
-
-    pub(crate) fn of(&self, source: &str) -> Vec<StoreRisk> {
-        self.0.lock().get(source).cloned().unwrap_or_default()
     }
 
     /// Drops the risks of data loss or outage whose source is gone, such as a Redis server after a failover.

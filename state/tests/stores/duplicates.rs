@@ -15,6 +15,7 @@ async fn start_server(fixture: &impl Fixture) -> Driver {
 
 fn entry(at_us: u64, cause: Cause) -> Duplicate {
     Duplicate {
+        earlier_request_id: None,
         is_observed: false,
         identity: format!("{at_us:064x}"),
         namespace: "prod".to_owned(),

@@ -1,10 +1,13 @@
 //! Observing and enforcing, without faults. So a test can say what each request must get.
 //!
 //! `forecasts` plays one history in both modes. `lives` switches between them, and has operators and restores.
-//! `sessions` has tabs under `one_at_a_time`.
+//! `sessions` has tabs under `one_at_a_time`, and `repeats` a shop that charges each of them. `conditions` has
+//! bodies and responses that are hard to read.
 
+mod conditions;
 mod forecasts;
 mod lives;
+mod repeats;
 mod sessions;
 
 use std::collections::BTreeMap;
@@ -17,7 +20,7 @@ use latchkey_core::wire::state_v1::Observations;
 use latchkey_core::wire::{BATCH_PATH, Message as _, OBSERVATIONS_PATH};
 use latchkey_fuzz::envoy::Setup;
 use latchkey_fuzz::envoy::gateway::Gateway;
-use latchkey_fuzz::envoy::stream::{ClientResponse, Model, header, pair};
+use latchkey_fuzz::envoy::stream::{ClientResponse, Model, Pairs, header, pair};
 use latchkey_fuzz::envoy::upstream::Upstream;
 use latchkey_state::StoreClock;
 use latchkey_state::stores::memory::MemoryStore;
@@ -69,8 +72,8 @@ struct Shop {
     reports: Vec<(u64, Observations)>,
 }
 
-/// `reset`, or a status with a word, a result in the body, a location, or seconds to wait: `503 retryable`,
-/// `200 Refused`, `307 /payments/` or `429 2`.
+/// `reset`, or a status with a word, a result in the body, a location, an emptied cookie, or seconds to wait:
+/// `503 retryable`, `200 Refused`, `307 /payments/`, `201 cart=` or `429 2`.
 fn upstream(answer: &'static str) -> Upstream {
     let (status, more) = answer.split_once(' ').unwrap_or((answer, ""));
     let Ok(status) = status.parse() else { return Upstream::terminated() };
@@ -78,6 +81,7 @@ fn upstream(answer: &'static str) -> Upstream {
     match more.as_bytes() {
         [] => response,
         [b'/', ..] => response.with("location", more.as_bytes()),
+        [.., b'='] => response.with("set-cookie", more.as_bytes()),
         [b'A'..=b'Z', ..] => {
             Upstream::answer(status, json!({"result": more}).to_string().as_bytes())
         }
@@ -101,6 +105,11 @@ impl Sent {
 
 impl Shop {
     async fn open(plan: Plan) -> Self {
+        Self::open_with(plan, &json!({})).await
+    }
+
+    /// The plan's rule gets these further `fields`.
+    async fn open_with(plan: Plan, fields: &Value) -> Self {
         let clock = StoreClock::manual(StoreTime(EPOCH_US));
         let store = Arc::new(MemoryStore::new(clock.clone()));
         let server =
@@ -108,6 +117,10 @@ impl Shop {
         let gateway = |number| {
             let mut setup: Setup = Plan { streams: false, ..plan }.gateway_setup();
             setup.json["mode"] = json!(if number < OBSERVING { "enforce" } else { "observe" });
+            setup.json["rules"][0]
+                .as_object_mut()
+                .unwrap()
+                .extend(fields.as_object().unwrap().clone());
             let gateway = Gateway::new(number as u64, setup);
             // One gateway of each mode has the right time.
             gateway.envoy.now_us.set(EPOCH_US + number as u64 % 2 * 3_600 * SECOND);
@@ -129,22 +142,34 @@ impl Shop {
     }
 
     async fn send(&mut self, gateway: usize, payment: Payment) {
+        let mut headers = vec![pair("content-type", b"application/json")];
+        if self.has_sessions {
+            let cookies =
+                format!("sessionid=the-secret-of-{}; visits={}", payment.order, self.sent.len());
+            headers.push(pair("cookie", cookies.as_bytes()));
+        }
+        let body = json!({"order": payment.order, "card": payment.card}).to_string();
+        self.send_as(gateway, payment, headers, &[body.as_bytes()]).await;
+    }
+
+    async fn send_as(
+        &mut self,
+        gateway: usize,
+        payment: Payment,
+        headers: Pairs,
+        pieces: &[&[u8]],
+    ) {
         let (number, is_observed) = (self.sent.len(), gateway >= OBSERVING);
         let mut request =
             Model { is_guarded: !is_observed, ..Model::post(payment.path, payment.key.as_deref()) };
         request.request.retain(|(name, _)| name != b"idempotency-fence");
         request.request.push(pair("x-request-id", number.to_string().as_bytes()));
         request.request.push(pair("x-client", payment.order.as_bytes()));
-        request.request.push(pair("content-type", b"application/json"));
-        if self.has_sessions {
-            request.request.push(pair(
-                "cookie",
-                format!("sessionid={}; visits={number}", payment.order).as_bytes(),
-            ));
-        }
-        let body = json!({"order": payment.order, "card": payment.card}).to_string();
+        request.request.extend(headers);
         let stream = self.gateways[gateway].open(request, false);
-        self.gateways[gateway].request_piece(stream, body.as_bytes(), true);
+        for (at, piece) in pieces.iter().enumerate() {
+            self.gateways[gateway].request_piece(stream, piece, at + 1 == pieces.len());
+        }
         let key = payment.key.clone().unwrap_or_default();
         self.sent.push(Sent {
             payment,

@@ -18,7 +18,7 @@ async fn open(random: &mut Rng, manner: Manner) -> Shop {
     Shop::open(Plan { sessions: true, manner, listen_ms: None, ..Plan::draw(random) }).await
 }
 
-fn tab(session: usize, card: usize, answer: &'static str, duration_us: u64) -> Payment {
+pub(super) fn tab(session: usize, card: usize, answer: &'static str, duration_us: u64) -> Payment {
     Payment {
         order: format!("cart-{session}"),
         key: Some("own".to_owned()),
@@ -158,10 +158,10 @@ async fn a_session_whose_end_nobody_saw_frees_itself_after_five_minutes() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn observing_reports_tabs_that_overlap_and_not_the_next_purchase() {
+async fn observing_calls_only_a_double_click_preventable() {
     let mut random = Rng::with_seed(0);
     let mut shop = open(&mut random, Manner::Direct).await;
-    // A double click, a second tab, and a second purchase.
+    // A double click, a second tab, and a second purchase. Under enforcement, the second tab would run too.
     for (session, (card, pause_s)) in [(1, 1), (2, 1), (1, 4)].into_iter().enumerate() {
         for (card, seconds) in [(1, pause_s), (card, 4)] {
             shop.send(OBSERVING, tab(session, card, "302 /receipt", 2 * SECOND)).await;
@@ -174,7 +174,7 @@ async fn observing_reports_tabs_that_overlap_and_not_the_next_purchase() {
     let day = shop.api("/observations", None).await["day"].take();
     assert_eq!(
         (&day["requests"], &day["prevented"], &day["allowed"]),
-        (&json!(6), &json!(2), &json!(0)),
+        (&json!(6), &json!(1), &json!(0)),
         "{day}"
     );
     shop.send(0, tab(2, 1, "201", MS)).await;

@@ -18,6 +18,7 @@ fn rules() -> Value {
             &json!({"request_body_max_bytes": 100, "store": {"no_store": "tombstone"}}),
         ),
         rule("orders", &json!({"once_per": "body:order"})),
+        json!({"paths": ["/checkout"], "one_at_a_time": "body:order", "cooldown_s": 60, "client": {"header": "x-client"}, "execute": {"direct": true}}),
         rule("once", &json!({"on_ambiguous": "reexecute", "retry": {"attempts_max": 1}})),
         rule("frugal", &json!({"retry": {"budget": no_budget}})),
         rule(
@@ -65,6 +66,7 @@ async fn provoke_errors_of_requests(site: &mut Site, gateway: usize) {
         twice("/payments", "no-store"),
         twice("/payments", "wait"),
         twice("/once", "500"),
+        twice("/checkout", "500").map(|request| request.with("cookie", "sessionid=1")),
         twice("/frugal", "429"),
     ];
     for request in requests.into_iter().chain(retried.into_iter().flatten()) {

@@ -283,7 +283,7 @@ impl Gatherer<'_> {
         self.others.keys.push(OtherKey {
             shares,
             is_same_namespace: other.subject.namespace == own.namespace,
-            is_same_client: other.subject.client == own.client,
+            is_same_client: other.subject.has_client_of(own),
             is_same_rule: other.subject.rule == own.rule,
             is_order: other.subject.order.is_some(),
             is_other_step: are_two_steps(&own.request, &other.subject.request),
@@ -327,7 +327,7 @@ impl Gatherer<'_> {
         let other = OtherKey {
             shares: NamedBy::Label,
             is_same_namespace: true,
-            is_same_client: success.has_client(&own.client),
+            is_same_client: own.clients().any(|client| success.has_client(client)),
             is_same_rule: success.has_rule(&own.rule),
             // The index does not say. The label's history has every key that could matter to an order.
             is_order: true,
@@ -346,6 +346,6 @@ impl Gatherer<'_> {
     }
 
     fn has_same_label(&self, other: &OtherRecord) -> bool {
-        other.subject.label.to_lowercase() == self.record.subject.label.to_lowercase()
+        other.subject.has_label_of(&self.record.subject)
     }
 }

@@ -161,7 +161,7 @@ pub(crate) async fn prepare_with(
         What::Resolve { outcome, grounds, .. } => {
             let is_answer = matches!(grounds, Grounds::Answer);
             let kind = subject.kind_of_supplied(outcome).ok_or_else(|| ApiError::unprocessable(format!(
-                "The rule's `outcomes` give this response the opposite meaning of its status {}. Nothing was \
+                "By the rule's `outcomes`, this response does not mean what its status {} says. Nothing was \
                  changed. Add the header `idempotency-outcome` with `succeeded` or `declined`.",
                 outcome.status()
             )))?;

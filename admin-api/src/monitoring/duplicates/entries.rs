@@ -63,6 +63,7 @@ pub(super) fn view(name: Name, duplicate: Duplicate) -> DuplicateEntry {
         label: duplicate.label,
         upstream_key: duplicate.upstream_key,
         request_id: duplicate.request_id,
+        earlier_request_id: duplicate.earlier_request_id,
         created_at_us: duplicate.created_at_us,
         at_us: duplicate.at_us,
         cause: match duplicate.cause {

@@ -107,7 +107,10 @@ fn line(entry: &DuplicateEntry) -> String {
         &checked_at,
         note,
         &entry.namespace,
-        &entry.request_id,
+        &entry.earlier_request_id.as_ref().map_or_else(
+            || entry.request_id.clone(),
+            |earlier| format!("{earlier} {}", entry.request_id),
+        ),
         &entry.identity,
         &entry.id,
     ])

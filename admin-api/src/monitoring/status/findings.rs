@@ -175,10 +175,7 @@ impl Facts {
                 format!("Redis deletes keys when its memory is full, because its maxmemory-policy is {policy}"),
                 "Set that policy to noeviction. Retries of deleted keys can run again.",
             ),
-            StoreRisk::HasEvicted => (
-                "Redis has deleted keys because its memory was full, so their retries can run again".to_owned(),
-                "Restore your latest backup, and look for double charges. Then restart this server to clear the finding.",
-            ),
+            StoreRisk::HasEvicted => return None,
             StoreRisk::UnknownPolicy => (
                 "Redis may delete keys when its memory is full: Latchkey may not read its maxmemory-policy".to_owned(),
                 "Grant the user `+info`. Or check that the policy is noeviction, and add `maxmemory_policy=noeviction` to the store's URL.",

@@ -183,7 +183,6 @@ fn a_store_that_may_lose_keys_needs_a_person_unless_operators_may_have_chosen_th
         (StoreRisk::UnknownPolicy, true),
         (StoreRisk::CannotReconnect("wrong password".to_owned()), true),
         (StoreRisk::NoAppendOnlyFile, false),
-        (StoreRisk::HasEvicted, true),
         (StoreRisk::AsynchronousStandby, false),
         (StoreRisk::NoFsync, false),
         (StoreRisk::UnfencedMaster, false),

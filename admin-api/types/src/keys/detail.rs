@@ -12,6 +12,9 @@ use crate::Open;
 use crate::questions::KeyQuestions;
 use crate::text::many;
 
+/// Introduces [`KeyDetail::missing_condition`].
+pub const MISSING_CONDITION: &str = "The response leads to another host, so it fits no condition. If that host is your own, add this to the rule's outcomes:";
+
 /// A key with its history and its stored response.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -44,6 +47,10 @@ pub struct KeyDetail {
     /// What Latchkey cannot check before a release, in sentences. Unlike a doubt, it refuses nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub release_note: Option<String>,
+    /// If only the host in the response's `Location` kept a condition from fitting: the entry to add to the rule's
+    /// `outcomes`, provided that this host is the service's own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub missing_condition: Option<String>,
     /// The key's history, oldest first.
     pub timeline: Vec<Happening>,
     /// How many retries were rejected. For an order, this includes requests with other keys, as from a second

@@ -12,7 +12,7 @@ pub mod retention;
 pub mod stored_errors;
 mod summary;
 
-pub use detail::{Happening, KeyDetail, What};
+pub use detail::{Happening, KeyDetail, MISSING_CONDITION, What};
 pub use headline::Headline;
 pub use responses::{HeaderLine, OpenResponse, OpenedResponse, StoredBody, StoredResponse};
 pub use summary::{

@@ -70,6 +70,9 @@ pub fn remedy(code: &str) -> &'static str {
         OrderCompleted => {
             "A second payment of an order was stopped. If these are different orders, correct `once_per`."
         }
+        MayHavePaid => {
+            "A session's second payment was stopped. If these are honest requests, check the rule's `cooldown_s` and `declined`."
+        }
         ClientUnknown => {
             "Authentication has not named the client. Check the rule's `client` with `latchkey check`."
         }

@@ -7,11 +7,13 @@
 mod spelling;
 mod target;
 
-use regex_lite::Regex;
+use latchkey_basics::sort::sort;
+use regex_lite::{Captures, Regex};
 
 pub use spelling::normalized_path;
-pub use target::{Target, overrides_method, plain_host};
+pub use target::{Target, overrides_method};
 
+use crate::bounds::PATH_BYTES_MAX;
 use crate::http::condition::Condition;
 
 /// Which requests a rule guards. A request must match every field.
@@ -73,19 +75,60 @@ impl Match {
     /// The percent-decoded value of the path parameter `name`. It keeps its case, because ids are case-sensitive.
     #[must_use]
     pub fn path_value(&self, target: &Target<'_>, name: &str) -> Option<Vec<u8>> {
+        self.with_groups(target, |groups| {
+            Some(percent_encoding::percent_decode_str(groups.name(name)?.as_str()).collect())
+        })
+    }
+
+    /// The path with `{name}` in place of each parameter in `hidden`. `None` if no pattern fits.
+    #[must_use]
+    pub fn path_without(&self, target: &Target<'_>, hidden: &[&str]) -> Option<String> {
+        self.with_groups(target, |groups| {
+            let (path, mut shown, mut end) = (groups.get(0)?.as_str(), String::new(), 0);
+            let mut spans: Vec<_> = hidden
+                .iter()
+                .filter_map(|name| {
+                    groups.name(name).map(|group| (group.start(), group.end(), name))
+                })
+                .collect();
+            sort(&mut spans);
+            for (start, next_end, name) in spans {
+                // Groups can be nested.
+                if let Some(before) = path.get(end..start) {
+                    shown.extend([before, "{", name, "}"]);
+                }
+                end = end.max(next_end);
+            }
+            Some(shown + path.get(end..)?)
+        })
+    }
+
+    fn with_groups<T>(
+        &self,
+        target: &Target<'_>,
+        then: impl FnOnce(Captures<'_>) -> Option<T>,
+    ) -> Option<T> {
+        if target.is_too_long_for_patterns() {
+            return None;
+        }
         for path in target.paths_by_normality() {
             let path = String::from_utf8_lossy(&path);
             for listed in &self.paths {
                 if let PathMatch::Regex(pattern) = listed
                     && let Some(groups) = pattern.regex.captures(&path)
                 {
-                    return Some(
-                        percent_encoding::percent_decode_str(groups.name(name)?.as_str()).collect(),
-                    );
+                    return then(groups);
                 }
             }
         }
         None
+    }
+
+    /// Whether one of the rule's patterns may fit the path, which is too long to try it.
+    #[must_use]
+    pub fn is_path_too_long(&self, target: &Target<'_>) -> bool {
+        let may_fit = |listed: &PathMatch| matches!(listed, PathMatch::Regex(pattern) if target.paths().any(|path| pattern.has_start_of(path)));
+        target.is_too_long_for_patterns() && self.paths.iter().any(may_fit)
     }
 
     /// Whether the request has one of the rule's HTTP methods.
@@ -146,6 +189,8 @@ impl PathMatch {
         match self {
             Self::Prefix(prefix) => path.get(..prefix.len()).is_some_and(|it| equal(it, prefix)),
             Self::Exact(exact) => equal(path, exact),
+            // A pattern's work grows with the path, and the worker's payments would wait for it.
+            Self::Regex(it) if path.len() > PATH_BYTES_MAX => it.has_start_of(path),
             // Envoy only accepts ASCII paths.
             Self::Regex(it) => it.regex.is_match(&String::from_utf8_lossy(path)),
         }
@@ -186,12 +231,12 @@ impl PathRegex {
         if pattern.contains('}') || template.contains("}{") {
             return Err(INVALID.to_owned());
         }
-        // Rails and Django REST framework take `/pay/7.json` for `/pay/7`.
-        if let Some(start) = pattern.strip_suffix("]+)") {
-            pattern = format!("{start}]+?)");
-        }
-        let compiled =
-            Self::new(&(pattern + r"(?:\.json|\.xml)?/?"), ignore_case).map_err(|_| INVALID)?;
+        // Rails and Django REST framework take `/7/pay.js` for `/7/pay`. But an id may have a dot of its own.
+        pattern = match pattern.strip_suffix("]+)") {
+            Some(start) => format!(r"{start}]+?)(?:\.json|\.xml)?/?"),
+            None => pattern + r"(?:\.[^/.]+)?/?",
+        };
+        let compiled = Self::new(&pattern, ignore_case).map_err(|_| INVALID)?;
         Ok(Self { template: Some(template.to_owned()), ..compiled })
     }
 
@@ -204,7 +249,18 @@ impl PathRegex {
     /// Whether the pattern has a group with this `name`.
     #[must_use]
     pub fn has_group(&self, name: &str) -> bool {
-        self.regex.capture_names().any(|group| group == Some(name))
+        self.groups().any(|group| group == name)
+    }
+
+    pub(super) fn groups(&self) -> impl Iterator<Item = &str> {
+        self.regex.capture_names().flatten()
+    }
+
+    /// Whether `path` has the fixed text before the template's first name.
+    fn has_start_of(&self, path: &[u8]) -> bool {
+        let start =
+            self.template().and_then(|template| template.split('{').next()).unwrap_or_default();
+        path.get(..start.len()).is_some_and(|found| found.eq_ignore_ascii_case(start.as_bytes()))
     }
 
     /// The source text of the regular expression.

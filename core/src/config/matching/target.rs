@@ -5,7 +5,9 @@ use std::borrow::Cow;
 use latchkey_basics::sort::sort;
 
 use super::spelling::{is_parent, normal_readings, readings, resolved};
+use crate::bounds::PATH_BYTES_MAX;
 use crate::fingerprint::decoded;
+use crate::http::syntax::plain_host;
 
 /// Headers that override a request's method in some frameworks.
 const METHOD_OVERRIDES: [&str; 3] =
@@ -92,25 +94,13 @@ impl<'a> Target<'a> {
         paths
     }
 
+    pub(super) const fn is_too_long_for_patterns(&self) -> bool {
+        self.path.len() > PATH_BYTES_MAX
+    }
+
     /// Whether a server may find `..` in the path, which can lead from one rule's paths to another's.
     #[must_use]
     pub fn has_parent_segment(&self) -> bool {
         self.paths().any(|path| path.split(|byte| *byte == b'/').any(is_parent))
-    }
-}
-
-/// The host of an authority: in lower case, without a port and a final dot.
-#[must_use]
-pub fn plain_host(authority: &[u8]) -> Vec<u8> {
-    let host = without_port(authority);
-    host.strip_suffix(b".").unwrap_or(host).to_ascii_lowercase()
-}
-
-/// An authority without its port. The colons of an IPv6 address are in brackets.
-fn without_port(authority: &[u8]) -> &[u8] {
-    let at = authority.iter().rposition(|byte| *byte == b':');
-    match at.and_then(|at| authority.split_at_checked(at)) {
-        Some((host, port)) if port.iter().skip(1).all(u8::is_ascii_digit) => host,
-        Some(_) | None => authority,
     }
 }

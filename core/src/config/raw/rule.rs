@@ -98,6 +98,16 @@ pub(in crate::config) struct Rule {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(with = "Option<Name>"))]
     pub(in crate::config) one_at_a_time: Option<String>,
+    /// With `one_at_a_time`: how long the session stays taken after a request that may have paid. Use it if your shop
+    /// does not refuse a repeat. Meanwhile, the session's requests under a rule with a cooldown get 409
+    /// `idempotency-may-have-paid`. A decline, a plain refusal and `not_done` start no cooldown.
+    ///
+    /// ```json
+    /// "one_at_a_time": "cookie:sessionid", "cooldown_s": 60
+    /// ```
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(range(min = 0, max = crate::bounds::COOLDOWN_MAX_S)))]
+    pub(in crate::config) cooldown_s: Option<u32>,
     /// Where your own number for the operation is, such as an order number. Operators can find a key by its
     /// label. `reference` means the header of that name, or else that field of the body.
     /// A part such as `body:order.id` or `path:order` means only that place. Latchkey stores the first

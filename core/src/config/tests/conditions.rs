@@ -31,7 +31,12 @@ fn meaning(outcomes: &Value, status: u16, header: &str, body: impl AsRef<[u8]>) 
     let response = UpstreamResponse {
         status: Some(status),
         outcome: header.strip_prefix("idempotency-outcome: ").map(str::as_bytes),
-        described: rule.statuses.describe(status, &headers, Some(body.as_ref())),
+        described: rule.statuses.describe_at(
+            Some("shop.example *.shops.example"),
+            status,
+            &headers,
+            Some(body.as_ref()),
+        ),
         ..UpstreamResponse::default()
     };
     rule.meaning_under(&rule.terms, Origin::Upstream(status), &response)
@@ -188,8 +193,9 @@ fn match_when_checks_query_and_headers_before_it_reads_the_request_body() {
     for (path, kind, length, arrived, body, expected) in [
         ("/?v=1", json, "", Headers, "", Selection::Other),
         ("/?v=1&v=%32", json, "", Headers, "", Selection::NeedsBody),
-        ("/?v=2", upload, "70000", Headers, "", Selection::Other),
-        ("/?v=2", upload, "", Headers, "", Selection::Other),
+        ("/?v=2", upload, "70000", Headers, "", Selection::NeedsBody),
+        ("/?v=2", upload, "", Headers, "", Selection::NeedsBody),
+        ("/?v=2", "application/grpc", "", Headers, "", Selection::Other),
         (
             "/?v=2",
             upload,
@@ -260,9 +266,117 @@ fn only_a_response_that_may_fit_a_condition_needs_its_body() {
 }
 
 #[test]
-fn a_429_has_an_unclear_result_if_a_success_condition_cannot_read_its_body() {
-    let outcomes = json!({ "succeeded": [{ "status": 429, "body:a": 1 }] });
-    assert_eq!(meaning(&outcomes, 429, "", "<p>"), Final(Unclear));
+fn an_unreadable_body_makes_no_error_final() {
+    for (word, status, expected) in [
+        ("succeeded", 429, FailKind::Ambiguous),
+        ("declined", 429, FailKind::NotDone),
+        ("not_done", 502, FailKind::Ambiguous),
+        ("final", 500, FailKind::Ambiguous),
+    ] {
+        let outcomes = json!({ word: [{ "status": status, "body:a": 1 }] });
+        assert_eq!(meaning(&outcomes, status, "", "<p>"), Failed(expected), "{outcomes}");
+    }
+}
+
+#[test]
+fn a_path_in_location_fits_only_the_requests_own_hosts() {
+    for choice in
+        [json!("/checkout"), json!({ "prefix": "/checkout" }), json!({ "contains": "/checkout" })]
+    {
+        let outcomes = json!({ "declined": [{ "header:location": choice }] });
+        let at = |origin| meaning(&outcomes, 302, &format!("location: {origin}/checkout"), "");
+        for own in ["", "//shop.example", "HTTP://Shop.Example.:81", "https://a.shops.example"] {
+            assert_eq!(at(own), Final(Declined), "{own}");
+        }
+        for foreign in [
+            "//pay.example",
+            "/\\pay.example",
+            "https://shop.example@pay.example",
+            "https://myshop.example",
+        ] {
+            assert!(matches!(at(foreign), Final(Unclear | Redirected)), "{foreign}");
+        }
+    }
+}
+
+#[test]
+fn the_condition_that_is_suggested_for_another_host_fits_its_response() {
+    let statuses =
+        Statuses::from_json(r#"{"declined":[{"header:location":{"prefix":"/checkout"}}]}"#)
+            .unwrap();
+    let url = "https://www.shop.example/checkout?error=1";
+    let headers = [("location".to_owned(), url.into())];
+    let described = statuses.describe_at(Some("shop.example"), 302, &headers, None);
+    let response = UpstreamResponse { status: Some(302), described, ..UpstreamResponse::default() };
+    let outcomes = format!("{{{}}}", statuses.missing_condition(&response, &headers).unwrap());
+    assert_eq!(
+        meaning(&outcomes.parse().unwrap(), 302, &format!("location: {url}"), ""),
+        Final(Declined)
+    );
+}
+
+#[test]
+fn a_condition_without_a_status_lets_an_error_stop_an_order_and_never_free_it() {
+    for status in [409, 500, 504] {
+        let under = |word: &str| {
+            meaning(&json!({ word: [{ "header:x-charge": { "present": false } }] }), status, "", "")
+        };
+        for word in ["declined", "not_done", "final"] {
+            assert_eq!(
+                under(word),
+                meaning(&json!({ "declined": [402] }), status, "", ""),
+                "{word} {status}"
+            );
+        }
+        assert_eq!((under("succeeded"), under("pending")), (Final(Succeeded), Final(Pending)));
+    }
+}
+
+#[test]
+fn no_beginning_of_a_body_decides_otherwise_than_the_whole_body() {
+    let rule = rule_with(
+        json!({ "match": { "when": { "body:op": ["Pay", 12, { "contains": "mutation pay" }] } } }),
+    )
+    .unwrap();
+    let part = |name, value| {
+        format!("--b\r\ncontent-disposition: form-data; name={name}\r\n\r\n{value}\r\n")
+    };
+    for (operation, expected) in [
+        (json!("Pay"), Selection::Fits),
+        (json!("a mutation pay {}"), Selection::Fits),
+        (json!("Payout"), Selection::Other),
+        (json!(123), Selection::Other),
+    ] {
+        let (text, file) = (operation.to_string().replace('"', ""), "x".repeat(50));
+        let form = part("op", "Save".to_owned())
+            + &part("op", text)
+            + &part("a; filename=a", file.clone())
+            + "--b--";
+        let json = json!({ "a": { "op": "Pay" }, "op": operation, "z": file }).to_string();
+        for (kind, body) in
+            [("multipart/form-data; boundary=b", form), ("application/json-rpc", json)]
+        {
+            let headers = [("content-type", kind)];
+            let after = |size, arrived| {
+                Request {
+                    headers: &headers,
+                    body: &body.as_bytes()[..size],
+                    matches: &rule.matches,
+                }
+                .selection(arrived)
+            };
+            for size in 0..body.len() {
+                let selection = after(size, Arrived::Beginning);
+                assert!(
+                    selection == expected
+                        || selection == Selection::NeedsBody && size + 50 < body.len(),
+                    "{selection:?}: {}",
+                    &body[..size]
+                );
+            }
+            assert_eq!(after(body.len(), Arrived::Whole), expected, "{body}");
+        }
+    }
 }
 
 #[test]
@@ -300,7 +414,7 @@ fn an_operators_200_response_is_classified_by_the_rule_and_refused_if_it_means_d
     for (result, word, expected) in [
         ("yes", None, Some(Succeeded)),
         ("later", None, Some(Pending)),
-        ("busy", None, Some(Succeeded)),
+        ("busy", None, None),
         ("no", None, None),
         ("no", Some("succeeded"), Some(Succeeded)),
     ] {
@@ -317,4 +431,39 @@ fn an_operators_200_response_is_classified_by_the_rule_and_refused_if_it_means_d
     let subject = Subject { outcomes: Some(r#"{"declined":[201]}"#.into()), ..subject };
     let bare = Outcome::Tombstone { status: 201, location: None };
     assert_eq!(subject.kind_of_supplied(&bare), Some(Succeeded));
+}
+
+#[test]
+fn a_later_button_or_a_later_member_of_a_large_batch_can_still_be_a_payment() {
+    let rule = rule_with(json!({ "match": { "when": { "body:op": "Pay" } } })).unwrap();
+    let form = "--b\r\ncontent-disposition: form-data; name=op\r\n\r\nSave\r\n--b\r\ncontent-disposition: form-data; filename=a";
+    for (kind, arrived, body, expected) in [
+        ("multipart/form-data; boundary=b", Arrived::Beginning, form, Selection::NeedsBody),
+        (
+            "application/json-rpc",
+            Arrived::TooMuch,
+            r#"[{"op": "Pay"}, {"scan": "xx"#,
+            Selection::Batch,
+        ),
+        (
+            "application/json-rpc",
+            Arrived::TooMuch,
+            r#"[{} , {"op": "Pay", "scan": "xx"#,
+            Selection::Batch,
+        ),
+        (
+            "application/json-rpc",
+            Arrived::TooMuch,
+            r#"[{"op": "Save"}, {"scan": "xx"#,
+            Selection::Other,
+        ),
+    ] {
+        let headers = [("content-type", kind), ("sec-fetch-mode", "navigate")];
+        assert_eq!(
+            Request { headers: &headers, body: body.as_bytes(), matches: &rule.matches }
+                .selection(arrived),
+            expected,
+            "{body}"
+        );
+    }
 }

@@ -112,3 +112,12 @@ fn an_order_from_an_older_version_belongs_to_every_rule_that_could_have_stored_i
     let cut = format!("POST /{}", "a".repeat(194));
     assert_eq!(owners(&cut, "gone"), [true; 4]);
 }
+
+#[test]
+fn an_unnamed_order_on_a_shared_path_belongs_only_to_the_rule_that_it_names() {
+    let rule = |name| json!({ "orders": name, "paths": ["/graphql"], "match": { "when": { "body:op": name } } });
+    let config = read(&[rule("refunds"), rule("payments")]).unwrap();
+    let owners =
+        |name| [0, 1].map(|at| !config.is_foreign_order(&config.rules[at], "POST /graphql", name));
+    assert_eq!((owners("rule-1"), owners("gone")), ([false, true], [true, true]));
+}

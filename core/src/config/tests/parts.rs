@@ -117,6 +117,8 @@ proptest! {
     fn other_cookies_do_not_change_the_order_id_read_from_a_cookie(value in "[0-9A-F%=.]{1,9}", before in "([a-z]{1,3}=[ -:<-~]{0,5}; ?){0,3}", other in "[a-z]{1,3}=é?") {
         let rule = rule_with(json!({ "once_per": "cookie:cart" })).unwrap();
         let line = format!("{before}cart=x{value}");
-        prop_assert_eq!(order(&rule, &[("cookie", &other), ("cookie", &line)]), Some(format!("x{value}")));
+        let alone = order(&rule, &[("cookie", &format!("cart=x{value}"))]).unwrap();
+        prop_assert!(value.contains('%') || alone[1..] == value);
+        prop_assert_eq!(order(&rule, &[("cookie", &other), ("cookie", &line)]), Some(alone));
     }
 }

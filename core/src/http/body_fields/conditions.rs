@@ -3,7 +3,8 @@
 use serde_json::value::RawValue;
 
 use super::field::{Field, INVALID};
-use super::{Body, Fields, decode, json};
+use super::{Body, Fields, decode, form, json};
+use crate::fingerprint::multipart::HeaderValue;
 
 /// The most members of a JSON batch. The worker's other requests wait while the members are read.
 const BATCH_MAX: usize = 10_000;
@@ -39,9 +40,31 @@ impl Body<'_> {
 }
 
 impl Fields<'_> {
+    /// All values of a form's field that comes several times.
+    pub(crate) fn repeated(&self, content_type: &[u8], path: &[String]) -> Vec<Vec<u8>> {
+        form::values(&HeaderValue::parse(content_type), &self.content, path)
+    }
+
     /// Whether the body is a batch: a JSON array, although the field `paths` expect a single object.
     pub(crate) fn is_batch(&self, paths: &[&[String]]) -> bool {
         is_batch(decode::text(&self.content).as_bytes(), paths)
+    }
+
+    /// The values at `paths` in each element of a JSON array that is cut off, including the element with the cut.
+    pub(crate) fn of_first_members(&self, paths: &[&[String]]) -> Vec<Vec<Field>> {
+        let text = decode::text(&self.content);
+        let (mut rest, mut members) = (text.as_bytes(), Vec::new());
+        while let [b'[' | b',', next @ ..] = rest.trim_ascii_start()
+            && members.len() < BATCH_MAX
+        {
+            let mut values = serde_json::Deserializer::from_slice(next).into_iter::<&RawValue>();
+            let end =
+                if let Some(Ok(_)) = values.next() { values.byte_offset() } else { next.len() };
+            let (member, after) = next.split_at_checked(end).unwrap_or_default();
+            members.push(json::read(member, paths).fields().0);
+            rest = after;
+        }
+        members
     }
 
     /// The values at `paths` in each element of a JSON array body. `None` if the array is invalid or too long.

@@ -11,6 +11,9 @@ use crate::key::FieldError;
 /// The largest decompressed body. A few kilobytes can expand to this much, while the worker's other requests wait.
 pub(super) const INFLATED_BYTES_MAX: usize = 4 * 1024 * 1024;
 
+/// How much of a compressed body is read before its end has arrived.
+const INFLATED_BEGINNING_BYTES: u64 = 64 * 1024;
+
 /// The most layers of `Content-Encoding` that are decoded for one body.
 const CODINGS_MAX: usize = 2;
 
@@ -38,6 +41,21 @@ pub(super) fn decompress<'a>(codings: &[u8], body: &'a [u8]) -> Result<Cow<'a, [
         }
     }
     Ok(content)
+}
+
+/// As much of the content as the beginning of a body has. Empty if that cannot be read before the body's end.
+pub(super) fn decompress_beginning<'a>(codings: &[u8], beginning: &'a [u8]) -> Cow<'a, [u8]> {
+    let mut decoder: Box<dyn Read + 'a> = match codings.trim_ascii().to_ascii_lowercase().as_slice()
+    {
+        b"" | b"identity" => return Cow::Borrowed(beginning),
+        b"gzip" | b"x-gzip" => Box::new(MultiGzDecoder::new(beginning)),
+        b"deflate" => Box::new(ZlibDecoder::new(beginning)),
+        _ => return Cow::default(),
+    };
+    let mut content = Vec::new();
+    // The decoder fails where the beginning ends.
+    let _ = decoder.by_ref().take(INFLATED_BEGINNING_BYTES).read_to_end(&mut content);
+    Cow::Owned(content)
 }
 
 fn content_of(decoder: impl Read) -> Result<Vec<u8>, FieldError> {

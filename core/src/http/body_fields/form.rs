@@ -1,7 +1,7 @@
 //! Reads fields of forms, whether they are URL-encoded or multipart.
 
 use super::field::Field;
-use super::{decode, json};
+use super::{FORM, decode, json};
 use crate::fingerprint::multipart::{self, BodyPart, HeaderValue};
 use crate::fingerprint::{decoded, in_brackets};
 use crate::key::FieldError;
@@ -55,6 +55,22 @@ pub(super) fn multipart(
         }
     }
     Ok(has_fields.then_some(search.fields))
+}
+
+/// All values of the form field at `path`. Empty if `body` is no form.
+pub(super) fn values(content_type: &HeaderValue, body: &[u8], path: &[String]) -> Vec<Vec<u8>> {
+    let names = [in_brackets(&path.join(".")), Some(path.join("."))];
+    let is_wanted = |name: &[u8]| names.iter().flatten().any(|wanted| wanted.as_bytes() == name);
+    if let Some(parts) = multipart::parts(content_type, body) {
+        let named = parts.iter().filter(|part| part.name().is_some_and(|name| is_wanted(&name)));
+        return named.map(|part| part.content.to_vec()).collect();
+    }
+    let is_form = content_type.kind == FORM.as_bytes()
+        || content_type.kind.is_empty() && !json::is_likely(body);
+    pairs(body)
+        .filter(|(name, _)| is_form && is_wanted(name))
+        .map(|(_, value)| decoded(value))
+        .collect()
 }
 
 /// In `multipart/related`, one part is the document, and the others are attached to it (RFC 2387 §3.2).

@@ -7,6 +7,7 @@
 //!
 //! If that fails, the body is unreadable, which is never the same as a body without the field.
 
+mod beginning;
 mod conditions;
 mod decode;
 mod field;
@@ -16,6 +17,7 @@ mod lenient;
 
 use std::borrow::Cow;
 
+pub(crate) use beginning::OPEN;
 pub(crate) use field::Field;
 pub(crate) use form::pairs;
 

@@ -7,7 +7,8 @@
 
 use super::status::{self, may_follow_work, may_hide_success, only_redirects};
 use super::{
-    AddressCorrection, Challenge, OUTCOME_HEADER, Origin, Statuses, UpstreamResponse, advice,
+    AddressCorrection, Challenge, Described, OUTCOME_HEADER, Origin, Statuses, UpstreamResponse,
+    advice,
 };
 use crate::http::rpc::{Code, Ending};
 use crate::operation::FailKind;
@@ -63,7 +64,13 @@ pub fn meaning(
         // Do not trust "declined" after a redirect: it comes from a later hop, and the first may have done the work.
         Some(Word::Declined) if response.redirected => Meaning::Final(FinalKind::Unclear),
         Some(word) => word.meaning(status),
-        None if response.described.is_unclear() => Meaning::Final(FinalKind::Unclear),
+        None if response.described.is_unclear() => {
+            let by_status = match statuses.word(status) {
+                Some(word) => word.meaning(status),
+                None => without_word(origin, status, response, on_ambiguous),
+            };
+            in_doubt(by_status, status, response.described)
+        }
         None => match without_word(origin, status, response, on_ambiguous) {
             Meaning::Final(kind) if statuses.leaves_unclear(response.described, kind) => {
                 Meaning::Final(FinalKind::Unclear)
@@ -93,6 +100,18 @@ pub fn meaning(
             Meaning::Failed(FailKind::SendAgain)
         }
         Meaning::Final(_) | Meaning::Failed(_) => meaning,
+    }
+}
+
+/// What a response means if the rule's conditions leave that open. `by_status` is its meaning without them.
+///
+/// The doubt never makes an error final: a proxy's error page must not be stored and replayed.
+fn in_doubt(by_status: Meaning, status: u16, described: Described) -> Meaning {
+    match (by_status, described) {
+        (Meaning::Failed(_), Described::UnreadableFailure) => by_status,
+        (Meaning::Failed(_), _) if status >= 400 => Meaning::Failed(FailKind::Ambiguous),
+        (Meaning::Final(FinalKind::Redirected), Described::OtherHost(_)) => by_status,
+        (Meaning::Failed(_) | Meaning::Final(_), _) => Meaning::Final(FinalKind::Unclear),
     }
 }
 

@@ -8,7 +8,9 @@
 
 mod advice;
 pub mod challenge;
+mod described;
 mod local;
+mod location;
 mod meaning;
 mod outcomes;
 pub(crate) mod status;
@@ -16,9 +18,10 @@ mod supplied;
 
 pub use advice::Advice;
 pub use challenge::Challenge;
+pub use described::Described;
 pub use local::is_ended_by_client;
 pub use meaning::{Meaning, Word, meaning};
-pub use outcomes::{Described, Statuses};
+pub use outcomes::Statuses;
 pub use status::is_usually_final;
 
 use super::rpc::Ending;
@@ -34,6 +37,9 @@ pub const ATTEMPTS_HEADER: &str = "x-latchkey-attempts";
 /// The header that an internal listener adds if it has followed a redirect. Envoy then counts
 /// attempts from 0 again.
 pub const REDIRECTED_HEADER: &str = "x-latchkey-redirected";
+
+/// The header that an internal listener sets to `%REQ(:AUTHORITY)%`: the host that the service has got.
+pub const HOST_HEADER: &str = "x-latchkey-host";
 
 /// Envoy's router adds this header only to responses that came from its upstream.
 pub const SERVICE_TIME_HEADER: &str = "x-envoy-upstream-service-time";

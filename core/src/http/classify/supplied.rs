@@ -16,12 +16,12 @@ impl Subject {
     ) -> Option<Word> {
         let json = self.outcomes.as_deref().filter(|json| !json.is_empty())?;
         let Some(statuses) = Statuses::from_json(json) else { return Some(Word::Ambiguous) };
-        let described = statuses.describe(status, headers, body);
+        let described = statuses.describe_at(self.own_hosts.as_deref(), status, headers, body);
         let is_unclear = statuses.leaves_unclear(described, FinalKind::of(status, None));
         statuses.word_for(status, described).or(is_unclear.then_some(Word::Ambiguous))
     }
 
-    /// Classifies an `outcome` that an operator has entered. `None` if its status and the rule disagree about success.
+    /// Classifies an `outcome` that an operator has entered. `None` if the rule does not confirm what its status says.
     ///
     /// The operator may not know the rule. Whoever records a bare 200 means "paid", also if the shop declines with 200.
     #[must_use]
@@ -29,7 +29,10 @@ impl Subject {
         let (status, usual) = (outcome.recorded_status(), outcome.kind());
         let word = match outcome {
             Outcome::Response(response)
-                if response.headers.iter().any(|(name, _)| name == OUTCOME_HEADER) =>
+                if response
+                    .headers
+                    .iter()
+                    .any(|(name, value)| name == OUTCOME_HEADER && Word::read(value).is_some()) =>
             {
                 None
             }
@@ -39,7 +42,15 @@ impl Subject {
             Outcome::Tombstone { .. } if usual.is_success() || usual.is_failure() => None,
             Outcome::Tombstone { .. } => self.word_for(status, &[], None),
         };
-        let Some(word) = word.filter(|word| word.is_final()) else { return Some(usual) };
+        let Some(word) = word else { return Some(usual) };
+        if !word.is_final() {
+            let agrees = if word == Word::Ambiguous {
+                !usual.is_success() && !usual.is_failure()
+            } else {
+                !usual.may_be_receipt()
+            };
+            return agrees.then_some(usual);
+        }
         let by_rule = FinalKind::of(status, Some(word));
         let is_opposite = usual.is_success() && by_rule.is_failure()
             || usual.is_failure() && by_rule.is_success();

@@ -2,10 +2,12 @@
 
 mod order;
 mod session;
+mod spelling;
 mod when;
 
 pub use order::{Order, OrderError};
-pub use when::{Arrived, Selection};
+pub use spelling::Spelling;
+pub use when::{Arrived, BEGINNING_BYTES, SMALL_BYTES, Selection};
 
 use std::borrow::Cow;
 
@@ -46,11 +48,20 @@ pub struct Found {
     /// The key as 0.3.0 read it, if that differs. 0.3.0 could parse fewer bodies, and then used the
     /// rule's `key.fallback`.
     former: Option<Box<Self>>,
+    /// Whether this is a session whose credential is no secret, so that many guests may send it.
+    is_of_guests: bool,
 }
 
 impl Found {
     const fn alone(key: Key) -> Self {
-        Self { key, other_parts: String::new(), within: None, had_one_part: false, former: None }
+        Self {
+            key,
+            other_parts: String::new(),
+            within: None,
+            had_one_part: false,
+            former: None,
+            is_of_guests: false,
+        }
     }
 
     /// The digest of what the key is unique within: its rule's `scope`, and the leading parts of a composite key.
@@ -83,6 +94,18 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
     /// # Errors
     /// If the key is invalid or ambiguous, or if an unreadable body may contain a key.
     pub fn key(&self, rule: &KeyRule) -> Result<Option<Found>, KeyError> {
+        self.key_spelled(rule, Spelling::Preferred)
+    }
+
+    /// [`Self::key`], with this `spelling` of cookies.
+    ///
+    /// # Errors
+    /// As [`Self::key`].
+    pub fn key_spelled(
+        &self,
+        rule: &KeyRule,
+        spelling: Spelling,
+    ) -> Result<Option<Found>, KeyError> {
         if rule.is_session {
             return self.session(rule);
         }
@@ -93,7 +116,8 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
             let (first, others) = rule.forms.split_at(in_headers.count());
             for forms in [first, others] {
                 let paths: Vec<_> = forms.iter().flatten().filter_map(Part::path).collect();
-                let found = self.key_in(&paths, |fields| self.key_of_parts(rule, forms, fields))?;
+                let found =
+                    self.key_in(&paths, |fields| self.key_of_parts(rule, forms, fields, spelling))?;
                 if found.is_some() {
                     return Ok(found);
                 }
@@ -128,7 +152,7 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         ids.iter().find_map(|id| match id {
             Part::Header(name) => self.lines(name).next().map(escaped),
             Part::Cookie(_) | Part::Query(_) | Part::Path(_) => {
-                self.head_values(id).first().map(|value| escaped(value))
+                self.head_values(id, Spelling::Plain).first().map(|value| escaped(value))
             }
             Part::Field(_) => match fields.next()? {
                 Field::Text(text) => Some(escaped(text.as_bytes())),
@@ -147,10 +171,20 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
 
     /// The request's searchable label: the first of `parts` that has a value, formatted by `show`.
     pub fn label_as(&self, parts: &[Part], show: impl Fn(&[u8]) -> String) -> String {
+        self.label_spelled(parts, Spelling::Preferred, show)
+    }
+
+    /// [`Self::label_as`], with this `spelling` of cookies.
+    pub fn label_spelled(
+        &self,
+        parts: &[Part],
+        spelling: Spelling,
+        show: impl Fn(&[u8]) -> String,
+    ) -> String {
         let value = |part: &Part| {
             let field = self.with_body(|body| body.read(part.path().as_slice()).values.pop());
             let field = field.unwrap_or_default();
-            let value = self.value(part, &field, self.body)?.ok()?;
+            let value = self.value(part, &field, self.body, spelling)?.ok()?;
             Some(show(&value)).filter(|it| !it.is_empty())
         };
         parts.iter().find_map(value).unwrap_or_default()
@@ -186,6 +220,7 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         rule: &KeyRule,
         forms: &[Vec<Part>],
         fields: &Fields<'_>,
+        spelling: Spelling,
     ) -> Result<Option<Found>, KeyError> {
         let mut next_fields = fields.values.iter();
         for form in forms {
@@ -198,7 +233,7 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
                 let field = part.path().and_then(|_| next_fields.next());
                 let field = field.filter(|_| fields.reading == Reading::Complete);
                 has_id = !matches!(field, Some(Field::Flag(_)));
-                values.extend(self.value(part, field.unwrap_or(&Field::Missing), body));
+                values.extend(self.value(part, field.unwrap_or(&Field::Missing), body, spelling));
             }
             if has_id && values.len() == form.len() {
                 let values = values.into_iter().collect::<Result<Vec<_>, _>>()?;
@@ -217,20 +252,18 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         part: &'a Part,
         field: &'a Field,
         body: &'a [u8],
+        spelling: Spelling,
     ) -> Option<Result<Cow<'a, [u8]>, KeyError>> {
         let value: Cow<'a, [u8]> = match (part, field) {
-            (Part::Header(name), _) => match self.lines(name).count() {
-                0 | 1 => self.lines(name).next()?.trim_ascii().into(),
-                lines => return Some(Err(KeyError::SeveralLines(lines))),
-            },
-            (Part::Query(name), _) => match self.parameters(name).count() {
-                0 | 1 => self.parameters(name).next()?.into(),
-                _ => return Some(Err(FieldError::TwiceInQuery.into())),
-            },
-            (Part::Cookie(_) | Part::Path(_), _) => match self.head_values(part) {
-                values if values.len() > 1 => return Some(Err(FieldError::TwiceInCookies.into())),
-                mut values => values.pop()?.into(),
-            },
+            (Part::Header(_) | Part::Query(_) | Part::Cookie(_) | Part::Path(_), _) => {
+                let mut values = self.head_values(part, spelling);
+                match (values.len(), part) {
+                    (0 | 1, _) => values.pop()?,
+                    (lines, Part::Header(_)) => return Some(Err(KeyError::SeveralLines(lines))),
+                    (_, Part::Query(_)) => return Some(Err(FieldError::TwiceInQuery.into())),
+                    (_, _) => return Some(Err(FieldError::TwiceInCookies.into())),
+                }
+            }
             (Part::Body, _) => body.into(),
             (Part::Field(_), Field::Text(text)) => text.as_bytes().into(),
             (Part::Field(_), Field::Flag(flag)) => flag.to_string().into_bytes().into(),
@@ -243,21 +276,22 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         (!value.is_empty()).then_some(Ok(value))
     }
 
-    /// All values of a header, cookie, query parameter or path parameter.
-    fn head_values(&self, part: &Part) -> Vec<Vec<u8>> {
+    /// All values of a header, cookie, query parameter or path parameter. Every field of a rule reads them here.
+    fn head_values<'a>(&'a self, part: &'a Part, spelling: Spelling) -> Vec<Cow<'a, [u8]>> {
         match part {
             Part::Header(name) => {
                 let name = if name == "host" { ":authority" } else { name };
-                self.lines(name).map(|line| line.trim_ascii().to_vec()).collect()
+                self.lines(name).map(|line| line.trim_ascii().into()).collect()
             }
-            Part::Cookie(name) => {
-                cookie_values(self.lines("cookie"), name).into_iter().map(<[u8]>::to_vec).collect()
-            }
-            Part::Query(name) => self.parameters(name).collect(),
+            Part::Cookie(name) => cookie_values(self.lines("cookie"), name)
+                .into_iter()
+                .map(|sent| spelling.of(sent).into())
+                .collect(),
+            Part::Query(name) => self.parameters(name).map(Cow::Owned).collect(),
             Part::Path(name) => {
                 let target =
                     Target::new(Vec::new(), b"", self.lines(":path").next().unwrap_or_default());
-                self.matches.path_value(&target, name).into_iter().collect()
+                self.matches.path_value(&target, name).map(Cow::Owned).into_iter().collect()
             }
             Part::Field(_) | Part::Body => Vec::new(),
         }
@@ -324,7 +358,14 @@ fn found(rule: &KeyRule, form: &[Part], values: &[&[u8]]) -> Result<Option<Found
     let within =
         (!digests.is_empty()).then(|| framed_digest(digests.iter().map(|it| &it.as_bytes()[..])));
     let had_one_part = within.is_some() && form.last() == rule.first_id.as_ref();
-    Ok(key.map(|key| Found { key, other_parts, within, had_one_part, former: None }))
+    Ok(key.map(|key| Found {
+        key,
+        other_parts,
+        within,
+        had_one_part,
+        former: None,
+        is_of_guests: false,
+    }))
 }
 
 /// `id` with `%XX` for bytes that keys cannot have, as `CloudEvents` writes an id in a header (HTTP

@@ -2,7 +2,7 @@
 
 use latchkey_basics::sort::sort;
 
-use super::{Field, Reading, Request, one_line};
+use super::{Field, Reading, Request, Spelling, one_line};
 use crate::config::{KeyRule, OncePer, Part};
 use crate::fingerprint::{BodyMode, Format, Recipe, Secret};
 use crate::key::{FieldError, KeyError, placeholder};
@@ -60,6 +60,9 @@ impl Order {
     /// The order id as one line of text, by which operators can search.
     #[must_use]
     pub fn label(&self) -> String {
+        if let [only] = self.0.as_slice() {
+            return one_line(only);
+        }
         let values: Vec<_> = self.0.iter().map(|value| one_line(value)).collect();
         one_line(values.join(" ").as_bytes())
     }
@@ -80,6 +83,14 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
     /// # Errors
     /// If a part has no value, or one that servers could read differently.
     pub fn order(&self, rule: &OncePer) -> Result<Order, OrderError> {
+        self.order_spelled(rule, Spelling::Preferred)
+    }
+
+    /// [`Self::order`], with this `spelling` of cookies.
+    ///
+    /// # Errors
+    /// As [`Self::order`].
+    pub fn order_spelled(&self, rule: &OncePer, spelling: Spelling) -> Result<Order, OrderError> {
         let paths: Vec<_> = rule.parts.iter().filter_map(Part::path).collect();
         let (fields, reading) = if paths.is_empty() {
             (Vec::new(), Reading::Complete)
@@ -101,7 +112,8 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
                 (Some(field), Reading::Complete) => field,
                 (Some(_) | None, _) => Field::Missing,
             };
-            let value = self.value(part, &field, self.body).transpose().map_err(unreadable)?;
+            let value =
+                self.value(part, &field, self.body, spelling).transpose().map_err(unreadable)?;
             let value = value.as_deref().map(<[u8]>::trim_ascii).filter(|value| !value.is_empty());
             let value = value.ok_or_else(|| OrderError::Missing(part.clone()))?;
             if let Some(placeholder) = std::str::from_utf8(value).ok().and_then(placeholder) {

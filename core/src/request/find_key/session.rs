@@ -1,23 +1,49 @@
-//! Finds a request's session cookie or token, under a rule with `one_at_a_time`.
+//! Finds a request's session under a rule with `one_at_a_time`, and what tells its caller from others.
 
-use super::{Field, Found, Reading, Request};
-use crate::config::{KeyRule, Part};
+use std::borrow::Cow;
+
+use latchkey_basics::sort::sort;
+
+use super::{Field, Found, Reading, Request, Spelling};
+use crate::config::{KeyRule, Part, Rule};
+use crate::fingerprint::Secret;
 use crate::hex;
+use crate::http::part::names_caller;
 use crate::key::{KEY_LENGTH_MAX_BYTES, KeyError, checked, placeholder};
+use crate::record::Subject;
 use crate::record::order::OrderDigest;
+use crate::record::session::SessionRequest;
+use crate::request::cookies;
+use crate::retention::strangers::{KEYS_MAX_DEFAULT, KEYS_MAX_LIMIT};
+use crate::time::SECOND_US;
+
+/// A shorter credential is no secret. No list could have all that pages send for guests, such as `JWT null`.
+const SECRET_CHARACTERS_MIN: usize = 16;
 
 impl<T: AsRef<[u8]>> Request<'_, T> {
     /// The key for the request's session cookie or token. It is a digest, so a cookie can have any
     /// length and any bytes.
     pub(super) fn session(&self, rule: &KeyRule) -> Result<Option<Found>, KeyError> {
         let Some(part) = rule.forms.iter().flatten().next() else { return Ok(None) };
-        let mut values = self.head_values(part);
-        if let Part::Cookie(_) = part {
-            // Percent-decode the cookie's values, as Express and PHP do.
-            for value in &mut values {
-                *value = percent_encoding::percent_decode(value).collect();
-            }
+        let values = self.session_values(part)?;
+        if values.is_empty() {
+            return Ok(None);
         }
+        let OrderDigest(digest) = OrderDigest::new(Some("one at a time"), &values);
+        let found = Found::alone(checked(hex::encode(&digest), KEY_LENGTH_MAX_BYTES)?);
+        let is_of_guests = part.is_credential() && !values.iter().any(|value| is_secret(value));
+        Ok(Some(Found { is_of_guests, ..found }))
+    }
+
+    /// Whether the request surely has no session in `part`.
+    #[must_use]
+    pub fn lacks_session(&self, part: &Part) -> bool {
+        self.session_values(part).is_ok_and(|values| values.is_empty())
+    }
+
+    fn session_values(&self, part: &Part) -> Result<Vec<Vec<u8>>, KeyError> {
+        let mut values: Vec<_> =
+            self.head_values(part, Spelling::Plain).into_iter().map(Cow::into_owned).collect();
         if let Some(path) = part.path() {
             let (field, reading) = self.with_body(|body| {
                 let mut fields = body.read(&[path]);
@@ -26,19 +52,83 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
             if let Reading::Unreadable(error) = reading {
                 return Err(error.into());
             }
-            values.extend(self.value(part, &field, self.body).transpose()?.map(Vec::from));
+            values.extend(
+                self.value(part, &field, self.body, Spelling::Plain).transpose()?.map(Vec::from),
+            );
         }
-        // Ignore placeholders such as `Bearer null` and PHP's `deleted`. All visitors who send one
-        // would share a session, and get each other's cookies.
+        // `Bearer null` and PHP's `deleted` say that there is no session.
         values.retain(|value| {
             let text = String::from_utf8_lossy(value);
             let token = text.strip_prefix("Bearer").unwrap_or(&text).trim();
             !matches!(token, "" | "deleted") && placeholder(token).is_none()
         });
-        if values.is_empty() {
-            return Ok(None);
-        }
-        let OrderDigest(digest) = OrderDigest::new(Some("one at a time"), &values);
-        Ok(Some(Found::alone(checked(hex::encode(&digest), KEY_LENGTH_MAX_BYTES)?)))
+        Ok(values)
     }
+
+    /// What the server must know about this request of `session`. `None` if the defaults say it all.
+    #[must_use]
+    pub fn session_request(
+        &self,
+        rule: &Rule,
+        session: &Found,
+        secrets: &[Secret],
+    ) -> Option<Box<SessionRequest>> {
+        let keys_max = if rule.open_to_strangers == Some(false) {
+            KEYS_MAX_LIMIT
+        } else {
+            rule.stranger_keys_max
+        };
+        let request = SessionRequest {
+            cooldown_us: u64::from(rule.cooldown_s) * SECOND_US,
+            guest: if session.is_of_guests {
+                cookies::guest(&self.cookies(), secrets)
+            } else {
+                Vec::new()
+            },
+            stranger_keys_max: (keys_max != KEYS_MAX_DEFAULT).then_some(keys_max),
+            ..SessionRequest::default()
+        };
+        (request != SessionRequest::default()).then(|| Box::new(request))
+    }
+
+    /// All lines of `Cookie`.
+    #[must_use]
+    pub fn cookies(&self) -> Vec<u8> {
+        self.lines("cookie").collect::<Vec<_>>().join(&b"; "[..])
+    }
+
+    /// The request's headers that a double click must have too, whatever the rule's fingerprint says. The shared
+    /// response has cookies, and a caller who only knows a cart's id must not get them.
+    #[must_use]
+    pub fn headers_of_caller(&self, part: &Part, session: &Subject) -> Vec<&str> {
+        let is_secret = part.is_credential() && session.session_request().guest.is_empty();
+        let mut names = Vec::new();
+        for (name, _) in self.headers {
+            let name = name.as_ref();
+            let counts = if name == b"cookie" { !is_secret } else { names_caller(name) };
+            if counts {
+                names.extend(std::str::from_utf8(name));
+            }
+        }
+        sort(&mut names);
+        names.dedup();
+        names
+    }
+}
+
+fn is_secret(credential: &[u8]) -> bool {
+    let is_long = |text: &str| text.chars().nth(SECRET_CHARACTERS_MIN - 1).is_some();
+    let text = String::from_utf8_lossy(credential);
+    let token = match text.trim().split_once([' ', '\t']) {
+        // A long first word with digits is no scheme, as in a cookie with a session's id and a user's name.
+        Some((first, rest))
+            if !is_long(first) || !first.bytes().any(|byte| byte.is_ascii_digit()) =>
+        {
+            rest.trim()
+        }
+        Some(_) | None => text.trim(),
+    };
+    // A cookie can have `+` for the space after its scheme.
+    let after_plus = token.split_once('+').map(|(_, rest)| rest).filter(|rest| rest.len() > 3);
+    is_long(token) && placeholder(token).or_else(|| placeholder(after_plus?)).is_none()
 }

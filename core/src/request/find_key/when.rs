@@ -1,21 +1,29 @@
 //! Decides whether a request fits its rule's `match.when`, with as little of its body as possible.
+//!
+//! JSON, URL-encoded forms and small bodies are read whole. Any other body may be a large upload, so it is read only
+//! until its fields decide.
 
-use super::{Field, Reading, Request};
+use super::{Field, Reading, Request, Spelling};
+use crate::config::Part;
 use crate::fingerprint::multipart::HeaderValue;
-use crate::fingerprint::{decoded, in_brackets};
-use crate::http::body_fields::{FORM, pairs};
+use crate::http::body_fields::{Body, FORM, Fields, OPEN};
 use crate::http::condition::{Condition, Fit, accept};
-use crate::http::syntax::is_media_type;
+use crate::http::page::is_navigation;
 use crate::key::FieldError;
 
-/// Up to this `Content-Length`, a body of any type is read. Browsers send ordinary forms as multipart too.
-const SMALL_BYTES: u64 = 64 * 1024;
+/// Up to this `Content-Length`, a body of any type is read whole. Browsers send ordinary forms as multipart too.
+pub const SMALL_BYTES: usize = 64 * 1024;
+
+/// How much of an upload is searched for fields. By default, Envoy stops reading a request when it holds more.
+pub const BEGINNING_BYTES: usize = 1024 * 1024;
 
 /// How much of a request has arrived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Arrived {
     /// Only the request's headers have arrived.
     Headers,
+    /// The beginning of the request's body has arrived, and more follows.
+    Beginning,
     /// Only the start of the request's body is available, because the body is too large to read.
     TooMuch,
     /// The headers and the whole body.
@@ -40,89 +48,178 @@ pub enum Selection {
     Batch,
 }
 
+/// What a request's headers say about its body.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Declared {
+    /// JSON or a URL-encoded form.
+    Fields,
+    /// Another type, of up to [`SMALL_BYTES`].
+    Small,
+    /// Plain text, or no type. `fetch` sends JSON like this unless it is told otherwise.
+    Text,
+    /// A stream of gRPC, whose client may wait for the service before it sends anything.
+    Grpc,
+    Upload,
+}
+
 impl<T: AsRef<[u8]>> Request<'_, T> {
     /// Whether the request fits `match.when`. A rule without a condition takes every request.
     #[must_use]
     pub fn selection(&self, arrived: Arrived) -> Selection {
         let Some(when) = &self.matches.when else { return Selection::Fits };
-        if !when.fits_head(|part| self.head_values(part)) {
+        if !self.fits_head(when) {
             return Selection::Other;
         }
         let paths: Vec<_> = when.fields().collect();
-        let kind = HeaderValue::parse(self.lines("content-type").next().unwrap_or_default()).kind;
-        let declares_fields =
-            kind.ends_with(b"/json") || kind.ends_with(b"+json") || kind == FORM.as_bytes();
-        let length = self
-            .lines("content-length")
-            .next()
-            .and_then(|line| std::str::from_utf8(line).ok()?.parse::<u64>().ok());
-        // `fetch` sends JSON as text/plain unless it is told otherwise.
-        let may_have_fields = declares_fields
-            || matches!(&kind[..], b"" | b"text/plain")
-            || length.is_some_and(|length| length <= SMALL_BYTES);
-        let without_fields =
-            || selection(when.fits_body(&paths, &vec![Field::Missing; paths.len()]));
-        match arrived {
-            _ if paths.is_empty() || !may_have_fields => without_fields(),
-            Arrived::Headers => Selection::NeedsBody,
-            Arrived::TooMuch
-                if declares_fields || self.with_body(|body| body.looks_like_json()) =>
-            {
-                Selection::TooLarge
-            }
-            Arrived::TooMuch => without_fields(),
-            Arrived::Whole => self.selection_by_body(when, &paths, declares_fields),
+        if paths.is_empty() {
+            return Selection::Fits;
         }
-    }
-
-    fn selection_by_body(
-        &self,
-        when: &Condition,
-        paths: &[&[String]],
-        declares_fields: bool,
-    ) -> Selection {
         self.with_body(|body| {
-            let mut fields = body.read(paths);
-            if is_media_type(body.content_type, FORM) {
-                choose_among_repeated(when, &fields.content, &mut fields.values);
-            }
-            match fields.reading {
-                Reading::Unreadable(FieldError::TooLarge) => Selection::TooLarge,
-                Reading::Unreadable(error) if declares_fields => Selection::Unreadable(error),
-                Reading::Complete if fields.is_batch(paths) => match fields.of_members(paths) {
-                    Some(members)
-                        if members
-                            .iter()
-                            .all(|member| when.fits_body(paths, member) == Fit::No) =>
-                    {
-                        Selection::Other
-                    }
-                    Some(_) | None => Selection::Batch,
-                },
-                Reading::Complete | Reading::OtherFormat | Reading::Unreadable(_) => {
-                    selection(when.fits_body(paths, &fields.values))
+            let declared = self.declared();
+            let needs_whole = declared == Declared::Fields
+                || declared != Declared::Upload && body.looks_like_json();
+            match arrived {
+                _ if declared == Declared::Grpc => without_fields(when, &paths),
+                Arrived::Headers => Selection::NeedsBody,
+                Arrived::Beginning if needs_whole => Selection::NeedsBody,
+                Arrived::Beginning => {
+                    let is_last =
+                        declared == Declared::Upload && body.bytes.len() > BEGINNING_BYTES;
+                    let selection = by_beginning(when, &paths, body, is_last);
+                    // A page's button comes after the form's files, and can repeat a hidden field.
+                    let awaits_button = selection == Selection::Other
+                        && !is_last
+                        && is_navigation(|name| self.lines(name).next());
+                    if awaits_button { Selection::NeedsBody } else { selection }
                 }
+                Arrived::TooMuch if needs_whole => Selection::TooLarge,
+                Arrived::TooMuch => by_beginning(when, &paths, body, true),
+                Arrived::Whole => by_whole(when, &paths, body, declared),
             }
         })
     }
+
+    /// Whether the body may be a large upload, whose beginning can decide.
+    #[must_use]
+    pub fn may_be_upload(&self) -> bool {
+        matches!(self.declared(), Declared::Text | Declared::Upload)
+    }
+
+    /// The request's `Content-Length`.
+    #[must_use]
+    pub fn length(&self) -> Option<u64> {
+        std::str::from_utf8(self.lines("content-length").next()?).ok()?.parse().ok()
+    }
+
+    fn fits_head<'a>(&'a self, when: &'a Condition) -> bool {
+        let values = |part: &'a Part| {
+            let mut values = self.head_values(part, Spelling::Plain);
+            // A condition may have a cookie's escapes, as the browser's tools show them.
+            if let Part::Cookie(_) = part {
+                values.extend(
+                    [Spelling::Sent, Spelling::Escaped]
+                        .into_iter()
+                        .flat_map(|spelling| self.head_values(part, spelling)),
+                );
+            }
+            values
+        };
+        when.fits_head(values, |_, choices, value| accept(choices, value))
+    }
+
+    fn declared(&self) -> Declared {
+        let kind = HeaderValue::parse(self.lines("content-type").next().unwrap_or_default()).kind;
+        if kind.ends_with(b"/json") || kind.ends_with(b"+json") || kind == FORM.as_bytes() {
+            Declared::Fields
+        } else if self.length().is_some_and(|length| length <= SMALL_BYTES as u64) {
+            Declared::Small
+        } else if matches!(&kind[..], b"" | b"text/plain") {
+            Declared::Text
+        } else if kind.starts_with(b"application/grpc") {
+            Declared::Grpc
+        } else {
+            Declared::Upload
+        }
+    }
 }
 
-/// Of a repeated `form` field, picks a value that matches the condition: as in a query, one match
-/// is enough. Forms often have a hidden field and a button with one name.
-fn choose_among_repeated(when: &Condition, form: &[u8], fields: &mut [Field]) {
-    let wanted = when.parts.iter().filter_map(|(part, choices)| Some((part.path()?, choices)));
-    for ((path, choices), field) in
-        wanted.zip(fields).filter(|(_, field)| **field == Field::Unread(FieldError::Twice))
+fn by_whole(
+    when: &Condition,
+    paths: &[&[String]],
+    body: Body<'_>,
+    declared: Declared,
+) -> Selection {
+    let fields = read(when, paths, body);
+    match fields.reading {
+        Reading::Unreadable(FieldError::TooLarge) if declared != Declared::Upload => {
+            Selection::TooLarge
+        }
+        Reading::Unreadable(error) if declared == Declared::Fields => Selection::Unreadable(error),
+        // A service may act on the fields before the damage.
+        Reading::Unreadable(_) if by_beginning(when, paths, body, false) == Selection::Fits => {
+            Selection::Fits
+        }
+        Reading::Complete if fields.is_batch(paths) => match fields.of_members(paths) {
+            Some(members)
+                if members.iter().all(|member| when.fits_body(paths, member) == Fit::No) =>
+            {
+                Selection::Other
+            }
+            Some(_) | None => Selection::Batch,
+        },
+        Reading::Complete | Reading::OtherFormat | Reading::Unreadable(_) => {
+            selection(when.fits_body(paths, &fields.values))
+        }
+    }
+}
+
+/// With `is_last`, no more of the body is read, so a field that has not come counts as missing.
+fn by_beginning(when: &Condition, paths: &[&[String]], body: Body<'_>, is_last: bool) -> Selection {
+    let Some(beginning) = body.beginning() else { return without_fields(when, paths) };
+    let fields = read(when, paths, Body { codings: b"", bytes: &beginning.bytes, ..body });
+    if is_last
+        && fields.is_batch(paths)
+        && fields
+            .of_first_members(paths)
+            .iter()
+            .any(|member| when.fits_body(paths, member) == Fit::Yes)
     {
-        let names = [in_brackets(&path.join(".")), Some(path.join("."))];
-        let named = pairs(form)
-            .filter(|(name, _)| names.iter().flatten().any(|wanted| wanted.as_bytes() == name));
-        if let Some(value) =
-            named.map(|(_, value)| decoded(value)).max_by_key(|value| accept(choices, value))
+        return Selection::Batch;
+    }
+    let mut fields = fields.values;
+    for field in
+        fields.iter_mut().filter(|field| matches!(field, Field::Missing | Field::Unread(_)))
+    {
+        *field = if is_last { Field::Missing } else { OPEN };
+    }
+    match when.fits_body(paths, &fields) {
+        Fit::Yes => Selection::Fits,
+        Fit::No if is_last || !beginning.may_repeat_fields => Selection::Other,
+        Fit::No | Fit::Unreadable => Selection::NeedsBody,
+    }
+}
+
+/// Of a form's repeated field, this takes a value that fits: as in a query, one is enough. Forms often have a hidden
+/// field and a button with one name.
+fn read<'a>(when: &Condition, paths: &[&[String]], body: Body<'a>) -> Fields<'a> {
+    let mut fields = body.read(paths);
+    let mut values = std::mem::take(&mut fields.values);
+    let wanted = when.parts.iter().filter_map(|(part, choices)| Some((part.path()?, choices)));
+    for ((path, choices), field) in wanted.zip(&mut values) {
+        if *field == Field::Unread(FieldError::Twice)
+            && let Some(value) = fields
+                .repeated(body.content_type, path)
+                .into_iter()
+                .max_by_key(|value| accept(choices, value))
         {
             *field = Field::Text(String::from_utf8_lossy(&value).into_owned());
         }
     }
+    Fields { values, ..fields }
+}
+
+fn without_fields(when: &Condition, paths: &[&[String]]) -> Selection {
+    selection(when.fits_body(paths, &vec![Field::Missing; paths.len()]))
 }
 
 const fn selection(fit: Fit) -> Selection {

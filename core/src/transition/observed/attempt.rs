@@ -7,11 +7,13 @@
 use crate::fingerprint::later_derived_key;
 use crate::record::attempts::{Attempt, Call, Fate};
 use crate::record::journal::ObservedRun;
+use crate::record::session::Ended;
 use crate::record::{
     CompletedBy, ExecutionId, Fence, FinalKind, Record, Sealed, State, Strangers, Terms,
 };
 use crate::transition::handover::hand_over;
 use crate::transition::order::{is_own, rearrange, with_derived_key_of};
+use crate::transition::session::earlier;
 use crate::transition::{Env, claim, forgery};
 
 /// The most keys that an order records in observe mode, where no backoff limits them. Further requests count as
@@ -71,6 +73,12 @@ impl ObservedRun {
         }
     }
 
+    /// Whether the request counts as having run. An error may hide a success, but usually the request did nothing.
+    pub(super) fn has_run(&self) -> bool {
+        let is_unanswered = self.fate() == Fate::MayRun && self.status().is_none();
+        self.result.as_ref().map_or(is_unanswered, Sealed::may_be_receipt)
+    }
+
     pub(super) fn status(&self) -> Option<u16> {
         self.result.as_ref().map_or_else(|fail| fail.status, |outcome| Some(outcome.status))
     }
@@ -88,11 +96,7 @@ pub(super) fn add(record: Option<Record>, run: &ObservedRun, env: &Env) -> Optio
     let fence = Fence(run.began_at.0.max(latest.unwrap_or_default().0.saturating_add(1)));
     let env = &Env { now: run.ended_at, ..*env };
     if run.claim.subject.is_session {
-        // A login session's record keeps only the request that ends last.
-        let ends_later = |session: &Record| {
-            session.changed_at > run.ended_at || matches!(session.state, State::InProgress { .. })
-        };
-        return record.filter(ends_later).or_else(|| add_to_try(None, run, fence, env));
+        return add_to_session(record, run, fence, env);
     }
     if run.claim.subject.order.is_none() {
         return add_to_try(record, run, fence, env);
@@ -107,6 +111,44 @@ pub(super) fn add(record: Option<Record>, run: &ObservedRun, env: &Env) -> Optio
         };
         tries.extend(add_to_try(tried, run, fence, env));
     })
+}
+
+/// A session's record has the request that ends last, and the cooldowns of all requests.
+fn add_to_session(
+    record: Option<Record>,
+    run: &ObservedRun,
+    fence: Fence,
+    env: &Env,
+) -> Option<Record> {
+    let ends_later = |session: &Record| {
+        let is_taken =
+            matches!(session.state, State::InProgress { .. }) && !session.is_past_session(env.now);
+        session.changed_at > run.ended_at || is_taken
+    };
+    let mut session = match record {
+        Some(session) if ends_later(&session) => session,
+        replaced => {
+            let mut session = add_to_try(None, run, fence, env)?;
+            if let Some(replaced) = replaced {
+                session.trail.get_or_insert_default().ended = earlier::ended(&replaced, env);
+            }
+            session
+        }
+    };
+    if run.claim.subject.has_cooldown() && run.fate().may_have_acted() {
+        let cooldown = Ended::seen(ExecutionId::OBSERVED, fence, &run.claim.subject, run.ended_at);
+        let ended = &mut session.trail.get_or_insert_default().ended;
+        // Nothing stops observed requests, so a customer's new cooldown replaces the last one.
+        ended.retain(|last| {
+            last.unseen.is_some()
+                || last.guest != cooldown.guest
+                || last.cooldown_until > cooldown.cooldown_until
+        });
+        if ended.len() < TRIES_MAX {
+            ended.push(cooldown);
+        }
+    }
+    Some(session)
 }
 
 fn add_to_try(tried: Option<Record>, run: &ObservedRun, fence: Fence, env: &Env) -> Option<Record> {

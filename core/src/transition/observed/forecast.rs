@@ -74,6 +74,7 @@ impl Answer {
             Verdict::Exhausted { .. } => Kind::AttemptsExhausted,
             Verdict::Held { .. } => Kind::OutcomeUnknown,
             Verdict::Mismatch => Kind::KeyReused,
+            Verdict::MayHavePaid => Kind::MayHavePaid,
             Verdict::RuleChanged => Kind::RuleChanged,
             Verdict::OrderCompleted { .. } => Kind::OrderCompleted,
             Verdict::OverBudget { .. } => Kind::OverBudget,
@@ -101,21 +102,13 @@ impl Forecast {
         let same_key = tries.rfind(|tried| {
             !tried.is_order() || tried.try_key().is_some() && is_own(tried, &run.claim)
         });
-        // Do not count an error response as a run. It may hide a success, but usually the request did nothing.
-        let has_run = run
-            .result
-            .as_ref()
-            .map_or(run.fate() == Fate::MayRun && run.status().is_none(), |outcome| {
-                outcome.may_be_receipt()
-            });
+        let has_run = run.has_run();
         let has_run_twice = has_run && same_key.is_some_and(has_run_before);
         let was_paid = before.is_some_and(|order| order.is_order() && order.paid_try().is_some());
         let pays_again = was_paid && run.fate() == Fate::Succeeded;
-        let has_overlapped = before.is_some_and(|session| session.changed_at > run.began_at);
         let finding = match answer {
-            // The next request of a login session is no duplicate, unless it has overlapped with the last one.
-            Some(Answer::Error(_)) if subject.is_session => Some(Finding::Blocked),
-            _ if subject.is_session => has_overlapped.then_some(Finding::Prevented),
+            // See `judge_in_session`.
+            _ if subject.is_session => None,
             Some(Answer::Error(Kind::KeyReused)) => Some(Finding::KeyReused),
             Some(Answer::Runs(_)) => has_run_twice.then_some(Finding::Allowed),
             _ if has_run_twice => Some(Finding::Prevented),
@@ -158,7 +151,11 @@ pub(super) fn replay(journal: &Journal, env: &Env) -> (Option<Record>, Vec<Forec
         let before = record
             .as_ref()
             .filter(|record| !record.has_expired(run.began_at, env.is_clock_in_doubt));
-        forecasts.push(Forecast { cannot_tell, ..Forecast::new(run, answer, before) });
+        let mut forecast = Forecast { cannot_tell, ..Forecast::new(run, answer, before) };
+        if run.claim.subject.is_session {
+            forecast.judge_in_session(run, journal.runs.get(..place).unwrap_or_default());
+        }
+        forecasts.push(forecast);
         record = attempt::add(record, run, env);
     }
     (record, forecasts)

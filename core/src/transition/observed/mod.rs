@@ -7,12 +7,14 @@
 //! |---|---|
 //! | `attempt` | What has really happened. Each request is an ordinary attempt without a response. |
 //! | `forecast` | What enforcing would have answered. It asks the real transitions. |
+//! | `session` | Whether a request under `one_at_a_time` was a duplicate. |
 //!
 //! A report that comes late changes both, just as if it had come in time.
 
 mod attempt;
 pub mod deprecated;
 mod forecast;
+mod session;
 
 pub use forecast::{Answer, Finding, Forecast};
 

@@ -9,6 +9,7 @@ use crate::operation::{
 use crate::record::counter::Counts;
 use crate::record::key_standing::Standing;
 use crate::record::order::OrderDigest;
+use crate::record::session::SessionRequest;
 use crate::record::{
     ExecutionId, Fence, FinalKind, OnAmbiguous, REST_US, Record, Sealed, Subject, Terms,
 };
@@ -75,11 +76,6 @@ pub(super) fn subject() -> Subject {
         client: "acme".to_owned(),
         key: "k1".to_owned(),
         request: "POST /payments".to_owned(),
-        request_id: String::new(),
-        label: String::new(),
-        scope: None,
-        host: String::new(),
-        order: None,
         ..Subject::default()
     }
 }
@@ -125,6 +121,12 @@ pub(super) fn order_claim(number: u8, key: &str, card: u8, on_ambiguous: OnAmbig
         deliveries: vec![[card; 32]],
         ..claim(number, on_ambiguous)
     }
+}
+
+/// Execution `number` claims a session, with this `card`.
+pub(super) fn session_claim(number: u8, card: u8, request: SessionRequest) -> Claim {
+    let subject = Subject { is_session: true, session: Some(Box::new(request)), ..subject() };
+    Claim { subject, candidates: vec![candidate(card)], ..claim(number, HOLD) }
 }
 
 /// The details of the granted claim that execution `number` sends with each later report.

@@ -20,6 +20,7 @@ fn note(number: u8, standing: Standing) -> LabelledKey {
     LabelledKey {
         identity: Identity([number; 32]).to_hex(),
         client: subject().client,
+        client_aliases: Vec::new(),
         rule: subject().rule,
         standing,
         at_us,

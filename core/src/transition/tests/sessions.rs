@@ -2,18 +2,41 @@
 //! the response of an identical request, as after a double click.
 
 use super::fixture::{
-    HOLD, SECOND, Store, candidate, claim, granted, live, outcome, replay, subject,
+    HOLD, SECOND, Store, claim, failure, granted, live, outcome, replay, session_claim,
 };
 use crate::http::classify::Meaning;
-use crate::operation::{Claim, Event, FailKind, FilterEvent, Reply, Ticket, Verdict};
-use crate::record::{Sealed, Subject};
+use crate::operation::{Claim, Event, Fail, FailKind, FilterEvent, Reply, Ticket, Verdict};
+use crate::record::Sealed;
+use crate::record::counter::Counter;
+use crate::record::session::{CookieDigest, SessionRequest};
 use crate::time::StoreTime;
 use crate::transition::{apply, session, standing_after};
 
+const REFUSED: Reply = Reply::NotClaimed(Verdict::MayHavePaid);
+
 /// The claim of `request` by execution `number`.
 fn of(number: u8, request: u8) -> Claim {
-    let subject = Subject { is_session: true, ..subject() };
-    Claim { subject, candidates: vec![candidate(request)], ..claim(number, HOLD) }
+    session_claim(number, request, SessionRequest::default())
+}
+
+/// The claim of a new request under a rule with a cooldown of `seconds`, from a guest if it has a `guest`'s digest.
+fn cooling(number: u8, seconds: u64, guest: &[u64]) -> Claim {
+    session_claim(
+        number,
+        number,
+        SessionRequest {
+            cooldown_us: seconds * SECOND,
+            guest: guest.to_vec(),
+            ..SessionRequest::default()
+        },
+    )
+}
+
+fn lose_response(store: &mut Store, ticket: &Ticket) {
+    store.filter(FilterEvent::Fail(Fail {
+        subject: ticket.subject.clone(),
+        ..failure(ticket, FailKind::Ambiguous)
+    }));
 }
 
 fn waiting(claim: Claim, age_us: u64) -> Claim {
@@ -87,5 +110,132 @@ fn the_reply_to_a_claim_has_a_payment_state_for_a_key_but_not_for_a_login_sessio
         let step = apply(store.record, &event, &store.env);
         assert!(matches!(step.reply, Reply::NotClaimed(Verdict::InProgress { .. })));
         assert_eq!(standing_after(&event, &step).is_some(), has_standing);
+    }
+}
+
+#[test]
+fn only_a_response_that_may_have_paid_starts_a_cooldown() {
+    for (status, may_have_paid) in [
+        (201, true),
+        (202, true),
+        (303, true),
+        (409, true),
+        (500, true),
+        (402, false),
+        (422, false),
+    ] {
+        let mut store = Store::new();
+        let first = run(&mut store, &cooling(1, 60, &[]));
+        store.answer(&first, status);
+        assert_eq!(store.claim(cooling(2, 60, &[])) == REFUSED, may_have_paid, "{status}");
+    }
+}
+
+#[test]
+fn a_cooldown_lasts_its_time_also_if_another_rule_uses_the_session() {
+    let mut store = Store::new();
+    let first = run(&mut store, &cooling(1, 7_200, &[]));
+    store.complete(&first);
+    let end = store.env.now.plus(7_200 * SECOND);
+    let without_cooldown = run(&mut store, &of(2, 2));
+    store.complete(&without_cooldown);
+    assert_eq!(store.the_record().expires_at(), end);
+    store.pass(end.since(store.env.now) - 2);
+    assert_eq!(store.claim(cooling(3, 7_200, &[])), REFUSED);
+    run(&mut store, &cooling(3, 7_200, &[]));
+}
+
+#[test]
+fn a_cooldown_begins_although_the_store_has_lost_the_running_request() {
+    let mut store = Store::new();
+    let first = run(&mut store, &cooling(1, 60, &[]));
+    store.lose();
+    store.complete(&first);
+    assert_eq!(store.claim(cooling(2, 60, &[])), REFUSED);
+}
+
+#[test]
+fn after_an_unseen_end_a_cooldown_lasts_at_least_as_long_as_the_lock() {
+    for (cooldown_s, refused_s) in [(60, 300), (900, 900)] {
+        for is_gateway_lost in [false, true] {
+            let mut store = Store::new();
+            let first = run(&mut store, &cooling(1, cooldown_s, &[]));
+            if is_gateway_lost {
+                store.pass(first.terms.lease_us);
+            } else {
+                lose_response(&mut store, &first);
+            }
+            for seconds in [1, refused_s - 2] {
+                store.pass(seconds * SECOND);
+                assert_eq!(store.claim(cooling(2, cooldown_s, &[])), REFUSED);
+            }
+            store.pass(SECOND);
+            run(&mut store, &cooling(2, cooldown_s, &[]));
+        }
+    }
+}
+
+#[test]
+fn a_guests_unseen_end_locks_only_that_guest_until_its_late_answer() {
+    let mut store = Store::new();
+    let first = run(&mut store, &cooling(1, 0, &[7]));
+    lose_response(&mut store, &first);
+    let other_guest = run(&mut store, &cooling(2, 0, &[8]));
+    store.complete(&other_guest);
+    assert_eq!(store.counts.get(Counter::SuspectedDuplicates), 0);
+    let with_new_secret = cooling(3, 0, &[9, 7]);
+    assert!(matches!(
+        store.claim(with_new_secret.clone()),
+        Reply::NotClaimed(Verdict::InProgress { .. })
+    ));
+    store.answer(&first, 402);
+    run(&mut store, &with_new_secret);
+}
+
+#[test]
+fn a_session_with_too_many_guests_turns_the_next_away_and_forgets_none() {
+    let mut store = Store::new();
+    for guest in 0..1024 {
+        let ticket = run(&mut store, &cooling((guest % 250) as u8, 60, &[guest]));
+        store.complete(&ticket);
+    }
+    assert_eq!(store.claim(cooling(255, 60, &[0])), REFUSED);
+    assert!(matches!(
+        store.claim(cooling(255, 60, &[1024])),
+        Reply::NotClaimed(Verdict::RetryLater { .. })
+    ));
+}
+
+#[test]
+fn a_waiting_request_is_refused_only_for_a_cookie_that_it_carries_with_another_value() {
+    for (name, value, is_stale) in [(1, 2, true), (1, 0, true), (1, 1, false), (2, 2, false)] {
+        let request = SessionRequest {
+            cookies: vec![CookieDigest { name: 1, value: 1 }],
+            set_cookies: vec![CookieDigest { name, value }],
+            ..SessionRequest::default()
+        };
+        let mut store = Store::new();
+        let first = run(&mut store, &session_claim(1, 1, request.clone()));
+        store.complete(&first);
+        assert_eq!(
+            store.claim(waiting(session_claim(2, 2, request), 0)) == REFUSED,
+            is_stale,
+            "{name} {value}"
+        );
+    }
+}
+
+#[test]
+fn a_success_is_suspected_only_within_an_hour_after_an_unseen_end() {
+    for (minutes, suspected) in [(59, 1), (61, 0)] {
+        let mut store = Store::new();
+        let first = run(&mut store, &of(1, 1));
+        lose_response(&mut store, &first);
+        store.pass(minutes * 60 * SECOND);
+        for (number, status) in [(2, 402), (3, 201), (4, 201)] {
+            let next = run(&mut store, &of(number, number));
+            store.answer(&next, status);
+        }
+        assert_eq!(store.counts.get(Counter::SuspectedDuplicates), suspected);
     }
 }

@@ -129,6 +129,7 @@ impl Packed {
             state: self.unpack_state(config, changed_at),
             trail: self.may_have_acted.map(|may_have_acted| Trail {
                 answered: Vec::new(),
+                ended: Vec::new(),
                 is_bound: may_have_acted,
                 hops: Vec::from_iter(hop),
             }),

@@ -5,6 +5,7 @@
 mod namesakes;
 mod opaque;
 mod proxy;
+mod removed;
 mod sources;
 mod spellings;
 

@@ -5,38 +5,24 @@ use std::collections::BTreeSet;
 use latchkey_core::config::{ClientName, Rule};
 use serde_json::Value;
 
-use super::sources::{DECLARE, SAME_CLIENTS, naming_providers, providers};
+use super::removed;
+use super::sources::{DECLARE, SAME_CLIENTS, naming_providers};
 use crate::checks::{Case, Findings, Lint};
 use crate::node::Node;
-use crate::read::{ControlPlane, Input, Matcher, Overlap, SIDECAR_LISTENER, removes_token};
+use crate::read::{ControlPlane, Matcher, Overlap, SIDECAR_LISTENER};
 
 /// The Service of each gateway of Istio has this port, for its status.
 const GATEWAY_CLUSTER: &str = "outbound|15021||";
 
 pub(super) fn check(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
+    removed::check_session(case, rule, found);
     if case.guard.manager.chain.at(SAME_CLIENTS).is_some() {
         return;
     }
-    match removed_credential(case, rule) {
-        // A key that is a credential, such as a session's cookie, tells callers apart by itself.
-        Some(header)
-            if matches!(rule.client.name, ClientName::Fixed(_)) && !rule.key.is_credential =>
-        {
-            let what = format!(
-                "the rule `{}` tells callers apart by the header `{header}`, but `jwt_authn` removes that header first",
-                rule.name
-            );
-            let instead = "`client.jwt_claim`. Or `forward: true` in each provider, which is `forwardOriginalToken` in Istio";
-            found.add(
-                Lint::ClientsCollide,
-                case.place(case.guard.filter().node.path()),
-                what,
-                instead,
-            );
-        }
-        // A request with another credential gets a mismatch, and never the response.
-        None if compares(rule, "authorization") => return,
-        Some(_) | None => {}
+    let has_lost_credential = removed::check_credentials(case, rule, found);
+    // A request with another credential gets a mismatch, and never the response.
+    if !has_lost_credential && compares(rule, "authorization") {
+        return;
     }
     issuers(case, rule, found);
     if rule.client.name == ClientName::UriSan
@@ -44,15 +30,6 @@ pub(super) fn check(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     {
         gateways(case, rule, found);
     }
-}
-
-/// A header of the rule's fingerprint that never reaches the filter, because it has a token that Envoy verifies.
-fn removed_credential<'r>(case: &Case<'_>, rule: &'r Rule) -> Option<&'r String> {
-    let providers = providers(case, rule, &case.routes(rule));
-    rule.fingerprints.first()?.headers.iter().find(|name| {
-        let header = Input::Header((*name).clone());
-        providers.iter().any(|(_, provider)| removes_token(provider, &header))
-    })
 }
 
 /// Whether the header is a part of the rule's fingerprint.

@@ -64,16 +64,19 @@ fn shows(config: &Node<'_>, header: &str) -> bool {
 
 /// Whether one of the patterns in this field may match the header.
 fn lists_header(config: &Node<'_>, list: &str, header: &str) -> bool {
-    config.items(&format!("{list}.patterns")).iter().any(|pattern| {
-        let text = |field: &str| pattern.text(field).map(str::to_ascii_lowercase);
-        let regex = pattern.text("safe_regex.regex");
-        let regex = regex.and_then(|it| Regex::new(&format!("^(?i:{it})$")).ok());
-        (text("exact").map(|it| it == header))
-            .or_else(|| text("prefix").map(|it| header.starts_with(&it)))
-            .or_else(|| text("suffix").map(|it| header.ends_with(&it)))
-            .or_else(|| text("contains").map(|it| header.contains(&it)))
-            .unwrap_or_else(|| regex.is_none_or(|it| it.is_match(header)))
-    })
+    config.items(&format!("{list}.patterns")).iter().any(|pattern| may_select(pattern, header))
+}
+
+/// Whether Envoy's `StringMatcher` may match the header.
+pub(super) fn may_select(pattern: &Node<'_>, header: &str) -> bool {
+    let text = |field: &str| pattern.text(field).map(str::to_ascii_lowercase);
+    let regex = pattern.text("safe_regex.regex");
+    let regex = regex.and_then(|it| Regex::new(&format!("^(?i:{it})$")).ok());
+    (text("exact").map(|it| it == header))
+        .or_else(|| text("prefix").map(|it| header.starts_with(&it)))
+        .or_else(|| text("suffix").map(|it| header.ends_with(&it)))
+        .or_else(|| text("contains").map(|it| header.contains(&it)))
+        .unwrap_or_else(|| regex.is_none_or(|it| it.is_match(header)))
 }
 
 /// The code of a Lua filter. `None` if some of it is not in the file.

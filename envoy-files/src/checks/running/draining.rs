@@ -3,7 +3,7 @@
 use latchkey_core::config::{Config, Rule, RuleMode};
 
 use crate::checks::{Findings, Lint};
-use crate::read::{ControlPlane, Filter, Gateway, Manager, Route, Traffic};
+use crate::read::{Filter, Gateway, Manager, Route, Traffic};
 use crate::rules::covers;
 use crate::source::Statistics;
 
@@ -16,14 +16,6 @@ pub(super) fn check<'a>(
 ) {
     let mut guards = gateway.guards();
     guards.retain(|it| may_have_connections(it.manager, statistics));
-    let chains = statistics.and_then(|it| it.get("listener_manager.total_filter_chains_draining"));
-    if gateway.control_plane().is_none()
-        && !guards.is_empty()
-        && chains.is_some_and(|count| count > 0)
-    {
-        let what = "Envoy drains a filter chain that its dump does not show. Its connections keep the old rules";
-        found.add(Lint::NotJudged, gateway.place("", None), what, WAIT);
-    }
     for guard in &guards {
         let Some(config) = guard.config() else { continue };
         let listener = guard.manager.listener_name();
@@ -51,7 +43,7 @@ pub(super) fn check<'a>(
                 }
             }
             if statistics.is_some_and(|it| has_hidden_drain(gateway, guard.manager, it)) {
-                let what = "Envoy drains a listener that its dump does not show, and that may lack the filter";
+                let what = "Envoy drains a listener that its dump does not show, and that may lack the filter or have the old rules";
                 found.add(Lint::DrainingUnguarded, gateway.place("", None), what, WAIT);
             }
         }
@@ -68,7 +60,10 @@ fn enforces(filter: &Filter<'_>, rule: &Rule, new_rules: &[Rule]) -> bool {
     };
     for old in &config.rules {
         let has_same_orders = rule.once_per.is_none() || old.once_per == rule.once_per;
-        let is_weaker = old.mode != RuleMode::Enforce || !has_same_orders;
+        let is_weaker = old.mode != RuleMode::Enforce
+            || !has_same_orders
+            || old.one_at_a_time() != rule.one_at_a_time()
+            || old.cooldown_s < rule.cooldown_s;
         if !is_weaker && includes(old, rule) {
             return true;
         }
@@ -100,11 +95,5 @@ fn has_hidden_drain(gateway: &Gateway<'_>, manager: &Manager<'_>, statistics: &S
     };
     let was_replaced = gateway.draining.iter().any(|it| it.takes_connections_of(manager));
     let hides_listener = was_replaced && count("listeners") > gateway.draining_listeners as u64;
-    match gateway.control_plane() {
-        // It adds and removes the filter within the filter chains for HTTPS.
-        Some(ControlPlane::EnvoyGateway) => hides_listener || count("filter_chains") > 0,
-        // Our stage 2 changes the listener's buffer too, so Envoy replaces the whole listener.
-        Some(ControlPlane::Istio) => hides_listener,
-        None => false,
-    }
+    hides_listener || count("filter_chains") > 0
 }

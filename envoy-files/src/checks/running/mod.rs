@@ -11,7 +11,7 @@ use crate::read::{ControlPlane, Gateway};
 use crate::source::Statistics;
 
 /// What today's manifests mend. The usual advice is about files, which a control plane's user does not have.
-const MENDED_BY_MANIFESTS: [Lint; 7] = [
+const MENDED_BY_MANIFESTS: [Lint; 8] = [
     Lint::BufferTooSmall,
     Lint::BufferTooSmallToStore,
     Lint::FailurePolicyNotReload,
@@ -19,6 +19,7 @@ const MENDED_BY_MANIFESTS: [Lint; 7] = [
     Lint::InternalListenerMissing,
     Lint::InternalListenersOff,
     Lint::StopIterationNotAllowed,
+    Lint::UploadHangs,
 ];
 
 const PRINT_AGAIN: &str =

@@ -24,6 +24,9 @@ const FIELD_OF_0_4: &str = "listening_max";
 /// Every filter that knows conditions, `{name}` and all parts has this field.
 const FIELD_OF_0_6: &str = "one_at_a_time";
 
+/// Every filter that knows `contains` has this field. Older filters have that word in other texts.
+const FIELD_OF_0_7: &str = "cooldown_s";
+
 /// Many times the size of a filter.
 const BYTES_MAX: u64 = 64 << 20;
 
@@ -85,7 +88,7 @@ fn why_too_old(filter: &[u8], rules: &Document, pairing: Pairing) -> Option<Stri
     }
     let needs_0_6 =
         has_words_of_0_6(&rules) || config.iter().flat_map(|it| &it.rules).any(has_values_of_0_6);
-    if needs_0_6 && lacks(&FIELD_OF_0_6) {
+    if needs_0_6 && lacks(&FIELD_OF_0_6) || fields.contains(&"contains") && lacks(&FIELD_OF_0_7) {
         return Some("is too old for the parts or conditions in the rules".to_owned());
     }
     fields.into_iter().find(lacks).map(|field| format!("is too old for `{field}` in the rules"))

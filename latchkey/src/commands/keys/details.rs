@@ -1,5 +1,6 @@
 //! Prints a key's details.
 
+use latchkey_api::keys::MISSING_CONDITION;
 use latchkey_api::keys::operations::Proposal;
 use latchkey_api::keys::orders::{self, OrderTry};
 use latchkey_api::keys::{Happening, Headline, KeyDetail, KeyState, KeySummary};
@@ -52,6 +53,9 @@ pub(super) fn with_tries(detail: &KeyDetail, tries_max: usize) -> String {
     }
     if let Some(reason) = &detail.not_asking_because {
         output += &format!("\nLeft to a person: {}\n", text::shown(reason));
+    }
+    if let Some(condition) = &detail.missing_condition {
+        output += &format!("\n{MISSING_CONDITION}\n  {}\n", text::shown(condition));
     }
     let doubts = detail.doubts.all();
     if !doubts.is_empty() {

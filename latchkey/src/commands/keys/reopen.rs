@@ -2,6 +2,7 @@
 
 use clap::Args;
 use latchkey_api::keys::actions::KeyAction;
+use latchkey_api::keys::doubts::DoubtKind;
 use latchkey_api::keys::list::{FindKeys, FoundKeys};
 use latchkey_api::keys::operations::Operated;
 use latchkey_api::keys::orders::OrderTry;
@@ -10,6 +11,7 @@ use latchkey_api::keys::{IDENTITY_DIGITS_MIN, KeyDetail, orders};
 use super::change::{is_done, report, unknown};
 use super::{details, find};
 use crate::commands::shared::arguments::ChangeArguments;
+use crate::commands::shared::arguments::named;
 use crate::commands::shared::failure::Failure;
 use crate::commands::shared::http::Client;
 use crate::commands::shared::terminal;
@@ -32,13 +34,16 @@ pub struct ReopenArguments {
     #[arg(long, value_name = "NAME")]
     pub client: Option<String>,
 
+    /// Reopen a try that has succeeded, although TRY is not its upstream key: `order_paid`
+    #[arg(long, value_name = "DOUBT", value_delimiter = ',', value_parser = named::<DoubtKind>())]
+    pub despite: Vec<DoubtKind>,
     /// Why, and where.
     #[command(flatten)]
     pub change: ChangeArguments,
 }
 
 pub(super) fn run(arguments: &ReopenArguments) -> Result<(), Failure> {
-    let ReopenArguments { name, order, client: of_client, change } = arguments;
+    let ReopenArguments { name, order, client: of_client, despite, change } = arguments;
     terminal::check(change)?;
     let client = Client::new(&change.server)?;
     let name = terminal::name_or_input(name)?;
@@ -52,6 +57,17 @@ pub(super) fn run(arguments: &ReopenArguments) -> Result<(), Failure> {
             text::shown(&arguments.name)
         )));
     };
+    // A mistyped number or key can be that of another order. Nobody hits an upstream key by mistake.
+    let is_sure = upstream_key.eq_ignore_ascii_case(&name) && name != detail.summary.label;
+    let has_paid = orders::with_upstream_key(&detail.tries, &upstream_key)
+        .is_some_and(|tried| tried.standing == "succeeded" && !tried.is_pending);
+    if has_paid && !is_sure && !despite.contains(&DoubtKind::OrderPaid) {
+        return Err(Failure::NotDone(
+            "This try has succeeded, so the order could be paid twice. Nothing was changed. If its payment has \
+             failed after all, name the try by its upstream key, or add --despite order_paid."
+                .to_owned(),
+        ));
+    }
     confirm_and_send(&client, change, &detail, &upstream_key)
 }
 

@@ -1,31 +1,61 @@
-//! A request whose body decides about its rule, because of `match.when`.
+//! A request whose body decides about its rule, because of `match.when` or a session in the body.
 //!
-//! If one of the possible rules enforces, Envoy buffers the body. Otherwise the body passes, and the filter copies it.
+//! | the rules that may apply | the body | Envoy | the filter |
+//! |---|---|---|---|
+//! | one enforces | is read whole | buffers it, and answers 413 above its limit | reads Envoy's buffer at the end |
+//! | one enforces | may be an upload | holds it, and stops reading above its limit | copies each piece |
+//! | all observe | any | passes it on | copies each piece |
+
+use std::borrow::Cow;
 
 use latchkey_core::config::Rule;
-use latchkey_core::request::find_key::Arrived;
+use latchkey_core::request::find_key::{Arrived, BEGINNING_BYTES, SMALL_BYTES};
 
 use super::{HostAttributes, Progress, Stream, StreamState};
 use crate::engine::Input;
-use crate::filter::host::{Buffer, Turn};
+use crate::filter::bodies;
+use crate::filter::host::{Buffer, Map, Turn};
 use crate::filter::observations::Copied;
 use crate::filter::shared::Shared;
-use crate::request::{self, BodySoFar, Undecided};
+use crate::request::{self, BodySoFar, Decision, Undecided};
 use crate::responses;
 
 /// The client to which a body is charged until its rule is known. No real client has a control character in its name.
 pub(super) const UNKNOWN_CLIENT: &str = "\0";
+
+/// Up to this size, the copy of an upload counts towards no limit, like the request's headers. So slow uploads never
+/// crowd out a payment.
+const UNCOUNTED_BYTES: usize = 16 * 1024;
 
 /// A request whose rule is unknown until its body has arrived.
 pub(super) struct Choosing {
     request: Box<Undecided>,
     /// The index of the first rule that may match once the body has arrived.
     rule: usize,
-    /// The size of the body in Envoy's buffer.
-    pub(super) buffered: usize,
-    /// A copy of the request body. Set if all rules that may match are in observe mode, because Envoy then does not
-    /// buffer the body.
-    passed: Option<Copied>,
+    body: Body,
+    /// The size from which the body's beginning is read again.
+    next_reading: usize,
+}
+
+enum Body {
+    /// Envoy's buffer has this many bytes.
+    Buffered(usize),
+    Held(Vec<u8>),
+    Passed(Copied),
+}
+
+impl Choosing {
+    fn size(&self) -> usize {
+        match &self.body {
+            Body::Buffered(size) => *size,
+            Body::Held(bytes) => bytes.len(),
+            Body::Passed(copy) => copy.bytes.len(),
+        }
+    }
+
+    pub(super) const fn is_upload(&self) -> bool {
+        self.request.may_be_upload
+    }
 }
 
 impl Stream {
@@ -40,69 +70,147 @@ impl Stream {
         if must_wait && shared.bodies.expect(self.host.as_ref(), self.id, rule) {
             return self.reject(&request::body_unavailable(), shared.config.rules.get(rule));
         }
-        if must_wait {
+        let body = if must_wait {
             shared.results.begin(self.id, self.origin(shared));
-        }
-        let passed = (!must_wait).then(|| shared.observations.copy());
-        self.state = StreamState::Choosing(Choosing { request, rule, buffered: 0, passed });
+            if request.may_be_upload { Body::Held(Vec::new()) } else { Body::Buffered(0) }
+        } else {
+            Body::Passed(shared.observations.copy())
+        };
+        self.state = StreamState::Choosing(Choosing { request, rule, body, next_reading: 1 });
         if must_wait { Turn::Pause } else { Turn::Continue }
     }
 
-    /// Chooses the request's rule once enough of its body has arrived. Envoy's buffer has `size`
-    /// bytes: the whole body so far if the request is paused, and otherwise the next chunk.
-    pub(super) fn choose(&mut self, size: usize, is_whole: bool) -> Turn {
+    /// Chooses the request's rule once enough of its body has arrived. Envoy shows `size` bytes: the whole body so
+    /// far if it buffers, and otherwise the next piece. Trailers have no `size`.
+    pub(super) fn choose(&mut self, size: Option<usize>, is_whole: bool) -> Turn {
         let state = std::mem::replace(&mut self.state, StreamState::Passed);
         let (StreamState::Choosing(mut choosing), Some(shared)) = (state, self.shared.clone())
         else {
             return Turn::Pause;
         };
         let Some(rule) = shared.config.rules.get(choosing.rule) else { return Turn::Pause };
-        let bytes_max = choosing.request.bytes_max;
-        let mut buffered = Vec::new();
-        if let Some(passed) = &mut choosing.passed {
-            if !self.body_start(size).is_some_and(|piece| passed.add(&piece)) {
-                shared.observations.lose(&shared.metrics, &rule.name);
-                return Turn::Continue;
-            }
-            if !is_whole && passed.bytes.len() <= bytes_max {
-                self.state = StreamState::Choosing(choosing);
-                return Turn::Continue;
-            }
-        } else {
+        if choosing.request.must_wait {
             shared.bodies.came();
-            choosing.buffered = size;
-            if !is_whole && size <= bytes_max {
-                if !shared.arriving.add(UNKNOWN_CLIENT, size, &shared.config.limits) {
-                    return self.reject_overloaded(&shared, rule);
-                }
-                (self.state, self.arrived) = (StreamState::Choosing(choosing), Some(size));
-                return Turn::Pause;
-            }
-            let Some(start) = self.body_start(size.min(bytes_max.saturating_add(1))) else {
-                return self.reject_overloaded(&shared, rule);
-            };
-            buffered = start;
         }
-        let bytes = choosing.passed.as_ref().map_or(&buffered, |passed| &passed.bytes);
-        let arrived = if bytes.len() > bytes_max { Arrived::TooMuch } else { Arrived::Whole };
-        let attributes = HostAttributes(self.host.as_ref());
+        if size.is_some_and(|size| self.take_piece(&mut choosing.body, size).is_none()) {
+            if choosing.request.must_wait {
+                return self.reject_overloaded(&shared, rule);
+            }
+            shared.observations.lose(&shared.metrics, &rule.name);
+            return Turn::Continue;
+        }
+
+        let (size, Undecided { bytes_max, length, .. }) = (choosing.size(), &*choosing.request);
+        let is_crowded = choosing.is_upload()
+            && size > UNCOUNTED_BYTES
+            && !shared.arriving.has_room_for_upload(size, &shared.config.limits);
+        // No rule could guard an upload of this length. So it passes without room, instead of getting 503.
+        let gives_way = is_crowded && length.is_some_and(|length| length > *bytes_max as u64);
+        let arrived = match is_whole {
+            _ if size > *bytes_max || gives_way => Arrived::TooMuch,
+            true => Arrived::Whole,
+            false if is_crowded || choosing.is_upload() && size >= choosing.next_reading => {
+                Arrived::Beginning
+            }
+            false => return self.wait_for_more(&shared, rule, choosing),
+        };
+        let read = size.min(bytes_max.saturating_add(1));
+        let bytes = match &choosing.body {
+            Body::Buffered(_) => self.body_start(read).map(Cow::Owned),
+            Body::Held(bytes) => bytes.get(..read).map(Cow::Borrowed),
+            Body::Passed(copy) => copy.bytes.get(..read).map(Cow::Borrowed),
+        };
+        let Some(bytes) = bytes else { return self.reject_overloaded(&shared, rule) };
+        let (headers, attributes) =
+            (std::mem::take(&mut choosing.request.headers), HostAttributes(self.host.as_ref()));
         let admission = request::admit_with(
             &shared.config,
-            choosing.request.headers,
+            headers,
             &attributes,
-            BodySoFar { arrived, bytes },
+            BodySoFar { arrived, bytes: &bytes },
         );
+        if let Decision::ReadBody(request) = admission.decision {
+            choosing.request.headers = request.headers;
+            choosing.next_reading = next_reading(size);
+            return self.wait_for_more(&shared, rule, choosing);
+        }
+
         // Drop the provisional rule from the statistics: with its body, the request may match another rule, or none.
         shared.results.cancel(self.id);
-        self.follow(
-            &shared,
-            admission,
-            Progress { buffered: choosing.buffered, passed: choosing.passed, is_whole },
-        )
+        let mut progress = Progress { buffered: size, passed: None, is_whole };
+        match choosing.body {
+            Body::Buffered(_) => {}
+            Body::Held(bytes) => self.held_body = Some(bytes),
+            Body::Passed(copy) => (progress.buffered, progress.passed) = (0, Some(copy)),
+        }
+        let turn = self.follow(&shared, admission, progress);
+        // After a pause, Envoy shows all that it holds.
+        self.held_body = None;
+        turn
+    }
+
+    fn take_piece(&self, body: &mut Body, size: usize) -> Option<()> {
+        match body {
+            Body::Buffered(buffered) => *buffered = size,
+            Body::Held(held) => {
+                let piece = self.body_start(size)?;
+                // If an earlier filter has buffered meanwhile, Envoy shows the held bytes again.
+                let with_piece = held.len().saturating_add(size) as u64;
+                if held.is_empty() || piece.starts_with(held) && self.received_bytes() < with_piece
+                {
+                    *held = piece;
+                } else {
+                    held.extend_from_slice(&piece);
+                }
+            }
+            Body::Passed(copy) => copy.add(&self.body_start(size)?).then_some(())?,
+        }
+        Some(())
+    }
+
+    /// How much Envoy has received of the body. `request.size` would be the whole `Content-Length`.
+    fn received_bytes(&self) -> u64 {
+        let headers: usize = self
+            .host
+            .map(Map::RequestHeaders)
+            .iter()
+            .map(|(name, value)| name.len().saturating_add(value.len()))
+            .sum();
+        bodies::received(self.host.as_ref()).saturating_sub(headers as u64)
+    }
+
+    fn wait_for_more(&mut self, shared: &Shared, rule: &Rule, mut choosing: Choosing) -> Turn {
+        let (size, limits) = (choosing.size(), &shared.config.limits);
+        let turn = match choosing.body {
+            Body::Passed(_) => Turn::Continue,
+            // Beyond the beginning, Envoy may have stopped reading, and the request would hang.
+            Body::Held(_) if size <= BEGINNING_BYTES && self.host.can_hold() => Turn::Hold,
+            Body::Held(_) | Body::Buffered(_) => {
+                choosing.body = Body::Buffered(size);
+                Turn::Pause
+            }
+        };
+        let uncounted = if choosing.is_upload() { UNCOUNTED_BYTES } else { SMALL_BYTES };
+        if turn != Turn::Continue && size > uncounted {
+            let has_room = if choosing.is_upload() {
+                shared.arriving.add_upload(size, limits)
+            } else {
+                shared.arriving.add(UNKNOWN_CLIENT, size, limits)
+            };
+            if !has_room {
+                return self.reject_overloaded(shared, rule);
+            }
+            self.arrived = Some(size);
+        }
+        self.state = StreamState::Choosing(choosing);
+        turn
     }
 
     /// The first `size` bytes of the buffered request body. `None` if Envoy returns fewer bytes.
     pub(super) fn body_start(&self, size: usize) -> Option<Vec<u8>> {
+        if let Some(held) = &self.held_body {
+            return held.get(..size).map(<[u8]>::to_vec);
+        }
         let bytes =
             if size == 0 { Vec::new() } else { self.host.buffer(Buffer::RequestBody, size) };
         (bytes.len() == size).then_some(bytes)
@@ -111,5 +219,14 @@ impl Stream {
     pub(super) fn reject_overloaded(&mut self, shared: &Shared, rule: &Rule) -> Turn {
         shared.mailbox.put(self.host.as_ref(), Input::Overloaded);
         self.reject(&responses::overloaded(rule.retry.backoff), Some(rule))
+    }
+}
+
+/// A short body is read after each piece, and a longer one whenever it has doubled. So the work grows like the body.
+fn next_reading(size: usize) -> usize {
+    match size {
+        ..2048 => size.saturating_add(1),
+        2048..=BEGINNING_BYTES => size.saturating_mul(2).min(BEGINNING_BYTES + 1),
+        _ => usize::MAX,
     }
 }

@@ -7,7 +7,7 @@ use latchkey_core::request::find_key;
 use latchkey_core::wire::state_v1::Observation;
 
 use super::{HostAttributes, Stream};
-use crate::filter::host::{Buffer, Map};
+use crate::filter::host::Map;
 use crate::filter::shared::{Shared, log};
 use crate::request::{Headers, seen};
 
@@ -36,7 +36,7 @@ impl Stream {
         if self.event.is_some() && rule.key.reads_body() && size > 0 {
             let headers = self.host.map(Map::RequestHeaders);
             let size = size.min(rule.request_body_max_bytes as usize);
-            let body = self.host.buffer(Buffer::RequestBody, size);
+            let body = self.body_start(size).unwrap_or_default();
             let id = find_key::Request { headers: &headers, body: &body, matches: &rule.matches }
                 .shown_id(&rule.key);
             self.name_event(id.as_deref());

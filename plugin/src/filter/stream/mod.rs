@@ -87,6 +87,8 @@ pub struct Stream {
     state: StreamState,
     /// The bytes of the incomplete request body that are charged to the memory limit in [`Shared::arriving`].
     arrived: Option<usize>,
+    /// Set during the callback that chooses an upload's rule: its body so far, of which Envoy shows only the last piece.
+    held_body: Option<Vec<u8>>,
     has_origin: bool,
     /// Whether the request's rule uses attached mode, in which Envoy's router sends the request.
     is_attached: bool,
@@ -115,6 +117,7 @@ impl Stream {
             shared,
             state: StreamState::New,
             arrived: None,
+            held_body: None,
             has_origin: false,
             is_attached: false,
             event: None,
@@ -260,7 +263,8 @@ impl Stream {
         headers: &[(Vec<u8>, Vec<u8>)],
         is_wrong: impl Fn(&str) -> bool,
     ) {
-        let names = headers.iter().filter_map(|(name, _)| std::str::from_utf8(name).ok());
+        let removable = headers.iter().filter(|(name, _)| !name.starts_with(b":"));
+        let names = removable.filter_map(|(name, _)| std::str::from_utf8(name).ok());
         for name in names.filter(|name| is_wrong(name)) {
             self.host.remove_header(map, name);
         }
@@ -312,7 +316,7 @@ impl Stream {
                 Turn::Continue
             }
             (StreamState::Observing { .. }, _) => self.read_along(size, end_of_stream),
-            (StreamState::Choosing(_), _) => self.choose(size, end_of_stream),
+            (StreamState::Choosing(_), _) => self.choose(Some(size), end_of_stream),
             (StreamState::Buffering { plan, size: seen, .. }, Some(shared)) => {
                 *seen = size;
                 let shared = Rc::clone(shared);
@@ -350,6 +354,9 @@ impl Stream {
 
     fn uncount_body(&mut self) {
         if let (Some(shared), Some(bytes)) = (&self.shared, self.arrived.take()) {
+            if matches!(&self.state, StreamState::Choosing(choosing) if choosing.is_upload()) {
+                return shared.arriving.remove_upload(bytes);
+            }
             let client = if let StreamState::Buffering { plan, .. } = &self.state {
                 plan.client()
             } else {
@@ -367,7 +374,7 @@ impl Stream {
                 Turn::Continue
             }
             (StreamState::Observing { .. }, _) => self.read_along(0, true),
-            (StreamState::Choosing(choosing), _) => self.choose(choosing.buffered, true),
+            (StreamState::Choosing(_), _) => self.choose(None, true),
             (StreamState::Buffering { .. }, shared) => {
                 if let Some(shared) = shared {
                     shared.bodies.came();

@@ -3,10 +3,10 @@
 //! The filter copies the body while it passes, and reports the request after its response. It never delays a request.
 //! If the queue is full or the server is unreachable, the report is dropped and counted.
 
-use latchkey_core::config::{Rule, UnkeyedRetries};
+use latchkey_core::config::{Execute, Rule, UnkeyedRetries};
 use latchkey_core::fingerprint::Secret;
 use latchkey_core::http::classify::{
-    Described, Meaning, Origin, UpstreamResponse, challenge, meaning,
+    HOST_HEADER, Meaning, Origin, UpstreamResponse, challenge, meaning,
 };
 use latchkey_core::http::problem::Problem;
 use latchkey_core::http::rpc;
@@ -15,6 +15,7 @@ use latchkey_core::observe::{self, deprecated};
 use latchkey_core::operation::{Claim, Fail, FailKind};
 use latchkey_core::record::journal::{CannotTell, ObservedRun};
 use latchkey_core::record::{FinalKind, Outcome, Sealed};
+use latchkey_core::request::cookies;
 use latchkey_core::seal::Lock;
 use latchkey_core::time::StoreTime;
 use latchkey_core::wire::{Message as _, encode_run, state_v1 as wire};
@@ -136,10 +137,17 @@ impl Stream {
         } = observed;
         let Some(rule) = shared.config.rules.get(rule) else { return };
         headers.extend(self.who_answered());
+        // Envoy shows a rewritten host only now, which would be too late for an attached rule that enforces.
+        if rule.statuses.needs_hosts() && rule.execute != Execute::Attached {
+            headers.extend(
+                self.host.property(&["request", "host"]).map(|host| (HOST_HEADER.to_owned(), host)),
+            );
+        }
         let status = self.host.property(&["response", "code"]);
         let status = status.and_then(|bytes| Some(u64::from_le_bytes(bytes.try_into().ok()?)));
         let status = status.and_then(|status| u16::try_from(status).ok()).filter(|it| *it > 0);
-        let described = rule.statuses.describe(
+        let described = rule.statuses.describe_at(
+            request.claim.as_ref().and_then(|claim| claim.subject.own_hosts.as_deref()),
             status.unwrap_or(0),
             &headers,
             body.as_ref().map(|body| &body.bytes[..]),
@@ -165,8 +173,7 @@ impl Stream {
             .classified_for(&request.delivery, request.has_payment)
             .with_ending(answer.rpc_ending(has_body));
         let response = UpstreamResponse { described, ..response };
-        let needs_body =
-            needs_body || described == Described::Unreadable && response.word().is_none();
+        let needs_body = needs_body || described.is_unreadable() && response.word().is_none();
         let cannot_tell = observe::cannot_tell(&response, ended_at.since(began_at), rule)
             .or((needs_body && !has_body).then_some(CannotTell::UnreadableBody));
 
@@ -180,7 +187,13 @@ impl Stream {
         // Until it is sent, `observation.ago_us` holds the request's end time on this VM's monotonic clock, not an age.
         let ago_us = self.host.unix_us().saturating_sub(ended_at.0);
         observation.ago_us = self.host.now_us().saturating_sub(ago_us);
-        if let Some((claim, result)) = claim.zip(result) {
+        if let Some((mut claim, result)) = claim.zip(result) {
+            if claim.subject.is_session
+                && let Some(secret) = shared.secrets.first()
+            {
+                claim.subject.session.get_or_insert_default().set_cookies =
+                    cookies::set_by(answer.headers(), secret, ended_at);
+            }
             let after_unknown = UpstreamResponse { follows_unknown: true, ..response };
             let run = ObservedRun {
                 claim,
@@ -282,6 +295,11 @@ impl Reading<'_> {
             kind,
             redirect: redirect.map(Box::new),
             has_sign_of_work: self.response.has_sign_of_work(),
+            missing_condition: self
+                .rule
+                .statuses
+                .missing_condition(&self.response, self.answer.headers()),
+            set_cookies: Vec::new(),
         };
         Some(Ok(facts.attach(sealed, &claim.terms, request.recipient.as_ref(), secret)))
     }

@@ -1,16 +1,18 @@
 //! Tests of what the server stores if a key or client name is a credential, and what an older server can read.
 
+use latchkey_core::fingerprint::Secret;
 use latchkey_core::key::identity::Identity;
+use latchkey_core::label;
 use latchkey_core::operation::{Claim, Event, FilterEvent, Operation};
-use latchkey_core::record::Subject;
+use latchkey_core::record::{ExecutionId, Subject};
 use latchkey_core::time::StoreTime;
 use latchkey_core::transition::{Env, apply};
 use latchkey_core::wire::{
-    decode_operation, decode_record, encode_operation, encode_record, state_v1,
+    PROTOCOL, WireError, decode_operation, decode_record, encode_operation, encode_record, state_v1,
 };
 use serde_json::{Value, json};
 
-use super::{complete, config, request};
+use super::{complete, config, plan, request};
 
 fn claim(fields: &Value, cookies: &str) -> Claim {
     let lines = [
@@ -104,5 +106,59 @@ fn newer_encodings_are_used_only_for_claims_that_version_0_5_0_would_misread() {
         let message = message(claim(&fields, "sid=a"));
         assert_eq!(message.kind.is_none() && message.on_order.is_empty(), is_newer, "{fields}");
         assert_eq!(stored(message).first() > Some(&2), is_newer, "{fields}");
+    }
+}
+
+#[test]
+fn a_cooldown_needs_a_server_that_knows_it_and_a_server_refuses_a_newer_protocol() {
+    let mut message =
+        message(claim(&json!({ "one_at_a_time": "cookie:sid", "cooldown_s": 60 }), "sid=a"));
+    assert!(message.kind.is_none() && message.for_newer_server.is_empty());
+    assert!(decode_record(&stored(message.clone())).unwrap().subject.has_cooldown());
+    message.needs_protocol = PROTOCOL + 1;
+    assert_eq!(decode_operation(message), Err(WireError::OldServer(PROTOCOL + 1)));
+}
+
+#[test]
+fn a_label_and_a_client_that_are_credentials_are_recognised_after_a_new_secret() {
+    let config =
+        config(&json!({ "label": "header:cart-token", "client": { "header": "authorization" } }));
+    let under = |ids: &[&str], token: &[u8]| {
+        let secrets: Vec<_> =
+            ids.iter().map(|id| Secret::new((*id).to_owned(), id.as_bytes())).collect();
+        let plan = plan(&config, &request(&[("cart-token", token), ("authorization", token)]));
+        let guarded = plan
+            .complete(&config, &secrets, ExecutionId([7; 16]), "", Vec::new())
+            .unwrap()
+            .unwrap();
+        decode_record(&stored(message(guarded.claim))).unwrap().subject
+    };
+    let before = under(&["old"], b"anna");
+    for (token, is_same) in [("anna", true), ("ben", false)] {
+        let after = under(&["new", "old"], token.as_bytes());
+        let has_history = label::alias_histories(&after)
+            .any(|(name, _)| Some(name) == label::history_name(&before));
+        assert_eq!(
+            [has_history, after.has_client_of(&before), before.has_label_of(&after)],
+            [is_same; 3]
+        );
+    }
+}
+
+#[test]
+fn each_spelling_of_a_cookie_finds_the_key_or_order_of_the_others() {
+    for fields in
+        [json!({ "once_per": "cookie:cart" }), json!({ "key": { "parts": ["cookie:cart"] } })]
+    {
+        let finds = |sent, stored| {
+            claim(&fields, sent).subjects().any(|subject| {
+                Identity::of(subject) == Identity::of(&claim(&fields, stored).subject)
+            })
+        };
+        let spellings = ["cart=a:b", "cart=a%3Ab", "cart=%61%3ab"];
+        for sent in spellings {
+            assert!(spellings.into_iter().all(|stored| finds(sent, stored)), "{fields} {sent}");
+            assert!(!finds(sent, "cart=a:c"));
+        }
     }
 }

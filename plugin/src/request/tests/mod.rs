@@ -5,6 +5,7 @@ mod clients;
 mod completion;
 mod credentials;
 mod properties;
+mod sessions;
 
 use latchkey_core::config::Config;
 use latchkey_core::fingerprint::Secret;

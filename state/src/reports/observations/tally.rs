@@ -237,6 +237,7 @@ impl Tally<'_> {
             // any other key can decrypt its stored response.
             upstream_key: order.map(|_| key).unwrap_or_default(),
             request_id,
+            earlier_request_id: None,
             created_at_us: created_at.0,
             at_us: at.0,
             fence: at.0,

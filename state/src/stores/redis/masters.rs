@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt};
+use latchkey_core::data_loss::Evictions;
 use redis::{RedisResult, Value};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
@@ -65,6 +66,17 @@ impl Masters {
         self.0.settings.risks.list()
     }
 
+    pub(super) async fn evictions(&self) -> Evictions {
+        if let Some(StoreRisk::Evicts(_)) = self.risks().first() {
+            let servers = self.0.servers.open();
+            let checks = servers
+                .iter()
+                .map(|server| timeout_at(self.deadline(), policy::check(server, &self.0.settings)));
+            futures_util::future::join_all(checks).await;
+        }
+        self.0.settings.evictions.lock().clone()
+    }
+
     /// Connects to all masters.
     pub(super) async fn connect(&self) -> Result<(), StoreError> {
         try_join_all(self.groups().map(|group| self.master(group))).await.map(drop)
@@ -110,6 +122,7 @@ impl Masters {
                     servers.iter().any(|server| server.address().to_string() == address)
                 };
                 this.settings.risks.retain(is_present);
+                this.settings.evictions.lock().retain(|address, _| is_present(address));
             }
             for server in servers {
                 let checked = timeout_at(deadline, policy::check(&server, &this.settings)).await;

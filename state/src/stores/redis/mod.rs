@@ -24,6 +24,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use futures_util::future::{join_all, try_join_all};
+use latchkey_core::data_loss::Evictions;
 use latchkey_core::record::counter::{Counter, Counts};
 use redis::{Cmd, Value as Reply};
 
@@ -277,6 +278,10 @@ impl Store for RedisStore {
         let mut risks = [self.masters.risks(), self.renewal_risks.list()].concat();
         risks.sort();
         risks
+    }
+
+    async fn evictions(&self) -> Evictions {
+        self.masters.evictions().await
     }
 
     fn time_limit(&self) -> Option<&TimeLimit> {

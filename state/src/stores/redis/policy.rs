@@ -53,15 +53,8 @@ pub(super) async fn check(server: &Connection, settings: &Settings) -> Result<()
             found.push(risk);
         }
     }
-    // Keep reporting evictions after the eviction policy is corrected, because the keys stay lost. If the policy was
-    // never a risk, ignore `evicted_keys`: that count may be older than our keys.
-    let could_evict = |risk: &StoreRisk| {
-        matches!(risk, StoreRisk::Evicts(_) | StoreRisk::HasEvicted | StoreRisk::UnknownPolicy)
-    };
-    if field(&info, "evicted_keys").is_some_and(|count| count != "0")
-        && settings.risks.of(&address.to_string()).iter().any(could_evict)
-    {
-        found.push(StoreRisk::HasEvicted);
+    if let Some(count) = field(&info, "evicted_keys").and_then(|count| count.parse().ok()) {
+        settings.evictions.lock().insert(address.to_string(), count);
     }
     settings.risks.set(&address.to_string(), found);
     match evicting {

@@ -4,6 +4,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use latchkey_core::data_loss::Evictions;
+use parking_lot::Mutex;
 use tokio_rustls::TlsConnector;
 
 use super::policy::NEEDED;
@@ -28,6 +30,7 @@ pub(super) struct Settings {
     pub(super) states_policy: bool,
     /// The risks found in the configuration of each Redis server.
     pub(super) risks: Risks,
+    pub(super) evictions: Mutex<Evictions>,
 }
 
 /// How to find a master.
@@ -89,6 +92,7 @@ impl Settings {
             timeout: TimeLimit::new(timeout_ms.map(u64::from)),
             states_policy: stated_policy.is_some(),
             risks: Risks::default(),
+            evictions: Mutex::default(),
         })
     }
 

@@ -3,7 +3,7 @@
 use latchkey_harness::redis::RedisServer;
 use latchkey_harness::wait::until_some;
 use latchkey_state::stores::StoreRisk;
-use latchkey_state::{Kept, StoreError, Swapped};
+use latchkey_state::{Driver, Kept, StoreClock, StoreError, Swapped};
 
 use crate::support::redis::{connect, start_whole_cluster};
 use crate::support::{get, put, swap, value};
@@ -35,20 +35,22 @@ async fn a_redis_eviction_policy_set_at_runtime_is_reported_as_a_risk_until_it_i
 }
 
 #[tokio::test]
-async fn evicted_keys_stay_a_risk_after_the_redis_eviction_policy_is_corrected() {
+async fn evicted_keys_are_a_data_loss_also_after_a_corrected_policy_and_a_restart() {
     let server = RedisServer::start(&[]).await;
-    let store = connect(&server.url("")).await.unwrap();
-    let evicts = || store.risks().contains(&StoreRisk::Evicts("volatile-lru".to_owned()));
+    let loss_at_start = async || {
+        let driver = Driver::new(connect(&server.url("")).await.unwrap(), StoreClock::system());
+        driver.watch().await.unwrap();
+        driver.last_loss()
+    };
+    assert_eq!(loss_at_start().await, None);
     server.set("maxmemory-policy", "volatile-lru").await;
-    until_some("the policy is noticed", async || evicts().then_some(())).await;
     let () = server.ask(redis::cmd("SET").arg(&["key", "value", "EX", "3600"])).await;
     for (setting, value) in
         [("maxmemory", "1"), ("maxmemory", "0"), ("maxmemory-policy", "noeviction")]
     {
         server.set(setting, value).await;
     }
-    until_some("the correction is noticed", async || (!evicts()).then_some(())).await;
-    assert_eq!(store.risks().first(), Some(&StoreRisk::HasEvicted));
+    assert!(loss_at_start().await.is_some_and(|loss| !loss.acknowledged));
 }
 
 #[tokio::test]

@@ -151,7 +151,7 @@ impl Gateway {
             model.body.extend_from_slice(piece);
             model.whole_body.extend_from_slice(piece);
             model.request_is_whole = end;
-            model.body.len()
+            model.body.len() - model.held
         });
         let Some(size) = size else { return };
         if let Some(turn) = self.stream(id, |stream| stream.request_body(size, end)) {

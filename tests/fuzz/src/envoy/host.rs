@@ -200,6 +200,10 @@ impl Envoy {
 }
 
 impl Host for Envoy {
+    fn can_hold(&self) -> bool {
+        true
+    }
+
     fn warn(&self, message: &str) {
         assert!(message.starts_with("latchkey: "), "operators see who says {message}");
     }
@@ -220,7 +224,9 @@ impl Host for Envoy {
         match buffer {
             Buffer::Configuration => self.configuration.borrow().clone(),
             Buffer::CallBody | Buffer::Message => self.read(&self.ended.borrow().1, max),
-            Buffer::RequestBody => self.stream(|stream| self.read(&stream.body, max)),
+            Buffer::RequestBody => {
+                self.stream(|stream| self.read(&stream.body[stream.held..], max))
+            }
             Buffer::ResponseBody => self.stream(|stream| self.read(&stream.response_body, max)),
         }
     }
@@ -253,9 +259,11 @@ impl Host for Envoy {
             ["xds", "node", "id"] => None,
             ["xds", "cluster_name"] => self.stream(|stream| stream.cluster).map(Into::into),
             ["xds", "route_metadata", ..] => self.stream(|stream| stream.rule).map(Into::into),
-            ["request", "total_size"] => {
-                Some(self.stream(|stream| (stream.whole_body.len() as u64).to_le_bytes().to_vec()))
-            }
+            ["request", "total_size"] => self.stream(|stream| {
+                let headers: usize =
+                    stream.request.iter().map(|(name, value)| name.len() + value.len()).sum();
+                Some(((headers + stream.whole_body.len()) as u64).to_le_bytes().to_vec())
+            }),
             ["response", "code"] => self.stream(|stream| {
                 let status: u64 =
                     std::str::from_utf8(header(&stream.response, ":status")?).ok()?.parse().ok()?;

@@ -47,6 +47,8 @@ pub struct Model {
     pub request: Pairs,
     /// What is buffered of the request's body, and the piece that is being shown.
     pub body: Vec<u8>,
+    /// How much of `body` Envoy does not show again, after [`Turn::Hold`].
+    pub held: usize,
     /// The body until now.
     pub whole_body: Vec<u8>,
     pub request_is_whole: bool,
@@ -157,9 +159,14 @@ impl Model {
 
     /// A request callback has returned.
     pub fn request_turn(&mut self, turn: Turn) {
+        self.held = 0;
         match (turn, self.fate) {
             (Turn::Continue, Fate::Open) => {
-                assert!(!self.paused, "one Continue sends upstream what was held");
+                assert!(
+                    !self.paused || !self.is_guarded,
+                    "one Continue sends upstream what was held"
+                );
+                self.paused = false;
                 let passes = !self.is_guarded || self.is_claimed();
                 assert!(passes, "a request with a key passes unguarded");
                 self.forwarded();
@@ -170,6 +177,8 @@ impl Model {
             (Turn::Pause, Fate::Open) => self.paused = true,
             (Turn::Pause, Fate::Forwarded) => panic!("the request would stay paused"),
             (Turn::Pause, Fate::Answered) => {}
+            (Turn::Hold, Fate::Open) => (self.paused, self.held) = (true, self.body.len()),
+            (Turn::Hold, _) => panic!("the request would stay held"),
         }
     }
 
@@ -205,6 +214,7 @@ impl Model {
                 self.paused = true;
             }
             (_, Reply::None) => panic!("there is no answer"),
+            (Turn::Hold, _) => panic!("only a request's body can be held"),
         }
     }
 

@@ -74,6 +74,7 @@ pub(super) fn rule(field: &Field<'_>, raw: raw::Rule, mode: RuleMode, namespace:
         label: raw.label.map(|it| label(&field.at("label"), &it)).unwrap_or_default(),
         client: client(&field.at("client"), raw.client, raw.source),
         is_label_credential: false,
+        cooldown_s: raw.cooldown_s.unwrap_or(0),
         open_to_strangers: raw.open_to_strangers,
         stranger_keys_max,
         fingerprints,

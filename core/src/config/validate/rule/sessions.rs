@@ -2,6 +2,7 @@
 //! setting that does not apply to it.
 
 use super::Field;
+use crate::bounds::COOLDOWN_MAX_S;
 use crate::budget::Budget;
 use crate::config::{AnswerWhen, KeyRule, Part, Rule, UpstreamKey, raw};
 use crate::http::problem::ErrorFormat;
@@ -10,6 +11,12 @@ use crate::record::session::KEPT_US;
 
 /// Validates `one_at_a_time`, and returns the request part, such as a cookie, that identifies a customer's session.
 pub(super) fn part(rule: &Field<'_>, raw: &raw::Rule) -> Option<Part> {
+    if let Some(cooldown_s) = raw.cooldown_s {
+        rule.at("cooldown_s").range(cooldown_s, 0, COOLDOWN_MAX_S);
+        if raw.one_at_a_time.is_none() {
+            rule.at("cooldown_s").error("only works with `one_at_a_time`");
+        }
+    }
     let text = raw.one_at_a_time.as_ref()?;
     let unwanted = [
         ("key", raw.key != raw::Key { required: false, ..raw::Key::default() }),
@@ -22,7 +29,6 @@ pub(super) fn part(rule: &Field<'_>, raw: &raw::Rule) -> Option<Part> {
         ("ttl_s", raw.ttl_s != raw::Rule::ttl_s()),
         ("held_ttl_s", raw.held_ttl_s != raw::Rule::held_ttl_s()),
         ("on_ambiguous", raw.on_ambiguous != OnAmbiguous::Hold),
-        ("stranger_keys_max", raw.stranger_keys_max.is_some()),
         ("responses.errors", raw.responses.errors == ErrorFormat::Events),
         // `at_once` responds before storing the response. The customer's next purchase could arrive in
         // between, be treated as a duplicate, and get the previous purchase's response.

@@ -1,6 +1,7 @@
 //! How to check a key, and what you can do.
 
 use latchkey_api::access::LinkTemplate;
+use latchkey_api::keys::MISSING_CONDITION;
 use latchkey_api::keys::actions::{Effect, KeyAction};
 use latchkey_api::keys::doubts::DoubtKind;
 use latchkey_api::keys::{Headline, KeyDetail, KeyState, KeySummary};
@@ -53,6 +54,9 @@ pub(super) fn decision(it: Page, detail: &KeyDetail) -> AnyView {
         let notice = parts::notice(Tone::Warn, "Left to a person".to_owned(), reason, None);
         view! { <div id="not-asking">{notice}</div> }.into_any()
     });
+    let missing_condition = detail.missing_condition.clone().map(|condition| {
+        view! { <div id="missing-condition"><p>{MISSING_CONDITION}</p><pre>{condition}</pre></div> }.into_any()
+    });
     view! {
         {doubts_notice(it, detail)}
         {detail.proposal.as_ref().map(|waiting| proposal::notice(it, detail, waiting))}
@@ -62,6 +66,7 @@ pub(super) fn decision(it: Page, detail: &KeyDetail) -> AnyView {
             {reopen_button(it, detail)}{offer(KeyAction::Delete)}
         </div>
         {left_to_you}
+        {missing_condition}
     }
     .into_any()
 }

@@ -1,0 +1,232 @@
+//! Which conditions of a rule's `outcomes` fit a response. A condition fits only what it names.
+
+use super::location::{self, ANY_HOST, is_location, is_path};
+use super::{Statuses, UpstreamResponse, Word};
+use crate::bounds::OUTCOMES_BYTES_MAX;
+use crate::http::body_fields::Body;
+use crate::http::condition::{Choice, Condition, Fit, accept};
+use crate::http::part::Part;
+use crate::record::FinalKind;
+
+type Headers = [(String, Vec<u8>)];
+
+/// The result of matching a response against the conditions in a rule's `outcomes`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Described {
+    /// No condition matches the response.
+    #[default]
+    Nothing,
+    /// All conditions that match the response give it this classification, such as `declined`.
+    As(Word),
+    /// The response matches conditions that disagree, such as `succeeded` and `declined`.
+    Contradiction,
+    /// A condition needs the body, which cannot be read. The response may be a success.
+    Unreadable,
+    /// A condition needs the body, which cannot be read. No condition that may match means a success.
+    UnreadableFailure,
+    /// Only the host in `Location` keeps the condition with this index from matching.
+    OtherHost(usize),
+}
+
+impl Described {
+    /// Whether the conditions leave open what the response means.
+    #[must_use]
+    pub const fn is_unclear(self) -> bool {
+        !matches!(self, Self::Nothing | Self::As(_))
+    }
+
+    /// Whether a condition needs the body, and cannot read it.
+    #[must_use]
+    pub const fn is_unreadable(self) -> bool {
+        matches!(self, Self::Unreadable | Self::UnreadableFailure)
+    }
+}
+
+impl Word {
+    /// Whether the word keeps another key from paying the order, whatever the status is.
+    const fn stops_order(self) -> bool {
+        matches!(self, Self::Succeeded | Self::Pending | Self::Ambiguous)
+    }
+}
+
+impl Statuses {
+    /// Classifies a response by `described`, or by `status` if no condition matches.
+    #[must_use]
+    pub fn word_for(&self, status: u16, described: Described) -> Option<Word> {
+        if let Described::As(word) = described {
+            return Some(word);
+        }
+        self.word(status).filter(|_| !described.is_unclear())
+    }
+
+    /// Whether the rule's `outcomes` explicitly classify `response` as a final result.
+    #[must_use]
+    pub fn calls_final(&self, response: &UpstreamResponse<'_>) -> bool {
+        response
+            .status
+            .and_then(|status| self.word_for(status, response.described))
+            .is_some_and(Word::is_final)
+    }
+
+    /// Whether a response that the rule's `outcomes` do not classify counts as neither success nor failure, instead
+    /// of having its `usual` meaning.
+    pub(super) fn leaves_unclear(&self, described: Described, usual: FinalKind) -> bool {
+        described.is_unclear() || usual.is_success() && self.names_success()
+    }
+
+    /// Whether a condition needs the body of a response with this `status` and these `headers`.
+    #[must_use]
+    pub fn needs_body(&self, status: u16, headers: &Headers) -> bool {
+        self.conditions
+            .iter()
+            .any(|entry| reads_body(&entry.1) && fits_head(entry, status, headers, ANY_HOST))
+    }
+
+    /// Whether any condition reads response bodies.
+    #[must_use]
+    pub fn reads_bodies(&self) -> bool {
+        self.conditions.iter().any(|(_, condition)| reads_body(condition))
+    }
+
+    /// Whether a condition names a path in `Location`, and so needs the request's own hosts.
+    #[must_use]
+    pub fn needs_hosts(&self) -> bool {
+        let mut parts = self.conditions.iter().flat_map(|(_, condition)| &condition.parts);
+        parts.any(|(part, choices)| is_location(part) && choices.iter().any(is_path))
+    }
+
+    /// [`Self::describe_at`] for a request whose hosts are unknown.
+    #[must_use]
+    pub fn describe(&self, status: u16, headers: &Headers, body: Option<&[u8]>) -> Described {
+        self.describe_at(None, status, headers, body)
+    }
+
+    /// Classifies the response to a request with these [`own_hosts`](crate::record::Subject::own_hosts). `body` is
+    /// `None` unless the caller has all of it.
+    #[must_use]
+    pub fn describe_at(
+        &self,
+        own_hosts: Option<&str>,
+        status: u16,
+        headers: &Headers,
+        body: Option<&[u8]>,
+    ) -> Described {
+        let (mut candidates, mut paths) = (Vec::new(), Vec::new());
+        for (index, entry) in self.conditions.iter().enumerate() {
+            if fits_head(entry, status, headers, ANY_HOST) {
+                candidates.push((index, entry));
+                for path in entry.1.fields() {
+                    if !paths.contains(&path) {
+                        paths.push(path);
+                    }
+                }
+            }
+        }
+        if candidates.is_empty() {
+            return Described::Nothing;
+        }
+        let fields = body.filter(|_| !paths.is_empty()).and_then(|bytes| {
+            let codings = values(headers, "content-encoding").join(&b',');
+            Body { content_type: b"", codings: &codings, bytes }.read_json(&paths)
+        });
+
+        let (mut fitting, mut unreadable) = (None, Vec::new());
+        let (mut at_other_host, mut is_location_named) = (None, false);
+        for (index, entry @ (word, condition)) in candidates {
+            let reads_location = condition.parts.iter().any(|(part, _)| is_location(part));
+            let is_other_host =
+                reads_location && !fits_head(entry, status, headers, own_hosts.unwrap_or_default());
+            match condition.fits_body(&paths, fields.as_deref().unwrap_or_default()) {
+                Fit::No => {}
+                Fit::Yes | Fit::Unreadable if is_other_host => at_other_host = Some(index),
+                Fit::Yes if fitting.is_some_and(|other| other != *word) => {
+                    return Described::Contradiction;
+                }
+                Fit::Yes => {
+                    fitting = Some(*word);
+                    is_location_named |= reads_location;
+                }
+                Fit::Unreadable => unreadable.push(*word),
+            }
+        }
+
+        let word = fitting.or_else(|| self.word(status));
+        // The other host may be the shop under a name that the gateway does not know. So the order is not freed
+        // unless the rule names this address.
+        if let Some(index) = at_other_host
+            && !is_location_named
+            && !word.is_some_and(Word::stops_order)
+        {
+            return Described::OtherHost(index);
+        }
+        // An unreadable body matters only if a condition that needs it could say something else.
+        if unreadable.iter().any(|possible| Some(*possible) != word) {
+            let may_be_success = unreadable
+                .into_iter()
+                .chain(fitting)
+                .any(|possible| possible.stops_order() || possible == Word::Final && status < 400);
+            return if may_be_success {
+                Described::Unreadable
+            } else {
+                Described::UnreadableFailure
+            };
+        }
+        fitting.map_or(Described::Nothing, Described::As)
+    }
+
+    /// If only the host kept a condition from fitting this `response`: the condition to add to the rule.
+    #[must_use]
+    pub fn missing_condition(
+        &self,
+        response: &UpstreamResponse<'_>,
+        headers: &Headers,
+    ) -> Option<Box<str>> {
+        let Described::OtherHost(index) = response.described else { return None };
+        let (word, condition) = self.conditions.get(index).filter(|_| response.word().is_none())?;
+        let text = location::with_host(*word, condition, response.status?, headers);
+        (text.len() <= OUTCOMES_BYTES_MAX).then(|| text.into())
+    }
+}
+
+fn reads_body(condition: &Condition) -> bool {
+    condition.fields().next().is_some()
+}
+
+fn fits_head(
+    (word, condition): &(Word, Condition),
+    status: u16,
+    headers: &Headers,
+    own_hosts: &str,
+) -> bool {
+    fits_status(*word, condition, status)
+        && condition.fits_head(
+            |part| if let Part::Header(name) = part { values(headers, name) } else { Vec::new() },
+            |part, choices, value| {
+                if is_location(part) {
+                    location::fits(choices, value, own_hosts, headers)
+                } else {
+                    accept(choices, value)
+                }
+            },
+        )
+}
+
+/// Any proxy can send an error. So a condition that names no status never lets an error free an order.
+fn fits_status(word: Word, condition: &Condition, status: u16) -> bool {
+    let names_grpc_status = |(part, choices): &(Part, Vec<Choice>)| {
+        matches!(part, Part::Header(name) if name == "grpc-status")
+            && choices.iter().all(|choice| choice.text().is_some())
+    };
+    if !condition.statuses.is_empty() {
+        condition.statuses.contains(&status)
+    } else if reads_body(condition) {
+        // 204 and 205 never have a body (RFC 9110 §15.3.5, §15.3.6).
+        matches!(status, 200..=203 | 206..300)
+    } else {
+        status < 400 || word.stops_order() || condition.parts.iter().any(names_grpc_status)
+    }
+}
+
+fn values<'a>(headers: &'a Headers, wanted: &str) -> Vec<&'a [u8]> {
+    headers.iter().filter(|(name, _)| name == wanted).map(|(_, value)| value.trim_ascii()).collect()
+}

@@ -1,0 +1,50 @@
+//! Whether an observed request of a session was a duplicate. A session has no key, so only two equal requests that
+//! have both run are evidence of that.
+
+use super::{Answer, Finding, Forecast};
+use crate::http::problem::Kind;
+use crate::record::journal::{CannotTell, ObservedRun};
+use crate::time::SECOND_US;
+
+/// A second click cancels the browser's first request, and its own request arrives within this time.
+const SECOND_CLICK_US: u64 = 2 * SECOND_US;
+
+impl Forecast {
+    /// Sets the finding for `run`, which has followed the `earlier` requests of its session.
+    pub(super) fn judge_in_session(&mut self, run: &ObservedRun, earlier: &[ObservedRun]) {
+        let overlaps = |other: &&ObservedRun| {
+            let works_on_us = if other.status().is_none() { SECOND_CLICK_US } else { 0 };
+            run.began_at < other.ended_at.plus(works_on_us)
+        };
+        let is_equal = |other: &&ObservedRun| {
+            other.claim.candidates.first().is_some_and(|first| run.claim.is_request_of(first))
+        };
+        let guest = &run.claim.subject.session_request().guest;
+        let also_ran = earlier.iter().filter(|other| {
+            run.has_run()
+                && other.has_run()
+                && other.claim.subject.session_request().guest == *guest
+        });
+        let has_twin = also_ran.clone().filter(is_equal).any(|other| overlaps(&other));
+        let has_overlapped = also_ran.clone().any(|other| overlaps(&other));
+        let is_repeat = also_ran.clone().any(|other| is_equal(&other));
+
+        self.finding = match self.answer {
+            Some(Answer::Replay | Answer::Error(_)) if has_twin => Some(Finding::Prevented),
+            Some(Answer::Runs(_)) if has_twin => Some(Finding::Allowed),
+            Some(Answer::Runs(_)) if has_overlapped => {
+                // The request would have waited and then run. Only the shop knows whether it refuses a repeat.
+                self.cannot_tell.get_or_insert(CannotTell::ServiceDecides);
+                None
+            }
+            _ if self.cannot_tell.is_some() => None,
+            Some(Answer::Error(Kind::MayHavePaid)) if has_overlapped || is_repeat => {
+                Some(Finding::Prevented)
+            }
+            Some(Answer::Error(_)) => Some(Finding::Blocked),
+            // The request has succeeded, and would have got its twin's failure.
+            Some(Answer::Replay) if run.has_run() => Some(Finding::Blocked),
+            Some(Answer::Replay | Answer::Runs(_)) | None => None,
+        };
+    }
+}

@@ -1,0 +1,99 @@
+//! Whether a session's next request runs.
+
+use super::{earlier, is_running};
+use crate::operation::{Claim, Reply, Verdict};
+use crate::record::session::{Answered, Ended};
+use crate::record::{Fence, Record, Sealed, State, Trail};
+use crate::time::{SECOND_US, StoreTime};
+use crate::transition::{Env, Step, claim as key_claim, verdict};
+
+/// How many guests of one session can have a cooldown or a lock. Further guests must come back later, because
+/// forgetting a guest would end that protection.
+const GUESTS_MAX: usize = 1024;
+
+pub(super) fn claim(record: Option<Record>, claim: &Claim, env: &Env) -> Step {
+    let mut record = match record {
+        Some(record) if !is_running(&record, claim.execution) => record,
+        absent_or_own => return key_claim::claim(absent_or_own, claim, env),
+    };
+    let ended = earlier::ended(&record, env);
+    if let Some(verdict) = obstacle(&record, &ended, claim, env) {
+        return Step::unchanged(Some(record), Reply::NotClaimed(verdict));
+    }
+    let mut step = key_claim::claim(None, claim, env);
+    let (Some(next), Reply::Claimed(claimed)) = (&mut step.record, &mut step.reply) else {
+        return Step::unchanged(Some(record), step.reply);
+    };
+    next.fence = next.fence.max(Fence(record.fence.0.saturating_add(1)));
+    claimed.fence = next.fence;
+    next.revision = record.revision.saturating_add(1);
+    if !record.is_past_session(env.now) {
+        next.created_at = record.created_at;
+    }
+    next.history = std::mem::take(&mut record.history);
+    next.history.remember(record.execution, record.fence);
+
+    let is_observed = record.is_observed();
+    let mut answered = record.trail.map(|trail| trail.answered).unwrap_or_default();
+    if let State::Completed { outcome, .. } = record.state
+        && !is_observed
+    {
+        answered.push(Answered { candidate: record.candidate, outcome, at: record.changed_at });
+    }
+    earlier::trim_responses(&mut answered, env.now);
+    next.trail = Some(Trail { answered, ended, ..Trail::default() });
+    step
+}
+
+/// Why the request of `claim` does not run now.
+fn obstacle(record: &Record, ended: &[Ended], claim: &Claim, env: &Env) -> Option<Verdict> {
+    if record.knows(claim.execution) {
+        return Some(Verdict::Spent);
+    }
+    if let Some(outcome) = response_of_twin(record, claim, env) {
+        return Some(Verdict::Completed(outcome.clone()));
+    }
+
+    let request = claim.subject.session_request();
+    let own = || ended.iter().filter(|earlier| earlier.concerns(request));
+    for earlier in own() {
+        let is_cooling_down = claim.subject.has_cooldown() && env.now < earlier.cooldown_until;
+        // A request that has waited has overlapped with the latest one, whatever the clocks say.
+        let was_waiting =
+            claim.waited && earlier.fence == record.fence || has_overlapped(claim, earlier.at, env);
+        if is_cooling_down || was_waiting && earlier.outdates(request) {
+            return Some(Verdict::MayHavePaid);
+        }
+    }
+
+    // A running request stops all guests. After an unseen end, it stops only those whom it concerns.
+    let has_ended = ended.iter().any(|earlier| earlier.fence == record.fence)
+        || record.is_past_session(env.now);
+    if matches!(record.state, State::InProgress { .. }) && !has_ended {
+        return Some(verdict(record, env));
+    }
+    if let Some(unseen) = own().find(|earlier| earlier.locks_at(env.now)) {
+        let age_us = env.now.since(StoreTime(unseen.fence.0));
+        return Some(Verdict::InProgress { age_us, lease_left_us: 0 });
+    }
+    (ended.len() >= GUESTS_MAX).then_some(Verdict::RetryLater { after_us: SECOND_US })
+}
+
+/// A request gets a replay only if it has overlapped with an identical request.
+fn response_of_twin<'a>(record: &'a Record, claim: &Claim, env: &Env) -> Option<&'a Sealed> {
+    if !claim.waited {
+        return None;
+    }
+    for earlier in record.trail.iter().flat_map(|trail| &trail.answered) {
+        if has_overlapped(claim, earlier.at, env) && claim.is_request_of(&earlier.candidate) {
+            return Some(&earlier.outcome);
+        }
+    }
+    let State::Completed { outcome, .. } = &record.state else { return None };
+    (!record.is_observed() && claim.is_request_of(&record.candidate)).then_some(outcome)
+}
+
+/// `age_us` omits the claim's network latency. So no response from before the request counts.
+fn has_overlapped(claim: &Claim, ended_at: StoreTime, env: &Env) -> bool {
+    env.now.since(ended_at) < claim.age_us
+}

@@ -1,0 +1,110 @@
+//! What a session remembers of its earlier requests. Each request rewrites the record, so all of it is bounded.
+
+use crate::record::attempts::Fate;
+use crate::record::session::{Answered, Ended, Unseen};
+use crate::record::{CompletedBy, ExecutionId, Fence, Record, State, Subject};
+use crate::time::StoreTime;
+use crate::transition::Env;
+
+/// How long a session keeps an earlier response, in µs. A waiting request polls at least once a second.
+const ANSWERED_US: u64 = 10_000_000;
+
+/// How many earlier responses a session keeps. A double click whose response was dropped counts as another request.
+const ANSWERED_MAX: usize = 16;
+const ANSWERED_BYTES_MAX: usize = 1024 * 1024;
+
+/// How many requests a session keeps for their cookies, and how many for their unseen end, besides those with a
+/// cooldown or a lock.
+const ENDED_MAX: usize = 64;
+
+impl Ended {
+    /// A request that may have paid has got its response `at` this time.
+    pub(in crate::transition) fn seen(
+        execution: ExecutionId,
+        fence: Fence,
+        subject: &Subject,
+        at: StoreTime,
+    ) -> Self {
+        let request = subject.session_request();
+        Self {
+            execution,
+            fence,
+            at,
+            guest: request.guest.clone(),
+            set_cookies: request.set_cookies.clone(),
+            cooldown_until: if subject.has_cooldown() {
+                at.plus(request.cooldown_us)
+            } else {
+                StoreTime(0)
+            },
+            unseen: None,
+        }
+    }
+
+    /// The gateway has lost contact with the request that is in progress.
+    pub(super) fn unseen(record: &Record, at: StoreTime) -> Self {
+        let mut ended = Self::seen(record.execution, record.fence, &record.subject, at);
+        let locked_until = record.session_ends_at();
+        if record.subject.has_cooldown() {
+            // A lock's error invites retries, and the first retry after the lock would pay again.
+            ended.cooldown_until = ended.cooldown_until.max(locked_until.plus(1));
+        }
+        let request_id = record.subject.request_id.clone();
+        Self { unseen: Some(Unseen { request_id, locked_until, repeated_by: None }), ..ended }
+    }
+}
+
+/// The session's requests that may have paid and still matter. This includes what no gateway reports: that the
+/// latest request's gateway is lost, or that an operator has decided the request.
+pub(in crate::transition) fn ended(record: &Record, env: &Env) -> Vec<Ended> {
+    let mut ended = record.ended().to_vec();
+    let is_latest_unseen =
+        |earlier: &mut Ended| earlier.fence == record.fence && earlier.unseen.is_some();
+    let reported_at = ended.extract_if(.., is_latest_unseen).last().map(|latest| latest.at);
+    match &record.state {
+        State::InProgress { lease_until, .. } => {
+            // After an outage of the store, the gateway has one lease to come back.
+            let lost_at = (*lease_until).max(env.resumed_at.plus(record.terms.lease_us));
+            let is_lost = env.now > lost_at || record.is_past_session(env.now);
+            let at = reported_at.or(is_lost.then_some(*lease_until));
+            ended.extend(at.map(|at| Ended::unseen(record, at)));
+        }
+        State::Completed { outcome, by: CompletedBy::Operator }
+            if Fate::of_result(outcome.kind).may_have_acted() =>
+        {
+            ended.push(Ended::seen(
+                record.execution,
+                record.fence,
+                &record.subject,
+                record.changed_at,
+            ));
+        }
+        State::Completed { .. } | State::Retryable { .. } | State::Held { .. } => {}
+    }
+    trim(&mut ended, env.now);
+    ended
+}
+
+fn trim(ended: &mut Vec<Ended>, now: StoreTime) {
+    let (mut seen, mut unseen) = (0, 0);
+    ended.reverse();
+    ended.retain(|earlier| {
+        if now < earlier.cooldown_until || earlier.locks_at(now) {
+            return true;
+        }
+        let count = if earlier.unseen.is_some() { &mut unseen } else { &mut seen };
+        *count += 1;
+        *count <= ENDED_MAX && now <= earlier.kept_until()
+    });
+    ended.reverse();
+}
+
+pub(super) fn trim_responses(answered: &mut Vec<Answered>, now: StoreTime) {
+    answered.retain(|earlier| now.since(earlier.at) <= ANSWERED_US);
+    while answered.len() > ANSWERED_MAX
+        || answered.iter().map(|earlier| earlier.outcome.text.len()).sum::<usize>()
+            > ANSWERED_BYTES_MAX
+    {
+        answered.remove(0);
+    }
+}

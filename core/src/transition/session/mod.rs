@@ -1,0 +1,52 @@
+//! Under `one_at_a_time`, the requests of one login session run one after the other.
+//!
+//! The record is in progress while the service may work. Each request starts it anew as a first attempt, so no
+//! budget, pause or limit applies. If nobody sees the end of a request, the session stays taken until a late answer
+//! comes, or for five minutes. So it never needs an operator.
+//!
+//! | file | decides |
+//! |---|---|
+//! | `claim` | Whether a request runs, waits, gets a double click's response, or is refused. |
+//! | `report` | What the end of a request does to its session. |
+//! | `earlier` | What a session remembers of its earlier requests. |
+
+mod claim;
+pub(super) mod earlier;
+mod report;
+
+pub use report::{Repeat, repeats};
+
+use super::{Env, Step};
+use crate::http::classify::Meaning;
+use crate::operation::FilterEvent;
+use crate::record::attempts::Fate;
+use crate::record::{ExecutionId, FinalKind, Record, State};
+
+/// Classifies the service's response under a `one_at_a_time` rule. If the service has finished the request,
+/// even an error response is stored, to be replayed after a double click.
+#[must_use]
+pub fn meaning(for_key: Meaning, status: Option<u16>) -> Meaning {
+    match for_key {
+        Meaning::Failed(kind) if status.is_some() => match Fate::of_failure(kind, status) {
+            Fate::MayRun => for_key,
+            Fate::NoEffect => Meaning::Final(FinalKind::Refused),
+            Fate::Declined | Fate::Partial | Fate::Unknown | Fate::Succeeded => {
+                Meaning::Final(FinalKind::Unclear)
+            }
+        },
+        Meaning::Failed(_) | Meaning::Final(_) => for_key,
+    }
+}
+
+pub(super) fn apply(record: Option<Record>, event: &FilterEvent, env: &Env) -> Step {
+    match event {
+        FilterEvent::Claim(claim) => claim::claim(record, claim, env),
+        FilterEvent::Renew(ticket) => super::report::renew(record, ticket, env),
+        FilterEvent::Complete { ticket, outcome } => report::complete(record, ticket, outcome, env),
+        FilterEvent::Fail(fail) => report::fail(record, fail, env),
+    }
+}
+
+fn is_running(record: &Record, execution: ExecutionId) -> bool {
+    record.execution == execution && matches!(record.state, State::InProgress { .. })
+}

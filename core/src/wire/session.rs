@@ -1,0 +1,95 @@
+//! Encodes and decodes the cooldowns, cookies and earlier requests of sessions.
+
+use prost::Message as _;
+
+use super::checks::{Decoded, execution, fence};
+use super::final_kind::{decode_kind, encode_kind};
+use super::{WireError, record_v1, state_v1};
+use crate::bounds::{CANDIDATES_MAX, COOKIES_MAX, COOLDOWN_MAX_S};
+use crate::record::Fence;
+use crate::record::session::{CookieDigest, Ended, SessionRequest, Unseen};
+use crate::time::{SECOND_US, StoreTime};
+
+pub(super) fn encode_session(request: SessionRequest) -> Vec<u8> {
+    let message = state_v1::SessionRequest {
+        cooldown_us: request.cooldown_us,
+        guest: request.guest,
+        cookies: encode_cookies(&request.cookies),
+        set_cookies: encode_cookies(&request.set_cookies),
+        unstored: request.unstored.map(encode_kind).unwrap_or_default().into(),
+        stranger_keys_max: request.stranger_keys_max.unwrap_or(0),
+    };
+    message.encode_to_vec()
+}
+
+pub(super) fn decode_session(bytes: &[u8]) -> Decoded<Option<Box<SessionRequest>>> {
+    if bytes.is_empty() {
+        return Ok(None);
+    }
+    let message = state_v1::SessionRequest::decode(bytes)
+        .map_err(|error| WireError::Undecodable(error.to_string()))?;
+    if message.cooldown_us > u64::from(COOLDOWN_MAX_S) * SECOND_US
+        || message.guest.len() > CANDIDATES_MAX
+    {
+        return Err(WireError::OutOfRange("session"));
+    }
+    let unstored = state_v1::Sealed { kind: message.unstored, ..Default::default() };
+    Ok(Some(Box::new(SessionRequest {
+        cooldown_us: message.cooldown_us,
+        guest: message.guest,
+        cookies: decode_cookies(&message.cookies, COOKIES_MAX * CANDIDATES_MAX),
+        set_cookies: decode_cookies(&message.set_cookies, COOKIES_MAX),
+        unstored: (unstored.kind != 0).then(|| decode_kind(&unstored)),
+        stranger_keys_max: Some(message.stranger_keys_max).filter(|max| *max > 0),
+    })))
+}
+
+pub(super) fn encode_ended(ended: Ended) -> record_v1::Ended {
+    record_v1::Ended {
+        execution: ended.execution.0.to_vec(),
+        fence: ended.fence.0,
+        at_us: ended.at.0,
+        guest: ended.guest,
+        set_cookies: encode_cookies(&ended.set_cookies),
+        cooldown_until_us: ended.cooldown_until.0,
+        unseen: ended.unseen.map(|unseen| record_v1::Unseen {
+            request_id: unseen.request_id,
+            locked_until_us: unseen.locked_until.0,
+            repeated_by: unseen.repeated_by.unwrap_or_default().0,
+        }),
+    }
+}
+
+pub(super) fn decode_ended(ended: record_v1::Ended) -> Decoded<Ended> {
+    let unseen = match ended.unseen {
+        Some(unseen) => Some(Unseen {
+            request_id: unseen.request_id,
+            locked_until: StoreTime(unseen.locked_until_us),
+            repeated_by: fence(unseen.repeated_by)?,
+        }),
+        None => None,
+    };
+    Ok(Ended {
+        execution: execution(&ended.execution)?,
+        fence: Fence(ended.fence),
+        at: StoreTime(ended.at_us),
+        guest: ended.guest,
+        set_cookies: decode_cookies(&ended.set_cookies, COOKIES_MAX),
+        cooldown_until: StoreTime(ended.cooldown_until_us),
+        unseen,
+    })
+}
+
+fn encode_cookies(cookies: &[CookieDigest]) -> Vec<u64> {
+    cookies.iter().flat_map(|cookie| [cookie.name, cookie.value]).collect()
+}
+
+fn decode_cookies(digests: &[u64], max: usize) -> Vec<CookieDigest> {
+    digests
+        .as_chunks()
+        .0
+        .iter()
+        .take(max)
+        .map(|&[name, value]| CookieDigest { name, value })
+        .collect()
+}

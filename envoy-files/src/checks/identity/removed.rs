@@ -1,0 +1,147 @@
+//! A session or a credential tells callers apart only if it reaches the filter.
+
+use latchkey_core::config::{ClientName, Part, Rule};
+use latchkey_core::http::part::names_caller;
+
+use super::opaque::may_select;
+use super::sources::providers;
+use super::spellings::{is_removed_early, is_written_by_filter};
+use crate::checks::{Case, Findings, Lint};
+use crate::node::Node;
+use crate::read::{Filter, Input, removes_token};
+
+const JWT_FILTER: &str = "jwt_authn";
+const FORWARD: &str = "`forward: true` in each provider, which is `forwardOriginalToken` in Istio";
+const LATER: &str = "remove it after the Latchkey filter";
+
+/// Without its session, each request passes unguarded.
+pub(super) fn check_session(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
+    let Some(part) = rule.one_at_a_time() else { return };
+    let input = match part {
+        Part::Header(name) => Input::Header(name.clone()),
+        Part::Cookie(_) => Input::Header("cookie".to_owned()),
+        Part::Query(name) => Input::Parameter(name.clone()),
+        Part::Path(_) | Part::Field(_) | Part::Body => return,
+    };
+    let hides_cookie = |filter: &&Filter<'_>| {
+        let (Part::Cookie(name), Some(config)) = (part, filter.config()) else { return false };
+        config.is_true("forwarding.hide_credentials")
+            && config.items("key_sources").iter().any(|source| source.text("cookie") == Some(name))
+    };
+    let api_keys = case.guard.before().iter().find(hides_cookie).map(Filter::name);
+    if let Some(remover) = remover(case, rule, &input).or(api_keys) {
+        let what = format!(
+            "the rule `{}` finds the session in `{part}`, but `{remover}` removes that first",
+            rule.name
+        );
+        let instead = if remover == JWT_FILTER { FORWARD } else { LATER };
+        found.add(Lint::ClientsCollide, case.place(case.guard.filter().node.path()), what, instead);
+    }
+}
+
+/// Returns whether Envoy removes a header that the rule compares. That is an error if nothing else tells callers apart.
+pub(super) fn check_credentials(case: &Case<'_>, rule: &Rule, found: &mut Findings) -> bool {
+    let listed = rule.fingerprints.iter().take(1).flat_map(|recipe| &recipe.headers);
+    let mut compared: Vec<&str> =
+        listed.map(|name| if name.starts_with("cookie:") { "cookie" } else { name }).collect();
+    // A session compares all credentials. It can do without them if authentication names the caller in a header.
+    if rule.key.is_session
+        && !compared.iter().any(|name| is_written_by_filter(case.guard.before(), name))
+    {
+        compared.extend(["authorization", "cookie", "x-api-key"]);
+        for config in case.guard.before().iter().filter_map(Filter::config) {
+            let mutations = config.items("mutations.request_mutations");
+            compared.extend(
+                mutations
+                    .iter()
+                    .filter_map(|mutation| mutation.text("remove"))
+                    .filter(|name| names_caller(name.to_ascii_lowercase().as_bytes())),
+            );
+        }
+        for (_, provider) in providers(case, rule, &case.routes(rule)) {
+            compared.extend(
+                provider.items("from_headers").iter().filter_map(|source| source.text("name")),
+            );
+        }
+    }
+    let removal = |name: &&str| remover(case, rule, &Input::Header(name.to_ascii_lowercase()));
+    let Some((header, remover)) = compared.iter().find_map(|name| Some((name, removal(name)?)))
+    else {
+        return false;
+    };
+    let has_secret_key = rule.one_at_a_time().map_or(rule.key.is_credential, Part::is_credential);
+    if matches!(rule.client.name, ClientName::Fixed(_)) && !has_secret_key {
+        let what = format!(
+            "the rule `{}` tells callers apart by the header `{header}`, but `{remover}` removes that header first",
+            rule.name
+        );
+        let instead = if remover == JWT_FILTER {
+            format!("`client.jwt_claim`. Or {FORWARD}")
+        } else {
+            format!("`client`, with the name that your authentication gives the caller. Or {LATER}")
+        };
+        found.add(Lint::ClientsCollide, case.place(case.guard.filter().node.path()), what, instead);
+    }
+    true
+}
+
+/// The filter or setting that takes `input` from the rule's requests before Latchkey sees them.
+fn remover<'a>(case: &Case<'a>, rule: &Rule, input: &Input) -> Option<&'a str> {
+    let (routes, manager) = (case.routes(rule), case.guard.manager);
+    if providers(case, rule, &routes).iter().any(|(_, provider)| removes_token(provider, input)) {
+        return Some(JWT_FILTER);
+    }
+    let (Input::Header(name) | Input::Parameter(name)) = input else { return None };
+    let mut remover = is_removed_early(manager, name).then_some("http_connection_manager");
+    let runs =
+        |filter: &&Filter<'_>| routes.is_empty() || routes.iter().any(|route| route.runs(filter));
+    for filter in case.guard.before().iter().filter(runs) {
+        let mut configs = routes
+            .iter()
+            .filter_map(|route| route.per_filter(filter.name()))
+            .chain(filter.config());
+        // Envoy often removes a client's own header so that authentication can set it.
+        let may_set_it =
+            matches!(filter.kind, "ExtAuthz" | "ExternalProcessor" | "Lua" | "Wasm" | "OAuth2")
+                && name != "cookie";
+        if configs.any(|config| removes(&config, name)) || manager.script_removes(filter, name) {
+            remover = Some(filter.name());
+        } else if may_set_it || is_written_by_filter(std::slice::from_ref(filter), name) {
+            remover = None;
+        }
+    }
+    remover
+}
+
+/// Whether a filter with this `config` removes the header or parameter, or gives all callers one value.
+fn removes(config: &Node<'_>, name: &str) -> bool {
+    let is_named =
+        |found: Option<&str>| found.is_some_and(|found| found.eq_ignore_ascii_case(name));
+    let mut is_gone = false;
+    for list in ["mutations.request_mutations", "mutations.query_parameter_mutations"] {
+        for mutation in config.items(list) {
+            is_gone |= is_named(mutation.text("remove"))
+                || mutation
+                    .at("remove_on_match.key_matcher")
+                    .is_some_and(|pattern| may_select(&pattern, name));
+            if is_named(mutation.text("append.header.key")) {
+                let is_fixed =
+                    mutation.text("append.header.value").is_some_and(|value| !value.contains('%'));
+                let overwrites = mutation
+                    .text("append.append_action")
+                    .is_some_and(|action| action.starts_with("OVERWRITE"));
+                is_gone = is_fixed && (is_gone || overwrites);
+            }
+        }
+    }
+    let is_api_key = config
+        .items("key_sources")
+        .iter()
+        .any(|source| is_named(source.text("header").or(source.text("query"))));
+    let is_injected = config
+        .at("credential.typed_config")
+        .is_some_and(|credential| is_named(credential.text("header").or(Some("authorization"))));
+    is_gone
+        || is_api_key && config.is_true("forwarding.hide_credentials")
+        || is_injected && config.is_true("overwrite")
+}

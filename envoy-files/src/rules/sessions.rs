@@ -1,0 +1,139 @@
+//! Rules with `one_at_a_time` that protect less than it seems, or that refuse honest requests.
+
+use latchkey_core::config::{Execute, Match, Part, PathMatch, Rule, RuleMode};
+use latchkey_core::http::classify::Word;
+use latchkey_core::http::condition::Choice;
+
+use super::logins::compares_credential;
+use super::orders::has_shared_client;
+use super::{covers, covers_host, covers_path, has_path, passes_without_key};
+use crate::finding::{Findings, Place};
+use crate::lint::Lint;
+
+/// `later` has the rules after `rule`.
+pub(super) fn check(
+    rule: &Rule,
+    later: &[Rule],
+    place: &dyn Fn(&str) -> Place,
+    found: &mut Findings,
+) {
+    let (Some(part), name) = (rule.one_at_a_time(), &rule.name) else { return };
+    if !part.is_credential() && has_shared_client(rule) && !compares_credential(rule) {
+        let what = format!("only `{part}` keeps the callers of the rule `{name}` apart");
+        let instead = "a value that is random and secret, such as the session's cookie";
+        found.add(Lint::SessionGuessable, place(".one_at_a_time"), what, instead);
+    }
+    if rule.execute == Execute::Attached {
+        let what = format!("the rule `{name}` has `one_at_a_time`, and runs attached");
+        found.add(Lint::SessionAttached, place(".execute"), what, "a detached mode");
+    }
+    if matches!(part, Part::Cookie(cookie) if changes_with_each_response(cookie)) {
+        let what = format!(
+            "the rule `{name}` has the session in `{part}`, which may change with each response"
+        );
+        let instead = "a cookie whose value stays the same during a purchase";
+        found.add(Lint::SessionCookieChanges, place(".one_at_a_time"), what, instead);
+    }
+    if let Some(next) = refusing_rule(rule, later) {
+        let what = format!(
+            "a request without `{part}` skips the rule `{name}`, and the rule `{}` can refuse it",
+            next.name
+        );
+        let instead =
+            format!("narrow the rule `{}`, unless such requests have its key and order", next.name);
+        found.add(Lint::SessionMissingRefused, place(".one_at_a_time"), what, instead);
+    }
+    if rule.cooldown_s > 0 {
+        cooldown(rule, place, found);
+    }
+}
+
+fn cooldown(rule: &Rule, place: &dyn Fn(&str) -> Place, found: &mut Findings) {
+    let Rule { name, statuses, matches, .. } = rule;
+    if statuses.declined.is_empty()
+        && statuses.conditions.iter().all(|(word, _)| *word != Word::Declined)
+    {
+        let what = format!(
+            "the rule `{name}` has a cooldown and names no decline, so a second card may be refused"
+        );
+        let instead = "`outcomes.declined`, with the status or the condition of a declined card";
+        found.add(Lint::CooldownRefusesHonest, place(".cooldown_s"), what, instead);
+    }
+    let is_several = |path: &PathMatch| match path {
+        PathMatch::Prefix(prefix) => prefix == "/" && matches.when.is_none(),
+        PathMatch::Regex(regex) => regex.template().is_none() && regex.pattern().contains('|'),
+        PathMatch::Exact(_) => false,
+    };
+    if matches.paths.len() > 1 || matches.paths.iter().any(is_several) {
+        let what = format!(
+            "the rule `{name}` has a cooldown and several paths, so one step can block the next"
+        );
+        let instead =
+            "a rule with a cooldown for the path that pays, and a rule without one for the others";
+        found.add(Lint::CooldownRefusesHonest, place(".paths"), what, instead);
+    }
+}
+
+/// Rails names its cookie `_APP_session`, and Laravel `APP_session` or `APP-session`. The others are those of Rack,
+/// Play, Auth.js, Laravel's CSRF token, and AWS's load balancer.
+fn changes_with_each_response(cookie: &str) -> bool {
+    let cookie = cookie.to_ascii_lowercase();
+    let ends = ["_session", "-session", "rack.session", ".session-token", "xsrf-token", "awsalb"];
+    // CodeIgniter's cookie is an id.
+    ends.iter().any(|end| cookie.ends_with(end)) && cookie != "ci_session"
+}
+
+/// The first of the `later` rules that can get a request of `rule` without a session, and needs a key or an order.
+fn refusing_rule<'a>(rule: &Rule, later: &'a [Rule]) -> Option<&'a Rule> {
+    for next in later.iter().filter(|next| overlap(&rule.matches, &next.matches)) {
+        if next.mode == RuleMode::Enforce && !passes_without_key(next) {
+            return Some(next);
+        }
+        if !next.key.is_session && covers(&next.matches, &rule.matches) {
+            break;
+        }
+    }
+    None
+}
+
+/// Whether `pattern` has a path that is, or begins like, the example that `other` gives.
+fn may_fit_pattern(pattern: &PathMatch, other: &PathMatch) -> bool {
+    let PathMatch::Regex(regex) = pattern else { return false };
+    let mut example = match other {
+        PathMatch::Prefix(path) | PathMatch::Exact(path) => path.clone(),
+        PathMatch::Regex(other) => other.template().unwrap_or_default().to_owned(),
+    };
+    if let (PathMatch::Prefix(prefix), Some(template)) = (other, regex.template()) {
+        example.extend(
+            template.split('/').skip(prefix.split('/').count()).flat_map(|segment| ["/", segment]),
+        );
+    }
+    has_path(pattern, &example)
+}
+
+fn overlap(one: &Match, other: &Match) -> bool {
+    let shares_path = |outer: &Match, inner: &Match| {
+        outer.paths.iter().any(|by| {
+            inner
+                .paths
+                .iter()
+                .any(|path| covers_path(by, path, outer.ignore_case) || may_fit_pattern(by, path))
+        })
+    };
+    let has_host = |outer: &Match, inner: &Match| {
+        outer.hosts.is_empty()
+            || outer.hosts.iter().any(|by| inner.hosts.iter().any(|host| covers_host(by, host)))
+    };
+    let is_exact = |choice: &Choice| matches!(choice, Choice::Text(_) | Choice::Number(_));
+    let excludes_other = |(part, choices): &(Part, Vec<Choice>)| {
+        other.when.iter().flat_map(|when| &when.parts).any(|(same, others)| {
+            same == part
+                && choices.iter().chain(others).all(is_exact)
+                && !choices.iter().any(|choice| others.contains(choice))
+        })
+    };
+    one.methods.iter().any(|method| other.methods.contains(method))
+        && (shares_path(one, other) || shares_path(other, one))
+        && (has_host(one, other) || has_host(other, one))
+        && !one.when.iter().flat_map(|when| &when.parts).any(excludes_other)
+}

@@ -1,0 +1,171 @@
+//! A shop that charges every request that it gets. Its ledger says whether a session has protected each purchase.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use fastrand::Rng;
+use latchkey_fuzz::envoy::Manner;
+use latchkey_fuzz::envoy::stream::{header, pair};
+use serde_json::{Value, json};
+
+use super::sessions::tab;
+use super::{Sent, Shop};
+use crate::chosen_seeds;
+use crate::plan::{MS, Plan, SECOND, one_of};
+
+const STEP_US: u64 = 250 * MS;
+const EMPTIES_CART: &str = "201 cart=";
+const MAY_HAVE_PAID: &str = "idempotency-may-have-paid";
+
+/// The first two customers are guests, who all send one session.
+const CUSTOMERS: usize = 8;
+const GUESTS: usize = 2;
+
+impl Sent {
+    fn is_charged(&self) -> bool {
+        self.began_us.is_some() && !matches!(self.payment.answer, "402" | "403" | "429 9")
+    }
+}
+
+async fn open(seed: u64, fields: &Value) -> Shop {
+    let manner = [Manner::Direct, Manner::Cluster, Manner::Attached][seed as usize % 3];
+    let plan =
+        Plan { sessions: true, manner, listen_ms: None, ..Plan::draw(&mut Rng::with_seed(seed)) };
+    Shop::open_with(plan, fields).await
+}
+
+async fn wait(shop: &mut Shop, seconds: u64) {
+    for _ in 0..seconds {
+        shop.pass(SECOND).await;
+    }
+}
+
+/// Each customer clicks several times for one purchase, with two cards. Returns each customer's clicks.
+async fn buy(
+    shop: &mut Shop,
+    random: &mut Rng,
+    charges: &[&'static str],
+) -> BTreeMap<usize, Vec<usize>> {
+    let mut clicks = BTreeMap::<usize, Vec<usize>>::new();
+    for _ in 0..40 {
+        let customer = random.usize(..CUSTOMERS);
+        let own = clicks.entry(customer).or_default();
+        let mut responses = own.iter().filter_map(|click| shop.sent[*click].response.as_ref());
+        if !responses.any(|response| header(&response.headers, "set-cookie") == Some(b"cart=")) {
+            let answer = if random.bool() {
+                charges[random.usize(..charges.len())]
+            } else {
+                one_of(random, ["402", "403", "429 9"])
+            };
+            let (session, steps) = if customer < GUESTS {
+                ("none".to_owned(), 1)
+            } else {
+                (format!("{customer:016}"), one_of(random, [1, 4, 9]))
+            };
+            let cookies = format!("sessionid={session}; cart=of-{customer}");
+            let card = random.u8(..2);
+            own.push(shop.sent.len());
+            let payment = tab(customer, card.into(), answer, steps * STEP_US);
+            shop.send_as(
+                random.usize(..2),
+                payment,
+                vec![pair("cookie", cookies.as_bytes())],
+                &[&[card]],
+            )
+            .await;
+        }
+        shop.pass(STEP_US).await;
+    }
+    wait(shop, 340).await;
+    clicks
+}
+
+/// Panics unless a purchase's click has got something true. Otherwise names what it has got.
+fn judge(all: &[Sent], clicks: &[usize], click: &Sent) -> String {
+    let response = click.response.as_ref().expect("each click gets a response");
+    if click.began_us.is_some() {
+        return "runs".to_owned();
+    }
+    if let Some((_, number)) = response.headers.iter().rfind(|(name, _)| name == b"set-cookie") {
+        let twin: usize = String::from_utf8_lossy(number).parse().unwrap();
+        assert!(
+            clicks.contains(&twin) && all[twin].payment.card == click.payment.card,
+            "a foreign response"
+        );
+        assert!(
+            click.sent_us < all[twin].began_us.unwrap() + all[twin].payment.duration_us,
+            "no double click"
+        );
+        return "twin".to_owned();
+    }
+    assert!(clicks.iter().any(|other| all[*other].is_charged()), "an unpaid purchase was refused");
+    let code = click.code().unwrap();
+    assert_eq!(header(&response.headers, "retry-after").is_none(), code == MAY_HAVE_PAID);
+    code
+}
+
+/// The most charges for one purchase, and what the clicks have got.
+async fn play(fields: Value, charges: &[&'static str]) -> (usize, BTreeSet<String>) {
+    let (mut charges_max, mut results) = (0, BTreeSet::new());
+    for seed in chosen_seeds().unwrap_or(0..3) {
+        println!("seed {seed}");
+        let (mut shop, mut random) = (open(seed, &fields).await, Rng::with_seed(seed));
+        for _purchase in 0..2 {
+            for clicks in buy(&mut shop, &mut random, charges).await.values() {
+                let sent = || clicks.iter().map(|click| &shop.sent[*click]);
+                charges_max = charges_max.max(sent().filter(|click| click.is_charged()).count());
+                results.extend(sent().map(|click| judge(&shop.sent, clicks, click)));
+            }
+        }
+    }
+    (charges_max, results)
+}
+
+#[tokio::test(start_paused = true)]
+async fn under_a_cooldown_each_purchase_is_charged_once_and_none_is_swallowed() {
+    let results =
+        play(json!({"cooldown_s": 60}), &["302 /receipt", "200", "202", "500", "504", "reset"])
+            .await;
+    assert_eq!(results, (1, [MAY_HAVE_PAID, "runs", "twin"].map(String::from).into()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cart_in_a_cookie_is_charged_once_without_a_cooldown() {
+    assert_eq!(
+        play(json!({}), &[EMPTIES_CART]).await,
+        (1, [MAY_HAVE_PAID, "runs", "twin"].map(String::from).into())
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn with_neither_a_cooldown_nor_a_changed_cookie_the_shop_charges_again() {
+    let (charges_max, results) = play(json!({}), &["201"]).await;
+    assert!(charges_max > 1 && !results.contains(MAY_HAVE_PAID), "{charges_max} {results:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_success_after_an_unseen_end_is_listed_with_both_requests() {
+    let mut shop = open(0, &json!({})).await;
+    // A proxy gives up, a gateway dies, a late answer comes, and the customer's next card is declined.
+    let sessions = [
+        (0, "504", 1, "201"),
+        (1, "201", 9_999, "201"),
+        (0, "402", 20, "201"),
+        (0, "reset", 1, "402"),
+    ];
+    for (session, (gateway, answer, seconds, _)) in sessions.into_iter().enumerate() {
+        shop.send(gateway, tab(session, 1, answer, seconds * SECOND)).await;
+    }
+    shop.gateways[1].crash();
+    wait(&mut shop, 400).await;
+    for _purchase in 0..2 {
+        for (session, (.., answer)) in sessions.into_iter().enumerate() {
+            shop.send(0, tab(session, 1, answer, MS)).await;
+        }
+        wait(&mut shop, 2).await;
+    }
+    let list = shop.api("/duplicates", None).await;
+    let ids = |entry: &Value| format!("{} {}", entry["earlier_request_id"], entry["request_id"]);
+    let mut listed: Vec<_> = list["entries"].as_array().unwrap().iter().map(ids).collect();
+    listed.sort();
+    assert_eq!(listed, [r#""0" "4""#, r#""1" "5""#], "{list}");
+}
