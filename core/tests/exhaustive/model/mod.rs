@@ -45,7 +45,7 @@
 //!
 //! [`names`] is a second, smaller model. It checks that gateways with different names for a key
 //! create one record only, and do not block each other. Its pointers between names never expire. [`orders`] is a third
-//! one, in which two keys pay one order.
+//! one, in which two keys pay one order. In [`sessions`], three requests share a session.
 //!
 //! # What it does not check
 //!
@@ -90,6 +90,7 @@ mod packed;
 mod question;
 mod safeguards;
 mod search;
+mod sessions;
 mod step;
 mod tests;
 mod time;

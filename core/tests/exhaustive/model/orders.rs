@@ -1,7 +1,7 @@
 //! One order with two keys, equal and different requests, declines, and a service that removes no duplicates.
 //!
 //! Three executions claim, run and report in any order. Claims and reports can come twice, reports late or never,
-//! and leases can end. An operator and the service decide stuck orders. The search checks six invariants:
+//! and leases can end. An operator and the service decide stuck orders. The search checks seven invariants:
 //!
 //! 1. At most one of the keys that try to pay the order is running, unknown or succeeded.
 //! 2. Under `hold` and `ask`, the order takes effect at most once.
@@ -9,6 +9,7 @@
 //! 4. No key that took effect is reported to its client as declined.
 //! 5. A response reaches only its own request, and a decline only its own key.
 //! 6. If no attempt has had an effect and all have said so, a fresh key runs.
+//! 7. Each attempt has a higher fencing token than all earlier attempts of the order, although the clock stands still.
 //!
 //! Invariants 1, 2 and 4 need the operator and the service to decide correctly. The others hold in any case.
 
@@ -35,6 +36,7 @@ enum Violation {
     FalseDecline,
     ResponseOfAnother,
     FreeOrderIsBlocked,
+    FenceHasNotRisen,
 }
 
 /// What the service does with an attempt.
@@ -126,6 +128,9 @@ impl World {
         assert!(self.attempts[number].is_none(), "an execution has claimed twice");
         if self.works().any(|(other, work)| work.status == 201 && self.is_reported[other]) {
             return Err(Violation::AttemptAfterSuccess);
+        }
+        if self.attempts.iter().flatten().any(|(earlier, _)| earlier.fence >= claimed.fence) {
+            return Err(Violation::FenceHasNotRisen);
         }
         let ticket = claim.ticket(claimed);
         let with_work = |work| {
@@ -287,9 +292,10 @@ fn two_keys_pay_an_order_at_most_once_in_every_interleaving_of_events() {
 
 #[test]
 fn after_an_operators_wrong_decision_a_reported_success_still_blocks_further_payments() {
-    let setting =
-        Setting { requests: ANOTHER_CARD, policy: HOLD, decisions_are_true: false, without: None };
-    assert_eq!(search(setting).map(|count| count > 1_000), Ok(true));
+    for (requests, policy) in [(ANOTHER_CARD, HOLD), (SAME_CARD, REEXECUTE)] {
+        let setting = Setting { requests, policy, decisions_are_true: false, without: None };
+        assert_eq!(search(setting).map(|count| count > 1_000), Ok(true), "{policy:?}");
+    }
 }
 
 #[test]
