@@ -21,6 +21,17 @@ REQUESTS = 64
 
 CONDITION_COST_MAX = 0.15
 
+# Under `match.when`, a body of 1 MiB may cost this many times as much as one of 100 kB.
+LARGE_BODY_COST_MAX = 12
+PART = b"--b\r\ncontent-disposition: form-data; name="
+# For each type, the text before and after a body's bulk. The condition's field comes last.
+BODIES = {
+    b"application/json": (b'{"scan":"', b'","op":"Save"}'),
+    b"application/json-rpc": (b'{"scan":"', b'","op":"Save"}'),
+    b"application/x-www-form-urlencoded": (b"scan=", b"&op=Save"),
+    b"multipart/form-data; boundary=b": (PART + b"scan; filename=a\r\n\r\n", b"\r\n" + PART + b"op\r\n\r\nSave\r\n--b--"),
+}
+
 OUTCOMES = {"succeeded": [{"body:result": "Authorised"}], "declined": [{"body:result": ["Refused", "Cancelled"]}]}
 RULES: dict[str, dict[str, Any]] = {
     "plain": {}, "label": {"label": "x-order"}, "once_per": {"once_per": "x-order"},
@@ -33,8 +44,8 @@ BODY = b'{"amount":1200,"note":"' + b"x" * 75 + b'"}'
 Counts = dict[str, dict[str, float]]
 
 
-def configuration(name: str) -> bytes:
-    rule: dict[str, Any] = {"paths": ["/direct"], "client": {"header": "x-client-id"}, "lease_ms": 60_000, **RULES[name]}
+def configuration(name: str, fields: dict[str, Any]) -> bytes:
+    rule: dict[str, Any] = {"paths": ["/direct"], "client": {"header": "x-client-id"}, "lease_ms": 60_000, **fields}
     return json.dumps({"namespace": name, "state": {"timeout_ms": 3_000}, "rules": [rule]}).encode()
 
 
@@ -68,6 +79,18 @@ def measure(host: Host, name: str) -> Counts:
     return counts
 
 
+def check_large_bodies(host: Host) -> None:
+    for kind, (start, end) in BODIES.items():
+        costs = []
+        for size in (100_000, 1 << 20):
+            before = host.counts()["instructions"]
+            host.pass_on([*request(0)[0][:4], (b"content-type", kind)], start.ljust(size - len(end), b"x") + end)
+            costs.append(host.counts()["instructions"] - before)
+        print(f"{kind.decode()}: {costs[0]} instructions for 100 kB, and {costs[1] / costs[0]:.1f} times that for 1 MiB")
+        if costs[1] > LARGE_BODY_COST_MAX * costs[0]:
+            sys.exit("the cost of `match.when` grows faster than the body")
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("filter", type=Path)
@@ -78,10 +101,12 @@ def main() -> None:
     engine = wasmtime.Engine(settings)
     module = wasmtime.Module(engine, with_counter(options.filter.read_bytes()))
     counts: Counts = {}
-    for name in RULES:
-        counts |= measure(Host(engine, module, configuration(name), options.server), name)
+    for name, fields in RULES.items():
+        counts |= measure(Host(engine, module, configuration(name, fields), options.server), name)
     lines = "{\n" + ",\n".join(f"  {json.dumps(case)}: {json.dumps(it)}" for case, it in counts.items()) + "\n}\n"
     print(lines)
+    when = configuration("when", {"match": {"when": {"body:op": "Pay"}}})
+    check_large_bodies(Host(engine, module, when, options.server))
     for case in [case for case in counts if "-condition" in case]:
         cost = counts[case]["instructions"] / counts[case.replace("-condition", "")]["instructions"] - 1
         if cost > CONDITION_COST_MAX:

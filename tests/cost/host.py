@@ -15,12 +15,14 @@ Pairs = list[tuple[bytes, bytes]]
 ROOT = 1
 FUEL = 10**15
 TURN_NS = 200_000
+PIECE_BYTES = 16_384
 EPOCH_NS = 1_800_000_000 * 10**9
 
 # Numbers of Proxy-Wasm 0.2.1.
 NOT_FOUND, EMPTY = 1, 7
 REQUEST_BODY, CALL_BODY, MESSAGE, CONFIGURATION = 0, 4, 5, 7
 REQUEST_HEADERS = 0
+CONTINUE, STOP_AND_BUFFER = 0, 1
 
 # Numbers of `core/src/wire/stream.rs`.
 BATCH, OK = b"\x01", b"\x00\xc8"
@@ -89,6 +91,20 @@ class Host:
                 self.enter("proxy_on_response_body", stream, len(self.receipt), 1)
                 for callback in ("proxy_on_done", "proxy_on_log", "proxy_on_delete"):
                     self.enter(callback, stream)
+
+    def pass_on(self, headers: Pairs, body: bytes) -> None:
+        """Sends a request that no rule guards, in pieces."""
+        self.last_stream += 1
+        stream, shown_from, action = ROOT + self.last_stream, 0, None
+        self.maps[stream, REQUEST_HEADERS] = headers
+        self.enter("proxy_on_context_create", stream, ROOT)
+        self.enter("proxy_on_request_headers", stream, len(headers), 0)
+        for end in range(PIECE_BYTES, len(body) + PIECE_BYTES, PIECE_BYTES):
+            self.buffers[REQUEST_BODY] = body[shown_from:end]
+            action = self.enter("proxy_on_request_body", stream, len(self.buffers[REQUEST_BODY]), int(end >= len(body)))
+            shown_from = 0 if action == STOP_AND_BUFFER else end
+        if action != CONTINUE:
+            raise SystemExit(f"a request has not passed: {self.answers}")
 
     def turn(self) -> None:
         self.now_ns += TURN_NS

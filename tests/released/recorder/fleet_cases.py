@@ -22,6 +22,7 @@ RULE_FIELDS: dict[str, Json] = {
     "ask": {"on_ambiguous": "ask"},
     "observe": {"mode": "observe"},
     "order": {"once_per": "body:order", "orders": "plain"},
+    "cart": {"once_per": "cookie:session", "orders": "carts"},
     "excluding": {"fingerprint": JSON_WITHOUT},
     "events": EVENTS,
     "compared-events": EVENTS | {"fingerprint": {"body": "raw"}},
@@ -29,6 +30,7 @@ RULE_FIELDS: dict[str, Json] = {
     **SESSIONS, **CONDITIONS, **WHEN, **MASKED,
 }
 RULES = config([rule(name, without_budgets(fields)) for name, fields in RULE_FIELDS.items()])
+COOLDOWN = config([rule("session", SESSIONS["session"] | {"cooldown_s": 600})])
 
 # The service's usual body. It also answers `calls(1)`.
 ANSWER = '[{"id": 1, "result": "paid"}, {"id": 2, "result": "paid"}]'
@@ -81,6 +83,9 @@ for name in ("events", "compared-events"):
 for status in (201, 402, 500, 502):
     for name in ("session-reject", *MASKED):
         CASES[f"{name}-{status}"] = Case(Request(f"/{name}", login="secret-$ID"), status)
+for name, login in (("plain", "a:$ID"), ("escaped", "a%3A$ID")):
+    for status in (201, 500):
+        CASES[f"{name}-cookie-{status}"] = Case(Request("/cart", login=login), status, SECOND_TAB)
 for name in MASKED:
     CASES[f"{name}-second-tab"] = CASES[f"{name}-201"]._replace(changes=SECOND_TAB)
     CASES[f"{name}-other-login"] = CASES[f"{name}-201"]._replace(changes={"login": "other-$ID"})

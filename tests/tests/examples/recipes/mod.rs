@@ -83,6 +83,12 @@ fn localstripe_charges_each_order_once() -> anyhow::Result<()> {
 }
 
 #[test]
+fn django_with_signed_cookies_charges_once_for_a_double_click_and_for_a_second_tab()
+-> anyhow::Result<()> {
+    output(script("signed_cookies.py")?.env("PYTHONPATH", fetched(&["shops"])?)).map(drop)
+}
+
+#[test]
 fn each_recipe_fits_its_vendors_requests_and_responses() -> anyhow::Result<()> {
     output(&mut script("vendors.py")?).map(drop)
 }

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::Stdio;
 
 use anyhow::{Context as _, ensure};
-use latchkey_tests::tools::{Tools, program};
+use latchkey_tests::tools::{Tools, output, program};
 
 /// A configuration whose names, header and limits are not those of `deploy/envoy.yaml`.
 const FILTER: &str = r#"{
@@ -87,4 +87,25 @@ fn envoy_accepts_the_output_with_every_option() -> anyhow::Result<()> {
     ];
     let variables = [("PAY_SECRET", SECRET), ("PAY_TOKEN", SECRET)];
     validate(&flags.concat(), "note[listener-not-needed]", &variables, folder.path())
+}
+
+#[test]
+fn envoy_accepts_each_type_of_cluster_after_latchkey_was_added() -> anyhow::Result<()> {
+    let (tools, folder) = (Tools::find()?, tempfile::tempdir()?);
+    std::fs::write(folder.path().join("envoy.yaml"), include_str!("cluster_types.yaml"))?;
+    for (name, arguments) in [
+        (
+            &tools.latchkey,
+            "envoy-config --into envoy.yaml --path /pay --client-fixed shop --attached --write",
+        ),
+        (&tools.envoy, "--mode validate -c envoy.yaml"),
+    ] {
+        output(
+            program(name)
+                .args(arguments.split(' '))
+                .env("LATCHKEY_SECRET", SECRET)
+                .current_dir(&folder),
+        )?;
+    }
+    Ok(())
 }

@@ -1,25 +1,20 @@
 //! The manual's recipe for plain forms, in Chromium.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 
 use anyhow::{Context as _, ensure};
-use bytes::Bytes;
-use http_body_util::{BodyExt as _, Full};
+use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
-use hyper::server::conn::http1;
-use hyper::service::service_fn;
 use hyper::{Method, Request, Response};
-use hyper_util::rt::TokioIo;
 use latchkey_tests::browser::Browser;
 use latchkey_tests::scenario::play;
 use latchkey_tests::scripted::{lead_to, path};
 use latchkey_tests::stage::Setup;
 use latchkey_tests::wait::until;
 use serde_json::Value;
-use tokio::net::TcpListener;
 use tokio::sync::watch;
 
+use super::site;
 use crate::rules::profiles::orders;
 
 const RECIPE: &str = include_str!("../../../../docs/forms.md");
@@ -39,7 +34,7 @@ struct Shop {
 }
 
 impl Shop {
-    async fn respond(&self, request: Request<Incoming>) -> Response<Full<Bytes>> {
+    async fn respond(self: Arc<Self>, request: Request<Incoming>) -> Response<String> {
         let form = block("html").replace("{{ key }}", "0b6e3f1c").replace("{{ csrf_token }}", "t");
         let page = Response::builder().header("content-type", "text/html");
         let (head, body) = request.into_parts();
@@ -59,31 +54,16 @@ impl Shop {
             let page = page.status(303).header("location", format!("thanks{QUERY}"));
             page.header("set-cookie", "session=new").body(String::new())
         };
-        response.unwrap().map(Full::from)
-    }
-
-    async fn serve(self: Arc<Self>, listener: TcpListener) {
-        while let Ok((stream, _)) = listener.accept().await {
-            let shop = Arc::clone(&self);
-            tokio::spawn(async move {
-                let shop = &shop;
-                let service = service_fn(|request| async move {
-                    Ok::<_, Infallible>(shop.respond(request).await)
-                });
-                // An error closes the connection.
-                let _ = http1::Builder::new().serve_connection(TokioIo::new(stream), service).await;
-            });
-        }
+        response.unwrap()
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_corrected_form_pays_once_after_a_double_click_and_keeps_the_session() {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = listener.local_addr().unwrap();
     let shop =
         Arc::new(Shop { payments: watch::Sender::new(0), may_finish: watch::Sender::new(false) });
-    tokio::spawn(Arc::clone(&shop).serve(listener));
+    let served = Arc::clone(&shop);
+    let address = site::serve(move |request| Arc::clone(&served).respond(request)).await;
     let change = |setup: &mut Setup| {
         let mut rule: Value = serde_json::from_str(&block("json").replace("/thanks", "thanks"))?;
         rule.as_object_mut().context("no rule")?.remove("match");

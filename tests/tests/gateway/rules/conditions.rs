@@ -119,3 +119,101 @@ async fn an_operator_resolves_a_key_without_seeing_its_credentials() {
     })
     .await;
 }
+
+/// A form with these fields. A field without a value is a file of `file_bytes`.
+fn form(fields: &[(&str, &str)], file_bytes: usize) -> Vec<u8> {
+    let mut body = Vec::new();
+    for (name, value) in fields {
+        let file = if value.is_empty() { "; filename=a" } else { "" };
+        body.extend(
+            format!("--b\r\ncontent-disposition: form-data; name={name}{file}\r\n\r\n{value}")
+                .bytes(),
+        );
+        body.extend((0..=250).cycle().take(if value.is_empty() { file_bytes } else { 0 }));
+        body.extend(b"\r\n");
+    }
+    [&body[..], b"--b--\r\n"].concat()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_form_with_a_file_is_guarded_by_its_fields_and_other_uploads_pass_with_default_buffers() {
+    let change = |setup: &mut Setup| {
+        setup.rule("payments")["match"]["when"] = json!({ "body:op": "Pay" });
+        setup.ingress.replace("per_connection_buffer_limit_bytes:", "#")?;
+        setup.ingress.insert_before(
+            "- name: envoy.filters.http.api_key_auth",
+            include_str!("late_buffering.yaml"),
+        )?;
+        setup.be_patient()
+    };
+    play_scripted(&EVERY_MODE, change, async |act, service, _| {
+        let (pay, save, file) = (("op", "Pay"), ("op", "Save"), ("scan", ""));
+        let forms = [
+            (form(&[pay], 0), 1),
+            (form(&[pay, file], 70_000), 1),
+            (form(&[file, pay], 900_000), 1),
+            (form(&[save, file], 3 << 20), 2),
+            (form(&[file, save], 3 << 20), 2),
+        ];
+        for (number, (body, runs)) in forms.into_iter().enumerate() {
+            let name = format!("form-{number}");
+            service.respond_with(&name, &[response(200, &[], "")]);
+            let request = || {
+                Request::post(&path("payments", &name))
+                    .key(&name)
+                    .header("content-type", "multipart/form-data; boundary=b")
+            };
+            let pieces = body.chunks(body.len() / 7).map(|piece| piece.to_vec().into()).collect();
+            for request in
+                [request().chunks(pieces, Duration::from_millis(2)), request().bytes(body.clone())]
+            {
+                check_status(&request.send(act.stage.gateway()).await?, 200)?;
+            }
+            if runs == 1 {
+                let behind_script = request().header("x-buffers", "late").bytes(body.clone());
+                ensure!(
+                    behind_script.send(act.stage.gateway()).await?.is_replayed(),
+                    "{name} is misread"
+                );
+            }
+            ensure!(
+                service.received(&name, runs)?.iter().all(|received| received.body == body),
+                "{name} has changed"
+            );
+        }
+        Ok(())
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_redirect_to_another_host_keeps_the_order_and_its_page_has_the_condition_to_add() {
+    let change = |setup: &mut Setup| {
+        let rule = setup.rule("payments");
+        (rule["once_per"], rule["outcomes"]) =
+            (json!("body:order"), json!({ "declined": [{ "header:location": "/checkout" }] }));
+        setup.be_patient()
+    };
+    play_scripted(&EVERY_MODE, change, async |act, service, _| {
+        let redirect = |host| response(302, &[&format!("location: https://{host}/checkout")], "");
+        service.respond_with("7", &["127.0.0.2:8443", "127.0.0.3"].map(redirect));
+        for (card, status) in [("first", 302), ("second", 302), ("third", 409)] {
+            let pay =
+                call("7", card, &json!({ "order": 7, "card": card })).header("host", "127.0.0.2");
+            check_status(&pay.send(act.stage.gateway()).await?, status)?;
+        }
+        let (admin, token) =
+            (act.stage.admin(), format!("Bearer {}", act.stage.token("operator")?));
+        let get = async |path: &str| {
+            let request = Request::new(hyper::Method::GET, path).header("host", admin.to_string());
+            anyhow::Ok(request.header("authorization", &token).send(admin).await?.json())
+        };
+        let identity = get("/api/v1/keys").await?["keys"][0]["identity"].take();
+        let page = get(&format!("/api/v1/keys/{}", identity.as_str().unwrap_or_default())).await?;
+        let wanted =
+            r#""declined": [{"status": 302, "header:location": "https://127.0.0.3/checkout"}]"#;
+        ensure!(page["missing_condition"] == wanted, "{page}");
+        Ok(())
+    })
+    .await;
+}
