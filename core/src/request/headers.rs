@@ -157,11 +157,19 @@ pub fn is_clients_lookalike(name: &str, rules: &[Rule]) -> bool {
 }
 
 /// Whether the header `name` [is forged](is_forged) or [looks like a client's name](is_clients_lookalike).
-/// Every header of every request comes here, so an ordinary name is searched for underscores only once.
 #[must_use]
 pub fn is_spoofed(name: &str, rules: &[Rule]) -> bool {
-    let is_suspect = !name.starts_with(':') && (is_ours(name) || name.contains('_'));
-    is_suspect && (is_forged(name) || is_clients_lookalike(name, rules))
+    may_be_reserved(name.as_bytes()) && (is_forged(name) || is_clients_lookalike(name, rules))
+}
+
+/// Whether a header's name can be one of ours, or a lookalike. Every header of every request comes here, so this
+/// spares the ordinary names all further work.
+#[must_use]
+pub fn may_be_reserved(name: &[u8]) -> bool {
+    !name.starts_with(b":")
+        && (name.starts_with(b"idempoten")
+            || name.starts_with(b"x-latchkey-")
+            || name.contains(&b'_'))
 }
 
 fn is_client(name: &str, rule: &Rule) -> bool {

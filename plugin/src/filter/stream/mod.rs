@@ -20,7 +20,9 @@ use latchkey_core::http::retry_after::Backoff;
 use latchkey_core::http::rpc::{self, LAST_FRAME_MAX_BYTES};
 use latchkey_core::request::age;
 use latchkey_core::request::find_key::Arrived;
-use latchkey_core::request::headers::{EXPOSE, is_ours_in_responses, is_spoofed, ours};
+use latchkey_core::request::headers::{
+    EXPOSE, is_ours_in_responses, is_spoofed, may_be_reserved, ours,
+};
 use latchkey_core::request::key_echo::KeyEcho;
 
 use super::bodies::Bodies;
@@ -263,7 +265,7 @@ impl Stream {
         headers: &[(Vec<u8>, Vec<u8>)],
         is_wrong: impl Fn(&str) -> bool,
     ) {
-        let removable = headers.iter().filter(|(name, _)| !name.starts_with(b":"));
+        let removable = headers.iter().filter(|(name, _)| may_be_reserved(name));
         let names = removable.filter_map(|(name, _)| std::str::from_utf8(name).ok());
         for name in names.filter(|name| is_wrong(name)) {
             self.host.remove_header(map, name);
