@@ -110,8 +110,12 @@ impl Past {
 
     async fn frees_observed_orders(&self, site: &Site<'_>) -> anyhow::Result<()> {
         let twice = self.key("order-observed-paid-twice");
-        let refused = self
-            .latchkey(site, &format!("keys reopen --client globex {twice} --reason failed --yes"));
+        let refused = self.latchkey(
+            site,
+            &format!(
+                "keys reopen --client globex {twice} --despite order_paid --reason failed --yes"
+            ),
+        );
         // 0.5.0 has stored only the first of the order's payments.
         let is_partial = twice.starts_with("0.5.");
         let reason = if is_partial { "several payments" } else { "not name exactly one try" };
