@@ -430,9 +430,9 @@ lints! {
         => "Raise the limit that the finding names above `request_body_max_bytes`. HTTP/1.1 uses the \
          listener's `per_connection_buffer_limit_bytes`, while HTTP/2 and HTTP/3 use \
          `initial_stream_window_size`. A route's `request_body_buffer_limit` raises all three.";
-    UploadHangs = ("upload-hangs", Error):
+    UploadStalls = ("upload-stalls", Warning):
         "`match.when` looks for its fields in the first MiB of an upload. Envoy stops reading when this \
-         buffer is full, so an upload without these fields waits until its timeout."
+         buffer is full, so an upload without these fields waits for 5 s before it passes."
         => "Raise the limit that the finding names, or lower `request_body_max_bytes` below it.";
     RewrittenHostUnseen = ("rewritten-host-unseen", Warning):
         "Envoy does not show a rewritten host to an attached rule. So a redirect to that host fits no \

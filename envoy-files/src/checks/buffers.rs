@@ -43,7 +43,7 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
         };
         let uploads =
             rules.clone().filter(holds_uploads).map(|rule| (rule, rule.request_body_max_bytes));
-        add(case, &limit, Lint::UploadHangs, "request_body_max_bytes", uploads, found);
+        add(case, &limit, Lint::UploadStalls, "request_body_max_bytes", uploads, found);
         let attached = rules.clone().filter(|it| it.execute == Execute::Attached);
         let answers = attached.map(|it| (it, it.store.response_body_max_bytes));
         add(

@@ -675,7 +675,7 @@ fn each_change_causes_one_finding() {
 #[test]
 fn every_lint_has_a_change() {
     // They need a second file, or come with another finding, so they have tests of their own.
-    let apart = [Lint::UploadHangs, Lint::CannotBeAdded, Lint::ConfigurationDiffers];
+    let apart = [Lint::UploadStalls, Lint::CannotBeAdded, Lint::ConfigurationDiffers];
     let made: Vec<&str> = CASES
         .iter()
         .map(|(id, _)| *id)
@@ -721,6 +721,6 @@ fn a_condition_on_the_body_needs_at_least_envoys_default_buffer() {
         let mut it = Bootstrap::new();
         it.rule(|rule| rule["match"]["when"] = json!({ "body:op": "Pay" }));
         it.listener(0)["per_connection_buffer_limit_bytes"] = json!(bytes);
-        assert_eq!(it.ids().contains(&"upload-hangs"), hangs);
+        assert_eq!(it.ids().contains(&"upload-stalls"), hangs);
     }
 }

@@ -4,7 +4,7 @@
 //! exhaust the gateway's memory. They have the same limits and per-client shares as executions, but
 //! are counted separately, so they never crowd out a complete request.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 
 use latchkey_core::config::Limits;
 
@@ -14,29 +14,9 @@ use crate::engine::Ledger;
 #[derive(Default)]
 pub(super) struct Arriving {
     ledger: RefCell<Ledger>,
-    /// The beginnings of uploads whose rule is not known yet. They take nothing from any client's share.
-    upload_bytes: Cell<usize>,
 }
 
 impl Arriving {
-    /// The filter has copies of uploads, so they get only a quarter of the limit.
-    pub(super) fn has_room_for_upload(&self, bytes: usize, limits: &Limits) -> bool {
-        let others = self.upload_bytes.get();
-        others == 0 || others.saturating_add(bytes) as u64 <= limits.bytes_max / 4
-    }
-
-    pub(super) fn add_upload(&self, bytes: usize, limits: &Limits) -> bool {
-        let has_room = self.has_room_for_upload(bytes, limits);
-        if has_room {
-            self.upload_bytes.update(|all| all.saturating_add(bytes));
-        }
-        has_room
-    }
-
-    pub(super) fn remove_upload(&self, bytes: usize) {
-        self.upload_bytes.update(|all| all.saturating_sub(bytes));
-    }
-
     /// Counts the `bytes` of an incomplete request body of `client`. Returns false if that exceeds a memory limit.
     pub(super) fn add(&self, client: &str, bytes: usize, limits: &Limits) -> bool {
         self.ledger.try_borrow_mut().is_ok_and(|mut it| it.add(client, bytes as u64, limits))

@@ -15,6 +15,7 @@ mod root;
 mod shared;
 mod stream;
 mod timings;
+mod uploads;
 
 pub use root::Root;
 pub use stream::Stream;

@@ -18,6 +18,7 @@ use super::metrics::Metrics;
 use super::observations::Observations;
 use super::results::Results;
 use super::timings::Timings;
+use super::uploads::Uploads;
 use crate::engine::{Ledger, Usage};
 use crate::responses::{HttpResponse, REPLAYED, Reader};
 
@@ -63,6 +64,7 @@ pub(super) struct Shared {
     pub(super) results: Results,
     pub(super) bodies: Bodies,
     pub(super) arriving: Arriving,
+    pub(super) uploads: Uploads,
     pub(super) timings: Timings,
     /// Whether any rule is in enforce mode, and so stops duplicates.
     pub(super) guards: bool,
@@ -123,6 +125,7 @@ impl Shared {
             results,
             bodies: Bodies::default(),
             arriving: Arriving::default(),
+            uploads: Uploads::default(),
             timings: Timings::default(),
             guards,
             attaches,

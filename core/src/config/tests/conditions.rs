@@ -458,12 +458,30 @@ fn a_later_button_or_a_later_member_of_a_large_batch_can_still_be_a_payment() {
             Selection::Other,
         ),
     ] {
-        let headers = [("content-type", kind), ("sec-fetch-mode", "navigate")];
+        let headers = [("content-type", kind), ("origin", "http://127.0.0.1")];
         assert_eq!(
             Request { headers: &headers, body: body.as_bytes(), matches: &rule.matches }
                 .selection(arrived),
             expected,
             "{body}"
         );
+    }
+}
+
+#[test]
+fn a_field_with_a_transfer_encoding_fits_if_any_server_would_read_it_so() {
+    let rule = rule_with(json!({ "match": { "when": { "body:op": "Pay" } } })).unwrap();
+    for (encoding, value, expected) in [
+        ("base64", "UGF5", Selection::Fits),
+        ("base64", "Pay", Selection::Fits),
+        ("Quoted-Printable", "P=\r\n=61y", Selection::Fits),
+        ("base64", "U2F2ZQ==", Selection::Other),
+    ] {
+        let body = format!(
+            "--b\r\ncontent-disposition: form-data; name=op\r\ncontent-transfer-encoding: {encoding}\r\n\r\n{value}\r\n--b--"
+        );
+        let headers = [("content-type", "multipart/form-data; boundary=b")];
+        let request = Request { headers: &headers, body: body.as_bytes(), matches: &rule.matches };
+        assert_eq!(request.selection(Arrived::Whole), expected, "{value}");
     }
 }

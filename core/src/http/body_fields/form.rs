@@ -1,5 +1,8 @@
 //! Reads fields of forms, whether they are URL-encoded or multipart.
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD_NO_PAD;
+
 use super::field::Field;
 use super::{FORM, decode, json};
 use crate::fingerprint::multipart::{self, BodyPart, HeaderValue};
@@ -63,7 +66,10 @@ pub(super) fn values(content_type: &HeaderValue, body: &[u8], path: &[String]) -
     let is_wanted = |name: &[u8]| names.iter().flatten().any(|wanted| wanted.as_bytes() == name);
     if let Some(parts) = multipart::parts(content_type, body) {
         let named = parts.iter().filter(|part| part.name().is_some_and(|name| is_wanted(&name)));
-        return named.map(|part| part.content.to_vec()).collect();
+        return named
+            .flat_map(|part| [Some(part.content.to_vec()), without_encoding(part)])
+            .flatten()
+            .collect();
     }
     let is_form = content_type.kind == FORM.as_bytes()
         || content_type.kind.is_empty() && !json::is_likely(body);
@@ -90,6 +96,19 @@ fn content<'b>(part: &BodyPart<'b>) -> Result<&'b [u8], FieldError> {
     match part.header("content-transfer-encoding").to_ascii_lowercase().as_slice() {
         b"" | b"7bit" | b"8bit" | b"binary" => Ok(part.content),
         _ => Err(FieldError::Malformed),
+    }
+}
+
+/// The content as those servers read it that undo a transfer encoding.
+fn without_encoding(part: &BodyPart<'_>) -> Option<Vec<u8>> {
+    let text = || String::from_utf8_lossy(part.content);
+    match part.header("content-transfer-encoding").to_ascii_lowercase().as_slice() {
+        b"base64" => STANDARD_NO_PAD.decode(text().replace(['\r', '\n', '='], "")).ok(),
+        b"quoted-printable" => {
+            let escaped = text().replace("=\r\n", "").replace('%', "%25").replace('=', "%");
+            Some(percent_encoding::percent_decode_str(&escaped).collect())
+        }
+        _ => None,
     }
 }
 

@@ -2,6 +2,8 @@
 
 use std::borrow::Cow;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD_NO_PAD;
 use latchkey_basics::sort::sort;
 
 use super::{Field, Found, Reading, Request, Spelling};
@@ -128,7 +130,19 @@ fn is_secret(credential: &[u8]) -> bool {
         }
         Some(_) | None => text.trim(),
     };
+    if is_basic_without_user(token) {
+        return false;
+    }
     // A cookie can have `+` for the space after its scheme.
     let after_plus = token.split_once('+').map(|(_, rest)| rest).filter(|rest| rest.len() > 3);
     is_long(token) && placeholder(token).or_else(|| placeholder(after_plus?)).is_none()
+}
+
+/// Whether this is `Basic`'s encoding of what a page has for a guest, such as `undefined:undefined`.
+fn is_basic_without_user(token: &str) -> bool {
+    // Longer tokens have a real name or password, and are not worth decoding.
+    let decoded =
+        (token.len() <= 28).then(|| STANDARD_NO_PAD.decode(token.trim_end_matches('=')).ok());
+    let Some(Ok(text)) = decoded.flatten().map(String::from_utf8) else { return false };
+    text.contains(':') && text.split(':').all(|half| half.is_empty() || placeholder(half).is_some())
 }

@@ -86,10 +86,12 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
                     let is_last =
                         declared == Declared::Upload && body.bytes.len() > BEGINNING_BYTES;
                     let selection = by_beginning(when, &paths, body, is_last);
-                    // A page's button comes after the form's files, and can repeat a hidden field.
+                    // A page's button comes after the form's files, and can repeat a hidden field. Browsers send
+                    // `Origin` with each POST, also if a script submits the form.
                     let awaits_button = selection == Selection::Other
                         && !is_last
-                        && is_navigation(|name| self.lines(name).next());
+                        && (self.lines("origin").next().is_some()
+                            || is_navigation(|name| self.lines(name).next()));
                     if awaits_button { Selection::NeedsBody } else { selection }
                 }
                 Arrived::TooMuch if needs_whole => Selection::TooLarge,
@@ -200,13 +202,15 @@ fn by_beginning(when: &Condition, paths: &[&[String]], body: Body<'_>, is_last: 
 }
 
 /// Of a form's repeated field, this takes a value that fits: as in a query, one is enough. Forms often have a hidden
-/// field and a button with one name.
+/// field and a button with one name. Likewise, one reading of a part with a transfer encoding is enough.
 fn read<'a>(when: &Condition, paths: &[&[String]], body: Body<'a>) -> Fields<'a> {
     let mut fields = body.read(paths);
     let mut values = std::mem::take(&mut fields.values);
     let wanted = when.parts.iter().filter_map(|(part, choices)| Some((part.path()?, choices)));
     for ((path, choices), field) in wanted.zip(&mut values) {
-        if *field == Field::Unread(FieldError::Twice)
+        let is_unread =
+            *field == Field::Missing && matches!(fields.reading, Reading::Unreadable(_));
+        if (is_unread || *field == Field::Unread(FieldError::Twice))
             && let Some(value) = fields
                 .repeated(body.content_type, path)
                 .into_iter()

@@ -19,7 +19,7 @@ const MENDED_BY_MANIFESTS: [Lint; 8] = [
     Lint::InternalListenerMissing,
     Lint::InternalListenersOff,
     Lint::StopIterationNotAllowed,
-    Lint::UploadHangs,
+    Lint::UploadStalls,
 ];
 
 const PRINT_AGAIN: &str =

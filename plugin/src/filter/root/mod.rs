@@ -6,6 +6,7 @@
 
 mod backlog;
 mod long_calls;
+mod stalled;
 mod state_streams;
 mod stream_obstacles;
 
@@ -31,8 +32,8 @@ use super::reply;
 use super::shared::{PASS_STATE, RequestState, Sent, Shared, log, mark_fresh, send_once};
 use super::stream::Stream;
 use crate::engine::{Call, CallResult, Command, Engine, Forward, Input};
-use crate::metric::Metric;
-use crate::request::{self, value};
+
+use crate::request::value;
 use crate::responses::{BYPASSED, EXECUTED, HttpResponse, REPLAYED};
 
 /// The filter's version, with the Git commit if the build provides it: `0.2.0+0123456789ab`.
@@ -163,6 +164,7 @@ impl Root {
             running.share_long_calls();
             running.report_observations();
             running.reject_without_body();
+            running.move_slow_uploads();
             running.feed(late.into_iter().chain([Input::Tick]));
         }
     }
@@ -424,32 +426,6 @@ impl Running {
             log::answered(host, BYPASSED, None);
             host.resume_request();
         });
-    }
-
-    /// Rejects requests whose bodies Envoy withholds. They would wait forever.
-    fn reject_without_body(&self) {
-        let withheld = self.shared.bodies.withheld(self.host.as_ref());
-        for (stream, rule) in &withheld {
-            let Some(rule) = self.shared.config.rules.get(*rule) else { continue };
-            if self.host.set_effective_context(*stream) {
-                self.shared.metrics.count(Metric::Rejected);
-                let problem = request::body_unavailable();
-                let answer = HttpResponse::problem(&problem, &rule.responses).exposed();
-                self.shared.results.end(*stream, || answer.result());
-                let mut answer = self.shared.translated(*stream, &answer).unwrap_or(answer);
-                self.shared.keep_type(*stream, &answer);
-                log::answered(self.host.as_ref(), answer.outcome, None);
-                reply::send(self.host.as_ref(), &mut answer);
-            }
-        }
-        self.host.set_effective_context(self.id);
-        if !withheld.is_empty() {
-            self.host.warn(
-                "latchkey: Envoy does not hand request bodies to the filter, so guarded requests get \
-                 500. Set allow_on_headers_stop_iteration: true next to vm_config. Before Envoy 1.40, \
-                 also change vm_config.vm_id, or restart Envoy",
-            );
-        }
     }
 
     /// Sends the queued background reports and request counts to the server. No request waits for this call.

@@ -17,6 +17,7 @@ use crate::filter::bodies;
 use crate::filter::host::{Buffer, Map, Turn};
 use crate::filter::observations::Copied;
 use crate::filter::shared::Shared;
+use crate::filter::uploads::{Upload, UploadState};
 use crate::request::{self, BodySoFar, Decision, Undecided};
 use crate::responses;
 
@@ -27,6 +28,8 @@ pub(super) const UNKNOWN_CLIENT: &str = "\0";
 /// crowd out a payment.
 const UNCOUNTED_BYTES: usize = 16 * 1024;
 
+const EXTRA_READINGS_MAX: u8 = 16;
+
 /// A request whose rule is unknown until its body has arrived.
 pub(super) struct Choosing {
     request: Box<Undecided>,
@@ -35,6 +38,13 @@ pub(super) struct Choosing {
     body: Body,
     /// The size from which the body's beginning is read again.
     next_reading: usize,
+    /// How many more pieces are read out of turn, because they may end the body.
+    extra_readings: u8,
+    /// Whether the request would pass unguarded if no further field came. It is found once, for a large upload.
+    may_pass: Option<bool>,
+    began_us: Option<u64>,
+    /// Whether the upload has stalled, so that its beginning has gone to the service.
+    is_forwarded: bool,
 }
 
 enum Body {
@@ -53,8 +63,21 @@ impl Choosing {
         }
     }
 
-    pub(super) const fn is_upload(&self) -> bool {
+    const fn is_upload(&self) -> bool {
         self.request.may_be_upload
+    }
+
+    fn is_too_long(&self) -> bool {
+        self.request.length.is_some_and(|length| length > self.request.bytes_max as u64)
+    }
+
+    /// A service may act on a form's last boundary before the stream ends, so no such piece goes on unread.
+    fn takes_extra_reading(&mut self) -> bool {
+        let Body::Held(bytes) = &self.body else { return false };
+        let tail = bytes.get(bytes.len().saturating_sub(8)..).unwrap_or_default().trim_ascii_end();
+        let takes = self.extra_readings > 0 && matches!(tail, [.., b'-', b'-'] | [.., b'}' | b']']);
+        self.extra_readings = self.extra_readings.saturating_sub(takes.into());
+        takes
     }
 }
 
@@ -76,7 +99,16 @@ impl Stream {
         } else {
             Body::Passed(shared.observations.copy())
         };
-        self.state = StreamState::Choosing(Choosing { request, rule, body, next_reading: 1 });
+        self.state = StreamState::Choosing(Choosing {
+            request,
+            rule,
+            body,
+            next_reading: 1,
+            extra_readings: EXTRA_READINGS_MAX,
+            may_pass: None,
+            began_us: None,
+            is_forwarded: false,
+        });
         if must_wait { Turn::Pause } else { Turn::Continue }
     }
 
@@ -92,7 +124,27 @@ impl Stream {
         if choosing.request.must_wait {
             shared.bodies.came();
         }
-        if size.is_some_and(|size| self.take_piece(&mut choosing.body, size).is_none()) {
+        let mut is_unwatched = false;
+        if let Some(upload) = shared.uploads.take(self.id) {
+            match upload.state {
+                UploadState::Rejected => {
+                    self.state = StreamState::Answered(None);
+                    return Turn::Pause;
+                }
+                UploadState::Unwatched if !upload.is_too_long => {
+                    return self.reject_overloaded(&shared, rule);
+                }
+                UploadState::Unwatched => is_unwatched = true,
+                UploadState::Held | UploadState::Watched => {}
+            }
+            choosing.is_forwarded = upload.state != UploadState::Held;
+            if let Body::Held(bytes) = &mut choosing.body {
+                *bytes = upload.bytes;
+            }
+        }
+        if !is_unwatched
+            && size.is_some_and(|size| self.take_piece(&mut choosing.body, size).is_none())
+        {
             if choosing.request.must_wait {
                 return self.reject_overloaded(&shared, rule);
             }
@@ -100,18 +152,18 @@ impl Stream {
             return Turn::Continue;
         }
 
-        let (size, Undecided { bytes_max, length, .. }) = (choosing.size(), &*choosing.request);
+        let (size, bytes_max) = (choosing.size(), choosing.request.bytes_max);
         let is_crowded = choosing.is_upload()
             && size > UNCOUNTED_BYTES
-            && !shared.arriving.has_room_for_upload(size, &shared.config.limits);
+            && !shared.uploads.has_room(size, &shared.config.limits);
         // No rule could guard an upload of this length. So it passes without room, instead of getting 503.
-        let gives_way = is_crowded && length.is_some_and(|length| length > *bytes_max as u64);
+        let gives_way = is_unwatched || is_crowded && choosing.is_too_long();
+        let is_due = choosing.is_upload()
+            && (size >= choosing.next_reading || choosing.takes_extra_reading());
         let arrived = match is_whole {
-            _ if size > *bytes_max || gives_way => Arrived::TooMuch,
+            _ if size > bytes_max || gives_way => Arrived::TooMuch,
             true => Arrived::Whole,
-            false if is_crowded || choosing.is_upload() && size >= choosing.next_reading => {
-                Arrived::Beginning
-            }
+            false if is_crowded || is_due => Arrived::Beginning,
             false => return self.wait_for_more(&shared, rule, choosing),
         };
         let read = size.min(bytes_max.saturating_add(1));
@@ -133,6 +185,11 @@ impl Stream {
             choosing.request.headers = request.headers;
             choosing.next_reading = next_reading(size);
             return self.wait_for_more(&shared, rule, choosing);
+        }
+
+        if choosing.is_forwarded && matches!(admission.decision, Decision::Guard(_)) {
+            // Envoy resets the request upstream, so the service never gets its end.
+            return self.reject_overloaded(&shared, rule);
         }
 
         // Drop the provisional rule from the statistics: with its body, the request may match another rule, or none.
@@ -183,6 +240,7 @@ impl Stream {
         let (size, limits) = (choosing.size(), &shared.config.limits);
         let turn = match choosing.body {
             Body::Passed(_) => Turn::Continue,
+            Body::Held(_) if choosing.is_forwarded => Turn::Continue,
             // Beyond the beginning, Envoy may have stopped reading, and the request would hang.
             Body::Held(_) if size <= BEGINNING_BYTES && self.host.can_hold() => Turn::Hold,
             Body::Held(_) | Body::Buffered(_) => {
@@ -190,20 +248,46 @@ impl Stream {
                 Turn::Pause
             }
         };
-        let uncounted = if choosing.is_upload() { UNCOUNTED_BYTES } else { SMALL_BYTES };
-        if turn != Turn::Continue && size > uncounted {
-            let has_room = if choosing.is_upload() {
-                shared.arriving.add_upload(size, limits)
-            } else {
-                shared.arriving.add(UNKNOWN_CLIENT, size, limits)
-            };
-            if !has_room {
+        if choosing.request.must_wait && choosing.is_upload() && size > UNCOUNTED_BYTES {
+            if !shared.uploads.has_room(size, limits) {
+                return self.reject_overloaded(shared, rule);
+            }
+            shared.uploads.put(self.id, self.waiting_upload(shared, &mut choosing));
+        } else if turn != Turn::Continue && size > SMALL_BYTES {
+            if !shared.arriving.add(UNKNOWN_CLIENT, size, limits) {
                 return self.reject_overloaded(shared, rule);
             }
             self.arrived = Some(size);
         }
         self.state = StreamState::Choosing(choosing);
         turn
+    }
+
+    fn waiting_upload(&self, shared: &Shared, choosing: &mut Choosing) -> Upload {
+        let (size, now_us) = (choosing.size(), self.host.now_us());
+        let bytes = if let Body::Held(bytes) = &mut choosing.body {
+            std::mem::take(bytes)
+        } else {
+            Vec::new()
+        };
+        let would_pass = || {
+            let (headers, attributes) =
+                (choosing.request.headers.clone(), HostAttributes(self.host.as_ref()));
+            let body = BodySoFar { arrived: Arrived::TooMuch, bytes: &bytes };
+            let admission = request::admit_with(&shared.config, headers, &attributes, body);
+            !matches!(admission.decision, Decision::Guard(_) | Decision::Reject(_))
+        };
+        let may_pass = !bytes.is_empty() && *choosing.may_pass.get_or_insert_with(would_pass);
+        Upload {
+            bytes,
+            size,
+            rule: choosing.rule,
+            began_us: *choosing.began_us.get_or_insert(now_us),
+            last_piece_us: now_us,
+            may_pass,
+            is_too_long: choosing.is_too_long(),
+            state: if choosing.is_forwarded { UploadState::Watched } else { UploadState::Held },
+        }
     }
 
     /// The first `size` bytes of the buffered request body. `None` if Envoy returns fewer bytes.

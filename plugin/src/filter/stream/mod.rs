@@ -356,9 +356,6 @@ impl Stream {
 
     fn uncount_body(&mut self) {
         if let (Some(shared), Some(bytes)) = (&self.shared, self.arrived.take()) {
-            if matches!(&self.state, StreamState::Choosing(choosing) if choosing.is_upload()) {
-                return shared.arriving.remove_upload(bytes);
-            }
             let client = if let StreamState::Buffering { plan, .. } = &self.state {
                 plan.client()
             } else {
@@ -659,6 +656,9 @@ impl Stream {
     pub fn over(&mut self) {
         let Some(shared) = self.shared.clone() else { return };
         self.uncount_body();
+        if let StreamState::Choosing(_) = self.state {
+            shared.uploads.take(self.id);
+        }
         self.report_event(&shared);
         shared.results.end(self.id, || self.result_without_answer());
         let state = std::mem::replace(&mut self.state, StreamState::Answered(None));

@@ -21,6 +21,8 @@ fn only_the_same_caller_has_a_double_clicks_fingerprint() {
         ("header:authorization", secret, "x-api-key", false),
         ("header:authorization", short, "cookie", false),
         ("header:authorization", "JWT null", "cookie", false),
+        ("header:authorization", "Basic dW5kZWZpbmVkOnVuZGVmaW5lZA==", "cookie", false),
+        ("header:authorization", "Basic YW5uYTpoZXItb3duLXdvcmQ=", "cookie", true),
         ("header:authorization", "Token-of+undefined", "cookie", false),
         ("header:authorization", "0123456789abcdef anna", "cookie", true),
         ("path:cart", secret, "cookie", false),

@@ -49,6 +49,8 @@ pub struct Model {
     pub body: Vec<u8>,
     /// How much of `body` Envoy does not show again, after [`Turn::Hold`].
     pub held: usize,
+    /// Whether a stalled upload was resumed. A local reply then resets it upstream.
+    pub is_watched: bool,
     /// The body until now.
     pub whole_body: Vec<u8>,
     pub request_is_whole: bool,
@@ -221,7 +223,7 @@ impl Model {
     /// The filter answers. Returns whether the response passes through the filter.
     pub fn answered(&mut self, answer: &HttpResponse) -> bool {
         let comes_by = match (self.fate, self.reply) {
-            (Fate::Open, Reply::None) => {
+            (fate, Reply::None) if fate == Fate::Open || self.is_watched => {
                 self.fate = Fate::Answered;
                 true
             }
@@ -262,7 +264,15 @@ impl Model {
 
     pub fn resumed(&mut self) {
         assert_eq!(self.fate, Fate::Open, "Envoy would execute it twice");
-        assert!(self.paused && self.request_is_whole, "only what is held whole can be resumed");
+        let is_upload = std::mem::take(&mut self.held) > 0;
+        assert!(
+            self.paused && (self.request_is_whole || is_upload),
+            "only what is held can be resumed"
+        );
+        if is_upload {
+            self.body.clear();
+            self.is_watched = true;
+        }
         self.forwarded();
         self.paused = false;
     }

@@ -217,3 +217,27 @@ async fn a_redirect_to_another_host_keeps_the_order_and_its_page_has_the_conditi
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn with_small_buffers_an_upload_passes_whole_and_a_payment_behind_a_file_is_cut_off() {
+    let change = |setup: &mut Setup| {
+        setup.rule("payments")["match"]["when"] = json!({ "body:op": "Pay" });
+        let limit = "per_connection_buffer_limit_bytes:";
+        setup.ingress.replace(limit, &format!("{limit} 32768 #"))
+    };
+    play_scripted(any_mode(), change, async |act, service, _| {
+        let send = async |operation| {
+            let body = form(&[("scan", ""), ("op", operation)], 600_000);
+            service.respond_with(operation, &[response(200, &[], "")]);
+            let request = Request::post(&path("payments", operation)).key(operation);
+            let request = request.header("content-type", "multipart/form-data; boundary=b");
+            anyhow::Ok((request.bytes(body.clone()).send(act.stage.gateway()).await?, body))
+        };
+        let ((saved, body), (paid, _)) = tokio::try_join!(send("Save"), send("Pay"))?;
+        check_status(&saved, 200)?;
+        ensure!(service.received("Save", 1)?[0].body == body);
+        check_status(&paid, 503)?;
+        service.received("Pay", 0).map(drop)
+    })
+    .await;
+}
