@@ -33,7 +33,7 @@ pub(crate) fn run(arguments: &[String]) -> Outcome<ExitCode> {
         Err(_) => commit_time()?,
     };
     let site = tools::site()?;
-    eprintln!("xtask: building the release, which can take half an hour the first time");
+    eprintln!("xtask: building the release, which takes about 35 minutes on two slow cores");
     let built = with_commit(Profile::Shipped)?;
     let mut pack = Command::new(built.binaries.join("latchkey-dist"));
     pack.arg(built.binaries.join("latchkey")).arg(&built.filter).arg(site);
