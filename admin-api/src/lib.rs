@@ -109,7 +109,7 @@ use http::slots::Slots;
 use keys::open::LastOpen;
 use middleware::access_log::AccessLog;
 use monitoring::live_updates::Events;
-use monitoring::status::Facts;
+
 #[cfg(feature = "sso")]
 use sign_in::sso::Provider;
 
@@ -148,6 +148,7 @@ pub(crate) struct Admin {
     serves_gateways: bool,
     statistics: StatisticsReader,
     outage_points: monitoring::outages::Points,
+    past_traffic: monitoring::evidence::PastTraffic,
     live_updates: Events,
     audit_exports: Slots,
     settlements: settlements::Settlements,
@@ -192,6 +193,7 @@ impl AdminPlane {
             addresses: questions::addresses::Addresses::default(),
             serves_gateways: true,
             outage_points: monitoring::outages::Points::default(),
+            past_traffic: monitoring::evidence::PastTraffic::default(),
             live_updates: Events::default(),
             audit_exports: Slots::default(),
             settlements: settlements::Settlements::default(),
@@ -261,8 +263,9 @@ impl AdminPlane {
 
     /// Whether the status of all namespaces has a finding. A status that cannot be read needs a person too.
     pub async fn must_act(&self) -> bool {
-        let facts = Facts::read(&self.0, &Actor::without_token("server", "")).await;
-        facts.map_or(true, |facts| facts.status().must_act)
+        monitoring::status::read(&self.0, &Actor::without_token("server", ""))
+            .await
+            .map_or(true, |status| status.must_act)
     }
 
     /// What sends notifications, if the server has an address for them.

@@ -100,12 +100,14 @@ pub enum OperatorCommand {
 
     /// Show request outcomes and open keys
     ///
+    /// At a terminal, the table has what clients got, as in `latchkey status`. A pipe gets the server's own sums:
+    ///
     /// FIRST counts first attempts, and AGAIN counts retries that ran. REFUSED are retries that were held,
     /// too early, out of attempts or over budget: `latchkey conflicts` has each reason. FAILURES ended
-    /// without a final result. UNKEYED had no key, and STATE could not reach Latchkey. FAILURES, UNKEYED
+    /// without a final result. UNKEYED had no key, and STATE could not reach Latchkey. UNKEYED
     /// and STATE are not counted by rule.
     ///
-    /// REUSED counts reused keys, and is called MISMATCHES if the output is piped. UPSTREAM ERRORS counts
+    /// MISMATCHES counts reused keys. UPSTREAM ERRORS counts
     /// errors of your service. Suspected duplicates are requests that may have run twice.
     #[command(after_long_help = SERVER_HELP)]
     Stats(statistics::StatsArguments),

@@ -41,6 +41,15 @@ RULES: dict[str, dict[str, Any]] = {
 RECEIPT_OF_1KB = json.dumps({f"member_{number}": "some text 123" for number in range(34)} | {"result": "Authorised"}).encode()
 BODY = b'{"amount":1200,"note":"' + b"x" * 75 + b'"}'
 
+# Method, path, and the header that is left out.
+UNGUARDED = {
+    "page": (b"GET", b"/products/42", b"idempotency-key"),
+    "other method": (b"GET", b"/direct/42", b"idempotency-key"),
+    "other path": (b"POST", b"/api/v2/customers/42/addresses", b"idempotency-key"),
+    "other path with a key": (b"POST", b"/v2/direct", b""),
+    "no key": (b"POST", b"/direct", b"idempotency-key"),
+}
+
 Counts = dict[str, dict[str, float]]
 
 
@@ -79,6 +88,17 @@ def measure(host: Host, name: str) -> Counts:
     return counts
 
 
+def measure_unguarded(host: Host) -> Counts:
+    counts = {}
+    for name, (method, path, dropped) in UNGUARDED.items():
+        before = host.counts()
+        for number in range(REQUESTS):
+            headers = dict(request(number)[0]) | {b":method": method, b":path": path}
+            host.pass_on([pair for pair in headers.items() if pair[0] != dropped], BODY)
+        counts[f"unguarded, {name}"] = {what: round((count - before[what]) / REQUESTS, 1) for what, count in host.counts().items()}
+    return counts
+
+
 def check_large_bodies(host: Host) -> None:
     for kind, (start, end) in BODIES.items():
         costs = []
@@ -103,6 +123,7 @@ def main() -> None:
     counts: Counts = {}
     for name, fields in RULES.items():
         counts |= measure(Host(engine, module, configuration(name, fields), options.server), name)
+    counts |= measure_unguarded(Host(engine, module, configuration("open", {"key": {"required": False}}), options.server))
     lines = "{\n" + ",\n".join(f"  {json.dumps(case)}: {json.dumps(it)}" for case, it in counts.items()) + "\n}\n"
     print(lines)
     when = configuration("when", {"match": {"when": {"body:op": "Pay"}}})

@@ -105,6 +105,8 @@ class Host:
             shown_from = 0 if action == STOP_AND_BUFFER else end
         if action != CONTINUE:
             raise SystemExit(f"a request has not passed: {self.answers}")
+        for callback in ("proxy_on_log", "proxy_on_done", "proxy_on_delete"):
+            self.enter(callback, stream)
 
     def turn(self) -> None:
         self.now_ns += TURN_NS

@@ -6,7 +6,7 @@ use fastrand::Rng;
 use latchkey_api::results::RequestResult;
 use latchkey_api::statistics::Statistics;
 use latchkey_core::wire::Message as _;
-use latchkey_core::wire::state_v1::Observations;
+use latchkey_core::wire::state_v1::{Observations, ObservationsReply};
 use latchkey_fuzz::envoy::host::Call;
 use latchkey_fuzz::envoy::stream::{ClientResponse, header};
 use latchkey_fuzz::envoy::upstream::Upstream;
@@ -75,17 +75,25 @@ impl World {
             return unavailable;
         }
         // The other reports only feed lists that no run reads.
-        let Observations { namespace, results, reports_results, .. } =
+        let Observations { namespace, results, reports_results, id, .. } =
             Observations::decode(&call.body[..]).unwrap();
         self.servers[at].take_reports(&Observations {
             namespace,
             results,
             reports_results,
+            id,
             ..Default::default()
         });
         let is_lost =
             self.has_faults() && self.plan.faults.network > 0 && self.counts.random.u8(..100) < 30;
-        if is_lost { unavailable } else { Upstream::answer(200, &[]) }
+        if is_lost {
+            unavailable
+        } else {
+            Upstream::answer(
+                200,
+                &ObservationsReply { knows_orders: true, counts_once: true }.encode_to_vec(),
+            )
+        }
     }
 
     pub(crate) async fn judge_counts(&mut self) {

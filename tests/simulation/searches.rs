@@ -83,3 +83,13 @@ fn a_seed_repeats_exactly() {
         assert_eq!((first.story, first.judgement), (second.story, second.judgement), "seed {seed}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_status_is_right_on_many_days() {
+    crate::monitoring::ledger::check_days(4..60).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_hundred_thousand_paths_leave_the_counts_small() {
+    crate::monitoring::reports::flood(100_000).await;
+}

@@ -188,6 +188,12 @@ impl Server {
         body
     }
 
+    /// A gateway's call, whatever its status.
+    pub(crate) async fn answer(&self, path: &str, body: Vec<u8>) -> Upstream {
+        let (status, body) = post(self.gateway_routes.clone(), path, body).await;
+        Upstream::answer(status.as_u16(), &body)
+    }
+
     pub(crate) async fn create_operator(&self) -> String {
         let signer = GatewaySecrets::Text(SECRET.to_owned()).signer().await;
         let rights = Rights::everywhere(Role::Operator, true);

@@ -16,6 +16,8 @@ pub(crate) enum Condition {
     #[default]
     Healthy,
     WithoutStore,
+    /// The store answers reads, and rejects writes.
+    Full,
     Frozen,
     Dead,
 }
@@ -55,6 +57,10 @@ impl StoreLink {
         self.requests.load(Ordering::Relaxed)
     }
 
+    pub(crate) fn fail_now(&self, condition: Condition) {
+        self.state.lock().unwrap().condition = condition;
+    }
+
     pub(crate) fn fail_after(&self, writes: u32, condition: Condition) {
         self.state.lock().unwrap().coming = Some((writes, condition));
     }
@@ -76,7 +82,7 @@ impl StoreLink {
             {
                 let mut state = self.state.lock().unwrap();
                 match state.condition {
-                    Condition::Healthy => return Ok(()),
+                    Condition::Healthy | Condition::Full => return Ok(()),
                     Condition::WithoutStore => return Err(StoreError::Down("no route".to_owned())),
                     Condition::Frozen | Condition::Dead => state.frozen_tasks.push(thaw),
                 }
@@ -120,6 +126,9 @@ impl Store for StoreLink {
             return failed(error);
         }
         let is_write = writes.iter().any(|write| matches!(write.change, Change::Put(..)));
+        if is_write && self.condition() == Condition::Full {
+            return failed(StoreError::Down("it is full".to_owned()));
+        }
         let answers = self.store.swap_and_add(collection, writes, additions).await;
         // The other collections get writes in an order that depends on hashing, or on random names.
         if is_write && matches!(collection, Collection::Records | Collection::Questions) {

@@ -43,6 +43,7 @@ pub(super) fn of_try(tried: &Record, moment: Moment) -> Headline {
 
 /// The `standing` of `record`, which stays in progress after its gateway is lost until a retry finds it.
 pub(super) fn unless_lost(standing: Standing, record: &Record, moment: Moment) -> Standing {
-    let is_lost = record.lease_until(moment.resumed_at).is_some_and(|until| until <= moment.now);
+    let is_lost = record.lease_until(moment.resumed_at).is_some_and(|until| until <= moment.now)
+        || record.has_unseen_end(moment.now);
     if standing == Standing::Running && is_lost { Standing::Unknown } else { standing }
 }

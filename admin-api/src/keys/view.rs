@@ -1,6 +1,8 @@
 //! Converts a stored record into the admin API's view of a key.
 
-use latchkey_api::keys::{Cause, Happening, KeyDetail, KeyState, KeySummary, StoredResponse};
+use latchkey_api::keys::{
+    Cause, Happening, KeyDetail, KeyState, KeySummary, SentKey, StoredResponse,
+};
 use latchkey_api::questions::KeyQuestions;
 use latchkey_core::hex;
 use latchkey_core::key::identity::Identity;
@@ -128,6 +130,7 @@ impl<'a> View<'a> {
             KeyState::Held | KeyState::Lost => !self.is_asking(record),
             KeyState::Exhausted => true,
             KeyState::Completed | KeyState::Retryable => false,
+            KeyState::InProgress if record.has_unseen_end(self.moment.now) => false,
             KeyState::InProgress => self.moment.now.since(record.changed_at) > self.stuck_after_us,
         }
     }
@@ -138,6 +141,9 @@ impl<'a> View<'a> {
             Some(if status.is_some() { Cause::ErrorStatus } else { otherwise })
         };
         match record.state {
+            State::InProgress { .. } if record.has_unseen_end(self.moment.now) => {
+                Some(Cause::NoResponse)
+            }
             State::InProgress { .. } => {
                 (self.state(record) == KeyState::Lost).then_some(Cause::GatewayLost)
             }
@@ -164,7 +170,9 @@ impl<'a> View<'a> {
             is_order: record.is_order(),
             is_earlier_try: false,
             label: subject.label.clone(),
-            upstream_key: record.upstream_key().to_owned(),
+            upstream_key: if subject.is_session { "" } else { record.upstream_key() }.to_owned(),
+            sent_keys: record.sent_keys().into_iter().map(sent_key).collect(),
+            frees_itself_at_us: record.has_unseen_end(now).then(|| record.session_ends_at().0),
             request: subject.request.clone(),
             request_id: subject.request_id.clone(),
             headline: Some(headline::of_record(record, self.moment).into()),
@@ -259,4 +267,14 @@ fn response(record: &Record) -> Option<StoredResponse> {
         CompletedBy::Operator => true,
     };
     Some(StoredResponse { status: outcome.status, bytes: outcome.text.len() as u64, by_operator })
+}
+
+/// People know headers with a capital at the start of each word.
+fn sent_key((name, value): (&str, &str)) -> SentKey {
+    let mut header = String::new();
+    for character in name.chars() {
+        let starts_word = header.is_empty() || header.ends_with('-');
+        header.push(if starts_word { character.to_ascii_uppercase() } else { character });
+    }
+    SentKey { header, value: value.to_owned() }
 }

@@ -1,7 +1,8 @@
 //! The gateways that have called this server. Needs no store.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Json;
 use axum::extract::State;
@@ -12,6 +13,8 @@ use crate::Admin;
 use crate::auth::extract::Viewer;
 use crate::auth::scope::Scope;
 use crate::http::problem::ApiError;
+
+const ROLLOUT_MAX: Duration = Duration::from_secs(15 * 60);
 
 /// List the gateways that have called this server in the last day
 #[utoipa::path(
@@ -32,14 +35,14 @@ pub(super) fn seen(admin: &Admin, scope: &Scope) -> Vec<GatewaySeen> {
 }
 
 pub(super) fn is_live(worker: &GatewaySeen) -> bool {
-    worker.last_seen.elapsed() <= GATEWAY_LIVE
+    worker.silence() <= GATEWAY_LIVE
 }
 
 pub(super) fn describe(seen: Vec<GatewaySeen>) -> GatewayList {
     let rules = rules(&seen);
     let worker = |seen: GatewaySeen| GatewayWorker {
         live: is_live(&seen),
-        silent_s: seen.last_seen.elapsed().as_secs(),
+        silent_s: seen.silence().as_secs(),
         node: seen.node,
         worker: seen.worker,
         filter_version: seen.filter_version,
@@ -66,4 +69,15 @@ fn rules(seen: &[GatewaySeen]) -> Vec<GatewayRule> {
         workers,
     };
     workers.into_iter().map(rule).collect()
+}
+
+/// Whether two configurations or versions each have a live worker that is older than a rollout takes.
+pub(super) fn is_rollout_stuck(seen: &[GatewaySeen]) -> bool {
+    let old = seen.iter().filter(|worker| {
+        is_live(worker) && worker.last_seen.duration_since(worker.first_seen) >= ROLLOUT_MAX
+    });
+    old.map(|worker| (&worker.configuration_hash, &worker.filter_version))
+        .collect::<BTreeSet<_>>()
+        .len()
+        > 1
 }

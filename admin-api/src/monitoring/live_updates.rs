@@ -113,8 +113,7 @@ async fn within(
     if scope != Scope::ALL {
         event.open = count_open_keys(&admin, &scope).await.unwrap_or_default();
         let gateways = admin.endpoint.gateways().list().into_iter();
-        let own = gateways
-            .filter(|it| scope.has(&it.namespace) && it.last_seen.elapsed() <= GATEWAY_LIVE);
+        let own = gateways.filter(|it| scope.has(&it.namespace) && it.silence() <= GATEWAY_LIVE);
         event.workers = own.count() as u64;
     }
     // Numbers and booleans always serialise.

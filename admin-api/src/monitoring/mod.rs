@@ -6,6 +6,7 @@ pub(crate) mod budgets;
 pub(crate) mod client_reports;
 pub(crate) mod data_loss;
 pub(crate) mod duplicates;
+pub(crate) mod evidence;
 pub(crate) mod gateways;
 pub(crate) mod live_updates;
 pub(crate) mod observations;

@@ -71,5 +71,5 @@ pub(crate) async fn status(
     State(admin): State<Arc<Admin>>,
     Viewer(actor): Viewer,
 ) -> ApiResult<Json<Status>> {
-    Ok(Json(Facts::read(&admin, &actor).await?.status()))
+    Ok(Json(super::status::read(&admin, &actor).await?))
 }

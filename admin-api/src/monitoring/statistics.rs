@@ -44,6 +44,10 @@ pub(crate) async fn show(
         query.minutes.unwrap_or(MINUTES),
         HISTORY_MINUTES,
     )?);
+    // Whoever has just sent a first request must not read that there were none.
+    if admin.endpoint.statistics().awaits_first_flush() {
+        let _flushed_later = admin.endpoint.statistics().flush(&admin.driver).await;
+    }
     let has_spans = query.spans.unwrap_or(true);
     let by = by.unwrap_or(By::Rule);
     let question =
@@ -67,6 +71,7 @@ pub(crate) async fn show(
         count_open_keys(&admin, &question.scope),
         admin.driver.counts().err_into(),
     )?;
+    spans.iter_mut().for_each(|span: &mut Span| span.sums.replays = span.sums.true_replays());
     Ok(Json(Statistics {
         width_s: width.seconds(),
         from_s: range.start,
@@ -91,7 +96,7 @@ pub(crate) async fn savings(
     Viewer(actor): Viewer,
 ) -> ApiResult<Json<Savings>> {
     Ok(Json(Savings {
-        hours: admin.statistics.hours(&actor.sees(), |span| span.sums.replays).await?,
+        hours: admin.statistics.hours(&actor.sees(), |span| span.sums.true_replays()).await?,
     }))
 }
 

@@ -8,7 +8,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use latchkey_state::Driver;
-use latchkey_state::statistics::{Counted, each};
+use latchkey_state::statistics::{Counted, Entry, StoredSources, each_entry};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
@@ -38,6 +38,8 @@ pub(crate) trait Summary {
 
     /// `from_s` is where the period begins, or the window if that begins later.
     fn add(&self, sums: &mut Self::Sums, from_s: u64, counted: Counted<'_>);
+
+    fn add_sources(&self, _: &mut Self::Sums, _: StoredSources<'_>) {}
 
     fn items(&self, sums: Self::Sums) -> Vec<Self::Item>;
 }
@@ -133,17 +135,22 @@ impl<Q: Summary + Clone + Eq + Hash> PeriodCache<Q> {
         };
         let mut periods = periods(range.clone(), question.period_s()).peekable();
         let (mut sums, mut taken) = (Q::Sums::default(), Ok(()));
-        let visit = |counted: Counted<'_>| {
+        let visit = |entry: Entry<'_>| {
+            let (Entry::Counted(Counted { at_s, .. })
+            | Entry::Sources(StoredSources { start_s: at_s, .. })) = entry;
             while taken.is_ok()
-                && let Some(period) = periods.next_if(|period| period.end <= counted.at_s)
+                && let Some(period) = periods.next_if(|period| period.end <= at_s)
             {
                 taken = finish(period, std::mem::take(&mut sums));
             }
             if let Some(period) = periods.peek().filter(|_| taken.is_ok()) {
-                question.add(&mut sums, period.start, counted);
+                match entry {
+                    Entry::Counted(counted) => question.add(&mut sums, period.start, counted),
+                    Entry::Sources(sources) => question.add_sources(&mut sums, sources),
+                }
             }
         };
-        each(driver, range, visit).await?;
+        each_entry(driver, range, visit).await?;
         taken?;
         periods.try_for_each(|period| finish(period, std::mem::take(&mut sums)))
     }

@@ -190,11 +190,7 @@ impl Summary for Question {
 }
 
 pub(crate) fn add_counted(sums: &mut Sums, counted: &Counted<'_>) {
-    for (what, number) in counted.numbers() {
-        if let Some(sum) = sums.get_mut(what) {
-            *sum += number;
-        }
-    }
+    counted.numbers().for_each(|(what, number)| sums.add(what, number));
 }
 
 impl Wholes {
@@ -214,8 +210,9 @@ fn none() -> Sums {
     Sums { claim_ms: times.clone(), complete_ms: times, ..Sums::default() }
 }
 
-fn whole(rule: String, client: String, sums: Sums) -> Whole {
+fn whole(rule: String, client: String, mut sums: Sums) -> Whole {
     let requests = sums.requests();
+    sums.replays = sums.true_replays();
     let rate = |count: u64| if requests == 0 { 0.0 } else { count as f64 / requests as f64 };
     Whole {
         rule,

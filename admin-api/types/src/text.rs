@@ -85,3 +85,13 @@ pub fn is_unseen(character: char) -> bool {
                 | '\u{2060}'..='\u{2069}' | '\u{feff}'
         )
 }
+
+/// `text` as one word of a shell.
+#[must_use]
+pub fn quoted(text: &str) -> String {
+    let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./:=@%+,".contains(&byte);
+    if !text.is_empty() && text.bytes().all(plain) {
+        return text.to_owned();
+    }
+    format!("'{}'", text.replace('\'', r"'\''"))
+}

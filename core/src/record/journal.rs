@@ -101,4 +101,20 @@ impl Record {
     pub fn loggable_upstream_key(&self) -> &str {
         if self.is_observed() && !self.is_order() { "" } else { self.upstream_key() }
     }
+
+    /// The headers with a key that the service is known to have got, and their values. A session has none.
+    #[must_use]
+    pub fn sent_keys(&self) -> Vec<(&str, &str)> {
+        let (header, derived_key) =
+            (self.subject.key_header.as_deref(), self.candidate.derived_key.as_str());
+        let clients_key = (header.unwrap_or_default(), self.subject.key.as_str());
+        let mut sent = match self.terms.derives_key {
+            _ if self.subject.is_session => Vec::new(),
+            _ if self.is_observed() => vec![clients_key],
+            Some(false) => vec![clients_key, ("idempotency-operation", derived_key)],
+            Some(true) | None => vec![(header.unwrap_or("idempotency-key"), derived_key)],
+        };
+        sent.retain(|(header, value)| !header.is_empty() && !value.is_empty());
+        sent
+    }
 }

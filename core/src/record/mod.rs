@@ -184,6 +184,8 @@ pub struct Subject {
     pub outcomes: Option<Box<str>>,
     /// If `outcomes` name a path in `Location`: the hosts on which that path is meant, with spaces between them.
     pub own_hosts: Option<Box<str>>,
+    /// The header in which the service gets its key. Empty if there is none. See [`Record::sent_keys`].
+    pub key_header: Option<Box<str>>,
     /// Under `one_at_a_time`: the cooldown and the cookies. `None` if there is nothing to say.
     pub session: Option<Box<session::SessionRequest>>,
 }

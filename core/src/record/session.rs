@@ -147,6 +147,14 @@ impl Record {
         }
     }
 
+    /// Whether this is a session that stays taken, because nobody has seen the end of its request.
+    #[must_use]
+    pub fn has_unseen_end(&self, now: StoreTime) -> bool {
+        let State::InProgress { lease_until, .. } = self.state else { return false };
+        self.subject.is_session
+            && (lease_until <= now || self.ended().iter().any(|ended| ended.fence == self.fence))
+    }
+
     pub(crate) fn session_expires_at(&self) -> StoreTime {
         let mut end = self.session_ends_at();
         if let State::InProgress { lease_until, .. } = self.state {

@@ -59,6 +59,12 @@ pub const NOT_APPLIED_HEADER: &str = "x-latchkey-not-applied";
 /// The endpoint at which filters report requests in observe mode (not enforced), and webhooks that they refuse.
 pub const OBSERVATIONS_PATH: &str = "/state/v1/observations";
 
+/// How often a worker calls [`OBSERVATIONS_PATH`] if it has nothing to report, in s.
+pub const SIGN_OF_LIFE_EVERY_S: u64 = 15;
+
+/// For how long after its last request a worker does that, in s. So idle gateways cost the store nothing.
+pub const SIGNS_OF_LIFE_FOR_S: u64 = 15 * 60;
+
 /// The size limit of text fields in messages, such as a key, a secret's id or a gateway's name, in bytes. Keys are the
 /// longest of them.
 pub const TEXT_BYTES_MAX: usize = crate::key::KEY_LENGTH_MAX_BYTES;

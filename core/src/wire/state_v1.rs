@@ -96,6 +96,15 @@ pub struct Observations {
     /// Whether the gateway reports what its clients got, so that the server need not count that itself.
     #[prost(bool, tag = "8")]
     pub reports_results: bool,
+    /// The same in each resend, so that all servers together count the call once. Filters up to 0.6.0 send none. A call
+    /// with an id has at most one `ResultReport`, with that id.
+    #[prost(bytes = "vec", tag = "9")]
+    pub id: ::prost::alloc::vec::Vec<u8>,
+    /// The sender, as in `Gateway`. While it has had requests lately, a worker calls even with nothing to report.
+    #[prost(string, tag = "10")]
+    pub node: ::prost::alloc::string::String,
+    #[prost(bytes = "vec", tag = "11")]
+    pub worker: ::prost::alloc::vec::Vec<u8>,
 }
 /// Counts of what a worker's clients got within some seconds. The worker resends it until a server accepts it.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -108,6 +117,25 @@ pub struct ResultReport {
     pub ago_us: u64,
     #[prost(message, repeated, tag = "3")]
     pub counts: ::prost::alloc::vec::Vec<ResultCount>,
+    #[prost(message, repeated, tag = "4")]
+    pub misses: ::prost::alloc::vec::Vec<MissCount>,
+}
+/// How many requests have missed a rule in one way.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MissCount {
+    /// Empty if no rule comes close.
+    #[prost(string, tag = "1")]
+    pub rule: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub reason: ::prost::alloc::string::String,
+    /// The method, and the path without its ids. Empty for all rare paths together.
+    #[prost(string, tag = "3")]
+    pub request: ::prost::alloc::string::String,
+    /// False if the service has refused these requests, or if they lack the key that each rule needs.
+    #[prost(bool, tag = "4")]
+    pub may_pay: bool,
+    #[prost(uint64, tag = "5")]
+    pub requests: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ResultCount {
@@ -122,6 +150,12 @@ pub struct ResultCount {
     pub result: ::prost::alloc::string::String,
     #[prost(uint64, tag = "4")]
     pub requests: u64,
+    /// What the service's response means, such as `succeeded` or `declined`. A replay has only `succeeded`.
+    #[prost(string, tag = "5")]
+    pub headline: ::prost::alloc::string::String,
+    /// Whether the rule gives this name to all of its callers.
+    #[prost(bool, tag = "6")]
+    pub is_fixed_client: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Waited {
@@ -252,6 +286,9 @@ pub struct ObservationsReply {
     /// Whether the server reads `Observation.order`.
     #[prost(bool, tag = "1")]
     pub knows_orders: bool,
+    /// Whether the server reads `Observations.id`.
+    #[prost(bool, tag = "2")]
+    pub counts_once: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Operation {
@@ -521,6 +558,9 @@ pub struct Subject {
     /// If `outcomes` name a path in `Location`: the hosts of that path, with spaces between them.
     #[prost(string, optional, tag = "16")]
     pub own_hosts: ::core::option::Option<::prost::alloc::string::String>,
+    /// The header in which the service gets its key. Empty if there is none. Without it, a derived key is in `Idempotency-Key`.
+    #[prost(string, optional, tag = "17")]
+    pub key_header: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// What decides how a request under `one_at_a_time` affects the other requests of its session.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -3,6 +3,8 @@
 
 pub mod latency;
 mod observed;
+mod outcomes;
+mod reading;
 mod results;
 
 use std::collections::BTreeMap;
@@ -12,6 +14,7 @@ use strum::EnumString;
 
 use crate::latency::{BOUNDS_MS, BUCKETS};
 
+pub use outcomes::Outcomes;
 pub use results::RequestResult;
 
 /// Defines [`Sums`], [`Observed`] and [`Statistic`] from rows of `field: Variant = position`.
@@ -21,7 +24,7 @@ macro_rules! statistics {
         Observed { $($(#[$o_meta:meta])* $o_field:ident: $o_name:ident = $o_at:literal,)* }
     ) => {
         /// Numbers of requests by outcome.
-        #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+        #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
         #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
         pub struct Sums {
             $($(#[$meta])* pub $field: u64,)*
@@ -109,6 +112,13 @@ macro_rules! statistics {
                 }
             }
 
+            fn number_named(&mut self, name: &str) -> Option<&mut u64> {
+                match name {
+                    $(stringify!($field) => Some(&mut self.$field),)*
+                    _ => None,
+                }
+            }
+
             /// Adds the numbers of `other`.
             pub fn join(&mut self, other: &Self) {
                 $(self.$field += other.$field;)*
@@ -152,7 +162,7 @@ statistics! {
         fenced: Fenced = 9,
         /// Final outcomes.
         completions: Completions = 10,
-        /// Attempts that ended without a final outcome. They are not counted by rule.
+        /// Attempts that ended without a final outcome.
         failures: Failures = 11,
         /// Requests that ended without a known result.
         #[serde(default)]
@@ -190,6 +200,30 @@ statistics! {
         /// Calls of gateways that servers rejected for their token or certificate. They are not counted by rule.
         #[serde(default)]
         rejected_calls: RejectedCalls = 55,
+        /// The part of the result `executed` that has succeeded. Filters up to 0.6.0 report none of these parts.
+        #[serde(default, skip_serializing_if = "is_zero")]
+        succeeded: Succeeded = 88,
+        /// The part of `executed` that the service has accepted, as with a 202.
+        #[serde(default, skip_serializing_if = "is_zero")]
+        pending: Pending = 89,
+        /// The part of `executed` that was declined, as with a 402.
+        #[serde(default, skip_serializing_if = "is_zero")]
+        declined: Declined = 90,
+        /// The part of `executed` that the service has refused for good, as with a 404 or a 422.
+        #[serde(default, skip_serializing_if = "is_zero")]
+        refused_by_service: RefusedByService = 91,
+        /// The part of `executed` that got a redirect which the rule's `outcomes` do not name.
+        #[serde(default, skip_serializing_if = "is_zero")]
+        redirected: Redirected = 92,
+        /// The part of `executed` that has had no effect and can run again, as after a 429.
+        #[serde(default, skip_serializing_if = "is_zero")]
+        not_done: NotDone = 93,
+        /// The part of `executed` whose response leaves the outcome unknown, as with a 500.
+        #[serde(default, skip_serializing_if = "is_zero")]
+        unknown: Unknown = 94,
+        /// The part of the result `replayed` that got a success.
+        #[serde(default, skip_serializing_if = "is_zero")]
+        replayed_successes: ReplayedSuccesses = 95,
     }
     Observed {
         /// All of them.
@@ -305,4 +339,8 @@ impl Sums {
 fn join_all(numbers: &mut Vec<u64>, others: &[u64]) {
     numbers.resize(numbers.len().max(others.len()), 0);
     numbers.iter_mut().zip(others).for_each(|(number, other)| *number += other);
+}
+
+const fn is_zero(number: &u64) -> bool {
+    *number == 0
 }

@@ -49,7 +49,6 @@ pub(crate) fn page(app: App) -> AnyView {
     view! {
         {status::top(app, poll, "Audit log")}
         <p class="lead">
-            "Who changed which key, and why. Entries can't be changed. "
             <a href=export_csv download="latchkey-audit.csv">"Export as CSV"</a>" · "
             <a href=export download="latchkey-audit.jsonl">"Export as JSON lines"</a>
         </p>

@@ -17,7 +17,6 @@ pub(crate) fn page(app: App) -> AnyView {
     let (poll, list) = page::load(app, || (), |()| fetch::get::<GatewayList>("/gateways"));
     view! {
         {status::top(app, poll, "Gateways")}
-        <p class="lead">"Envoy workers that have called this server. A silent worker leaves the list after a day, or after 10 minutes if its gateway has a live worker."</p>
         {page::content(poll, parts::failed, move || known(list))}
     }
     .into_any()
@@ -37,18 +36,18 @@ fn no_gateways() -> AnyView {
 }
 
 fn table(list: page::Data<GatewayList>) -> AnyView {
-    let heads = ["Gateway", "Worker", "Last seen", "Running", "Filter version", "Configuration"];
+    let heads = ["Gateway", "Last seen", "Running", "Filter version", "Configuration"];
     let rows = part(list, |list| list.workers.iter().map(row).collect_view());
     view! {
         {part(list, |list| summary(&fleet(list)))}
         {part(list, |list| modes(&list.rules))}
-        {parts::table("gateways", "Gateways", &heads, 3..4, rows)}
+        {parts::table("gateways", "Gateways", &heads, 2..3, rows)}
     }
     .into_any()
 }
 
 /// Each rule with its mode. Nothing if the gateways name no rules.
-pub(crate) fn modes(rules: &[GatewayRule]) -> Option<AnyView> {
+fn modes(rules: &[GatewayRule]) -> Option<AnyView> {
     let line = |observes: bool, mode: &'static str, tone: Tone| {
         let names: Vec<_> = rules
             .iter()
@@ -97,11 +96,10 @@ fn row(worker: &GatewayWorker) -> AnyView {
     let hash = worker.configuration_hash.get(..12).unwrap_or(&worker.configuration_hash).to_owned();
     view! {
         <tr data-live=worker.live.to_string()>
-            <th scope="row">{worker.node.clone()}</th>
-            <td data-label="Worker">{worker.worker.clone()}</td>
+            <th scope="row" title=format!("Worker {}", worker.worker)>{worker.node.clone()}</th>
             <td>{parts::badge(text, tone, icons::of_tone(tone))}" "{ago}</td>
             <td class="number" data-label="Running">{worker.executions_in_flight}</td>
-            <td data-label="Filter version">{worker.filter_version.clone()}</td>
+            {parts::text_cell("Filter version", worker.filter_version.clone().into_any())}
             <td data-label="Configuration"><code title=worker.configuration_hash.clone()>{hash}</code></td>
         </tr>
     }

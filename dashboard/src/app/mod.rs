@@ -67,6 +67,8 @@ pub(crate) struct App {
     pub(crate) loss: RwSignal<Option<StoreLoss>>,
     /// The label of the key whose page is open, for the tab.
     pub(crate) label: RwSignal<String>,
+    /// The identity of the key that a search has opened, and the name that found it.
+    pub(crate) found_by: RwSignal<(String, String)>,
     /// What the server's events say.
     pub(crate) stream: live_updates::Stream,
     /// What is about to be done to keys.
@@ -105,6 +107,7 @@ impl App {
             stuck: RwSignal::new(None),
             loss: RwSignal::new(None),
             label: RwSignal::new(String::new()),
+            found_by: RwSignal::default(),
             stream: live_updates::Stream {
                 connected: RwSignal::new(false),
                 news: RwSignal::new(0),

@@ -22,7 +22,6 @@ pub(crate) fn page(app: App) -> AnyView {
     let (poll, data) = page::load(app, || (), |()| fetch::get::<OutageList>("/outages"));
     view! {
         {status::top(app, poll, "Outages")}
-        <p class="lead">"Times in the last 24 hours in which at least half of a rule's attempts failed."</p>
         {page::content(poll, parts::failed, move || cards(app, data, raising))}
         {raising.dialog(poll)}
     }

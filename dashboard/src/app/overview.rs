@@ -1,15 +1,16 @@
-//! The overview page: required actions, three key figures and one chart.
+//! The overview page: required actions, three key figures, a row for each rule, and one chart.
 
 use latchkey_api::overview::Overview;
 use latchkey_api::overview::status::Finding;
 use leptos::prelude::*;
 
 use super::browser::dom;
+use super::browser::poll::Poll;
 use super::widgets::figures::figures;
 use super::widgets::icons::icon;
 use super::widgets::parts::live;
 use super::widgets::{chart, icons, page, parts, status};
-use super::{App, gateways, traffic};
+use super::{App, traffic};
 use crate::logic::figures::watched;
 use crate::logic::overview::{any_rule_observes, listed_findings, notes, only_observes};
 use crate::logic::route::Route;
@@ -20,21 +21,18 @@ pub(crate) fn page(app: App) -> AnyView {
     let (poll, data) = traffic::load(app);
     view! {
         {status::top(app, poll, "Overview")}
-        {page::content(poll, parts::failed, move || known(app, data))}
+        {page::content(poll, parts::failed, move || known(app, poll, data))}
     }
     .into_any()
 }
 
-fn known(app: App, data: page::Data<Overview>) -> AnyView {
+fn known(app: App, poll: Poll, data: page::Data<Overview>) -> AnyView {
     let lines_of = |find: fn(&Overview) -> Vec<Finding>| {
         Memo::new(move |_| data.with(|data| data.as_ref().map(find)).unwrap_or_default())
     };
     let found = lines_of(listed_findings);
     let (idle, past) =
         (lines_of(|overview| notes(overview).0), lines_of(|overview| notes(overview).1));
-    let rules = Memo::new(move |_| {
-        data.with(|data| data.as_ref().map(|data| data.gateways.rules.clone())).unwrap_or_default()
-    });
     let has_card =
         Memo::new(move |_| data.with(|data| data.as_ref().is_some_and(any_rule_observes)));
     let numbers = Memo::new(move |_| {
@@ -47,6 +45,9 @@ fn known(app: App, data: page::Data<Overview>) -> AnyView {
     let verdict = move || {
         if must_act.get() {
             lines("verdict", "Needs attention", &found.get(), Tone::Warn)
+        } else if poll.failure().is_some() {
+            // An old "All clear" is no evidence.
+            ().into_any()
         } else {
             all_clear(&idle.get())
         }
@@ -62,7 +63,7 @@ fn known(app: App, data: page::Data<Overview>) -> AnyView {
         <div class="stack">
             {live(verdict)}
             {live(move || (!is_observing.get()).then(|| figures(app, numbers)))}
-            {live(move || rules.with(|rules| gateways::modes(rules)))}
+            {traffic::rules_card(app, data)}
             {live(move || has_card.get().then(|| traffic::observations_card(app, data)))}
             {live(move || lines("past-outages", "Notes", &past.get(), Tone::Calm))}
             <div class="choices">{chart::choices(app, &Route::Overview)}</div>

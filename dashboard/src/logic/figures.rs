@@ -1,10 +1,11 @@
 //! The numbers at the top of a page.
 
 use latchkey_api::budgets::BudgetList;
+use latchkey_api::results::RequestResult;
 use latchkey_api::statistics::{Open, Statistics, Sums};
 
 use super::route::{Link, Route};
-use super::series::{percent, rate, total};
+use super::series::{share, total};
 use super::time::count;
 use super::words::many;
 
@@ -36,20 +37,20 @@ pub fn watched(statistics: &Statistics, budgets: &BudgetList) -> Vec<Figure> {
 #[must_use]
 pub fn traffic(statistics: &Statistics, rule: Option<&str>) -> Vec<Figure> {
     let sums = total(statistics, rule);
-    // These failures count under no rule.
-    let failures = total(statistics, None).state_failures;
+    let (replays, requests) = (sums.count_of(RequestResult::Replayed), sums.outcomes().total());
+    let failures = sums.count_of(RequestResult::StateUnavailable);
     vec![
         Figure {
             name: "replay_rate",
             label: "Replay rate",
-            value: percent(rate(sums.replays, sums.requests())),
-            note: format!("{} of {}", count(sums.replays), count(sums.requests())),
+            value: share(replays, requests),
+            note: format!("{} of {}", count(replays), count(requests)),
             needs_attention: false,
             to: Link::Window(Route::Conflicts),
         },
         Figure {
             name: "re_executions",
-            label: "Later attempts",
+            label: "Retries that ran",
             value: count(sums.re_executions),
             note: format!("{} rejected by budgets", count(sums.over_budget)),
             needs_attention: sums.over_budget > 0,
@@ -78,6 +79,9 @@ fn in_flight(open: &Open) -> Figure {
     if open.retryable > 0 {
         parts.push(format!("{} waiting for retry", count(open.retryable)));
     }
+    if let stuck @ 1.. = open.lost + open.exhausted + open.held {
+        parts.push(format!("{} stuck", count(stuck)));
+    }
     if open.asking > 0 {
         parts.push(format!("asking the service about {}", count(open.asking)));
     }
@@ -93,12 +97,17 @@ fn in_flight(open: &Open) -> Figure {
 }
 
 fn conflict_rate(sums: &Sums) -> Figure {
-    let (conflicts, requests) = (count(sums.conflicts), many(sums.requests(), "request"));
+    let (conflicts, requests) =
+        (sums.count_of(RequestResult::RequestInProgress), sums.outcomes().total());
     Figure {
         name: "conflict_rate",
         label: "Conflict rate",
-        value: percent(rate(sums.conflicts, sums.requests())),
-        note: format!("{conflicts} of {requests} found their key running"),
+        value: share(conflicts, requests),
+        note: format!(
+            "{} of {} found their key running",
+            count(conflicts),
+            many(requests, "request")
+        ),
         needs_attention: false,
         to: Link::Window(Route::Conflicts),
     }
@@ -109,6 +118,7 @@ fn retry_budgets(budgets: &BudgetList, sums: &Sums) -> Figure {
     let retries = format!("Retries: {allowed} allowed, {rejected} rejected");
     let (value, note) = match (budgets.total, budgets.rejecting) {
         (0, _) => ("None".to_owned(), "No budget is in use".to_owned()),
+        (_, 0) if sums.over_budget > 0 => ("Recovered".to_owned(), format!("{retries} earlier")),
         (_, 0) => ("OK".to_owned(), retries),
         (all, rejecting) => (format!("{rejecting} of {all}"), format!("used up. {retries}")),
     };
@@ -144,7 +154,7 @@ mod tests {
             (figure.value, figure.needs_attention)
         };
         assert_eq!(shown(0, 0), ("None".to_owned(), false));
-        assert_eq!(shown(5, 0), ("OK".to_owned(), false));
+        assert_eq!(shown(5, 0), ("Recovered".to_owned(), false));
         assert_eq!(shown(5, 2), ("2 of 5".to_owned(), true));
     }
 }

@@ -20,6 +20,8 @@ pub(crate) mod tests {
             label: String::new(),
             key_prefix: String::new(),
             upstream_key: "3a0c8916".to_owned(),
+            sent_keys: Vec::new(),
+            frees_itself_at_us: None,
             request: "POST /payments".to_owned(),
             request_id: "4f961c32".to_owned(),
             headline: None,

@@ -16,7 +16,7 @@ pub fn listed_findings(overview: &Overview) -> Vec<Finding> {
     overview.status.findings.iter().filter(|it| !is_shown_otherwise(it)).cloned().collect()
 }
 
-/// The notes that stand next to "All clear", and the others. The rules' modes have their own line.
+/// The notes that stand next to "All clear", and the others. The rules' modes are in their rows.
 #[must_use]
 pub fn notes(overview: &Overview) -> (Vec<Finding>, Vec<Finding>) {
     let notes = overview.status.notes.iter().filter(|note| note.kind != FindingKind::Observing);

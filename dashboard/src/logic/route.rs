@@ -21,6 +21,8 @@ pub enum Route {
     StoredErrors,
     /// What happened to requests, for each rule.
     Traffic,
+    /// Requests that no rule has guarded.
+    Missed,
     /// Times in which a service was down.
     Outages,
     /// Reports for the developers of clients.
@@ -97,7 +99,7 @@ impl Section {
             Self::Keys => &[Route::InFlight, Route::Settle, Route::StoredErrors],
             Self::Duplicates => &[Route::Duplicates],
             Self::Traffic => {
-                &[Route::Traffic, Route::Conflicts, Route::Budgets, Route::Outages, Route::Clients]
+                &[Route::Traffic, Route::Conflicts, Route::Missed, Route::Budgets, Route::Outages]
             }
             Self::Admin => &[Route::Gateways, Route::Audit, Route::Access],
         }
@@ -118,6 +120,9 @@ impl Route {
         if matches!(self, Self::Key(_)) {
             return Some(Section::Keys);
         }
+        if *self == Self::Clients {
+            return Some(Section::Traffic);
+        }
         Section::ALL.into_iter().find(|section| section.pages().contains(self))
     }
 
@@ -127,7 +132,10 @@ impl Route {
         let below = path.strip_prefix(base).unwrap_or(path).trim_matches('/');
         match below.strip_prefix("keys/") {
             Some(identity) if is_identity(identity) => Self::Key(identity.to_owned()),
-            _ => Self::all().find(|it| it.names().0 == below).unwrap_or(Self::Unknown),
+            _ => Self::all()
+                .chain([Self::Clients])
+                .find(|it| it.names().0 == below)
+                .unwrap_or(Self::Unknown),
         }
     }
 
@@ -141,9 +149,10 @@ impl Route {
             Self::Settle => ("settle", "Settle from file"),
             Self::Conflicts => ("conflicts", "Rejections"),
             Self::Traffic => ("traffic", "Requests"),
+            Self::Missed => ("missed", "Missed"),
             Self::Outages => ("outages", "Outages"),
             Self::StoredErrors => ("stored-errors", "Stored errors"),
-            Self::Clients => ("clients", "Clients"),
+            Self::Clients => ("clients", "Client report"),
             Self::Budgets => ("budgets", "Retry budgets"),
             Self::Gateways => ("gateways", "Gateways"),
             Self::Audit => ("audit", "Audit log"),
@@ -161,6 +170,7 @@ impl Route {
             Self::InFlight | Self::Key(_) => "stuck-keys.md",
             Self::Duplicates => "duplicates.md",
             Self::Settle => "settling.md",
+            Self::Missed => "status.md#missed-requests",
             Self::StoredErrors => "stuck-keys.md#stored-errors",
             Self::Traffic => "dashboard.md#charts",
             Self::Outages => "dashboard.md#outages",
@@ -213,7 +223,7 @@ mod tests {
         for (section, paths) in [
             (Section::Keys, &["/in-flight", "/settle", "/stored-errors"][..]),
             (Section::Duplicates, &["/duplicates"]),
-            (Section::Traffic, &["/traffic", "/conflicts", "/budgets", "/outages", "/clients"]),
+            (Section::Traffic, &["/traffic", "/conflicts", "/missed", "/budgets", "/outages"]),
             (Section::Admin, &["/gateways", "/audit", "/access"]),
         ] {
             for path in paths {

@@ -6,7 +6,7 @@
 use std::ops::Range;
 
 use latchkey_api::latency::{BOUNDS_MS, percentile};
-use latchkey_api::results::RequestResult;
+
 use latchkey_api::statistics::{Statistics, Sums, Whole};
 
 /// The most points of a chart: with a width of a few pixels each.
@@ -55,11 +55,21 @@ pub fn points(statistics: &Statistics, shown: &Range<u64>, rule: Option<&str>) -
     let step_s = width_s * length_s.div_ceil(width_s).div_ceil(POINTS_MAX).max(1);
     let number = length_s.div_ceil(step_s);
     let mut sums = vec![Sums::default(); usize::try_from(number.min(POINTS_MAX)).unwrap_or(0)];
+    // A recent span without results only waits for its gateway's report.
+    let first_results_s = statistics
+        .spans
+        .iter()
+        .find(|span| !span.sums.results.is_empty())
+        .map_or(to_s, |span| span.start_s);
     for span in statistics.spans.iter().filter(|span| rule.is_none_or(|rule| span.rule == rule)) {
         let at = span.start_s.checked_sub(from_s).map(|after| after / step_s);
         let at = at.and_then(|at| usize::try_from(at).ok());
         if let Some(point) = at.and_then(|at| sums.get_mut(at)) {
-            point.join(&span.sums);
+            let mut sums = span.sums.clone();
+            if span.start_s + width_s + 30 <= first_results_s {
+                sums.derive_missing_results();
+            }
+            point.join(&sums);
         }
     }
     Points { from_s, step_s, sums }
@@ -74,12 +84,6 @@ pub fn total(statistics: &Statistics, rule: Option<&str>) -> Sums {
     total
 }
 
-/// How many requests have got `result`.
-#[must_use]
-pub fn count_of(sums: &Sums, result: RequestResult) -> u64 {
-    sums.results.get(result.name()).copied().unwrap_or(0)
-}
-
 /// `items`, those with the largest number first. They are few, and a sort of the standard library
 /// is a lot of code for a page to load.
 #[must_use]
@@ -92,10 +96,23 @@ pub fn most_first<T>(items: Vec<T>, number: impl Fn(&T) -> u64) -> Vec<T> {
     sorted
 }
 
-/// `number` as a share of `requests`, in thousandths. It rounds up, so a small share is not 0.
+/// `number` as a share of `requests`, in thousandths. It rounds to the nearest.
 #[must_use]
 pub const fn rate(number: u64, requests: u64) -> u64 {
-    if requests == 0 { 0 } else { number.saturating_mul(1_000).div_ceil(requests) }
+    match number.saturating_mul(1_000).saturating_add(requests / 2).checked_div(requests) {
+        Some(rate) => rate,
+        None => 0,
+    }
+}
+
+/// `number` as a percentage of `requests`. A small share is never shown as none.
+#[must_use]
+pub fn share(number: u64, requests: u64) -> String {
+    match rate(number, requests) {
+        _ if number > 0 && number.saturating_mul(1_000) < requests => "< 0.1 %".to_owned(),
+        thousandths @ ..100 => percent(thousandths),
+        _ => format!("{} %", number.saturating_mul(100).saturating_add(requests / 2) / requests),
+    }
 }
 
 /// Bars for `numbers`, each 4 wide and up to 24 high.
@@ -112,7 +129,7 @@ pub fn trend(numbers: &[u64]) -> String {
 pub fn percent(thousandths: u64) -> String {
     match thousandths {
         1..100 => format!("{}.{} %", thousandths / 10, thousandths % 10),
-        _ => format!("{} %", thousandths / 10),
+        _ => format!("{} %", (thousandths + 5) / 10),
     }
 }
 
@@ -244,13 +261,39 @@ mod tests {
     }
 
     #[test]
+    fn minutes_of_a_server_without_results_still_show_and_recent_claims_wait_for_their_results() {
+        let span = |start_s| latchkey_api::statistics::Span {
+            start_s,
+            rule: String::new(),
+            client: String::new(),
+            sums: Sums { first_executions: 3, replays: 1, ..Sums::default() },
+        };
+        let (wholes, open, ever) = Default::default();
+        let statistics = Statistics {
+            width_s: 60,
+            from_s: 0,
+            to_s: 180,
+            spans: vec![span(0), span(120)],
+            wholes,
+            open,
+            ever,
+            now_us: 0,
+        };
+        let shown = points(&statistics, &(0..180), None).sums;
+        assert_eq!([0, 2].map(|at| shown[at].outcomes().numbers()), [[0, 0, 0, 1, 3], [0; 5]]);
+    }
+
+    #[test]
     fn a_small_rate_is_not_rounded_to_zero() {
         assert_eq!(
             [(0, 0), (0, 9), (1, 4), (9, 9)].map(|(n, all)| rate(n, all)),
             [0, 0, 250, 1_000]
         );
-        assert_eq!(rate(1, 50_000), 1);
+        assert_eq!(
+            [(1, 50_000), (7_118, 472_878), (2, 3), (0, 9)].map(|(n, all)| share(n, all)),
+            ["< 0.1 %", "1.5 %", "67 %", "0 %"]
+        );
         let texts = [0, 4, 45, 100, 995, 1_000].map(percent);
-        assert_eq!(texts, ["0 %", "0.4 %", "4.5 %", "10 %", "99 %", "100 %"]);
+        assert_eq!(texts, ["0 %", "0.4 %", "4.5 %", "10 %", "100 %", "100 %"]);
     }
 }

@@ -194,6 +194,12 @@ pub const fn role(role: Role) -> (&'static str, &'static str) {
     }
 }
 
+/// A rule in statistics.
+#[must_use]
+pub fn rule(name: &str) -> &str {
+    if name.is_empty() { "No rule" } else { name }
+}
+
 /// The client, as it is shown.
 #[must_use]
 pub fn client(name: &str) -> &str {

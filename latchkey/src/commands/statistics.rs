@@ -11,8 +11,8 @@ use super::shared::arguments::{Watched, named};
 use super::shared::failure::Failure;
 use super::shared::http::Client;
 use super::shared::since;
-use super::shared::table::{ALL, NO_RULE, Table, fields};
-use crate::output::{print, print_aside, word};
+use super::shared::table::{ALL, NO_RULE, Table, fields, outcome_heads};
+use crate::output::{is_for_people, print, print_aside};
 
 /// The arguments of `stats`.
 #[derive(Args, Debug)]
@@ -58,7 +58,8 @@ pub(crate) fn run(arguments: &StatsArguments) -> Result<(), Failure> {
     client.show("/statistics", &query, |statistics: Statistics| {
         let unnamed = if arguments.by == By::Total { ALL } else { NO_RULE };
         let none = format!("No requests in the last {minutes} minutes.\n");
-        sums(&statistics.wholes, unnamed).print(&none);
+        let table = if is_for_people() { outcomes } else { sums };
+table(&statistics.wholes, unnamed).print(&none);
         let errors: u64 = error_rows(&statistics.wholes).iter().map(|row| row.count).sum();
         if errors > 0 {
             print_aside(&format!(
@@ -131,7 +132,24 @@ fn observed(wholes: &[Whole]) {
     }
 }
 
-/// Request outcomes, a line for each rule or client. Scripts find columns by their headings.
+/// What clients got, a line for each rule or client.
+fn outcomes(wholes: &[Whole], unnamed: &str) -> Table {
+    let mut table = outcome_heads(&["RULE", "CLIENT", "REQUESTS"], &[]);
+    for Whole { rule, client, sums, .. } in
+        wholes.iter().filter(|whole| whole.sums.outcomes().total() > 0)
+    {
+        let numbers = [sums.outcomes().total()].into_iter().chain(sums.outcomes().numbers());
+        let rule = if rule.is_empty() { unnamed } else { rule };
+        table.add(
+            [rule.to_owned(), client.clone()]
+                .into_iter()
+                .chain(numbers.map(|number| number.to_string())),
+        );
+    }
+    table
+}
+
+/// The server's own sums, for pipes. Scripts find columns by their headings.
 fn sums(wholes: &[Whole], unnamed: &str) -> Table {
     let mut table = Table::new(&[
         "RULE",
@@ -141,7 +159,7 @@ fn sums(wholes: &[Whole], unnamed: &str) -> Table {
         "AGAIN",
         "REPLAYS",
         "CONFLICTS",
-        word("REUSED", "MISMATCHES"),
+        "MISMATCHES",
         "REFUSED",
         "FAILURES",
         "UNKEYED",
@@ -150,7 +168,7 @@ fn sums(wholes: &[Whole], unnamed: &str) -> Table {
         "CLAIM P99",
         "UPSTREAM ERRORS",
     ]);
-    // Failures count under no rule, but their rule's line has them as service errors.
+    // Servers up to 0.6.0 counted failures under no rule.
     let has_more = |it: &&Whole| {
         !it.rule.is_empty() || it.requests + it.sums.unkeyed + it.sums.state_failures > 0
     };
@@ -159,7 +177,8 @@ fn sums(wholes: &[Whole], unnamed: &str) -> Table {
         table.add([
             if whole.rule.is_empty() { unnamed.to_owned() } else { whole.rule.clone() },
             whole.client.clone(),
-            whole.requests.to_string(),
+            // Only gateways count what they reject alone, and they report it some seconds later.
+            whole.requests.max(whole.sums.outcomes().total()).to_string(),
             first_executions.to_string(),
             re_executions.to_string(),
             share(whole.sums.replays, whole.replay_rate),

@@ -6,8 +6,11 @@ use latchkey_api::text::many;
 use super::shared::arguments::ServerArguments;
 use super::shared::failure::Failure;
 use super::shared::http::{ApiResponse, Client};
-use crate::output::{print, print_json};
+use super::shared::table::{Table, outcome_heads, rule_name};
+use crate::output::{is_for_people, print, print_json};
 use crate::text;
+
+const MISSES_MAX: usize = 10;
 
 pub(crate) fn run(server: &ServerArguments) -> Result<(), Failure> {
     let ApiResponse { text, body: status } = Client::new(server)?.get::<Status>("/status", &())?;
@@ -15,6 +18,9 @@ pub(crate) fn run(server: &ServerArguments) -> Result<(), Failure> {
         print_json(&text);
     } else {
         print(&lines(&status));
+        if is_for_people() && !status.rules.is_empty() {
+            print(&tables(&status));
+        }
     }
     if status.must_act {
         let findings = many(status.findings.len() as u64, "finding");
@@ -34,4 +40,36 @@ fn lines(status: &Status) -> String {
         (!status.must_act).then(|| "All clear. Nothing needs your attention.\n".to_owned());
     let findings = status.findings.iter().map(finding);
     all_clear.into_iter().chain(findings).chain(status.notes.iter().map(note)).collect()
+}
+
+/// The rows of the dashboard's overview, and the leading misses.
+fn tables(status: &Status) -> String {
+    let mut rules = outcome_heads(&["RULE", "MODE"], &["MISSED", "LAST SUCCESS"]);
+    for row in &status.rules {
+        let mode = if row.observed > 0 {
+            format!("{} ({} observed)", row.mode, row.observed)
+        } else {
+            row.mode.clone()
+        };
+        let numbers =
+            row.outcomes.numbers().into_iter().chain([row.missed]).map(|number| number.to_string());
+        let last_success =
+            row.last_success_s.map(|at_s| text::time(at_s * 1_000_000)).unwrap_or_default();
+        rules.add([rule_name(&row.rule), mode].into_iter().chain(numbers).chain([last_success]));
+    }
+    let mut misses = Table::new(&["RULE", "MISSED", "REASON", "REQUEST"]);
+    for miss in status.misses.iter().take(MISSES_MAX) {
+        misses.add([
+            rule_name(&miss.rule),
+            miss.requests.to_string(),
+            miss.why.clone(),
+            miss.request.clone(),
+        ]);
+    }
+    let misses = match status.misses.len() {
+        0 => String::new(),
+        1..=MISSES_MAX => format!("\n{}", misses.lines()),
+        all => format!("\n{}{MISSES_MAX} of {all} rows. --json has all.\n", misses.lines()),
+    };
+    format!("\nThe last 15 minutes\n{}{misses}", rules.lines())
 }

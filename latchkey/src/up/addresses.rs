@@ -4,6 +4,7 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream, ToSocketAddrs as _}
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow};
+use latchkey_admin_api::LOCAL_NAME;
 use latchkey_envoy_files::Endpoint;
 
 use super::child::log;
@@ -48,4 +49,10 @@ pub(super) fn service(Endpoint { host, port }: &Endpoint) -> Result<SocketAddr> 
         );
     }
     Ok(*open.unwrap_or(first))
+}
+
+/// The dashboard's address with the name under which the browser has signed in.
+pub(super) fn dashboard_url(address: SocketAddr) -> String {
+    format!("http://{}", reachable(address))
+        .replace("http://127.0.0.1:", &format!("http://{LOCAL_NAME}:"))
 }

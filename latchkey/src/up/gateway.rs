@@ -11,7 +11,7 @@ use latchkey_envoy_files::{
 };
 use latchkey_state::stores::tls::certificates;
 
-use super::addresses::{chosen, free, reachable, service};
+use super::addresses::{chosen, dashboard_url, free, reachable, service};
 use super::arguments::UpArguments;
 use super::child::log;
 use super::example::Example;
@@ -51,18 +51,20 @@ impl Gateway {
         let config = Config::from_json(rules.text.as_bytes())?;
         questions::check(&arguments.ask, &arguments.ask_trial, &config)?;
         let example = Example::new(&config, &arguments.path);
-        let upstream = match &arguments.upstream {
-            Some(upstream) => service(&upstream.endpoint)?,
-            None => sample::start(&example.path).await?,
-        };
         let reserved_ports = [
             chosen("--listen", arguments.listen, 10000)?,
             chosen("--admin-listen", arguments.admin_listen, 7072)?,
             free(0)?,
             free(0)?,
         ];
-        let [listen, dashboard, state, envoy_admin] = reserved_ports.map(|it| it.local_addr());
+        let [listen, dashboard, state, envoy_admin] =
+            reserved_ports.each_ref().map(|it| it.local_addr());
         let (listen, dashboard, state, envoy_admin) = (listen?, dashboard?, state?, envoy_admin?);
+        let upstream = match &arguments.upstream {
+            Some(upstream) => service(&upstream.endpoint)?,
+            None => sample::start(&example.path, &dashboard_url(dashboard)).await?,
+        };
+        drop(reserved_ports);
         ensure!(
             reachable(listen) != upstream,
             "the gateway and your service cannot both use {upstream}. Pass another --listen"
@@ -112,6 +114,7 @@ impl Gateway {
         );
         if let Some(suggestion) =
             suggest_order(&rules, arguments.config.is_none(), Some("--path PATH"))
+            && (arguments.upstream.is_some() || arguments.config.is_some())
         {
             log("up", &suggestion);
         }

@@ -2,8 +2,9 @@
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
-use axum::body::Bytes;
+use axum::body::{Body, Bytes};
 use axum::http::StatusCode;
 use axum::response::{Html, IntoResponse};
 use axum::routing::{get, post};
@@ -12,11 +13,18 @@ use axum::{Json, Router};
 pub(super) const PATH: &str = "/payments";
 
 /// Starts it on a free port. If the example has another `path`, it takes payments at any path.
-pub(super) async fn start(path: &str) -> std::io::Result<SocketAddr> {
+pub(super) async fn start(path: &str, dashboard_url: &str) -> std::io::Result<SocketAddr> {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
     let address = listener.local_addr()?;
-    let routes =
-        Router::new().route("/", get(Html(include_str!("shop.html")))).route(PATH, post(pay));
+    let page = include_str!("shop.html")
+        .replace("<main>", &format!("<main data-dashboard=\"{dashboard_url}\">"));
+    // The demo's service has the same paths.
+    let routes = Router::new()
+        .route("/", get(Html(page)))
+        .route(PATH, post(pay))
+        .route("/payments/slow", post(pay_slowly))
+        .route("/payments/answer", post(decline))
+        .route("/payments/commit-then-close", post(lose_response));
     let routes = if path == PATH { routes } else { routes.fallback(post(pay)) };
     tokio::spawn(axum::serve(listener, routes).into_future());
     Ok(address)
@@ -27,4 +35,19 @@ async fn pay(_order: Bytes) -> impl IntoResponse {
     let id = NEXT.fetch_add(1, Ordering::Relaxed);
     super::child::log("sample", &format!("made payment {id}"));
     (StatusCode::CREATED, Json(serde_json::json!({ "id": id, "status": "paid" })))
+}
+
+async fn pay_slowly(order: Bytes) -> impl IntoResponse {
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    pay(order).await
+}
+
+async fn decline(_order: Bytes) -> impl IntoResponse {
+    (StatusCode::PAYMENT_REQUIRED, Json(serde_json::json!({ "status": "declined" })))
+}
+
+/// A body that fails closes the connection.
+async fn lose_response(order: Bytes) -> Body {
+    let _lost = pay(order).await;
+    Body::from_stream(futures_util::stream::iter([Err::<Bytes, _>("the response is lost")]))
 }

@@ -3,11 +3,12 @@
 use std::process::Stdio;
 
 use anyhow::{Context as _, Result};
-use latchkey_admin_api::LOCAL_NAME;
+
 use tokio::io::AsyncReadExt as _;
 use tokio::process::Command;
 
-use super::addresses::reachable;
+use super::addresses::dashboard_url;
+
 use super::arguments::UpArguments;
 use super::child::{Child, command};
 use super::gateway::Gateway;
@@ -50,9 +51,7 @@ fn pass_webhook_settings(command: &mut Command, arguments: &UpArguments, gateway
     command.args(arguments.ask_trial.iter().map(|value| format!("--ask-trial={value}")));
     command.args(arguments.ask_rate.map(|rate| format!("--ask-rate={rate}")));
     if let Some(url) = &arguments.notify_url {
-        // The browser has signed in under this name.
-        let dashboard = format!("http://{}", reachable(gateway.dashboard))
-            .replace("http://127.0.0.1:", &format!("http://{LOCAL_NAME}:"));
+        let dashboard = dashboard_url(gateway.dashboard);
         command.args([format!("--notify-url={url}"), format!("--dashboard-url={dashboard}")]);
     }
     if let Some(file) = &arguments.webhook_secret_file {

@@ -284,7 +284,7 @@ fn stats_shows_request_outcomes() {
                     UNKEYED STATE CLAIM P50 CLAIM P99 UPSTREAM ERRORS";
     assert!(heads.join(" ").starts_with(released), "{told}");
     let shown = world.shown_at_terminal(&["stats"]);
-    assert!(shown.contains(" REUSED ") && !shown.contains("MISMATCHES"), "{shown}");
+    assert!(shown.contains(" SUCCEEDED ") && !shown.contains("MISMATCHES"), "{shown}");
     assert!(told.contains("\nsuspected duplicates, ever  0\n"), "{told}");
     let none = world.run(&["stats", "--rule", "another"]).ok();
     assert!(none.err.contains("No requests in the last 15 minutes"), "{none:?}");

@@ -1,5 +1,6 @@
 //! What an engine asks the filter to do.
 
+use latchkey_core::http::classify::Meaning;
 use latchkey_core::http::hint::Hint;
 use latchkey_core::request::key_echo::KeyEcho;
 use latchkey_core::wire::state_v1::Waited;
@@ -68,6 +69,13 @@ pub enum Command {
         stream: u32,
         /// Whether to disable Envoy's retries for the request.
         sent_once: bool,
+    },
+    /// Remember what the service's response means, for the statistics.
+    NoteMeaning {
+        /// The id of the HTTP stream whose request has run.
+        stream: u32,
+        /// The response's meaning.
+        meaning: Meaning,
     },
     /// Tell the server which response a duplicate got after it waited for its key's outcome.
     ReportWaited(Waited),

@@ -136,6 +136,7 @@ impl Execution {
         let is_success = matches!(report, Report::Complete(_)) && self.response.may_be_receipt();
         self.stage = Stage::Reporting { report, answer: Some(response), answer_by_us };
         self.tries = 0;
+        out.extend(self.stream.and_then(|stream| self.meaning_for(stream)));
         if !arrival.has_room {
             // There is no memory to keep the body, so the client gets it at once, and the body is not stored.
             self.answer_with_fresh_response(Stored::NotInTime, out);
@@ -145,6 +146,20 @@ impl Execution {
             // key in progress.
             self.answer_with_fresh_response(Stored::Later, out);
         }
+    }
+
+    /// What the response that is being reported means for the client on `stream`.
+    pub(super) fn meaning_for(&self, stream: u32) -> Option<Command> {
+        let Stage::Reporting { report, .. } = &self.stage else { return None };
+        let meaning = match report {
+            // That is how a session reports a final response whose body is not stored.
+            Report::Fail { kind: FailKind::SendAgain, .. } if self.claim.subject.is_session => {
+                Meaning::Final(self.response.kind)
+            }
+            Report::Fail { kind, .. } => Meaning::Failed(*kind),
+            Report::Complete(_) => Meaning::Final(self.response.kind),
+        };
+        Some(Command::NoteMeaning { stream, meaning })
     }
 
     /// Turns the upstream's `answer` into a report for the server and a response for the client. Also returns the

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use latchkey_core::wire::Message as _;
-use latchkey_core::wire::state_v1::{self as wire, Observation, ResultReport, Waited};
+use latchkey_core::wire::state_v1::{self as wire, Observation, Waited};
 
 use super::metrics::Metrics;
 use crate::metric::Metric;
@@ -22,17 +22,6 @@ const CALL_BYTES_MAX: usize = 2 << 20;
 /// The most reports about waiting duplicates in one call. Each is large, because it contains a whole claim.
 const WAITED_CALL_MAX: usize = 250;
 
-/// The shortest interval between two calls that send statistics and observe-mode reports to the server, unless
-/// a batch is full.
-const GATHER_US: u64 = 1_000_000;
-
-/// How often a worker warns that the server's version is too old for `once_per`.
-const WARNING_EVERY_US: u64 = 60_000_000;
-
-const SERVER_TOO_OLD: &str = "latchkey: the server is too old for `once_per`. It ignores the orders of observed \
-     requests, so it counts no order that was paid twice, and does not protect these orders once the rule \
-     enforces. Upgrade all Latchkey servers";
-
 /// The most memory for copies of bodies that stream through the filter, in bytes per worker.
 const COPIED_BYTES_MAX: usize = 32 * 1024 * 1024;
 
@@ -45,24 +34,7 @@ pub(super) struct Observations {
     waited: RefCell<Vec<Waited>>,
     /// For each rule, how many reports of requests in observe mode never reached the server.
     lost: RefCell<BTreeMap<String, u64>>,
-    /// For each call in flight, how many observe-mode reports of each rule count as lost if the call fails.
-    under_way: RefCell<BTreeMap<u64, BTreeMap<String, u64>>>,
-    last_call_us: Cell<u64>,
-    next_warning_us: Cell<u64>,
     copied_bytes: Rc<Cell<usize>>,
-}
-
-/// How many reports of each kind, such as request counts or rejected webhook events, one server call carries.
-#[derive(Clone, Copy)]
-pub(super) struct Taken {
-    /// How many reports in this call to the server are not retried if it fails: those about observe mode, waiting
-    /// duplicates, and webhook events that were redelivered with a different body.
-    observations: usize,
-    refused_events: usize,
-    pub(super) result_reports: usize,
-    has_orders: bool,
-    /// The id under which [`Observations::under_way`] tracks this call while it is in flight.
-    call: u64,
 }
 
 /// A copy of a body that streams through the filter. It counts towards [`COPIED_BYTES_MAX`] until it is dropped.
@@ -90,7 +62,8 @@ impl Observations {
 
     fn add_lost(&self, rule: &str, count: u64) {
         if let Ok(mut lost) = self.lost.try_borrow_mut() {
-            add(&mut lost, rule, count);
+            let sum = lost.entry(rule.to_owned()).or_default();
+            *sum = sum.saturating_add(count);
         }
     }
 
@@ -107,101 +80,48 @@ impl Observations {
         queue(&self.waited, metrics, waited);
     }
 
-    /// Takes the next batch of background reports for the server. Returns the number of reports of each kind, and
-    /// the encoded body. `None` if no batch is due.
-    pub(super) fn take(
-        &self,
-        now_us: u64,
-        namespace: &str,
-        results: impl FnOnce() -> Vec<ResultReport>,
-        has_results: bool,
-    ) -> Option<(Taken, Vec<u8>)> {
-        if !has_results && self.is_empty() && self.lost.try_borrow().ok()?.is_empty() {
-            return None;
-        }
-        let (mut waiting, refused_events) =
-            (self.waiting.try_borrow_mut().ok()?, self.refused_events.try_borrow().ok()?);
-        let (mut differing_events, mut waited) =
-            (self.differing_events.try_borrow_mut().ok()?, self.waited.try_borrow_mut().ok()?);
-        let gathers = now_us.saturating_sub(self.last_call_us.get()) < GATHER_US;
-        let is_full = waiting.len().max(differing_events.len()) >= CALL_MAX
-            || waited.len() >= WAITED_CALL_MAX;
-        if gathers && !is_full {
-            return None;
-        }
-        self.last_call_us.set(now_us);
+    /// Whether a whole call's worth of reports is queued.
+    pub(super) fn fills_a_call(&self) -> bool {
+        let has = |queue: &RefCell<Vec<Observation>>| {
+            queue.try_borrow().is_ok_and(|queue| queue.len() >= CALL_MAX)
+        };
+        has(&self.waiting)
+            || has(&self.differing_events)
+            || self.waited.try_borrow().is_ok_and(|waited| waited.len() >= WAITED_CALL_MAX)
+    }
+
+    pub(super) fn has_lost(&self) -> bool {
+        self.lost.try_borrow().is_ok_and(|lost| !lost.is_empty())
+    }
+
+    /// Takes the oldest reports of each kind, as many as fit in one call.
+    pub(super) fn take(&self) -> wire::Observations {
         let mut bytes = 0_usize;
-        let fitting = waiting.iter().take(CALL_MAX).take_while(|observation| {
+        let fits = |observation: &&Observation| {
             bytes = bytes.saturating_add(observation.encoded_len());
             bytes <= CALL_BYTES_MAX
-        });
-        let fitting = fitting.count().max(1);
-        let mut observations = first(&mut waiting, fitting);
-        let lost = std::mem::take(&mut *self.lost.try_borrow_mut().ok()?);
-        let mut by_rule = lost.clone();
-        for observation in &observations {
-            add(&mut by_rule, &observation.rule, 1);
-        }
-        let differing_events = first(&mut differing_events, CALL_MAX);
-        let waited = first(&mut waited, WAITED_CALL_MAX);
-        let count =
-            observations.len().saturating_add(differing_events.len()).saturating_add(waited.len());
-        let mut refused_events: Vec<_> = refused_events.iter().take(CALL_MAX).cloned().collect();
-        for observation in observations.iter_mut().chain(&mut refused_events) {
-            observation.ago_us = now_us.saturating_sub(observation.ago_us);
-        }
-        let mut under_way = self.under_way.try_borrow_mut().ok()?;
-        let call = under_way.last_key_value().map_or(0, |(last, _)| last.saturating_add(1));
-        under_way.insert(call, by_rule);
-        let has_orders = observations.iter().any(|it| it.order.is_some());
-        let results = results();
-        let taken = Taken {
-            observations: count,
-            refused_events: refused_events.len(),
-            result_reports: results.len(),
-            has_orders,
-            call,
         };
-        let message = wire::Observations {
-            namespace: namespace.to_owned(),
-            observations,
-            refusals: refused_events,
-            waited,
-            differing_events,
-            lost,
-            results,
-            reports_results: true,
-        };
-        Some((taken, message.encode_to_vec()))
-    }
-
-    /// Handles the end of a call that sent reports to the server. Reports of rejected webhook events are retried
-    /// until they arrive, because the outage that failed this call may also have caused the rejections.
-    pub(super) fn ended(&self, metrics: &Metrics, taken: Taken, arrived: bool, is_draining: bool) {
-        let done = if arrived || is_draining { taken.refused_events } else { 0 };
-        if let Ok(mut refused_events) = self.refused_events.try_borrow_mut() {
-            let done = done.min(refused_events.len());
-            refused_events.drain(..done);
-        }
-        let by_rule =
-            self.under_way.try_borrow_mut().ok().and_then(|mut calls| calls.remove(&taken.call));
-        if !arrived {
-            metrics.add(Metric::Unreported, taken.observations.saturating_add(done));
-            for (rule, count) in by_rule.iter().flatten() {
-                self.add_lost(rule, *count);
-            }
+        let fitting = self
+            .waiting
+            .try_borrow()
+            .map_or(0, |waiting| waiting.iter().take(CALL_MAX).take_while(fits).count());
+        wire::Observations {
+            observations: first(&self.waiting, fitting.max(1)),
+            refusals: first(&self.refused_events, CALL_MAX),
+            waited: first(&self.waited, WAITED_CALL_MAX),
+            differing_events: first(&self.differing_events, CALL_MAX),
+            lost: self.lost.take(),
+            ..wire::Observations::default()
         }
     }
 
-    /// A warning to log if `reply` shows that the server is too old for `once_per` in observe mode.
-    /// At most one a minute.
-    pub(super) fn warning(&self, taken: Taken, reply: &[u8], now_us: u64) -> Option<&'static str> {
-        let knows_orders = wire::ObservationsReply::decode(reply).is_ok_and(|it| it.knows_orders);
-        if !taken.has_orders || knows_orders || now_us < self.next_warning_us.get() {
-            return None;
+    /// Counts the reports of a call that will not be sent again.
+    pub(super) fn give_up(&self, metrics: &Metrics, call: &wire::Observations) {
+        call.observations.iter().for_each(|observation| self.lose(metrics, &observation.rule));
+        call.lost.iter().for_each(|(rule, count)| self.add_lost(rule, *count));
+        for count in [call.refusals.len(), call.waited.len(), call.differing_events.len()] {
+            metrics.add(Metric::Unreported, count);
         }
-        self.next_warning_us.set(now_us.saturating_add(WARNING_EVERY_US));
-        Some(SERVER_TOO_OLD)
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -223,13 +143,10 @@ fn queue<T>(reports: &RefCell<Vec<T>>, metrics: &Metrics, report: T) {
     }
 }
 
-fn add(counts: &mut BTreeMap<String, u64>, rule: &str, count: u64) {
-    let sum = counts.entry(rule.to_owned()).or_default();
-    *sum = sum.saturating_add(count);
-}
-
-fn first<T>(reports: &mut Vec<T>, max: usize) -> Vec<T> {
-    reports.drain(..reports.len().min(max)).collect()
+fn first<T>(reports: &RefCell<Vec<T>>, max: usize) -> Vec<T> {
+    let Ok(mut reports) = reports.try_borrow_mut() else { return Vec::new() };
+    let count = reports.len().min(max);
+    reports.drain(..count).collect()
 }
 
 // === impl Copied ===
@@ -250,28 +167,5 @@ impl Copied {
 impl Drop for Copied {
     fn drop(&mut self) {
         self.all.set(self.all.get().saturating_sub(self.bytes.len()));
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_filter_warns_once_a_minute_if_the_server_ignores_order_numbers_in_observe_mode() {
-        let observations = Observations::default();
-        let call = |order: Option<wire::ObservedOrder>, reply: &[u8], now_s: u64| {
-            observations.waiting.borrow_mut().push(Observation { order, ..Observation::default() });
-            let now_us = now_s.saturating_mul(1_000_000);
-            let (taken, _) = observations.take(now_us, "shop", Vec::new, false).unwrap();
-            observations.warning(taken, reply, now_us)
-        };
-        let order = || Some(wire::ObservedOrder::default());
-        let new_reply = wire::ObservationsReply { knows_orders: true }.encode_to_vec();
-        assert_eq!(call(None, b"", 1), None);
-        assert_eq!(call(order(), &new_reply, 2), None);
-        assert_eq!(call(order(), b"", 3), Some(SERVER_TOO_OLD));
-        assert_eq!(call(order(), b"", 62), None);
-        assert_eq!(call(order(), b"", 63), Some(SERVER_TOO_OLD));
     }
 }

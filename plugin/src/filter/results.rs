@@ -1,4 +1,4 @@
-//! Counts each request once by what its client got, and writes that result to the debug log.
+//! Counts each request once by what its client got, and each miss by its reason. The debug log gets the same.
 //!
 //! Only the gateway knows the result: it rejects some requests alone, and a server's reply can get lost. The counts
 //! become reports, which wait here until a server has taken them. So they outlast an outage of all servers.
@@ -7,11 +7,14 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 
-use latchkey_core::config::Config;
-use latchkey_core::wire::Message as _;
-use latchkey_core::wire::state_v1::{ResultCount, ResultReport};
+use latchkey_core::config::{ClientName, Config};
+use latchkey_core::http::classify::Meaning;
+use latchkey_core::request::misses::{MissCounts, Missed, Reason, keep_leading};
+
+use latchkey_core::wire::state_v1::{MissCount, ResultCount, ResultReport};
 
 use super::host::{Host, IdMap};
+use crate::responses::{BYPASSED, EXECUTED, REPLAYED};
 
 /// The client has hung up before it had a response.
 pub(super) const ABANDONED: &str = "abandoned";
@@ -30,8 +33,9 @@ const REPORT_EVERY_US: u64 = 5_000_000;
 /// accumulate for the next report.
 const UNSENT_MAX: usize = 24;
 
-/// Reports of request counts are added to one call to the server until they reach this size, in bytes.
-const CALL_BYTES_MAX: usize = 256 * 1024;
+/// The most paths that a report names. Up to eight times as many are counted in between, so that a payment's path
+/// can stand out among a scanner's.
+const PATHS_MAX: usize = 64;
 
 /// How often the filter asks for Envoy's log level, which operators can change at any time.
 const LOG_LEVEL_EVERY_US: u64 = 1_000_000;
@@ -45,35 +49,53 @@ pub(super) struct Origin {
     pub(super) client: String,
 }
 
+/// What some misses have in common, apart from their path.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct MissKind {
+    rule: Option<usize>,
+    reason: Reason,
+    may_pay: bool,
+}
+
+/// A result, and its headline if it has one.
+type Got = [&'static str; 2];
+
 /// Counts one worker's requests by what their clients got, such as a replay or an error, for the server's statistics.
 pub(super) struct Results {
     host: Rc<dyn Host>,
     rule_names: Vec<String>,
-    worker: [u8; 16],
+    /// For each rule, whether it gives one name to all callers.
+    fixed_clients: Vec<bool>,
     /// The rule and client of each guarded request that has not been answered and counted yet, by stream.
-    open: RefCell<IdMap<Origin>>,
-    counts: RefCell<BTreeMap<(Origin, &'static str), u64>>,
+    open: RefCell<IdMap<(Origin, Option<Meaning>)>>,
+    counts: RefCell<BTreeMap<(Origin, Got), u64>>,
+    misses: RefCell<MissCounts<MissKind, 1>>,
     /// When a timer tick first saw request counts that are not yet in a statistics report for the server.
     counted_since_us: Cell<Option<u64>>,
-    /// The reports of request counts that no server has acknowledged. While a report is queued, its `ago_us` is
+    /// The reports of request counts that wait for a call. While a report is queued, its `ago_us` is
     /// not an age, but a timestamp on the worker's clock.
     unsent: RefCell<VecDeque<ResultReport>>,
-    next_report: Cell<u64>,
+
     next_report_us: Cell<u64>,
     is_debugging: Cell<bool>,
     next_log_level_us: Cell<u64>,
 }
 
 impl Results {
-    pub(super) fn new(host: Rc<dyn Host>, config: &Config, worker: [u8; 16]) -> Self {
+    pub(super) fn new(host: Rc<dyn Host>, config: &Config) -> Self {
         Self {
             rule_names: config.rules.iter().map(|rule| rule.name.clone()).collect(),
-            worker,
+            fixed_clients: config
+                .rules
+                .iter()
+                .map(|rule| matches!(rule.client.name, ClientName::Fixed(_)))
+                .collect(),
+            misses: RefCell::default(),
             open: RefCell::default(),
             counts: RefCell::default(),
             counted_since_us: Cell::default(),
             unsent: RefCell::default(),
-            next_report: Cell::default(),
+
             next_report_us: Cell::default(),
             is_debugging: Cell::new(host.is_debugging()),
             next_log_level_us: Cell::default(),
@@ -84,29 +106,48 @@ impl Results {
     /// Saves the rule and client of the request on `stream`, to count the request once it is answered.
     pub(super) fn begin(&self, stream: u32, origin: Origin) {
         if let Ok(mut open) = self.open.try_borrow_mut() {
-            open.insert(stream, origin);
+            open.insert(stream, (origin, None));
         }
     }
 
     /// Removes and returns the rule and client that [`Self::begin`] saved for `stream`, without counting the request.
     pub(super) fn cancel(&self, stream: u32) -> Option<Origin> {
-        self.open.try_borrow_mut().ok()?.remove(&stream)
+        self.open.try_borrow_mut().ok()?.remove(&stream).map(|(origin, _)| origin)
+    }
+
+    pub(super) fn note_meaning(&self, stream: u32, meaning: Meaning) {
+        if let Ok(mut open) = self.open.try_borrow_mut()
+            && let Some((_, noted)) = open.get_mut(&stream)
+        {
+            *noted = Some(meaning);
+        }
     }
 
     /// Counts the result of the request on `stream`, at most once. That stream's context must be active.
     pub(super) fn end(&self, stream: u32, result: impl FnOnce() -> &'static str) {
-        if let Some(origin) = self.cancel(stream) {
-            self.count(origin, result());
+        let open = self.open.try_borrow_mut().ok().and_then(|mut open| open.remove(&stream));
+        let Some((origin, meaning)) = open else { return };
+        let result = result();
+        if result == BYPASSED {
+            let reasons = vec![(origin.rule, Reason::NoServer)];
+            self.count_missed(
+                Missed { reasons, request: String::new(), resembles_payment: true },
+                None,
+            );
         }
+        let meaning = meaning.filter(|_| matches!(result, EXECUTED | REPLAYED));
+        self.add(origin, [result, meaning.map_or("", Meaning::headline)]);
     }
 
-    /// Counts the active stream's request under its rule, client and `result`.
+    /// Counts the active stream's request, which the service has not answered, under its rule, client and `result`.
     pub(super) fn count(&self, origin: Origin, result: &'static str) {
-        if self.is_debugging.get() {
-            self.log(&origin, result);
-        }
+        self.add(origin, [result, ""]);
+    }
+
+    fn add(&self, origin: Origin, got @ [result, _]: Got) {
+        self.log("verdict", origin.rule, || format!("result={result}"));
         let Ok(mut counts) = self.counts.try_borrow_mut() else { return };
-        let mut key = (origin, result);
+        let mut key = (origin, got);
         if counts.len() >= NAMED_MAX && !counts.contains_key(&key) {
             key.0.client.clear();
         }
@@ -114,16 +155,42 @@ impl Results {
         *requests = requests.saturating_add(1);
     }
 
-    fn log(&self, origin: &Origin, result: &str) {
-        let request_id = self.host.property(&["request", "id"]).unwrap_or_default();
-        let (request_id, rule) = (request_id.escape_ascii(), self.rule_name(origin));
-        self.host.debug(&format!(
-            "latchkey: verdict request_id=\"{request_id}\" rule={rule:?} result={result}"
-        ));
+    /// Counts the active stream's request, which has got `status`, for each rule that it has missed.
+    pub(super) fn count_missed(&self, missed: Missed, status: Option<u16>) {
+        let Ok(mut misses) = self.misses.try_borrow_mut() else { return };
+        let may_pay = missed.may_pay(status);
+        let copies = std::iter::repeat_n(missed.request, missed.reasons.len());
+        for ((rule, reason), request) in missed.reasons.into_iter().zip(copies) {
+            self.log("missed", rule, || format!("reason={} request={request:?}", reason.name()));
+            let [requests] =
+                misses.entry((MissKind { rule, reason, may_pay }, request)).or_default();
+            *requests = requests.saturating_add(1);
+        }
+        // Each rule has its own counters for rare paths.
+        if misses.len()
+            > self
+                .rule_names
+                .len()
+                .saturating_mul(const { 2 * Reason::ALL.len() })
+                .saturating_add(8 * PATHS_MAX)
+        {
+            keep_leading(&mut misses, PATHS_MAX);
+        }
     }
 
-    fn rule_name(&self, origin: &Origin) -> &str {
-        origin.rule.and_then(|index| self.rule_names.get(index)).map_or("", String::as_str)
+    fn log(&self, what: &str, rule: Option<usize>, details: impl FnOnce() -> String) {
+        if self.is_debugging.get() {
+            let request_id = self.host.property(&["request", "id"]).unwrap_or_default();
+            let (request_id, rule) = (request_id.escape_ascii(), self.rule_name(rule));
+            self.host.debug(&format!(
+                "latchkey: {what} request_id=\"{request_id}\" rule={rule:?} {}",
+                details()
+            ));
+        }
+    }
+
+    fn rule_name(&self, rule: Option<usize>) -> &str {
+        rule.and_then(|index| self.rule_names.get(index)).map_or("", String::as_str)
     }
 
     /// Turns the request counts into a report for the server when one is due. A draining worker does not wait.
@@ -132,12 +199,8 @@ impl Results {
             self.next_log_level_us.set(now_us.saturating_add(LOG_LEVEL_EVERY_US));
             self.is_debugging.set(self.host.is_debugging());
         }
-        let (Ok(mut counts), Ok(mut unsent)) =
-            (self.counts.try_borrow_mut(), self.unsent.try_borrow_mut())
-        else {
-            return;
-        };
-        if counts.is_empty() {
+        let Ok(mut unsent) = self.unsent.try_borrow_mut() else { return };
+        if !self.has_counts() {
             return;
         }
         let since_us = self.counted_since_us.get().unwrap_or(now_us);
@@ -146,49 +209,52 @@ impl Results {
         if !is_due || unsent.len() >= UNSENT_MAX {
             return;
         }
-        let counts =
-            std::mem::take(&mut *counts).into_iter().map(|((origin, result), requests)| {
-                let rule = self.rule_name(&origin).to_owned();
-                ResultCount { rule, client: origin.client, result: result.to_owned(), requests }
-            });
-        let number = self.next_report.get();
-        let id = [&self.worker[..], &number.to_be_bytes()].concat();
-        unsent.push_back(ResultReport { id, ago_us: since_us, counts: counts.collect() });
+        let counts = self.counts.take().into_iter().map(
+            |((Origin { rule, client }, [result, headline]), requests)| ResultCount {
+                rule: self.rule_name(rule).to_owned(),
+                client,
+                result: result.to_owned(),
+                requests,
+                headline: headline.to_owned(),
+                is_fixed_client: rule.and_then(|index| self.fixed_clients.get(index))
+                    == Some(&true),
+            },
+        );
+        let mut misses = self.misses.take();
+        keep_leading(&mut misses, PATHS_MAX);
+        let misses = misses.into_iter().map(
+            |((MissKind { rule, reason, may_pay }, request), [requests])| MissCount {
+                rule: self.rule_name(rule).to_owned(),
+                reason: reason.name().to_owned(),
+                request,
+                may_pay,
+                requests,
+            },
+        );
+        unsent.push_back(ResultReport {
+            id: Vec::new(),
+            ago_us: since_us,
+            counts: counts.collect(),
+            misses: misses.collect(),
+        });
         self.counted_since_us.set(None);
-        self.next_report.set(number.wrapping_add(1));
         self.next_report_us.set(now_us.saturating_add(REPORT_EVERY_US));
     }
 
-    pub(super) fn has_reports(&self) -> bool {
-        self.unsent.try_borrow().is_ok_and(|unsent| !unsent.is_empty())
+    fn has_counts(&self) -> bool {
+        self.counts.try_borrow().is_ok_and(|counts| !counts.is_empty())
+            || self.misses.try_borrow().is_ok_and(|misses| !misses.is_empty())
     }
 
-    /// Copies of the oldest unacknowledged reports of request counts, as many as fit in one call to the server.
-    pub(super) fn next_reports(&self, now_us: u64) -> Vec<ResultReport> {
-        let (mut reports, mut bytes) = (Vec::new(), 0_usize);
-        let Ok(unsent) = self.unsent.try_borrow() else { return reports };
-        for report in unsent.iter() {
-            if bytes >= CALL_BYTES_MAX {
-                break;
-            }
-            bytes = bytes.saturating_add(report.encoded_len());
-            reports.push(ResultReport {
-                ago_us: now_us.saturating_sub(report.ago_us),
-                ..report.clone()
-            });
-        }
-        reports
+    pub(super) fn queued_reports(&self) -> usize {
+        self.unsent.try_borrow().map_or(0, |unsent| unsent.len())
     }
 
-    /// Drops the `count` oldest reports of request counts, after they have reached the server or were given up.
-    pub(super) fn drop_reports(&self, count: usize) {
-        if let Ok(mut unsent) = self.unsent.try_borrow_mut() {
-            let count = count.min(unsent.len());
-            unsent.drain(..count);
-        }
+    pub(super) fn take_report(&self) -> Option<ResultReport> {
+        self.unsent.try_borrow_mut().ok()?.pop_front()
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        !self.has_reports() && self.counts.try_borrow().is_ok_and(|counts| counts.is_empty())
+        self.queued_reports() == 0 && !self.has_counts()
     }
 }

@@ -110,7 +110,7 @@ impl Shared {
         let mailbox = Mailbox::default();
         mailbox.set_queue(queue);
         let (requests, types, memory) = Default::default();
-        let results = Results::new(Rc::clone(&host), &config, worker);
+        let results = Results::new(Rc::clone(&host), &config);
         let metrics = Metrics::define(host);
         // Each worker starts its jitter sequence at a different value.
         let (seed, _) = u128::from_be_bytes(worker).overflowing_shr(u64::BITS);

@@ -5,10 +5,9 @@ use latchkey_core::config::{
 };
 use latchkey_core::http::problem::{Kind, Problem};
 use latchkey_core::request::find_key::{Arrived, Request, Selection};
+use latchkey_core::request::misses::Reached;
 
-use super::{
-    Admission, Attributes, Decision, Headers, is_guardable, rule_unknown, too_large, unmatched,
-};
+use super::{Attributes, Decision, Headers, is_guardable, rule_unknown, too_large, unmatched};
 
 /// Where a route names its rule: `metadata: {filter_metadata: {latchkey: {rule: payments}}}`.
 const ROUTE_RULE: [&str; 5] = ["xds", "route_metadata", "filter_metadata", "latchkey", "rule"];
@@ -37,6 +36,24 @@ pub struct Undecided {
     pub length: Option<u64>,
 }
 
+/// What to do with a request for which no rule can be chosen.
+pub(super) struct NotChosen {
+    pub(super) rule: Option<usize>,
+    pub(super) decision: Decision,
+    /// Set if the request has missed all rules.
+    pub(super) reached: Option<Reached>,
+}
+
+impl NotChosen {
+    const fn under(rule: usize, decision: Decision) -> Self {
+        Self { rule: Some(rule), decision, reached: None }
+    }
+
+    const fn missed(reached: Reached, decision: Decision) -> Self {
+        Self { rule: None, decision, reached: Some(reached) }
+    }
+}
+
 /// The rule that the route names in its metadata, or the first that matches. If no rule can be
 /// chosen, `Err` says what to do with the request.
 pub(super) fn rule<'a>(
@@ -45,23 +62,34 @@ pub(super) fn rule<'a>(
     [method, path]: [&[u8]; 2],
     attributes: &dyn Attributes,
     body: BodySoFar<'_>,
-) -> Result<(usize, &'a Rule), Admission> {
-    let without_rule = |decision| Admission { rule: None, decision };
-    let named = attributes.get(&ROUTE_RULE).filter(|name| !name.is_empty());
-    if named.as_deref() == Some(NO_RULE.as_bytes()) {
+) -> Result<(usize, &'a Rule), NotChosen> {
+    let named = match attributes.get(&ROUTE_RULE).filter(|name| !name.is_empty()) {
+        Some(name) if name == NO_RULE.as_bytes() => {
+            return Err(NotChosen::missed(Reached::NoRule(None), Decision::Pass));
+        }
+        Some(name) => {
+            let unknown = || NotChosen {
+                rule: None,
+                decision: Decision::Reject(rule_unknown()),
+                reached: None,
+            };
+            Some(config.rule_named(&name).ok_or_else(unknown)?)
+        }
+        None => None,
+    };
+    let without_rule =
+        |decision| NotChosen::missed(Reached::NoRule(named.map(|(index, _)| index)), decision);
+    let overrides = headers.0.iter().filter(|(name, _)| overrides_method(name));
+    let methods: Vec<_> =
+        [method].into_iter().chain(overrides.map(|(_, value)| value.as_slice())).collect();
+    // Most requests are pages, and need no spellings of their path.
+    let guards_get = |rule: &Rule| rule.matches.methods.iter().any(|method| method == "GET");
+    if matches!(methods[..], [b"GET"]) && !config.rules.iter().any(guards_get) {
         return Err(without_rule(Decision::Pass));
     }
-    let overrides = headers.0.iter().filter(|(name, _)| overrides_method(name));
-    let methods = [method].into_iter().chain(overrides.map(|(_, value)| value.as_slice()));
-    let authority = headers.first(":authority").unwrap_or_default();
-    let target = Target::new(methods.collect(), authority, path);
+    let target = Target::new(methods, headers.first(":authority").unwrap_or_default(), path);
     let first = match named {
-        Some(name) => {
-            let rule = config
-                .rule_named(&name)
-                .ok_or_else(|| without_rule(Decision::Reject(rule_unknown())))?;
-            Some(rule).filter(|(_, rule)| rule.matches.has_method(&target))
-        }
+        Some((_, rule)) => named.filter(|_| rule.matches.has_method(&target)),
         None => config.rule_for(&target),
     };
     let Some((index, rule)) = first else {
@@ -104,10 +132,11 @@ fn by_condition<'a>(
     target: &Target<'_>,
     headers: &Headers,
     body: BodySoFar<'_>,
-) -> Result<(usize, &'a Rule), Admission> {
+) -> Result<(usize, &'a Rule), NotChosen> {
     let mut possible = Vec::new();
     let mut observed_refusal = None;
     let mut without_session = None;
+    let mut reached = Reached::Condition(candidates.first().map_or(0, |(index, _)| *index));
     for &(index, rule) in candidates {
         let request = Request { headers: &headers.0, body: body.bytes, matches: &rule.matches };
         let mut selection = request.selection(body.arrived);
@@ -120,6 +149,10 @@ fn by_condition<'a>(
         let problem = match selection {
             _ if rule.matches.is_path_too_long(target) => path_too_long(),
             Selection::Other => continue,
+            Selection::Undecided => {
+                reached = Reached::UndecidedBody(index);
+                continue;
+            }
             // The body of an upgrade or a gRPC request may never end, so such a request gets the
             // rule without waiting for its body.
             Selection::NeedsBody if is_guardable(headers) => {
@@ -142,13 +175,10 @@ fn by_condition<'a>(
             ),
         };
         if rule.mode == RuleMode::Enforce {
-            return Err(Admission { rule: Some(index), decision: Decision::Reject(problem) });
+            return Err(NotChosen::under(index, Decision::Reject(problem)));
         }
         // Keep looking: a rule in observe mode must not let the request past a later rule in enforce mode.
-        observed_refusal.get_or_insert(Admission {
-            rule: Some(index),
-            decision: Decision::ObserveRefused(problem),
-        });
+        observed_refusal.get_or_insert(NotChosen::under(index, Decision::ObserveRefused(problem)));
     }
     let Some((index, first)) = possible.first() else {
         // The session's rule lets the request pass, and counts it as `unkeyed`.
@@ -156,9 +186,7 @@ fn by_condition<'a>(
             return Ok(rule);
         }
         // No `match.when` fits, so the request passes. `on_unmatched` does not reject it, because its path has a rule.
-        return Err(
-            observed_refusal.unwrap_or(Admission { rule: None, decision: Decision::Unmatched })
-        );
+        return Err(observed_refusal.unwrap_or(NotChosen::missed(reached, Decision::Unmatched)));
     };
     let request = Request { headers: &headers.0, body: &[], matches: &first.matches };
     let undecided = Undecided {
@@ -172,7 +200,7 @@ fn by_condition<'a>(
             .max()
             .unwrap_or(0),
     };
-    Err(Admission { rule: Some(*index), decision: Decision::ReadBody(Box::new(undecided)) })
+    Err(NotChosen::under(*index, Decision::ReadBody(Box::new(undecided))))
 }
 
 fn not_guardable(why: &str) -> Problem {

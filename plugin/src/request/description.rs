@@ -1,6 +1,9 @@
 //! Describes a request by method, path and request id, so that operators can check whether it took effect.
 
-use latchkey_core::config::{Host, REQUEST_BYTES_MAX, Rule, Target, plain_host};
+use latchkey_core::config::{
+    Host, REQUEST_BYTES_MAX, Rule, RuleMode, Target, UpstreamKey, plain_host,
+};
+use latchkey_core::request::headers::ours;
 
 use super::value::MARK;
 
@@ -97,6 +100,20 @@ fn value<'a>(headers: &'a [(String, String)], wanted: &str) -> &'a str {
 
 fn cut(text: &str, most: usize) -> &str {
     text.get(..text.floor_char_boundary(most)).unwrap_or(text)
+}
+
+/// The header in which the service gets its key. `None` in the usual case: a derived key in `Idempotency-Key`.
+pub(super) fn key_header(rule: &Rule, headers: &[(String, String)]) -> Option<Box<str>> {
+    match (rule.mode, &rule.key.upstream) {
+        (RuleMode::Enforce, UpstreamKey::Derived) => None,
+        (RuleMode::Enforce, UpstreamKey::Operation) => Some(ours::OPERATION.into()),
+        (RuleMode::Observe, _) | (_, UpstreamKey::Client) => {
+            // The record has only the mask of a credential.
+            let is_sent =
+                |name: &&String| !rule.key.is_credential && !value(headers, name).is_empty();
+            Some(rule.key.headers.iter().find(is_sent).map_or("", String::as_str).into())
+        }
+    }
 }
 
 #[cfg(test)]

@@ -11,8 +11,10 @@ mod names;
 mod observe;
 pub(crate) mod value;
 
+use choice::NotChosen;
 pub use choice::{BodySoFar, Undecided};
 pub use digests::Digests;
+use latchkey_core::request::misses::Reached;
 pub(crate) use observe::Watched;
 pub use observe::rejected;
 pub(crate) use observe::seen;
@@ -59,6 +61,14 @@ pub struct Admission {
     pub rule: Option<usize>,
     /// What to do with the request, such as to pass or reject it.
     pub decision: Decision,
+    /// If the request is not guarded: how far the choice has come, and the request's headers.
+    pub unguarded: Option<(Reached, Headers)>,
+}
+
+impl Admission {
+    const fn new(rule: Option<usize>, decision: Decision) -> Self {
+        Self { rule, decision, unguarded: None }
+    }
 }
 
 /// What to do with a request whose headers are here.
@@ -173,11 +183,23 @@ pub fn admit_with(
         // cannot bypass its rule.
         let connect = method == Some(b"CONNECT");
         let decision = if connect { Decision::Pass } else { Decision::Reject(unreadable()) };
-        return Admission { rule: None, decision };
+        return Admission::new(None, decision);
     };
     match choice::rule(config, &headers, [method, path], attributes, body) {
         Ok((index, rule)) => {
             let key = has_key(rule, &headers);
+            // Observe mode still compares requests without a key, but not those without a session.
+            if matches!(key, Ok(false))
+                && needs_no_key(rule)
+                && !rule.keys().any(KeyRule::reads_body)
+                && (rule.mode == RuleMode::Enforce || rule.key.is_session)
+            {
+                return Admission {
+                    rule: Some(index),
+                    decision: Decision::Unkeyed,
+                    unguarded: Some((Reached::NoKey(index), headers)),
+                };
+            }
             let decision = match rule.mode {
                 RuleMode::Enforce => key
                     .and_then(|key| decide(index, rule, key, headers, attributes))
@@ -185,9 +207,11 @@ pub fn admit_with(
                 RuleMode::Observe => observe::decide(index, rule, key, headers, attributes)
                     .unwrap_or_else(Decision::ObserveRefused),
             };
-            Admission { rule: Some(index), decision }
+            Admission::new(Some(index), decision)
         }
-        Err(admission) => admission,
+        Err(NotChosen { rule, decision, reached }) => {
+            Admission { rule, decision, unguarded: reached.map(|reached| (reached, headers)) }
+        }
     }
 }
 
@@ -199,18 +223,18 @@ fn decide(
     attributes: &dyn Attributes,
 ) -> Result<Decision, Problem> {
     let is_in_body = rule.keys().any(KeyRule::reads_body);
-    let passes_without_key = !rule.key.required && rule.once_per.is_none();
-    if !has_key && !is_in_body && passes_without_key {
-        return Ok(Decision::Unkeyed);
-    }
     if !is_guardable(&headers) {
-        let has_no_key = is_in_body && passes_without_key;
+        let has_no_key = (is_in_body || !has_key) && needs_no_key(rule);
         return if has_no_key { Ok(Decision::Unkeyed) } else { Err(not_guardable(&headers)) };
     }
     if !has_key && !is_in_body && rule.key.required {
         return Err(key_missing(rule));
     }
     plan(index, rule, has_key, headers, attributes)
+}
+
+const fn needs_no_key(rule: &Rule) -> bool {
+    !rule.key.required && rule.once_per.is_none()
 }
 
 /// Whether the headers alone have a key, under the current rule or a previous one.

@@ -215,6 +215,7 @@ impl Plan {
                 mask: masks::of_subject(rule, named_by, client, text, secrets),
                 outcomes: (!rule.statuses.json.is_empty())
                     .then(|| rule.statuses.json.as_str().into()),
+                key_header: description::key_header(rule, &self.headers),
                 own_hosts: rule
                     .statuses
                     .needs_hosts()

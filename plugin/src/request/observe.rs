@@ -43,7 +43,7 @@ pub(super) fn decide(
     } else {
         super::decide(index, rule, has_key?, headers, attributes)?
     };
-    let Decision::Guard(plan) = decision else { return Ok(Decision::Pass) };
+    let Decision::Guard(plan) = decision else { return Ok(decision) };
     Ok(Decision::Observe(plan))
 }
 
@@ -252,7 +252,7 @@ mod tests {
         assert_eq!((optional.name == first.name, optional.rejected.as_str()), (true, ""));
         let grpc = without("idempotency-key", &[("content-type", b"application/grpc")]);
         let config = config(&json!({ "mode": "observe", "key": { "required": false } }));
-        assert!(matches!(admit(&config, grpc, &()).decision, Decision::Pass));
+        assert!(matches!(admit(&config, grpc, &()).decision, Decision::Unkeyed));
     }
 
     #[test]

@@ -148,6 +148,7 @@ impl HttpResponse {
     fn of_twin(response: Response, rule: &ResponseRule) -> Self {
         Self {
             outcome: REPLAYED,
+            has_key_succeeded: response.status < 400,
             ..Self::fresh(response.status, &response.headers, response.body, rule)
         }
     }

@@ -2,6 +2,8 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use parking_lot::Mutex;
+
 use super::Driver;
 use crate::stores::StoreRisk;
 use crate::{Collection, Kept, Name, Space, StoreError};
@@ -16,11 +18,15 @@ const FREE_BYTES_MIN: u64 = 64 << 10;
 /// Whether the store is known to have free space: it has accepted an insert since this server started, and
 /// since the last failed operation.
 #[derive(Debug, Default)]
-pub(super) struct Proven(AtomicBool);
+pub(super) struct Proven {
+    has_space: AtomicBool,
+    /// How many probes in a row have failed, and why the last one did.
+    failed_probes: Mutex<Option<(u32, String)>>,
+}
 
 impl Proven {
     pub(super) fn doubt(&self) {
-        self.0.store(false, Ordering::Relaxed);
+        self.has_space.store(false, Ordering::Relaxed);
     }
 }
 
@@ -53,7 +59,7 @@ impl Driver {
     /// # Errors
     /// If no part of the store takes a new entry.
     pub async fn probe(&self) -> Result<(), StoreError> {
-        if self.proven.0.swap(true, Ordering::Relaxed) {
+        if self.proven.has_space.swap(true, Ordering::Relaxed) {
             return Ok(());
         }
         let mut result = Ok(());
@@ -77,7 +83,16 @@ impl Driver {
         if result.is_ok() && self.space().await.is_ok_and(is_used_up) {
             result = Err(StoreError::Down("its disk or memory is full".to_owned()));
         }
+        let mut failed = self.proven.failed_probes.lock();
+        let count = failed.as_ref().map_or(1, |(count, _)| count.saturating_add(1));
+        *failed = result.as_ref().err().map(|error| (count, error.to_string()));
         result.inspect_err(|_| self.proven.doubt())
+    }
+
+    /// Why this server cannot write to the store, if more than one [probe](Self::probe) in a row has failed.
+    #[must_use]
+    pub fn write_failure(&self) -> Option<String> {
+        self.proven.failed_probes.lock().clone().filter(|(count, _)| *count > 1).map(|(_, why)| why)
     }
 }
 

@@ -1,11 +1,19 @@
 //! Adds the request counts that gateways send to the statistics, and to the reports that operators read.
 
+use futures_util::future::join_all;
 use latchkey_core::time::StoreTime;
 
-use super::reports::{Counted, Results};
+use super::receipts::RECEIPTS_AT_ONCE;
+use super::reports::Call;
 use super::{Endpoint, Inner};
-use crate::StoreError;
+use crate::reports::observations::Reported;
+use crate::reports::refused_events::Refusals;
 use crate::statistics::{NO_RULE, Note, OTHERS, Report, Statistic, seconds};
+use crate::{Name, StoreError};
+
+/// The furthest that reported counts are backdated, in s, because readers of the statistics assume that older time
+/// buckets no longer change.
+const AGE_MAX_S: u64 = 90;
 
 impl Endpoint {
     /// The step of [`Self::flush`] that adds up the gateways' counts of request results, and writes the statistics.
@@ -13,37 +21,97 @@ impl Endpoint {
     /// # Errors
     /// If the store cannot be reached. The next call writes the rest.
     pub async fn flush_statistics(&self, is_last: bool) -> Result<(), StoreError> {
-        let Inner { driver, statistics, result_reports, client_reports, .. } = &*self.0;
-        let count = |report: &Report| {
-            for count in &report.counts {
-                let names = [&*report.namespace, &count.rule, &count.client];
-                statistics.add(report.at_s, names, Statistic::Result(count.result), count.requests);
-            }
-            client_reports.note_results(driver.moment().now, report);
-        };
-        let counted = result_reports.flush(driver, count).await;
-        statistics.flush(driver).await?;
+        let Inner { driver, statistics, receipts, .. } = &*self.0;
+        let counted = self.count_once(&receipts.names()).await;
+        statistics.flush(driver).await.inspect_err(|_| driver.forget_proof_of_space())?;
         statistics.flush_hours(driver, is_last).await?;
         counted
     }
 
-    pub(super) fn count_reports(&self, namespace: &str, counted: Counted) {
-        if !self.0.notes {
-            return;
+    /// Takes a gateway's call. One with nothing but counts waits for the next flush.
+    pub(super) async fn take_call(&self, call: Call) -> Result<(), StoreError> {
+        if call.id.is_empty() || call.is_empty() {
+            return self.count_call(call).await;
         }
-        let Inner { driver, statistics, result_reports, .. } = &*self.0;
+        let needs_store = call.needs_store();
+        let name = self
+            .0
+            .receipts
+            .put(call)
+            .ok_or_else(|| StoreError::Down("too many reports wait for it".to_owned()))?;
+        if !needs_store {
+            return Ok(());
+        }
+        // Once the receipt is written, the work must go on even if the gateway hangs up.
+        let endpoint = self.clone();
+        let counted = tokio::spawn(async move { endpoint.count_once(&[name]).await }).await;
+        counted.unwrap_or_else(|error| Err(StoreError::Down(error.to_string())))
+    }
+
+    async fn count_once(&self, names: &[Name]) -> Result<(), StoreError> {
+        for part in names.chunks(RECEIPTS_AT_ONCE) {
+            let calls = self.0.receipts.take_new(&self.0.driver, part).await;
+            let counted =
+                join_all(calls.into_iter().map(|call| async move { self.count_call(call?).await }))
+                    .await;
+            counted.into_iter().collect::<Result<(), _>>()?;
+        }
+        Ok(())
+    }
+
+    async fn count_call(&self, mut call: Call) -> Result<(), StoreError> {
+        let Inner { driver, statistics, observations, receipts, .. } = &*self.0;
         let now = driver.moment().now;
-        statistics.note_waits(now, &counted.waited);
-        self.note_for_reports(now, &counted.waited);
-        for event in &counted.differing_events {
+        if self.0.notes {
+            self.count_in_memory(&mut call, now);
+        }
+        let Call { id, bytes, arrived_at, mut reported, .. } = call;
+        for report in
+            reported.observations.iter_mut().map(|(report, _)| report).chain(&mut reported.refusals)
+        {
+            report.ago_us = report.ago_us.saturating_add(now.since(arrived_at));
+        }
+        let (namespace, refusals) =
+            (reported.namespace.clone(), std::mem::take(&mut reported.refusals));
+        let noted = async {
+            if !reported.observations.is_empty() || !reported.lost.is_empty() {
+                observations.note(driver, statistics, reported).await?;
+            }
+            Refusals::note(driver, &namespace, &refusals).await
+        };
+        let noted = noted.await;
+        // The receipt would hide the gateway's next copy, so this server keeps the refused events itself.
+        if noted.is_err() && !id.is_empty() && !refusals.is_empty() {
+            let (id, reported) = (
+                fastrand::u128(..).to_be_bytes().to_vec(),
+                Reported { namespace, refusals, ..Reported::default() },
+            );
+            receipts.put(Call { id, bytes, arrived_at: now, reported, ..Call::default() });
+        }
+        noted
+    }
+
+    fn count_in_memory(&self, call: &mut Call, now: StoreTime) {
+        let (statistics, namespace, now_s) =
+            (&self.0.statistics, &call.reported.namespace, seconds(now));
+        statistics.note_waits(now, &call.waited);
+        self.note_for_reports(now, &call.waited);
+        if !call.reports_results {
+            statistics.infer_results(now, &call.waited);
+        }
+        for event in &call.differing_events {
             statistics.note_differing_event(now, [namespace, &event.rule, &event.client]);
         }
-        let Some(results) = counted.results else {
-            return statistics.infer_results(now, &counted.waited);
-        };
-        for Results { id, ago_us, counts } in results {
-            let at_s = seconds(StoreTime(now.0.saturating_sub(ago_us)));
-            result_reports.put(&id, Report { namespace: namespace.to_owned(), at_s, counts });
+        if let Some(report) = &mut call.results {
+            report.at_s = report.at_s.max(now_s.saturating_sub(AGE_MAX_S));
+            statistics.note_report(report);
+            self.0.client_reports.note_results(now, report);
+        }
+        if let Some((node, worker)) = &call.sender {
+            let requests = call.results.as_ref().map_or(0, Report::guarded_requests);
+            statistics.with_sources(now_s, namespace, |sources| {
+                sources.add_call(now_s, node, *worker, requests)
+            });
         }
     }
 

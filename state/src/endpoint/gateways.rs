@@ -51,6 +51,7 @@ struct Worker {
     timeout_ms: u32,
     reports_results: bool,
     last_seen: Instant,
+    first_seen: Instant,
 }
 
 /// An Envoy worker that has called this server.
@@ -74,6 +75,21 @@ pub struct GatewaySeen {
     pub executions_in_flight: u32,
     /// When the worker last called.
     pub last_seen: Instant,
+    /// When the worker first called this server.
+    pub first_seen: Instant,
+}
+
+impl GatewaySeen {
+    /// How long ago the worker last called.
+    #[must_use]
+    pub fn silence(&self) -> Duration {
+        now().saturating_duration_since(self.last_seen)
+    }
+}
+
+/// The runtime's clock, which the simulation controls.
+pub(super) fn now() -> Instant {
+    tokio::time::Instant::now().into_std()
 }
 
 /// The workers that have called within [`GATEWAY_LIVE`].
@@ -124,6 +140,7 @@ impl Gateways {
         if workers.len() >= GATEWAYS_MAX && !workers.contains_key(&id) {
             drop_most_silent(&mut workers);
         }
+        let first_seen = workers.get(&id).map_or(now, |known| known.first_seen);
         workers.insert(
             id,
             Worker {
@@ -134,6 +151,7 @@ impl Gateways {
                 timeout_ms,
                 reports_results,
                 last_seen: now,
+                first_seen,
             },
         );
     }
@@ -158,7 +176,7 @@ impl Gateways {
     /// The workers, sorted by node and worker id, except those that have been silent for too long.
     #[must_use]
     pub fn list(&self) -> Vec<GatewaySeen> {
-        self.list_at(Instant::now())
+        self.list_at(now())
     }
 
     fn list_at(&self, now: Instant) -> Vec<GatewaySeen> {
@@ -172,6 +190,7 @@ impl Gateways {
             reports_results: worker.reports_results,
             executions_in_flight: worker.executions_in_flight,
             last_seen: worker.last_seen,
+            first_seen: worker.first_seen,
         };
         let mut list: Vec<_> = self.workers.lock().iter().map(seen).collect();
         leave_out_gone(&mut list, now);

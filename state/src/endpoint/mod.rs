@@ -37,9 +37,9 @@ use crate::budgets::Budgets;
 use crate::reports::client_reports::ClientReports;
 use crate::reports::conflicts::Conflicts;
 use crate::reports::observations::Observations;
-use crate::reports::refused_events::Refusals;
+
 use crate::reports::replayed_errors::ReplayedErrors;
-use crate::statistics::{Note, ResultReports, Statistics};
+use crate::statistics::{Note, Statistics};
 use crate::tables::dropped::Dropped;
 use crate::{Driver, Incident, StoreError};
 
@@ -52,6 +52,7 @@ mod gateways;
 mod last_ping;
 mod meters;
 mod problem;
+mod receipts;
 mod reports;
 mod rule_modes;
 mod stream;
@@ -71,6 +72,7 @@ pub use tokens::{TOKEN_BYTES_MIN, TOKENS_MAX, TokenError, Tokens, bearer};
 use batch::Batch;
 use error::CallError;
 use last_ping::LastPing;
+use receipts::Receipts;
 use tokens::Access;
 
 pub use latchkey_core::wire::{BATCH_PATH, OBSERVATIONS_PATH};
@@ -124,7 +126,7 @@ struct Inner {
     gateways: Gateways,
     meters: Meters,
     statistics: Statistics,
-    result_reports: ResultReports,
+    receipts: Receipts,
     /// Whether statistics are stored. Metrics do not depend on it.
     notes: bool,
     bodies: BodyReader,
@@ -158,7 +160,7 @@ impl Endpoint {
             gateways: Gateways::default(),
             meters: Meters::default(),
             statistics: Statistics::default(),
-            result_reports: ResultReports::default(),
+            receipts: Receipts::default(),
             notes,
             bodies: BodyReader::new(BODIES_BYTES_MAX, REQUEST_TIMEOUT),
             last_ping: LastPing::default(),
@@ -292,11 +294,7 @@ impl Endpoint {
             self.0.replayed_errors.dropped(),
         ];
         dropped.extend(statistics.dropped());
-        dropped.extend([
-            self.0.result_reports.dropped(),
-            observations.dropped(),
-            budgets.dropped(),
-        ]);
+        dropped.extend([self.0.receipts.dropped(), observations.dropped(), budgets.dropped()]);
         dropped.extend(driver.bookkeeping().dropped());
         dropped
     }
@@ -336,20 +334,18 @@ impl Endpoint {
     }
 
     async fn note(&self, body: Bytes, access: Option<&Access>) -> Result<Vec<u8>, CallError> {
-        let (mut reported, counted) = reports::decode(body)?;
+        let calls = reports::decode(body, self.0.driver.moment().now)?;
+        let namespaces = || calls.iter().flat_map(|call| call.reported.namespaces());
         if let Some(forbidden) =
-            access.and_then(|access| reported.namespaces().find(|name| !access.allows(name)))
+            access.and_then(|access| namespaces().find(|name| !access.allows(name)))
         {
             return Err(CallError::Namespace(forbidden.clone()));
         }
-        let Inner { driver, statistics, observations, .. } = &*self.0;
-        let (namespace, refusals) =
-            (reported.namespace.clone(), std::mem::take(&mut reported.refusals));
-        self.count_reports(&namespace, counted);
         let noted = async {
-            observations.note(driver, statistics, reported).await?;
-            // Store the refused webhooks last: the gateway resends them after any error, and they would count twice.
-            Refusals::note(driver, &namespace, &refusals).await
+            for call in calls {
+                self.take_call(call).await?;
+            }
+            Ok::<_, StoreError>(())
         };
         match timeout(STORE_TIMEOUT, noted).await {
             Ok(Ok(())) => Ok(reports::reply()),
@@ -394,7 +390,7 @@ impl Endpoint {
         let sighting =
             gateway.as_ref().and_then(|gateway| self.exchange_seen_stamp(gateway, access));
         if let Some(gateway) = gateway {
-            self.0.gateways.note(gateway, Instant::now());
+            self.0.gateways.note(gateway, gateways::now());
         }
         self.reject_while_store_is_lost().await?;
         let (pending, operations) = batch.split(&self.0.asked_rules.read());

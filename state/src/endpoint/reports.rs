@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use axum::body::Bytes;
 use latchkey_core::record::journal::ObservedRun;
+use latchkey_core::time::StoreTime;
 use latchkey_core::wire::state_v1::{
     self as wire, Observation, ObservationsReply, ObservedOrder, Waited,
 };
@@ -12,7 +13,7 @@ use latchkey_core::wire::{Message, TEXT_BYTES_MAX, decode_run};
 use super::batch::decode_one;
 use super::error::CallError;
 use crate::reports::observations::Reported;
-use crate::statistics::{Note, RequestResult, ResultCount};
+use crate::statistics::{MissKind, Note, Report, RequestResult, ResultCount, Statistic, seconds};
 
 /// The most reported requests or webhook events in one call from a filter: more than a filter sends.
 const REPORTS_MAX: usize = 4096;
@@ -42,6 +43,12 @@ struct Envelope {
     results: Vec<Bytes>,
     #[prost(bool, tag = "8")]
     reports_results: bool,
+    #[prost(bytes = "vec", tag = "9")]
+    id: Vec<u8>,
+    #[prost(string, tag = "10")]
+    node: String,
+    #[prost(bytes = "vec", tag = "11")]
+    worker: Vec<u8>,
 }
 
 /// A `ResultReport` whose counts are still encoded, so that their number can be checked first.
@@ -53,24 +60,45 @@ struct ResultEnvelope {
     ago_us: u64,
     #[prost(bytes = "bytes", repeated, tag = "3")]
     counts: Vec<Bytes>,
+    #[prost(bytes = "bytes", repeated, tag = "4")]
+    misses: Vec<Bytes>,
 }
 
-/// A gateway's counts of the results that its clients got, such as replays and errors.
-pub(super) struct Results {
+/// The reports that are counted together, and once.
+#[derive(Default)]
+pub(super) struct Call {
+    /// Empty from a filter up to 0.6.0, whose calls count each time that they arrive.
     pub(super) id: Vec<u8>,
-    pub(super) ago_us: u64,
-    pub(super) counts: Vec<ResultCount>,
-}
-
-/// The parts of a gateway's report that only update statistics.
-pub(super) struct Counted {
+    pub(super) bytes: usize,
+    pub(super) arrived_at: StoreTime,
+    /// The gateway's name, and the beginning of its worker's id.
+    pub(super) sender: Option<(String, u32)>,
+    pub(super) reported: Reported,
     pub(super) waited: Vec<Note>,
     pub(super) differing_events: Vec<Observation>,
-    /// How often clients got each result, such as a replay. `None` from a filter up to 0.5.0, which does not say.
-    pub(super) results: Option<Vec<Results>>,
+    pub(super) results: Option<Report>,
+    /// False from a filter up to 0.5.0, which does not say what its clients got.
+    pub(super) reports_results: bool,
 }
 
-pub(super) fn decode(body: Bytes) -> Result<(Reported, Counted), CallError> {
+impl Call {
+    /// Whether it has more than counts, so that its gateway must keep it until the store has it.
+    pub(super) fn needs_store(&self) -> bool {
+        !self.reported.observations.is_empty() || !self.reported.refusals.is_empty()
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        !self.needs_store()
+            && self.results.is_none()
+            && self.reported.lost.is_empty()
+            && self.waited.is_empty()
+            && self.differing_events.is_empty()
+    }
+}
+
+/// One call. A filter of 0.6.0 gives each report of results its own id, so each of these becomes a further call.
+pub(super) fn decode(body: Bytes, now: StoreTime) -> Result<Vec<Call>, CallError> {
+    let bytes = body.len();
     let Envelope {
         namespace,
         observations,
@@ -80,22 +108,36 @@ pub(super) fn decode(body: Bytes) -> Result<(Reported, Counted), CallError> {
         lost,
         results,
         reports_results,
+        id,
+        node,
+        worker,
     } = Envelope::decode(body).map_err(invalid)?;
-    if namespace.len() > TEXT_BYTES_MAX {
-        return Err(invalid("the namespace is too long"));
+    if namespace.len().max(node.len()) > TEXT_BYTES_MAX {
+        return Err(invalid("the namespace or the gateway's name is too long"));
     }
-    let counted = Counted {
-        waited: waits(waited, &namespace)?,
-        differing_events: reports(differing_events)?,
-        results: reports_results.then(|| result_reports(results)).transpose()?,
-    };
+    let (waited, differing_events) = (waits(waited, &namespace)?, reports(differing_events)?);
+    let mut calls = result_reports(results, &namespace, now)?;
+    let results = calls.pop_if(|call| call.id == id).and_then(|call| call.results);
     let (observations, refusals) = (reports(observations)?, reports(refusals)?);
     if lost.len() > REPORTS_MAX || lost.keys().any(|rule| rule.len() > TEXT_BYTES_MAX) {
         return Err(CallError::TooMany);
     }
     let observations = observations.into_iter().map(with_run);
     let observations = observations.collect::<Result<_, _>>()?;
-    Ok((Reported { namespace, observations, refusals, lost }, counted))
+    let sender = worker.first_chunk().map(|start| (node, u32::from_be_bytes(*start)));
+    let reported = Reported { namespace, observations, refusals, lost };
+    calls.push(Call {
+        id,
+        bytes,
+        arrived_at: now,
+        sender,
+        reported,
+        waited,
+        differing_events,
+        results,
+        reports_results,
+    });
+    Ok(calls)
 }
 
 fn with_run(mut observation: Observation) -> Result<(Observation, Option<ObservedRun>), CallError> {
@@ -133,35 +175,71 @@ fn waits(encoded: Vec<Bytes>, namespace: &str) -> Result<Vec<Note>, CallError> {
     Ok(notes)
 }
 
-fn result_reports(encoded: Vec<Bytes>) -> Result<Vec<Results>, CallError> {
+fn result_reports(
+    encoded: Vec<Bytes>,
+    namespace: &str,
+    now: StoreTime,
+) -> Result<Vec<Call>, CallError> {
     if encoded.len() > REPORTS_MAX {
         return Err(CallError::TooMany);
     }
-    let (mut reports, mut room) = (Vec::new(), RESULT_COUNTS_MAX);
-    for bytes in encoded {
-        let ResultEnvelope { id, ago_us, counts } =
-            ResultEnvelope::decode(bytes).map_err(invalid)?;
-        room = room.checked_sub(counts.len()).ok_or(CallError::TooMany)?;
-        let counts = counts.into_iter().map(result_count).collect::<Result<_, _>>()?;
-        reports.push(Results { id, ago_us, counts });
+    let (mut calls, mut room) = (Vec::new(), RESULT_COUNTS_MAX);
+    for report in encoded {
+        let bytes = report.len();
+        let ResultEnvelope { id, ago_us, counts, misses } =
+            ResultEnvelope::decode(report).map_err(invalid)?;
+        room = room.checked_sub(counts.len() + misses.len()).ok_or(CallError::TooMany)?;
+        let report = Report {
+            namespace: namespace.to_owned(),
+            at_s: seconds(StoreTime(now.0.saturating_sub(ago_us))),
+            counts: counts.into_iter().map(result_count).collect::<Result<_, _>>()?,
+            misses: misses.into_iter().map(miss_count).collect::<Result<_, _>>()?,
+        };
+        let reported = Reported { namespace: namespace.to_owned(), ..Reported::default() };
+        calls.push(Call {
+            id,
+            bytes,
+            arrived_at: now,
+            reported,
+            results: Some(report),
+            ..Call::default()
+        });
     }
-    Ok(reports)
+    Ok(calls)
 }
 
 fn result_count(bytes: Bytes) -> Result<ResultCount, CallError> {
-    let wire::ResultCount { rule, client, result, requests } =
+    let wire::ResultCount { rule, client, result, requests, headline, is_fixed_client } =
         Message::decode(bytes).map_err(invalid)?;
-    if rule.len().max(client.len()) > TEXT_BYTES_MAX {
+    let (requests, result) = (checked(requests, &[&rule, &client])?, RequestResult::named(&result));
+    Ok(ResultCount {
+        rule,
+        client,
+        is_fixed_client,
+        result,
+        headline: Statistic::of_headline(result, &headline),
+        requests,
+    })
+}
+
+fn miss_count(bytes: Bytes) -> Result<((MissKind, String), u64), CallError> {
+    let wire::MissCount { rule, reason, request, may_pay, requests } =
+        Message::decode(bytes).map_err(invalid)?;
+    let requests = checked(requests, &[&rule, &reason, &request])?;
+    Ok(((MissKind { rule, reason, may_pay }, request), requests))
+}
+
+fn checked(requests: u64, names: &[&str]) -> Result<u64, CallError> {
+    if names.iter().any(|name| name.len() > TEXT_BYTES_MAX) {
         return Err(invalid("a text is too long"));
     }
     // No worker handles more requests between two reports, and larger numbers could overflow the sums.
-    let requests = requests.min(u32::MAX.into());
-    Ok(ResultCount { rule, client, result: RequestResult::named(&result), requests })
+    Ok(requests.min(u32::MAX.into()))
 }
 
-/// The reply to a gateway's report. It tells the filter that this server supports `once_per` orders in observe mode.
+/// The reply to a gateway's report. It tells the filter what this server supports.
 pub(super) fn reply() -> Vec<u8> {
-    ObservationsReply { knows_orders: true }.encode_to_vec()
+    ObservationsReply { knows_orders: true, counts_once: true }.encode_to_vec()
 }
 
 fn reports(encoded: Vec<Bytes>) -> Result<Vec<Observation>, CallError> {

@@ -9,7 +9,7 @@ impl Statistics {
     /// Infers what clients got from the server's replies to their claims, and counts these results.
     pub(crate) fn infer_results(&self, now: StoreTime, notes: &[Note]) {
         for (who, what) in notes.iter().filter_map(Note::seen_by_client) {
-            if let Some(result) = result_of(what) {
+            if let Some(result) = what.as_result() {
                 self.add(seconds(now), who.names(), Statistic::Result(result), 1);
             }
         }
@@ -30,20 +30,4 @@ impl Statistics {
             self.add(seconds(now), names, Statistic::Result(result), requests.min(UNGUARDED_MAX));
         }
     }
-}
-
-#[expect(clippy::wildcard_enum_match_arm, reason = "the other statistics count no verdict")]
-const fn result_of(verdict: Statistic) -> Option<RequestResult> {
-    Some(match verdict {
-        Statistic::FirstExecutions | Statistic::ReExecutions => RequestResult::Executed,
-        Statistic::Replays => RequestResult::Replayed,
-        Statistic::Conflicts | Statistic::Asking => RequestResult::RequestInProgress,
-        Statistic::Mismatches => RequestResult::KeyReused,
-        Statistic::RetryLater => RequestResult::RetryLater,
-        Statistic::Held => RequestResult::OutcomeUnknown,
-        Statistic::Exhausted => RequestResult::AttemptsExhausted,
-        Statistic::OverBudget => RequestResult::OverBudget,
-        Statistic::OrderCompleted => RequestResult::OrderCompleted,
-        _ => return None,
-    })
 }

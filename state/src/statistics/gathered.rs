@@ -15,7 +15,7 @@ use parking_lot::{Mutex, MutexGuard};
 use super::hours::{self, Hour};
 use super::incidents::{IncidentCounts, Incidents};
 use super::note::{CountedOperation, GRANTED};
-use super::{NO_RULE, Names, Note, OTHERS, Statistic, Width, kept, seconds};
+use super::{NO_RULE, Names, Note, OTHERS, Sources, Statistic, Width, kept, seconds};
 use crate::tables::buffered::Buffered;
 use crate::tables::dropped::{DropCounter, Dropped};
 use crate::{Driver, Incident, IncidentKind, StoreError};
@@ -27,6 +27,9 @@ pub const PAIRS_MAX: usize = 512;
 /// How many of the [`PAIRS_MAX`] rows of statistics are for single clients. The rest is for each rule's overflow row,
 /// [`OTHERS`].
 const NAMED_MAX: usize = PAIRS_MAX - 64;
+
+/// The most namespaces whose sources are kept in a minute.
+const NAMESPACES_MAX: usize = 256;
 
 /// The most minutes of statistics in memory. Hardly anything is counted while the store is down.
 pub const SPANS_MAX: usize = 10;
@@ -61,6 +64,7 @@ pub struct Statistics {
     flushing: tokio::sync::Mutex<()>,
     hours: Buffered<Hour>,
     incidents: Incidents,
+    pub(super) totals: Mutex<BTreeMap<String, super::RuleTotals>>,
     dropped_minutes: DropCounter,
     /// An id that separates this server's stored statistics from other servers', and from its own before a restart.
     server: u64,
@@ -70,11 +74,14 @@ pub struct Statistics {
 #[derive(Debug, Default)]
 struct Span {
     namespaces: ByName<ByName<ByName<Box<Tally>>>>,
+    sources: ByName<Sources>,
     pairs: usize,
     /// How many pairs of rule and client use the extra quota of rows for clients with a rejected request.
     rejected: usize,
     /// Whether the minute's counts have changed since the last write.
     changed: bool,
+    /// Whether a flush has taken this minute with any client in it.
+    has_flushed_clients: bool,
 }
 
 // === impl Statistics ===
@@ -86,6 +93,7 @@ impl Default for Statistics {
             flushing: tokio::sync::Mutex::default(),
             hours: Buffered::default(),
             incidents: Incidents::default(),
+            totals: Mutex::default(),
             dropped_minutes: DropCounter::default(),
             server: fastrand::u64(..),
         }
@@ -111,6 +119,13 @@ impl Statistics {
         }
     }
 
+    /// Whether the store has none of the requests that this server has counted.
+    pub fn awaits_first_flush(&self) -> bool {
+        let spans = self.lock();
+        spans.values().any(|span| span.pairs > 0)
+            && !spans.values().any(|span| span.has_flushed_clients)
+    }
+
     /// Writes the hourly totals that [`Self::flush`] has buffered. With `is_last`, also those that are not due yet.
     ///
     /// # Errors
@@ -124,7 +139,7 @@ impl Statistics {
     fn changed(&self, now: StoreTime) -> Option<(u64, String)> {
         let mut spans = self.lock();
         let (start_s, span) = spans.iter_mut().find(|(_, span)| span.changed)?;
-        span.changed = false;
+        (span.changed, span.has_flushed_clients) = (false, span.pairs > 0);
         let text = span.text();
         self.hours.add(&hours::subject(*start_s), now, |hour| {
             hour.minute_bytes_max = hour.minute_bytes_max.max(text.len());
@@ -150,7 +165,7 @@ impl Statistics {
                 CountedOperation::Complete(who, _) => {
                     (who.names(), Some(Statistic::CompleteTime(bucket(took))))
                 }
-                CountedOperation::Fail(who, _) => ([&who.namespace, NO_RULE, OTHERS], None),
+                CountedOperation::Fail(who, _) => (who.names(), None),
                 CountedOperation::Other => continue,
             };
             for what in [*what, note.detail(), time].into_iter().flatten() {
@@ -222,6 +237,22 @@ impl Statistics {
     /// Counts `what` another `n` times, at `at_s` by the store's clock.
     pub fn add(&self, at_s: u64, names: Names<'_>, what: Statistic, n: u64) {
         self.open(&mut self.lock(), at_s).add(at_s, names, what, n);
+    }
+
+    /// Changes the sources of the minute that `at_s` is in.
+    pub(crate) fn with_sources(
+        &self,
+        at_s: u64,
+        namespace: &str,
+        change: impl FnOnce(&mut Sources),
+    ) {
+        let mut spans = self.lock();
+        let span = self.open(&mut spans, at_s);
+        if span.sources.len() < NAMESPACES_MAX || span.sources.contains_key(namespace) {
+            span.namespaces.entry(Arc::from(namespace)).or_default();
+            change(span.sources.entry(Arc::from(namespace)).or_default());
+            span.changed = true;
+        }
     }
 
     /// Counts a gateway's requests without a claim: those without a key, and those that could not
@@ -317,7 +348,7 @@ impl Span {
     fn text(&self) -> String {
         let mut pairs = Vec::new();
         for (namespace, rules) in &self.namespaces {
-            pairs.push(kept::heading(namespace));
+            pairs.push(kept::heading(namespace, self.sources.get(namespace)));
             for (rule, clients) in rules {
                 pairs.extend(
                     clients.iter().map(|(client, tally)| kept::pair(rule, client, &tally.parts)),

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Row, Statistic, Width, hours, seconds};
+use super::{Row, Sources, Statistic, Width, hours, seconds};
 use crate::tables::side_data::Text;
 use crate::{Collection, Driver, Kept, Name, StoreError};
 
@@ -79,9 +79,13 @@ pub(super) fn pair(rule: &str, client: &str, parts: &[[u64; Statistic::COUNT]]) 
 }
 
 /// A heading row in stored statistics, which gives the key namespace of the rows after it. It has no counts, so
-/// older servers skip it.
-pub(super) fn heading(namespace: &str) -> Pair {
-    Pair { rule: namespace.to_owned(), client: String::new(), counts: Vec::new() }
+/// older servers skip it. In the place of a client, it has the namespace's [`Sources`], which they ignore too.
+pub(super) fn heading(namespace: &str, sources: Option<&Sources>) -> Pair {
+    Pair {
+        rule: namespace.to_owned(),
+        client: sources.map(Sources::text).unwrap_or_default(),
+        counts: Vec::new(),
+    }
 }
 
 pub(super) fn text(pairs: &[Pair]) -> String {
@@ -139,6 +143,33 @@ pub struct Counted<'a> {
     pub(super) counts: &'a [Count],
 }
 
+/// A part of a stored minute.
+#[derive(Clone, Copy, Debug)]
+pub enum Entry<'a> {
+    /// The numbers of a rule and a client.
+    Counted(Counted<'a>),
+    /// The sources of a namespace's requests.
+    Sources(StoredSources<'a>),
+}
+
+/// [`Sources`] that are not parsed yet, because most readers skip them.
+#[derive(Clone, Copy, Debug)]
+pub struct StoredSources<'a> {
+    /// When their minute begins, in s. That can be before the range that is read.
+    pub start_s: u64,
+    /// Their namespace.
+    pub namespace: &'a str,
+    text: &'a str,
+}
+
+impl StoredSources<'_> {
+    /// Unreadable sources count as none.
+    #[must_use]
+    pub fn parse(&self) -> Sources {
+        serde_json::from_str(self.text).unwrap_or_default()
+    }
+}
+
 impl Counted<'_> {
     /// Each statistic and its count. Skips statistics that only a newer version knows.
     pub fn numbers(&self) -> impl Iterator<Item = (Statistic, u64)> {
@@ -156,6 +187,23 @@ pub async fn each(
     driver: &Driver,
     range: Range<u64>,
     mut visit: impl FnMut(Counted<'_>),
+) -> Result<(), StoreError> {
+    each_entry(driver, range, |entry| {
+        if let Entry::Counted(counted) = entry {
+            visit(counted);
+        }
+    })
+    .await
+}
+
+/// The same as [`each`], with the sources of each minute.
+///
+/// # Errors
+/// If the store cannot be reached.
+pub async fn each_entry(
+    driver: &Driver,
+    range: Range<u64>,
+    mut visit: impl FnMut(Entry<'_>),
 ) -> Result<(), StoreError> {
     let range = range.start.max(Width::Minute.oldest(driver.moment().now))..range.end;
     // A cursor just before the entries of the range's first minute.
@@ -181,12 +229,17 @@ pub async fn each(
             for Pair { rule, client, counts } in &pairs {
                 if counts.is_empty() {
                     namespace = rule;
+                    visit(Entry::Sources(StoredSources {
+                        start_s: start_of(name),
+                        namespace,
+                        text: client,
+                    }));
                 }
                 for counts in counts.chunk_by(|a, b| a.part == b.part) {
                     let part = counts.first().map_or(0, |count| u64::from(count.part));
                     let at_s = start_of(name) + part * Width::TenSeconds.seconds();
                     if range.contains(&at_s) {
-                        visit(Counted { at_s, namespace, rule, client, counts });
+                        visit(Entry::Counted(Counted { at_s, namespace, rule, client, counts }));
                     }
                 }
             }
@@ -236,7 +289,7 @@ mod tests {
         let stored = r#"[["prod","",[]],["payments","acme",[[1,2,7]]]]"#;
         let mut parts = [[0; Statistic::COUNT]; 2];
         parts[1][2] = 7;
-        assert_eq!(text(&[heading("prod"), pair("payments", "acme", &parts)]), stored);
+        assert_eq!(text(&[heading("prod", None), pair("payments", "acme", &parts)]), stored);
         assert_eq!(text(&serde_json::from_str::<Vec<Pair>>(stored).unwrap()), stored);
     }
 }

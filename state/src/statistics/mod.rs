@@ -6,7 +6,7 @@
 //!
 //! * Take-overs of expired leases, newly blocked keys and restored records are not here. The writes that
 //!   cause them count them, for all rules together ([`Counter`](latchkey_core::record::counter::Counter)).
-//! * Failures, requests without a key and those that could not claim their key count under
+//! * Requests without a key and those that could not claim their key count under
 //!   [`NO_RULE`].
 //! * Which keys and clients were rejected is in [`reports`](crate::reports).
 
@@ -17,6 +17,7 @@ mod incidents;
 mod kept;
 mod note;
 mod results;
+mod sources;
 #[cfg(test)]
 mod tests;
 
@@ -24,6 +25,7 @@ use std::time::Duration;
 
 use latchkey_core::time::{HOUR_S, MINUTE_S, SECOND_US, StoreTime};
 pub use latchkey_statistics::{RequestResult, Statistic};
+pub use results::RuleTotals;
 
 use crate::collections::{HOURS_KEPT_US, STATISTICS_KEPT_US};
 
@@ -32,9 +34,10 @@ pub use gathered::{PAIRS_MAX, SPANS_MAX, Statistics};
 pub use hours::each_hour;
 pub use incidents::IncidentCounts;
 pub(crate) use kept::minute;
-pub use kept::{Counted, each, read};
+pub use kept::{Counted, Entry, StoredSources, each, each_entry, read};
 pub(crate) use note::{CountedOperation, Note, Waiting, Who};
-pub(crate) use results::{Report, ResultCount, ResultReports};
+pub(crate) use results::{Report, ResultCount};
+pub use sources::{MissKind, Sources, WorkerActivity};
 
 /// How often a server writes its counts to the store.
 pub const FLUSH_INTERVAL: Duration = Duration::from_secs(1);

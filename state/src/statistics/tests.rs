@@ -223,7 +223,7 @@ async fn a_batch_is_counted_by_rule_client_and_latency() {
     assert_eq!(
         found,
         [
-            (NO_RULE, OTHERS, Statistic::Failures, 1),
+            ("payments", "acme", Statistic::Failures, 1),
             ("r", "a", Statistic::FirstExecutions, 1),
             ("r", "a", Statistic::Mismatches, 1),
             ("r", "a", Statistic::ClaimTime(2), 2),

@@ -266,7 +266,7 @@ impl Shop {
         for observation in std::mem::take(&mut report.observations) {
             self.reports.push((
                 self.clock.now().0,
-                Observations { observations: vec![observation], ..report.clone() },
+                Observations { observations: vec![observation], id: Vec::new(), ..report.clone() },
             ));
         }
         self.gateways[at].end_call(id, &Upstream::answer(200, &reply));

@@ -1,19 +1,23 @@
 //! What operators see, compared with what clients get. One server, and gateways whose requests a test writes itself.
 //!
 //! `codes` provokes every error. `status` tests which situations raise an alert. `events` has the results of
-//! two deliveries with one id.
+//! two deliveries with one id. `ledger` judges the status in days that seeds choose (`day`).
 
 mod codes;
+mod day;
 mod events;
+pub(crate) mod ledger;
+pub(crate) mod reports;
 mod status;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::mpsc::channel;
 use std::time::Duration;
 
 use fastrand::Rng;
 use latchkey_core::time::StoreTime;
+use latchkey_core::wire::OBSERVATIONS_PATH;
 use latchkey_fuzz::envoy::gateway::Gateway;
 use latchkey_fuzz::envoy::stream::{Model, header, pair};
 use latchkey_fuzz::envoy::upstream::Upstream;
@@ -34,6 +38,13 @@ struct Site {
     gateways: Vec<Gateway>,
     /// Whether no call reaches the server.
     is_cut_off: bool,
+    /// The gateways whose calls reach no server, and those that no longer run.
+    cut_off: BTreeSet<usize>,
+    stopped: BTreeSet<usize>,
+    /// Whether the server takes calls with reports, and its replies get lost.
+    loses_replies: bool,
+    /// The status of each response, by gateway and stream. It is 0 if the request has passed unguarded.
+    statuses: BTreeMap<(usize, u32), u16>,
     /// The client of each open stream, by gateway and stream.
     senders: BTreeMap<(usize, u32), String>,
     /// What clients have got, by client and result.
@@ -97,8 +108,20 @@ impl Site {
         let server =
             Server::start(0, link, &clock, &Plan::draw(&mut Rng::with_seed(0)), channel().0).await;
         let token = server.create_operator().await;
-        let (gateways, senders, got) = Default::default();
-        Self { clock, server, token, gateways, is_cut_off: false, senders, got }
+        let (gateways, senders, got, cut_off, stopped, statuses) = Default::default();
+        Self {
+            clock,
+            server,
+            token,
+            gateways,
+            is_cut_off: false,
+            cut_off,
+            stopped,
+            loses_replies: false,
+            statuses,
+            senders,
+            got,
+        }
     }
 
     /// Starts another gateway, and returns its number.
@@ -126,10 +149,17 @@ impl Site {
 
     async fn send(&mut self, gateway: usize, request: Request) -> u32 {
         let (body, is_guarded) = (request.body.clone(), request.model.is_guarded);
+        let answer =
+            String::from_utf8_lossy(header(&request.model.request, "x-answer").unwrap_or_default())
+                .into_owned();
         let stream = self.begin(gateway, request);
         self.gateways[gateway].request_piece(stream, body.as_bytes(), true);
-        if !is_guarded {
-            self.gateways[gateway].upstream_answers(stream, &Upstream::paid(), 0);
+        if !is_guarded
+            && self.gateways[gateway].model(stream, |model| model.waits_for_upstream())
+                == Some(true)
+        {
+            self.statuses.insert((gateway, stream), 0);
+            self.gateways[gateway].upstream_answers(stream, &Self::serve(&answer).unwrap(), 0);
         }
         self.exchange().await;
         stream
@@ -140,13 +170,16 @@ impl Site {
         for _ in 0..seconds {
             self.clock.advance(SECOND);
             tokio::time::advance(Duration::from_secs(1)).await;
-            self.server.driver.ping().await.unwrap();
-            for gateway in &mut self.gateways {
+            let pinged = self.server.driver.ping().await.and(self.server.driver.probe().await);
+            for (_, gateway) in
+                self.gateways.iter_mut().enumerate().filter(|(at, _)| !self.stopped.contains(at))
+            {
                 gateway.envoy.now_us.update(|now_us| now_us + SECOND);
                 gateway.tick();
             }
             self.exchange().await;
-            self.server.endpoint.flush(false).await.unwrap();
+            let worked = pinged.and(self.server.endpoint.flush(false).await);
+            assert!(worked.is_ok() || !self.server.link.is_reliable(), "{worked:?}");
         }
     }
 
@@ -161,6 +194,9 @@ impl Site {
                 self.gateways[at].wake();
             }
             for (stream, response) in std::mem::take(&mut self.gateways[at].responses) {
+                self.statuses
+                    .entry((at, stream))
+                    .or_insert(response.as_ref().map_or(499, |response| response.status));
                 let result = match response {
                     Some(response)
                         if header(&response.headers, "idempotent-replayed").is_some() =>
@@ -189,11 +225,17 @@ impl Site {
             if let Some(response) = Self::serve(&text("x-answer")) {
                 self.gateways[at].upstream_answers(id, &response, 0);
             }
-        } else if self.is_cut_off {
+        } else if self.is_cut_off || self.cut_off.contains(&at) {
             self.gateways[at].end_call(id, &Upstream::unreachable());
         } else {
-            let reply = self.server.call(&text(":path"), call.body.clone()).await;
-            self.gateways[at].end_call(id, &Upstream::answer(200, &reply));
+            let reply = self.server.answer(&text(":path"), call.body.clone()).await;
+            assert!(
+                reply.status == Some(200) || !self.server.link.is_reliable(),
+                "{:?}",
+                reply.body
+            );
+            let is_lost = self.loses_replies && text(":path") == OBSERVATIONS_PATH;
+            self.gateways[at].end_call(id, &if is_lost { Upstream::timeout() } else { reply });
         }
     }
 

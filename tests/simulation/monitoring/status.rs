@@ -131,7 +131,7 @@ async fn retries_that_meet_another_secret_are_found() {
         shop.site.send(0, payment(number)).await;
         shop.site.pass(1).await;
     }
-    // The list of gateways has the real clock, so the second gateway still counts as live.
+
     assert_eq!(errors(&shop).await, None);
 }
 
@@ -143,7 +143,7 @@ async fn clients_that_move_to_a_path_without_a_rule_are_found_for_as_long_as_the
         // Longer than the status looks back at first.
         for _ in 0..12 {
             let text = shop.finding(FindingKind::Unguarded, moved).await;
-            assert!(text.contains("with a key matched no rule"), "{text}");
+            assert!(text.contains("another path (POST /v2/payments)"), "{text}");
         }
         shop.recovers().await;
     }
@@ -214,4 +214,64 @@ async fn an_hour_of_declines_double_clicks_and_a_scanner_stays_all_clear() {
             .iter()
             .all(|result| got(result) > 0)
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn sessions_that_stay_taken_are_a_note_until_they_take_the_place_of_successes() {
+    for healthy_s in [30, 33, 37] {
+        let mut shop = Shop { site: Site::open().await, payments: 0 };
+        let fields = json!({"one_at_a_time": "cookie:sessionid", "on_conflict": {"wait": {"timeout_ms": 2000}}});
+        shop.site.start_gateway(configuration(&[rule("payments", &fields)])).await;
+        let session =
+            |number: u64| payment(number).with("cookie", format!("sessionid={number:020}"));
+        for _ in 0..healthy_s {
+            shop.second(&|number| vec![session(100 + number)]).await;
+        }
+        shop.second(&|_| (0..15).map(|number| session(number).with("x-answer", "reset")).collect())
+            .await;
+        let status = shop.status().await;
+        assert!(
+            status.notes.iter().any(|note| note.kind == FindingKind::UnseenSessions),
+            "{status:?}"
+        );
+        for _ in 0..2 {
+            let text = shop
+                .finding(FindingKind::Errors, |number| {
+                    vec![session(if number % 4 == 0 { 100 + number } else { number % 15 })]
+                })
+                .await;
+            assert!(text.contains("request-in-progress"), "{text}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_app_whose_users_move_to_another_path_bit_by_bit_is_found() {
+    let mut shop = Shop::open(300).await;
+    let traffic = |number: u64| {
+        let has_moved = Rng::with_seed(number).u64(300..900) < number;
+        vec![if has_moved {
+            payment(number).with(":path", "/v2/payments").unguarded()
+        } else {
+            payment(number)
+        }]
+    };
+    for _ in 0..630 {
+        shop.second(&traffic).await;
+    }
+    shop.finding(FindingKind::Unguarded, traffic).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn gateways_that_differ_need_a_person_only_if_the_rollout_does_not_end() {
+    let mut shop = Shop::open(10).await;
+    shop.site.start_gateway(configuration(&[rule("payments", &json!({}))])).await;
+    shop.site.pass(60).await;
+    let status = shop.status().await;
+    assert!(
+        !status.must_act && status.notes.iter().any(|note| note.kind == FindingKind::Gateways),
+        "{status:?}"
+    );
+    shop.site.pass(15 * 60).await;
+    assert_eq!(shop.status().await.findings[0].kind, FindingKind::Gateways);
 }

@@ -119,7 +119,7 @@ fn invite(stage: &Stage) -> anyhow::Result<()> {
         "
 Now try it yourself. Everything stays up until you press Ctrl-C.
 
-  Press Pay twice at http://{gateway}/
+  Press Pay twice at http://{gateway}/?dashboard={plane}
   Then open the order in a second tab, and pay there too.
 
   Dashboard  {dashboard}

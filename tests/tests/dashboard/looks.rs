@@ -81,6 +81,7 @@ async fn every_page_is_accessible_on_every_screen() {
             ("outages", "/outages"),
             ("stored-errors", "/stored-errors"),
             ("clients", "/clients"),
+            ("missed", "/missed"),
             ("budgets", "/budgets"),
             ("gateways", "/gateways"),
             ("audit", "/audit"),

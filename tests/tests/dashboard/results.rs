@@ -1,6 +1,7 @@
 //! What clients got, and which rules protect them.
 
 use anyhow::ensure;
+use latchkey_tests::client::Request;
 use latchkey_tests::scenario::{check_problem, check_status, pay, pay_without_key};
 use latchkey_tests::stage::{Options, Setup, StoreKind};
 
@@ -18,10 +19,8 @@ async fn modes_and_errors_that_no_server_has_seen_are_shown_for_up_to_30_days() 
     prove_with(Options::on(StoreKind::Redis), one_rule_observes, async |act, visit| {
         let anna = visit.sign_in(act, "viewer", "/").await?;
         anna.sees(".verdict.good #idle").await?;
-        anna.sees("[data-mode='Only observing']").await?;
-        let observing = anna.text("[data-mode='Only observing']").await?;
-        ensure!(observing.ends_with("direct"), "{observing}");
-        anna.sees("#observed").await?;
+        anna.sees_named("#rules tr:first-child [data-label=Mode]", "Only observing (0 requests)").await?;
+anna.sees("#observed").await?;
         is_readable(&anna, "overview-idle").await?;
         anna.follow("Gateways").await?;
         anna.sees("[data-mode=Enforcing]").await?;
@@ -46,6 +45,89 @@ async fn modes_and_errors_that_no_server_has_seen_are_shown_for_up_to_30_days() 
         anna.click_named(".ranges a", "7 days").await?;
         anna.sees_named("#observed-rules td[data-label=Observed]", "1").await?;
         is_readable(&anna, "traffic-week").await
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rules_row_has_what_clients_got_and_leads_to_the_clients_and_the_reasons() {
+    prove_with(
+        Options::on(StoreKind::Redis),
+        |_| Ok(()),
+        async |act, visit| {
+            for (path, key) in [
+                ("", "paid"),
+                ("", "paid"),
+                ("/answer?status=402", "declined"),
+                ("/answer?status=429", "failed"),
+            ] {
+                act.send(&pay(&format!("/payments{path}"), key)).await?;
+            }
+            act.send(&Request::new(hyper::Method::GET, "/payments/7?card=4242")).await?;
+            let anna = visit.sign_in(act, "viewer", "/").await?;
+            let figure = |label: &str| format!("#rules tr:last-child [data-label='{label}'] a");
+            for label in ["Succeeded", "Declined", "Failed", "Duplicates stopped", "Missed"] {
+                anna.sees_named(&figure(label), "1").await?;
+            }
+            let metrics =
+                Request::new(hyper::Method::GET, "/metrics").send(act.stage.metrics()).await?;
+            let metrics = String::from_utf8_lossy(&metrics.body);
+            for label in [
+                "outcome=\"succeeded",
+                "outcome=\"declined",
+                "outcome=\"failed",
+                "outcome=\"duplicates_stopped",
+                "reason=\"method",
+            ] {
+                ensure!(
+                    metrics.contains(&format!("requests_total{{rule=\"payments\",{label}\"}} 1\n")),
+                    "{label}: {metrics}"
+                );
+            }
+            is_readable(&anna, "overview-rules").await?;
+            anna.click(&figure("Failed")).await?;
+            anna.sees_named("#clients [data-label='Errors from']", "service: 1, gateway: 0")
+                .await?;
+            anna.follow("Overview").await?;
+            anna.click(&figure("Missed")).await?;
+            anna.sees_named("#missed th", "GET /payments/{id}").await?;
+            anna.sees_named("#missed td", "another method").await?;
+            is_readable(&anna, "missed-method").await
+        },
+    )
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_keys_page_names_what_the_service_got_and_a_session_says_when_it_frees_itself() {
+    let change = |setup: &mut Setup| {
+        setup.rule("payments")["key"]["upstream"] = "client".into();
+        *setup.rule("orders") = serde_json::json!({ "name": "orders", "paths": ["/orders"], "one_at_a_time": "cookie:sid" });
+        Ok(())
+    };
+    prove_with(Options::on(StoreKind::Redis), change, async |act, visit| {
+        act.send(&pay("/payments/commit-then-close", "my-own-key")).await?;
+        act.send(
+            &pay_without_key("/orders/commit-then-close", "cart")
+                .header("cookie", "sid=0123456789abcdef01"),
+        )
+        .await?;
+        let anna = visit.sign_in(act, "operator", "/").await?;
+        anna.goto(&format!("{}/in-flight#find=my-own-key", visit.url)).await?;
+        anna.sees(".links").await?;
+        let sent = anna.text(".links").await?;
+        ensure!(
+            sent.starts_with("Idempotency-Key")
+                && sent.contains("my-own-key")
+                && sent.contains("Idempotency-Operation"),
+            "{sent}"
+        );
+        anna.goto(&format!("{}/in-flight?rule=orders", visit.url)).await?;
+        anna.click(".key-link").await?;
+        anna.sees_named(".state-line .badge", "Unknown").await?;
+        ensure!(anna.text("#frees-itself").await?.starts_with("Frees itself in "));
+        ensure!(anna.text(".links").await?.starts_with("Request ID"));
+        is_readable(&anna, "key-session").await
     })
     .await;
 }

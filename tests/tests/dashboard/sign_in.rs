@@ -103,7 +103,7 @@ async fn a_page_tells_the_server_whether_its_user_does_anything() {
             fetch = request => (window.isIdle = request.headers.has('latchkey-idle'), send(request)); 0 }";
         anna.evaluate(two_minutes_later).await?;
         anna.until("it is idle", "window.isIdle === true").await?;
-        anna.click_named("button", "Refresh").await?;
+        anna.click_named("a", "Overview").await?;
         anna.until("it is active", "window.isIdle === false").await.map(drop)
     })
     .await;

@@ -44,7 +44,18 @@ pub(super) async fn fill_day(address: SocketAddr) -> anyhow::Result<()> {
             for (what, share) in shares(load(at_s), severity) {
                 let count = keys * share * (0.8 + 0.4 * random.f64()) + random.f64();
                 statistics.add(at_s, ["demo", rule, client], what, count as u64);
-                if let Some(result) = result_of(what) {
+                if what.as_result() == Some(RequestResult::Executed) {
+                    let (declined, failed) =
+                        ((count * 0.04) as u64, (count * 0.2 * severity) as u64);
+                    for (headline, count) in [
+                        (Statistic::Declined, declined),
+                        (Statistic::NotDone, failed),
+                        (Statistic::Succeeded, count as u64 - declined - failed),
+                    ] {
+                        statistics.add(at_s, ["demo", rule, client], headline, count);
+                    }
+                }
+                if let Some(result) = what.as_result() {
                     statistics.add(
                         at_s,
                         ["demo", rule, client],
@@ -71,18 +82,6 @@ pub(super) async fn fill_past_outages(address: SocketAddr, rules: &[&str]) -> an
         }
     }
     Ok(statistics.flush(&driver).await?)
-}
-
-/// What the client gets if the server counts `verdict`.
-#[expect(clippy::wildcard_enum_match_arm, reason = "the other statistics count no verdict")]
-const fn result_of(verdict: Statistic) -> Option<RequestResult> {
-    Some(match verdict {
-        Statistic::FirstExecutions | Statistic::ReExecutions => RequestResult::Executed,
-        Statistic::Replays => RequestResult::Replayed,
-        Statistic::Conflicts => RequestResult::RequestInProgress,
-        Statistic::Mismatches => RequestResult::KeyReused,
-        _ => return None,
-    })
 }
 
 /// The load at `at_s`, from 0 to 1.

@@ -226,6 +226,14 @@ async fn the_sample_charges_once_for_two_presses_and_again_without_a_key() -> Re
         page.click("#pay").await?;
         page.sees_named("#total", &format!("You pressed Pay {total}.")).await?;
     }
+    page.click("#unguarded").await?;
+    for (behaviour, euros) in [(1, 12), (2, 0), (3, 12)] {
+        page.evaluate(&format!("behaviour.selectedIndex = {behaviour}; behaviour.onchange(); 0"))
+            .await?;
+        page.click("#pay").await?;
+        page.sees_named("#total", &format!("You pressed Pay once, and paid €{euros}.")).await?;
+    }
+    page.sees("#stuck:not([hidden]) a[href*='/in-flight#find=order-']").await?;
     Ok(())
 }
 

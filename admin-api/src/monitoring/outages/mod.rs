@@ -22,6 +22,7 @@ use tokio::try_join;
 
 use detect::Point;
 
+use super::evidence::Evidence;
 use super::statistics::minutes;
 use crate::Admin;
 use crate::auth::extract::Viewer;
@@ -59,20 +60,38 @@ pub(crate) async fn list(
     Viewer(actor): Viewer,
     QueryParams(query): QueryParams<OutageQuery>,
 ) -> ApiResult<Json<OutageList>> {
-    let (_, window) = admin.statistics.window(minutes(query.minutes.unwrap_or(MINUTES_MAX))?);
-    let scope = actor.sees();
-    let mut outages = of_the_day(&admin, &scope).await?;
+    let (scope, minutes) = (actor.sees(), minutes(query.minutes.unwrap_or(MINUTES_MAX))?);
+    let (outages, evidence) =
+        try_join!(of_the_day(&admin, &scope), Evidence::read(&admin, &scope))?;
+    Ok(Json(describe(&admin, &scope, outages, &evidence, minutes).await?))
+}
+
+/// Those `outages` of the last `minutes` that customers have felt, with the keys that still wait.
+pub(super) async fn describe(
+    admin: &Arc<Admin>,
+    scope: &Scope,
+    mut outages: Vec<Outage>,
+    evidence: &Evidence,
+    minutes: u64,
+) -> ApiResult<OutageList> {
+    let (_, window) = admin.statistics.window(minutes);
+    outages.retain(|outage| {
+        outage.not_sent > 0
+            || !evidence.holds_for(&outage.rule, |rule| {
+                rule.have_only_bots_failed(&(outage.from_s..outage.to_s))
+            })
+    });
     if outages.is_empty() {
-        return Ok(Json(OutageList::default()));
+        return Ok(OutageList::default());
     }
     outages.sort_by_key(|it| Reverse((it.ongoing, it.to_s)));
     let (open, recent, minute) = try_join!(
-        recent_keys(&admin),
-        admin.statistics.wholes(&scope, By::Client, RECENT_MINUTES),
-        admin.statistics.wholes(&scope, By::Rule, 1),
+        recent_keys(admin),
+        admin.statistics.wholes(scope, By::Client, RECENT_MINUTES),
+        admin.statistics.wholes(scope, By::Rule, 1),
     )?;
     let mut keys = vec![Vec::new(); outages.len()];
-    for key in open.within(&scope).filter(|key| has_failed(key) && !key.asking) {
+    for key in open.within(scope).filter(|key| has_failed(key) && !key.asking) {
         // A key belongs to the last outage that it has met.
         if let Some(at) = outages.iter().position(|outage| has_met(key, outage)) {
             keys[at].push(key);
@@ -83,7 +102,7 @@ pub(crate) async fn list(
     let total = listed.len();
     let listed: Vec<_> = listed.into_iter().take(OUTAGES_MAX).collect();
     let waiting =
-        try_join_all(listed.iter().map(|(_, keys)| clients(&admin, keys, &recent))).await?;
+        try_join_all(listed.iter().map(|(_, keys)| clients(admin, keys, &recent))).await?;
     let mut outages = Vec::new();
     for ((mut outage, keys), clients) in listed.into_iter().zip(waiting) {
         let now = minute.iter().find(|it| it.rule == outage.rule).map(|it| &it.sums);
@@ -94,7 +113,7 @@ pub(crate) async fn list(
         outage.summary = summary::sentences(&outage, now.map_or(0, |it| it.re_executions));
         outages.push(outage);
     }
-    Ok(Json(OutageList { outages, total }))
+    Ok(OutageList { outages, total })
 }
 
 /// A key has the time from before its write, and the statistics have the time of the store's answer. So the
@@ -156,7 +175,7 @@ async fn is_retried(admin: &Admin, keys: &[&KeySummary]) -> ApiResult<bool> {
     Ok(blocked.iter().any(|blocked| is_recent(blocked.last_at_us)))
 }
 
-async fn of_the_day(admin: &Admin, scope: &Scope) -> ApiResult<Vec<Outage>> {
+pub(super) async fn of_the_day(admin: &Admin, scope: &Scope) -> ApiResult<Vec<Outage>> {
     let (mut rules, now_s) = (BTreeMap::<String, Vec<Point>>::new(), admin.statistics.now_s());
     let add = |period: &[(String, Vec<Point>)]| {
         period

@@ -6,14 +6,14 @@
 use latchkey_api::keys::stored_errors::ReplayedError;
 use latchkey_api::outages::Outage;
 use latchkey_api::overview::status::{Finding, FindingKind, Status, clock};
-use latchkey_api::results::{RequestResult, remedy};
-use latchkey_api::text::{count, many};
+use latchkey_api::results::RequestResult;
+use latchkey_api::statistics::Sums;
+use latchkey_api::text::{many, quoted};
+use latchkey_core::time::HOUR_S;
 use latchkey_state::stores::StoreRisk;
 
 use super::Facts;
-use super::errors::ManyErrors;
-use super::recent::RECENT_MINUTES;
-use super::unguarded::{guarded, replacing};
+use crate::monitoring::evidence::RECENT_MINUTES;
 
 /// The share of conflicts that gets a note, in per cent.
 const CONFLICTS_HIGH: u64 = 10;
@@ -43,14 +43,20 @@ const OUTAGES: &str = "/outages";
 
 impl Facts {
     pub(crate) fn status(&self) -> Status {
+        let (lost_gateways, silent_gateways) = self.silent_gateways();
+        let gateways = self.gateways().filter(|_| lost_gateways.is_none());
         let worst_first = [
             self.data_loss(),
             self.duplicates(),
             self.ongoing_outages(),
-            self.rejected_gateways()
+            self.write_failure
+                .as_deref()
+                .map(unusable_store)
+                .or_else(|| self.rejected_gateways())
                 .or_else(|| self.unavailable().filter(|finding| finding.is_urgent)),
-            self.many_errors(),
-            self.unguarded_requests(),
+            self.failing_payments(),
+            self.unguarded_payments(),
+            lost_gateways,
             self.store_risk().filter(|finding| !finding.remedy.is_empty()),
             self.unanswered_questions(),
             self.stuck_keys(),
@@ -59,11 +65,21 @@ impl Facts {
             self.stored_errors(),
             self.missing_addresses(),
             self.spent_budgets(),
-            self.gateways(),
+            gateways.clone().filter(|finding| !finding.remedy.is_empty()),
             self.observed_duplicates().filter(|_| self.duplicates.count > 0),
         ];
         let findings: Vec<Finding> = worst_first.into_iter().flatten().collect();
-        Status { must_act: !findings.is_empty(), findings, notes: self.notes() }
+        let (rules, misses) = self.rules_and_misses();
+        let mut notes = self.notes();
+        notes.extend(
+            self.declined_clients()
+                .filter(|_| findings.iter().all(|finding| finding.kind != FindingKind::Errors)),
+        );
+        notes.extend(self.rules_with_only_misses(&rules, &misses));
+        notes.extend(
+            silent_gateways.into_iter().chain(gateways.filter(|note| note.remedy.is_empty())),
+        );
+        Status { must_act: !findings.is_empty(), findings, notes, rules, misses }
     }
 
     fn notes(&self) -> Vec<Finding> {
@@ -83,6 +99,13 @@ impl Facts {
             let text = "May have run twice: only the newest entries were counted".to_owned();
             notes.push(line(FindingKind::SuspectedDuplicates, text, UNCHECKED, ""));
         }
+        if self.unseen_sessions > 0 {
+            let text = format!(
+                "Nobody saw the end of a request in {}, so it may have paid",
+                many(self.unseen_sessions, "session")
+            );
+            notes.push(line(FindingKind::UnseenSessions, text, "/in-flight", ""));
+        }
         notes.extend(self.many_conflicts());
         notes.extend(self.store_risk().filter(|finding| finding.remedy.is_empty()));
         if self.has_old_filters {
@@ -94,7 +117,12 @@ impl Facts {
 
     fn idle(&self) -> Option<Finding> {
         let text = format!("No request was guarded in the last {RECENT_MINUTES} minutes");
-        let is_idle = self.recent.spans.iter().all(|span| guarded(&span.sums) == 0);
+        // The server counts a claim some seconds before its gateway reports the result.
+        let is_idle = self
+            .evidence
+            .by_time
+            .values()
+            .all(|sums| sums.outcomes().total() + sums.requests() == 0);
         is_idle.then(|| line(FindingKind::Idle, text, "/traffic", ""))
     }
 
@@ -113,59 +141,6 @@ impl Facts {
             }
         };
         Some(line(FindingKind::Observing, text, "/gateways", ""))
-    }
-
-    fn many_errors(&self) -> Option<Finding> {
-        let ManyErrors { rule, minutes, errors, requests, code, client, other_rules } =
-            self.recent.results.many_errors()?;
-        let time = if minutes == 1 { "minute".to_owned() } else { format!("{minutes} minutes") };
-        let under_rule = if rule.is_empty() { String::new() } else { format!(" under {rule}") };
-        let for_client =
-            if client.is_empty() { String::new() } else { format!(" for the client {client}") };
-        let (got, page, remedy) = if code == RequestResult::Abandoned {
-            let remedy = "Clients hang up before the service responds, and do not retry. Their requests may \
-                          still run. Find out why the service is slow.";
-            ("no answer", "/traffic", remedy)
-        } else {
-            ("an error", "/conflicts", remedy(code.name()))
-        };
-        let elsewhere = match other_rules {
-            0 => String::new(),
-            1 => ". 1 more rule fails too".to_owned(),
-            rules => format!(". {rules} more rules fail too"),
-        };
-        let text = format!(
-            "{} of {}{under_rule} got {got} in the last {time}, mostly {}{for_client}{elsewhere}",
-            count(errors),
-            many(requests, "request"),
-            code.name()
-        );
-        Some(urgent(line(FindingKind::Errors, text, page, remedy)))
-    }
-
-    fn unguarded_requests(&self) -> Option<Finding> {
-        let (requests, kind) = replacing(self.recent.last_minute(), &self.recent.earlier())?;
-        let (which, remedy) = if kind == RequestResult::Unmatched {
-            (
-                "with a key matched no rule",
-                "Look for `unmatched` in Envoy's access log, and add these paths to a rule.",
-            )
-        } else if kind == RequestResult::Bypassed {
-            (
-                "with a key passed unguarded",
-                "Check that authentication names the client, and that the gateways reach a server.",
-            )
-        } else {
-            (
-                "came without a key",
-                "Find out why clients have stopped sending keys, or let the rule require a key.",
-            )
-        };
-        let text = format!(
-            "{} {which} in the last minute, in place of guarded ones",
-            many(requests, "request")
-        );
-        Some(urgent(line(FindingKind::Unguarded, text, "/traffic", remedy)))
     }
 
     /// The worst risk. One that operators may have chosen on purpose has no remedy, and so is only a note.
@@ -194,10 +169,13 @@ impl Facts {
 
     /// Such a gateway cannot report the errors that its clients get.
     fn rejected_gateways(&self) -> Option<Finding> {
-        let spans =
-            self.recent.spans.iter().filter(|span| self.recent.is_in_last_minute(span.start_s));
+        let spans = self
+            .evidence
+            .by_time
+            .iter()
+            .filter(|(at_s, _)| self.evidence.is_in_last_minute(**at_s));
         let is_lasting =
-            spans.filter(|span| span.sums.rejected_calls > 0).count() >= FAILING_SPANS_MIN;
+            spans.filter(|(_, sums)| sums.rejected_calls > 0).count() >= FAILING_SPANS_MIN;
         let text = "Servers keep rejecting a gateway, because its token or certificate is unknown or has expired";
         let remedy = "Give the gateway a token that the servers have. Its log says `the server rejected the token`.";
         is_lasting
@@ -258,13 +236,11 @@ impl Facts {
 
     /// It is urgent while it goes on.
     fn unavailable(&self) -> Option<Finding> {
-        let failing = self.recent.spans.iter().filter(|span| span.sums.state_failures > 0);
-        let requests = many(failing.clone().map(|span| span.sums.state_failures).sum(), "request");
-        let mut times_s: Vec<u64> = failing.map(|span| span.start_s).collect();
-        times_s.sort_unstable();
-        times_s.dedup();
+        let failing = self.evidence.by_time.iter().filter(|(_, sums)| sums.state_failures > 0);
+        let requests = many(failing.clone().map(|(_, sums)| sums.state_failures).sum(), "request");
+        let mut times_s: Vec<u64> = failing.map(|(at_s, _)| *at_s).collect();
         let last_s = *times_s.last()?;
-        times_s.retain(|at_s| self.recent.is_in_last_minute(*at_s));
+        times_s.retain(|at_s| self.evidence.is_in_last_minute(*at_s));
         if times_s.len() >= FAILING_SPANS_MIN {
             let text = format!("Gateways keep losing Latchkey: {requests} rejected");
             let remedy =
@@ -325,7 +301,12 @@ impl Facts {
             error.run > 0
                 || (error.replays >= REPLAYS_MIN && !USUAL_STATUSES.contains(&error.status))
         };
-        let error = self.stored_errors.iter().find(is_trouble)?;
+        let error = self.stored_errors.iter().filter(is_trouble).find(|error| {
+            let since_s = self.evidence.now_s.saturating_sub(2 * HOUR_S);
+            !self.evidence.holds_for(&error.rule, |rule| {
+                rule.have_only_bots_been_refused(error.run.max(1), since_s)
+            })
+        })?;
         let (status, rule) = (error.status, &error.rule);
         let text = if error.run > 0 {
             let requests = many(error.run, "request");
@@ -335,6 +316,7 @@ impl Facts {
             format!("Clients keep getting a stored {status} from {rule} ({replays})")
         };
         let remedy = if error.can_rerun {
+            let rule = quoted(rule);
             let location = if error.needs_location { " --location URL" } else { "" };
             format!(
                 "If a deploy or a proxy has caused this, fix it, and then let the retries run: \
@@ -370,7 +352,13 @@ impl Facts {
         let is_down = |rule: &String| {
             self.outages.outages.iter().any(|outage| outage.ongoing && outage.rule == *rule)
         };
-        let rejecting = self.rejecting_rules.iter().filter(|rule| !is_down(rule)).count() as u64;
+        let last_minute = self.evidence.now_s.saturating_sub(70)..self.evidence.now_s + 1;
+        let limits_bots = |rule: &str| {
+            self.evidence.holds_for(rule, |rule| rule.have_only_bots_failed(&last_minute))
+        };
+        let rejecting =
+            self.rejecting_rules.iter().filter(|rule| !is_down(rule) && !limits_bots(rule)).count()
+                as u64;
         let is = if rejecting == 1 { "is" } else { "are" };
         let text = format!("{} {is} rejecting retries", many(rejecting, "retry budget"));
         let remedy = "If the service can take more retries, raise the budgets for a while.";
@@ -379,9 +367,12 @@ impl Facts {
 
     /// Conflicts are duplicates that Latchkey has stopped, so they need nobody.
     fn many_conflicts(&self) -> Option<Finding> {
-        let conflicts: u64 = self.recent.spans.iter().map(|span| span.sums.conflicts).sum();
-        let requests: u64 = self.recent.spans.iter().map(|span| span.sums.requests()).sum();
-        let share = (100 * conflicts).checked_div(requests)?;
+        let sum =
+            |number: fn(&Sums) -> u64| self.evidence.by_time.values().map(number).sum::<u64>();
+        let requests = sum(|sums| sums.outcomes().total());
+        let share = (100 * sum(|sums| sums.count_of(RequestResult::RequestInProgress))
+            + requests / 2)
+            .checked_div(requests)?;
         let text = format!("{share} % of requests hit a conflict (409)");
         let is_high = requests >= REQUESTS_MIN && share >= CONFLICTS_HIGH;
         is_high.then(|| line(FindingKind::Conflicts, text, "/conflicts", ""))
@@ -393,7 +384,7 @@ impl Facts {
             ("No gateways connected in the last minute", "Check Envoy with `latchkey check`.")
         } else if fleet.configurations > 1 || fleet.versions > 1 {
             let text = "Live gateways have different configurations or filter versions";
-            (text, "Finish the rollout, or roll it back.")
+            (text, if self.is_rollout_stuck { "Finish the rollout, or roll it back." } else { "" })
         } else {
             return None;
         };
@@ -414,12 +405,25 @@ impl Facts {
     }
 }
 
-fn line(kind: FindingKind, text: String, page: &str, remedy: &str) -> Finding {
+pub(super) fn unusable_store(why: &str) -> Finding {
+    let text = format!(
+        "This server cannot write to the store, so new payments fail: {}",
+        why.trim_end_matches('.')
+    );
+    urgent(line(
+        FindingKind::Unavailable,
+        text,
+        "/",
+        "Check the store's disk, its memory, and the network to it.",
+    ))
+}
+
+pub(super) fn line(kind: FindingKind, text: String, page: &str, remedy: &str) -> Finding {
     let (page, remedy) = (page.to_owned(), remedy.to_owned());
     Finding { kind, is_urgent: false, text, remedy, page, times_s: Vec::new() }
 }
 
-fn urgent(finding: Finding) -> Finding {
+pub(super) fn urgent(finding: Finding) -> Finding {
     Finding { is_urgent: true, ..finding }
 }
 

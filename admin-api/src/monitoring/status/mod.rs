@@ -1,14 +1,13 @@
 //! The one answer to "must I act?". This file reads the facts, and `findings` judges them.
 //!
-//! "All clear" means three things that are measured: guarded requests get their answers, no key waits for a
-//! person, and the store is known to keep what it has.
+//! "All clear" is made of evidence: this server can write to the store, payments succeed and are guarded, no gateway
+//! has fallen silent, no key waits for a person, and the store is known to keep what it has.
 
-mod errors;
 mod findings;
-mod recent;
+mod payments;
+mod rules;
 #[cfg(test)]
 mod tests;
-mod unguarded;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,7 +22,9 @@ use latchkey_api::duplicates::Unchecked;
 use latchkey_api::gateways::{Fleet, fleet};
 use latchkey_api::keys::stored_errors::ReplayedError;
 use latchkey_api::observations::ObservationList;
-use latchkey_api::outages::{OutageList, OutageQuery};
+use latchkey_api::outages::OutageList;
+use latchkey_api::overview::status::Status;
+use latchkey_api::problem::Code;
 use latchkey_api::refused_events::RefusedEventList;
 use latchkey_api::statistics::Open;
 use latchkey_state::stores::StoreRisk;
@@ -34,12 +35,12 @@ use crate::auth::Actor;
 use crate::auth::extract::Viewer;
 use crate::auth::scope::Scope;
 use crate::http::problem::ApiResult;
-use crate::http::query::QueryParams;
+
+use super::evidence::Evidence;
 use crate::keys::open::{OpenKeys, count_open_keys, recent_keys};
 use crate::keys::operations::stored_errors;
 use crate::questions::addresses;
 use crate::webhooks::host_of;
-use recent::Recent;
 
 /// An outage is mentioned for this long after its end.
 pub(super) const OUTAGE_MINUTES: u64 = 60;
@@ -52,7 +53,13 @@ pub(crate) struct Facts {
     loss: Option<StoreLoss>,
     store_risks: Vec<StoreRisk>,
     open: Open,
-    recent: Recent,
+    evidence: Evidence,
+    /// Why this server cannot write to the store.
+    write_failure: Option<String>,
+    /// Sessions that stay taken, because nobody has seen the end of their request.
+    unseen_sessions: u64,
+    /// Whether different configurations or versions have run side by side for longer than a rollout takes.
+    is_rollout_stuck: bool,
     /// The rule of each retry budget that rejects retries.
     rejecting_rules: Vec<String>,
     /// Whether a live gateway has a filter that does not report what its clients get.
@@ -78,15 +85,40 @@ struct FailingAddress {
     failure: String,
 }
 
+/// The status, also while the store cannot be read. The server then says so from its own memory.
+pub(crate) async fn read(admin: &Arc<Admin>, actor: &Actor) -> ApiResult<Status> {
+    match Facts::read(admin, actor).await {
+        Ok(facts) => Ok(facts.status()),
+        Err(error) if error.code == Code::StoreUnavailable => {
+            let why =
+                admin.driver.write_failure().unwrap_or_else(|| "it does not answer".to_owned());
+            Ok(Status {
+                must_act: true,
+                findings: vec![findings::unusable_store(&why)],
+                ..Status::default()
+            })
+        }
+        Err(error) => Err(error),
+    }
+}
+
 impl Facts {
     pub(crate) async fn read(admin: &Arc<Admin>, actor: &Actor) -> ApiResult<Self> {
         let (state, viewer) = (|| State(Arc::clone(admin)), || Viewer(actor.clone()));
         let scope = actor.sees();
-        let window = QueryParams(OutageQuery { minutes: Some(OUTAGE_MINUTES) });
+        let requests = async {
+            let (evidence, found) = tokio::try_join!(
+                Evidence::read(admin, &scope),
+                outages::of_the_day(admin, &scope)
+            )?;
+            let outages =
+                outages::describe(admin, &scope, found, &evidence, OUTAGE_MINUTES).await?;
+            Ok((evidence, outages))
+        };
         let first = BudgetQuery { limit: Some(1), page: None };
         // All at once, because the store may be far away.
         let (
-            recent,
+            (evidence, outages),
             open,
             store,
             failing_addresses,
@@ -95,9 +127,8 @@ impl Facts {
             duplicates,
             refused,
             stored_errors,
-            outages,
         ) = tokio::try_join!(
-            Recent::read(admin, &scope),
+            requests,
             recent_keys(admin),
             data_loss::status(&admin.driver).err_into(),
             failing_addresses(admin, &scope),
@@ -106,7 +137,6 @@ impl Facts {
             duplicates::unchecked(admin, &scope).err_into(),
             refused_events::list(state(), viewer()).map_ok(|Json(list)| list),
             stored_errors::recent(admin, &scope),
-            outages::list(state(), viewer(), window).map_ok(|Json(list)| list),
         )?;
         let (budgets, rejecting_rules) = budgets;
         let workers = gateways::seen(admin, &scope);
@@ -114,7 +144,13 @@ impl Facts {
             loss: store.loss,
             store_risks: admin.driver.store_risks(),
             open: count_open_keys(admin, &scope).await?,
-            recent,
+            evidence,
+            write_failure: admin.driver.write_failure(),
+            unseen_sessions: open
+                .within(&scope)
+                .filter(|key| key.frees_itself_at_us.is_some())
+                .count() as u64,
+            is_rollout_stuck: gateways::is_rollout_stuck(&workers),
             rejecting_rules,
             has_old_filters: workers
                 .iter()

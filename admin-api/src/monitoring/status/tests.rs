@@ -3,10 +3,7 @@
 use latchkey_api::gateways::GatewayRule;
 use latchkey_api::outages::Outage;
 use latchkey_api::overview::status::{Finding, FindingKind};
-use latchkey_api::results::RequestResult::{
-    self, Abandoned, Executed, KeyMissing, Replayed, Unkeyed,
-};
-use latchkey_api::statistics::{Span, Sums};
+use latchkey_api::statistics::Sums;
 
 use super::*;
 
@@ -16,16 +13,19 @@ const NOW_S: u64 = 900;
 fn calm() -> Facts {
     let fleet =
         Fleet { gateways: 1, workers: 1, configurations: 1, versions: 1, ..Fleet::default() };
-    let recent = recent(vec![span(0, Sums { first_executions: 1, ..Sums::default() })]);
-    Facts { recent, gateways: Some(fleet), ..Facts::default() }
+    let evidence = recent(vec![span(0, Sums { first_executions: 1, ..Sums::default() })]);
+    Facts { evidence, gateways: Some(fleet), ..Facts::default() }
 }
 
-fn recent(spans: Vec<Span>) -> Recent {
-    Recent { now_s: NOW_S, spans, ..Recent::default() }
+fn recent(spans: Vec<(u64, Sums)>) -> Evidence {
+    let mut evidence = Evidence::default();
+    (evidence.now_s, evidence.by_time) = (NOW_S, spans.into_iter().collect());
+    evidence
 }
 
-fn span(start_s: u64, sums: Sums) -> Span {
-    Span { start_s, rule: String::new(), client: String::new(), sums }
+fn span(start_s: u64, mut sums: Sums) -> (u64, Sums) {
+    sums.derive_missing_results();
+    (start_s, sums)
 }
 
 fn outages(number: usize, ongoing: bool) -> OutageList {
@@ -48,7 +48,7 @@ fn texts(lines: Vec<Finding>) -> Vec<String> {
 fn ordinary_traffic_and_keys_that_are_asked_about_need_nobody() {
     let sums = Sums { first_executions: 90, replays: 5, conflicts: 5, ..Sums::default() };
     let open = Open { in_progress: 4, retryable: 2, asking: 3_000, ..Open::default() };
-    assert!(!Facts { recent: recent(vec![span(0, sums)]), open, ..calm() }.status().must_act);
+    assert!(!Facts { evidence: recent(vec![span(0, sums)]), open, ..calm() }.status().must_act);
 }
 
 #[test]
@@ -116,7 +116,7 @@ fn an_outage_of_latchkey_is_one_calm_line_with_its_time_unless_it_goes_on() {
         let failures = || Sums { state_failures: 10, first_executions: 1, ..Sums::default() };
         let spans = times_s.iter().map(|at_s| span(*at_s, failures())).collect();
         let outages = OutageList { outages: vec![Outage::default()], total: 1 };
-        Facts { recent: recent(spans), outages, ..calm() }.status()
+        Facts { evidence: recent(spans), outages, ..calm() }.status()
     };
     let over = status(&[600, 610, 620]);
     assert!(!over.must_act);
@@ -170,7 +170,7 @@ fn a_stored_error_gets_a_line_unless_it_is_rare_or_a_usual_answer() {
 fn many_conflicts_are_a_note_because_they_are_stopped_duplicates() {
     let lines = |conflicts, first_executions| {
         let sums = Sums { conflicts, first_executions, ..Sums::default() };
-        let status = Facts { recent: recent(vec![span(0, sums)]), ..calm() }.status();
+        let status = Facts { evidence: recent(vec![span(0, sums)]), ..calm() }.status();
         (status.findings.len(), status.notes.len())
     };
     assert_eq!([lines(5, 5), lines(50, 50)], [(0, 0), (0, 1)]);
@@ -202,7 +202,9 @@ fn a_store_that_may_lose_keys_needs_a_person_unless_operators_may_have_chosen_th
 fn a_gateway_whose_token_is_rejected_again_and_again_needs_a_person() {
     let must_act = |times_s: &[u64]| {
         let rejected = |at_s: &u64| span(*at_s, Sums { rejected_calls: 40, ..Sums::default() });
-        Facts { recent: recent(times_s.iter().map(rejected).collect()), ..calm() }.status().must_act
+        Facts { evidence: recent(times_s.iter().map(rejected).collect()), ..calm() }
+            .status()
+            .must_act
     };
     assert!(must_act(&[NOW_S - 20, NOW_S - 10, NOW_S]));
     assert!(!must_act(&[NOW_S]) && !must_act(&[600, 610, 620]));
@@ -218,44 +220,4 @@ fn a_rule_that_only_observes_is_named() {
         ["The rule refunds only observes, and protects nothing"]
     );
     assert!(!facts.status().must_act);
-}
-
-/// The findings after these results, each with its rule and client, its age in seconds, and its count.
-fn findings_after(results: &[([&str; 2], u64, RequestResult, u64)]) -> Vec<String> {
-    let mut facts = calm();
-    for &(names, age_s, result, requests) in results {
-        facts.recent.results.add(names, age_s, result, requests);
-    }
-    texts(facts.status().findings)
-}
-
-#[test]
-fn clients_that_hang_up_need_a_person_unless_their_retries_get_the_answer() {
-    let hung_up = (["pay", "app"], 10, Abandoned, 60);
-    assert_eq!(
-        findings_after(&[hung_up]),
-        [
-            "60 of 60 requests under pay got no answer in the last minute, mostly abandoned for the client app"
-        ]
-    );
-    assert!(findings_after(&[hung_up, (["pay", "app"], 10, Replayed, 55)]).is_empty());
-}
-
-#[test]
-fn a_small_client_for_which_nothing_works_is_found_next_to_a_healthy_one() {
-    let before = [(["pay", "shop"], 10, Executed, 500), (["pay", "small"], 100, KeyMissing, 25)];
-    let with = |result| findings_after(&[before[0], before[1], (["pay", "small"], 10, result, 1)]);
-    assert!(
-        with(KeyMissing)[0]
-            .ends_with("5 minutes, mostly idempotency-key-missing for the client small")
-    );
-    assert!(with(Executed).is_empty() && with(Unkeyed).is_empty());
-    assert!(findings_after(&before).is_empty(), "the client is switched off");
-}
-
-#[test]
-fn one_failing_rule_does_not_hide_another() {
-    let results = [(["pay", "app"], 10, KeyMissing, 60), (["refund", "app"], 200, KeyMissing, 90)];
-    let [found] = &findings_after(&results)[..] else { panic!("not one finding") };
-    assert!(found.contains("under pay") && found.ends_with("1 more rule fails too"), "{found}");
 }

@@ -16,5 +16,6 @@ pub use detail::{Happening, KeyDetail, MISSING_CONDITION, What};
 pub use headline::Headline;
 pub use responses::{HeaderLine, OpenResponse, OpenedResponse, StoredBody, StoredResponse};
 pub use summary::{
-    APPROVAL_LABEL, ASKING_LABEL, Cause, IDENTITY_DIGITS_MIN, KeyState, KeySummary, is_identity,
+    APPROVAL_LABEL, ASKING_LABEL, Cause, IDENTITY_DIGITS_MIN, KeyState, KeySummary, SentKey,
+    is_identity,
 };

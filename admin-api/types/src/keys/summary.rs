@@ -78,6 +78,12 @@ pub struct KeySummary {
     pub label: String,
     /// The `Idempotency-Key` that the service gets.
     pub upstream_key: String,
+    /// Each header with a key that the service is known to have got. If there is none, search for `request_id`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub sent_keys: Vec<SentKey>,
+    /// For a session whose request's end nobody has seen: when its next request can run, in µs since the Unix epoch.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub frees_itself_at_us: Option<u64>,
     /// Method and path of the request. Empty if the rule does not store them.
     pub request: String,
     /// The latest request's id in logs and traces. Empty if it has none.
@@ -198,6 +204,16 @@ impl Cause {
             Self::NotSent => "Not sent",
         }
     }
+}
+
+/// A header with a key, as the service got it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct SentKey {
+    /// The header's name, such as `Idempotency-Key`.
+    pub header: String,
+    /// Its value.
+    pub value: String,
 }
 
 // === impl KeySummary ===

@@ -1,5 +1,6 @@
 //! What the dashboard's first page shows.
 
+pub mod rules;
 pub mod status;
 
 use serde::{Deserialize, Serialize};

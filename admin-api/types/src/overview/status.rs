@@ -3,6 +3,8 @@
 use serde::{Deserialize, Serialize};
 use strum::{EnumIter, IntoStaticStr};
 
+use super::rules::{MissRow, RuleRow};
+
 /// What needs a person, and what else is worth knowing.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -13,6 +15,12 @@ pub struct Status {
     pub findings: Vec<Finding>,
     /// What needs nobody, such as an outage that has ended.
     pub notes: Vec<Finding>,
+    /// One row for each rule.
+    #[serde(default)]
+    pub rules: Vec<RuleRow>,
+    /// Why requests were not guarded, the most frequent first. At most 20 paths are named for a rule.
+    #[serde(default)]
+    pub misses: Vec<MissRow>,
 }
 
 /// One line of a [`Status`].
@@ -45,7 +53,7 @@ pub enum FindingKind {
     SuspectedDuplicates,
     /// A rule's service is down, or was.
     Outage,
-    /// Gateways could not reach Latchkey.
+    /// Gateways could not reach Latchkey, or this server cannot write to the store.
     Unavailable,
     /// An address for questions has given no valid answer for a minute.
     UnansweredQuestions,
@@ -63,11 +71,11 @@ pub enum FindingKind {
     SpentBudgets,
     /// Many requests get 409, because their key is still running. Only a note.
     Conflicts,
-    /// No gateway calls the server, or the gateways differ.
+    /// A gateway has fallen silent, none calls the server, or the gateways differ.
     Gateways,
     /// Rules that only observe have seen requests run twice.
     ObservedDuplicates,
-    /// A high share of requests gets errors from the gateway.
+    /// A rule's or a client's requests no longer succeed.
     Errors,
     /// Requests that pass unguarded have taken the place of guarded ones.
     Unguarded,
@@ -77,6 +85,8 @@ pub enum FindingKind {
     Idle,
     /// Rules only observe. Only a note.
     Observing,
+    /// Nobody has seen the end of a session's request. Only a note.
+    UnseenSessions,
     /// A kind that only a later version knows.
     #[serde(other)]
     Other,

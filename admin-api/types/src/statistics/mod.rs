@@ -5,7 +5,7 @@ pub mod results;
 use serde::{Deserialize, Serialize};
 use strum::{EnumIter, IntoStaticStr};
 
-pub use latchkey_statistics::{Statistic, Sums};
+pub use latchkey_statistics::{Outcomes, Statistic, Sums};
 
 use crate::text::count;
 

@@ -58,6 +58,8 @@ pub struct PathRegex {
     pattern: String,
     template: Option<String>,
     regex: Regex,
+    /// The fixed texts with which the pattern begins and ends.
+    ends: [String; 2],
 }
 
 // === impl Match ===
@@ -149,8 +151,27 @@ impl Match {
     /// Whether the rule guards a request to this target.
     #[must_use]
     pub fn matches(&self, target: &Target<'_>) -> bool {
-        self.has_endpoint(target)
-            && (self.hosts.is_empty() || self.hosts.iter().any(|host| host.matches(&target.host)))
+        self.has_endpoint(target) && self.has_host(&target.host)
+    }
+
+    pub(crate) fn has_host(&self, plain_host: &[u8]) -> bool {
+        self.hosts.is_empty() || self.hosts.iter().any(|host| host.matches(plain_host))
+    }
+
+    /// The rule's path that `path` looks like. It runs no pattern, so it is cheap enough for every request.
+    pub(crate) fn similar_path(&self, path: &[u8]) -> Option<&PathMatch> {
+        let bare = path.strip_suffix(b"/").unwrap_or(path);
+        self.paths.iter().find(|listed| match listed {
+            PathMatch::Regex(PathRegex { ends: [start, end], .. }) => {
+                start.len() + end.len() > 1
+                    && path.starts_with(start.as_bytes())
+                    && bare.ends_with(end.as_bytes())
+            }
+            PathMatch::Exact(exact) => {
+                bare.eq_ignore_ascii_case(exact.trim_end_matches('/').as_bytes())
+            }
+            PathMatch::Prefix(_) => listed.matches(path, true),
+        })
     }
 }
 
@@ -210,7 +231,7 @@ impl PathRegex {
         compile(pattern)?;
         let flag = if ignore_case { "i" } else { "" };
         let regex = compile(&format!("^(?{flag}:{pattern})$"))?;
-        Ok(Self { pattern: pattern.to_owned(), template: None, regex })
+        Ok(Self { pattern: pattern.to_owned(), template: None, regex, ends: fixed_ends(pattern) })
     }
 
     /// Compiles a template such as `/carts/{cart}/complete`. A name stands for text without a slash.
@@ -237,7 +258,7 @@ impl PathRegex {
             None => pattern + r"(?:\.[^/.]+)?/?",
         };
         let compiled = Self::new(&pattern, ignore_case).map_err(|_| INVALID)?;
-        Ok(Self { template: Some(template.to_owned()), ..compiled })
+        Ok(Self { template: Some(template.to_owned()), ends: fixed_ends(template), ..compiled })
     }
 
     /// The entry of `paths` from which the pattern was made.
@@ -268,6 +289,12 @@ impl PathRegex {
     pub fn pattern(&self) -> &str {
         &self.pattern
     }
+}
+
+fn fixed_ends(pattern: &str) -> [String; 2] {
+    let pattern = pattern.trim_start_matches('^').trim_end_matches(['$', '?', '/']);
+    let pieces = || pattern.split(|character| r"\.+*?()|[]{}".contains(character));
+    [pieces().next(), pieces().next_back()].map(|piece| piece.unwrap_or_default().to_owned())
 }
 
 impl PartialEq for PathRegex {

@@ -455,7 +455,7 @@ fn a_later_button_or_a_later_member_of_a_large_batch_can_still_be_a_payment() {
             "application/json-rpc",
             Arrived::TooMuch,
             r#"[{"op": "Save"}, {"scan": "xx"#,
-            Selection::Other,
+            Selection::Undecided,
         ),
     ] {
         let headers = [("content-type", kind), ("origin", "http://127.0.0.1")];

@@ -161,6 +161,27 @@ fn without_word(
     }
 }
 
+impl Meaning {
+    /// The word under which statistics count a response with this meaning.
+    #[must_use]
+    pub const fn headline(self) -> &'static str {
+        match self {
+            Self::Final(FinalKind::Succeeded) => "succeeded",
+            Self::Final(FinalKind::Pending) => "pending",
+            Self::Final(FinalKind::Declined) => "declined",
+            Self::Final(FinalKind::Refused) => "refused",
+            Self::Final(FinalKind::Moved | FinalKind::Redirected) => "redirected",
+            Self::Failed(FailKind::NeverSent | FailKind::NotDone | FailKind::NeedsHeader) => {
+                "not_done"
+            }
+            Self::Final(FinalKind::Unclear)
+            | Self::Failed(FailKind::SendAgain | FailKind::Unavailable | FailKind::Ambiguous) => {
+                "unknown"
+            }
+        }
+    }
+}
+
 impl FinalKind {
     /// Whether a final response means that money has moved, by its `status` and its explicit classification (`word`).
     #[must_use]

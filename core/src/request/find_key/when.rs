@@ -37,6 +37,8 @@ pub enum Selection {
     Fits,
     /// The request does not match the rule's `match.when`.
     Other,
+    /// The beginning of an upload lacks a field of the condition, and no more is read. The rule does not apply.
+    Undecided,
     /// The condition needs the body, which has not arrived yet.
     NeedsBody,
     /// The condition needs the body, which is too large.
@@ -113,7 +115,7 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         std::str::from_utf8(self.lines("content-length").next()?).ok()?.parse().ok()
     }
 
-    fn fits_head<'a>(&'a self, when: &'a Condition) -> bool {
+    pub(in crate::request) fn fits_head<'a>(&'a self, when: &'a Condition) -> bool {
         let values = |part: &'a Part| {
             let mut values = self.head_values(part, Spelling::Plain);
             // A condition may have a cookie's escapes, as the browser's tools show them.
@@ -188,14 +190,16 @@ fn by_beginning(when: &Condition, paths: &[&[String]], body: Body<'_>, is_last: 
     {
         return Selection::Batch;
     }
-    let mut fields = fields.values;
+    let (mut fields, mut lacks_field) = (fields.values, false);
     for field in
         fields.iter_mut().filter(|field| matches!(field, Field::Missing | Field::Unread(_)))
     {
+        lacks_field = true;
         *field = if is_last { Field::Missing } else { OPEN };
     }
     match when.fits_body(paths, &fields) {
         Fit::Yes => Selection::Fits,
+        Fit::No if is_last && lacks_field => Selection::Undecided,
         Fit::No if is_last || !beginning.may_repeat_fields => Selection::Other,
         Fit::No | Fit::Unreadable => Selection::NeedsBody,
     }

@@ -97,7 +97,7 @@ fn token(confirming: Confirming, token: &TokenInfo) -> AnyView {
             <td class="wraps">{role}", "<span class="faint">{may}</span></td>
             <td data-label="Namespaces">{namespaces(&token.namespaces)}</td>
             <td data-label="Bodies">{bodies}</td>
-            <td data-label="Created">{parts::ago(app, token.created_at_us)}</td>
+            {parts::text_cell("Created", parts::ago(app, token.created_at_us))}
             <td data-label="Expires">{token.expires_at_us.map_or_else(|| "Never".into_any(), |at_us| parts::expiry(app, at_us))}</td>
             <td data-label="ID"><code>{token.id.clone()}</code></td>
             <td>{confirming.button("small", revoke)}</td>
@@ -118,8 +118,8 @@ fn sessions(confirming: Confirming, SessionList { sessions }: &SessionList) -> A
         view! {
             <tr>
                 <th scope="row">{it.actor.clone()}</th>
-                <td data-label="From">{it.address.clone()}</td>
-                <td data-label="Last used">{parts::ago(confirming.app, it.used_at_us)}</td>
+                {parts::text_cell("From", it.address.clone().into_any())}
+                {parts::text_cell("Last used", parts::ago(confirming.app, it.used_at_us))}
                 <td>{confirming.button("small", end)}</td>
             </tr>
         }

@@ -3,7 +3,7 @@
 mod raise;
 
 use latchkey_api::budgets::{BudgetList, BudgetQuery, BudgetView};
-use latchkey_api::statistics::{Statistics, StatisticsQuery};
+use latchkey_api::statistics::{By, Statistics, StatisticsQuery, Whole};
 use leptos::prelude::*;
 pub(crate) use raise::Raising;
 
@@ -17,7 +17,7 @@ use crate::logic::chart::{ChartQuery, retries};
 use crate::logic::filters::write;
 use crate::logic::overview::{is_idle, is_spent};
 use crate::logic::route::Route;
-use crate::logic::series::{percent, points, rate};
+use crate::logic::series::{percent, points, rate, share};
 use crate::logic::time::count;
 use crate::logic::words::{Tone, many};
 
@@ -29,6 +29,8 @@ const LIMIT: usize = 50;
 struct Data {
     budgets: BudgetList,
     statistics: Statistics,
+    /// The rules and clients whose retries were rejected within the window.
+    rejected: Vec<Whole>,
 }
 
 /// The page.
@@ -39,10 +41,6 @@ pub(crate) fn page(app: App) -> AnyView {
     let (poll, data) = page::load(app, question, move |it| ask(recent, it));
     view! {
         {status::top(app, poll, "Retry budgets")}
-        <p class="lead">
-            "Retries are capped at a share of new requests plus a small allowance. Over the cap, \
-             retries are delayed so that a struggling service can recover."
-        </p>
         {page::content(poll, parts::failed, move || known(app, data, number, raising))}
         {raising.dialog(poll)}
     }
@@ -52,7 +50,16 @@ pub(crate) fn page(app: App) -> AnyView {
 async fn ask(recent: Recent, (question, page): (StatisticsQuery, usize)) -> fetch::ApiResult<Data> {
     let budgets =
         format!("/budgets{}", write(&BudgetQuery { limit: Some(LIMIT), page: Some(page) }));
-    Ok(Data { budgets: fetch::get(&budgets).await?, statistics: recent.get(question).await? })
+    let by_client =
+        StatisticsQuery { by: Some(By::Client), spans: Some(false), ..question.clone() };
+    let mut rejected =
+        fetch::get::<Statistics>(&format!("/statistics{}", write(&by_client))).await?.wholes;
+    rejected.retain(|whole| whole.sums.over_budget > 0);
+    Ok(Data {
+        rejected,
+        budgets: fetch::get(&budgets).await?,
+        statistics: recent.get(question).await?,
+    })
 }
 
 fn known(app: App, data: page::Data<Data>, number: RwSignal<usize>, raising: Raising) -> AnyView {
@@ -92,7 +99,7 @@ fn known(app: App, data: page::Data<Data>, number: RwSignal<usize>, raising: Rai
     };
     view! {
         <div class="stack">
-            {part(data, move |data| table(app, &data.budgets.budgets))}
+            {part(data, move |data| table(app, &data.budgets.budgets, &data.rejected))}
             <div class="choices">{parts::live(buttons)}</div>
             <div class="choices">{chart::choices(app, &Route::Budgets)}</div>
             {chart(app, "retries", "Retries over time", "Retries that budgets allowed and rejected", over_time)}
@@ -101,7 +108,7 @@ fn known(app: App, data: page::Data<Data>, number: RwSignal<usize>, raising: Rai
     .into_any()
 }
 
-fn table(app: App, budgets: &[BudgetView]) -> AnyView {
+fn table(app: App, budgets: &[BudgetView], rejected: &[Whole]) -> AnyView {
     if budgets.is_empty() {
         return parts::empty(
             icons::BUDGET,
@@ -111,7 +118,13 @@ fn table(app: App, budgets: &[BudgetView]) -> AnyView {
             None,
         );
     }
-    let (idle, used): (Vec<_>, Vec<_>) = budgets.iter().partition(|budget| is_idle(budget));
+    let was_rejected = |budget: &BudgetView| {
+        rejected
+            .iter()
+            .any(|whole| whole.rule == budget.rule && Some(&whole.client) == budget.client.as_ref())
+    };
+    let (idle, used): (Vec<_>, Vec<_>) =
+        budgets.iter().partition(|budget| is_idle(budget) && !was_rejected(budget));
     let rows = used.into_iter().map(|budget| row(app, budget)).collect_view();
     let hidden = (!idle.is_empty()).then(|| {
         view! { <p class="faint">"Not shown: "{many(idle.len() as u64, "budget")}" of idle clients."</p> }
@@ -136,7 +149,7 @@ fn row(app: App, budget: &BudgetView) -> AnyView {
     };
     let ratio = match budget.first_executions {
         0 => "\u{2013}".to_owned(),
-        first => percent(rate(budget.spent, first)),
+        first => share(budget.spent, first),
     };
     // A ratio is between 0 and a few.
     let limit = percent((budget.ratio * 1_000.0).round() as u64);
@@ -148,21 +161,21 @@ fn row(app: App, budget: &BudgetView) -> AnyView {
     let label = format!("{spent} used");
     let (value, most) =
         (budget.spent.min(budget.quota).to_string(), budget.quota.max(1).to_string());
-    view! {
-        <tr>
-            <th scope="row"><a href=over_time>{name}</a></th>
-            <td>
-                <span class="meter-line">
-                    <meter class=tone.class() min="0" max=most value=value aria-label=label></meter>
-                    <span>{spent}</span>{parts::badge(says, tone, icons::of_tone(tone))}
-                </span>
-            </td>
-            {parts::cell("Left", count(budget.left))}
-            {parts::cell("Rejected (1 min)", count(budget.shed_in_a_minute))}
-            {parts::cell("Ratio", ratio)}
-            {parts::cell("Limit", granted + &raise.unwrap_or_default())}
-            {parts::cell("Window", format!("{} s", budget.window_s))}
-        </tr>
-    }
-    .into_any()
+    let meter = view! {
+        <td>
+            <span class="meter-line">
+                <meter class=tone.class() min="0" max=most value=value aria-label=label></meter>
+                <span>{spent}</span>{parts::badge(says, tone, icons::of_tone(tone))}
+            </span>
+        </td>
+    };
+    let cells = vec![
+        meter.into_any(),
+        parts::cell("Left", count(budget.left)),
+        parts::cell("Rejected (1 min)", count(budget.shed_in_a_minute)),
+        parts::cell("Ratio", ratio),
+        parts::cell("Limit", granted + &raise.unwrap_or_default()),
+        parts::cell("Window", format!("{} s", budget.window_s)),
+    ];
+    parts::row(parts::link(over_time, &name), cells)
 }

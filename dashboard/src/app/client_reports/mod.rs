@@ -6,7 +6,7 @@ use latchkey_api::Named as _;
 use latchkey_api::client_reports::{
     ClientReport, Language, ReportLink, ReportLinkInfo, ReportQuery, ShareReport,
 };
-use latchkey_api::statistics::{Statistics, Whole};
+
 use leptos::prelude::*;
 use serde::Deserialize;
 
@@ -17,16 +17,10 @@ use super::browser::{dom, fetch};
 use super::widgets::confirm::Confirming;
 use super::widgets::page::part;
 use super::widgets::parts::live;
-use super::widgets::{fields, icons, page, parts, status};
+use super::widgets::{fields, page, parts, status};
 use crate::logic::actions::barred;
 use crate::logic::filters::{given, read, write};
 use crate::logic::route::Route;
-use crate::logic::series::most_first;
-use crate::logic::time::count;
-use crate::logic::words;
-
-/// The most clients in the list.
-const LINES_MAX: usize = 50;
 
 /// What the address asks for.
 #[derive(Default, Deserialize)]
@@ -61,54 +55,21 @@ pub(crate) fn page(app: App) -> AnyView {
     let client = Memo::new(move |_| query.get().map(|it| it.client));
     live(move || match client.get() {
         Some(_) => report(app, Memo::new(move |_| query.get().unwrap_or_default())),
-        None => list(app),
+        None => choice(app),
     })
 }
 
-fn list(app: App) -> AnyView {
-    let ask = |()| async {
-        Ok(fetch::get::<Statistics>("/statistics?minutes=1440&by=client&spans=false").await?.wholes)
-    };
-    let (poll, wholes) = page::load(app, || (), ask);
+/// Tables link to a report. This finds that of a client without recent requests.
+fn choice(app: App) -> AnyView {
     let open = move |client: String| {
         app.go(&Route::Clients, &write(&ReportQuery { client, ..ReportQuery::default() }))
     };
     view! {
-        {status::top(app, poll, "Clients")}
-        <p class="lead">"Each client has a report of the last 90 days that you can send to its developer."</p>
+        <div class="page-top"><h1 id="heading" tabindex="-1">"Client report"</h1></div>
         <div class="filters">{fields::filter("Client's name", String::new, open)}</div>
-        {page::content(poll, parts::failed, move || part(wholes, |it: &Vec<Whole>| table(it)))}
+        <p><a href=href(&Route::Traffic, "?minutes=1440")>"All clients of the last 24 hours"</a></p>
     }
     .into_any()
-}
-
-fn table(wholes: &[Whole]) -> AnyView {
-    let wholes: Vec<_> = wholes.iter().filter(|it| it.requests > 0).collect();
-    if wholes.is_empty() {
-        return parts::empty(
-            icons::PERSON,
-            "No requests in the last 24 hours",
-            "Type a client's name to see its report.",
-            None,
-        );
-    }
-    let total = wholes.len();
-    let row = |it: &Whole| {
-        view! {
-            <tr>
-                <th scope="row"><a href=address(&it.client)>{words::counted_client(&it.client).to_owned()}</a></th>
-                <td data-label="Rule">{it.rule.clone()}</td>
-                {parts::cell("Requests", count(it.requests))}{parts::cell("Rejected", count(it.sums.rejected()))}
-            </tr>
-        }
-    };
-    let rows = most_first(wholes, |it| it.sums.rejected())
-        .into_iter()
-        .take(LINES_MAX)
-        .map(row)
-        .collect_view();
-    let heads = ["Client", "Rule", "Requests (24 h)", "Rejected (24 h)"];
-    view! { {parts::table("clients", "Clients", &heads, 2..4, rows.into_any())}{parts::shown_of(LINES_MAX, total)} }.into_any()
 }
 
 fn report(app: App, query: Memo<ReportQuery>) -> AnyView {

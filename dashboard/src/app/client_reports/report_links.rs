@@ -43,7 +43,7 @@ fn row(confirming: Confirming, link: &ReportLinkInfo) -> AnyView {
         <tr>
             <th scope="row">{client}</th>
             <td data-label="Namespace">{namespace}</td>
-            <td data-label="Created by">{link.actor.clone()}</td>
+            {parts::text_cell("Created by", link.actor.clone().into_any())}
             <td class="reason" data-label="Reason">{link.reason.clone()}</td>
             <td data-label="Expires">{parts::expiry(confirming.app, link.expires_at_us)}</td>
             <td>{confirming.button("small", revoke)}</td>

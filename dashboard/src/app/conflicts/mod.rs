@@ -34,8 +34,8 @@ struct Data {
 /// The page.
 pub(crate) fn page(app: App) -> AnyView {
     let question = move || {
-        let (minutes, by, spans) = (Some(chart::minutes(app)), Some(By::Client), Some(false));
-        let whole = StatisticsQuery { minutes, by, spans, ..StatisticsQuery::default() };
+        let whole =
+            StatisticsQuery { by: Some(By::Client), spans: Some(false), ..chart::question(app) };
         (chart::question(app), whole)
     };
     let recent = Recent::new();
@@ -45,10 +45,6 @@ pub(crate) fn page(app: App) -> AnyView {
     });
     view! {
         {status::top(app, poll, "Rejections")}
-        <p class="lead">
-            "Errors that clients got from a gateway. A few are normal; many point to a client bug or \
-             an outage."
-        </p>
         {refused_events::card(app, events)}
         {page::content(poll, parts::failed, move || known(app, data))}
     }
@@ -93,11 +89,11 @@ fn known(app: App, data: page::Data<Data>) -> AnyView {
     view! {
         <div class="stack">
             <div class="choices">{chart::choices(app, &Route::Conflicts)}</div>
-            {parts::live(move || rows.with(|rows| tables::errors(app, rows)))}
             <div class="columns">
-                {chart(app, "refused", "Rejected requests", "By the code that the client got", refused)}
                 {chart(app, "conflict-rate", "Conflict rate", "Share of requests that arrived while the same key was still running", rate)}
+                {chart(app, "refused", "Rejected requests", "By the code that the client got", refused)}
             </div>
+            {parts::live(move || rows.with(|rows| tables::errors(app, rows)))}
             {part(data, |data| data.whole.differing_events().map(|it| view! { <p id="differing-events">{it}</p> }))}
             {parts::live(move || codes.with(|codes| remedies::card(codes)))}
             {part(data, move |data| tables::keys(app, &data.keys))}

@@ -59,7 +59,7 @@ pub(super) fn keys(app: App, list: &ConflictList) -> Option<AnyView> {
 }
 
 fn card(title: &'static str, total: usize, content: AnyView) -> AnyView {
-    view! { <section class="card flush"><h2>{title}</h2>{parts::shown_of(LINES_MAX, total)}{content}</section> }.into_any()
+    parts::card(title, parts::shown_of(LINES_MAX, total), content)
 }
 
 fn error_line(app: App, row: &ErrorRow) -> AnyView {
@@ -68,19 +68,18 @@ fn error_line(app: App, row: &ErrorRow) -> AnyView {
         client: Some(row.client.clone()),
         ..chart::query(app)
     };
-    let rule = if row.rule.is_empty() { "no rule" } else { &row.rule };
-    view! {
-        <tr>
-            <th scope="row">
-                <a href=href(&Route::Conflicts, &write(&query))>{words::counted_client(&row.client).to_owned()}</a>" "
-                <a class="button small" href=client_reports::address(&row.client)>"Report"</a>
-            </th>
-            <td data-label="Rule">{rule.to_owned()}</td>
-            <td data-label="Code"><a href=format!("#{}", remedies::anchor(&row.code))><code>{row.code.clone()}</code></a></td>
-            {parts::cell("Requests", count(row.count))}
-        </tr>
-    }
-    .into_any()
+    let rule = words::rule(&row.rule);
+    let client =
+        parts::link(href(&Route::Conflicts, &write(&query)), words::counted_client(&row.client));
+    let report =
+        view! { <a class="button small" href=client_reports::address(&row.client)>"Report"</a> };
+    let code = parts::link(format!("#{}", remedies::anchor(&row.code)), &row.code);
+    let cells = vec![
+        parts::text_cell("Rule", rule.to_owned().into_any()),
+        parts::text_cell("Code", code),
+        parts::cell("Requests", count(row.count)),
+    ];
+    parts::row(vec![client, " ".into_any(), report.into_any()].into_any(), cells)
 }
 
 fn key_line(app: App, key: &KeyConflicts) -> AnyView {
@@ -92,9 +91,9 @@ fn key_line(app: App, key: &KeyConflicts) -> AnyView {
             {parts::cell("Twice", count(key.duplicates))}
             {parts::cell("409", count(key.conflicts))}
             {parts::cell("422", count(key.mismatches))}
-            <td data-label="Rule">{key.rule.clone()}</td>
-            <td data-label="Client">{words::client(&key.client).to_owned()}</td>
-            <td data-label="Last">{parts::ago(app, key.last_at_us)}</td>
+            {parts::text_cell("Rule", key.rule.clone().into_any())}
+            {parts::text_cell("Client", words::client(&key.client).to_owned().into_any())}
+            {parts::text_cell("Last", parts::ago(app, key.last_at_us))}
         </tr>
     }
     .into_any()

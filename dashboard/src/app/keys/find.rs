@@ -1,6 +1,7 @@
 //! Finding a key by any of its names.
 
 use latchkey_api::keys::list::{FindKeys, FoundKeys};
+use latchkey_api::text::in_reading_order;
 use leptos::prelude::*;
 
 use crate::app::App;
@@ -22,13 +23,12 @@ pub(crate) fn find(app: App) -> AnyView {
         wrong.set(None);
         found.set(None);
     });
-    let submit = move |event: web_sys::SubmitEvent| {
-        event.prevent_default();
+    let search = move || {
         busy.set(true);
         wrong.set(None);
         let text = text.get_untracked().trim().to_owned();
         leptos::task::spawn_local(async move {
-            let body = FindKeys { text, client: None, namespace: None };
+            let body = FindKeys { text: text.clone(), client: None, namespace: None };
             let answer = fetch::post::<FoundKeys>("/keys/find", &body).await;
             busy.set(false);
             // You may have closed the dialog.
@@ -39,6 +39,7 @@ pub(crate) fn find(app: App) -> AnyView {
                 Ok(all) => match all.keys.as_slice() {
                     // The page is about the current try, so the list first says that you named another one.
                     [key] if !key.is_earlier_try => {
+                        app.found_by.set((key.identity.clone(), text));
                         app.finding.set(false);
                         app.go(&Route::Key(key.identity.clone()), "");
                     }
@@ -51,6 +52,16 @@ pub(crate) fn find(app: App) -> AnyView {
             }
         });
     };
+    let submit = move |event: web_sys::SubmitEvent| {
+        event.prevent_default();
+        search();
+    };
+    // The sample's Pay page links to its key like this. A fragment reaches no server's log.
+    if let Some(name) = location().hash().unwrap_or_default().strip_prefix("#find=") {
+        text.set(name.to_owned());
+        app.finding.set(true);
+        search();
+    }
     let results = move || found.with(|found| found.as_ref().map(listed));
     let content = move || {
         view! {
@@ -102,7 +113,7 @@ fn listed(FoundKeys { keys, more, .. }: &FoundKeys) -> AnyView {
         };
         view! {
             <li data-identity=key.identity.clone()>
-                <a href=link>{key.name().to_owned()}</a>{badge}
+                <a href=link>{in_reading_order(key.name())}</a>{badge}
                 <span class="faint">{key.last_status.map(|it| format!("Status {it} \u{b7} "))}{key.request.clone()}" \u{b7} "{words::client(&key.client).to_owned()}</span>
             </li>
         }

@@ -93,6 +93,7 @@ fn signed_in(app: App) -> AnyView {
         Route::Conflicts => conflicts::page(app),
         Route::StoredErrors => stored_errors::page(app),
         Route::Traffic => traffic::page(app),
+        Route::Missed => traffic::missed::page(app),
         Route::Outages => outages::page(app),
         Route::Clients => client_reports::page(app),
         Route::Budgets => budgets::page(app),

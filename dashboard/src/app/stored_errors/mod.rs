@@ -19,10 +19,6 @@ pub(crate) fn page(app: App) -> AnyView {
     let dialog = RerunDialog::new(app);
     view! {
         {status::top(app, poll, "Stored errors")}
-        <p class="lead">
-            "Errors and redirects that retries got again in the last day, and sudden runs of one error. \
-             A replay is right for a declined payment. If a bad deploy or a login page caused them, fix the cause and let them run again."
-        </p>
         {page::content(poll, parts::failed, move || known(app, dialog, list))}
         {dialog.view(poll)}
     }

@@ -1,5 +1,7 @@
 //! What happened to requests: replays, latency, each rule's numbers, and the findings of observe mode.
 
+mod clients;
+pub(crate) mod missed;
 mod observations;
 mod rules;
 mod saved;
@@ -8,6 +10,7 @@ use latchkey_api::overview::Overview as Data;
 use latchkey_api::statistics::{By, StatisticsQuery};
 use leptos::prelude::*;
 pub(crate) use observations::card as observations_card;
+pub(crate) use rules::card as rules_card;
 
 use super::App;
 use super::browser::poll::Poll;
@@ -25,7 +28,6 @@ pub(crate) fn page(app: App) -> AnyView {
     let (poll, data) = load(app);
     view! {
         {status::top(app, poll, "Requests")}
-        <p class="lead">"What happened to requests with a key, for each rule."</p>
         {page::content(poll, parts::failed, move || known(app, data))}
     }
     .into_any()
@@ -74,16 +76,16 @@ fn known(app: App, data: page::Data<Data>) -> AnyView {
     let latency = drawn(app, data, claim_latency);
     view! {
         <div class="stack">
-            {saved::card(data)}
-            {observations::card(app, data)}
             {rules::choices(app, data)}
+            {clients::card(app)}
+            {observations::card(app, data)}
             {figures(app, numbers)}
             <div class="columns">
                 {outcomes_chart(app, data)}
-                {chart(app, "claim-latency", "Claim latency", "Response time of the store for claims", latency)}
+                {chart(app, "claim-latency", "Store latency", "How long a request waits for the store before it runs", latency)}
             </div>
             {live(move || is_observed.get().then(|| observed_chart(app, data)))}
-            {part(data, rules::by_rule)}
+            {saved::card(data)}
         </div>
     }
     .into_any()

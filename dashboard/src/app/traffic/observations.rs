@@ -10,7 +10,7 @@ use super::super::App;
 use super::{Data, saved};
 use crate::app::widgets::{page, parts};
 use crate::logic::overview::any_rule_observes;
-use crate::logic::series::{percent, rate};
+use crate::logic::series::share;
 use crate::logic::time::count;
 use crate::logic::words;
 
@@ -120,7 +120,7 @@ fn cells(ObservedClient { rule, client, day }: &ObservedClient) -> [String; 9] {
         name,
         count(day.requests),
         count(twice),
-        percent(rate(twice, day.requests)),
+        share(twice, day.requests),
         count(day.resent),
         count(day.prevented),
         count(day.would_reject()),

@@ -211,6 +211,24 @@ pub(crate) fn cell(label: &'static str, text: String) -> AnyView {
     view! { <td class="number" data-label=label>{text}</td> }.into_any()
 }
 
+/// Any other cell. Each new shape of markup adds kilobytes to the dashboard, so tables share these parts.
+pub(crate) fn text_cell(label: &'static str, content: AnyView) -> AnyView {
+    view! { <td data-label=label>{content}</td> }.into_any()
+}
+
+pub(crate) fn row(heading: AnyView, cells: Vec<AnyView>) -> AnyView {
+    view! { <tr><th scope="row">{heading}</th>{cells}</tr> }.into_any()
+}
+
+pub(crate) fn link(address: String, text: &str) -> AnyView {
+    view! { <a href=address>{text.to_owned()}</a> }.into_any()
+}
+
+/// A table with a title, and with a `note` above it.
+pub(crate) fn card(title: &'static str, note: Option<AnyView>, table: AnyView) -> AnyView {
+    view! { <section class="card flush"><h2>{title}</h2>{note}{table}</section> }.into_any()
+}
+
 /// Says that a table has only its first rows, if that is so.
 pub(crate) fn shown_of(shown: usize, total: usize) -> Option<AnyView> {
     let text = format!("The first {shown} of {}.", time::count(total as u64));

@@ -1,4 +1,4 @@
-//! The top of a page: its tabs, and whether the page is up to date, with buttons to pause and refresh.
+//! The top of a page: its tabs, and whether the page is up to date, with a button to pause.
 
 use leptos::prelude::*;
 
@@ -23,7 +23,7 @@ pub(crate) fn top(app: App, poll: Poll, title: &'static str) -> AnyView {
         view! { <nav class="tabs" aria-label="Tabs">{pages.iter().map(tab).collect_view()}</nav> }
     });
     // The current tab shows the title already. Screen readers still need the heading.
-    let is_in_tab = tabs.is_some() && route.title() == title;
+    let is_in_tab = pages.is_some_and(|pages| pages.contains(&route)) && route.title() == title;
     view! {
         <div class="page-top">
             <h1 id="heading" tabindex="-1" class:hidden=is_in_tab>{title}</h1>
@@ -64,7 +64,6 @@ pub(crate) fn status(app: App, poll: Poll) -> AnyView {
                 {live(move || icon(if wanted.get() { icons::GO } else { icons::PAUSE }))}
                 <span>{live(move || if wanted.get() { "Resume" } else { "Pause" })}</span>
             </button>
-            <button type="button" class="quiet small" on:click=move |_| poll.ask_now()>"Refresh"</button>
         </div>
     }
     .into_any()

@@ -5,16 +5,7 @@ use std::fmt::Write as _;
 use super::axes::{BOTTOM, HEIGHT, Plot, TOP};
 use super::{Chart, Layer, Shape, ToLocal};
 
-/// What differs between series besides their colour: lines within an area, and a line's dashes.
-const PATTERNS: [&str; 7] = [
-    "",
-    r#"<path d="M0 6L6 0"/>"#,
-    r#"<path d="M0 3H6"/>"#,
-    r#"<path d="M0 0L6 6"/>"#,
-    r#"<path d="M0 0L6 6M0 6L6 0"/>"#,
-    r#"<path d="M3 0V6"/>"#,
-    "",
-];
+/// Lines differ in their dashes, and not only in their colour.
 const DASHES: [&str; 7] = ["", "6 3", "7 4", "", "2 3", "1 4", ""];
 
 /// The chart as markup: a legend and a drawing of this width in CSS pixels, whose parts are named
@@ -27,28 +18,19 @@ pub fn drawing(chart: &Chart, to_local: ToLocal, id: &str, title: &str, width: u
     // Writing to a string does not fail.
     let _ = write!(
         sink,
-        r#"<svg viewBox="0 0 {} {HEIGHT}" role="img" aria-labelledby="{id}-name"><title id="{id}-name">{title}. {}</title><defs>"#,
+        r#"<svg viewBox="0 0 {} {HEIGHT}" role="img" aria-labelledby="{id}-name"><title id="{id}-name">{title}. {}</title>"#,
         plot.width,
         summary(chart)
     );
-    for layer in &chart.layers {
-        let _ = write!(
-            sink,
-            r#"<pattern id="{id}-{n}" width="6" height="6" patternUnits="userSpaceOnUse" class="s{n}"><rect width="6" height="6"/>{}</pattern>"#,
-            of(&PATTERNS, layer.number),
-            n = layer.number
-        );
-    }
-    sink.push_str("</defs>");
     plot.scale(sink, chart);
     plot.times(sink, chart, to_local);
     match chart.shape {
-        Shape::Stacked => bars(sink, chart, id, plot),
+        Shape::Stacked => bars(sink, chart, plot),
         Shape::Lines => chart.layers.iter().for_each(|layer| line(sink, layer, plot)),
     }
     tooltips(sink, chart, to_local, plot);
     sink.push_str("</svg>");
-    format!("{}{svg}", legend(chart, id))
+    format!("{}{svg}", legend(chart))
 }
 
 fn of(texts: &[&'static str; 7], number: u8) -> &'static str {
@@ -56,15 +38,18 @@ fn of(texts: &[&'static str; 7], number: u8) -> &'static str {
 }
 
 /// The legend. Screen readers use the table.
-fn legend(chart: &Chart, id: &str) -> String {
+fn legend(chart: &Chart) -> String {
     if chart.layers.len() < 2 {
         return String::new();
     }
     let mut legend = r#"<ul class="legend" aria-hidden="true">"#.to_owned();
-    for Layer { name, number, .. } in &chart.layers {
+    let has_values = |layer: &&Layer| layer.values.iter().flatten().any(|value| *value > 0);
+    for Layer { name, number, .. } in chart.layers.iter().filter(has_values) {
         let sample = match chart.shape {
             Shape::Stacked => {
-                format!(r#"<rect width="14" height="14" rx="2" fill="url(#{id}-{number})"/>"#)
+                format!(
+                    r#"<rect width="14" height="14" rx="2" class="s{number}" fill="currentcolor"/>"#
+                )
             }
             Shape::Lines => format!(
                 r#"<path class="line s{number}" d="M0 7H14" stroke-dasharray="{}"/>"#,
@@ -101,7 +86,7 @@ fn tooltips(sink: &mut String, chart: &Chart, to_local: ToLocal, plot: Plot) {
     }
 }
 
-fn bars(sink: &mut String, chart: &Chart, id: &str, plot: Plot) {
+fn bars(sink: &mut String, chart: &Chart, plot: Plot) {
     let mut below = vec![BOTTOM; chart.layers.first().map_or(0, |layer| layer.values.len())];
     for layer in &chart.layers {
         let mut path = String::new();
@@ -114,7 +99,7 @@ fn bars(sink: &mut String, chart: &Chart, id: &str, plot: Plot) {
             *below = from.saturating_sub(height);
             let _ = write!(path, "M{x} {from}V{below}h{width}V{from}z");
         }
-        let _ = write!(sink, r#"<path d="{path}" fill="url(#{id}-{})"/>"#, layer.number);
+        let _ = write!(sink, r#"<path d="{path}" class="s{}" fill="currentcolor"/>"#, layer.number);
     }
 }
 
@@ -161,12 +146,13 @@ mod tests {
         // 3 first executions, and a conflict upon them, of at most 8.
         assert!(svg.contains("M56 174V112h"), "{svg}");
         assert!(svg.contains("M56 112V91h"), "{svg}");
-        assert!(svg.contains("Ran: 11, Replays: 0"), "{svg}");
+        assert!(svg.contains("Succeeded: 11, Duplicates stopped: 1"), "{svg}");
     }
 
     #[test]
     fn small_values_are_visible_next_to_large_ones() {
         let sums = latchkey_api::statistics::Sums {
+            succeeded: 100_000,
             results: [("executed".into(), 100_000), ("replayed".into(), 1)].into(),
             ..Default::default()
         };
@@ -186,6 +172,6 @@ mod tests {
     #[test]
     fn an_empty_chart_is_a_chart() {
         let svg = drawing(&outcomes(&points_of_nothing()), |at_s| at_s, "out", "Outcomes", 640);
-        assert!(svg.contains("Ran: 0") && svg.ends_with("</svg>"), "{svg}");
+        assert!(svg.contains("Succeeded: 0") && svg.ends_with("</svg>"), "{svg}");
     }
 }

@@ -1,10 +1,10 @@
 //! All charts.
 
 use latchkey_api::results::RequestResult;
-use latchkey_api::statistics::Sums;
+use latchkey_api::statistics::{Outcomes, Sums};
 
 use super::{Chart, Layer, Shape, Unit};
-use crate::logic::series::{Points, count_of, most_first, quantile_ms, rate};
+use crate::logic::series::{Points, most_first, quantile_ms, rate};
 
 /// A series by its name, number and the value of each point.
 type Wanted = (&'static str, u8, fn(&Sums) -> Option<u64>);
@@ -19,29 +19,16 @@ fn chart(points: &Points, shape: Shape, unit: Unit, wanted: &[Wanted]) -> Chart 
     Chart { from_s: points.from_s, step_s: points.step_s, shape, unit, layers }
 }
 
-/// Requests that ran, and got the service's own 429 or 5xx.
-fn service_errors(sums: &Sums) -> u64 {
-    // Without a response from the service, a client gets the gateway's error. So does each retry of a held key.
-    let lost = count_of(sums, RequestResult::OutcomeUnknown).saturating_sub(sums.held);
-    let unanswered = lost + count_of(sums, RequestResult::UpstreamUnavailable);
-    sums.failed().saturating_sub(unanswered).min(count_of(sums, RequestResult::Executed))
-}
-
 /// What clients got. Each request counts once.
 #[must_use]
 pub fn outcomes(points: &Points) -> Chart {
-    let wanted: [Wanted; 7] = [
-        ("Gateway errors", 7, |sums| {
-            Some(sums.errors() - sums.count_results(RequestResult::is_stopped_duplicate))
-        }),
-        ("Service errors", 5, |sums| Some(service_errors(sums))),
-        ("Ran", 1, |sums| Some(count_of(sums, RequestResult::Executed) - service_errors(sums))),
-        ("Replays", 2, |sums| Some(count_of(sums, RequestResult::Replayed))),
-        ("Stopped duplicates", 3, |sums| {
-            Some(sums.count_results(RequestResult::is_stopped_duplicate))
-        }),
-        ("Client hung up", 4, |sums| Some(count_of(sums, RequestResult::Abandoned))),
-        ("Unguarded", 6, |sums| Some(sums.count_results(RequestResult::is_unguarded))),
+    let [succeeded, declined, failed, stopped, unclear] = Outcomes::LABELS;
+    let wanted: [Wanted; 5] = [
+        (failed, 7, |sums| Some(sums.outcomes().failed)),
+        (declined, 3, |sums| Some(sums.outcomes().declined)),
+        (succeeded, 1, |sums| Some(sums.outcomes().succeeded)),
+        (stopped, 2, |sums| Some(sums.outcomes().duplicates_stopped)),
+        (unclear, 6, |sums| Some(sums.outcomes().unclear)),
     ];
     chart(points, Shape::Stacked, Unit::Count, &wanted)
 }
@@ -50,8 +37,8 @@ pub fn outcomes(points: &Points) -> Chart {
 #[must_use]
 pub fn conflict_rate(points: &Points) -> Chart {
     let wanted: [Wanted; 1] = [("Conflict rate", 4, |sums| {
-        let all = sums.requests();
-        (all > 0).then(|| rate(sums.conflicts, all))
+        let all = sums.outcomes().total();
+        (all > 0).then(|| rate(sums.count_of(RequestResult::RequestInProgress), all))
     })];
     chart(points, Shape::Lines, Unit::Part, &wanted)
 }
@@ -72,16 +59,15 @@ const CODE_SERIES: [u8; 5] = [7, 3, 5, 2, 4];
 /// The errors that clients got: the most frequent codes, and all others together.
 #[must_use]
 pub fn errors(points: &Points) -> Chart {
-    let total = |result: &RequestResult| {
-        points.sums.iter().map(|sums| count_of(sums, *result)).sum::<u64>()
-    };
+    let total =
+        |result: &RequestResult| points.sums.iter().map(|sums| sums.count_of(*result)).sum::<u64>();
     let codes =
         RequestResult::ALL.into_iter().filter(|result| result.is_error() && total(result) > 0);
     let mut codes = most_first(codes.collect(), total);
     codes.truncate(CODE_SERIES.len());
     let mut layers = Vec::new();
     for (code, number) in codes.iter().zip(CODE_SERIES) {
-        let values = points.sums.iter().map(|sums| Some(count_of(sums, *code))).collect();
+        let values = points.sums.iter().map(|sums| Some(sums.count_of(*code))).collect();
         layers.push(Layer { name: code.name(), number, values });
     }
     let others = |sums: &Sums| {
@@ -117,7 +103,7 @@ pub fn observed(points: &Points) -> Chart {
 #[must_use]
 pub fn retries(points: &Points) -> Chart {
     let wanted: [Wanted; 2] = [
-        ("Later attempts", 3, |sums| Some(sums.re_executions)),
+        ("Allowed", 3, |sums| Some(sums.re_executions)),
         ("Rejected by a budget", 5, |sums| Some(sums.over_budget)),
     ];
     chart(points, Shape::Stacked, Unit::Count, &wanted)
@@ -145,7 +131,7 @@ mod tests {
             got(&[(missing, 150), (completed, 5), ("executed", 2), ("of-a-later-version", 1)]);
         assert_eq!(
             bars(&outcomes(&points)),
-            [("Gateway errors", 151), ("Ran", 2), ("Stopped duplicates", 5)]
+            [("Failed", 151), ("Duplicates stopped", 5), ("Unclear", 2)]
         );
         assert_eq!(bars(&errors(&points)), [(missing, 150), (completed, 5), ("Other errors", 1)]);
     }

@@ -1,7 +1,7 @@
 //! Charts: what is in them, as drawings and as tables.
 //!
-//! Both are markup that contains only numbers and fixed names. Layers differ in pattern as well as
-//! colour, and lines in their dashes. The table is for people who can't see the drawing.
+//! Both are markup that contains only numbers and fixed names. The table is for people who can't see the drawing, or
+//! tell its colours apart.
 //!
 //! A chart crate such as `leptos-chartistry` would replace only the drawing. We would still need the accessible
 //! tables.
@@ -132,6 +132,7 @@ pub(crate) mod tests {
     pub(crate) fn points() -> Points {
         let sums = |first, conflicts| Sums {
             first_executions: first,
+            succeeded: first,
             conflicts,
             results: [
                 ("executed".into(), first),

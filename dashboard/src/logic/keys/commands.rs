@@ -7,15 +7,7 @@ use latchkey_api::keys::operations::SeenKey;
 
 use crate::logic::filters;
 
-/// `text` as one word of a shell.
-#[must_use]
-pub fn quoted(text: &str) -> String {
-    let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./:=@%+,".contains(&byte);
-    if !text.is_empty() && text.bytes().all(plain) {
-        return text.to_owned();
-    }
-    format!("'{}'", text.replace('\'', r"'\''"))
-}
+pub use latchkey_api::text::quoted;
 
 /// The `latchkey` command that shows or changes a key at the server of this page; `root` is its origin and base path.
 #[must_use]

@@ -28,6 +28,7 @@ pub const fn tone(headline: Headline) -> Tone {
 pub fn second_line(key: &KeySummary) -> Option<&'static str> {
     match key.state.known() {
         _ if key.proposed_by.is_some() => Some(key.state_label()),
+        _ if key.frees_itself_at_us.is_some() => Some("Frees itself"),
         Some(KeyState::Completed) => None,
         Some(KeyState::InProgress) => key.stuck.then_some("For too long"),
         _ if key.released => Some("Released, waiting for retry"),

@@ -157,6 +157,16 @@ fn facts(detail: &KeyDetail) -> String {
     // Scripts may find a row by its number, so a pipe gets the headline last.
     let place = if is_for_people() { 2 } else { rows.len() };
     rows.insert(place, ("headline", headline));
+    let sent = key.sent_keys.iter().map(|sent| format!("{}: {}", sent.header, sent.value));
+    // The usual header needs no row of its own.
+    let sent = Some(sent.collect::<Vec<_>>().join(", ")).filter(|sent| {
+        !sent.is_empty() && *sent != format!("Idempotency-Key: {}", key.upstream_key)
+    });
+    rows.extend(sent.map(|sent| ("the service got", sent)));
+    rows.extend(
+        key.frees_itself_at_us
+            .map(|at_us| ("frees itself", format!("in {}", text::span(at_us.saturating_sub(now))))),
+    );
     fields(&rows)
 }
 
@@ -166,6 +176,9 @@ fn meaning(key: &KeySummary) -> &'static str {
     match state {
         KeyState::Lost | KeyState::Held if key.asking => {
             "the outcome is unknown, and the service's answer decides the key without you"
+        }
+        KeyState::InProgress if key.frees_itself_at_us.is_some() => {
+            "nobody saw the request's end, so its session stays taken for a while"
         }
         KeyState::InProgress => "the service has not responded yet",
         KeyState::Lost => "the gateway that sent the request stopped responding",

@@ -1,5 +1,7 @@
 //! Tables for people, and lists of fields. Scripts count columns, so a new column goes last.
 
+use latchkey_api::statistics::Outcomes;
+
 use crate::output::{print, print_aside};
 use crate::text;
 
@@ -61,6 +63,16 @@ pub(crate) fn fields(fields: &[(&str, String)]) -> String {
     let mut table = Table { rows: Vec::new() };
     fields.iter().for_each(|(name, value)| table.add([(*name).to_owned(), value.clone()]));
     table.lines()
+}
+
+/// A table with a column for each of [`Outcomes`], between other columns.
+pub(crate) fn outcome_heads(before: &[&str], after: &[&str]) -> Table {
+    let heads = before.iter().chain(&Outcomes::LABELS).chain(after);
+    Table { rows: vec![heads.map(|head| head.to_uppercase()).collect()] }
+}
+
+pub(crate) fn rule_name(rule: &str) -> String {
+    if rule.is_empty() { NO_RULE } else { rule }.to_owned()
 }
 
 #[cfg(test)]

@@ -83,6 +83,15 @@ pub(super) const STORE_TIME: Family = histogram(
 );
 pub(super) const CLAIMS: Family =
     counter("latchkey_claims_total", "Attempts that this server allowed, by rule.");
+pub(super) const REQUESTS: Family = counter(
+    "latchkey_requests_total",
+    "Guarded requests that gateways reported to this server, by rule and outcome: `succeeded`, `declined`, `failed`, \
+     `duplicates_stopped` or `unclear`.",
+);
+pub(super) const MISSED: Family = counter(
+    "latchkey_missed_requests_total",
+    "Requests that no rule guarded, by the rule that comes close and the reason.",
+);
 pub(super) const UNKNOWN_RESULTS: Family = counter(
     "latchkey_unknown_results_total",
     "Requests that ended without a known result, by rule.",

@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 
 use latchkey_admin_api::{AdminPlane, token_infos};
 use latchkey_api::Named as _;
+use latchkey_api::statistics::Outcomes;
 use latchkey_core::record::counter::{Counter, Counts};
 use latchkey_state::endpoint::{BatchResult, Endpoint, OperationKind, ResultKind};
 use latchkey_state::reports::refused_events::Refusals;
@@ -91,6 +92,7 @@ impl Metrics {
         }
         self.of_server(&mut text);
         self.of_callers(&mut text);
+        self.of_requests(&mut text);
         tasks::write(&mut text, &self.tasks.current());
         text.family(&families::EXPIRY);
         let tokens = tokens.ok().and_then(Result::ok).unwrap_or_default();
@@ -142,6 +144,33 @@ impl Metrics {
         text.value(&families::CLOCK_JUMPS, self.driver.clock_jumps());
         text.value(&families::ORDERS_PAID_TWICE, self.driver.bookkeeping().orders.paid_twice());
         text.value(&families::CONNECTIONS, self.connections.count() as u64);
+    }
+
+    fn of_requests(&self, text: &mut Text) {
+        let rules = self.endpoint.statistics().totals();
+        text.family(&families::REQUESTS);
+        for (rule, totals) in &rules {
+            for (label, requests) in
+                Outcomes::LABELS.into_iter().zip(totals.sums.outcomes().numbers())
+            {
+                let outcome = label.to_lowercase().replace(' ', "_");
+                text.sample(
+                    &families::REQUESTS,
+                    &[("rule", rule), ("outcome", &outcome)],
+                    requests,
+                );
+            }
+        }
+        text.family(&families::MISSED);
+        for (rule, totals) in &rules {
+            for (reason, requests) in &totals.missed {
+                text.sample(
+                    &families::MISSED,
+                    &[("rule", rule), ("reason", reason.name())],
+                    *requests,
+                );
+            }
+        }
     }
 
     fn of_callers(&self, text: &mut Text) {

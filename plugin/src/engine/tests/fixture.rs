@@ -148,6 +148,7 @@ impl Fixture {
                 }
                 Command::Pass { stream, .. } => self.passes.push(stream),
                 Command::Count(metric) => self.counts.push(metric),
+                Command::NoteMeaning { .. } => {}
                 Command::ReportWaited(waited) => self.waited.push(waited.metric),
                 Command::Warn(warning) => self.warnings.push(warning),
             }

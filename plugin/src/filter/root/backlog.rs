@@ -67,6 +67,7 @@ fn is_act(command: &Command) -> bool {
         | Command::Pass { .. } => true,
         Command::CallState { .. }
         | Command::ReportWaited(_)
+        | Command::NoteMeaning { .. }
         | Command::Count(_)
         | Command::Warn(_) => false,
     }

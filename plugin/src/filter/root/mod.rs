@@ -6,6 +6,7 @@
 
 mod backlog;
 mod long_calls;
+mod reports;
 mod stalled;
 mod state_streams;
 mod stream_obstacles;
@@ -15,7 +16,9 @@ use std::rc::Rc;
 use latchkey_core::config::{Config, SecretRef};
 use latchkey_core::fingerprint::Secret;
 use latchkey_core::hex;
+use latchkey_core::http::classify::Meaning;
 use latchkey_core::http::hint::Hint;
+use latchkey_core::record::FinalKind;
 use latchkey_core::request::age;
 use latchkey_core::wire::{
     BATCH_PATH, OBSERVATIONS_PATH, TEXT_BYTES_MAX, state_v1 as wire, stream,
@@ -24,10 +27,10 @@ use sha2::{Digest, Sha256};
 
 use self::backlog::{ACTS_PER_TURN, Backlog};
 use self::long_calls::LongCalls;
+use self::reports::Reports;
 use self::state_streams::{Ended, StateStreams};
 use super::host::{Buffer, Host, IdMap, Map, response};
 use super::metrics::publish_rejection;
-use super::observations::Taken;
 use super::reply;
 use super::shared::{PASS_STATE, RequestState, Sent, Shared, log, mark_fresh, send_once};
 use super::stream::Stream;
@@ -62,7 +65,7 @@ const CONFIGURATION_BYTES_MAX: usize = 1024 * 1024;
 enum Pending {
     State { batch: u64 },
     Upstream { execution: u64 },
-    Observations(Taken),
+    Reports,
 }
 
 /// A worker's Proxy-Wasm root context.
@@ -82,7 +85,7 @@ struct Running {
     pending: IdMap<Pending>,
     state_streams: StateStreams,
     long_calls: LongCalls,
-    is_reporting: bool,
+    reports: Reports,
     /// Queued actions on streams and calls to upstreams, oldest first.
     backlog: Backlog,
     /// Whether the root context is draining: `on_done` has returned false, and Envoy waits for a call of `done`.
@@ -162,7 +165,7 @@ impl Root {
                 running.shared.metrics.state_call_ended(has_succeeded);
             }
             running.share_long_calls();
-            running.report_observations();
+            running.send_reports();
             running.reject_without_body();
             running.move_slow_uploads();
             running.feed(late.into_iter().chain([Input::Tick]));
@@ -231,7 +234,7 @@ impl Running {
             pending: IdMap::default(),
             state_streams,
             long_calls: LongCalls::new(u128::from_le_bytes(worker) as u64),
-            is_reporting: false,
+            reports: Reports::new(worker),
             backlog: Backlog::default(),
             owes_done: false,
             tick_ms: TICK_MS,
@@ -315,6 +318,10 @@ impl Running {
                 self.pass(stream, sent_once);
                 None
             }
+            Command::NoteMeaning { stream, meaning } => {
+                self.shared.results.note_meaning(stream, meaning);
+                None
+            }
             Command::ReportWaited(waited) => {
                 self.shared.observations.waited(&self.shared.metrics, waited);
                 None
@@ -360,6 +367,9 @@ impl Running {
             self.shared.timings.log(host, stream);
             let mut fitted = self.shared.fitted(host, stream, answer);
             let answer = fitted.as_mut().unwrap_or(answer);
+            if answer.has_key_succeeded && answer.outcome == REPLAYED {
+                self.shared.results.note_meaning(stream, Meaning::Final(FinalKind::Succeeded));
+            }
             self.shared.results.end(stream, || answer.result());
             let mut translated = self.shared.translated(stream, answer);
             let answer = translated.as_mut().unwrap_or(answer);
@@ -429,22 +439,16 @@ impl Running {
     }
 
     /// Sends the queued background reports and request counts to the server. No request waits for this call.
-    fn report_observations(&mut self) {
-        let Shared { config, observations, results, .. } = &*self.shared;
+    fn send_reports(&mut self) {
         let now_us = self.host.now_us();
-        results.tick(now_us, self.owes_done);
-        if self.is_reporting {
-            return;
+        self.shared.results.tick(now_us, self.owes_done);
+        if let Some(body) = self.reports.next_call(&self.shared, now_us) {
+            self.call_state(Pending::Reports, &body, self.shared.config.state.timeout_ms);
         }
-        let reports = || results.next_reports(now_us);
-        let call = observations.take(now_us, &config.namespace, reports, results.has_reports());
-        let Some((taken, body)) = call else { return };
-        self.is_reporting = true;
-        self.call_state(Pending::Observations(taken), &body, self.shared.config.state.timeout_ms);
     }
 
     fn call_state(&mut self, pending: Pending, body: &[u8], timeout_ms: u32) -> Option<Input> {
-        let (kind, path) = if matches!(pending, Pending::Observations(_)) {
+        let (kind, path) = if matches!(pending, Pending::Reports) {
             (stream::OBSERVATIONS, OBSERVATIONS_PATH)
         } else {
             (stream::BATCH, BATCH_PATH)
@@ -518,24 +522,12 @@ impl Running {
         match pending {
             Pending::State { batch } => Some(Input::StateAnswered { batch, answer }),
             Pending::Upstream { execution } => Some(Input::UpstreamAnswered { execution, answer }),
-            Pending::Observations(taken) => {
-                self.is_reporting = false;
-                let arrived = matches!(answer, CallResult::Ended { status: Some(200), .. });
-                if let CallResult::Ended { status: Some(200), body, .. } = &answer
-                    && let Some(warning) =
-                        self.shared.observations.warning(taken, body, self.host.now_us())
+            Pending::Reports => {
+                if let Some(warning) =
+                    self.reports.ended(&self.shared, &answer, self.owes_done, self.host.now_us())
                 {
                     self.host.warn(warning);
                 }
-                if arrived || self.owes_done {
-                    self.shared.results.drop_reports(taken.result_reports);
-                }
-                self.shared.observations.ended(
-                    &self.shared.metrics,
-                    taken,
-                    arrived,
-                    self.owes_done,
-                );
                 None
             }
         }
@@ -556,6 +548,7 @@ impl Running {
             && self.backlog.is_empty()
             && self.shared.observations.is_empty()
             && self.shared.results.is_empty()
+            && self.reports.is_empty()
     }
 }
 

@@ -24,6 +24,7 @@ use latchkey_core::request::headers::{
     EXPOSE, is_ours_in_responses, is_spoofed, may_be_reserved, ours,
 };
 use latchkey_core::request::key_echo::KeyEcho;
+use latchkey_core::request::misses::{self, Missed, Reached};
 
 use super::bodies::Bodies;
 use super::host::{Buffer, Host, Map, Turn, response};
@@ -34,7 +35,7 @@ use super::shared::{PASS_STATE, RequestState, Sent, Shared, log, send_once};
 use crate::engine::{CallResult, Input};
 use crate::metric::Metric;
 use crate::request::{self, Admission, Attributes, BodySoFar, Decision, Headers, Plan};
-use crate::responses::{self, BYPASSED, HttpResponse, Reader};
+use crate::responses::{self, HttpResponse, Reader};
 
 /// How far the filter has processed one HTTP request and its response.
 enum StreamState {
@@ -99,6 +100,8 @@ pub struct Stream {
     reader: Option<Reader>,
     /// The index of the request's rule, once that is known.
     rule: Option<usize>,
+    /// Why no rule guards the request. It is counted at its end, when its status is known.
+    missed: Option<Missed>,
 }
 
 struct HostAttributes<'a>(&'a dyn Host);
@@ -125,6 +128,7 @@ impl Stream {
             event: None,
             reader: None,
             rule: None,
+            missed: None,
         }
     }
 
@@ -168,10 +172,15 @@ impl Stream {
     fn follow(
         &mut self,
         shared: &Shared,
-        Admission { rule, decision }: Admission,
+        Admission { rule, decision, unguarded }: Admission,
         progress: Progress,
     ) -> Turn {
         self.rule = rule;
+        if let Some((reached, headers)) = &unguarded
+            && rule.is_none()
+        {
+            self.missed = misses::why(&shared.config, &headers.0, *reached);
+        }
         let (index, rule) = (rule, rule.and_then(|index| shared.config.rules.get(index)));
         if let Some((index, rule)) = index.zip(rule)
             && !matches!(decision, Decision::ReadBody(_))
@@ -188,16 +197,18 @@ impl Stream {
             (Decision::Pass, _) => self.pass(),
             (Decision::Unmatched, _) => {
                 shared.metrics.count(Metric::Unmatched);
-                self.pass_unguarded(None, StreamState::Passed, "unmatched")
+                if unguarded
+                    .is_some_and(|(_, headers)| misses::has_key_header(&shared.config, &headers.0))
+                {
+                    shared.results.count(Origin::default(), "unmatched");
+                }
+                log::answered(self.host.as_ref(), "unmatched", None);
+                self.pass()
             }
-            (Decision::Unkeyed, rule) => {
-                shared.metrics.count(Metric::Unkeyed);
-                self.pass_unguarded(rule, StreamState::Passed, "unkeyed")
+            (Decision::Unkeyed, _) => {
+                self.pass_unguarded(shared, Reached::NoKey, unguarded.map(|(_, headers)| headers))
             }
-            (Decision::Bypass, rule) => {
-                shared.metrics.count(Metric::Bypassed);
-                self.pass_unguarded(rule, StreamState::Bypassed, BYPASSED)
-            }
+            (Decision::Bypass, _) => self.pass_unguarded(shared, Reached::NoClient, None),
             (Decision::Reject(_), None) if !shared.guards => self.pass(),
             (Decision::Reject(problem), rule) => self.reject(&problem, rule),
             (Decision::Observe(plan), _) => self.observe(plan, progress),
@@ -274,25 +285,6 @@ impl Stream {
 
     fn pass(&mut self) -> Turn {
         self.state = StreamState::Passed;
-        Turn::Continue
-    }
-
-    /// Lets a request pass without a claim. Envoy's retries are still disabled for it, unless its rule allows them.
-    fn pass_unguarded(
-        &mut self,
-        rule: Option<&Rule>,
-        state: StreamState,
-        outcome: &'static str,
-    ) -> Turn {
-        // Keep requests with neither a rule nor a key out of the statistics.
-        if rule.is_some() || self.has_key_header() {
-            self.count_result(outcome);
-        }
-        if rule.is_some_and(request::strips_retries) {
-            send_once(self.host.as_ref());
-        }
-        log::answered(self.host.as_ref(), outcome, None);
-        self.state = state;
         Turn::Continue
     }
 
@@ -453,10 +445,7 @@ impl Stream {
                 shared.mailbox.put(self.host.as_ref(), input);
                 Turn::Pause
             }
-            Ok(None) => {
-                shared.metrics.count(Metric::Unkeyed);
-                self.pass_unguarded(Some(rule), StreamState::Passed, "unkeyed")
-            }
+            Ok(None) => self.pass_unguarded(&shared, Reached::NoKey, None),
             Err(problem) => self.reject_body(&problem, rule, size),
         }
     }
@@ -660,6 +649,9 @@ impl Stream {
             shared.uploads.take(self.id);
         }
         self.report_event(&shared);
+        if let Some(missed) = self.missed.take() {
+            shared.results.count_missed(missed, self.response_status());
+        }
         shared.results.end(self.id, || self.result_without_answer());
         let state = std::mem::replace(&mut self.state, StreamState::Answered(None));
         if let StreamState::Observed(observed) = state {
@@ -707,6 +699,11 @@ impl Stream {
             ) => return,
         };
         shared.mailbox.put(self.host.as_ref(), input);
+    }
+
+    fn response_status(&self) -> Option<u16> {
+        let bytes = self.host.property(&["response", "code"])?;
+        u16::try_from(u64::from_le_bytes(bytes.try_into().ok()?)).ok().filter(|status| *status > 0)
     }
 
     fn details(&self) -> Vec<u8> {

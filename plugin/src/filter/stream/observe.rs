@@ -143,9 +143,7 @@ impl Stream {
                 self.host.property(&["request", "host"]).map(|host| (HOST_HEADER.to_owned(), host)),
             );
         }
-        let status = self.host.property(&["response", "code"]);
-        let status = status.and_then(|bytes| Some(u64::from_le_bytes(bytes.try_into().ok()?)));
-        let status = status.and_then(|status| u16::try_from(status).ok()).filter(|it| *it > 0);
+        let status = self.response_status();
         let described = rule.statuses.describe_at(
             request.claim.as_ref().and_then(|claim| claim.subject.own_hosts.as_deref()),
             status.unwrap_or(0),

@@ -236,6 +236,7 @@ impl Model {
         };
         self.paused = false;
         self.answer = Some(answer.clone());
+        self.details = format!("latchkey_{}", answer.outcome).into_bytes();
         let pairs = answer.headers.iter();
         self.response =
             pairs.map(|(name, value)| (name.clone().into_bytes(), value.clone())).collect();

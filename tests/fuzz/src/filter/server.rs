@@ -44,7 +44,7 @@ impl Server {
             let reports =
                 taken.observations.len() + taken.waited.len() + taken.results.len() + events;
             assert!(reports + taken.lost.len() > 0, "a call without reports");
-            let reply = wire::ObservationsReply { knows_orders: true };
+            let reply = wire::ObservationsReply { knows_orders: true, counts_once: true };
             return Upstream::answer(200, &reply.encode_to_vec());
         }
         let request = wire::BatchRequest::decode(&call.body[..]).expect("a valid batch");

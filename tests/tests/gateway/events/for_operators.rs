@@ -23,15 +23,6 @@ fn cloud_event(source: &str, id: &str) -> Request {
     request.header("ce-source", source).header("ce-id", id).json(&json!({ "id": "its data" }))
 }
 
-/// Like [`orders`], with a long timeout. If a report of refused events times out, it is sent and counted again.
-fn patient_orders(fields: Value) -> impl Fn(&mut Setup) -> anyhow::Result<()> {
-    let change = orders(fields);
-    move |setup| {
-        change(setup)?;
-        setup.be_patient()
-    }
-}
-
 /// Waits until these are the ids, reasons and deliveries of all refused events.
 async fn check_refused(act: &Act<'_>, expected: &[(&str, &str, u64)]) -> anyhow::Result<()> {
     let operator = Operator::new(act)?;
@@ -51,7 +42,7 @@ async fn check_refused(act: &Act<'_>, expected: &[(&str, &str, u64)]) -> anyhow:
 
 #[tokio::test(flavor = "multi_thread")]
 async fn events_that_no_retry_can_deliver_are_listed_with_their_ids_and_counted() {
-    let rule = patient_orders(
+    let rule = orders(
         json!({ "source": "cloud-events", "request_body_max_bytes": 100, "key": { "required": true } }),
     );
     play_scripted(any_mode(), rule, async |act, upstream, _| {
@@ -84,7 +75,7 @@ async fn events_that_no_retry_can_deliver_are_listed_with_their_ids_and_counted(
 #[tokio::test(flavor = "multi_thread")]
 async fn an_event_that_overflows_envoys_buffer_is_listed() {
     let change = |setup: &mut Setup| {
-        patient_orders(json!({ "source": "cloud-events" }))(setup)?;
+        orders(json!({ "source": "cloud-events" }))(setup)?;
         setup.ingress.replace("limit_bytes: 2097152", "limit_bytes: 1024")
     };
     play_scripted(&ON_SQLITE, change, async |act, _, _| {
@@ -99,7 +90,7 @@ async fn an_event_that_overflows_envoys_buffer_is_listed() {
 async fn an_outage_loses_no_event_in_silence_if_its_sender_never_retries() {
     let change = |setup: &mut Setup| {
         setup.rule("payments")["source"] = json!("sns");
-        patient_orders(json!({ "source": "github-events" }))(setup)
+        orders(json!({ "source": "github-events" }))(setup)
     };
     play_scripted(&ON_SQLITE, change, async |act, _, _| {
         act.stage.store_process().kill();

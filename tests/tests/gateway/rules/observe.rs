@@ -13,8 +13,7 @@ use serde_json::{Value, json};
 fn observe(setup: &mut Setup) -> anyhow::Result<()> {
     setup.filter["mode"] = json!("observe");
     setup.filter["on_unmatched"] = json!("reject");
-    // If a report times out, its requests also count as lost.
-    setup.be_patient()
+    Ok(())
 }
 
 /// What the dashboard says after [`a_day`].

@@ -25,14 +25,16 @@ pub(super) fn ended(form: Form) -> AnyView {
         <p>"A selection never overrides a doubt. Open each of the keys in doubt, and decide it on its own page."</p>
     });
     let rows = groups(results).iter().filter_map(|group| row(form.app, group)).collect_view();
+    let is_single = results.len() == 1;
+    let file = (!is_single).then(|| view! { <a class="button" download="latchkey-results.csv" href=results_file(results)>"Save as CSV"</a> });
     // The button that had the focus is gone.
     Effect::new(|_| dom::focus("dialog-close"));
     view! {
-        <p role="status">{words::sentence(results)}</p>
+        <p role="status" class:hidden=is_single>{words::sentence(results)}</p>
         {advice}
         <ul class="preview" tabindex="0" aria-label="Results">{rows}</ul>
         <div class="buttons">
-            <a class="button" download="latchkey-results.csv" href=results_file(results)>"Save as CSV"</a>
+            {file}
             <button type="button" class="primary" id="dialog-close"
                 on:click=move |_| it.open.set(false)>"Close"</button>
         </div>

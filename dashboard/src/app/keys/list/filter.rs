@@ -30,7 +30,12 @@ pub(super) fn filter(it: Page) -> AnyView {
             view! { <button type="button" class="quiet" on:click=move |_| it.app.ask_else("")>"Clear filters"</button> }
         })
     };
+    let is_open = RwSignal::new(false);
     view! {
+        <button type="button" class="small show-filters" aria-expanded=move || is_open.get().to_string()
+            on:click=move |_| is_open.update(|is_open| *is_open = !*is_open)>
+            {live(move || if it.query.with(narrows) { "Change filters" } else { "Filter keys" })}
+        </button>
         <form class="filters" role="search" aria-label="Filter keys" on:submit=|event| event.prevent_default()>
             {fixed(it)}
             {live(move || it.groups.with(|groups| grouped(it, groups)))}

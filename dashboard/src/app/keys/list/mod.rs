@@ -78,10 +78,6 @@ pub(crate) fn page(app: App) -> AnyView {
     let curl = move || query.with(|query| commands::curl_list(&dom::root(), query));
     view! {
         {status::top(app, poll, "In flight")}
-        <p class="lead">
-            "Requests without a final result, stuck ones first. Press "<kbd>"/"</kbd>
-            " to search completed keys."
-        </p>
         {expiry::warning(it)}
         {filter::filter(it)}
         {bar::bar(it)}

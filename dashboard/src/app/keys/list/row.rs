@@ -3,6 +3,7 @@
 use latchkey_api::Open;
 use latchkey_api::keys::list::KeyQuery;
 use latchkey_api::keys::{Cause, KeyState, KeySummary};
+use latchkey_api::text::in_reading_order;
 use leptos::prelude::*;
 use wasm_bindgen::JsCast as _;
 use web_sys::{HtmlInputElement, MouseEvent};
@@ -35,7 +36,7 @@ pub(super) fn row(it: Page, row: Row) -> AnyView {
         } else {
             format!(" \u{b7} {}", it.key)
         };
-        (it.name().to_owned(), format!("{}{key}", it.request))
+        (in_reading_order(it.name()), in_reading_order(&format!("{}{key}", it.request)))
     });
     let toggle = toggled(it, identity.clone());
     let label = format!("Select {name}");
@@ -82,16 +83,20 @@ fn cells(it: Page, key: &KeySummary) -> AnyView {
     let link = |query: &KeyQuery, text: &str| {
         view! { <a href=href(&Route::InFlight, &filters::write(query))>{text.to_owned()}</a> }
     };
+    // "Unknown" and its cause say that the key needs a decision.
+    let is_only_held = key.state == KeyState::Held && !key.asking && key.proposed_by.is_none();
+    let badge =
+        if is_only_held { parts::headline_badge(key.headline) } else { parts::key_badge(key) };
     let proposed = key.proposed_by.as_ref().map(|author| {
         view! { <span class="proposed">{format!("Proposed by {author}")}</span> }
     });
     view! {
-        <td class="state-cell">{parts::key_badge(key)}<span class="cause">{cause(key)}</span>{proposed}{expiry_warning(it, key)}</td>
+        <td class="state-cell">{badge}<span class="cause">{cause(key)}</span>{proposed}{expiry_warning(it, key)}</td>
         <td class="number" data-label="Age">{parts::age(app, key.created_at_us)}</td>
         <td class="number" data-label="Attempts">{format!("{} of {}", key.sent, key.attempts_max)}</td>
         <td data-label="Rule">{link(&rule, &key.rule)}</td>
         <td data-label="Client">{link(&client, words::client(&key.client))}</td>
-        <td data-label="Gateway">{key.gateway.clone()}</td>
+        {parts::text_cell("Gateway", key.gateway.clone().into_any())}
     }
     .into_any()
 }

@@ -33,6 +33,15 @@ pub(super) fn answer(page: Page, detail: &KeyDetail) -> AnyView {
     let why = why.map(|why| {
         view! { <p class="why">{why}" "<span class="faint">{parts::ago(page.app, key.changed_at_us)}</span></p> }
     });
+    let frees_itself = key.frees_itself_at_us.map(|at_us| {
+        let text = move || {
+            time::left(at_us, page.app.store_now()).map_or_else(
+                || "The session is free again.".to_owned(),
+                |left| format!("Frees itself in {left}."),
+            )
+        };
+        view! { <p id="frees-itself">{live(text)}</p> }
+    });
     let reused = (detail.mismatches > 0 && !key.is_order).then(|| {
         view! { <p class="why">"The client also sent different requests with this key. They were rejected, and did not run."</p> }
     });
@@ -44,7 +53,7 @@ pub(super) fn answer(page: Page, detail: &KeyDetail) -> AnyView {
             <h2>"Was it paid?"</h2>{badge}
             <p>{key.headline_meaning()}{next_step}</p>
         </div>
-        {why}{listening(page, detail)}{duplicate}{reused}
+        {why}{frees_itself}{listening(page, detail)}{duplicate}{reused}
     }
     .into_any()
 }

@@ -22,7 +22,9 @@ use crate::logic::words::Tone;
 /// How to find out, and what to do then.
 pub(super) fn decision(it: Page, detail: &KeyDetail) -> AnyView {
     let key = &detail.summary;
-    let question = if key.state.known().is_some_and(needs_decision) {
+    let question = if key.frees_itself_at_us.is_some() {
+        Some("To find out, search your service's log for this request:")
+    } else if key.state.known().is_some_and(needs_decision) {
         Some("Did it go through? Search your provider for this key:")
     } else if headline::known(key.headline) == Headline::Pending {
         Some("To find out, search your provider for this key:")
@@ -30,7 +32,10 @@ pub(super) fn decision(it: Page, detail: &KeyDetail) -> AnyView {
         None
     };
     let question = question.map(|text| view! { <p id="decision-title">{text}</p> });
-    let offer = |action| is_offered(action, key).then(|| action_button(it, action, key));
+    let offer = |action| {
+        (key.frees_itself_at_us.is_none() && is_offered(action, key))
+            .then(|| action_button(it, action, key))
+    };
     let is_question_planned = detail.questions.as_ref().is_some_and(|it| it.next_at_us.is_some());
     let retries = match (key.state.known(), detail.on_ambiguous.as_str()) {
         _ if key.asking || is_question_planned => "Latchkey goes on asking the service.",
@@ -105,12 +110,16 @@ fn upstream(it: Page, key: &KeySummary) -> AnyView {
         let address = tool_links::address(link, key);
         view! { <a class="button small" href=address target="_blank" rel="noreferrer noopener">{link.name.clone()}</a> }
     });
-    view! {
-        <p class="links">
-            "Idempotency-Key "{super::copied(it, "the upstream key", &key.upstream_key)}{links.collect_view()}
-        </p>
-    }
-    .into_any()
+    let sent =
+        key.sent_keys.iter().map(|sent| (sent.header.clone(), "the upstream key", &sent.value));
+    let request = key
+        .sent_keys
+        .is_empty()
+        .then(|| ("Request ID".to_owned(), "the request ID", &key.request_id));
+    let names = sent
+        .chain(request)
+        .map(|(name, what, value)| view! { {name}" "{super::copied(it, what, value)} });
+    view! { <p class="links">{names.collect_view()}{links.collect_view()}</p> }.into_any()
 }
 
 fn action_button(it: Page, action: KeyAction, key: &KeySummary) -> AnyView {

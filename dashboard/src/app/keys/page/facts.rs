@@ -16,7 +16,10 @@ pub(super) fn facts(it: Page, detail: &KeyDetail) -> AnyView {
             Some(left) => format!("{left} left"),
             None => "expired".to_owned(),
         };
-        fact("Lease", view! { <span class="lease">{left}</span> }.into_any())
+        fact(
+            "Until its gateway counts as lost",
+            view! { <span class="lease">{left}</span> }.into_any(),
+        )
     });
     let status = key.last_status.map(|status| fact("Last status", text(&status.to_string())));
     let ends = detail.summary.expires_at_us;

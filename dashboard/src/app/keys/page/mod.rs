@@ -13,6 +13,7 @@ mod tries;
 use latchkey_api::keys::KeyDetail;
 use latchkey_api::keys::actions::KeyAction;
 use latchkey_api::keys::operations::SeenKey;
+use latchkey_api::text::in_reading_order;
 use leptos::prelude::*;
 
 use crate::app::App;
@@ -73,7 +74,7 @@ pub(crate) fn page(app: App, identity: String) -> AnyView {
     let titled = identity.clone();
     view! {
         <div class="page-top">
-            <h1 id="heading" tabindex="-1">{live(move || name(it, &titled))}</h1>
+            <h1 id="heading" tabindex="-1">{live(move || in_reading_order(&name(it, &titled)))}</h1>
             {status::status(app, poll)}
         </div>
         {page::content(poll, unknown, move || known(it, &identity))}
@@ -115,7 +116,16 @@ const LEASE_STEP_US: u64 = 500_000;
 
 /// The key's name, or the beginning of the identity while that is loading.
 fn name(it: Page, identity: &str) -> String {
+    let (found, found_by) = it.app.found_by.get();
     it.detail.with(|detail| match detail {
+        // A completed key no longer stores its name.
+        Some(KeyDetail { summary, .. })
+            if found == identity
+                && identity.starts_with(summary.name())
+                && !identity.starts_with(&found_by) =>
+        {
+            found_by
+        }
         Some(detail) if detail.summary.is_order => format!("Order {}", detail.summary.name()),
         Some(detail) => detail.summary.name().to_owned(),
         None => format!("Key {}", start(identity)),

@@ -41,7 +41,7 @@ pub(super) fn unfold_button(page: Page) -> AnyView {
         <div class="buttons start">
             <button type="button" class="small quiet" id="timeline-codes"
                 aria-expanded=move || shows_codes.get().to_string()
-                on:click=move |_| shows_codes.update(|shows| *shows = !*shows)>"Technical details"</button>
+                on:click=move |_| shows_codes.update(|shows| *shows = !*shows)>"Show codes"</button>
         </div>
     }
     .into_any()

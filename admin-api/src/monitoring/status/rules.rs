@@ -1,0 +1,164 @@
+//! One row for each rule, and the misses behind it.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use latchkey_api::overview::rules::{MissRow, RuleRow};
+use latchkey_api::overview::status::{Finding, FindingKind};
+use latchkey_api::text::many;
+use latchkey_core::request::misses::{MissCounts, Reason, keep_leading};
+use latchkey_state::statistics::NO_RULE;
+
+use super::Facts;
+use super::findings::line;
+
+pub(super) const MISSES: &str = "/missed";
+
+/// The most paths that are named for a rule.
+const PATHS_MAX: usize = 20;
+
+impl Facts {
+    pub(super) fn rules_and_misses(&self) -> (Vec<RuleRow>, Vec<MissRow>) {
+        let (evidence, misses) = (&self.evidence, self.misses());
+        let modes = || self.gateways.iter().flat_map(|fleet| &fleet.rules);
+        let mut names: BTreeSet<&str> = evidence.by_rule.keys().map(String::as_str).collect();
+        names.extend(
+            modes()
+                .map(|mode| mode.rule.as_str())
+                .chain(misses.iter().map(|miss| miss.rule.as_str())),
+        );
+        let row = |name: &str| {
+            let sums = evidence.by_rule.get(name).cloned().unwrap_or_default();
+            let has_mode =
+                |observes| modes().any(|mode| mode.rule == name && mode.observes == observes);
+            let mode = match (has_mode(false), has_mode(true)) {
+                (true, false) => "enforce",
+                (false, true) => "observe",
+                (true, true) => "mixed",
+                (false, false) => "",
+            };
+            RuleRow {
+                rule: name.to_owned(),
+                mode: mode.to_owned(),
+                outcomes: sums.outcomes(),
+                observed: sums.observed.requests,
+                missed: misses
+                    .iter()
+                    .filter(|miss| miss.rule == name)
+                    .map(|miss| miss.requests)
+                    .sum(),
+                last_success_s: evidence
+                    .rules_named(name)
+                    .filter_map(|rule| rule.last_success_s)
+                    .max(),
+            }
+        };
+        let mut rows: Vec<_> = names
+            .into_iter()
+            .map(row)
+            .filter(|row| row.rule != NO_RULE || row.outcomes.total() + row.missed > 0)
+            .collect();
+        rows.sort_by_key(|row| row.rule == NO_RULE);
+        (rows, misses)
+    }
+
+    fn misses(&self) -> Vec<MissRow> {
+        let mut by_rule = BTreeMap::<&str, MissCounts<&str, 1>>::new();
+        for ((kind, request), series) in self.evidence.traffic().flat_map(|traffic| &traffic.misses)
+        {
+            if let requests @ 1.. = series.sum(&self.evidence.recent) {
+                by_rule
+                    .entry(&kind.rule)
+                    .or_default()
+                    .entry((&kind.reason, request.clone()))
+                    .or_default()[0] += requests;
+            }
+        }
+        let mut rows = Vec::new();
+        for (rule, mut counts) in by_rule {
+            keep_leading(&mut counts, PATHS_MAX);
+            rows.extend(counts.into_iter().map(|((reason, request), [requests])| MissRow {
+                rule: rule.to_owned(),
+                reason: reason.to_owned(),
+                why: explain(reason).0.to_owned(),
+                request,
+                requests,
+            }));
+        }
+        rows.sort_by_key(|row| (row.rule == NO_RULE, Reverse(row.requests)));
+        rows
+    }
+
+    /// A rule that has never had a success says why. Other paths count only while no rule has had one.
+    pub(super) fn rules_with_only_misses(
+        &self,
+        rules: &[RuleRow],
+        misses: &[MissRow],
+    ) -> Option<Finding> {
+        let has_worked = |row: &RuleRow| {
+            row.observed > 0
+                || self.evidence.rules_named(&row.rule).any(|rule| rule.successes.total() > 0)
+        };
+        let miss = misses.iter().find(|miss| {
+            !rules
+                .iter()
+                .any(|row| (miss.rule == NO_RULE || row.rule == miss.rule) && has_worked(row))
+        })?;
+        let (requests, example) = (many(miss.requests, "request"), of_request(&miss.request));
+        let text = match miss.rule.as_str() {
+            NO_RULE => {
+                format!("No rule has had a success, and {requests} matched no rule{example}")
+            }
+            rule => format!(
+                "The rule {rule} has had no success, and {requests} missed it: {}{example}",
+                miss.why
+            ),
+        };
+        Some(line(FindingKind::Unguarded, text, MISSES, ""))
+    }
+}
+
+pub(super) fn of_request(request: &str) -> String {
+    if request.is_empty() { String::new() } else { format!(" ({request})") }
+}
+
+/// A reason in words, and what to do if these requests are payments.
+pub(super) fn explain(reason: &str) -> (&str, &'static str) {
+    let Some(known) = Reason::named(reason) else {
+        return (reason, "Upgrade the servers to see what this means.");
+    };
+    match known {
+        Reason::Method => {
+            ("another method", "If these requests are payments, add their method to the rule.")
+        }
+        Reason::Host => (
+            "another host",
+            "If these requests are payments, add their host to the rule's `match.hosts`.",
+        ),
+        Reason::Path => {
+            ("another path", "If these requests are payments, add their path to the rule.")
+        }
+        Reason::Condition => (
+            "the condition does not fit",
+            "Compare the rule's `match.when` with what clients send now.",
+        ),
+        Reason::UndecidedBody => (
+            "the body's beginning lacks the condition's field",
+            "Let clients send their fields before their files.",
+        ),
+        Reason::NoSession => (
+            "no session",
+            "Compare the rule's `one_at_a_time` with the cookie or header that clients send now.",
+        ),
+        Reason::NoKey => (
+            "no key",
+            "Find out why clients have stopped sending keys, or let the rule require a key.",
+        ),
+        Reason::NoClient => {
+            ("the client is unknown", "Check that authentication names the client.")
+        }
+        Reason::NoServer => {
+            ("the gateway reached no server", "Check the servers, the store and the network.")
+        }
+    }
+}

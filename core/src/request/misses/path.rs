@@ -1,0 +1,45 @@
+//! A path without the ids and secrets in it. Only segments that read like words stay.
+
+/// Beyond this length, further segments are left out.
+pub(super) const BYTES_MAX: usize = 80;
+
+const SEGMENT_BYTES_MAX: usize = 32;
+
+/// A longer run of letters could be a secret.
+const WORD_LETTERS_MAX: u8 = 15;
+
+/// Appends `path` with `{id}` for each other segment: `/v2/orders/{id}/pay`.
+pub(super) fn push_without_ids(path: &[u8], text: &mut String) {
+    for segment in path.split(|byte| *byte == b'/').skip(1) {
+        if text.len() > BYTES_MAX {
+            return text.push_str("/...");
+        }
+        text.push('/');
+        let words = is_words(segment).then(|| std::str::from_utf8(segment).ok());
+        text.push_str(words.flatten().unwrap_or("{id}"));
+    }
+}
+
+fn is_words(segment: &[u8]) -> bool {
+    if segment.len() > SEGMENT_BYTES_MAX {
+        return false;
+    }
+    let (mut letters, mut consonants, mut previous) = (0, 0, b'/');
+    for &byte in segment {
+        (letters, consonants) = match byte {
+            b'a' | b'e' | b'i' | b'o' | b'u' | b'y' => (letters + 1, 0),
+            b'a'..=b'z' => (letters + 1, consonants + 1),
+            // A capital begins a word, as in `createPayment`.
+            b'A'..=b'Z' if letters == 0 || letters >= 3 => (1, 0),
+            // A version, as in `v2`.
+            b'0'..=b'9' if letters == 1 && matches!(previous, b'v' | b'V') => (0, 0),
+            b'-' | b'_' | b'.' => (0, 0),
+            _ => return false,
+        };
+        if letters > WORD_LETTERS_MAX || consonants > 4 {
+            return false;
+        }
+        previous = byte;
+    }
+    true
+}

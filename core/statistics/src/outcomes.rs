@@ -1,0 +1,136 @@
+//! The one way in which people see guarded requests counted: by what their clients got.
+
+use serde::{Deserialize, Serialize};
+
+use crate::{RequestResult, Statistic, Sums};
+
+/// Guarded requests by what their clients got. Each request counts once.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct Outcomes {
+    /// Requests that ran, and succeeded or are pending.
+    pub succeeded: u64,
+    /// Requests that ran, and were declined.
+    pub declined: u64,
+    /// Requests that got any other error, from the service or from the gateway.
+    pub failed: u64,
+    /// Requests that did not run again: they got a replay, or an error that stops a duplicate.
+    pub duplicates_stopped: u64,
+    /// Requests whose client hung up, that got a redirect of unknown meaning, or that ran behind a filter up to 0.6.0.
+    pub unclear: u64,
+}
+
+impl Outcomes {
+    /// The names that people see, in the order of [`Self::numbers`].
+    pub const LABELS: [&str; 5] =
+        ["Succeeded", "Declined", "Failed", "Duplicates stopped", "Unclear"];
+
+    /// All of its numbers.
+    #[must_use]
+    pub const fn numbers(self) -> [u64; 5] {
+        [self.succeeded, self.declined, self.failed, self.duplicates_stopped, self.unclear]
+    }
+
+    /// All guarded requests.
+    #[must_use]
+    pub fn total(self) -> u64 {
+        self.numbers().iter().sum()
+    }
+}
+
+impl Statistic {
+    /// What a client gets if the server counts its claim under this statistic.
+    #[must_use]
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the other statistics count no verdict")]
+    pub const fn as_result(self) -> Option<RequestResult> {
+        Some(match self {
+            Self::FirstExecutions | Self::ReExecutions => RequestResult::Executed,
+            Self::Replays => RequestResult::Replayed,
+            Self::Conflicts | Self::Asking => RequestResult::RequestInProgress,
+            Self::Mismatches => RequestResult::KeyReused,
+            Self::RetryLater => RequestResult::RetryLater,
+            Self::Held => RequestResult::OutcomeUnknown,
+            Self::Exhausted => RequestResult::AttemptsExhausted,
+            Self::OverBudget => RequestResult::OverBudget,
+            Self::OrderCompleted => RequestResult::OrderCompleted,
+            _ => return None,
+        })
+    }
+
+    /// The statistic for the `headline` that a gateway has reported with `result`.
+    #[must_use]
+    pub fn of_headline(result: RequestResult, headline: &str) -> Option<Self> {
+        Some(match (result, headline) {
+            (RequestResult::Replayed, "succeeded") => Self::ReplayedSuccesses,
+            (RequestResult::Executed, "succeeded") => Self::Succeeded,
+            (RequestResult::Executed, "pending") => Self::Pending,
+            (RequestResult::Executed, "declined") => Self::Declined,
+            (RequestResult::Executed, "refused") => Self::RefusedByService,
+            (RequestResult::Executed, "redirected") => Self::Redirected,
+            (RequestResult::Executed, "not_done") => Self::NotDone,
+            (RequestResult::Executed, "unknown") => Self::Unknown,
+            _ => return None,
+        })
+    }
+}
+
+impl Sums {
+    /// Counts `statistic` another `number` of times.
+    pub fn add(&mut self, statistic: Statistic, number: u64) {
+        if let Some(sum) = self.get_mut(statistic) {
+            *sum += number;
+        }
+    }
+
+    /// How many requests have got `result`.
+    #[must_use]
+    pub fn count_of(&self, result: RequestResult) -> u64 {
+        self.results.get(result.name()).copied().unwrap_or(0)
+    }
+
+    /// [`Self::replays`] without the retries that got 409, because their key's response was not stored. The server
+    /// cannot see that in an encrypted outcome.
+    #[must_use]
+    pub fn true_replays(&self) -> u64 {
+        self.replays.saturating_sub(self.count_of(RequestResult::ReplayUnavailable))
+    }
+
+    /// Requests that ran, and got an error from the service that is no decline.
+    #[must_use]
+    pub const fn service_errors(&self) -> u64 {
+        self.refused_by_service + self.not_done + self.unknown
+    }
+
+    /// What the clients of guarded requests got.
+    #[must_use]
+    pub fn outcomes(&self) -> Outcomes {
+        let stopped = self.count_results(RequestResult::is_stopped_duplicate);
+        let known = Outcomes {
+            succeeded: self.succeeded + self.pending,
+            declined: self.declined,
+            failed: self.service_errors() + self.errors() - stopped,
+            duplicates_stopped: self.count_of(RequestResult::Replayed) + stopped,
+            unclear: 0,
+        };
+        Outcomes {
+            unclear: self
+                .count_results(|result| !result.is_unguarded())
+                .saturating_sub(known.total()),
+            ..known
+        }
+    }
+
+    /// Servers up to 0.5.0 stored no results. For their minutes, this derives the results from the older sums.
+    pub fn derive_missing_results(&mut self) {
+        if !self.results.is_empty() {
+            return;
+        }
+        for statistic in (0..Statistic::COUNT).filter_map(Statistic::at) {
+            if let Some(result) = statistic.as_result()
+                && let Some(&mut number @ 1..) = self.get_mut(statistic)
+            {
+                self.add(Statistic::Result(result), number);
+            }
+        }
+    }
+}

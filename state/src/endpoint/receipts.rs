@@ -1,0 +1,100 @@
+//! Lets all servers together count each call with reports once.
+//!
+//! A gateway repeats a call whose reply was lost, perhaps to another server. So before a server counts a call, it
+//! adds a receipt with the call's id to the store. If another receipt is there, another copy has counted. Calls wait
+//! in memory, also while the store is away, and one request writes the receipts for many of them.
+
+use std::collections::BTreeMap;
+
+use latchkey_core::key::identity::framed_digest;
+use latchkey_core::time::MINUTE_US;
+use parking_lot::Mutex;
+
+use super::reports::Call;
+use crate::tables::dropped::{DropCounter, Dropped};
+use crate::{Collection, Driver, Kept, Name, StoreError};
+
+/// How long the store keeps a receipt. A copy that arrives later, because its gateway was cut off, counts again.
+const RECEIPT_KEPT_US: u64 = 15 * MINUTE_US;
+
+/// The most bytes of waiting calls, as they were sent. Gateways keep further calls.
+const BYTES_MAX: usize = 16 << 20;
+
+/// About what a call needs in memory beyond its bytes.
+const CALL_BYTES: usize = 512;
+
+/// The most receipts in one request to the store.
+pub(super) const RECEIPTS_AT_ONCE: usize = 500;
+
+/// The calls that wait for their receipts.
+#[derive(Default)]
+pub(super) struct Receipts {
+    waiting: Mutex<Waiting>,
+    dropped: DropCounter,
+}
+
+#[derive(Default)]
+struct Waiting {
+    /// Each with the random text of its receipt. After a lost reply, this server recognises its own write by that text.
+    calls: BTreeMap<Name, (String, Call)>,
+    bytes: usize,
+}
+
+impl Receipts {
+    /// Returns the name of the call's receipt, or `None` if there is no room for the call.
+    pub(super) fn put(&self, call: Call) -> Option<Name> {
+        // Servers of 0.6.0 give this name to the receipt of a call's results.
+        let name = Name(framed_digest([b"results", call.reported.namespace.as_bytes(), &call.id]));
+        let mut waiting = self.waiting.lock();
+        if !waiting.calls.contains_key(&name) {
+            if waiting.bytes > BYTES_MAX {
+                self.dropped.count_one();
+                return None;
+            }
+            waiting.bytes += call.bytes + CALL_BYTES;
+            waiting.calls.insert(name, (fastrand::u64(..).to_string(), call));
+        }
+        Some(name)
+    }
+
+    pub(super) fn names(&self) -> Vec<Name> {
+        self.waiting.lock().calls.keys().copied().collect()
+    }
+
+    /// Writes the receipts with these `names`. Takes the calls that no server has counted, and drops the others.
+    /// A call whose receipt has an error goes on waiting.
+    pub(super) async fn take_new(
+        &self,
+        driver: &Driver,
+        names: &[Name],
+    ) -> Vec<Result<Call, StoreError>> {
+        let kept = Kept::Until(driver.moment().now.plus(RECEIPT_KEPT_US));
+        let receipt =
+            |name: &Name| Some((*name, self.waiting.lock().calls.get(name)?.0.clone(), kept));
+        let receipts: Vec<_> = names.iter().filter_map(receipt).collect();
+        let answers = driver.side_data().add_all(Collection::Statistics, receipts.clone()).await;
+        let mut calls = Vec::new();
+        for ((name, receipt, _), answer) in receipts.iter().zip(answers) {
+            let is_first = answer.map(|stored| stored.is_none_or(|stored| stored == *receipt));
+            calls.extend(
+                is_first
+                    .map(|is_first| self.remove(name, receipt).filter(|_| is_first))
+                    .transpose(),
+            );
+        }
+        calls
+    }
+
+    /// `None` if another task has taken the call.
+    fn remove(&self, name: &Name, receipt: &str) -> Option<Call> {
+        let mut waiting = self.waiting.lock();
+        waiting.calls.get(name).filter(|(own, _)| own == receipt)?;
+        let (_, call) = waiting.calls.remove(name)?;
+        waiting.bytes -= call.bytes + CALL_BYTES;
+        Some(call)
+    }
+
+    pub(super) fn dropped(&self) -> Dropped {
+        self.dropped.named("results")
+    }
+}

@@ -1,0 +1,148 @@
+//! Where a minute's requests came from: the paths that missed a rule, and the workers that reported.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use latchkey_core::request::misses::{MissCounts, keep_leading};
+use serde::{Deserialize, Serialize};
+
+use super::Width;
+
+/// The most paths that are stored for a server, a namespace and a minute.
+const PATHS_MAX: usize = 64;
+
+/// The most counters of misses, workers or rules in a minute.
+const ENTRIES_MAX: usize = 4096;
+
+/// A minute has this many parts of ten seconds.
+const PARTS: usize = 6;
+
+/// What some misses have in common, apart from their path.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct MissKind {
+    /// The rule that comes close. Empty if none does.
+    pub rule: String,
+    /// The [reason](latchkey_core::request::misses::Reason)'s name.
+    pub reason: String,
+    /// See [`may_pay`](latchkey_core::request::misses::Missed::may_pay).
+    pub may_pay: bool,
+}
+
+/// When a worker has reported, in s on the store's clock. It is stored as an array.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "[u64; 4]", into = "[u64; 4]")]
+pub struct WorkerActivity {
+    /// Its first call.
+    pub first_s: u64,
+    /// Its last call.
+    pub last_s: u64,
+    /// Its last call that counted guarded requests, or 0.
+    pub last_request_s: u64,
+    /// The guarded requests in these calls.
+    pub requests: u64,
+}
+
+/// The sources of one namespace's requests, as one server has heard of them in one minute.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Sources {
+    #[serde(with = "as_list")]
+    misses: MissCounts<MissKind, PARTS>,
+    /// By gateway, and by the beginning of the worker's id.
+    pub workers: BTreeMap<String, BTreeMap<u32, WorkerActivity>>,
+    /// The rules that give one name to all of their callers.
+    pub rules_with_fixed_client: BTreeSet<String>,
+    #[serde(skip)]
+    worker_count: usize,
+}
+
+impl Sources {
+    /// Each count of the minute that begins at `start_s`: its kind, its method and path, its time, and its requests.
+    pub fn misses(&self, start_s: u64) -> impl Iterator<Item = (&(MissKind, String), u64, u64)> {
+        self.misses.iter().flat_map(move |(miss, parts)| {
+            let counted = (0..).zip(*parts).filter(|(_, requests)| *requests > 0);
+            counted.map(move |(part, requests)| {
+                (miss, start_s + part * Width::TenSeconds.seconds(), requests)
+            })
+        })
+    }
+
+    pub(crate) fn add_miss(&mut self, at_s: u64, miss: (MissKind, String), requests: u64) {
+        if self.misses.len() >= ENTRIES_MAX {
+            keep_leading(&mut self.misses, PATHS_MAX);
+            // Only a gateway that makes up rules has this many.
+            while self.misses.len() > ENTRIES_MAX / 2 {
+                self.misses.pop_last();
+            }
+        }
+        let part = at_s % Width::Minute.seconds() / Width::TenSeconds.seconds();
+        self.misses.entry(miss).or_default()[part as usize] += requests;
+    }
+
+    pub(crate) fn add_call(&mut self, at_s: u64, node: &str, worker: u32, requests: u64) {
+        let call =
+            WorkerActivity::from([at_s, at_s, if requests > 0 { at_s } else { 0 }, requests]);
+        if let Some(known) = self.workers.get_mut(node).and_then(|workers| workers.get_mut(&worker))
+        {
+            known.join(call);
+        } else if self.worker_count < ENTRIES_MAX {
+            self.worker_count += 1;
+            self.workers.entry(node.to_owned()).or_default().insert(worker, call);
+        }
+    }
+
+    pub(crate) fn add_fixed_client(&mut self, rule: &str) {
+        if self.rules_with_fixed_client.len() < ENTRIES_MAX {
+            self.rules_with_fixed_client.insert(rule.to_owned());
+        }
+    }
+
+    /// What is stored. Rare paths stay in memory, because they may still become leading ones.
+    pub(super) fn text(&self) -> String {
+        let mut stored = self.clone();
+        keep_leading(&mut stored.misses, PATHS_MAX);
+        // Serialising strings and numbers cannot fail.
+        serde_json::to_string(&stored).unwrap_or_default()
+    }
+}
+
+impl WorkerActivity {
+    /// Adds other calls of the same worker.
+    pub fn join(&mut self, other: Self) {
+        self.first_s = self.first_s.min(other.first_s);
+        self.last_s = self.last_s.max(other.last_s);
+        self.last_request_s = self.last_request_s.max(other.last_request_s);
+        self.requests += other.requests;
+    }
+}
+
+impl From<[u64; 4]> for WorkerActivity {
+    fn from([first_s, last_s, last_request_s, requests]: [u64; 4]) -> Self {
+        Self { first_s, last_s, last_request_s, requests }
+    }
+}
+
+impl From<WorkerActivity> for [u64; 4] {
+    fn from(activity: WorkerActivity) -> Self {
+        [activity.first_s, activity.last_s, activity.last_request_s, activity.requests]
+    }
+}
+
+/// JSON has only texts as keys.
+mod as_list {
+    use serde::{Deserialize as _, Deserializer, Serializer};
+
+    type Misses = super::MissCounts<super::MissKind, { super::PARTS }>;
+
+    pub(super) fn serialize<S: Serializer>(
+        misses: &Misses,
+        serializer: S,
+    ) -> Result<S::Ok, S::Error> {
+        serializer.collect_seq(misses)
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(
+        deserializer: D,
+    ) -> Result<Misses, D::Error> {
+        Vec::deserialize(deserializer).map(Misses::from_iter)
+    }
+}
