@@ -149,7 +149,7 @@ impl Execution {
     }
 
     /// What the response that is being reported means for the client on `stream`.
-    pub(super) fn meaning_for(&self, stream: u32) -> Option<Command> {
+    fn meaning_for(&self, stream: u32) -> Option<Command> {
         let Stage::Reporting { report, .. } = &self.stage else { return None };
         let meaning = match report {
             // That is how a session reports a final response whose body is not stored.

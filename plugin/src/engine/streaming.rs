@@ -26,7 +26,6 @@ impl Engine {
     ) {
         self.forget_stream(id);
         self.upstream_answered(id, answer, true, now_us, out);
-        out.extend(self.executions.get(&id).and_then(|execution| execution.meaning_for(stream)));
         let release_by_us = now_us.saturating_add(self.patience_us());
         self.paused_ends.push(PausedEnd { execution: id, stream, release_by_us });
     }

@@ -1,18 +1,21 @@
 //! The beginnings of large uploads that wait for their rule, and what happens to slow ones.
 //!
 //! The filter cannot tell a client that pauses from an Envoy whose buffer is full. So a stalled upload goes on to the
-//! service, and the filter reads along. If a rule turns out to guard it, the filter cuts it off before its end.
+//! service, but the filter reads each piece first. If a rule turns out to guard the upload, the filter cuts it off,
+//! and the service never gets the field.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 
 use latchkey_core::config::Limits;
 
+use crate::request::Headers;
+
 /// An upload is stalled after this time without a new piece, and slow after this time without a rule.
 const PATIENCE_US: u64 = 5_000_000;
 
-/// The most uploads that one tick moves on.
-const MOVED_MAX: usize = 16;
+/// The most uploads that one tick reads or moves on.
+const MOVED_MAX: usize = 4;
 
 /// An upload between two callbacks of its stream.
 pub(super) struct Upload {
@@ -22,7 +25,10 @@ pub(super) struct Upload {
     pub(super) rule: usize,
     pub(super) began_us: u64,
     pub(super) last_piece_us: u64,
-    /// Whether it would pass unguarded if no further field came.
+    pub(super) headers: Headers,
+    /// The request's `Content-Length`.
+    pub(super) length: Option<u64>,
+    /// False once a rule is known to guard or reject what has arrived.
     pub(super) may_pass: bool,
     /// Whether its length is above the limits of all its rules, so that no rule could guard it.
     pub(super) is_too_long: bool,
@@ -72,13 +78,26 @@ impl Uploads {
     }
 
     /// Lets stalled uploads go on. Slow ones keep at most half of the room, so that a payment with a file finds some.
-    pub(super) fn move_on(&self, now_us: u64, limits: &Limits) -> Vec<(u32, Move)> {
-        let mut moves = Vec::new();
+    ///
+    /// Nothing goes on unless it `would_pass` with the fields that have arrived.
+    pub(super) fn move_on(
+        &self,
+        now_us: u64,
+        limits: &Limits,
+        would_pass: impl Fn(u32, &Upload) -> bool,
+    ) -> Vec<(u32, Move)> {
+        let (mut moves, mut readings) = (Vec::new(), 0_usize);
         let Ok(mut waiting) = self.waiting.try_borrow_mut() else { return moves };
         let is_over = |since_us: u64| now_us.saturating_sub(since_us) >= PATIENCE_US;
         for (&stream, upload) in waiting.iter_mut().filter(|(_, upload)| upload.size > 0) {
             let is_held = upload.state == UploadState::Held;
             let is_crowded = self.bytes.get().saturating_sub(upload.size) as u64 > room(limits) / 2;
+            if upload.may_pass
+                && (is_held && is_over(upload.last_piece_us) || is_crowded && upload.is_too_long)
+            {
+                upload.may_pass = would_pass(stream, upload);
+                readings = readings.saturating_add(1);
+            }
             // An upload that no rule could guard loses nothing with its room.
             let loses_nothing = upload.may_pass && upload.is_too_long;
             if is_crowded && (loses_nothing || is_over(upload.began_us)) {
@@ -94,7 +113,7 @@ impl Uploads {
                 upload.state = UploadState::Watched;
                 moves.push((stream, Move::Resume));
             }
-            if moves.len() >= MOVED_MAX {
+            if moves.len().max(readings) >= MOVED_MAX {
                 break;
             }
         }
@@ -125,11 +144,13 @@ mod tests {
                 uploads.put(
                     stream,
                     Upload {
+                        length: None,
                         bytes,
                         size: 1,
                         rule: 0,
                         began_us: 0,
                         last_piece_us,
+                        headers: Headers::default(),
                         may_pass: true,
                         is_too_long,
                         state,
@@ -137,7 +158,7 @@ mod tests {
                 );
             }
             assert!(!uploads.has_room(1, &limits));
-            let moves = uploads.move_on(PATIENCE_US, &limits);
+            let moves = uploads.move_on(PATIENCE_US, &limits, |_, _| true);
             assert!(uploads.has_room(4, &limits) && !uploads.has_room(5, &limits));
             assert!(moves.iter().all(|(_, step)| matches!(step, Move::Resume) == is_too_long));
         }

@@ -485,3 +485,32 @@ fn a_field_with_a_transfer_encoding_fits_if_any_server_would_read_it_so() {
         assert_eq!(request.selection(Arrived::Whole), expected, "{value}");
     }
 }
+
+#[test]
+fn the_last_reading_of_a_compressed_upload_finds_a_field_behind_a_file() {
+    let rule = rule_with(json!({ "match": { "when": { "body:op": "Pay" } } })).unwrap();
+    let part = "--b\r\ncontent-disposition: form-data; name=";
+    let form = format!(
+        "{part}a; filename=a\r\n\r\n{}\r\n{part}op\r\n\r\nPay\r\n--b--",
+        "x".repeat(500_000)
+    );
+    let compress = |bytes: &[u8]| {
+        let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
+        encoder.write_all(bytes).unwrap();
+        encoder.finish().unwrap()
+    };
+    let once = compress(form.as_bytes());
+    // Without its header of ten bytes, gzip is a bare deflate stream.
+    for (codings, body) in [
+        ("gzip", &once[..]),
+        ("deflate", &once[10..]),
+        ("gzip, gzip", &compress(&once)),
+        ("UTF-8", form.as_bytes()),
+    ] {
+        let headers =
+            [("content-type", "multipart/form-data; boundary=b"), ("content-encoding", codings)];
+        let request =
+            Request { headers: &headers, body: &body[..body.len() - 1], matches: &rule.matches };
+        assert_eq!(request.selection(Arrived::TooMuch), Selection::Fits, "{codings}");
+    }
+}

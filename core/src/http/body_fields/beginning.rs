@@ -18,9 +18,9 @@ pub(crate) struct Beginning {
 
 impl Body<'_> {
     /// `None` if the body's format has no fields, as with a picture.
-    pub(crate) fn beginning(self) -> Option<Beginning> {
+    pub(crate) fn beginning(self, is_read_again: bool) -> Option<Beginning> {
         let content_type = HeaderValue::parse(self.content_type);
-        let content = decode::decompress_beginning(self.codings, self.bytes);
+        let content = decode::decompress_beginning(self.codings, self.bytes, is_read_again);
         // Skip byte order marks, and the zeros of UTF-16.
         let first = content
             .iter()

@@ -11,7 +11,7 @@ use crate::key::FieldError;
 /// The largest decompressed body. A few kilobytes can expand to this much, while the worker's other requests wait.
 pub(super) const INFLATED_BYTES_MAX: usize = 4 * 1024 * 1024;
 
-/// How much of a compressed body is read before its end has arrived.
+/// How much of a compressed body is read while more pieces are awaited.
 const INFLATED_BEGINNING_BYTES: u64 = 64 * 1024;
 
 /// The most layers of `Content-Encoding` that are decoded for one body.
@@ -19,16 +19,27 @@ const CODINGS_MAX: usize = 2;
 
 /// `body` without the codings that its `Content-Encoding` lists (RFC 9110 §8.4).
 pub(super) fn decompress<'a>(codings: &[u8], body: &'a [u8]) -> Result<Cow<'a, [u8]>, FieldError> {
+    decompress_with(codings, body, &inflate_whole)
+}
+
+/// Reads one coding's decoder.
+type Inflate<'a> = &'a dyn Fn(&mut dyn Read) -> Result<Vec<u8>, FieldError>;
+
+fn decompress_with<'a>(
+    codings: &[u8],
+    body: &'a [u8],
+    content_of: Inflate<'_>,
+) -> Result<Cow<'a, [u8]>, FieldError> {
     let codings = codings.to_ascii_lowercase();
     let codings = codings.rsplit(|byte| *byte == b',').map(<[u8]>::trim_ascii);
     let mut content = Cow::Borrowed(body);
-    for (count, coding) in codings.filter(|it| !matches!(*it, b"" | b"identity")).enumerate() {
+    for (count, coding) in codings.filter(|it| !is_identity(it)).enumerate() {
         let inflated = match coding {
             _ if count >= CODINGS_MAX => Err(FieldError::Compressed),
-            b"gzip" | b"x-gzip" => content_of(MultiGzDecoder::new(&*content)),
+            b"gzip" | b"x-gzip" => content_of(&mut MultiGzDecoder::new(&*content)),
             // Some senders leave out the zlib header (RFC 9110 §8.4.1.2).
-            b"deflate" => match content_of(ZlibDecoder::new(&*content)) {
-                Err(FieldError::Compressed) => content_of(DeflateDecoder::new(&*content)),
+            b"deflate" => match content_of(&mut ZlibDecoder::new(&*content)) {
+                Err(FieldError::Compressed) => content_of(&mut DeflateDecoder::new(&*content)),
                 result => result,
             },
             _ => Err(FieldError::Compressed),
@@ -43,22 +54,35 @@ pub(super) fn decompress<'a>(codings: &[u8], body: &'a [u8]) -> Result<Cow<'a, [
     Ok(content)
 }
 
-/// As much of the content as the beginning of a body has. Empty if that cannot be read before the body's end.
-pub(super) fn decompress_beginning<'a>(codings: &[u8], beginning: &'a [u8]) -> Cow<'a, [u8]> {
-    let mut decoder: Box<dyn Read + 'a> = match codings.trim_ascii().to_ascii_lowercase().as_slice()
-    {
-        b"" | b"identity" => return Cow::Borrowed(beginning),
-        b"gzip" | b"x-gzip" => Box::new(MultiGzDecoder::new(beginning)),
-        b"deflate" => Box::new(ZlibDecoder::new(beginning)),
-        _ => return Cow::default(),
+/// As much of the content as the beginning of a body has. Empty if its coding is unknown.
+///
+/// A beginning that `is_read_again` with the next piece is decompressed only in part, which bounds the work.
+pub(super) fn decompress_beginning<'a>(
+    codings: &[u8],
+    beginning: &'a [u8],
+    is_read_again: bool,
+) -> Cow<'a, [u8]> {
+    let bytes_max =
+        if is_read_again { INFLATED_BEGINNING_BYTES } else { INFLATED_BYTES_MAX as u64 };
+    let inflate_beginning = |decoder: &mut dyn Read| {
+        let mut content = Vec::new();
+        // The decoder fails where the beginning ends.
+        let _ = decoder.take(bytes_max).read_to_end(&mut content);
+        if content.is_empty() { Err(FieldError::Compressed) } else { Ok(content) }
     };
-    let mut content = Vec::new();
-    // The decoder fails where the beginning ends.
-    let _ = decoder.by_ref().take(INFLATED_BEGINNING_BYTES).read_to_end(&mut content);
-    Cow::Owned(content)
+    match decompress_with(codings, beginning, &inflate_beginning) {
+        // The first bytes of a compressed body can look like plain text.
+        Ok(Cow::Borrowed(_)) if is_read_again && !is_identity(codings) => Cow::default(),
+        content => content.unwrap_or_default(),
+    }
 }
 
-fn content_of(decoder: impl Read) -> Result<Vec<u8>, FieldError> {
+fn is_identity(coding: &[u8]) -> bool {
+    let coding = coding.trim_ascii();
+    coding.is_empty() || coding.eq_ignore_ascii_case(b"identity")
+}
+
+fn inflate_whole(decoder: &mut dyn Read) -> Result<Vec<u8>, FieldError> {
     inflate(decoder, INFLATED_BYTES_MAX).map_err(|error| match error {
         InflateError::TooLarge => FieldError::TooLarge,
         InflateError::Invalid => FieldError::Compressed,

@@ -87,7 +87,8 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
                 Arrived::Beginning => {
                     let is_last =
                         declared == Declared::Upload && body.bytes.len() > BEGINNING_BYTES;
-                    let selection = by_beginning(when, &paths, body, is_last);
+                    let arrived = if is_last { Arrived::TooMuch } else { arrived };
+                    let selection = by_beginning(when, &paths, body, arrived);
                     // A page's button comes after the form's files, and can repeat a hidden field. Browsers send
                     // `Origin` with each POST, also if a script submits the form.
                     let awaits_button = selection == Selection::Other
@@ -97,7 +98,7 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
                     if awaits_button { Selection::NeedsBody } else { selection }
                 }
                 Arrived::TooMuch if needs_whole => Selection::TooLarge,
-                Arrived::TooMuch => by_beginning(when, &paths, body, true),
+                Arrived::TooMuch => by_beginning(when, &paths, body, arrived),
                 Arrived::Whole => by_whole(when, &paths, body, declared),
             }
         })
@@ -160,7 +161,9 @@ fn by_whole(
         }
         Reading::Unreadable(error) if declared == Declared::Fields => Selection::Unreadable(error),
         // A service may act on the fields before the damage.
-        Reading::Unreadable(_) if by_beginning(when, paths, body, false) == Selection::Fits => {
+        Reading::Unreadable(_)
+            if by_beginning(when, paths, body, Arrived::Whole) == Selection::Fits =>
+        {
             Selection::Fits
         }
         Reading::Complete if fields.is_batch(paths) => match fields.of_members(paths) {
@@ -177,9 +180,17 @@ fn by_whole(
     }
 }
 
-/// With `is_last`, no more of the body is read, so a field that has not come counts as missing.
-fn by_beginning(when: &Condition, paths: &[&[String]], body: Body<'_>, is_last: bool) -> Selection {
-    let Some(beginning) = body.beginning() else { return without_fields(when, paths) };
+/// After too much has arrived, no more of the body is read, so a field that has not come counts as missing.
+fn by_beginning(
+    when: &Condition,
+    paths: &[&[String]],
+    body: Body<'_>,
+    arrived: Arrived,
+) -> Selection {
+    let is_last = arrived == Arrived::TooMuch;
+    let Some(beginning) = body.beginning(arrived == Arrived::Beginning) else {
+        return without_fields(when, paths);
+    };
     let fields = read(when, paths, Body { codings: b"", bytes: &beginning.bytes, ..body });
     if is_last
         && fields.is_batch(paths)

@@ -6,7 +6,8 @@ use latchkey_core::http::problem::Problem;
 use super::Running;
 use crate::filter::reply;
 use crate::filter::shared::log;
-use crate::filter::uploads::Move;
+use crate::filter::stream::would_pass;
+use crate::filter::uploads::{Move, Upload};
 use crate::metric::Metric;
 use crate::request;
 use crate::responses::{self, HttpResponse};
@@ -30,7 +31,15 @@ impl Running {
 
     pub(super) fn move_slow_uploads(&self) {
         let Self { shared, host, .. } = self;
-        for (stream, step) in shared.uploads.move_on(host.now_us(), &shared.config.limits) {
+        let would_pass = |stream, upload: &Upload| {
+            let passes = host.set_effective_context(stream)
+                && would_pass(host.as_ref(), shared, &upload.headers, upload.length, &upload.bytes);
+            host.set_effective_context(self.id);
+            passes
+        };
+        for (stream, step) in
+            shared.uploads.move_on(host.now_us(), &shared.config.limits, would_pass)
+        {
             match step {
                 Move::Resume if host.set_effective_context(stream) => {
                     shared.results.cancel(stream);

@@ -14,11 +14,11 @@ use latchkey_core::request::find_key::{Arrived, BEGINNING_BYTES, SMALL_BYTES};
 use super::{HostAttributes, Progress, Stream, StreamState};
 use crate::engine::Input;
 use crate::filter::bodies;
-use crate::filter::host::{Buffer, Map, Turn};
+use crate::filter::host::{Buffer, Host, Map, Turn};
 use crate::filter::observations::Copied;
 use crate::filter::shared::Shared;
 use crate::filter::uploads::{Upload, UploadState};
-use crate::request::{self, BodySoFar, Decision, Undecided};
+use crate::request::{self, BodySoFar, Decision, Headers, Undecided};
 use crate::responses;
 
 /// The client to which a body is charged until its rule is known. No real client has a control character in its name.
@@ -28,7 +28,8 @@ pub(super) const UNKNOWN_CLIENT: &str = "\0";
 /// crowd out a payment.
 const UNCOUNTED_BYTES: usize = 16 * 1024;
 
-const EXTRA_READINGS_MAX: u8 = 16;
+/// A stalled upload goes on in pieces of at least this size, which bounds how often it is read.
+const FORWARDED_PIECE_BYTES: usize = 16 * 1024;
 
 /// A request whose rule is unknown until its body has arrived.
 pub(super) struct Choosing {
@@ -38,13 +39,9 @@ pub(super) struct Choosing {
     body: Body,
     /// The size from which the body's beginning is read again.
     next_reading: usize,
-    /// How many more pieces are read out of turn, because they may end the body.
-    extra_readings: u8,
-    /// Whether the request would pass unguarded if no further field came. It is found once, for a large upload.
-    may_pass: Option<bool>,
     began_us: Option<u64>,
-    /// Whether the upload has stalled, so that its beginning has gone to the service.
-    is_forwarded: bool,
+    /// If the upload has stalled: how much of it has gone to the service.
+    forwarded: Option<usize>,
 }
 
 enum Body {
@@ -69,15 +66,6 @@ impl Choosing {
 
     fn is_too_long(&self) -> bool {
         self.request.length.is_some_and(|length| length > self.request.bytes_max as u64)
-    }
-
-    /// A service may act on a form's last boundary before the stream ends, so no such piece goes on unread.
-    fn takes_extra_reading(&mut self) -> bool {
-        let Body::Held(bytes) = &self.body else { return false };
-        let tail = bytes.get(bytes.len().saturating_sub(8)..).unwrap_or_default().trim_ascii_end();
-        let takes = self.extra_readings > 0 && matches!(tail, [.., b'-', b'-'] | [.., b'}' | b']']);
-        self.extra_readings = self.extra_readings.saturating_sub(takes.into());
-        takes
     }
 }
 
@@ -104,10 +92,9 @@ impl Stream {
             rule,
             body,
             next_reading: 1,
-            extra_readings: EXTRA_READINGS_MAX,
-            may_pass: None,
+
             began_us: None,
-            is_forwarded: false,
+            forwarded: None,
         });
         if must_wait { Turn::Pause } else { Turn::Continue }
     }
@@ -131,13 +118,16 @@ impl Stream {
                     self.state = StreamState::Answered(None);
                     return Turn::Pause;
                 }
-                UploadState::Unwatched if !upload.is_too_long => {
+                UploadState::Unwatched if !(upload.is_too_long && upload.may_pass) => {
                     return self.reject_overloaded(&shared, rule);
                 }
                 UploadState::Unwatched => is_unwatched = true,
                 UploadState::Held | UploadState::Watched => {}
             }
-            choosing.is_forwarded = upload.state != UploadState::Held;
+            if upload.state != UploadState::Held {
+                choosing.forwarded.get_or_insert(upload.size);
+            }
+            choosing.request.headers = upload.headers;
             if let Body::Held(bytes) = &mut choosing.body {
                 *bytes = upload.bytes;
             }
@@ -158,8 +148,7 @@ impl Stream {
             && !shared.uploads.has_room(size, &shared.config.limits);
         // No rule could guard an upload of this length. So it passes without room, instead of getting 503.
         let gives_way = is_unwatched || is_crowded && choosing.is_too_long();
-        let is_due = choosing.is_upload()
-            && (size >= choosing.next_reading || choosing.takes_extra_reading());
+        let is_due = choosing.is_upload() && size >= choosing.next_reading;
         let arrived = match is_whole {
             _ if size > bytes_max || gives_way => Arrived::TooMuch,
             true => Arrived::Whole,
@@ -187,7 +176,7 @@ impl Stream {
             return self.wait_for_more(&shared, rule, choosing);
         }
 
-        if choosing.is_forwarded && matches!(admission.decision, Decision::Guard(_)) {
+        if choosing.forwarded.is_some() && matches!(admission.decision, Decision::Guard(_)) {
             // Envoy resets the request upstream, so the service never gets its end.
             return self.reject_overloaded(&shared, rule);
         }
@@ -240,7 +229,22 @@ impl Stream {
         let (size, limits) = (choosing.size(), &shared.config.limits);
         let turn = match choosing.body {
             Body::Passed(_) => Turn::Continue,
-            Body::Held(_) if choosing.is_forwarded => Turn::Continue,
+            Body::Held(ref bytes) if let Some(forwarded) = choosing.forwarded => {
+                if size < forwarded.saturating_add(FORWARDED_PIECE_BYTES) {
+                    Turn::Hold
+                } else if would_pass(
+                    self.host.as_ref(),
+                    shared,
+                    &choosing.request.headers,
+                    choosing.request.length,
+                    bytes,
+                ) {
+                    choosing.forwarded = Some(size);
+                    Turn::Continue
+                } else {
+                    return self.reject_overloaded(shared, rule);
+                }
+            }
             // Beyond the beginning, Envoy may have stopped reading, and the request would hang.
             Body::Held(_) if size <= BEGINNING_BYTES && self.host.can_hold() => Turn::Hold,
             Body::Held(_) | Body::Buffered(_) => {
@@ -252,7 +256,7 @@ impl Stream {
             if !shared.uploads.has_room(size, limits) {
                 return self.reject_overloaded(shared, rule);
             }
-            shared.uploads.put(self.id, self.waiting_upload(shared, &mut choosing));
+            shared.uploads.put(self.id, self.waiting_upload(&mut choosing));
         } else if turn != Turn::Continue && size > SMALL_BYTES {
             if !shared.arriving.add(UNKNOWN_CLIENT, size, limits) {
                 return self.reject_overloaded(shared, rule);
@@ -263,30 +267,29 @@ impl Stream {
         turn
     }
 
-    fn waiting_upload(&self, shared: &Shared, choosing: &mut Choosing) -> Upload {
+    fn waiting_upload(&self, choosing: &mut Choosing) -> Upload {
         let (size, now_us) = (choosing.size(), self.host.now_us());
         let bytes = if let Body::Held(bytes) = &mut choosing.body {
             std::mem::take(bytes)
         } else {
             Vec::new()
         };
-        let would_pass = || {
-            let (headers, attributes) =
-                (choosing.request.headers.clone(), HostAttributes(self.host.as_ref()));
-            let body = BodySoFar { arrived: Arrived::TooMuch, bytes: &bytes };
-            let admission = request::admit_with(&shared.config, headers, &attributes, body);
-            !matches!(admission.decision, Decision::Guard(_) | Decision::Reject(_))
-        };
-        let may_pass = !bytes.is_empty() && *choosing.may_pass.get_or_insert_with(would_pass);
+        let may_pass = !bytes.is_empty();
         Upload {
             bytes,
             size,
             rule: choosing.rule,
             began_us: *choosing.began_us.get_or_insert(now_us),
             last_piece_us: now_us,
+            headers: std::mem::take(&mut choosing.request.headers),
+            length: choosing.request.length,
             may_pass,
             is_too_long: choosing.is_too_long(),
-            state: if choosing.is_forwarded { UploadState::Watched } else { UploadState::Held },
+            state: if choosing.forwarded.is_some() {
+                UploadState::Watched
+            } else {
+                UploadState::Held
+            },
         }
     }
 
@@ -313,4 +316,21 @@ fn next_reading(size: usize) -> usize {
         2048..=BEGINNING_BYTES => size.saturating_mul(2).min(BEGINNING_BYTES + 1),
         _ => usize::MAX,
     }
+}
+
+/// Whether the active stream's request would pass unguarded if no field came after these `bytes`.
+pub(in crate::filter) fn would_pass(
+    host: &dyn Host,
+    shared: &Shared,
+    headers: &Headers,
+    length: Option<u64>,
+    bytes: &[u8],
+) -> bool {
+    // A service that has all of `Content-Length` acts at once, but Envoy shows the end in a later callback.
+    let is_whole = length == Some(bytes.len() as u64);
+    let arrived = if is_whole { Arrived::Whole } else { Arrived::TooMuch };
+    let body = BodySoFar { arrived, bytes };
+    let admission =
+        request::admit_with(&shared.config, headers.clone(), &HostAttributes(host), body);
+    !matches!(admission.decision, Decision::Guard(_) | Decision::Reject(_))
 }

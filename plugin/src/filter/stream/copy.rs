@@ -2,7 +2,7 @@
 //!
 //! The filter keeps a copy, and stores that if it fits the rule's limit. Of a larger response, it stores the status.
 
-use latchkey_core::http::classify::is_ended_by_client;
+use latchkey_core::http::classify::{Origin, is_ended_by_client};
 use latchkey_core::http::hint::Hint;
 
 use super::{Response, Stream, StreamState};
@@ -34,10 +34,19 @@ impl Stream {
         let host = self.host.as_ref();
         shared.timings.log(host, self.id);
         shared.forget(self.id);
+        let head = answer.clone().with_body(Vec::new());
+        if let Some((status, rule)) =
+            answer.status.zip(self.rule.and_then(|index| shared.config.rules.get(index)))
+        {
+            // The client may leave before the stream's end, so its headers decide how it counts.
+            shared.results.note_meaning(
+                self.id,
+                rule.meaning_under(&rule.terms, Origin::Upstream(status), &head.classified()),
+            );
+        }
         shared.results.end(self.id, || EXECUTED);
         log::executed(host);
         mark_fresh(host, &shared.config, true, true);
-        let head = answer.clone().with_body(Vec::new());
         for (name, value) in
             Hint::for_stream(&head.classified()).into_iter().flat_map(Hint::headers)
         {

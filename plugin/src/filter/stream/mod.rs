@@ -11,6 +11,8 @@ mod counting;
 mod events;
 mod observe;
 
+pub(super) use choosing::would_pass;
+
 use std::rc::Rc;
 
 use latchkey_core::config::{Execute, ExecuteTo, ResponseRule, Rule, RuleMode};

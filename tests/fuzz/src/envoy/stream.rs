@@ -180,6 +180,7 @@ impl Model {
             (Turn::Pause, Fate::Forwarded) => panic!("the request would stay paused"),
             (Turn::Pause, Fate::Answered) => {}
             (Turn::Hold, Fate::Open) => (self.paused, self.held) = (true, self.body.len()),
+            (Turn::Hold, Fate::Forwarded) if self.is_watched => self.held = self.body.len(),
             (Turn::Hold, _) => panic!("the request would stay held"),
         }
     }

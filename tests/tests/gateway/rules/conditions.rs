@@ -227,7 +227,8 @@ async fn with_small_buffers_an_upload_passes_whole_and_a_payment_behind_a_file_i
     };
     play_scripted(any_mode(), change, async |act, service, _| {
         let send = async |operation| {
-            let body = form(&[("scan", ""), ("op", operation)], 600_000);
+            let body = [form(&[("scan", ""), ("op", operation)], 600_000), b"an epilogue".to_vec()]
+                .concat();
             service.respond_with(operation, &[response(200, &[], "")]);
             let request = Request::post(&path("payments", operation)).key(operation);
             let request = request.header("content-type", "multipart/form-data; boundary=b");

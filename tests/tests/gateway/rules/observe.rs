@@ -205,6 +205,7 @@ async fn observed_requests_pass_unchanged_also_without_the_server() {
     Stage::prove_with(Options::on(StoreKind::Sqlite), observe, async |stage| {
         for name in ["with-a-server", "without-a-server"] {
             if name == "without-a-server" {
+                Day::new(stage)?.findings(1).await?;
                 stage.server.kill();
             }
             let request = pay("/payments", name).header("x-latchkey-attempt", "7");
@@ -221,12 +222,9 @@ async fn observed_requests_pass_unchanged_also_without_the_server() {
         }
         let unmatched = pay("/elsewhere", "unmatched").send(stage.gateway()).await?;
         check_status(&unmatched, 404)?;
-        let gateway = stage.first_gateway();
-        until("the lost report is counted", async || {
-            let unreported = gateway.statistic("wasmcustom.latchkey_unreported").await?;
-            Ok((unreported > 0).then_some(()))
-        })
-        .await
+        // The gateway has kept its report.
+        stage.server.start_again().await?;
+        Day::new(stage)?.findings(2).await.map(drop)
     })
     .await;
 }
