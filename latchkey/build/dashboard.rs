@@ -59,10 +59,20 @@ fn bind(module: Vec<u8>) -> Result<(String, Vec<u8>)> {
     Ok((output.js().to_owned(), output.wasm_mut().emit_wasm()))
 }
 
-/// All style sheets of a folder, in the order of their names.
+/// All style sheets of a folder, in the order of their names, without comments and layout.
 fn style(folder: &Path) -> std::io::Result<String> {
     let mut paths: Vec<_> = fs::read_dir(folder)?.flatten().map(|entry| entry.path()).collect();
     paths.retain(|path| path.extension().is_some_and(|it| it == "css"));
     paths.sort();
-    paths.iter().map(fs::read_to_string).collect()
+    let all = paths.iter().map(fs::read_to_string).collect::<std::io::Result<String>>()?;
+    let is_comment = |line: &str| line.starts_with("/*") && line.ends_with("*/");
+    let lines: Vec<_> =
+        all.lines().map(str::trim).filter(|line| !line.is_empty() && !is_comment(line)).collect();
+    Ok(lines
+        .join("\n")
+        .replace(" { ", "{")
+        .replace("; }", "}")
+        .replace("; ", ";")
+        .replace("}\n", "}")
+        .replace(", ", ","))
 }

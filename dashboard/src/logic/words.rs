@@ -182,7 +182,15 @@ pub fn happened(what: Open<What>) -> (&'static str, Tone) {
         What::Renewed | What::Retryable | What::Completed | What::Operator => Tone::Calm,
         What::Suspected | What::Contradicted | What::Held => Tone::Warn,
     };
-    (what.label(), tone)
+    // Scripts read the protocol's words in the command's output.
+    let label = if what == What::Claimed {
+        "Started"
+    } else if what == What::Renewed {
+        "Still running"
+    } else {
+        what.label()
+    };
+    (label, tone)
 }
 
 /// A role's name, and what it allows.

@@ -231,9 +231,8 @@ impl Run {
                         && (begins_as_payments_end
                             || clients == Clients::Sessions && start_s > turn_at_s)
                 }
-                Noise::Scanner | Noise::PathScanner => {
-                    kind == FindingKind::Unguarded && begins_as_payments_end
-                }
+                Noise::Scanner => begins_as_payments_end,
+                Noise::PathScanner => kind == FindingKind::Unguarded && begins_as_payments_end,
                 Noise::CheckoutPage | Noise::Job => false,
             }
         };

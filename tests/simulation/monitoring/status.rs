@@ -275,3 +275,30 @@ async fn gateways_that_differ_need_a_person_only_if_the_rollout_does_not_end() {
     shop.site.pass(15 * 60).await;
     assert_eq!(shop.status().await.findings[0].kind, FindingKind::Gateways);
 }
+
+#[tokio::test(start_paused = true)]
+async fn neither_replays_nor_redirects_nor_lost_names_hide_that_payments_have_stopped() {
+    let situations: [fn(u64) -> Vec<Request>; 3] = [
+        |number| vec![payment(1), payment(number).with("x-answer", "402")],
+        |number| vec![payment(number).with("x-answer", "302")],
+        |number| vec![payment(number).with("x-client", "").with("idempotency-key", "")],
+    ];
+    for traffic in situations {
+        let mut shop = Shop::open(70).await;
+        for _ in 0..NOTICE_S {
+            shop.second(&traffic).await;
+        }
+        let findings = shop.status().await.findings;
+        assert!(findings.iter().any(|finding| finding.kind == FindingKind::Errors), "{findings:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_service_that_takes_each_payment_at_its_second_try_is_not_down() {
+    let mut shop = Shop::open(70).await;
+    for _ in 0..NOTICE_S {
+        shop.second(&|number| vec![payment(number).with("x-answer", "429"), payment(number - 3)])
+            .await;
+    }
+    assert_eq!(shop.status().await.findings, []);
+}

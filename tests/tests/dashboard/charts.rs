@@ -10,7 +10,7 @@ const PLOT: &str = "#outcomes .drawing > svg";
 /// Waits until the first chart has the payment, or has nothing.
 async fn has_payment(seat: &Seat, has: bool) -> anyhow::Result<()> {
     let points = "[...document.querySelectorAll('#outcomes .point')]";
-    let payment = format!("{points}.some(it => it.textContent.includes('Ran: 1'))");
+    let payment = format!("{points}.some(it => it.textContent.includes('Succeeded: 1'))");
     let right = format!("!!document.querySelector('{PLOT}') && {payment} === {has}");
     seat.until(&format!("the chart has the payment: {has}"), &right).await.map(drop)
 }

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use anyhow::{Context as _, ensure};
+use latchkey_tests::bench::Filler;
 use latchkey_tests::browser::Scheme;
 use latchkey_tests::client::Client;
 use latchkey_tests::scenario::{Act, Later, check_status, pay};
@@ -53,6 +54,24 @@ const SMALL: &str = "[...document.querySelectorAll('figure.chart svg text')].fil
 
 const FLAGS: [&str; 2] = ["--admin-environment", "staging"];
 
+const PAGES: [(&str, &str); 15] = [
+    ("overview", "/"),
+    ("in-flight", "/in-flight"),
+    ("in-flight-no-match", "/in-flight?rule=none"),
+    ("duplicates", "/duplicates"),
+    ("conflicts", "/conflicts"),
+    ("traffic", "/traffic"),
+    ("outages", "/outages"),
+    ("stored-errors", "/stored-errors"),
+    ("clients", "/clients"),
+    ("missed", "/missed"),
+    ("budgets", "/budgets"),
+    ("gateways", "/gateways"),
+    ("audit", "/audit"),
+    ("access", "/access"),
+    ("no-such-page", "/nothing"),
+];
+
 /// Looks at pages.
 struct Looker<'a> {
     seat: &'a Seat,
@@ -71,23 +90,7 @@ async fn every_page_is_accessible_on_every_screen() {
         looker.look("sign-in").await?;
         seat.sign_in().await?;
         counted(act, visit, &seat).await?;
-        for (name, path) in [
-            ("overview", "/"),
-            ("in-flight", "/in-flight"),
-            ("in-flight-no-match", "/in-flight?rule=none"),
-            ("duplicates", "/duplicates"),
-            ("conflicts", "/conflicts"),
-            ("traffic", "/traffic"),
-            ("outages", "/outages"),
-            ("stored-errors", "/stored-errors"),
-            ("clients", "/clients"),
-            ("missed", "/missed"),
-            ("budgets", "/budgets"),
-            ("gateways", "/gateways"),
-            ("audit", "/audit"),
-            ("access", "/access"),
-            ("no-such-page", "/nothing"),
-        ] {
+        for (name, path) in PAGES {
             seat.goto(&format!("{}{path}", visit.url)).await?;
             looker.look(name).await.with_context(|| name.to_owned())?;
         }
@@ -98,6 +101,26 @@ async fn every_page_is_accessible_on_every_screen() {
         }
         dialogs(act, visit, &mut looker).await?;
         ensure!(looker.wrong.is_empty(), "{}", looker.wrong.join("\n"));
+        Ok(())
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "for a review of the design: run it with LATCHKEY_SCREENSHOTS"]
+async fn pictures_of_every_page_are_readable_without_keys_and_with_thousands() {
+    prove(&FLAGS, async |act, visit| {
+        let (seat, mut filler) =
+            (visit.sign_in(act, "operator", "/").await?, Filler::new(act.stage.server.address()));
+        for (state, thousands) in [("empty", 0), ("full", 5)] {
+            for _ in 0..thousands {
+                filler.leave_open(1_000).await?;
+            }
+            for (name, path) in PAGES.into_iter().chain([("settle", "/settle")]) {
+                seat.goto(&format!("{}{path}", visit.url)).await?;
+                is_readable(&seat, &format!("{state}-{name}")).await?;
+            }
+        }
         Ok(())
     })
     .await;

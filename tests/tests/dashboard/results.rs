@@ -88,7 +88,7 @@ async fn a_rules_row_has_what_clients_got_and_leads_to_the_clients_and_the_reaso
             anna.click(&figure("Failed")).await?;
             anna.sees_named("#clients [data-label='Errors from']", "service: 1, gateway: 0")
                 .await?;
-            anna.follow("Overview").await?;
+            anna.goto(&visit.url).await?;
             anna.click(&figure("Missed")).await?;
             anna.sees_named("#missed th", "GET /payments/{id}").await?;
             anna.sees_named("#missed td", "another method").await?;
@@ -102,7 +102,7 @@ async fn a_rules_row_has_what_clients_got_and_leads_to_the_clients_and_the_reaso
 async fn a_keys_page_names_what_the_service_got_and_a_session_says_when_it_frees_itself() {
     let change = |setup: &mut Setup| {
         setup.rule("payments")["key"]["upstream"] = "client".into();
-        *setup.rule("orders") = serde_json::json!({ "name": "orders", "paths": ["/orders"], "one_at_a_time": "cookie:sid" });
+        *setup.rule("orders") = serde_json::json!({ "name": "orders", "paths": ["/orders"], "one_at_a_time": "cookie:sid", "lease_ms": 60_000 });
         Ok(())
     };
     prove_with(Options::on(StoreKind::Redis), change, async |act, visit| {

@@ -6,7 +6,7 @@ use latchkey_api::results::RequestResult;
 use latchkey_state::statistics::Statistic;
 
 use super::failing::{BOTS_MAX, FAILURES_MIN};
-use super::series::{OVERDUE_GAPS, STEP_S, Series, USUAL_S, seconds};
+use super::series::{OVERDUE_GAPS, STEP_S, Series, USUAL_S, patience_s, reported_until, seconds};
 use super::shift::growth;
 use super::traffic::{Caller, RuleTraffic, Setback};
 
@@ -14,7 +14,7 @@ impl RuleTraffic {
     /// Whether the errors within `time` are those of callers that never succeeded, while others succeed.
     pub(crate) fn have_only_bots_failed(&self, time: &Range<u64>) -> bool {
         let Some(usual) =
-            self.last_success_s.and(self.successes.usual(time.start + STEP_S, USUAL_S))
+            self.sure_successes.last().and(self.successes.usual(time.start + STEP_S, USUAL_S))
         else {
             return false;
         };
@@ -40,7 +40,26 @@ impl RuleTraffic {
             && (10 * of_bots >= 9 * all || self.have_successes_held(&usual, time))
     }
 
-    /// The same for a run of this many `errors` that were stored since `since_s`.
+    /// Whether payments have gone on succeeding within `time`, as when each retry works.
+    pub(crate) fn has_kept_succeeding(&self, time: &Range<u64>, now_s: u64) -> bool {
+        let (successes, inner) = (
+            &self.sure_successes,
+            time.start + STEP_S..time.end.saturating_sub(STEP_S).min(reported_until(now_s)),
+        );
+        let usual = successes
+            .usual(time.start + STEP_S, USUAL_S)
+            .filter(|usual| successes.sum(usual) >= FAILURES_MIN);
+        let is_unbroken = |usual: &Range<u64>| {
+            successes.first_from(inner.start).is_some_and(|first_s| {
+                first_s < inner.start + patience_s(1.0 / successes.rate(usual))
+            })
+        };
+        usual.is_some_and(|usual| {
+            4.0 * successes.rate(&inner) > 3.0 * successes.rate(&usual) && is_unbroken(&usual)
+        })
+    }
+
+    /// [`Self::have_only_bots_failed`] for a run of this many `errors` that were stored since `since_s`.
     pub(crate) fn have_only_bots_been_refused(&self, errors: u64, since_s: u64) -> bool {
         let refusals = self.setbacks(|what| what == Statistic::RefusedByService);
         let buckets: Vec<_> =

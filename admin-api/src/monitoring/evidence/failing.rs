@@ -21,6 +21,9 @@ const ERRORS_MIN: u64 = 20;
 const RULE_PERCENT: u64 = 25;
 const CLIENT_PERCENT: u64 = 50;
 
+/// An impatient client may time out several times before it gets its answer.
+const HANG_UPS_PER_ANSWER: u64 = 5;
+
 /// More new callers than this are customers, and no bot.
 pub(super) const BOTS_MAX: usize = 2;
 
@@ -108,8 +111,11 @@ impl Line<'_> {
 
     fn sum(&self, time: &Range<u64>) -> u64 {
         // After a double click or a timeout, the client's next request gets the answer.
-        let answered =
-            if self.is(RequestResult::Abandoned) { self.client.later_answers.sum(time) } else { 0 };
+        let answered = if self.is(RequestResult::Abandoned) {
+            HANG_UPS_PER_ANSWER * self.client.later_answers.sum(time)
+        } else {
+            0
+        };
         self.series.sum(time).saturating_sub(answered)
     }
 
@@ -199,13 +205,13 @@ impl<'a> Judge<'a> {
             Setback::Fault => true,
             Setback::GatewayError | Setback::ServiceError => line.caller == Caller::Known,
             Setback::Decline => line.caller == Caller::Known && counts_declines,
-            Setback::StoppedDuplicate => false,
+            Setback::Harmless => false,
         };
         let mut lines = self.select(is_sure);
         if let Some(stop) = &stop {
             lines.extend(self.grown_since(
                 stop,
-                self.select(|line| !is_sure(line) && line.setback != Setback::StoppedDuplicate),
+                self.select(|line| !is_sure(line) && line.setback != Setback::Harmless),
             ));
         }
         self.streak(&lines, &self.rule.successes, FAILURES_MIN, 20)
@@ -264,17 +270,19 @@ impl<'a> Judge<'a> {
 
     /// Successes that have given way to errors in part, or to stopped duplicates, as when sessions stay taken.
     fn replaced_successes(&self) -> Option<Failing<'a>> {
-        let (good, stop) = (&self.rule.successes, Stop::of(&self.rule.successes, self.now_s));
-        by_kind(self.select(|line| line.setback != Setback::Decline && !line.is_scanner()))
-            .find_map(|(bad, lines)| {
-                let shift = Shift { good, bad: &bad, now_s: self.now_s };
-                let stop = stop.as_ref().filter(|_| lines[0].setback == Setback::StoppedDuplicate);
-                self.describe(
-                    &lines,
-                    shift.part().or_else(|| shift.whole(stop?, false))?,
-                    FAILURES_MIN,
-                )
-            })
+        by_kind(self.select(|line| line.setback != Setback::Decline)).find_map(|(bad, lines)| {
+            let is_redirect = lines[0].what == Statistic::Redirected;
+            let good = if is_redirect { &self.rule.sure_successes } else { &self.rule.successes };
+            let (shift, are_scanners) =
+                (Shift { good, bad: &bad, now_s: self.now_s }, lines.iter().all(Line::is_scanner));
+            // These look harmless, so they must have replaced regular successes exactly.
+            let stop = Stop::of(good, self.now_s).filter(|stop| {
+                (are_scanners || lines[0].setback == Setback::Harmless)
+                    && good.sum(&stop.usual) >= FAILURES_MIN
+            });
+            let part = shift.part().filter(|_| !are_scanners && !is_redirect);
+            self.describe(&lines, part.or_else(|| shift.whole(&stop?, false))?, FAILURES_MIN)
+        })
     }
 
     /// Nothing tells this rule's customers from strangers. Only callers without a name add up over a quiet night.

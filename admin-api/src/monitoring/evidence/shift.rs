@@ -115,7 +115,14 @@ impl Shift<'_> {
                 return false;
             }
             let (fallen, grown) = (good_then - good.rate(after), growth(bad, &usual, after));
-            let factor = if is_handful { 5.0 * FACTOR_MAX } else { FACTOR_MAX };
+            // Clients whose new path fails try each payment several times.
+            let factor = if is_handful {
+                5.0 * FACTOR_MAX
+            } else if has_stopped && bad_then == 0.0 {
+                1.6 * FACTOR_MAX
+            } else {
+                FACTOR_MAX
+            };
             let is_as_much = grown * seconds(after) >= GROWN_MIN as f64
                 && (fallen / FACTOR_MAX..=fallen * factor).contains(&grown);
             let has_fallen =

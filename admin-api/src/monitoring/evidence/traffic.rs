@@ -28,21 +28,21 @@ pub(crate) struct RuleTraffic {
     /// The sums of these two series of all clients.
     pub(crate) successes: Series,
     pub(crate) covered: Series,
-    /// The last bucket with a response that is known to be a success.
-    pub(crate) last_success_s: Option<u64>,
+    /// The part of `successes` that is known to have succeeded.
+    pub(crate) sure_successes: Series,
     pub(super) clients: BTreeMap<String, ClientTraffic>,
     has_fixed_client: bool,
 }
 
 #[derive(Clone, Default)]
 pub(super) struct ClientTraffic {
-    /// Responses that show that payments work, also replays of successes. Redirects count, because many shops
+    /// Responses that show that payments work. Redirects count, because many shops
     /// answer a payment with one. So does what ran behind a filter that reports no headlines.
     pub(super) successes: Series,
     /// Requests that the rule has guarded or observed.
     pub(super) covered: Series,
     pub(super) unguarded: Series,
-    /// Replays and `order-completed`. Each makes up for a request whose client has hung up.
+    /// Replays and `order-completed`. They make up for requests whose client has hung up.
     pub(super) later_answers: Series,
     /// Failed attempts and rejected retries, which the server counts some seconds before a gateway reports them.
     pub(super) failed_attempts: Series,
@@ -64,18 +64,29 @@ pub(super) enum Caller {
 impl Traffic {
     pub(super) fn add_counted(&mut self, counted: &Counted<'_>, sums: &Sums) {
         let (at_s, outcomes) = (counted.at_s, sums.outcomes());
-        let sure = outcomes.succeeded + sums.replayed_successes;
+        let rule = self.rules.entry(counted.rule.to_owned()).or_default();
+        let client = rule.clients.entry(counted.client.to_owned()).or_default();
+        for (what, requests) in counted.numbers().filter(|(what, _)| Setback::of(*what).is_some()) {
+            client.others.entry(what).or_default().add(at_s, requests);
+        }
+        // A replay shows that payments work only if its client has missed the first response.
+        let has_lately = |result| {
+            client.others.get(&Statistic::Result(result)).and_then(Series::last)
+                >= Some(at_s.saturating_sub(120))
+        };
+        let awaits_replays =
+            has_lately(RequestResult::Abandoned) || has_lately(RequestResult::OutcomeUnknown);
+        let sure = outcomes.succeeded + if awaits_replays { sums.replayed_successes } else { 0 };
         let likely = outcomes
             .unclear
             .saturating_sub(sums.count_of(RequestResult::Abandoned) + sums.failed());
         let (successes, covered) =
             (sure + likely.max(sums.redirected), outcomes.total() + sums.observed.requests);
 
-        let rule = self.rules.entry(counted.rule.to_owned()).or_default();
         rule.successes.add(at_s, successes);
         rule.covered.add(at_s, covered);
-        rule.last_success_s = rule.last_success_s.max((sure > 0).then_some(at_s));
-        let client = rule.clients.entry(counted.client.to_owned()).or_default();
+        rule.sure_successes.add(at_s, sure);
+
         client.successes.add(at_s, successes);
         client.covered.add(at_s, covered);
         client.unguarded.add(at_s, sums.count_results(RequestResult::is_unguarded));
@@ -84,9 +95,6 @@ impl Traffic {
             sums.count_of(RequestResult::Replayed) + sums.count_of(RequestResult::OrderCompleted),
         );
         client.failed_attempts.add(at_s, sums.upstream_errors + sums.over_budget);
-        for (what, requests) in counted.numbers().filter(|(what, _)| Setback::of(*what).is_some()) {
-            client.others.entry(what).or_default().add(at_s, requests);
-        }
     }
 
     pub(super) fn add_sources(&mut self, start_s: u64, sources: Sources) {
@@ -113,7 +121,7 @@ impl Traffic {
             let rule = self.rules.entry(name.clone()).or_default();
             rule.successes.join(&more.successes);
             rule.covered.join(&more.covered);
-            rule.last_success_s = rule.last_success_s.max(more.last_success_s);
+            rule.sure_successes.join(&more.sure_successes);
             rule.has_fixed_client |= more.has_fixed_client;
             for (name, more) in &more.clients {
                 rule.clients.entry(name.clone()).or_default().join(more);
@@ -197,7 +205,8 @@ pub(super) enum Setback {
     GatewayError,
     ServiceError,
     Decline,
-    StoppedDuplicate,
+    /// A stopped duplicate or a redirect. It is harmless unless it takes the place of successes.
+    Harmless,
 }
 
 impl Setback {
@@ -212,7 +221,8 @@ impl Setback {
                 StateUnavailable | UpstreamUnavailable | RuleUnknown | RuleChanged
                 | BodyUnavailable,
             ) => Self::Fault,
-            Statistic::Result(result) if result.is_stopped_duplicate() => Self::StoppedDuplicate,
+            Statistic::Result(result) if result.is_stopped_duplicate() => Self::Harmless,
+            Statistic::Redirected => Self::Harmless,
             Statistic::Result(result) if result.is_error() || matches!(result, Abandoned) => {
                 Self::GatewayError
             }

@@ -9,7 +9,8 @@ use super::series::{STEP_S, Series};
 use super::shift::{GROWN_MIN, Shift, Stop};
 use super::traffic::{Caller, RuleTraffic, Traffic};
 
-/// A client with successes in fewer buckets is a customer who has finished.
+/// A client with fewer successes, or with successes in fewer buckets, is a customer who has finished.
+const REGULAR_SUCCESSES: u64 = 8;
 const REGULAR_BUCKETS: usize = 3;
 
 /// Misses that have taken the place of a rule's guarded requests.
@@ -84,6 +85,7 @@ impl RuleTraffic {
         let mut stopped = Vec::new();
         for (_, client, caller) in self.callers() {
             if caller != Caller::Stranger
+                && client.successes.total() >= REGULAR_SUCCESSES
                 && client.successes.buckets(&(0..now_s)).nth(REGULAR_BUCKETS - 1).is_some()
             {
                 stopped.extend(
@@ -125,10 +127,11 @@ fn judge<'a>(
         let has_clients = is_own
             && matches!(Reason::named(&kind.reason), Some(Reason::NoKey | Reason::NoSession));
         let of_client = |(stop, good, unguarded): &(Stop, &Series, &Series)| {
+            let is_large = 10 * good.sum(&stop.usual) >= rule.successes.sum(&stop.usual);
             let exactly = has_clients
                 .then(|| Shift { good, bad: unguarded, now_s }.whole(stop, kind.may_pay));
             exactly.unwrap_or_else(|| {
-                (is_own || is_likely && is_new(stop))
+                (is_own || is_likely && (is_large || is_new(stop)))
                     .then(|| Shift { good, bad, now_s }.whole(stop, false))?
             })
         };

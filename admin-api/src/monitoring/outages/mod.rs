@@ -78,7 +78,8 @@ pub(super) async fn describe(
     outages.retain(|outage| {
         outage.not_sent > 0
             || !evidence.holds_for(&outage.rule, |rule| {
-                rule.have_only_bots_failed(&(outage.from_s..outage.to_s))
+                let time = outage.from_s..outage.to_s;
+                rule.have_only_bots_failed(&time) || rule.has_kept_succeeding(&time, evidence.now_s)
             })
     });
     if outages.is_empty() {

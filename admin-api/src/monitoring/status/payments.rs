@@ -118,6 +118,11 @@ fn describe(leading: Statistic) -> (&'static str, &'static str, &'static str) {
             "Earlier requests still hold these keys or sessions. Find out why the service has not answered them.",
         ),
         Statistic::Result(code) => (code.name(), "/conflicts", remedy(code.name())),
+        Statistic::Redirected => (
+            "redirects",
+            "/traffic",
+            "Find out where they lead, such as to a login page. If they mean a success, say so in the rule's `outcomes`.",
+        ),
         Statistic::Declined => (
             "declines",
             "/traffic",

@@ -49,7 +49,7 @@ impl Facts {
                     .sum(),
                 last_success_s: evidence
                     .rules_named(name)
-                    .filter_map(|rule| rule.last_success_s)
+                    .filter_map(|rule| rule.sure_successes.last())
                     .max(),
             }
         };

@@ -67,7 +67,7 @@ fn choice(app: App) -> AnyView {
     view! {
         <div class="page-top"><h1 id="heading" tabindex="-1">"Client report"</h1></div>
         <div class="filters">{fields::filter("Client's name", String::new, open)}</div>
-        <p><a href=href(&Route::Traffic, "?minutes=1440")>"All clients of the last 24 hours"</a></p>
+        {parts::link(href(&Route::Traffic, "?minutes=1440"), "All clients of the last 24 hours")}
     }
     .into_any()
 }
