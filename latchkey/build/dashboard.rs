@@ -56,7 +56,8 @@ fn bind(module: Vec<u8>) -> Result<(String, Vec<u8>)> {
             "a dependency of the dashboard has its own JavaScript, which is not served".into()
         );
     }
-    Ok((output.js().to_owned(), output.wasm_mut().emit_wasm()))
+    let unindented: Vec<_> = output.js().lines().map(str::trim_start).collect();
+    Ok((unindented.join("\n"), output.wasm_mut().emit_wasm()))
 }
 
 /// All style sheets of a folder, in the order of their names, without comments and layout.
