@@ -109,10 +109,12 @@ impl Reports {
             let (results, refusals) =
                 (std::mem::take(&mut call.results), std::mem::take(&mut call.refusals));
             shared.observations.give_up(&shared.metrics, &call);
-            let Observations { namespace, id, .. } = call;
+            let Observations { namespace, id, node, worker, .. } = call;
             self.unconfirmed = Some(Observations {
                 namespace,
                 id,
+                node,
+                worker,
                 results,
                 refusals,
                 reports_results: true,

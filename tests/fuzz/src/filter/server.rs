@@ -43,7 +43,8 @@ impl Server {
             let events = taken.refusals.len() + taken.differing_events.len();
             let reports =
                 taken.observations.len() + taken.waited.len() + taken.results.len() + events;
-            assert!(reports + taken.lost.len() > 0, "a call without reports");
+            let is_sign_of_life = !taken.worker.is_empty();
+            assert!(reports + taken.lost.len() > 0 || is_sign_of_life, "a call that tells nothing");
             let reply = wire::ObservationsReply { knows_orders: true, counts_once: true };
             return Upstream::answer(200, &reply.encode_to_vec());
         }
