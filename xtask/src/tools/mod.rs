@@ -67,6 +67,7 @@ const TOOLS: &[(&str, Fetch)] = &[
     ("node-20", || node("node-20", "v20.")),
     ("node-22", || node("node-22", "v22.13.")),
     ("peer", peer),
+    ("playwright", || python::modules("playwright")),
     ("postgres", postgres),
     ("promtool", promtool),
     ("redis", redis),
