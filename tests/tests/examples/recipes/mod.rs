@@ -1,4 +1,4 @@
-//! The rules of `docs/recipes.md`, in front of real programs (`shops.py`) and of mocks (`vendors.py`).
+//! The rules of `docs/recipes.md`, in front of real programs. `shops.py` has the scenarios.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -12,12 +12,38 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 
 const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/examples/recipes");
 
+const EQUAL_REQUESTS: &str = "Equal requests without a key";
+const WEBHOOK: &str = "A webhook races the return page";
+
 fn script(file: &str) -> anyhow::Result<Command> {
     let tools = Tools::find()?;
     let mut python = program(Path::new("python3"));
     python.args(["-B", "-u"]).arg(Path::new(SCRIPTS).join(file));
     python.env("LATCHKEY", tools.latchkey).env("LATCHKEY_ENVOY", tools.envoy);
     Ok(python)
+}
+
+/// The command that tests the recipe with this heading.
+fn recipe(heading: &str) -> anyhow::Result<Command> {
+    let mut command = script("shops.py")?;
+    command.arg(heading);
+    match heading {
+        "Vendure" => {
+            let modules = fetched(&["vendure"])?.join("node_modules");
+            command.arg(fetched(&["node-22"])?).env("NODE_PATH", modules)
+        }
+        "pretix" => command.arg("python3").env("PYTHONPATH", fetched(&["pretix"])?),
+        _ => {
+            let modules = std::env::join_paths([fetched(&["shops"])?, fetched(&["stripe"])?])?;
+            command.arg("python3").env("PYTHONPATH", modules)
+        }
+    };
+    Ok(command)
+}
+
+async fn run_with_postgres(command: &mut Command) -> anyhow::Result<()> {
+    let _postgres = start_postgres_for(command).await;
+    output(command).map(drop)
 }
 
 async fn start_postgres_for(shop: &mut Command) -> PostgresServer {
@@ -48,8 +74,7 @@ async fn double_click(browser: &Browser, customer: &Value) -> anyhow::Result<()>
 #[tokio::test(flavor = "multi_thread")]
 async fn oscar_charges_each_cart_once_and_a_double_click_ends_on_the_receipt() -> anyhow::Result<()>
 {
-    let mut command = script("shops.py")?;
-    command.args(["django-oscar", "python3"]).env("PYTHONPATH", fetched(&["shops"])?);
+    let mut command = recipe("django-oscar")?;
     let _postgres = start_postgres_for(&mut command).await;
     let browser = Browser::start().await?;
     command.stdin(Stdio::piped()).stdout(Stdio::piped());
@@ -69,17 +94,22 @@ async fn oscar_charges_each_cart_once_and_a_double_click_ends_on_the_receipt() -
 
 #[tokio::test]
 async fn vendure_charges_each_cart_once() -> anyhow::Result<()> {
-    let mut command = script("shops.py")?;
-    command.arg("Vendure").arg(fetched(&["node-22"])?);
-    command.env("NODE_PATH", fetched(&["vendure"])?.join("node_modules"));
-    let _postgres = start_postgres_for(&mut command).await;
-    output(&mut command).map(drop)
+    run_with_postgres(&mut recipe("Vendure")?).await
 }
 
 #[test]
 fn localstripe_charges_each_order_once() -> anyhow::Result<()> {
-    let mut command = script("shops.py")?;
-    output(command.args(["Stripe", "python3"]).env("PYTHONPATH", fetched(&["shops"])?)).map(drop)
+    output(&mut recipe("Stripe")?).map(drop)
+}
+
+#[test]
+fn equal_requests_without_a_key_charge_once() -> anyhow::Result<()> {
+    output(&mut recipe(EQUAL_REQUESTS)?).map(drop)
+}
+
+#[tokio::test]
+async fn a_webhook_and_the_return_page_ship_once() -> anyhow::Result<()> {
+    run_with_postgres(&mut recipe(WEBHOOK)?).await
 }
 
 #[test]
@@ -88,7 +118,32 @@ fn django_with_signed_cookies_charges_once_for_a_double_click_and_for_a_second_t
     output(script("signed_cookies.py")?.env("PYTHONPATH", fetched(&["shops"])?)).map(drop)
 }
 
+#[tokio::test]
+#[ignore = "installs pretix: run `cargo xtask test --test examples recipes:: -- --ignored`"]
+async fn pretix_makes_each_order_once() -> anyhow::Result<()> {
+    run_with_postgres(&mut recipe("pretix")?).await
+}
+
+#[tokio::test]
+#[ignore = "takes minutes: run `cargo xtask test --test examples recipes:: -- --ignored`"]
+async fn a_crash_of_oscar_is_listed_as_a_duplicate() -> anyhow::Result<()> {
+    run_with_postgres(recipe("django-oscar")?.arg("--slow")).await
+}
+
+#[tokio::test]
+#[ignore = "takes minutes: run `cargo xtask test --test examples recipes:: -- --ignored`"]
+async fn a_crash_of_vendure_is_listed_as_a_duplicate() -> anyhow::Result<()> {
+    run_with_postgres(recipe("Vendure")?.arg("--slow")).await
+}
+
+#[tokio::test]
+#[ignore = "takes minutes: run `cargo xtask test --test examples recipes:: -- --ignored`"]
+async fn a_crash_of_a_webhook_is_listed_as_a_duplicate() -> anyhow::Result<()> {
+    run_with_postgres(recipe(WEBHOOK)?.arg("--slow")).await
+}
+
 #[test]
-fn each_recipe_fits_its_vendors_requests_and_responses() -> anyhow::Result<()> {
-    output(&mut script("vendors.py")?).map(drop)
+#[ignore = "takes a minute: run `cargo xtask test --test examples recipes:: -- --ignored`"]
+fn an_equal_request_runs_again_after_a_minute() -> anyhow::Result<()> {
+    output(recipe(EQUAL_REQUESTS)?.arg("--slow")).map(drop)
 }

@@ -74,15 +74,21 @@ django.setup()
 get_class("checkout.views", "PaymentDetailsView").handle_payment = handle_payment
 urlpatterns = [path("i18n/", include("django.conf.urls.i18n")), path("", include(apps.get_app_config("oscar").urls[0]))]
 
-# Making the tables from the models is much faster than the migrations.
-settings.MIGRATION_MODULES = dict.fromkeys(apps.app_configs)
-call_command("migrate", run_syncdb=True, verbosity=0)
-create("address.Country", iso_3166_1_a2="GB", is_shipping_country=True)
-books = create("catalogue.ProductClass", name="Books", track_stock=False)
-book = create("catalogue.Product", title="Book", product_class=books)
-create("partner.StockRecord", product=book, partner=create("partner.Partner", name="Depot"), price=12)
+if "STRIPE_URL" in os.environ:
+    import oscar_stripe
 
-server = ThreadedWSGIServer(("127.0.0.1", 0), WSGIRequestHandler)
+    oscar_stripe.install(urlpatterns)
+
+if "RESTARTED" not in os.environ:
+    # Making the tables from the models is much faster than the migrations.
+    settings.MIGRATION_MODULES = dict.fromkeys(apps.app_configs)
+    call_command("migrate", run_syncdb=True, verbosity=0)
+    create("address.Country", iso_3166_1_a2="GB", is_shipping_country=True)
+    books = create("catalogue.ProductClass", name="Books", track_stock=False)
+    book = create("catalogue.Product", title="Book", product_class=books)
+    create("partner.StockRecord", product=book, partner=create("partner.Partner", name="Depot"), price=12)
+
+server = ThreadedWSGIServer(("127.0.0.1", int(os.environ.get("PORT", "0"))), WSGIRequestHandler)
 server.set_app(get_wsgi_application())
 print(f"Listening on {server.server_port}.", flush=True)
 server.serve_forever()

@@ -1,12 +1,16 @@
-"""Starts a real program, and judges its recipe by the charges at a bank. Usage: shops.py RECIPE INTERPRETER
+"""Starts a real program, and judges its recipe by the charges at a bank. Usage: shops.py RECIPE INTERPRETER [--slow]
 
 The program's payment hook calls BANK_URL with the card's name, and waits there while the bank's gate is closed.
+With --slow, the test also waits for what takes minutes: the end of a crashed session's lock, and of a key.
 """
 
 import json
+import os
 import sys
+import time
 
-from customers import Oscar, Stripe, Vendure, VendureWithToken
+import customers
+import providers
 from stage import HERE, RECIPES, GatedServer, Stage, expect, until
 
 
@@ -19,10 +23,18 @@ class OscarStage(Stage):
             return super().arrivals() + database.execute("SELECT FROM pg_locks WHERE NOT granted").rowcount
 
 
+IS_SLOW = "--slow" in sys.argv
+SESSION_LOCK_S = 300
+RACES = [customers.WebhookFirst, customers.ReturnPageFirst] if IS_SLOW else [customers.WebhookFirst]
+
+# The program, its stage, its customers, and the checks that only this recipe needs.
 PROGRAMS = {
-    "django-oscar": ("oscar_shop.py", OscarStage, [Oscar]),
-    "Stripe": ("stripe_api.py", Stage, [Stripe]),
-    "Vendure": ("vendure_shop.cjs", Stage, [Vendure, VendureWithToken]),
+    "django-oscar": ("oscar_shop.py", OscarStage, [customers.Oscar], []),
+    "Equal requests without a key": ("stripe_api.py", Stage, [customers.WithoutKey], providers.EQUAL_REQUESTS),
+    "Vendure": ("vendure_shop.cjs", Stage, [customers.Vendure, customers.VendureWithToken], []),
+    "Stripe": ("stripe_api.py", Stage, [customers.Stripe, customers.StripeCharges], providers.STRIPE),
+    "pretix": ("pretix_api.py", Stage, [customers.Pretix], providers.PRETIX),
+    "A webhook races the return page": ("oscar_shop.py", Stage, RACES, []),
 }
 
 
@@ -81,9 +93,9 @@ def play(scenario, stage, customer):
     return sum(card != "/declined" for card in stage.server.received), responses
 
 
-def check(kind, stage, shop_port):
+def check(kind, stage):
     for scenario in two_tabs, double_click, lost_response:
-        charges, _ = play(scenario, stage, kind(shop_port))
+        charges, _ = play(scenario, stage, kind(stage.shop_port))
         assert charges > 1, "the program makes no duplicate"
     cases = {
         two_tabs: (1, ["paid", "too late"]),
@@ -92,23 +104,107 @@ def check(kind, stage, shop_port):
         decline_and_good_card: (1, ["declined", "paid"]),
         second_purchase: (2, ["paid", "paid"]),
     }
-    if kind is Oscar:
-        cases |= {failure_after_the_charge: (1, ["error", "error"]), double_click_in_a_browser: (1, [])}
+    if kind is customers.WithoutKey:
+        cases[two_tabs] = (1, ["paid", "paid"])
+    if kind is customers.Oscar:
+        cases[failure_after_the_charge] = (1, ["error", "error"])
+        if not IS_SLOW:
+            cases[double_click_in_a_browser] = (1, [])
     for scenario, expected in cases.items():
         customer = kind(stage.port)
         charges, responses = play(scenario, stage, customer)
         expect((charges, [customer.result(response) for response in responses]), expected)
 
 
+class Payment:
+    """A payment that is at the bank when the program is killed."""
+
+    def __init__(self, customer, card):
+        self.customer, self.send = customer, customer.open_tab(card)
+
+    def start(self, stage):
+        def open_keys():
+            return {key["identity"] for key in stage.operate("keys", "list")["keys"]}
+
+        before = open_keys()
+        self.call = stage.arrive(self.send)
+        [self.identity] = until("the payment is listed", lambda: open_keys() - before)
+
+    def retry(self):
+        return self.customer.result(self.send().response())
+
+
+def check_crash(kinds, stage):
+    """All payments share one crash, because a restart takes seconds."""
+    print("A crash")
+    charged = [Payment(kind(stage.port), "good") for kind in kinds]
+    declined = [Payment(kind(stage.port), "declined") for kind in kinds]
+    unguarded = Payment(kinds[0](stage.shop_port), "good")
+    with stage.server.closed():
+        stage.arrive(unguarded.send).connection.close()
+        for payment in charged + declined:
+            payment.start(stage)
+        stage.kill_and_restart_shop()
+    for payment in charged + declined:
+        expect(payment.call.response().status, 502)
+
+    with stage.server.expecting("/good"):
+        expect(unguarded.retry(), "paid")
+    for payment in declined:
+        despite = ["--force"] if payment.customer.has_session else []
+        stage.decide("release", payment.identity, "--despite", "still-working", *despite)
+        with stage.server.expecting("/declined", "/good"):
+            expect(payment.retry(), "declined")
+            expect(Payment(payment.customer, "good").retry(), "paid")
+    if IS_SLOW and kinds == [customers.WithoutKey]:
+        check_expiry(stage)
+    with stage.server.expecting():
+        for payment in charged:
+            if payment.customer.has_session:
+                stage.arrive(payment.send).connection.close()
+            else:
+                expect([payment.retry(), Payment(payment.customer, "good").retry()], ["unknown", "unknown"])
+    if IS_SLOW and kinds[0].has_session:
+        check_duplicates(charged, stage)
+
+
+def check_duplicates(charged, stage):
+    """A session frees itself, so the customer pays again. An operator must hear of that."""
+
+    def listed():
+        return sorted(entry["identity"] for entry in stage.operate("duplicates")["entries"])
+
+    expect(listed(), [])
+    for payment in charged:
+        with stage.server.expecting("/good"):
+            until("the session is free", lambda send=payment.send: send().response().status != 409, 2 * SESSION_LOCK_S)
+    until("each second charge is listed", lambda: listed() == sorted(payment.identity for payment in charged))
+
+
+def check_expiry(stage):
+    pay, began = customers.WithoutKey(stage.port).open_tab(), time.monotonic()
+    with stage.server.expecting("/good", "/good"):
+        receipt = pay().response().text
+        until("an equal request runs again", lambda: pay().response().text != receipt, pause_s=1)
+    assert time.monotonic() - began >= 60
+
+
 def main(recipe, interpreter):
-    file, new_stage, kinds = PROGRAMS[recipe]
+    expect(set(RECIPES), set(PROGRAMS))
+    file, new_stage, kinds, own_checks = PROGRAMS[recipe]
     bank = GatedServer(lambda card: (402 if card == "/declined" else 200, None))
     with new_stage(bank) as stage:
-        bank_url = f"http://127.0.0.1:{bank.server_port}/"
-        shop_port = int(stage.start("shop", [interpreter, HERE / file], r"Listening on (\d+)\.", BANK_URL=bank_url)[1])
-        stage.start_gateway(RECIPES[recipe], shop_port)
+        if kinds is RACES:
+            port = stage.start("stripe", [interpreter, HERE / "stripe_api.py"], r"Listening on (\d+)\.")[1]
+            os.environ["STRIPE_URL"] = f"http://127.0.0.1:{port}"
+        stage.start_shop([interpreter, HERE / file], BANK_URL=f"http://127.0.0.1:{bank.server_port}/")
+        stage.start_gateway(RECIPES[recipe], stage.shop_port)
         for kind in kinds:
-            check(kind, stage, shop_port)
+            check(kind, stage)
+        for own_check in own_checks:
+            print(own_check.__name__)
+            own_check(stage, kinds[0](stage.port))
+        check_crash(kinds, stage)
 
 
-main(*sys.argv[1:])
+main(*sys.argv[1:3])

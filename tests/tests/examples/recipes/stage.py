@@ -4,10 +4,12 @@ import gzip
 import json
 import os
 import re
+import socket
 import subprocess
 import threading
 import time
 from contextlib import ExitStack, closing, contextmanager, suppress
+from functools import cached_property, partial
 from http.client import HTTPConnection
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
@@ -19,11 +21,11 @@ RECIPES = dict(re.findall(r"\n### (.*?)\n.*?```json\n(.*?)```", PAGE, re.DOTALL)
 PATIENCE_S = 120
 
 
-def until(what, find):
-    deadline = time.monotonic() + PATIENCE_S
+def until(what, find, patience_s=PATIENCE_S, pause_s=0.02):
+    deadline = time.monotonic() + patience_s
     while not (found := find()):
         assert time.monotonic() < deadline, f"waited in vain until {what}"
-        time.sleep(0.02)
+        time.sleep(pause_s)
     return found
 
 
@@ -69,7 +71,7 @@ class Handler(BaseHTTPRequestHandler):
         self.end_headers()
         self.wfile.write(body)
 
-    do_GET = do_PATCH = do_POST
+    do_GET = do_POST
 
     def handle(self):
         with suppress(ConnectionError):
@@ -89,6 +91,12 @@ class GatedServer(ThreadingHTTPServer):
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
     @contextmanager
+    def expecting(self, *paths):
+        before = len(self.received)
+        yield
+        expect(self.received[before:], list(paths))
+
+    @contextmanager
     def closed(self):
         self.gate.clear()
         try:
@@ -103,6 +111,7 @@ class Stage(ExitStack):
     def __init__(self, server):
         super().__init__()
         self.server, self.folder = server, Path(self.enter_context(TemporaryDirectory()))
+        self.processes = {}
 
     def __exit__(self, failure, *details):
         for log in self.folder.glob("*.log") if failure else []:
@@ -114,7 +123,7 @@ class Stage(ExitStack):
         log, environment = self.folder / f"{name}.log", os.environ | variables
         with log.open("w") as output:
             process = subprocess.Popen(command, stdout=output, stderr=output, env=environment, cwd=self.folder)
-        self.enter_context(process)
+        self.processes[name] = self.enter_context(process)
         self.callback(process.terminate)
         until(f"{name} is ready", lambda: process.poll() is not None or re.search(ready, log.read_text()))
         # Another test can take a port that `up` has chosen, before Envoy listens on it.
@@ -123,13 +132,47 @@ class Stage(ExitStack):
         assert process.poll() is None, f"{name} has ended"
         return re.search(ready, log.read_text())
 
+    def start_shop(self, command, **variables):
+        """The program listens on PORT. With RESTARTED, it keeps its database."""
+        # This socket never listens. It keeps other tests from getting the port while the program restarts.
+        reservation = self.enter_context(socket.socket())
+        reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        reservation.bind(("127.0.0.1", 0))
+        self.shop_port = reservation.getsockname()[1]
+        self.run_shop = partial(self.start, "shop", command, "Listening on", PORT=str(self.shop_port), **variables)
+        self.run_shop()
+
+    def kill_and_restart_shop(self):
+        self.processes["shop"].kill()
+        self.processes["shop"].wait()
+        self.run_shop(RESTARTED="1")
+
     def start_gateway(self, rules, upstream):
         (self.folder / "rules.json").write_text(rules)
         up = [os.environ["LATCHKEY"], "up", "--upstream", f"127.0.0.1:{upstream}", "--config", "rules.json"]
         up += ["--data-dir", "data", "--listen", "127.0.0.1:0", "--admin-listen", "127.0.0.1:0"]
-        self.port = int(self.start("up", up, r"ready at http://127.0.0.1:(\d+)", HOME=str(self.folder))[1])
+        ready = r"(?s)ready at http://127.0.0.1:(\d+).*Dashboard +http://[\w.]+:(\d+)/"
+        self.port, self.admin_port = map(int, self.start("up", up, ready, HOME=str(self.folder)).groups())
         envoy = (self.folder / "data/envoy.yaml").read_text()
         self.envoy_admin = int(re.search(r"(?ms)^admin:.*?port_value: (\d+)", envoy)[1])
+
+    def latchkey(self, *arguments, **variables):
+        command, environment = [os.environ["LATCHKEY"], *arguments], os.environ | variables
+        done = subprocess.run(command, env=environment, cwd=self.folder, capture_output=True, text=True, check=False)
+        assert done.returncode == 0, (arguments, done.stdout, done.stderr)
+        return done.stdout
+
+    @cached_property
+    def token(self):
+        return self.latchkey("token", "create", "--name", "anna", "--role", "operator", "--data-dir", "data").strip()
+
+    def operate(self, *arguments):
+        """Runs an operator's command, and returns its JSON."""
+        server = f"http://127.0.0.1:{self.admin_port}"
+        return json.loads(self.latchkey(*arguments, "--json", "--server", server, LATCHKEY_ADMIN_TOKEN=self.token))
+
+    def decide(self, *arguments):
+        self.operate("keys", *arguments, "--reason", "The bank has no charge", "--yes")
 
     def arrivals(self):
         """How many requests have reached the server, or have had to wait at the gateway."""

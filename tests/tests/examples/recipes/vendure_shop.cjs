@@ -14,14 +14,7 @@ const bank = new vendure.PaymentMethodHandler({
   settlePayment: () => ({ success: true }),
 });
 
-async function main() {
-  const app = await vendure.bootstrap({
-    apiOptions: { hostname: "127.0.0.1", port: 0 },
-    authOptions: { tokenMethod: ["cookie", "bearer"] },
-    // The variables PGHOST, PGPORT and PGUSER have the rest.
-    dbConnectionOptions: { type: "postgres", database: "postgres", synchronize: true },
-    paymentOptions: { paymentMethodHandlers: [bank] },
-  });
+async function populate(app) {
   await app.get(vendure.Populator).populateInitialData({
     defaultLanguage: "en",
     defaultZone: "Europe",
@@ -36,6 +29,19 @@ async function main() {
   const product = await app.get(vendure.ProductService).create(context, { translations });
   const variant = { productId: product.id, sku: "book", price: 1200, trackInventory: "FALSE", translations };
   await app.get(vendure.ProductVariantService).create(context, [variant]);
+}
+
+async function main() {
+  const isFirstStart = !process.env.RESTARTED;
+  const app = await vendure.bootstrap({
+    apiOptions: { hostname: "127.0.0.1", port: Number(process.env.PORT) },
+    defaultChannelToken: "__default_channel__",
+    authOptions: { tokenMethod: ["cookie", "bearer"], cookieOptions: { secret: "survives a restart" } },
+    // The variables PGHOST, PGPORT and PGUSER have the rest.
+    dbConnectionOptions: { type: "postgres", database: "postgres", synchronize: isFirstStart },
+    paymentOptions: { paymentMethodHandlers: [bank] },
+  });
+  if (isFirstStart) await populate(app);
   console.log(`Listening on ${app.getHttpServer().address().port}.`);
 }
 
