@@ -217,7 +217,9 @@ impl Server {
             serde_json::from_slice(&to_bytes(body, usize::MAX).await.unwrap()).unwrap();
         // A server that finds the end of an outage gives all leases more time, also right after a preview.
         let is_outdated = json["detail"].as_str().is_some_and(|it| it.starts_with("No key would"));
-        let is_expected = status == 200 || json["outcome"].is_string() || is_outdated;
+        let is_without_store = path == "/status" && status == 503 && !self.link.is_reliable();
+        let is_expected =
+            status == 200 || is_without_store || json["outcome"].is_string() || is_outdated;
         assert!(is_expected, "{path} gets {status}: {json}");
         json
     }

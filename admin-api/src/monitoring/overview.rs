@@ -9,7 +9,7 @@ use latchkey_api::overview::Overview;
 use latchkey_api::overview::status::Status;
 use latchkey_api::statistics::StatisticsQuery;
 
-use super::status::{Facts, OUTAGE_MINUTES};
+use super::status::{Facts, OUTAGE_MINUTES, with_finding};
 use super::{outages, statistics};
 use crate::Admin;
 use crate::auth::extract::Viewer;
@@ -41,7 +41,8 @@ pub(crate) async fn show(
         Facts::read(&admin, &actor),
         statistics::savings(state(), viewer()),
         longer_outages,
-    )?;
+    )
+    .map_err(|error| with_finding(&admin, error))?;
     let mut overview = Overview {
         status: facts.status(),
         statistics,
@@ -71,5 +72,6 @@ pub(crate) async fn status(
     State(admin): State<Arc<Admin>>,
     Viewer(actor): Viewer,
 ) -> ApiResult<Json<Status>> {
-    Ok(Json(super::status::read(&admin, &actor).await?))
+    let facts = Facts::read(&admin, &actor).await.map_err(|error| with_finding(&admin, error))?;
+    Ok(Json(facts.status()))
 }

@@ -237,6 +237,9 @@ pub struct Observation {
     /// An encoded `ObservedRun`. Empty if the request has neither key nor order, and from filters of 0.5.0.
     #[prost(bytes = "vec", tag = "22")]
     pub run: ::prost::alloc::vec::Vec<u8>,
+    /// What the response means, as in `ResultCount`. Empty if the filter has not read it, and up to 0.6.0.
+    #[prost(string, tag = "23")]
+    pub headline: ::prost::alloc::string::String,
 }
 /// The claim and the result that the gateway would have sent for an observe-mode request, had it enforced the rule.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -256,6 +256,15 @@ statistics! {
         /// Requests that the rule would have answered itself, with a replay or an error.
         #[serde(default)]
         stopped: ObservedStopped = 52,
+        /// Requests that succeeded or are pending. Filters up to 0.6.0 do not report what a response means.
+        #[serde(default, skip_serializing_if = "is_zero")]
+        succeeded: ObservedSucceeded = 96,
+        /// Requests that were declined.
+        #[serde(default, skip_serializing_if = "is_zero")]
+        declined: ObservedDeclined = 97,
+        /// Requests that got any other error, or no response.
+        #[serde(default, skip_serializing_if = "is_zero")]
+        failed: ObservedFailed = 98,
     }
 }
 

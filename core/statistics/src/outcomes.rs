@@ -72,6 +72,18 @@ impl Statistic {
             _ => return None,
         })
     }
+
+    /// The statistic for the `headline` of an observed request.
+    #[must_use]
+    #[expect(clippy::wildcard_enum_match_arm, reason = "a redirect says nothing about its payment")]
+    pub fn of_observed_headline(headline: &str) -> Option<Self> {
+        Some(match Self::of_headline(RequestResult::Executed, headline)? {
+            Self::Succeeded | Self::Pending => Self::ObservedSucceeded,
+            Self::Declined => Self::ObservedDeclined,
+            Self::RefusedByService | Self::NotDone | Self::Unknown => Self::ObservedFailed,
+            _ => return None,
+        })
+    }
 }
 
 impl Sums {

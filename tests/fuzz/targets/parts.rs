@@ -2,4 +2,4 @@
 
 #![no_main]
 
-libfuzzer_sys::fuzz_target!(|data: &[u8]| latchparts_fuzz::parts::run(data));
+libfuzzer_sys::fuzz_target!(|data: &[u8]| latchkey_fuzz::parts::run(data));

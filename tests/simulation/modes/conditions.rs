@@ -12,6 +12,9 @@ use crate::plan::{MS, Plan, SECOND, one_of};
 
 const MULTIPART: &str = "multipart/form-data; boundary=b";
 
+/// A later field of the form repeats this one, as a button does.
+const HIDDEN_FIELD: &str = "--b\r\ncontent-disposition: form-data; name=op\r\n\r\nSave\r\n";
+
 /// Each response, and whether the ledger has a charge for it. The errors without JSON are a proxy's.
 const ANSWERS: [(&str, bool); 8] = [
     ("302 /checkout", false),
@@ -63,7 +66,7 @@ fn body(random: &mut Rng, operation: &str, order: &str, card: usize) -> (&'stati
         format!("--b\r\ncontent-disposition: form-data; name={name}\r\n\r\n{value}\r\n")
     });
     random.shuffle(&mut fields);
-    (MULTIPART, fields.concat() + "--b--\r\n")
+    (MULTIPART, one_of(random, ["", HIDDEN_FIELD]).to_owned() + &fields.concat() + "--b--\r\n")
 }
 
 fn pieces<'a>(random: &mut Rng, mut body: &'a [u8]) -> Vec<&'a [u8]> {
@@ -139,5 +142,45 @@ async fn other_operations_pass_however_their_bodies_are_cut() {
         }
         gateway.end_of_request(stream);
         assert_eq!(gateway.model(stream, |model| model.waits_for_upstream()), Some(true), "{kind}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stalled_upload_goes_on_and_gets_503_before_the_service_has_a_payment() {
+    for seed in chosen_seeds().unwrap_or(0..6) {
+        let (mut shop, mut random) = (open(seed).await, Rng::with_seed(seed));
+        let operation = ["Pay", "Payout"][seed as usize % 2];
+        let file = "x".repeat(random.usize(20_000..200_000));
+        let beginning = format!(
+            "{HIDDEN_FIELD}--b\r\ncontent-disposition: form-data; name=scan; filename=a\r\n\r\n{file}"
+        );
+        let rest = format!("{file}\r\n{}--b--\r\n", HIDDEN_FIELD.replace("Save", operation));
+        let mut request = Model::post("/payments", Some("key-1"));
+        request
+            .request
+            .extend([pair("content-type", MULTIPART.as_bytes()), pair("x-client", b"shop")]);
+
+        let gateway = &mut shop.gateways[0];
+        let stream = gateway.open(request, false);
+        gateway.request_piece(stream, beginning.as_bytes(), false);
+        gateway.envoy.now_us.update(|now_us| now_us + 6 * SECOND);
+        gateway.tick();
+        assert_eq!(
+            gateway.model(stream, |model| model.waits_for_upstream()),
+            Some(true),
+            "seed {seed}"
+        );
+
+        let mut at_service = Vec::new();
+        for piece in pieces(&mut random, rest.as_bytes()) {
+            gateway.request_piece(stream, piece, false);
+            gateway.model(stream, |model| {
+                at_service = model.whole_body[..model.whole_body.len() - model.body.len()].to_vec()
+            });
+        }
+        gateway.end_of_request(stream);
+        let status = gateway.responses.pop().and_then(|(_, response)| Some(response?.status));
+        assert_eq!(status, (operation == "Pay").then_some(503), "seed {seed}");
+        assert!(!String::from_utf8_lossy(&at_service).contains("Pay\r\n--b"), "seed {seed}");
     }
 }

@@ -51,6 +51,8 @@ pub(super) enum Noise {
 pub(super) struct Day {
     pub(super) per_s: f64,
     pub(super) clients: Clients,
+    /// Whether the rule for payments only observes. Only the service can make them fail then.
+    pub(super) observes: bool,
     /// Whether the first merchant alone has the fault, and alone uses the first gateway.
     pub(super) is_one_client: bool,
     /// The requests a second of another rule, which has no fault of its own.
@@ -123,9 +125,11 @@ impl Day {
         }
         let rollout_at_s = Some(random.u64(turn_at_s / 4..turn_at_s / 2)).filter(|_| random.bool());
         let refunds_per_s = pick(random, &[0.0, (3.0 * per_s).min(2.0)]);
+        let observes = fault.is_none_or(|fault| fault == service) && random.clone().u8(..4) == 0;
         Self {
             per_s,
             clients,
+            observes,
             is_one_client,
             refunds_per_s,
             noise,
@@ -140,6 +144,9 @@ impl Day {
     pub(super) fn rules(&self, path: &str, version: u64) -> Value {
         let mut payments =
             rule("payments", &json!({"paths": [path], "match": {"when": {"body:op": "pay"}}}));
+        if self.observes {
+            payments["mode"] = json!("observe");
+        }
         if self.clients == Clients::Sessions {
             payments["one_at_a_time"] = json!("cookie:sessionid");
             payments.as_object_mut().unwrap().remove("client");

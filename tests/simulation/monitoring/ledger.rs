@@ -9,7 +9,7 @@ use std::ops::Range;
 
 use fastrand::Rng;
 use latchkey_api::overview::status::{FindingKind, Status};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::day::{Clients, Day, Fault, Noise, arrivals, payment};
 use super::{Request, Site};
@@ -65,6 +65,9 @@ impl Run {
             run.site.pass(1).await;
             for (stream, client) in std::mem::take(&mut run.open) {
                 match run.site.statuses.remove(&stream) {
+                    Some(_) if run.site.passed.contains(&stream) && !run.day.observes => {
+                        run.note(&client, 0, now_s)
+                    }
                     Some(status) => run.note(&client, status, now_s),
                     None => run.open.push((stream, client)),
                 }
@@ -158,13 +161,13 @@ impl Run {
             Some(Fault::Operation) => payment(number, &client).with_body(&json!({"op": "charge"})),
             Some(_) | None => payment(number, &client),
         };
-        // A bad card before the good one, or a second click.
+        // A bad card before the good one, or a second click. An observing rule would let that click pay again.
         let extra = self.random.u8(..10);
         if extra == 0 && fault.is_none() {
             let bad_card = payment(self.next_number(), &client).with("x-answer", "402");
             self.send(gateway, bad_card).await;
         }
-        for _ in 0..if extra == 1 { 2 } else { 1 } {
+        for _ in 0..if extra == 1 && !self.day.observes { 2 } else { 1 } {
             let stream = self.send(gateway, request()).await;
             self.open.push(((gateway, stream), client.clone()));
         }
@@ -188,7 +191,18 @@ impl Run {
     }
 
     async fn judge(&mut self, now_s: u64) -> Result<(), String> {
-        let Status { must_act, findings, notes, .. } = self.site.get("/status").await;
+        let status: Value = self.site.get("/status").await;
+        if self.site.server.link.condition() == Condition::WithoutStore {
+            let says_why = status["detail"]
+                .as_str()
+                .is_some_and(|detail| detail.contains("new payments fail"));
+            return if status["status"] == 503 && says_why {
+                Ok(())
+            } else {
+                Err(format!("the store is away, but: {status}"))
+            };
+        }
+        let Status { must_act, findings, notes, .. } = serde_json::from_value(status).unwrap();
         if !self.has_harmed && (now_s < self.day.turn_at_s || self.day.fault.is_none()) {
             self.demands[0] += 1;
             let alarm = findings.iter().find(|finding| !self.looks_harmful(finding.kind, now_s));

@@ -43,8 +43,10 @@ struct Site {
     stopped: BTreeSet<usize>,
     /// Whether the server takes calls with reports, and its replies get lost.
     loses_replies: bool,
-    /// The status of each response, by gateway and stream. It is 0 if the request has passed unguarded.
+    /// The status of each response, by gateway and stream.
     statuses: BTreeMap<(usize, u32), u16>,
+    /// The streams that have passed without a claim.
+    passed: BTreeSet<(usize, u32)>,
     /// The client of each open stream, by gateway and stream.
     senders: BTreeMap<(usize, u32), String>,
     /// What clients have got, by client and result.
@@ -118,6 +120,7 @@ impl Site {
             cut_off,
             stopped,
             loses_replies: false,
+            passed: BTreeSet::new(),
             statuses,
             senders,
             got,
@@ -158,7 +161,7 @@ impl Site {
             && self.gateways[gateway].model(stream, |model| model.waits_for_upstream())
                 == Some(true)
         {
-            self.statuses.insert((gateway, stream), 0);
+            self.passed.insert((gateway, stream));
             self.gateways[gateway].upstream_answers(stream, &Self::serve(&answer).unwrap(), 0);
         }
         self.exchange().await;

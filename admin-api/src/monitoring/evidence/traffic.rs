@@ -76,7 +76,9 @@ impl Traffic {
         };
         let awaits_replays =
             has_lately(RequestResult::Abandoned) || has_lately(RequestResult::OutcomeUnknown);
-        let sure = outcomes.succeeded + if awaits_replays { sums.replayed_successes } else { 0 };
+        let sure = outcomes.succeeded
+            + sums.observed.succeeded
+            + if awaits_replays { sums.replayed_successes } else { 0 };
         let likely = outcomes
             .unclear
             .saturating_sub(sums.count_of(RequestResult::Abandoned) + sums.failed());
@@ -226,10 +228,11 @@ impl Setback {
             Statistic::Result(result) if result.is_error() || matches!(result, Abandoned) => {
                 Self::GatewayError
             }
-            Statistic::RefusedByService | Statistic::NotDone | Statistic::Unknown => {
-                Self::ServiceError
-            }
-            Statistic::Declined => Self::Decline,
+            Statistic::RefusedByService
+            | Statistic::NotDone
+            | Statistic::Unknown
+            | Statistic::ObservedFailed => Self::ServiceError,
+            Statistic::Declined | Statistic::ObservedDeclined => Self::Decline,
             _ => return None,
         })
     }

@@ -23,7 +23,7 @@ use latchkey_api::gateways::{Fleet, fleet};
 use latchkey_api::keys::stored_errors::ReplayedError;
 use latchkey_api::observations::ObservationList;
 use latchkey_api::outages::OutageList;
-use latchkey_api::overview::status::Status;
+use latchkey_api::overview::status::{Finding, Status};
 use latchkey_api::problem::Code;
 use latchkey_api::refused_events::RefusedEventList;
 use latchkey_api::statistics::Open;
@@ -34,7 +34,7 @@ use crate::Admin;
 use crate::auth::Actor;
 use crate::auth::extract::Viewer;
 use crate::auth::scope::Scope;
-use crate::http::problem::ApiResult;
+use crate::http::problem::{ApiError, ApiResult};
 
 use super::evidence::Evidence;
 use crate::keys::open::{OpenKeys, count_open_keys, recent_keys};
@@ -85,21 +85,31 @@ struct FailingAddress {
     failure: String,
 }
 
-/// The status, also while the store cannot be read. The server then says so from its own memory.
+/// The status for notifications and metrics, also while the store cannot be read.
 pub(crate) async fn read(admin: &Arc<Admin>, actor: &Actor) -> ApiResult<Status> {
     match Facts::read(admin, actor).await {
         Ok(facts) => Ok(facts.status()),
-        Err(error) if error.code == Code::StoreUnavailable => {
-            let why =
-                admin.driver.write_failure().unwrap_or_else(|| "it does not answer".to_owned());
-            Ok(Status {
-                must_act: true,
-                findings: vec![findings::unusable_store(&why)],
-                ..Status::default()
-            })
+        Err(error) => {
+            let finding = finding_behind(admin, &error).ok_or(error)?;
+            Ok(Status { must_act: true, findings: vec![finding], ..Status::default() })
         }
-        Err(error) => Err(error),
     }
+}
+
+/// Probes alert on the 503 of a server without its store. So the API keeps that error, and puts the finding into it.
+pub(super) fn with_finding(admin: &Admin, error: ApiError) -> ApiError {
+    match finding_behind(admin, &error) {
+        Some(Finding { text, remedy, .. }) => {
+            ApiError::new(error.code, format!("{text}. {remedy}"))
+        }
+        None => error,
+    }
+}
+
+/// What the server knows from its own memory about a store that it cannot read.
+fn finding_behind(admin: &Admin, error: &ApiError) -> Option<Finding> {
+    let why = admin.driver.write_failure().unwrap_or_else(|| "it does not answer".to_owned());
+    (error.code == Code::StoreUnavailable).then(|| findings::unusable_store(&why))
 }
 
 impl Facts {

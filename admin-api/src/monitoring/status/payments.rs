@@ -123,7 +123,7 @@ fn describe(leading: Statistic) -> (&'static str, &'static str, &'static str) {
             "/traffic",
             "Find out where they lead, such as to a login page. If they mean a success, say so in the rule's `outcomes`.",
         ),
-        Statistic::Declined => (
+        Statistic::Declined | Statistic::ObservedDeclined => (
             "declines",
             "/traffic",
             "Check your account at the payment provider, and the rule's `outcomes`.",

@@ -349,6 +349,7 @@ fn no_beginning_of_a_body_decides_otherwise_than_the_whole_body() {
     ] {
         let (text, file) = (operation.to_string().replace('"', ""), "x".repeat(50));
         let form = part("op", "Save".to_owned())
+            + &part("b; filename=b", file.clone())
             + &part("op", text)
             + &part("a; filename=a", file.clone())
             + "--b--";
@@ -365,11 +366,13 @@ fn no_beginning_of_a_body_decides_otherwise_than_the_whole_body() {
                 }
                 .selection(arrived)
             };
+            let may_still_fit = expected == Selection::Other && kind.starts_with("multipart");
             for size in 0..body.len() {
                 let selection = after(size, Arrived::Beginning);
                 assert!(
                     selection == expected
-                        || selection == Selection::NeedsBody && size + 50 < body.len(),
+                        || selection == Selection::NeedsBody
+                            && (may_still_fit || size + 50 < body.len()),
                     "{selection:?}: {}",
                     &body[..size]
                 );
@@ -458,7 +461,7 @@ fn a_later_button_or_a_later_member_of_a_large_batch_can_still_be_a_payment() {
             Selection::Undecided,
         ),
     ] {
-        let headers = [("content-type", kind), ("origin", "http://127.0.0.1")];
+        let headers = [("content-type", kind)];
         assert_eq!(
             Request { headers: &headers, body: body.as_bytes(), matches: &rule.matches }
                 .selection(arrived),

@@ -12,7 +12,8 @@ pub(crate) const OPEN: Field = Field::Unread(FieldError::TooLarge);
 /// The part of a body's beginning in which no value is cut.
 pub(crate) struct Beginning {
     pub(crate) bytes: Vec<u8>,
-    /// Whether a field may come again with another value. A form's plain fields are over when its first file begins.
+    /// Whether a field may come again with another value. In a form, a button after the files can repeat a hidden
+    /// field.
     pub(crate) may_repeat_fields: bool,
 }
 
@@ -41,7 +42,7 @@ impl Body<'_> {
                 bytes: whole_parts
                     .map(|parts| [parts, &delimiter, b"--"].concat())
                     .unwrap_or_default(),
-                may_repeat_fields: memmem::find(&content, b"filename").is_none(),
+                may_repeat_fields: true,
             })
         } else if matches!(first, None | Some(b'{' | b'[')) {
             Some(Beginning {

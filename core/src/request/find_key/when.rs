@@ -8,7 +8,7 @@ use crate::config::Part;
 use crate::fingerprint::multipart::HeaderValue;
 use crate::http::body_fields::{Body, FORM, Fields, OPEN};
 use crate::http::condition::{Condition, Fit, accept};
-use crate::http::page::is_navigation;
+
 use crate::key::FieldError;
 
 /// Up to this `Content-Length`, a body of any type is read whole. Browsers send ordinary forms as multipart too.
@@ -88,14 +88,7 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
                     let is_last =
                         declared == Declared::Upload && body.bytes.len() > BEGINNING_BYTES;
                     let arrived = if is_last { Arrived::TooMuch } else { arrived };
-                    let selection = by_beginning(when, &paths, body, arrived);
-                    // A page's button comes after the form's files, and can repeat a hidden field. Browsers send
-                    // `Origin` with each POST, also if a script submits the form.
-                    let awaits_button = selection == Selection::Other
-                        && !is_last
-                        && (self.lines("origin").next().is_some()
-                            || is_navigation(|name| self.lines(name).next()));
-                    if awaits_button { Selection::NeedsBody } else { selection }
+                    by_beginning(when, &paths, body, arrived)
                 }
                 Arrived::TooMuch if needs_whole => Selection::TooLarge,
                 Arrived::TooMuch => by_beginning(when, &paths, body, arrived),

@@ -242,7 +242,9 @@ impl Reading<'_> {
     /// Records whether the request probably took effect. An error status may hide a success, but
     /// counts as a failure here.
     fn note_whether_it_ran(&self, observation: &mut wire::Observation) {
-        observation.ran = match self.meaning(&self.response) {
+        let meaning = self.meaning(&self.response);
+        meaning.headline().clone_into(&mut observation.headline);
+        observation.ran = match meaning {
             Meaning::Final(kind) => kind.may_be_receipt() || kind == FinalKind::Moved,
             Meaning::Failed(FailKind::Ambiguous) => self.status().is_none(),
             Meaning::Failed(_) => return,

@@ -59,6 +59,9 @@ impl Tally<'_> {
     ) {
         let subject = observation.subject(self.namespace);
         self.count(&subject, Statistic::Observed, 1);
+        if let Some(statistic) = Statistic::of_observed_headline(&observation.headline) {
+            self.count(&subject, statistic, 1);
+        }
         if !observation.rejected.is_empty() {
             let kind = Kind::ALL.into_iter().find(|kind| kind.outcome() == observation.rejected);
             let (rejected, code) =

@@ -341,7 +341,10 @@ impl Host for Envoy {
                 stream.first_hop = Some(id);
                 self.execute(id, &stream.request);
             } else {
-                assert!(self.may_pass, "a request with a key passes unguarded");
+                assert!(
+                    self.may_pass || stream.is_watched,
+                    "a request with a key passes unguarded"
+                );
             }
         });
         self.outgoing.borrow_mut().push(id);
