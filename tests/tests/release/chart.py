@@ -86,6 +86,22 @@ listed = set(schema["properties"]["settings"]["propertyNames"]["enum"])
 assert listed == allowed, f"add or remove these settings in values.schema.json: {listed ^ allowed}"
 files({"settings": dict.fromkeys(allowed, "")})
 
+# The schema's Kubernetes types have exactly the fields that some version of Kubernetes has.
+fields = {name: set() for name in schema["definitions"] if name[0].isupper()}
+for file in Path(kubernetes_validate.__file__).parent.glob("kubernetes-json-schema/*-local/_definitions.json"):
+    types = json.loads(file.read_text())["$defs"]
+    for name in fields:
+        upstream = types.get(f"io.k8s.api.core.v1.{name}") or types[f"io.k8s.api.apps.v1.{name}"]
+        fields[name].update(upstream["properties"])
+for name, expected in fields.items():
+    difference = expected ^ set(schema["definitions"][name]["propertyNames"]["enum"])
+    assert not difference, f"add or remove these fields of {name} in values.schema.json: {difference}"
+
+for empty in [None, ""]:
+    removed = {"securityContext": empty, "topologySpreadConstraints": empty}
+    resources = render({"pod": removed, "container": dict.fromkeys(["securityContext", "livenessProbe", "lifecycle", "resources"], empty)})
+    assert not set(removed) & set(resources["Deployment"]["spec"]["template"]["spec"])
+
 # `helm upgrade --reuse-values` has only the values of the chart's first version.
 first = {"global", "image", "replicas", "existingSecret", "tlsSecret", "settings", "pod", "resources"}
 defaults = yaml.safe_load((ROOT / "deploy/helm/latchkey/values.yaml").read_text())
@@ -206,6 +222,14 @@ for wrong, name in [
     ({"image": {"repository": "", "tag": "1"}}, "set image.repository"),
     ({"replicas": 0}, "replicas"),
     ({"replica": 3}, "replica"),
+    ({"pod": {"nodeSelecter": {"zone": "a"}}}, "nodeSelecter"),
+    ({"pod": {"securityContext": {"runAsUsr": ""}}}, "runAsUsr"),
+    ({"container": {"livenessProbe": {"httpGet": {"paht": "/"}}}}, "paht"),
+    ({"deployment": {"strategy": {"rollingUpdate": {"maxSurg": 1}}}}, "'maxSurg'"),
+    ({"service": {"spec": {"ipFamilyPolcy": "SingleStack"}}}, "ipFamilyPolcy"),
+    ({"securityContext": {"capabilities": {"dorp": ["ALL"]}}}, "dorp"),
+    ({"extraContainers": [{"name": "proxy", "imgae": "proxy"}]}, "imgae"),
+    ({"resources": {"limtis": {"cpu": 1}}}, "limtis"),
     ({"pod": {"containers": [{"name": "latchkey"}]}}, "`container`"),
     *(({"settings": {it: "a"}}, it) for it in ["gateway_ca_flie", "token", "secret", *reserved]),
     ({"extraEnv": [{"name": "LATCHKEY_GATEWAY_CA_FLIE", "value": "a"}]}, "LATCHKEY_GATEWAY_CA_FLIE"),
