@@ -25,7 +25,7 @@ use crate::stores::tls_client;
 use crate::stores::url::Login;
 
 /// TCP, TLS or a Unix socket.
-trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+pub(super) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 
 /// A multiplexed connection. It never resends a command, and never reconnects.
@@ -140,7 +140,10 @@ fn greeting(login: &Login, database: i64) -> Vec<Cmd> {
     auth.into_iter().chain(select).collect()
 }
 
-async fn stream(tls: Option<TlsConnector>, address: &Address) -> io::Result<Box<dyn Stream>> {
+pub(super) async fn stream(
+    tls: Option<TlsConnector>,
+    address: &Address,
+) -> io::Result<Box<dyn Stream>> {
     let (host, port) = match address {
         Address::Unix(path) => return Ok(Box::new(UnixStream::connect(path).await?)),
         Address::Tcp(host, port) => (host, *port),

@@ -41,8 +41,7 @@ struct Inner {
 }
 
 impl Masters {
-    pub(super) fn new(settings: Settings) -> Self {
-        let settings = Arc::new(settings);
+    pub(super) fn new(settings: Arc<Settings>) -> Self {
         let sentinels = Arc::new(Sentinels::new(Arc::clone(&settings)));
         Self::with(settings, sentinels)
     }

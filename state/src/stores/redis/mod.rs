@@ -14,6 +14,7 @@ mod keys;
 mod locate;
 mod masters;
 mod policy;
+mod scheme;
 mod script;
 mod sentinels;
 mod settings;
@@ -62,8 +63,11 @@ impl RedisStore {
     /// [`StoreError::Unfit`] if you have to change the URL or the settings of Redis,
     /// or a [temporary](StoreError::is_temporary) error if it may help to try again.
     pub async fn connect(url: &StoreUrl) -> Result<Self, StoreError> {
-        let masters = Masters::new(Settings::read(url)?);
-        masters.connect().await?;
+        let settings = Arc::new(Settings::read(url)?);
+        let masters = Masters::new(Arc::clone(&settings));
+        if let Err(error) = masters.connect().await {
+            return Err(scheme::explain(&settings, error).await);
+        }
         let bulk = masters.another();
         masters.supervise();
         masters.watch_policy();

@@ -86,7 +86,7 @@ impl Sentinels {
     }
 }
 
-async fn connect(settings: Arc<Settings>, at: Address) -> Connected {
+pub(super) async fn connect(settings: Arc<Settings>, at: Address) -> Connected {
     // Sentinels use the same credentials as the Redis servers, or need none.
     let connect = async {
         match Connection::open(&settings, &at, &settings.login()?, 0).await {

@@ -23,7 +23,7 @@ pub(super) struct Settings {
     pub(super) hosts: Vec<Address>,
     url: StoreUrl,
     pub(super) database: i64,
-    encrypted: bool,
+    pub(super) encrypted: bool,
     /// How long a request may take.
     pub(super) timeout: TimeLimit,
     /// Whether the URL states that Redis evicts no keys. Used only if Redis hides its `maxmemory-policy`.
@@ -56,13 +56,13 @@ impl Settings {
         }
         let (scheme, kind) = url.scheme.split_once('+').unwrap_or((&url.scheme, ""));
         let (topology, hosts) = topology(url, kind).map_err(unfit)?;
-        let number = |text: &str, what: &str| {
-            text.parse::<u32>().map_err(|_| unfit(&format!("{what} is not a number")))
-        };
+        let number = |text: &str, why: &str| text.parse::<u32>().map_err(|_| unfit(why));
         let path = Some(&*url.path).filter(|path| kind.is_empty() && !path.is_empty());
         let database = path.or(url.option("db")).unwrap_or("0");
-        let timeout_ms =
-            url.option("timeout_ms").map(|it| number(it, "`timeout_ms`")).transpose()?;
+        let timeout_ms = url
+            .option("timeout_ms")
+            .map(|it| number(it, "`timeout_ms` is not a number"))
+            .transpose()?;
         let encrypted = match scheme {
             "redis" | "valkey" => false,
             "rediss" | "valkeys" => true,
@@ -87,7 +87,11 @@ impl Settings {
             topology,
             hosts,
             url: url.clone(),
-            database: number(database, "the database")?.into(),
+            database: number(
+                database,
+                "the database is not a number. If it names a master, add `+sentinel` to the scheme",
+            )?
+            .into(),
             encrypted,
             timeout: TimeLimit::new(timeout_ms.map(u64::from)),
             states_policy: stated_policy.is_some(),
@@ -127,13 +131,16 @@ fn topology(url: &StoreUrl, kind: &str) -> Result<(Topology, Vec<Address>), &'st
         ("unix", [], path) => {
             Ok((Topology::Server, vec![Address::Unix(PathBuf::from(format!("/{path}")))]))
         }
+        ("unix", ..) => Err("a socket has no host. Use redis+unix:///PATH, or remove `+unix`"),
         (_, [], _) => Err("it names no host"),
         ("", [_], _) => Ok((Topology::Server, tcp(6379))),
         ("", ..) => Err("for several hosts, add `+sentinel` or `+cluster` to the scheme"),
         ("sentinel", _, "") => Err("the name of the master is missing after the hosts"),
         ("sentinel", _, master) => Ok((Topology::Sentinel(master.to_owned()), tcp(26379))),
         ("cluster", _, "") => Ok((Topology::Cluster, tcp(6379))),
-        ("cluster", ..) => Err("clusters have no databases"),
+        ("cluster", ..) => Err(
+            "clusters have no databases. Remove the path, or use `+sentinel` if it names a master",
+        ),
         _ => Err("use +sentinel, +cluster or +unix after the scheme"),
     }
 }

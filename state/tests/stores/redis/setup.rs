@@ -9,7 +9,7 @@ use crate::support::redis::{connect, start_whole_cluster};
 use crate::support::{get, put, swap, value};
 
 /// The reason why a store cannot be used.
-async fn unfit(url: &str) -> String {
+pub(super) async fn unfit(url: &str) -> String {
     match connect(url).await {
         Err(StoreError::Unfit(why)) => why,
         other => panic!("not refused: {other:?}"),
@@ -202,4 +202,26 @@ async fn a_sharded_redis_behind_one_address_works_without_the_cluster_slots_comm
     // Two hosts that report no cluster nodes are rejected. Each would get some of the keys, and another Latchkey server
     // could choose differently.
     assert!(unfit(&format!("{url},127.0.0.1:{}", other.port)).await.contains("one host"));
+}
+
+#[tokio::test]
+async fn a_redis_url_with_the_wrong_topology_gets_the_right_scheme() {
+    let (server, node) = tokio::join!(RedisServer::start(&[]), start_whole_cluster("CLUSTER"));
+    let sentinel = RedisServer::sentinel(&server).await;
+    for (scheme, host, path, advice) in [
+        ("redis", &sentinel, "", "Use redis+sentinel://"),
+        ("redis", &sentinel, "1", "Use redis+sentinel://"),
+        ("redis", &sentinel, "latchkey", "`+sentinel`"),
+        ("redis+cluster", &sentinel, "", "Use redis+sentinel://"),
+        ("redis+cluster", &sentinel, "latchkey", "`+sentinel`"),
+        ("redis+sentinel", &sentinel, "other", "knows no `other`"),
+        ("redis+sentinel", &server, "latchkey", "use redis://"),
+        ("redis+sentinel", &node, "latchkey", "redis+cluster://"),
+        ("redis", &node, "1", "redis+cluster://"),
+        ("redis+unix", &server, "", "remove `+unix`"),
+    ] {
+        let url = format!("{scheme}://127.0.0.1:{}/{path}", host.port);
+        let why = unfit(&url).await;
+        assert!(why.contains(advice), "{url}: {why}");
+    }
 }

@@ -17,6 +17,7 @@ use rustls::{RootCertStore, ServerConfig};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
 
+use super::setup::unfit;
 use crate::support::now;
 use crate::support::redis::{connect, start_whole_cluster};
 
@@ -147,4 +148,22 @@ async fn a_discovered_redis_cluster_node_may_present_the_certificate_of_the_host
         |host| format!("rediss+cluster://{host}:{port}?timeout_ms=60000&{}", options.join("&"));
     assert!(now(&*connect(&url("127.0.0.1")).await.unwrap()).await.0 > 0);
     assert!(matches!(connect(&url("127.0.0.2")).await, Err(StoreError::Unfit(_))));
+}
+
+#[tokio::test]
+async fn a_redis_url_that_is_wrong_about_tls_gets_the_right_scheme() {
+    let server = RedisServer::start(&[]).await;
+    let (plain, tls) = (server.port, proxy(&authority(), server.port).await);
+    for (suffix, path) in [("", ""), ("+cluster", ""), ("+sentinel", "latchkey")] {
+        for (wrong, port, right) in [("redis", tls, "rediss"), ("rediss", plain, "redis")] {
+            let why = unfit(&format!("{wrong}{suffix}://127.0.0.1:{port}/{path}")).await;
+            assert!(why.ends_with(&format!("{right}{suffix}://")), "{why}");
+        }
+    }
+    let url = format!("rediss://:secret@127.0.0.1:{plain}");
+    server.set("requirepass", "secret").await;
+    assert!(unfit(&url).await.contains("has no TLS"));
+    // Silence says nothing about the scheme.
+    server.freeze();
+    assert!(connect(&url).await.unwrap_err().is_temporary());
 }
