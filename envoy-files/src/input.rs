@@ -136,7 +136,9 @@ impl Document {
 }
 
 impl InputError {
-    pub(crate) fn whole(document: &str, reason: String) -> Self {
+    /// An error about a whole file.
+    #[must_use]
+    pub fn whole(document: &str, reason: String) -> Self {
         Self {
             document: document.to_owned(),
             path: String::new(),

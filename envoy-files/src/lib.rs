@@ -14,7 +14,7 @@
 //! | `source`, `execution`, `network`, `order_flags` | The files of one Envoy, what a detached execution lacks, slow links, and flags such as `--once-per`. |
 //! | `checks` | What `latchkey check` finds around each filter. |
 //! | `change`, `removal` | Compare two configurations, and take Latchkey out of one. |
-//! | `coverage`, `write` | List which routes are guarded, and print our files from templates. |
+//! | `coverage`, `write` | List which routes are guarded, hand the rules to other commands, and print our files from templates. |
 //! | `into` | Plans `--into` and `--remove`. |
 
 #![forbid(unsafe_code)]
@@ -29,6 +29,7 @@ mod coverage;
 mod edit;
 mod endpoint;
 mod execution;
+
 mod finding;
 mod input;
 mod into;
@@ -45,6 +46,7 @@ mod source;
 mod write;
 mod yaml;
 
+pub use coverage::filters::{Filter, NamedRule, with_filters};
 pub use endpoint::{Endpoint, EndpointError};
 pub use finding::{Finding, Findings, Fix, Place};
 pub use input::{Document, InputError};

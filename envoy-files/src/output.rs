@@ -24,7 +24,9 @@ pub struct Output {
 }
 
 impl Output {
-    pub(crate) fn unusable(error: &InputError, as_json: bool) -> Self {
+    /// The output for a file that cannot be checked.
+    #[must_use]
+    pub fn unusable(error: &InputError, as_json: bool) -> Self {
         let json = || pretty(&serde_json::json!({ "unusable": error }));
         let stdout = if as_json { json() } else { String::new() };
         Self { stdout, stderr: format!("latchkey: {error}\n"), code: EXIT_UNUSABLE }

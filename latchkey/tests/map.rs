@@ -10,8 +10,15 @@ use latchkey_state::Collection;
 const MAP: &str = include_str!("../../docs/architecture.md");
 
 /// The source folders whose `lib.rs` has a table of layers.
-const SOURCES: [&str; 6] =
-    ["core/src", "plugin/src", "state/src", "admin-api/src", "latchkey/src", "envoy-files/src"];
+const SOURCES: [&str; 7] = [
+    "recordings/src",
+    "core/src",
+    "plugin/src",
+    "state/src",
+    "admin-api/src",
+    "latchkey/src",
+    "envoy-files/src",
+];
 
 /// The other source folders.
 const OTHER_SOURCES: [&str; 3] = ["admin-api/types/src", "dashboard/src", "tests/src"];

@@ -4,6 +4,8 @@
 //! rules: some calls send a request twice or crash the process if they come twice or at the wrong
 //! moment.
 
+use latchkey_core::request::misses::Reason;
+
 use crate::responses::HttpResponse;
 
 /// A map by the id of a stream or a call. Envoy chooses these ids, so no client can provoke collisions. A `BTreeMap`
@@ -82,6 +84,12 @@ pub trait Host {
     fn debug(&self, message: &str);
     /// Whether Envoy's log level includes debug messages.
     fn is_debugging(&self) -> bool;
+    /// While debugging: the active stream's client has got `result`. A response of the service also has a `headline`.
+    fn note_result(&self, _result: &'static str, _headline: &'static str) {}
+
+    /// While debugging: the active stream's request has missed the rule with this index, or all rules.
+    fn note_miss(&self, _rule: Option<usize>, _reason: Reason) {}
+
     /// Sets the interval between ticks.
     fn set_tick_period_ms(&self, period: u32);
     /// Up to `max` bytes of a buffer. A buffer that is not there is empty.

@@ -144,8 +144,11 @@ impl Results {
         self.add(origin, [result, ""]);
     }
 
-    fn add(&self, origin: Origin, got @ [result, _]: Got) {
-        self.log("verdict", origin.rule, || format!("result={result}"));
+    fn add(&self, origin: Origin, got @ [result, headline]: Got) {
+        if self.is_debugging.get() {
+            self.host.note_result(result, headline);
+            self.log("verdict", origin.rule, &format!("result={result}"));
+        }
         let Ok(mut counts) = self.counts.try_borrow_mut() else { return };
         let mut key = (origin, got);
         if counts.len() >= NAMED_MAX && !counts.contains_key(&key) {
@@ -161,7 +164,10 @@ impl Results {
         let may_pay = missed.may_pay(status);
         let copies = std::iter::repeat_n(missed.request, missed.reasons.len());
         for ((rule, reason), request) in missed.reasons.into_iter().zip(copies) {
-            self.log("missed", rule, || format!("reason={} request={request:?}", reason.name()));
+            if self.is_debugging.get() {
+                self.host.note_miss(rule, reason);
+                self.log("missed", rule, &format!("reason={} request={request:?}", reason.name()));
+            }
             let [requests] =
                 misses.entry((MissKind { rule, reason, may_pay }, request)).or_default();
             *requests = requests.saturating_add(1);
@@ -178,15 +184,12 @@ impl Results {
         }
     }
 
-    fn log(&self, what: &str, rule: Option<usize>, details: impl FnOnce() -> String) {
-        if self.is_debugging.get() {
-            let request_id = self.host.property(&["request", "id"]).unwrap_or_default();
-            let (request_id, rule) = (request_id.escape_ascii(), self.rule_name(rule));
-            self.host.debug(&format!(
-                "latchkey: {what} request_id=\"{request_id}\" rule={rule:?} {}",
-                details()
-            ));
-        }
+    fn log(&self, what: &str, rule: Option<usize>, details: &str) {
+        let request_id = self.host.property(&["request", "id"]).unwrap_or_default();
+        let (request_id, rule) = (request_id.escape_ascii(), self.rule_name(rule));
+        self.host.debug(&format!(
+            "latchkey: {what} request_id=\"{request_id}\" rule={rule:?} {details}"
+        ));
     }
 
     fn rule_name(&self, rule: Option<usize>) -> &str {

@@ -78,3 +78,8 @@ fn filter() {
 fn parts() {
     run("parts", size(5_000, 50_000));
 }
+
+#[test]
+fn recording() {
+    run("recording", size(2_000, 20_000));
+}

@@ -2,6 +2,7 @@
 
 mod clients;
 mod command_line;
+mod purchases;
 mod recipes;
 mod services;
 #[path = "../gateway/programs/client_libraries/tools.rs"]

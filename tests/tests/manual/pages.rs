@@ -53,6 +53,7 @@ tested_pages! {
     observe: "docs/observe.md",
     orders: "docs/orders.md",
     platforms: "docs/platforms.md",
+    recording: "docs/recording.md",
     regions: "docs/regions.md",
     removing: "docs/removing.md",
     rollbacks: "docs/rollbacks.md",

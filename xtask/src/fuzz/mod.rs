@@ -12,7 +12,7 @@ use std::process::{Command, ExitCode};
 use crate::command::{Led, cargo, output, run as run_to_end, target, workspace};
 use crate::{Outcome, fail};
 
-const TARGETS: [&str; 5] = ["key", "parts", "fingerprint", "config", "filter"];
+const TARGETS: [&str; 6] = ["recording", "key", "parts", "fingerprint", "config", "filter"];
 
 /// What `cargo fuzz` gives the compiler, without the sanitizers, which need nightly Rust.
 const FLAGS: [&str; 7] = [

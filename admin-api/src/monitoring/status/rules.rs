@@ -124,41 +124,6 @@ pub(super) fn of_request(request: &str) -> String {
 
 /// A reason in words, and what to do if these requests are payments.
 pub(super) fn explain(reason: &str) -> (&str, &'static str) {
-    let Some(known) = Reason::named(reason) else {
-        return (reason, "Upgrade the servers to see what this means.");
-    };
-    match known {
-        Reason::Method => {
-            ("another method", "If these requests are payments, add their method to the rule.")
-        }
-        Reason::Host => (
-            "another host",
-            "If these requests are payments, add their host to the rule's `match.hosts`.",
-        ),
-        Reason::Path => {
-            ("another path", "If these requests are payments, add their path to the rule.")
-        }
-        Reason::Condition => (
-            "the condition does not fit",
-            "Compare the rule's `match.when` with what clients send now.",
-        ),
-        Reason::UndecidedBody => (
-            "the body's beginning lacks the condition's field",
-            "Let clients send their fields before their files.",
-        ),
-        Reason::NoSession => (
-            "no session",
-            "Compare the rule's `one_at_a_time` with the cookie or header that clients send now.",
-        ),
-        Reason::NoKey => (
-            "no key",
-            "Find out why clients have stopped sending keys, or let the rule require a key.",
-        ),
-        Reason::NoClient => {
-            ("the client is unknown", "Check that authentication names the client.")
-        }
-        Reason::NoServer => {
-            ("the gateway reached no server", "Check the servers, the store and the network.")
-        }
-    }
+    Reason::named(reason)
+        .map_or((reason, "Upgrade the servers to see what this means."), |known| known.explained())
 }

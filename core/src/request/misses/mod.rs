@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use latchkey_basics::sort::sort;
 
+pub use self::path::is_words;
 use super::find_key::Request;
 use super::headers::ours;
 use crate::config::{Config, PathMatch, Rule};
@@ -93,6 +94,45 @@ impl Reason {
             Self::NoKey => "no_key",
             Self::NoClient => "no_client",
             Self::NoServer => "no_server",
+        }
+    }
+
+    /// The reason in words, and what to do if such requests are payments.
+    #[must_use]
+    pub const fn explained(self) -> (&'static str, &'static str) {
+        match self {
+            Self::Method => {
+                ("another method", "If these requests are payments, add their method to the rule.")
+            }
+            Self::Host => (
+                "another host",
+                "If these requests are payments, add their host to the rule's `match.hosts`.",
+            ),
+            Self::Path => {
+                ("another path", "If these requests are payments, add their path to the rule.")
+            }
+            Self::Condition => (
+                "the condition does not fit",
+                "Compare the rule's `match.when` with what clients send now.",
+            ),
+            Self::UndecidedBody => (
+                "the body's beginning lacks the condition's field",
+                "Let clients send their fields before their files.",
+            ),
+            Self::NoSession => (
+                "no session",
+                "Compare the rule's `one_at_a_time` with the cookie or header that clients send now.",
+            ),
+            Self::NoKey => (
+                "no key",
+                "Find out why clients have stopped sending keys, or let the rule require a key.",
+            ),
+            Self::NoClient => {
+                ("the client is unknown", "Check that authentication names the client.")
+            }
+            Self::NoServer => {
+                ("the gateway reached no server", "Check the servers, the store and the network.")
+            }
         }
     }
 

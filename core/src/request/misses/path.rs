@@ -20,7 +20,9 @@ pub(super) fn push_without_ids(path: &[u8], text: &mut String) {
     }
 }
 
-fn is_words(segment: &[u8]) -> bool {
+/// Whether a segment of a path reads like words, and not like an id or a secret.
+#[must_use]
+pub fn is_words(segment: &[u8]) -> bool {
     if segment.len() > SEGMENT_BYTES_MAX {
         return false;
     }

@@ -15,7 +15,7 @@ const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/examples/recip
 const EQUAL_REQUESTS: &str = "Equal requests without a key";
 const WEBHOOK: &str = "A webhook races the return page";
 
-fn script(file: &str) -> anyhow::Result<Command> {
+pub(crate) fn script(file: &str) -> anyhow::Result<Command> {
     let tools = Tools::find()?;
     let mut python = program(Path::new("python3"));
     python.args(["-B", "-u"]).arg(Path::new(SCRIPTS).join(file));
@@ -46,7 +46,7 @@ async fn run_with_postgres(command: &mut Command) -> anyhow::Result<()> {
     output(command).map(drop)
 }
 
-async fn start_postgres_for(shop: &mut Command) -> PostgresServer {
+pub(crate) async fn start_postgres_for(shop: &mut Command) -> PostgresServer {
     let postgres = PostgresServer::start();
     postgres.run("ALTER ROLE postgres SET default_transaction_isolation = 'read committed'").await;
     shop.env("PGHOST", "127.0.0.1").env("PGUSER", "postgres");

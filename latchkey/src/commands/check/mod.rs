@@ -1,5 +1,7 @@
 //! `latchkey check`. The crate `latchkey-envoy-files` does the work.
 
+mod requests;
+
 use std::num::NonZeroU32;
 use std::path::PathBuf;
 
@@ -20,6 +22,8 @@ Examples:
   latchkey check filter.json --envoy envoy.yaml
   latchkey check --envoy envoy.yaml --json
   latchkey check --envoy http://127.0.0.1:9901
+  latchkey check --requests purchase.har
+  latchkey check filter.json --requests purchase.har
   latchkey check new.json --against old.json
   latchkey check new.json --against http://127.0.0.1:9901
   latchkey check --envoy envoy.yaml --round-trip-ms 90 --mbit-per-s 100
@@ -52,6 +56,12 @@ pub struct CheckArguments {
     #[arg(long, value_name = "OLD")]
     pub against: Option<PathBuf>,
 
+    /// Show what the rules do to a purchase that your browser has recorded, in a HAR file of up to 256 MiB
+    ///
+    /// Nothing is sent, and no cookie, credential or card number is printed. Without rules, the command lists
+    /// the calls that could pay.
+    #[arg(long, value_name = "FILE", group = "input", conflicts_with_all = ["against", "round_trip_ms"])]
+    pub requests: Option<PathBuf>,
     /// Check the timeouts for this round trip from the gateway, through the server, to the store
     #[arg(long, value_name = "N")]
     pub round_trip_ms: Option<u32>,
@@ -70,6 +80,9 @@ pub struct CheckArguments {
 }
 
 pub(crate) fn run(arguments: CheckArguments) -> Output {
+    if let Some(recording) = &arguments.requests {
+        return requests::run(recording, &arguments);
+    }
     let CheckArguments { filter, envoy, resources, against, strict, json, .. } = arguments;
     let round_trip_ms = arguments.round_trip_ms.unwrap_or(0);
     let network = Network { round_trip_ms, mbit_per_s: arguments.mbit_per_s };

@@ -1,0 +1,72 @@
+//! `latchkey check --requests`. The crate `latchkey-recordings` does the work.
+
+use std::fmt::Display;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use latchkey_envoy_files::{Filter, InputError, Output, with_filters};
+use latchkey_recordings::har::Recording;
+use latchkey_recordings::survey::Survey;
+use latchkey_recordings::verdict::Verdict;
+use latchkey_recordings::{Route, Rules};
+use serde::Serialize;
+
+use super::CheckArguments;
+use crate::output::print_aside;
+
+const PROGRESS_EVERY: Duration = Duration::from_secs(5);
+
+pub(super) fn run(file: &Path, arguments: &CheckArguments) -> Output {
+    let CheckArguments { filter, envoy, resources, json, .. } = arguments;
+    let checked = with_filters(filter.as_deref(), envoy.as_deref(), resources, |filters| {
+        check(file, filters, arguments)
+            .map_err(|error| InputError::whole(&file.display().to_string(), error.to_string()))
+    });
+    checked.flatten().unwrap_or_else(|error| Output::unusable(&error, *json))
+}
+
+fn check(
+    file: &Path,
+    filters: &[Filter<'_>],
+    arguments: &CheckArguments,
+) -> anyhow::Result<Output> {
+    let (mut recording, mut last_progress) = (Recording::open(file)?, Instant::now());
+    recording.on_progress = Box::new(move |done, all| {
+        if last_progress.elapsed() >= PROGRESS_EVERY {
+            last_progress = Instant::now();
+            print_aside(&format!("{done} of {all} entries\n"));
+        }
+    });
+    let mut verdicts = Vec::new();
+    for filter in filters {
+        let router = |method: &str, host: &str, path: &str| {
+            let named = filter.named_rule(method, host, path);
+            Route { rule: named.rule.map(str::to_owned), is_uncertain: named.is_uncertain }
+        };
+        let mut verdict = Verdict::of(&mut recording, &Rules::new(filter.written(), &router)?)?;
+        if filters.len() > 1 {
+            let listener = filter.listener();
+            verdict.notes.insert(0, format!("Envoy has several filters. This is the one of the listener `{listener}`, which guards the most."));
+        }
+        verdicts.push(verdict);
+    }
+    // A recording does not show which listener is behind its host.
+    match verdicts.into_iter().max_by_key(|verdict| (verdict.guarded, verdict.errors)) {
+        Some(verdict) => printed(
+            &verdict,
+            arguments.json,
+            !verdict.passed || arguments.strict && verdict.warnings > 0,
+        ),
+        None => printed(&Survey::of(&mut recording)?, arguments.json, false),
+    }
+}
+
+fn printed(
+    report: &(impl Display + Serialize),
+    as_json: bool,
+    fails: bool,
+) -> anyhow::Result<Output> {
+    let stdout =
+        if as_json { serde_json::to_string_pretty(report)? + "\n" } else { report.to_string() };
+    Ok(Output { stdout, stderr: String::new(), code: fails.into() })
+}

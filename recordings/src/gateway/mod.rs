@@ -1,0 +1,224 @@
+//! The filter and a server in memory, in the recording's time. The service repeats the recorded responses.
+
+mod host;
+mod rules;
+mod server;
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use latchkey_core::time::SECOND_US;
+use latchkey_plugin::filter::host::Turn;
+use latchkey_plugin::filter::{Root, Stream};
+use tokio::runtime::Runtime;
+
+pub(crate) use self::host::{Handling, SHARED_FAILURE};
+use self::host::{MemoryHost, Outgoing, ROOT, StreamData, WireMessage};
+pub(crate) use self::rules::needs_stand_in;
+pub use self::rules::{Route, Rules};
+use self::server::Server;
+use crate::har::{Exchange, Message};
+
+/// As in Envoy.
+const TICK_US: u64 = 50_000;
+
+/// A slower response is played with this duration. Leases and locks of sessions end within this time too.
+const BUSY_US_MAX: u64 = 10 * 60 * SECOND_US;
+
+/// A server distrusts a clock that jumps by an hour.
+const LEAP_US: u64 = 30 * 60 * SECOND_US;
+
+/// Time stands still from then on.
+const PLAYED_US_MAX: u64 = 400 * 24 * 3_600 * SECOND_US;
+
+pub(crate) struct Gateway<'a> {
+    rules: &'a Rules<'a>,
+    host: Rc<MemoryHost>,
+    root: Root,
+    server: Server<'a>,
+    open: BTreeMap<u32, Stream>,
+    /// For each stream that may reach the service: its response, and how long that takes.
+    responses: BTreeMap<u32, (WireMessage, u64)>,
+    /// By the time of the response and by stream: the call that waits for it, if there is one.
+    running: BTreeMap<(u64, u32), (Option<u32>, WireMessage)>,
+    ended: BTreeMap<u32, Handling>,
+    began_us: u64,
+    last_busy_us: u64,
+}
+
+impl<'a> Gateway<'a> {
+    pub(crate) fn new(rules: &'a Rules<'a>, runtime: &'a Runtime, now_us: u64) -> Self {
+        let host = Rc::new(MemoryHost {
+            configuration: rules.json.clone(),
+            now_us: now_us.into(),
+            ..MemoryHost::default()
+        });
+        let mut root = Root::new(ROOT, Rc::clone(&host) as Rc<_>);
+        root.configure();
+        let (open, responses, running, ended) = Default::default();
+        Self {
+            rules,
+            host,
+            root,
+            server: Server::new(runtime, now_us),
+            open,
+            responses,
+            running,
+            ended,
+            began_us: now_us,
+            last_busy_us: 0,
+        }
+    }
+
+    /// Hands a request to the filter, and returns its stream.
+    pub(crate) fn send(&mut self, exchange: &Exchange) -> u32 {
+        let id = self.host.new_id();
+        let request = self.rules.request(exchange, id);
+        let (size, route_rule) = (request.body.len(), self.rules.route(exchange).rule);
+        self.host
+            .streams
+            .borrow_mut()
+            .insert(id, StreamData { request, route_rule, ..StreamData::default() });
+        self.host.context.set(id);
+        let mut stream = self.root.stream(id);
+        let mut turn = stream.request_headers(size == 0);
+        if size > 0 {
+            turn = stream.request_body(size, true);
+        }
+        self.open.insert(id, stream);
+        if turn == Turn::Continue {
+            self.end(id);
+        } else {
+            let response = rules::response(exchange.status.unwrap_or(502), &exchange.response);
+            self.responses.insert(id, (response, exchange.duration_us.clamp(1, BUSY_US_MAX)));
+            self.carry_messages();
+        }
+        id
+    }
+
+    /// The client of `stream` leaves before its response.
+    pub(crate) fn hang_up(&mut self, stream: u32) {
+        self.host.context.set(stream);
+        self.host.stream(|data| data.code_details = "downstream_remote_disconnect");
+        self.end(stream);
+        self.carry_messages();
+    }
+
+    /// What the filter has done with `stream` so far.
+    pub(crate) fn handling(&self, stream: u32) -> Handling {
+        let open = self.host.streams.borrow().get(&stream).map(|data| data.handling.clone());
+        open.or_else(|| self.ended.get(&stream).cloned()).unwrap_or_default()
+    }
+
+    pub(crate) fn forget(&mut self, stream: u32) {
+        self.ended.remove(&stream);
+    }
+
+    /// Lets time pass until each client has its answer.
+    pub(crate) fn finish(&mut self) {
+        let deadline_us = self.host.now_us.get() + 2 * BUSY_US_MAX;
+        while !self.open.is_empty() && self.host.now_us.get() < deadline_us {
+            self.advance(TICK_US);
+        }
+    }
+
+    pub(crate) fn wait(&mut self, us: u64) {
+        self.wait_until(self.host.now_us.get() + us);
+    }
+
+    pub(crate) fn wait_until(&mut self, time_us: u64) {
+        let time_us = time_us.min(self.began_us + PLAYED_US_MAX);
+        while let left_us @ 1.. = time_us.saturating_sub(self.host.now_us.get()) {
+            let step_us = match self.root.executions_in_flight() {
+                1.. => TICK_US,
+                0 if self.host.now_us.get() < self.last_busy_us + BUSY_US_MAX => SECOND_US,
+                0 => LEAP_US,
+            };
+            self.advance(step_us.min(left_us));
+        }
+    }
+
+    /// Lets up to `max_us` pass. It stops early at the service's next response.
+    fn advance(&mut self, max_us: u64) {
+        let before_us = self.host.now_us.get();
+        let next_response_us = self.running.keys().next().map_or(u64::MAX, |(due_us, _)| *due_us);
+        let now_us = next_response_us.min(before_us + max_us);
+        self.host.now_us.set(now_us);
+        self.server.advance(now_us - before_us);
+        if self.root.executions_in_flight() > 0 {
+            self.last_busy_us = now_us;
+        }
+        while let Some(due) = self.running.first_entry().filter(|first| first.key().0 <= now_us) {
+            match due.remove_entry() {
+                (_, (Some(token), response)) => self.end_call(token, response),
+                ((_, stream), (None, response)) => self.respond(stream, response),
+            }
+        }
+        self.host.context.set(ROOT);
+        self.root.tick();
+        self.carry_messages();
+    }
+
+    fn carry_messages(&mut self) {
+        while self.host.is_woken.get() || !self.host.outgoing.borrow().is_empty() {
+            self.host.context.set(ROOT);
+            self.root.woken(0);
+            for outgoing in self.host.outgoing.take() {
+                match outgoing {
+                    Outgoing::ToServer { token, is_batch, body } => {
+                        let body =
+                            if is_batch { self.server.apply(&body) } else { Some(Vec::new()) };
+                        let status = if body.is_some() { 200 } else { 400 };
+                        self.end_call(
+                            token,
+                            rules::response(status, &Message { body, ..Message::default() }),
+                        );
+                    }
+                    Outgoing::ToService { token, stream } => {
+                        let (response, duration_us) =
+                            self.responses.remove(&stream).unwrap_or_default();
+                        self.running.insert(
+                            (self.host.now_us.get() + duration_us, stream),
+                            (token, response),
+                        );
+                    }
+                }
+            }
+        }
+        let streams = self.host.streams.borrow();
+        let answered: Vec<u32> = streams
+            .iter()
+            .filter(|(_, data)| !data.handling.result.is_empty())
+            .map(|(id, _)| *id)
+            .collect();
+        drop(streams);
+        answered.into_iter().for_each(|stream| self.end(stream));
+    }
+
+    fn end_call(&mut self, token: u32, response: WireMessage) {
+        let (headers, size) = (response.headers.len(), response.body.len());
+        self.host.call_response.replace(response);
+        self.host.context.set(ROOT);
+        self.root.call_ended(token, headers, size);
+    }
+
+    /// Under an attached rule, the response comes on the client's own stream.
+    fn respond(&mut self, id: u32, response: WireMessage) {
+        let (Some(stream), size) = (self.open.get_mut(&id), response.body.len()) else { return };
+        self.host.context.set(id);
+        self.host.stream(|data| (data.response, data.code_details) = (response, "via_upstream"));
+        stream.response_headers(size == 0);
+        if size > 0 {
+            stream.response_body(size, true);
+        }
+    }
+
+    fn end(&mut self, id: u32) {
+        let Some(mut stream) = self.open.remove(&id) else { return };
+        self.host.context.set(id);
+        stream.over();
+        self.responses.remove(&id);
+        self.ended
+            .extend(self.host.streams.borrow_mut().remove(&id).map(|data| (id, data.handling)));
+    }
+}

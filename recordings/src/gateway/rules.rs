@@ -1,0 +1,109 @@
+//! The rules to play, and what Envoy would add to a request before the filter sees it.
+
+use latchkey_core::config::{ClientName, Config, ConfigErrors, Rule, RuleMode};
+use latchkey_core::http::classify::{ATTEMPTS_HEADER, DETAILS_HEADER, SERVICE_TIME_HEADER};
+use serde_json::{Value, json};
+
+use super::host::{STAND_IN, STREAM_HEADER, WireMessage};
+use crate::har::{Exchange, Message};
+
+/// What Envoy's routes say about a request.
+#[derive(Clone, Debug, Default)]
+pub struct Route {
+    /// The rule that the route's metadata names.
+    pub rule: Option<String>,
+    /// Whether Envoy may choose a route that names another rule, as by a header.
+    pub is_uncertain: bool,
+}
+
+/// Finds the route for a method, a host and a path.
+type Router<'a> = &'a dyn Fn(&str, &str, &str) -> Route;
+
+/// A filter's configuration, with each rule set to enforce.
+pub struct Rules<'a> {
+    pub(crate) config: Config,
+    pub(super) json: Vec<u8>,
+    router: Router<'a>,
+}
+
+impl<'a> Rules<'a> {
+    /// # Errors
+    /// If the filter would not accept `written`.
+    pub fn new(written: &Value, router: Router<'a>) -> Result<Self, ConfigErrors> {
+        let config = Config::from_json(written.to_string().as_bytes())?;
+        let mut played = written.clone();
+        played["mode"] = json!("enforce");
+        for rule in played.get_mut("rules").and_then(Value::as_array_mut).into_iter().flatten() {
+            rule["mode"] = json!("enforce");
+        }
+        let json = played.to_string().into_bytes();
+        Config::from_json(&json)?;
+        Ok(Self { config, json, router })
+    }
+
+    pub(crate) fn route(&self, exchange: &Exchange) -> Route {
+        (self.router)(&exchange.method, &exchange.host, exchange.path_and_query().0)
+    }
+
+    pub(crate) fn named(&self, name: Option<&str>) -> Option<&Rule> {
+        Some(self.config.rule_named(name?.as_bytes())?.1)
+    }
+
+    pub(crate) fn observing(&self) -> impl Iterator<Item = &Rule> {
+        self.config.rules.iter().filter(|rule| rule.mode == RuleMode::Observe)
+    }
+
+    pub(super) fn request(&self, exchange: &Exchange, stream: u32) -> WireMessage {
+        let Exchange { method, scheme, host, target, .. } = exchange;
+        let (mut request, stream) = (exchange.request.clone(), stream.to_string());
+        for rule in self.config.rules.iter().filter(|rule| needs_stand_in(rule, exchange)) {
+            if let ClientName::Header(name) = &rule.client.name {
+                request.add_missing(name, STAND_IN.to_owned());
+            }
+        }
+        request.add_missing("x-forwarded-proto", scheme.clone());
+        let head = [
+            (":method", method),
+            (":scheme", scheme),
+            (":authority", host),
+            (":path", target),
+            (STREAM_HEADER, &stream),
+        ];
+        on_wire(&head.map(|(name, value)| (name, value.as_str())), &request)
+    }
+}
+
+/// Whether the client's name would come from Envoy's authentication. A credential comes from the browser itself.
+pub(crate) fn needs_stand_in(rule: &Rule, exchange: &Exchange) -> bool {
+    match &rule.client.name {
+        ClientName::Header(name) => {
+            exchange.request.header(name).is_none() && !rule.client.is_credential
+        }
+        ClientName::JwtClaim { .. } | ClientName::UriSan => true,
+        ClientName::Fixed(_) => false,
+    }
+}
+
+/// A response with the marks by which the filter knows, in each mode, that the service has made it.
+pub(super) fn response(status: u16, message: &Message) -> WireMessage {
+    let status = status.to_string();
+    on_wire(
+        &[
+            (":status", &status),
+            (SERVICE_TIME_HEADER, "1"),
+            (DETAILS_HEADER, "via_upstream"),
+            (ATTEMPTS_HEADER, "1"),
+        ],
+        message,
+    )
+}
+
+fn on_wire(first: &[(&str, &str)], message: &Message) -> WireMessage {
+    let length = message.bytes().len().to_string();
+    let own = message.headers.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+    let headers = first.iter().copied().chain(own).chain([("content-length", length.as_str())]);
+    WireMessage {
+        headers: headers.map(|(name, value)| (name.into(), value.into())).collect(),
+        body: message.bytes().to_vec(),
+    }
+}

@@ -1,0 +1,220 @@
+//! Reads a recording in the format HAR, one entry at a time.
+//!
+//! A first pass finds where each entry is, and when it began. Entries are then read from the file again, so that the
+//! whole file and what the filter stores of it are never in memory together.
+
+mod entry;
+mod json;
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{Cursor, Read, Seek, SeekFrom};
+use std::ops::Range;
+use std::path::Path;
+
+use serde::Deserialize;
+use serde_json::value::RawValue;
+
+pub use self::entry::{Exchange, Message};
+use self::json::{Bounded, Scalar};
+
+/// The largest recording.
+pub const BYTES_MAX: u64 = 256 * 1024 * 1024;
+const ENTRIES_MAX: usize = 1_000_000;
+const HOSTS_MAX: usize = 100;
+
+/// Safari dates the request before a redirect to 1970.
+const YEAR_2000_US: u64 = 946_684_800_000_000;
+
+/// What people do if a recording has no cookies.
+pub(crate) const SAVE_WITH_COOKIES: &str = "In Chrome and Edge, turn on \"Allow to generate HAR with sensitive data\" in the settings of DevTools, and \
+    export the HAR \"with sensitive data\".";
+
+/// Why a recording cannot be read. No text quotes the file, which has secrets.
+#[derive(Debug, thiserror::Error)]
+#[expect(missing_docs, reason = "the messages say it")]
+pub enum HarError {
+    #[error(transparent)]
+    Io(#[from] std::io::Error),
+    #[error(
+        "the recording is larger than 256 MiB. Clear the browser's network log, and record only the purchase"
+    )]
+    TooLarge,
+    #[error(
+        "the file is compressed. Unpack it, or let Playwright record into a file that ends with .har"
+    )]
+    Compressed,
+    #[error(
+        "the file ends too early. Save the recording again, and wait until the browser has finished"
+    )]
+    Truncated,
+    #[error(
+        "this is no HAR file with up to a million `log.entries` (line {line}, column {column}). Export one in the \
+         Network tab of your browser's developer tools"
+    )]
+    NoHar { line: usize, column: usize },
+    #[error(
+        "entry {0} is no request with a method, a URL and up to 10,000 headers or fields. Save the recording again"
+    )]
+    InvalidEntry(usize),
+}
+
+trait Source: Read + Seek {}
+impl<T: Read + Seek> Source for T {}
+
+/// A recording whose entries have been found.
+pub struct Recording {
+    source: Box<dyn Source>,
+    /// In the order in which the requests began.
+    places: Vec<Place>,
+    /// Gets the number of entries that have been read, and of all entries.
+    pub on_progress: Box<dyn FnMut(usize, usize)>,
+}
+
+struct Place {
+    number: usize,
+    bytes: Range<usize>,
+    began_us: u64,
+    has_time: bool,
+}
+
+#[derive(Deserialize)]
+struct Har<'a> {
+    #[serde(borrow)]
+    log: Log<'a>,
+}
+
+#[derive(Deserialize)]
+struct Log<'a> {
+    #[serde(borrow)]
+    entries: Bounded<&'a RawValue, ENTRIES_MAX>,
+}
+
+#[derive(Deserialize)]
+struct Start<'a> {
+    #[serde(borrow, default, rename = "startedDateTime")]
+    time: Scalar<'a>,
+}
+
+impl Recording {
+    /// # Errors
+    /// If the file is unreadable, too large, or no recording.
+    pub fn open(path: &Path) -> Result<Self, HarError> {
+        let mut file = File::open(path)?;
+        let metadata = file.metadata()?;
+        if metadata.len() > BYTES_MAX {
+            return Err(HarError::TooLarge);
+        }
+        let mut bytes = Vec::with_capacity(metadata.len() as usize + 1);
+        if (&mut file).take(BYTES_MAX + 1).read_to_end(&mut bytes)? as u64 > BYTES_MAX {
+            return Err(HarError::TooLarge);
+        }
+        Self::new(bytes, metadata.is_file().then_some(file))
+    }
+
+    /// # Errors
+    /// If `bytes` are no recording.
+    pub fn from_bytes(bytes: Vec<u8>) -> Result<Self, HarError> {
+        Self::new(bytes, None)
+    }
+
+    fn new(bytes: Vec<u8>, file: Option<File>) -> Result<Self, HarError> {
+        if bytes.starts_with(b"PK") || bytes.starts_with(entry::GZIP) {
+            return Err(HarError::Compressed);
+        }
+        // A byte order mark chooses the encoding. Windows PowerShell writes UTF-16.
+        let (text, ..) = encoding_rs::UTF_8.decode(&bytes);
+        let is_converted = matches!(text, Cow::Owned(_));
+        let places = find_entries(&text, if is_converted { 0 } else { bytes.len() - text.len() })?;
+        let source: Box<dyn Source> = match (text, file) {
+            (Cow::Owned(text), _) => Box::new(Cursor::new(text)),
+            (Cow::Borrowed(_), Some(file)) => Box::new(file),
+            (Cow::Borrowed(_), None) => Box::new(Cursor::new(bytes)),
+        };
+        Ok(Self { source, places, on_progress: Box::new(|_, _| ()) })
+    }
+
+    /// Gives each request that has left the browser to `take`, in the order in which they began.
+    ///
+    /// # Errors
+    /// If an entry is invalid.
+    pub fn each(&mut self, mut take: impl FnMut(Exchange)) -> Result<(), HarError> {
+        let (mut last_cookies, mut from_worker) = (BTreeMap::new(), None::<Exchange>);
+        for (done, place) in self.places.iter().enumerate() {
+            let mut json = vec![0; place.bytes.len()];
+            self.source.seek(SeekFrom::Start(place.bytes.start as u64))?;
+            self.source.read_exact(&mut json)?;
+            let exchange = entry::read(&json, place.number, place.began_us)?;
+            drop(json);
+            (self.on_progress)(done + 1, self.places.len());
+            let Some(mut exchange) = exchange else { continue };
+            complete_cookies(&mut exchange, place, &mut last_cookies);
+            let is_repeated = |page: &Exchange| {
+                !exchange.is_from_worker
+                    && (&page.method, &page.target) == (&exchange.method, &exchange.target)
+            };
+            from_worker.take().filter(|page| !is_repeated(page)).into_iter().for_each(&mut take);
+            if exchange.is_from_worker { from_worker = Some(exchange) } else { take(exchange) }
+        }
+        from_worker.into_iter().for_each(take);
+        Ok(())
+    }
+}
+
+/// Some entries have only the headers that the page has set: failed ones, those that a worker has answered, and
+/// Safari's redirects. They get the cookies of their host's last request.
+fn complete_cookies(
+    exchange: &mut Exchange,
+    place: &Place,
+    by_host: &mut BTreeMap<String, String>,
+) {
+    let is_provisional = exchange.status.is_none()
+        || exchange.is_from_worker
+        || !place.has_time && exchange.response.header("location").is_some();
+    match (exchange.request.header("cookie"), by_host.get(&exchange.host)) {
+        (Some(cookies), known) if known.is_some() || by_host.len() < HOSTS_MAX => {
+            drop(by_host.insert(exchange.host.clone(), cookies.to_owned()))
+        }
+        (None, Some(cookies)) if is_provisional => {
+            exchange.request.add_missing("cookie", cookies.clone())
+        }
+        _ => {}
+    }
+}
+
+/// `text` begins at `offset` of its source.
+fn find_entries(text: &str, offset: usize) -> Result<Vec<Place>, HarError> {
+    let har: Har<'_> = serde_json::from_str(text).map_err(|error| {
+        if error.is_eof() {
+            HarError::Truncated
+        } else {
+            HarError::NoHar { line: error.line(), column: error.column() }
+        }
+    })?;
+    let (mut places, mut began_us) = (Vec::new(), 0);
+    for (entry, number) in har.log.entries.0.into_iter().map(RawValue::get).zip(1..) {
+        let start: Start<'_> =
+            serde_json::from_str(entry).map_err(|_| HarError::InvalidEntry(number))?;
+        // An entry without a time stays behind the one before it.
+        let own_us = time_us(&start.time.text());
+        began_us = own_us.unwrap_or(began_us);
+        let first = offset + entry.as_ptr().addr() - text.as_ptr().addr();
+        places.push(Place {
+            number,
+            bytes: first..first + entry.len(),
+            began_us,
+            has_time: own_us.is_some(),
+        });
+    }
+    places.sort_by_key(|place| place.began_us);
+    let first_us =
+        places.iter().map(|place| place.began_us).find(|us| *us > 0).unwrap_or(YEAR_2000_US);
+    places.iter_mut().for_each(|place| place.began_us = place.began_us.max(first_us));
+    Ok(places)
+}
+
+fn time_us(text: &str) -> Option<u64> {
+    let time: jiff::Timestamp = text.parse().or_else(|_| format!("{text}Z").parse()).ok()?;
+    u64::try_from(time.as_microsecond()).ok().filter(|us| *us >= YEAR_2000_US)
+}

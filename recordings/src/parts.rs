@@ -1,0 +1,136 @@
+//! Lists the parts of a request or a response, by their names in rules: `cookie:sessionid`, `body:order.id`.
+//!
+//! The filter only looks for the parts that a rule names, so it has no such list. Nothing here decides a result.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+
+use crate::har::{Exchange, Message};
+
+/// As a `Value`, JSON takes many times its size.
+const JSON_BYTES_MAX: usize = 1024 * 1024;
+const PARTS_MAX: usize = 2_000;
+const NAME_BYTES_MAX: usize = 128;
+
+/// How many items of a JSON array are listed.
+const ITEMS_MAX: usize = 3;
+
+/// The first value of each part.
+#[derive(Default)]
+pub(crate) struct Parts(pub(crate) BTreeMap<String, String>);
+
+impl Parts {
+    pub(crate) fn of_request(exchange: &Exchange) -> Self {
+        let mut parts = Self::default();
+        for (name, value) in form_urlencoded::parse(exchange.path_and_query().1.as_bytes()) {
+            parts.add(format!("query:{name}"), &value);
+        }
+        parts.add_message(&exchange.request);
+        parts
+    }
+
+    pub(crate) fn of_response(exchange: &Exchange) -> Self {
+        let mut parts = Self::default();
+        parts.add("status".to_owned(), &exchange.status.unwrap_or(0).to_string());
+        parts.add_message(&exchange.response);
+        parts
+    }
+
+    pub(crate) fn get(&self, name: &str) -> Option<&str> {
+        self.0.get(name).map(String::as_str)
+    }
+
+    fn add(&mut self, name: String, value: &str) {
+        if self.0.len() < PARTS_MAX
+            && name.len() <= NAME_BYTES_MAX
+            && name.bytes().all(|byte| byte.is_ascii_graphic())
+        {
+            self.0.entry(name).or_insert_with(|| value.to_owned());
+        }
+    }
+
+    fn add_message(&mut self, message: &Message) {
+        for (name, value) in &message.headers {
+            match name.as_str() {
+                "cookie" => self.add_cookies(value.split(';')),
+                "set-cookie" => self.add_cookies(value.split(';').take(1)),
+                _ => self.add(format!("header:{name}"), value),
+            }
+        }
+        let (content_type, body) = (message.content_type(), message.bytes());
+        if let Some(json) = json_in(body) {
+            self.add_json("", &json);
+        } else if content_type.starts_with("application/x-www-form-urlencoded") {
+            form_urlencoded::parse(body)
+                .take(PARTS_MAX)
+                .for_each(|(name, value)| self.add_field(&name, &value));
+        } else if content_type.starts_with("multipart/") {
+            for part in String::from_utf8_lossy(body).split("\r\n--").take(PARTS_MAX) {
+                if let Some((head, value)) = part.split_once("\r\n\r\n")
+                    && let Some(name) =
+                        head.split('"').nth(1).filter(|_| !head.contains("filename"))
+                {
+                    self.add_field(name, value);
+                }
+            }
+        }
+    }
+
+    fn add_cookies<'a>(&mut self, cookies: impl Iterator<Item = &'a str>) {
+        for (name, value) in cookies.filter_map(|cookie| cookie.trim().split_once('=')) {
+            self.add(format!("cookie:{name}"), value);
+        }
+    }
+
+    /// Rules call the field `metadata[order]` of a form `body:metadata.order`, and can look into a field with JSON.
+    fn add_field(&mut self, name: &str, value: &str) {
+        let path = if name.contains("[]") {
+            name.to_owned()
+        } else {
+            name.replace('[', ".").replace(']', "")
+        };
+        match json_in(value.as_bytes()) {
+            Some(json) => self.add_json(&path, &json),
+            None => self.add(format!("body:{path}"), value),
+        }
+    }
+
+    fn add_json(&mut self, path: &str, json: &Value) {
+        let below =
+            |name: &str| if path.is_empty() { name.to_owned() } else { format!("{path}.{name}") };
+        match json {
+            _ if path.len() > NAME_BYTES_MAX => {}
+            Value::Object(members) => {
+                members.iter().for_each(|(name, member)| self.add_json(&below(name), member))
+            }
+            Value::Array(items) => {
+                for (index, item) in items.iter().take(ITEMS_MAX).enumerate() {
+                    self.add_json(&below(&index.to_string()), item);
+                }
+            }
+            Value::String(text) => self.add(format!("body:{path}"), text),
+            Value::Bool(_) | Value::Number(_) => {
+                self.add(format!("body:{path}"), &json.to_string())
+            }
+            Value::Null => {}
+        }
+    }
+}
+
+fn json_in(bytes: &[u8]) -> Option<Value> {
+    let bytes = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes).trim_ascii_start();
+    (bytes.len() <= JSON_BYTES_MAX && matches!(bytes, [b'{' | b'[', ..]))
+        .then(|| serde_json::from_slice(bytes).ok())?
+}
+
+/// Whether `text` has one of these `words`, in any case.
+pub(crate) fn has_any(text: &str, words: &[&str]) -> bool {
+    let text = text.to_ascii_lowercase();
+    words.iter().any(|word| text.contains(word))
+}
+
+/// `id` for `body:order.id`.
+pub(crate) fn last_name(part: &str) -> &str {
+    part.rsplit([':', '.']).next().unwrap_or(part)
+}

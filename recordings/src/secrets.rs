@@ -1,0 +1,87 @@
+//! Keeps cookies, credentials and cards' numbers out of the output, which people paste into tickets.
+
+use latchkey_core::config::Part;
+
+use crate::parts::{Parts, has_any, last_name};
+
+pub(crate) const HIDDEN: &str = "(hidden)";
+
+/// Further words in the names of secret parts. A rule's notion of a credential is narrower.
+const SECRET_NAMES: [&str; 13] = [
+    "token",
+    "sess",
+    "secret",
+    "passw",
+    "pwd",
+    "auth",
+    "signature",
+    "nonce",
+    "card",
+    "cvc",
+    "cvv",
+    "security",
+    "iban",
+];
+
+/// A shorter value is a flag or a language, and would hide every text that happens to contain it.
+const SECRET_BYTES_MIN: usize = 8;
+
+const CARD_DIGITS_MIN: usize = 13;
+const SHOWN_CHARACTERS_MAX: usize = 300;
+
+/// The secret values of one request and its response. They can come again under a harmless name.
+pub(crate) struct Secrets(Vec<String>);
+
+impl Secrets {
+    pub(crate) fn of(messages: [&Parts; 2]) -> Self {
+        let mut values = Vec::new();
+        for (name, value) in messages.into_iter().flat_map(|parts| &parts.0) {
+            // A test card called `declined` must not hide the result `declined`.
+            let is_word = value.len() <= 12 && value.bytes().all(|byte| byte.is_ascii_lowercase());
+            if is_credential(name) || is_secret_part(name) && !is_word {
+                let without_scheme = value.rsplit(' ').next().unwrap_or(value).trim_matches('"');
+                values.push(without_scheme.to_owned());
+                values.extend(
+                    form_urlencoded::parse(without_scheme.as_bytes())
+                        .take(1)
+                        .map(|(decoded, _)| decoded.into_owned()),
+                );
+            }
+        }
+        values.retain(|value| value.len() >= SECRET_BYTES_MIN);
+        Self(values)
+    }
+
+    pub(crate) fn are_in(&self, text: &str) -> bool {
+        has_card_number(text) || self.0.iter().any(|secret| text.contains(secret))
+    }
+
+    /// `text`, if it is safe to print.
+    pub(crate) fn shown(&self, text: &str) -> String {
+        if self.are_in(text) { HIDDEN.to_owned() } else { printable(text) }
+    }
+}
+
+/// Without the characters that control a terminal.
+pub(crate) fn printable(text: &str) -> String {
+    let is_plain = |character: char| matches!(character, ' '..='~') || character.is_alphanumeric();
+    text.chars()
+        .take(SHOWN_CHARACTERS_MAX)
+        .map(|character| if is_plain(character) { character } else { '?' })
+        .collect()
+}
+
+pub(crate) fn is_secret_part(name: &str) -> bool {
+    is_credential(name) || has_any(last_name(name), &SECRET_NAMES)
+}
+
+fn is_credential(name: &str) -> bool {
+    name.starts_with("cookie:") || name.parse::<Part>().is_ok_and(|part| part.is_credential())
+}
+
+/// Forms write a card's number with spaces or hyphens too.
+fn has_card_number(text: &str) -> bool {
+    let mut runs =
+        text.split(|character: char| !character.is_ascii_digit() && !" -+.".contains(character));
+    runs.any(|run| run.bytes().filter(u8::is_ascii_digit).count() >= CARD_DIGITS_MIN)
+}

@@ -1,0 +1,119 @@
+//! Why the filter has let a request pass, and how much it looks like the payment that its rule was written for.
+
+use latchkey_core::config::{Config, Rule};
+use latchkey_core::http::condition::Choice;
+use latchkey_core::request::misses::Reason;
+use serde::Serialize;
+
+use crate::call::Call;
+use crate::gateway::Handling;
+use crate::har::Exchange;
+
+#[derive(Serialize)]
+pub(crate) struct Miss {
+    /// `None` if no rule comes close.
+    pub(crate) rule: Option<String>,
+    pub(crate) reason: &'static str,
+    pub(crate) why: String,
+    #[serde(skip)]
+    pub(crate) remedy: String,
+    /// Whether the request has all that the rule says about its payments, but for a detail.
+    #[serde(skip)]
+    pub(crate) is_payment: bool,
+    /// Whether it is the rule's payment if the rule guards no other request. The GET of a checkout page is not.
+    #[serde(skip)]
+    pub(crate) is_candidate: bool,
+}
+
+pub(super) fn describe(
+    config: &Config,
+    handling: &Handling,
+    exchange: &Exchange,
+    call: &Call,
+) -> Vec<Miss> {
+    let mut misses = Vec::new();
+    for &(index, reason) in &handling.misses {
+        let (rule, (why, remedy)) =
+            (index.and_then(|index| config.rules.get(index)), reason.explained());
+        let mut miss = Miss {
+            rule: rule.map(|rule| rule.name.clone()),
+            reason: reason.name(),
+            why: why.to_owned(),
+            remedy: remedy.to_owned(),
+            is_payment: false,
+            is_candidate: false,
+        };
+        match (rule, reason) {
+            (None, _) => {}
+            (Some(rule), Reason::Method | Reason::Host | Reason::Path) => {
+                miss.is_candidate = call.could_pay && !exchange.is_page()
+                    || rule
+                        .matches
+                        .when
+                        .as_ref()
+                        .is_some_and(|when| when.fields().next().is_none());
+                if reason == Reason::Method
+                    && exchange.method.bytes().all(|byte| byte.is_ascii_uppercase())
+                {
+                    miss.remedy = format!(
+                        "If this request pays, add \"{}\" to the rule's `match.methods`.",
+                        exchange.method
+                    );
+                }
+            }
+            (Some(rule), Reason::Condition) => add_unsent_part(&mut miss, rule, call),
+            (Some(rule), Reason::NoSession) => add_cookies(&mut miss, rule, call),
+            (Some(_), Reason::UndecidedBody) => miss.is_candidate = true,
+            (Some(_), Reason::NoKey | Reason::NoClient | Reason::NoServer) => {
+                miss.is_payment = true
+            }
+        }
+        misses.push(miss);
+    }
+    misses
+}
+
+/// Many GraphQL clients name their operation only in `query`.
+fn add_unsent_part(miss: &mut Miss, rule: &Rule, call: &Call) {
+    let mut wanted = rule.matches.when.iter().flat_map(|when| &when.parts);
+    let unsent = wanted.find(|(part, choices)| {
+        choices.iter().all(|choice| choice.text().is_some())
+            && call.request.get(&part.to_string()).is_none()
+    });
+    let Some((part, choices)) = unsent.filter(|(part, _)| !part.to_string().starts_with("path:"))
+    else {
+        return;
+    };
+    miss.why = format!("{}, because the request has no `{part}`", miss.why);
+    if let (Some(field), Some(query)) = (&call.mutation, call.request.get("body:query")) {
+        let words = || {
+            query.split(|character: char| !character.is_ascii_alphanumeric() && character != '_')
+        };
+        miss.is_payment = choices
+            .iter()
+            .filter_map(Choice::text)
+            .any(|name| words().any(|word| word == name) || name.eq_ignore_ascii_case(field));
+        miss.remedy = format!(
+            "If this mutation pays, let `match.when` be {{\"body:query\": {{\"contains\": \"{field}\"}}}}."
+        );
+    }
+}
+
+fn add_cookies(miss: &mut Miss, rule: &Rule, call: &Call) {
+    let part = rule.one_at_a_time().map(ToString::to_string).unwrap_or_default();
+    miss.why = format!("{}, because the request has no `{part}`", miss.why);
+    // The request that begins a session cannot have it yet.
+    (miss.is_payment, miss.is_candidate) =
+        (call.could_pay && call.response.get(&part).is_none(), call.could_pay);
+    let names = call.request.0.keys().map(String::as_str);
+    let sent: Vec<_> = names
+        .filter(|name| name.starts_with("cookie:") || *name == "header:authorization")
+        .take(20)
+        .collect();
+    if !sent.is_empty() {
+        miss.remedy = format!(
+            "Let `one_at_a_time` name the session. The request has `{}`.",
+            sent.join("`, `")
+        );
+    }
+}

@@ -1,0 +1,39 @@
+//! What the same request would get a second time. Each trial has its own gateway, so that it changes no later step.
+
+use latchkey_core::http::page::is_navigation;
+use latchkey_core::time::SECOND_US;
+
+use crate::gateway::{Gateway, Handling};
+use crate::har::Exchange;
+
+/// How long a customer takes to notice a lost response, and to try again.
+const RETRY_AFTER_US: u64 = 3 * SECOND_US;
+
+pub(super) struct LostResponse {
+    pub(super) first: Handling,
+    pub(super) retry: Handling,
+}
+
+/// The response gets lost on its way from the gateway, with its cookies.
+pub(super) fn lost_response(mut gateway: Gateway<'_>, exchange: &Exchange) -> LostResponse {
+    let first = gateway.send(exchange);
+    gateway.finish();
+    gateway.wait(RETRY_AFTER_US);
+    let retry = gateway.send(exchange);
+    gateway.finish();
+    LostResponse { first: gateway.handling(first), retry: gateway.handling(retry) }
+}
+
+/// The second click comes while the service works. If the click submits a form, the browser cancels the first request.
+pub(super) fn double_click(mut gateway: Gateway<'_>, exchange: &Exchange) -> Handling {
+    let exchange =
+        &Exchange { duration_us: exchange.duration_us.max(SECOND_US / 5), ..exchange.clone() };
+    let first = gateway.send(exchange);
+    gateway.wait(SECOND_US / 10);
+    if is_navigation(|name| exchange.request.header(name).map(str::as_bytes)) {
+        gateway.hang_up(first);
+    }
+    let second = gateway.send(exchange);
+    gateway.finish();
+    gateway.handling(second)
+}

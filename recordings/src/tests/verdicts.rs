@@ -1,0 +1,176 @@
+use serde_json::{Value, json};
+
+use super::{entry, survey, verdict, with};
+
+fn ids(rules: &Value, entries: &[Value]) -> Vec<String> {
+    let verdict = verdict(rules, entries);
+    println!("{verdict}");
+    json!(verdict)["findings"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|finding| finding["id"].as_str().unwrap().to_owned())
+        .collect()
+}
+
+fn sessions(more: &Value) -> Value {
+    let mut rule =
+        json!({"paths": ["/pay"], "one_at_a_time": "cookie:sessionid", "cooldown_s": 60});
+    rule.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+    json!([rule])
+}
+
+fn pay(response: &str) -> Value {
+    entry("POST /pay", "card=1", 200, response)
+}
+
+#[test]
+fn a_cooldown_fails_after_a_decline_and_only_warns_after_a_receipt() {
+    for [decline, first, second] in [
+        [
+            r#"{"ok": false}"#,
+            r#"{"ok": true, "item": "Book", "id": 1}"#,
+            r#"{"ok": true, "item": "Pen", "id": 2}"#,
+        ],
+        [
+            r#"{"a": {"type": "CHARGE_FAILURE"}}"#,
+            r#"{"a": {"type": "visa"}}"#,
+            r#"{"a": {"type": "amex"}}"#,
+        ],
+        [
+            r#"{"redirect": "/cart"}"#,
+            r#"{"redirect": "/order/K3F9"}"#,
+            r#"{"redirect": "/order/17"}"#,
+        ],
+        ["Your card was declined", "Thank you for order 1", "Thank you for order 2"],
+    ] {
+        assert_eq!(ids(&sessions(&json!({})), &[pay(decline), pay(first)]), ["step-stopped"]);
+        assert_eq!(
+            ids(&sessions(&json!({})), &[pay(first), pay(second)]),
+            ["cooldown-delays-purchase"]
+        );
+    }
+}
+
+#[test]
+fn a_recordings_time_ends_a_cooldown_but_does_not_hide_a_decline_that_counts_as_paid() {
+    let later = |response| {
+        let mut later = pay(response);
+        later["startedDateTime"] = json!("2026-03-05T09:00:00Z");
+        later
+    };
+    assert_eq!(ids(&sessions(&json!({})), &[pay("Thanks"), later("Thanks")]), [""; 0]);
+    assert_eq!(
+        ids(&sessions(&json!({})), &[pay("Declined"), later("Thanks")]),
+        ["successes-differ"]
+    );
+}
+
+#[test]
+fn a_session_may_change_once_in_each_purchase() {
+    let at = |session: u8, entry| {
+        with(entry, "request", "Cookie", &format!("sessionid=session-of-a-customer-{session}"))
+    };
+    let (page, rules) =
+        (|session| at(session, entry("GET /cart", "", 200, "")), sessions(&json!({})));
+    assert_eq!(
+        ids(&rules, &[page(1), page(2), at(2, pay("")), page(3), page(4), at(4, pay(""))]),
+        [""; 0]
+    );
+    assert_eq!(ids(&rules, &[page(1), page(2), at(3, pay(""))]), ["session-changes"]);
+    let renewing =
+        |session| with(page(session), "response", "Set-Cookie", "sessionid=another; Path=/");
+    assert_eq!(ids(&rules, &[renewing(1), at(2, pay("")), renewing(2)]), ["session-changes"]);
+}
+
+#[test]
+fn one_guarded_request_does_not_excuse_a_payment_that_misses_its_rule() {
+    let mut rules = sessions(&json!({"name": "cards"}));
+    rules.as_array_mut().unwrap().push(
+        json!({"name": "wallets", "paths": ["/wallet"], "one_at_a_time": "cookie:sessionid"}),
+    );
+    assert_eq!(
+        ids(
+            &rules,
+            &[
+                entry("GET /wallet", "", 200, "<form>"),
+                entry("GET /pay", "", 200, "<form>"),
+                pay("")
+            ]
+        ),
+        [""; 0]
+    );
+    for missed in
+        [entry("PUT /wallet", "a=1", 200, "{}"), with(pay(""), "request", "Cookie", "other=1")]
+    {
+        assert_eq!(ids(&rules, &[pay(""), missed]), ["payment-unguarded"]);
+    }
+}
+
+#[test]
+fn what_a_recording_lacks_is_said_and_stops_no_later_request() {
+    let rules = sessions(&json!({"outcomes": {"declined": [{"body:ok": false}]}}));
+    assert_eq!(
+        ids(&rules, &[entry("POST /pay", "card=1", 0, ""), pay("{}")]),
+        ["recording-incomplete"]
+    );
+    let (mut without_body, mut sanitized) = (pay("{}"), pay("{}"));
+    (without_body["response"]["content"]["text"], sanitized["request"]["headers"]) =
+        (Value::Null, json!([]));
+    assert_eq!(ids(&rules, &[without_body]), ["recording-incomplete"]);
+    assert_eq!(
+        ids(&rules, &[sanitized]),
+        ["nothing-guarded", "payment-unguarded", "credentials-missing"]
+    );
+    assert_eq!(ids(&rules, &[entry("POST /pay", "card=1", 500, "{}")]), ["meaning-unknown"]);
+    assert_eq!(ids(&rules, &[pay(r#"{"ok": false}"#)]), ["nothing-paid"]);
+    assert_eq!(ids(&sessions(&json!({"cooldown_s": null})), &[pay("")]), ["repeat-runs"]);
+}
+
+#[test]
+fn an_observing_rule_is_played_with_a_stand_in_and_without_other_sites() {
+    let mut tracker = pay("");
+    tracker["request"]["url"] = json!("http://127.0.0.2/collect");
+    let entries = [with(pay("{}"), "request", "Idempotency-Key", "order-1001"), tracker];
+    for client in [json!({"jwt_claim": "sub"}), json!({"header": "x-client"})] {
+        let verdict = verdict(
+            &json!([{"match": {"path_prefix": "/"}, "client": client, "mode": "observe"}]),
+            &entries,
+        );
+        for text in [
+            "key order-1001",
+            "gets a replay",
+            "stand-in",
+            "only observes",
+            "another site",
+            "0 errors",
+        ] {
+            assert!(verdict.to_string().contains(text), "{text}: {verdict}");
+        }
+    }
+}
+
+#[test]
+fn each_condition_that_the_survey_prints_fits_its_own_response_only() {
+    let redirect = |to| with(entry("POST /pay", "card=1", 303, ""), "response", "Location", to);
+    for entries in [
+        [
+            pay(r#"{"errors": [{"code": "CARD_DECLINED"}], "order": null}"#),
+            pay(r#"{"errors": [], "order": {"id": 7}}"#),
+        ],
+        [redirect("http://127.0.0.1/cart/17?error=1"), redirect("/receipt/17")],
+        [pay(r#"{"code": 51, "paid": false}"#), pay(r#"{"code": 0, "paid": true}"#)],
+    ] {
+        let decline = json!(survey(&entries))["calls"][0]["responses"][0]["condition"].take();
+        let steps = json!(verdict(
+            &sessions(&json!({"outcomes": {"declined": [decline]}})),
+            &entries
+        ))["requests"]
+            .take();
+        assert_eq!(
+            [&steps[0]["meaning"], &steps[1]["meaning"]],
+            ["declined", "succeeded"],
+            "{decline}"
+        );
+    }
+}
