@@ -82,7 +82,7 @@ impl Call {
 
         let could_pay = match exchange.method.as_str() {
             "HEAD" | "OPTIONS" => false,
-            "GET" if exchange.is_asset() || exchange.status == Some(404) => false,
+            "GET" if exchange.is_asset() || matches!(exchange.status, Some(304 | 404)) => false,
             "GET" if exchange.status.is_none() => has_any(&name, &PAYING_WORDS),
             "GET" => {
                 !exchange.is_page()
@@ -101,8 +101,15 @@ impl Call {
 pub(crate) fn template(path: &str, secrets: &Secrets) -> (String, Vec<(String, String)>) {
     let (mut segments, mut ids) = (Vec::new(), Vec::new());
     for segment in path.split('/').take(32) {
-        let is_version = matches!(segment.as_bytes(), [b'v', b'1'..=b'9', b'0'..=b'9']);
-        if is_version || is_words(segment.as_bytes()) && !secrets.are_in(segment) {
+        // Java's servers append `;jsessionid=…`.
+        let segment = segment.split(';').next().unwrap_or(segment);
+        let is_version =
+            matches!(segment.as_bytes(), [b'v', b'1'..=b'9', b'0'..=b'9'] | b"3ds" | b"3ds2");
+        let is_long_action = segment.bytes().all(|byte| byte.is_ascii_alphabetic())
+            && has_any(segment, &PAYING_WORDS);
+        if (is_version || is_long_action || is_words(segment.as_bytes()))
+            && !secrets.are_in(segment)
+        {
             segments.push(segment.to_owned());
         } else {
             let name =
@@ -117,8 +124,12 @@ pub(crate) fn template(path: &str, secrets: &Secrets) -> (String, Vec<(String, S
 /// Such as `checkout/confirm`, `CHARGE_FAILURE` or `Your card was declined.`
 pub(crate) fn reads_like_words(text: &str) -> bool {
     let is_word = |word: &str| {
-        is_words(word.as_bytes())
-            || word == word.to_ascii_uppercase() && is_words(word.to_ascii_lowercase().as_bytes())
+        let is_foreign =
+            !word.is_ascii() && !word.contains(|character: char| character.is_ascii_digit());
+        is_foreign
+            || is_words(word.as_bytes())
+            || word == word.to_ascii_uppercase()
+                && is_words(word.to_ascii_lowercase().replace("3ds", "").as_bytes())
     };
     (1..=80).contains(&text.len()) && text.split(['/', ' ', '|', ',', ':', '!', '\'']).all(is_word)
 }

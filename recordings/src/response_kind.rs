@@ -9,18 +9,11 @@ use crate::har::Exchange;
 use crate::parts::{has_any, last_name};
 use crate::secrets::is_secret_part;
 
-const RESULT_NAMES: [&str; 10] = [
-    "status",
-    "state",
-    "result",
-    "outcome",
-    "error",
-    "success",
-    "paid",
-    "approved",
-    "typename",
-    "resultcode",
-];
+const RESULT_NAMES: [&str; 9] =
+    ["status", "state", "result", "outcome", "error", "success", "paid", "approved", "typename"];
+/// Only these hold a result that has digits. Another `code` or `result` with digits may be an order's number.
+const CODE_NAMES: [&str; 6] =
+    ["status", "statuscode", "resultcode", "responsecode", "returncode", "errorcode"];
 const FAILURE_WORDS: [&str; 7] =
     ["declin", "refus", "reject", "fail", "denied", "error", "insufficient"];
 const FEATURES_MAX: usize = 64;
@@ -30,12 +23,14 @@ const FEATURES_MAX: usize = 64;
 pub(crate) struct ResponseKind {
     features: BTreeMap<String, String>,
     has_body: bool,
+    /// Whether a field or the redirect says in English that the request has failed.
+    pub(crate) reads_like_failure: bool,
 }
 
 impl ResponseKind {
     pub(crate) fn of(exchange: &Exchange, call: &Call) -> Self {
         let mut features = BTreeMap::new();
-        let mut has_fields = false;
+        let (mut has_fields, mut reads_like_failure) = (false, false);
         // From the end, so that the status and the headers come before a large body.
         for (name, value) in
             call.response.0.iter().rev().filter(|(name, _)| !call.secrets.are_in(name))
@@ -54,6 +49,11 @@ impl ResponseKind {
             } else {
                 continue;
             };
+            let is_set = !["", "0", "false", "none", "ok", "no error"]
+                .contains(&value.to_ascii_lowercase().as_str());
+            reads_like_failure |= is_set
+                && (has_any(&feature, &FAILURE_WORDS)
+                    || name.split([':', '.']).any(|word| matches!(word, "error" | "errors")));
             if features.len() < FEATURES_MAX {
                 features.insert(name.clone(), feature);
             }
@@ -64,7 +64,7 @@ impl ResponseKind {
                 FAILURE_WORDS.into_iter().filter(|word| page.contains(word)).collect();
             features.insert("body".to_owned(), words);
         }
-        Self { features, has_body: exchange.response.body.is_some() }
+        Self { features, has_body: exchange.response.body.is_some(), reads_like_failure }
     }
 
     /// The names of the parts in which the two responses differ.
@@ -83,15 +83,20 @@ impl ResponseKind {
 
 /// Whether a field looks like a result, such as `"state": "Declined"` or `"ok": false`.
 pub(crate) fn is_result(name: &str, value: &str) -> bool {
-    let own_name = last_name(name).to_ascii_lowercase();
-    let is_small_number = value.len() <= 3 && value.parse::<i16>().is_ok();
-    let has_result_name =
-        RESULT_NAMES.iter().any(|end| own_name.ends_with(end)) && !has_any(name, &["address"]);
+    let own_name = last_name(name).to_ascii_lowercase().replace(['_', '-'], "");
+    let ends_with = |ends: &[&str]| {
+        ends.iter().any(|end| own_name.ends_with(end)) && !has_any(name, &["address"])
+    };
     match value {
-        "true" | "false" => has_result_name || own_name == "ok" || !name.contains('.'),
+        "true" | "false" => ends_with(&RESULT_NAMES) || own_name == "ok" || !name.contains('.'),
         _ if is_secret_part(name) => false,
-        _ if is_small_number => has_result_name || name == "body:code",
-        _ => reads_like_words(value) && (has_result_name || has_any(value, &FAILURE_WORDS)),
+        _ if ends_with(&CODE_NAMES) && value.len() <= 24 => true,
+        _ if value.parse::<i16>().is_ok() => {
+            value.len() <= 3 && (name == "body:code" || ends_with(&["error", "success"]))
+        }
+        _ => {
+            reads_like_words(value) && (ends_with(&RESULT_NAMES) || has_any(value, &FAILURE_WORDS))
+        }
     }
 }
 

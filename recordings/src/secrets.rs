@@ -7,7 +7,10 @@ use crate::parts::{Parts, has_any, last_name};
 pub(crate) const HIDDEN: &str = "(hidden)";
 
 /// Further words in the names of secret parts. A rule's notion of a credential is narrower.
-const SECRET_NAMES: [&str; 13] = [
+const SECRET_NAMES: [&str; 16] = [
+    "jwt",
+    "holder",
+    "ccv",
     "token",
     "sess",
     "secret",

@@ -154,11 +154,14 @@ pub(super) fn read(
             || entry.fetch_type.text() == "Service Worker",
         response: raw_response.head("set-cookie"),
     };
+    let is_redirect = exchange.response.header("location").is_some();
+    let has_text =
+        || raw_response.content.as_ref().is_some_and(|body| !body.text.text().is_empty());
     if raw_response.status.text() == "0"
-        && !raw_response.headers.0.is_empty()
         && !raw_response.error.is_present()
+        && !raw_response.headers.0.is_empty()
+        && (is_redirect || has_text())
     {
-        let is_redirect = exchange.response.header("location").is_some();
         (exchange.status, exchange.is_status_assumed) =
             (Some(if is_redirect { 302 } else { 200 }), true);
     }

@@ -31,6 +31,9 @@ const YEAR_2000_US: u64 = 946_684_800_000_000;
 pub(crate) const SAVE_WITH_COOKIES: &str = "In Chrome and Edge, turn on \"Allow to generate HAR with sensitive data\" in the settings of DevTools, and \
     export the HAR \"with sensitive data\".";
 
+pub(crate) const SAVE_WITH_BODIES: &str = "A browser can drop a response's body when the page changes. \
+    Record the purchase with \"Keep log\" in a recent Chrome, or with mitmproxy.";
+
 /// Why a recording cannot be read. No text quotes the file, which has secrets.
 #[derive(Debug, thiserror::Error)]
 #[expect(missing_docs, reason = "the messages say it")]

@@ -1,12 +1,12 @@
 //! Why the filter has let a request pass, and how much it looks like the payment that its rule was written for.
 
-use latchkey_core::config::{Config, Rule};
+use latchkey_core::config::{NO_RULE, Rule};
 use latchkey_core::http::condition::Choice;
 use latchkey_core::request::misses::Reason;
 use serde::Serialize;
 
 use crate::call::Call;
-use crate::gateway::Handling;
+use crate::gateway::{Handling, Rules};
 use crate::har::Exchange;
 
 #[derive(Serialize)]
@@ -26,7 +26,7 @@ pub(crate) struct Miss {
 }
 
 pub(super) fn describe(
-    config: &Config,
+    rules: &Rules<'_>,
     handling: &Handling,
     exchange: &Exchange,
     call: &Call,
@@ -34,7 +34,7 @@ pub(super) fn describe(
     let mut misses = Vec::new();
     for &(index, reason) in &handling.misses {
         let (rule, (why, remedy)) =
-            (index.and_then(|index| config.rules.get(index)), reason.explained());
+            (index.and_then(|index| rules.config.rules.get(index)), reason.explained());
         let mut miss = Miss {
             rule: rule.map(|rule| rule.name.clone()),
             reason: reason.name(),
@@ -67,6 +67,12 @@ pub(super) fn describe(
             (Some(_), Reason::NoKey | Reason::NoClient | Reason::NoServer) => {
                 miss.is_payment = true
             }
+        }
+        if reason == Reason::Path && rules.route(exchange).rule.as_deref() == Some(NO_RULE) {
+            miss.why = "its route in Envoy turns Latchkey off".to_owned();
+            miss.remedy =
+                "Enable the filter on that route, and remove `rule: off` from its metadata."
+                    .to_owned();
         }
         misses.push(miss);
     }

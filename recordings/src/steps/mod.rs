@@ -70,14 +70,23 @@ pub(crate) struct Facts {
 pub(crate) struct Played {
     pub(crate) steps: Vec<Step>,
     pub(crate) has_credentials: bool,
-    /// For each rule: how many pages got its session, and how many of them replaced it.
+    /// By rule.
     pub(crate) renewals: BTreeMap<String, Renewals>,
 }
 
+/// For each page and each other call that has got a session: whether its response replaces that session.
 #[derive(Default)]
 pub(crate) struct Renewals {
-    pub(crate) pages: usize,
-    pub(crate) replaced: usize,
+    of_pages: Vec<bool>,
+    of_calls: Vec<bool>,
+}
+
+impl Renewals {
+    /// Two calls are no proof, because they may be a sign-in and a payment.
+    pub(crate) fn are_constant(&self) -> bool {
+        let calls_prove_it = self.of_calls.len() > 2 && !self.of_calls.contains(&false);
+        !self.of_pages.contains(&false) && (self.of_pages.len() > 1 || calls_prove_it)
+    }
 }
 
 struct Player<'a> {
@@ -127,9 +136,9 @@ impl<'a> Player<'a> {
         let is_near = handling.rule.is_some() || !handling.misses.is_empty();
         let call = (handling.rule.is_some() || !exchange.is_asset()).then(|| Call::of(exchange));
         if let Some(call) = &call
-            && exchange.is_page()
+            && (exchange.is_page() || call.could_pay)
         {
-            self.note_renewals(call);
+            self.note_renewals(call, exchange.is_page());
         }
         match call.filter(|call| is_near || call.could_pay) {
             Some(call) => {
@@ -141,14 +150,13 @@ impl<'a> Player<'a> {
         }
     }
 
-    fn note_renewals(&mut self, page: &Call) {
+    fn note_renewals(&mut self, call: &Call, is_page: bool) {
         for rule in &self.rules.config.rules {
             let part = rule.one_at_a_time().map(ToString::to_string).unwrap_or_default();
-            if let Some(sent) = page.request.get(&part) {
+            if let Some(sent) = call.request.get(&part) {
                 let renewals = self.played.renewals.entry(rule.name.clone()).or_default();
-                renewals.pages += 1;
-                renewals.replaced +=
-                    usize::from(page.response.get(&part).is_some_and(|set| set != sent));
+                let list = if is_page { &mut renewals.of_pages } else { &mut renewals.of_calls };
+                list.push(call.response.get(&part).is_some_and(|set| set != sent));
             }
         }
     }
@@ -167,7 +175,7 @@ impl<'a> Player<'a> {
             request: call.name.clone(),
             status: exchange.status,
             rule: rule.map(|rule| rule.name.clone()),
-            missed: misses::describe(&self.rules.config, &handling, exchange, call),
+            missed: misses::describe(self.rules, &handling, exchange, call),
             result: if is_taken { handling.result } else { UNGUARDED },
             ..Step::default()
         };
@@ -189,12 +197,16 @@ impl<'a> Player<'a> {
         if let Some(rule) = rule.filter(|_| !is_refused) {
             step.labels = self.numbering.labels(rule, exchange, call);
             step.facts.sessions_so_far = self.numbering.sessions_so_far(rule, exchange);
-            self.add_response(&mut step, rule, exchange, call);
+            self.add_response(&mut step, rule, exchange);
+        }
+        if step.is_guarded() || call.could_pay && step.missed.iter().any(|miss| miss.rule.is_some())
+        {
+            step.facts.response = ResponseKind::of(exchange, call);
         }
         step
     }
 
-    fn add_response(&self, step: &mut Step, rule: &Rule, exchange: &Exchange, call: &Call) {
+    fn add_response(&self, step: &mut Step, rule: &Rule, exchange: &Exchange) {
         let Some(status) = exchange.status else {
             (step.result, step.meaning) = (EXECUTED, Some("unknown"));
             return;
@@ -207,7 +219,7 @@ impl<'a> Player<'a> {
             .collect();
         step.facts.lacks_response_body =
             exchange.response.body.is_none() && rule.statuses.needs_body(status, &headers);
-        step.facts.response = ResponseKind::of(exchange, call);
+
         let lost = repeats::lost_response(self.empty_gateway(exchange), exchange);
         let is_unknown = lost.first.headline.is_empty() || step.facts.lacks_response_body;
         step.meaning = Some(if is_unknown { "unknown" } else { lost.first.headline });

@@ -14,6 +14,9 @@ pub(super) fn on(name: &str, value: &str, host: &str, secrets: &Secrets) -> Valu
     let is_word = value.len() <= WORD_BYTES_MAX
         && reads_like_words(value)
         && !has_any(last_name(name), &["id", "key", "name"]);
+    let is_code =
+        has_any(last_name(name), &["code"]) && value.len() <= 6 && printable(value) == value;
+    let is_message = has_any(last_name(name), &["message", "msg"]) && reads_like_words(value);
     match value {
         "true" | "false" => json!(value == "true"),
         _ if name == "header:location" => address(on_own_host(value, host), secrets),
@@ -21,7 +24,10 @@ pub(super) fn on(name: &str, value: &str, host: &str, secrets: &Secrets) -> Valu
         _ if has_any(last_name(name), &["redirect", "url", "location"]) && !value.is_empty() => {
             address(value, secrets)
         }
-        _ if !secrets.are_in(value) && (value.is_empty() || is_word || is_result(name, value)) => {
+        _ if !secrets.are_in(value)
+            && !value.contains(char::is_control)
+            && (value.is_empty() || is_word || is_code || is_message || is_result(name, value)) =>
+        {
             serde_json::from_str::<i16>(value).map_or_else(|_| json!(value), Value::from)
         }
         _ => json!({"present": true}),

@@ -10,8 +10,8 @@ use serde::Serialize;
 use serde_json::{Map, Value, json};
 
 use crate::call::Call;
-use crate::har::{Exchange, HarError, Recording, SAVE_WITH_COOKIES};
-use crate::secrets::printable;
+use crate::har::{Exchange, HarError, Recording, SAVE_WITH_BODIES, SAVE_WITH_COOKIES};
+use crate::secrets::{HIDDEN, printable};
 
 /// How many requests of a call are compared, and how many parts of all calls.
 const COMPARED_MAX: usize = 12;
@@ -111,6 +111,8 @@ impl Survey {
             }
         })?;
 
+        let lacks_bodies =
+            by_call.values().flat_map(|(_, samples)| samples).any(|sample| sample.lacks_body);
         let mut calls = Vec::new();
         for ((host, request), (entries, samples)) in by_call {
             calls.push(SurveyedCall {
@@ -128,6 +130,9 @@ impl Survey {
                 "The recording has no cookie and no `Authorization`. {SAVE_WITH_COOKIES}"
             ));
         }
+        if lacks_bodies {
+            notes.push(format!("Some responses lack their bodies. {SAVE_WITH_BODIES}"));
+        }
         if parts >= PARTS_MAX {
             notes.push(
                 "The recording has too many calls to compare them all. Record only the purchase."
@@ -135,7 +140,8 @@ impl Survey {
             );
         }
         if calls.iter().all(|call| call.responses.is_empty()) {
-            notes.push("No call has responses that differ. Record a declined card, a good card, and a second purchase.".to_owned());
+            notes.push("No responses differ in their status, a header, or a JSON field that looks like a result. A rule cannot read a \
+                 page's text. Have you recorded a declined card and a good one?".to_owned());
         }
         Ok(Self { calls, notes })
     }
@@ -211,13 +217,20 @@ fn differing(samples: &[Sample]) -> Vec<Response> {
     for name in names {
         let has_part = |sample: &Sample| !(sample.lacks_body && name.starts_with("body:"));
         let values: Vec<_> = samples.iter().map(|sample| sample.response.get(name)).collect();
+        let is_always_present = values.iter().all(Option::is_some);
         if values.iter().any(|value| *value != values[0]) {
             for ((response, value), _) in
                 responses.iter_mut().zip(values).zip(samples).filter(|(_, sample)| has_part(sample))
             {
-                response
-                    .condition
-                    .insert(name.clone(), value.cloned().unwrap_or(json!({"present": false})));
+                let condition = match value {
+                    None => json!({"present": false}),
+                    // Copied into a rule, that would fit the other responses too.
+                    Some(value) if is_always_present && value.get("present").is_some() => {
+                        json!(HIDDEN)
+                    }
+                    Some(value) => value.clone(),
+                };
+                response.condition.insert(name.clone(), condition);
             }
         }
     }

@@ -42,6 +42,11 @@ fn a_cooldown_fails_after_a_decline_and_only_warns_after_a_receipt() {
             r#"{"redirect": "/order/K3F9"}"#,
             r#"{"redirect": "/order/17"}"#,
         ],
+        [
+            r#"{"response_code": "20051"}"#,
+            r#"{"response_code": "10000"}"#,
+            r#"{"response_code": "10000"}"#,
+        ],
         ["Your card was declined", "Thank you for order 1", "Thank you for order 2"],
     ] {
         assert_eq!(ids(&sessions(&json!({})), &[pay(decline), pay(first)]), ["step-stopped"]);
@@ -64,6 +69,8 @@ fn a_recordings_time_ends_a_cooldown_but_does_not_hide_a_decline_that_counts_as_
         ids(&sessions(&json!({})), &[pay("Declined"), later("Thanks")]),
         ["successes-differ"]
     );
+    let entries = [pay(r#"{"result": "declined"}"#), later(r#"{"result": "paid"}"#)];
+    assert_eq!(ids(&sessions(&json!({})), &entries), ["decline-counts-as-paid"]);
 }
 
 #[test]
@@ -159,6 +166,7 @@ fn each_condition_that_the_survey_prints_fits_its_own_response_only() {
             pay(r#"{"errors": [], "order": {"id": 7}}"#),
         ],
         [redirect("http://127.0.0.1/cart/17?error=1"), redirect("/receipt/17")],
+        [pay(r#"{"result": "Karte ungültig"}"#), pay(r#"{"result": "ok"}"#)],
         [pay(r#"{"code": 51, "paid": false}"#), pay(r#"{"code": 0, "paid": true}"#)],
     ] {
         let decline = json!(survey(&entries))["calls"][0]["responses"][0]["condition"].take();
@@ -173,4 +181,24 @@ fn each_condition_that_the_survey_prints_fits_its_own_response_only() {
             "{decline}"
         );
     }
+}
+
+#[test]
+fn a_rule_fails_if_it_guards_only_a_step_before_the_payment() {
+    let (save, confirm) = (
+        || entry("POST /pay", "card=1", 200, "{}"),
+        |response| entry("GET /pay", "", 200, response),
+    );
+    let entries = [save(), confirm(r#"{"error": "No funds"}"#), save(), confirm(r#"{"order": 7}"#)];
+    assert_eq!(ids(&sessions(&json!({})), &entries)[0], "payment-unguarded");
+    assert!(!verdict(&sessions(&json!({"outcomes": {"declined": [200]}})), &[save()]).passed);
+}
+
+#[test]
+fn a_part_that_changes_with_each_card_gets_a_warning() {
+    let entries = [entry("POST /pay", "try=1", 402, ""), entry("POST /pay", "try=2", 200, "")];
+    assert_eq!(
+        ids(&sessions(&json!({"one_at_a_time": "body:try"})), &entries),
+        ["next-card-is-unrelated"]
+    );
 }

@@ -9,6 +9,7 @@ use latchkey_plugin::responses::{EXECUTED, REPLAYED};
 
 use super::{Finding, FindingKind};
 use crate::gateway::Rules;
+use crate::har::SAVE_WITH_BODIES;
 use crate::steps::{Played, Renewals, Step, UNGUARDED};
 
 /// One finding for each kind, call and remedy.
@@ -19,7 +20,7 @@ pub(super) fn findings(rules: &Rules<'_>, played: &Played) -> Vec<Finding> {
     let (mut found, steps) = (Findings::default(), &played.steps);
     if !steps.iter().any(Step::is_guarded) {
         found.add_general(FindingKind::NothingGuarded);
-    } else if !steps.iter().any(Step::may_have_paid) {
+    } else if !steps.iter().any(|step| step.status.is_some() && step.may_have_paid()) {
         found.add_general(FindingKind::NothingPaid);
     }
     if !played.has_credentials && !steps.is_empty() {
@@ -34,6 +35,7 @@ pub(super) fn findings(rules: &Rules<'_>, played: &Played) -> Vec<Finding> {
         found.unguarded_payments(rule, &guarded, steps);
         found.changing_session(rule, &guarded, played.renewals.get(&rule.name));
         found.differing_successes(rule, &guarded);
+        found.unrelated_cards(&guarded);
     }
     steps.iter().filter(|step| !step.is_other_site).for_each(|step| found.doubts(step));
     let mut all: Vec<_> = found.0.into_values().collect();
@@ -72,12 +74,22 @@ impl Findings {
 
     fn unguarded_payments(&mut self, rule: &Rule, guarded: &[&Step], steps: &[Step]) {
         let guarded_calls: BTreeSet<_> = guarded.iter().map(|step| &step.request).collect();
+        // A recording has a decline. If the guarded calls show none, then the call that does is the payment.
+        let sees_decline = guarded
+            .windows(2)
+            .any(|pair| !pair[0].facts.response.differences(&pair[1].facts.response).is_empty());
+        let declining_calls =
+            if sees_decline { BTreeSet::new() } else { calls_that_fail_and_succeed(steps.iter()) };
         for step in steps.iter().filter(|step| step.result == UNGUARDED) {
             for miss in step.missed.iter().filter(|miss| miss.rule.as_ref() == Some(&rule.name)) {
                 // A condition can tell a preview from a payment on one path. But one mutation always does the same.
                 let is_same_call = guarded_calls.contains(&step.request)
                     && (miss.reason != Reason::Condition.name() || step.facts.mutation.is_some());
-                if miss.is_payment || is_same_call || miss.is_candidate && guarded.is_empty() {
+                if miss.is_payment
+                    || is_same_call
+                    || declining_calls.contains(step.request.as_str())
+                    || miss.is_candidate && guarded.is_empty()
+                {
                     let what = format!("misses the rule {}: {}", rule.name, miss.why);
                     self.add(FindingKind::PaymentUnguarded, step, &what, Some(&miss.remedy));
                 }
@@ -140,7 +152,12 @@ impl Findings {
             ),
             code => format!("would get {code} because of entry {}", earlier.entry),
         };
-        let instead = if follows_decline {
+        let is_session =
+            rule.once_per.iter().flat_map(|once_per| &once_per.parts).any(Part::is_credential);
+        let instead = if earlier.facts.lacks_response_body && !is_session {
+            what += ", whose response lacks its body";
+            Some(SAVE_WITH_BODIES)
+        } else if follows_decline {
             what += &format!(
                 ", which counts as {}. Their responses differ in {}",
                 earlier.meaning.unwrap_or_default(),
@@ -155,14 +172,16 @@ impl Findings {
             Some(
                 "The next card needs a new key. If your client sends the same request for each card, list the decline under `outcomes.not_done`.",
             )
+        } else if is_session {
+            Some(
+                "A session in `once_per` lets each customer buy only once. Put the session into `one_at_a_time`.",
+            )
+        } else if rule.once_per.is_some() {
+            Some(
+                "If these are two purchases, let `once_per` name a part that differs between them. If you clicked twice, record the purchase again.",
+            )
         } else {
-            rule.once_per.as_ref().map(|once_per| {
-                if once_per.parts.iter().any(Part::is_credential) {
-                    "A session in `once_per` lets each customer buy only once. Put the session into `one_at_a_time`."
-                } else {
-                    "If these are two purchases, let `once_per` name a part that differs between them, or use `one_at_a_time` for a session."
-                }
-            })
+            None
         };
         self.add(FindingKind::StepStopped, step, &what, instead);
     }
@@ -170,16 +189,18 @@ impl Findings {
     fn changing_session(&mut self, rule: &Rule, guarded: &[&Step], renewals: Option<&Renewals>) {
         let (Some(part), mut before_purchase) = (rule.one_at_a_time(), 0) else { return };
         for step in guarded {
-            if renewals
-                .is_some_and(|renewals| renewals.pages > 1 && renewals.replaced == renewals.pages)
-            {
+            if renewals.is_some_and(Renewals::are_constant) {
                 let what = format!(
-                    "has its session in `{part}`, which keeps changing: each page replaces it"
+                    "has its session in `{part}`, which keeps changing: each page or call replaces it"
                 );
                 return self.add(FindingKind::SessionChanges, step, &what, None);
             }
-            // A purchase may begin with a new session, and get another one at the sign-in.
-            if let values @ 3.. = step.facts.sessions_so_far.saturating_sub(before_purchase) {
+            // A sign-in changes the session once. Between two purchases, a receipt or a sign-out may change it too.
+            let (values, values_max) = (
+                step.facts.sessions_so_far.saturating_sub(before_purchase),
+                if before_purchase == 0 { 2 } else { 3 },
+            );
+            if values > values_max {
                 let what = format!(
                     "belongs to a purchase in which `{part}` keeps changing: it has had {values} values"
                 );
@@ -193,13 +214,25 @@ impl Findings {
 
     /// A slow recording can outlast the cooldown of a decline that counts as paid.
     fn differing_successes(&mut self, rule: &Rule, guarded: &[&Step]) {
-        if rule.cooldown_s == 0 && rule.once_per.is_none() {
+        let is_reported = self.0.keys().any(|(kind, ..)| *kind == FindingKind::StepStopped);
+        if is_reported || rule.cooldown_s == 0 && rule.once_per.is_none() {
             return;
         }
-        let mut firsts = BTreeMap::new();
+        let (mut firsts, declining_calls) =
+            (BTreeMap::new(), calls_that_fail_and_succeed(guarded.iter().copied()));
         for step in guarded.iter().filter(|step| {
             step.result == EXECUTED && step.counts_as_paid() && step.meaning != Some("pending")
         }) {
+            if step.facts.response.reads_like_failure
+                && declining_calls.contains(step.request.as_str())
+            {
+                return self.add(
+                    FindingKind::DeclineCountsAsPaid,
+                    step,
+                    "reads like a decline, but counts as paid",
+                    None,
+                );
+            }
             let first = *firsts.entry(&step.request).or_insert(step);
             if let differences @ [_, ..] =
                 &first.facts.response.differences(&step.facts.response)[..]
@@ -210,6 +243,22 @@ impl Findings {
                     names(differences)
                 );
                 self.add(FindingKind::SuccessesDiffer, step, &what, None);
+            }
+        }
+    }
+
+    fn unrelated_cards(&mut self, guarded: &[&Step]) {
+        for [decline, next] in
+            guarded.array_windows().filter(|[first, _]| first.meaning == Some("declined"))
+        {
+            if (&decline.labels.order, &decline.labels.session)
+                != (&next.labels.order, &next.labels.session)
+            {
+                let what = format!(
+                    "has another order or session than the decline in entry {}",
+                    decline.entry
+                );
+                self.add(FindingKind::NextCardIsUnrelated, next, &what, None);
             }
         }
     }
@@ -276,6 +325,15 @@ impl Findings {
             );
         }
     }
+}
+
+fn calls_that_fail_and_succeed<'a>(steps: impl Iterator<Item = &'a Step>) -> BTreeSet<&'a str> {
+    let (mut failing, mut others) = (BTreeSet::new(), BTreeSet::new());
+    for step in steps {
+        let calls = if step.facts.response.reads_like_failure { &mut failing } else { &mut others };
+        calls.insert(step.request.as_str());
+    }
+    &failing & &others
 }
 
 fn names(parts: &[&str]) -> String {

@@ -15,10 +15,12 @@ pub enum FindingKind {
     PaymentUnguarded,
     StepStopped,
     SessionChanges,
+    DeclineCountsAsPaid,
+    NothingPaid,
     CredentialsMissing,
     RecordingIncomplete,
     MeaningUnknown,
-    NothingPaid,
+    NextCardIsUnrelated,
     SuccessesDiffer,
     RepeatRuns,
     CooldownDelaysPurchase,
@@ -35,6 +37,8 @@ impl FindingKind {
                 | Self::PaymentUnguarded
                 | Self::StepStopped
                 | Self::SessionChanges
+                | Self::DeclineCountsAsPaid
+                | Self::NothingPaid
         )
     }
 
@@ -64,7 +68,7 @@ impl FindingKind {
             ),
             Self::RecordingIncomplete => (
                 "The recording lacks a response, or a body that the rule may need. A body of over 16 MiB counts as missing.",
-                "A browser can drop a response's body when the page changes. Record the purchase with \"Keep log\" in a recent Chrome, or with mitmproxy.",
+                crate::har::SAVE_WITH_BODIES,
             ),
             Self::MeaningUnknown => (
                 "The rule does not say whether a response has paid. Such a response can block its order until a person decides.",
@@ -72,7 +76,15 @@ impl FindingKind {
             ),
             Self::NothingPaid => (
                 "No guarded response counts as paid, so the recording does not show that a payment is protected.",
-                "Record a purchase with a good card. If you did, correct the rule's `outcomes`.",
+                "Record a purchase with a good card. If you did, the rule guards another step, or its `outcomes` take the payment for a decline.",
+            ),
+            Self::DeclineCountsAsPaid => (
+                "A response reads like a decline, but counts as paid. It would block a customer who tries the next card at once.",
+                "Add the decline to `outcomes.declined`. `latchkey check --requests FILE` shows its parts without rules.",
+            ),
+            Self::NextCardIsUnrelated => (
+                "The card after a decline has another order or session. If that part changes with each try, a second tab pays again.",
+                "Name a part that stays the same during one purchase. `latchkey check --requests FILE` lists such parts without rules.",
             ),
             Self::SuccessesDiffer => (
                 "Two responses of different kinds both count as paid. If one is a decline, it can block the next card.",

@@ -93,6 +93,14 @@ fn notes(rules: &Rules<'_>, steps: &[Step]) -> Vec<String> {
             rule.name
         ));
     }
+    for rule in rules.config.rules.iter().filter(|rule| used.contains(rule.name.as_str())) {
+        let part = rule.one_at_a_time().filter(|part| !part.is_credential());
+        notes.extend(part.map(|part| {
+            format!(
+                "A recording has one customer. Make sure that `{part}` differs between customers."
+            )
+        }));
+    }
     if steps.iter().any(|step| step.labels.key.is_some() && step.labels.order.is_none()) {
         notes.push("A repeat was played with the same key. A page that makes a new key for each click needs `once_per`.".to_owned());
     }

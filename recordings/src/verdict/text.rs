@@ -45,6 +45,9 @@ impl fmt::Display for Verdict {
             }
             writeln!(to, "  instead: {instead}")?;
         }
+        if !self.findings.is_empty() {
+            writeln!(to, "\n`latchkey explain NAME` explains each finding.")?;
+        }
         writeln!(to, "\n{}\n", self.notes.join("\n"))?;
         let counts =
             [(self.guarded, "guarded request"), (self.errors, "error"), (self.warnings, "warning")];
