@@ -29,7 +29,7 @@
 //! | `keys` | Lists, search, and every change of a key. | settlements, monitoring |
 //! | `settlements` | Decisions from a provider's file, or for selected keys. | monitoring |
 //! | `monitoring` | What operators watch. | settlements |
-//! | `notifications` | Notifies operators when they must act. | settlements |
+//! | `notifications`, [`setup`] | Notify operators when they must act, and say how the deployment is set up. | settlements |
 //! | `openapi` | Joins the handlers into one router and one document, together with this file. | |
 
 #![forbid(unsafe_code)]
@@ -60,6 +60,7 @@ mod questions;
 mod secrets;
 mod settings;
 mod settlements;
+pub mod setup;
 mod sign_in;
 mod statistics;
 mod time_text;

@@ -100,6 +100,7 @@ fn routes() -> OpenApiRouter<Arc<Admin>> {
         .routes(routes!(client_reports::links::revoke))
         .routes(routes!(live_updates::listen))
         .routes(routes!(gateways::list))
+        .routes(routes!(crate::setup::show))
         .routes(routes!(data_loss::show_store))
         .routes(routes!(data_loss::acknowledge_loss))
         .routes(routes!(audit::list::list))

@@ -108,6 +108,12 @@ impl Document {
             let reason = format!("the filter's configuration is JSON. {advice}");
             return Err(InputError::whole(&self.name, reason));
         }
+        if self.name.ends_with(".har") {
+            return Err(InputError::whole(
+                &self.name,
+                "this is a recording. Pass it with --requests".to_owned(),
+            ));
+        }
         if let Some(line) = line_of_comment(&self.text) {
             let reason = "JSON has no comments. Remove this one".to_owned();
             return Err(InputError { line: Some(line), ..InputError::whole(&self.name, reason) });

@@ -54,13 +54,13 @@ pub use into::{Fitted, IntoError, IntoRequest, Removed, into, remove};
 pub use lint::{Lint, Severity};
 pub use network::Network;
 pub use order_flags::{OrderFlags, suggest_order};
-pub use output::{Output, human, json, report};
+pub use output::{Output, human, json, report, report_for_people};
 pub use source::read_resources;
 pub use write::{
     IMAGE, Local, Manifests, Platform, PlatformError, RouteName, RouteNameError, STATE_SERVICE,
     Stage, StageError, Target, TargetError, UpstreamTls, Values, default_rules, envoy_config,
     envoy_config_without_authentication, has_only_senders, local, manifests, needs_api_key,
-    prints_api_keys, variables,
+    prints_api_keys, variables, with_servers,
 };
 
 /// Like [`check_files_against`], with nothing to compare the files with.
@@ -88,15 +88,7 @@ pub fn check_files_against(
     strict: bool,
     as_json: bool,
 ) -> Output {
-    if envoy == old && old == Some(Path::new("-")) {
-        let reason = "only one of --envoy and --against can read it. Pass a file".to_owned();
-        return Output::unusable(&InputError::whole("standard input", reason), as_json);
-    }
-    let checked = filter.map(Document::read).transpose().and_then(|filter| {
-        let envoy = envoy.map(|it| Source::read(it, resources)).transpose()?;
-        let old = old.map(Document::read_envoy).transpose()?;
-        check_source(filter.as_ref(), envoy.as_ref(), old.as_ref(), network)
-    });
+    let checked = findings_in_files(filter, envoy, resources, old, network);
     match checked {
         Ok(findings) => {
             let stdout = if as_json { json(&findings) } else { report(&findings) };
@@ -104,6 +96,44 @@ pub fn check_files_against(
         }
         Err(error) => Output::unusable(&error, as_json),
     }
+}
+
+/// The findings of [`check_files_against`].
+///
+/// # Errors
+/// If a file is unreadable or invalid.
+pub fn findings_in_files(
+    filter: Option<&Path>,
+    envoy: Option<&Path>,
+    resources: &[PathBuf],
+    old: Option<&Path>,
+    network: Network,
+) -> Result<Findings, InputError> {
+    if envoy == old && old == Some(Path::new("-")) {
+        let reason = "only one of --envoy and --against can read it. Pass a file".to_owned();
+        return Err(InputError::whole("standard input", reason));
+    }
+    let filter = filter.map(Document::read).transpose()?;
+    let envoy = envoy.map(|path| Source::read(path, resources)).transpose()?;
+    let old = old.map(Document::read_envoy).transpose()?;
+    check_source(filter.as_ref(), envoy.as_ref(), old.as_ref(), network)
+}
+
+/// Gives the filters in `envoy` and their findings to `read`. Standard input can be read only once.
+///
+/// # Errors
+/// If a file is unreadable or invalid.
+pub fn with_checked_filters<T>(
+    envoy: &Path,
+    resources: &[PathBuf],
+    old: Option<&Path>,
+    network: Network,
+    read: impl FnOnce(&[Filter<'_>], &Findings) -> T,
+) -> Result<T, InputError> {
+    let (source, old) =
+        (Source::read(envoy, resources)?, old.map(Document::read_envoy).transpose()?);
+    let findings = check_source(None, Some(&source), old.as_ref(), network)?;
+    coverage::filters::with_filters_in(&source, None, |filters| read(filters, &findings))
 }
 
 /// Checks the filter's configuration and Envoy's. Without `filter`, it uses the configuration that

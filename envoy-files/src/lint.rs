@@ -160,6 +160,10 @@ lints! {
         "The word does not say where the value is. If you meant another place, the rule finds no value."
         => "Write [the part](rules.md#parts) with its place. `header:NAME` finds the same keys and orders \
          as a bare `NAME`, but needs a filter after 0.5.0.";
+    BudgetMinimumLowered = ("budget-minimum-lowered", Warning):
+        "A rule's retry budget allows 10 retries a second by default. If you write the budget without `min_per_s`, it \
+         allows only 1, and one client can use that up."
+        => "Write `min_per_s` into `retry.budget`.";
     OrdersNeedStorage = ("orders-need-storage", Note):
         "With `once_per`, the default of `ttl_s` is 30 days instead of 24 hours. So the store holds about \
          30 times as many responses."

@@ -23,6 +23,10 @@ pub struct OrderFlags {
     pub credentials: Vec<String>,
     /// These replace the rule's paths, and are no prefixes.
     pub whole_paths: Vec<String>,
+    /// The value of `on_store_loss`.
+    pub on_store_loss: Option<String>,
+    /// The value of `execute.timeout_ms`.
+    pub timeout_ms: Option<u32>,
 }
 
 impl OrderFlags {
@@ -32,6 +36,11 @@ impl OrderFlags {
     /// Whether no flag is given.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
+        self.fit_any_rule() && self.on_store_loss.is_none() && self.timeout_ms.is_none()
+    }
+
+    /// Whether no flag describes one operation, so that the others can change all rules.
+    pub(crate) const fn fit_any_rule(&self) -> bool {
         self.once_per.is_empty()
             && self.label.is_none()
             && self.whole_paths.is_empty()
@@ -56,10 +65,14 @@ impl OrderFlags {
         let rule = &config.rules[at];
         let file: Value = serde_json::from_str(&rules.text).unwrap_or_default();
         let written = &file["rules"][at];
-        self.validate(written)?;
+        if !self.fit_any_rule() {
+            self.validate(written)?;
+        }
         let mut fields = self.path_fields(written);
         fields.extend(self.client_fields(rule, written)?);
         fields.extend(self.fields());
+        fields.extend(self.on_store_loss.as_ref().map(|choice| ("on_store_loss", json!(choice))));
+        fields.extend(self.timeout_ms.map(|ms| ("execute.timeout_ms", json!(ms))));
         if !self.once_per.is_empty() {
             if let Some(reason) = unclear_group(&config, rule) {
                 return Err(InputError::whole(&rules.name, reason));

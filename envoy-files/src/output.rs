@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use crate::finding::{Finding, Findings, Fix, Place};
 use crate::input::InputError;
-use crate::lint::Severity;
+use crate::lint::{Lint, Severity};
 use crate::route_list::RouteList;
 
 /// The exit code if a file is unreadable or invalid.
@@ -37,6 +37,14 @@ impl Output {
 #[must_use]
 pub fn report(findings: &Findings) -> String {
     findings.routes.to_string() + &human(findings)
+}
+
+/// [`report`] in fewer words of our own, for a terminal. `check --production` judges the store's room instead of a note.
+#[must_use]
+pub fn report_for_people(findings: &Findings) -> String {
+    let mut findings = findings.clone();
+    findings.remove(Lint::OrdersNeedStorage);
+    format!("{:#}{}", findings.routes, human(&findings))
 }
 
 /// The findings as text.

@@ -97,6 +97,8 @@ fn most_important<T>(routes: Vec<T>, max: usize, coverage: fn(&T) -> Coverage) -
     routes.into_iter().map(|(_, route)| route).collect()
 }
 
+/// The alternate form is for people. A route for `/` with a rule for `/payments` is the usual setup, and no flaw, so
+/// that form says what is guarded in place of "partly".
 impl fmt::Display for RouteList {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let shown = most_important(self.routes.iter().collect(), TEXT_ROUTES_MAX, |it| it.coverage);
@@ -106,7 +108,7 @@ impl fmt::Display for RouteList {
                 name => writeln!(f, "Routes of the listener `{name}`:")?,
             }
             let mut rows = vec![["HOSTS", "REQUESTS", "COVERAGE", "RULE"].map(str::to_owned)];
-            rows.extend(routes.iter().map(|route| route.cells()));
+            rows.extend(routes.iter().map(|route| route.cells(f.alternate())));
             let widths = [0, 1, 2].map(|column| {
                 let widths = rows.iter().map(|row| row[column].chars().count());
                 widths.max().unwrap_or_default().min(COLUMN_CHARACTERS_MAX)
@@ -129,8 +131,10 @@ impl fmt::Display for RouteList {
 }
 
 impl ListedRoute {
-    fn cells(&self) -> [String; 4] {
+    fn cells(&self, is_for_people: bool) -> [String; 4] {
         let coverage = match self.coverage {
+            Coverage::PartlyGuarded if is_for_people => "guarded as listed",
+            Coverage::PartlyObserved if is_for_people => "observed as listed",
             Coverage::PartlyGuarded => "partly guarded",
             Coverage::Guarded => "guarded",
             Coverage::PartlyObserved => "partly observed",
@@ -139,7 +143,11 @@ impl ListedRoute {
             Coverage::Shadowed => "shadowed",
             Coverage::NotJudged => "not judged",
         };
-        let mut rules: Vec<String> = self.rules.iter().map(ToString::to_string).collect();
+        let mut rules: Vec<String> = self
+            .rules
+            .iter()
+            .map(|rule| if is_for_people { format!("{rule:#}") } else { rule.to_string() })
+            .collect();
         if self.rejects_unmatched {
             rules.push("unsafe requests without a rule are rejected".to_owned());
         }
@@ -149,14 +157,12 @@ impl ListedRoute {
 
 impl fmt::Display for ListedRule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "{} ({}, {}) for {}",
-            self.name,
-            self.mode,
-            self.execute,
-            self.methods.join(", ")
-        )?;
+        let Self { name, mode, execute, .. } = self;
+        match (f.alternate(), self.methods.join(", ")) {
+            (true, methods) if *mode == "observe" => write!(f, "{name} observes {methods}")?,
+            (true, methods) => write!(f, "{name} guards {methods}")?,
+            (false, methods) => write!(f, "{name} ({mode}, {execute}) for {methods}")?,
+        }
         if !self.only_paths.is_empty() {
             write!(f, " {}", some_of(&self.only_paths))?;
         }

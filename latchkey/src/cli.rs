@@ -6,13 +6,16 @@ use clap::{CommandFactory as _, Parser, Subcommand};
 use latchkey_admin_api::VERSION;
 
 use crate::commands::access::{me, session};
+use crate::commands::monitoring::{
+    budgets, client_reports, conflicts, duplicates, gateways, observations, outages, statistics,
+    status,
+};
 use crate::commands::shared::arguments::{SERVER_HELP, ServerArguments, Watched, WindowArguments};
 use crate::commands::shared::failure::Failure;
 use crate::commands::shared::open_store::block_on;
 use crate::commands::shared::watch::watch;
 use crate::commands::{
-    ask_test, audit, budgets, check, client_reports, completion, conflicts, duplicates,
-    envoy_config, gateways, keys, outages, serve, statistics, status, store, token, up,
+    ask_test, audit, check, completion, envoy_config, explain, init, keys, serve, store, token, up,
 };
 use crate::output::{print_error, print_output};
 use crate::up::UpArguments;
@@ -112,6 +115,9 @@ pub enum OperatorCommand {
     #[command(after_long_help = SERVER_HELP)]
     Stats(statistics::StatsArguments),
 
+    /// List what observing rules would have done to the last day's requests
+    #[command(after_long_help = SERVER_HELP)]
+    Observations(ServerArguments),
     /// Show rejected requests by client, reason and key
     #[command(after_long_help = SERVER_HELP)]
     Conflicts(WindowArguments),
@@ -159,6 +165,16 @@ pub enum OperatorCommand {
     /// Copy, back up, restore and check the store
     #[command(subcommand, after_long_help = store::HELP)]
     Store(store::StoreCommand),
+    /// Prepare a server for production
+    ///
+    /// Creates the store, writes the server's settings and secrets, and prints the first operator's token. It
+    /// overwrites nothing, so you can run it again, and on each further server.
+    #[command(after_long_help = init::HELP)]
+    Init(init::InitArguments),
+    /// Explain an error's code, a finding, a doubt, an alert, a rule's field or a setting
+    ///
+    /// It needs no server. Without NAME, it lists all names. An unknown name exits with 2.
+    Explain(explain::ExplainArguments),
 }
 
 impl Command {
@@ -166,7 +182,7 @@ impl Command {
         match self {
             Self::Up(arguments) => up::run(&arguments),
             Self::Serve(arguments) => serve::run(&arguments),
-            Self::Check(arguments) => print_output(&check::run(arguments)),
+            Self::Check(arguments) => print_output(&check::run(&arguments)),
             Self::EnvoyConfig(arguments) => print_output(&envoy_config::run(*arguments)),
             Self::AskTest(arguments) => ask_test::run(&arguments),
             Self::Completion { shell } => {
@@ -198,6 +214,9 @@ impl OperatorCommand {
             Self::Budgets(arguments) => watch(&arguments.watched, || budgets::run(arguments)),
             Self::Gateways(watched) => watch(watched, || gateways::run(&watched.server)),
             Self::Audit(arguments) => audit::run(arguments),
+            Self::Observations(server) => observations::run(server),
+            Self::Init(arguments) => block_on(init::run(arguments)),
+            Self::Explain(arguments) => explain::run(arguments),
             Self::Me(server) => me::run(server),
             Self::Session(command) => session::run(command),
             Self::Token(command) => block_on(token::run(command)),

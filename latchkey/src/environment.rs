@@ -1,5 +1,6 @@
 //! `latchkey.env`: a gateway's secrets and token, for shells, systemd and Docker.
 
+use std::collections::BTreeMap;
 use std::fs::OpenOptions;
 use std::io::{self, Read as _, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
@@ -37,10 +38,23 @@ pub(crate) fn read(file: &Path, names: &[String]) -> Option<Vec<String>> {
     names.iter().map(|name| value(&text, name).map(str::to_owned)).collect()
 }
 
-fn value<'a>(text: &'a str, name: &str) -> Option<&'a str> {
-    let lines = text.trim_start_matches('\u{feff}').lines().filter_map(|line| line.split_once('='));
-    let (_, value) = lines.rev().find(|(it, _)| it.trim().trim_start_matches("export ") == name)?;
-    Some(value.split(" #").next()?.trim().trim_matches(['"', '\'']))
+pub(crate) fn value<'a>(text: &'a str, name: &str) -> Option<&'a str> {
+    assignments(text).rfind(|(other, _)| *other == name).map(|(_, value)| value)
+}
+
+/// As in a shell, a variable's last line counts.
+pub(crate) fn all(text: &str) -> BTreeMap<String, String> {
+    assignments(text).map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+}
+
+fn assignments(text: &str) -> impl DoubleEndedIterator<Item = (&str, &str)> {
+    text.trim_start_matches('\u{feff}').lines().filter_map(|line| {
+        let (name, value) = line.split_once('=')?;
+        Some((
+            name.trim().trim_start_matches("export "),
+            value.split(" #").next()?.trim().trim_matches(['"', '\'']),
+        ))
+    })
 }
 
 #[cfg(test)]

@@ -2,17 +2,19 @@
 
 use std::fmt::Write as _;
 
-use clap::Command;
+use clap::{Arg, Command};
 
 /// The commands by what you want to do. A test checks that each command is here once.
 pub const GROUPS: [(&str, &[&str]); 5] = [
-    ("Set up", &["up", "envoy-config", "check", "serve", "ask-test"]),
+    ("Set up", &["up", "envoy-config", "check", "init", "serve", "ask-test"]),
     ("Decide stuck keys", &["keys"]),
     (
         "See what happens",
         &[
             "status",
+            "explain",
             "stats",
+            "observations",
             "conflicts",
             "duplicates",
             "outages",
@@ -28,11 +30,12 @@ pub const GROUPS: [(&str, &[&str]); 5] = [
 
 const WHERE_TO_START: &str = "\
 New to Latchkey? Run `latchkey up`. It starts a gateway with a sample service, and prints what to try.
-Do you run Envoy already? Start with `latchkey envoy-config --help`.";
+Do you run Envoy already? Start with `latchkey envoy-config -h`.";
 
 const WHERE_TO_READ_ON: &str = "\
-`latchkey help COMMAND` explains a command. The manual begins with docs/tutorial.md.
-It is in the repository, and a packaged server shows it too: http://127.0.0.1:7072/docs/tutorial.md";
+`latchkey help COMMAND` explains a command, and `latchkey explain NAME` a message or a setting.
+The manual begins with docs/tutorial.md. It is in the repository, and a packaged server shows it too:
+http://127.0.0.1:7072/docs/tutorial.md";
 
 /// `command_line` with its commands in groups.
 pub(crate) fn with_groups(command_line: Command) -> Command {
@@ -50,8 +53,36 @@ pub(crate) fn with_groups(command_line: Command) -> Command {
         }
         list.push('\n');
     }
-    command_line.help_template(format!(
+    command_line.mut_subcommand("envoy-config", with_short_help).help_template(format!(
         "{{about}}\n\n{WHERE_TO_START}\n\n{{usage-heading}} {{usage}}\n\n\
          {list}{heading}Options:{heading:#}\n{{options}}\n\n{WHERE_TO_READ_ON}"
     ))
+}
+
+/// `envoy-config` has three jobs. Its `-h` shows only the flags with which most users change their own file.
+fn with_short_help(command: Command) -> Command {
+    const USUAL: [&str; 15] = [
+        "into",
+        "path",
+        "exact",
+        "client_jwt_claim",
+        "client_header",
+        "once_per",
+        "one_at_a_time",
+        "config",
+        "state",
+        "on_store_loss",
+        "timeout_ms",
+        "observe",
+        "enforce",
+        "diff",
+        "write",
+    ];
+    let arrange = |flag: Arg| match USUAL.iter().position(|id| flag.get_id() == id) {
+        Some(place) => flag.help_heading(None).display_order(place),
+        None => flag.hide_short_help(true).display_order(USUAL.len()),
+    };
+    command
+        .mut_args(arrange)
+        .after_help("--help has all flags, such as those for a new file, Envoy Gateway and Istio.")
 }

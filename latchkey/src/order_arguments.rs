@@ -1,4 +1,4 @@
-//! The flags that name parts of a request, for the commands that write a rule.
+//! The flags that set fields of a rule, for the commands that write a rule.
 
 use clap::Args;
 use latchkey_envoy_files::OrderFlags;
@@ -26,6 +26,13 @@ pub struct OrderArguments {
     /// cookie:sessionid. Only a caller with the same value gets a replay. Repeatable
     #[arg(long, value_name = "PART", group = "client", conflicts_with = "config")]
     credential: Vec<String>,
+    /// After the store has lost keys: reject payments until an operator has looked, or continue and let their
+    /// retries run again. Without --path, it changes all rules
+    #[arg(long, value_name = "CHOICE", value_parser = ["reject", "continue"], conflicts_with = "config")]
+    on_store_loss: Option<String>,
+    /// How long your service has for a response. Without --path, it changes all rules
+    #[arg(long, value_name = "N", conflicts_with = "config")]
+    timeout_ms: Option<u32>,
 }
 
 impl OrderArguments {
@@ -36,6 +43,8 @@ impl OrderArguments {
             one_at_a_time: self.one_at_a_time.clone(),
             credentials: self.credential.clone(),
             whole_paths: whole_paths.to_vec(),
+            on_store_loss: self.on_store_loss.clone(),
+            timeout_ms: self.timeout_ms,
         }
     }
 }

@@ -62,11 +62,16 @@ pub(crate) async fn open_to_serve(config: &Config) -> Result<(Arc<Driver>, bool)
     let (url, location) = (&config.store, &*config.store.to_string());
     let forbid_new = || {
         let why = "it is new or empty, and `store_must_exist` is set. Check the setting `store` and \
-                   its volume, or run `latchkey store restore`. For a first start, turn the setting off";
+                   its volume, or run `latchkey store restore`. For a first start, run `latchkey init`";
         if config.store_must_exist { Err(StoreError::Unfit(why.to_owned())) } else { Ok(()) }
+    };
+    let forbid_other = |id: Option<u64>| match &config.prepared {
+        Some(prepared) if !prepared.is_store(url, id) => Err(StoreError::Unfit(prepared.advice())),
+        Some(_) | None => Ok(()),
     };
     let attempt = || async {
         if url.file().is_some_and(|path| !path.exists()) {
+            forbid_other(None)?;
             forbid_new()?;
         }
         let secrets = config.secrets.read().await.unwrap_or_default();
@@ -76,7 +81,9 @@ pub(crate) async fn open_to_serve(config: &Config) -> Result<(Arc<Driver>, bool)
         with_progress(store.verify_to_serve(), progress).await?;
         // Older versions wrote no stamp, and `latchkey token create` writes none.
         let served = [Collection::Records, Collection::Statistics, Collection::Namespaces];
-        if let Some(stamp) = whole_stamp(&*store).await? {
+        let stamp = whole_stamp(&*store).await?;
+        forbid_other(stamp.as_ref().map(|stamp| stamp.id))?;
+        if let Some(stamp) = stamp {
             let (id, created) = (format!("{:016x}", stamp.id), time(stamp.born_us));
             info!(
                 store = location,
@@ -123,7 +130,10 @@ async fn with_progress(
 }
 
 /// Uses the lists, since a server may lack the right to scan.
-async fn lists_any(store: &dyn Inventory, collections: &[Collection]) -> Result<bool, StoreError> {
+pub(crate) async fn lists_any(
+    store: &dyn Inventory,
+    collections: &[Collection],
+) -> Result<bool, StoreError> {
     for collection in collections {
         if !store.list(*collection, None, 1).await?.is_empty() {
             return Ok(true);

@@ -144,3 +144,35 @@ fn output_keeps_a_link_and_never_replaces_an_input_or_a_file_after_a_failure() {
     assert!(!print(&["--config", "rules.json", "--output", "./rules.json"]).status.success());
     assert_eq!(read("rules.json"), rules);
 }
+
+#[test]
+fn explain_takes_a_name_as_people_paste_it_and_suggests_one_after_a_typo() {
+    for (name, code, text) in [
+        ("key-reused", 0, "Status 422"),
+        ("error[failure-policy-open]", 0, "What to do"),
+        ("still-working", 0, "five minutes"),
+        ("LatchkeyMustAct", 0, "latchkey status"),
+        ("rules[2].execute.timeout_ms", 0, "whole response"),
+        ("--store-must-exist", 0, "LATCHKEY_STORE_MUST_EXIST"),
+        ("stuk_keys", 2, "Did you mean stuck_keys"),
+    ] {
+        let output = latchkey(&["explain", name], Path::new("/"));
+        let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert!(output.status.code() == Some(code) && printed.contains(text), "{name}: {printed}");
+    }
+}
+
+#[test]
+fn a_printed_file_reaches_each_server_and_trusts_its_name() {
+    let flags = ["envoy-config", "--state", "127.0.0.2:7070,127.0.0.3:7080", "--state-tls", "/tls"];
+    let envoy: Value = serde_saphyr::from_slice(&latchkey(&flags, folder().path()).stdout).unwrap();
+    let cluster = envoy["static_resources"]["clusters"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .find(|it| it["name"] == "latchkey")
+        .unwrap();
+    for field in ["load_assignment", "transport_socket"].map(|name| cluster[name].to_string()) {
+        assert!(field.contains("127.0.0.2") && field.contains("127.0.0.3"), "{field}");
+    }
+}

@@ -3,8 +3,6 @@
 #[path = "../../tests/src/manual/generated.rs"]
 mod generated;
 
-use latchkey_api::Named as _;
-use latchkey_api::problem::Code;
 use serde_json::Value;
 
 use generated::assert_table;
@@ -18,7 +16,7 @@ fn text(value: &Value) -> String {
 }
 
 #[test]
-fn the_manual_has_every_endpoint_and_problem_code() {
+fn the_manual_has_every_endpoint() {
     let api: Value = serde_json::from_str(include_str!("../../docs/openapi.json")).unwrap();
     let mut rows = Vec::new();
     for (path, methods) in api["paths"].as_object().unwrap() {
@@ -28,9 +26,6 @@ fn the_manual_has_every_endpoint_and_problem_code() {
         }
     }
     assert_table("api.md", "openapi.json", ["endpoint", "what it does"], rows);
-
-    let rows = Code::all().map(|it| [code(it.name()), it.status().to_string(), it.title().into()]);
-    assert_table("api.md", "Code", ["code", "status", "meaning"], rows);
 }
 
 #[test]

@@ -41,6 +41,9 @@ pub fn check(url: &StoreUrl) -> Result<(), String> {
         "sqlite" if url.path.is_empty() => Err("it names no file".to_owned()),
         "sqlite" | "postgres" | "postgresql" => Ok(()),
         other if REDIS.contains(&other) => Ok(()),
+        other if REDIS.contains(&&*other.replace(['-', '_'], "+")) => {
+            Err(format!("write the scheme as `{}:`", other.replace(['-', '_'], "+")))
+        }
         other => Err(format!("unknown store `{other}:`")),
     }
 }

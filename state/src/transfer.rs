@@ -9,7 +9,7 @@ use latchkey_core::time::{MINUTE_US, StoreTime};
 use latchkey_core::wire::encode_record;
 
 use crate::formats::records;
-use crate::formats::stamps::{INCOMPLETE, stamp_entry, stamp_in, stamps_of};
+use crate::formats::stamps::{refusal, stamp_entry, stamp_in, stamps_of};
 use crate::stores::clock::wall_time;
 use crate::tables::Log;
 use crate::{
@@ -70,6 +70,10 @@ impl<'a> Filling<'a> {
     /// If the store cannot be read or written.
     pub async fn begin(store: &'a dyn Inventory) -> Result<Option<Self>, StoreError> {
         let stamps = stamps_of(store).await?;
+        if let Some(why) = stamps.iter().filter(|stamp| stamp.moved_to.is_some()).find_map(refusal)
+        {
+            return Err(StoreError::Unfit(why));
+        }
         let is_left_over = stamps.iter().any(|stamp| stamp.incomplete);
         let precious = [Collection::Records, Collection::Tokens, Collection::Audit];
         if !is_left_over && (has_any(store, &precious).await? || is_served(store).await?) {
@@ -114,8 +118,8 @@ impl<'a> Filling<'a> {
 /// If the store cannot be read, or is an unfinished copy.
 pub async fn whole_stamp(store: &dyn Store) -> Result<Option<Stamp>, StoreError> {
     let stamps = stamps_of(store).await?;
-    if stamps.iter().any(|stamp| stamp.incomplete) {
-        return Err(StoreError::Unfit(INCOMPLETE.to_owned()));
+    if let Some(why) = stamps.iter().find_map(refusal) {
+        return Err(StoreError::Unfit(why));
     }
     let open = Loss::open_in(&stamps);
     Ok(stamps.into_iter().next().map(|mut first| {
@@ -137,7 +141,39 @@ pub async fn is_served(store: &dyn Store) -> Result<bool, StoreError> {
     Ok(stamps_of(store).await? != before)
 }
 
-async fn has_any(store: &dyn Inventory, collections: &[Collection]) -> Result<bool, StoreError> {
+/// Marks `store`, whose stamp is `whole`, so that servers and commands refuse it and name `place`.
+///
+/// # Errors
+/// If the store cannot be written.
+pub async fn mark_as_moved(
+    store: &dyn Store,
+    whole: &Stamp,
+    place: String,
+) -> Result<(), StoreError> {
+    let mut mark = whole.clone();
+    (mark.incomplete, mark.moved_to) = (true, Some(place));
+    replace_stamps(store, &stamps_of(store).await?, &mark).await
+}
+
+/// If `store` has moved: its new place, and the stamp that it had before.
+///
+/// # Errors
+/// If the store cannot be read.
+pub async fn moved(store: &dyn Store) -> Result<Option<(String, Stamp)>, StoreError> {
+    Ok(stamps_of(store).await?.into_iter().find_map(|mut stamp| {
+        stamp.incomplete = false;
+        Some((stamp.moved_to.take()?, stamp))
+    }))
+}
+
+/// Whether `store` has an entry in one of these `collections`.
+///
+/// # Errors
+/// If the store cannot be scanned.
+pub async fn has_any(
+    store: &dyn Inventory,
+    collections: &[Collection],
+) -> Result<bool, StoreError> {
     let mut pages = Pages::of(store);
     while let Some(page) = pages.next().await? {
         if page.iter().any(|entry| collections.contains(&entry.collection)) {

@@ -8,6 +8,8 @@ mod message;
 mod sent;
 mod situation;
 
+pub(crate) use sent::was_notified;
+
 use std::sync::Arc;
 
 use latchkey_api::overview::status::{FindingKind, Status};

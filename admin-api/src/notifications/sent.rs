@@ -156,6 +156,13 @@ pub(super) async fn end_turn(
     table(driver).update(name(situation.kind), |row, _| (note(row), ())).await
 }
 
+/// Whether the last message has arrived. `None` if none has been sent.
+pub(crate) async fn was_notified(driver: &Driver) -> Result<Option<bool>, StoreError> {
+    let rows = table(driver).rows(256).await?.into_iter().map(|(_, sent)| sent);
+    let last = rows.filter(|sent| sent.called_at_us > 0).max_by_key(|sent| sent.called_at_us);
+    Ok(last.map(|sent| sent.delivered_at_us == sent.called_at_us))
+}
+
 impl Covered {
     fn of(situation: &Situation) -> Self {
         let digests = situation.items.iter().map(|item| item.digest.clone()).collect();

@@ -68,6 +68,9 @@ pub struct Stamp {
     pub loss: Option<Loss>,
     /// Whether copying another store's data into this store has begun, but not finished.
     pub incomplete: bool,
+    /// The store to which this one's data has moved. `incomplete` is set too, so that versions up to 0.6.0 refuse it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub moved_to: Option<String>,
     /// Admin tokens created before this time are distrusted, because the store may have lost their revocation.
     #[serde(default)]
     pub doubts_tokens_before_us: u64,
@@ -142,6 +145,7 @@ impl Stamp {
             gaps: Vec::new(),
             loss: None,
             incomplete: false,
+            moved_to: None,
             doubts_tokens_before_us: 0,
             clock_us: None,
             clock_doubt_left_us: None,

@@ -6,12 +6,17 @@ use latchkey_core::config::{Config, plain_host};
 use serde_json::Value;
 
 use crate::change::Version;
+use crate::endpoint::Endpoint;
 use crate::input::{Document, InputError};
-use crate::read::Gateway;
+use crate::read::{Gateway, endpoints};
 use crate::source::Source;
 
 /// One filter's configuration, with the routes around it.
-pub struct Filter<'a>(Version<'a>);
+pub struct Filter<'a> {
+    version: Version<'a>,
+    /// The addresses that its cluster lists. A name can stand for several servers.
+    pub servers: Vec<Endpoint>,
+}
 
 /// The rule that Envoy's routes name for a request.
 #[derive(Default)]
@@ -34,44 +39,66 @@ pub fn with_filters<T>(
 ) -> Result<T, InputError> {
     let file = filter.map(Document::read).transpose()?;
     let Some(envoy) = envoy else {
-        return Ok(read(file.as_ref().map(Version::of_file).transpose()?.map(Filter).as_slice()));
+        return Ok(read(
+            file.as_ref()
+                .map(Version::of_file)
+                .transpose()?
+                .map(|version| Filter { version, servers: Vec::new() })
+                .as_slice(),
+        ));
     };
     let source = Source::read(envoy, resources)?;
-    let gateway = Gateway::new(&source.file().name, &source.yaml);
-    let versions = Version::all_in(&gateway, source.file(), file.as_ref())
-        .map_err(|error| source.locate(error))?;
-    if versions.is_empty() {
-        let reason =
-            "this Envoy has no Latchkey filter. Add it with `latchkey envoy-config --into`";
-        return Err(InputError::whole(&source.file().name, reason.to_owned()));
+    let reason = "this Envoy has no Latchkey filter. Add it with `latchkey envoy-config --into`";
+    with_filters_in(&source, file.as_ref(), |filters| (!filters.is_empty()).then(|| read(filters)))?
+        .ok_or_else(|| InputError::whole(&source.file().name, reason.to_owned()))
+}
+
+pub(crate) fn with_filters_in<T>(
+    source: &Source,
+    file: Option<&Document>,
+    read: impl FnOnce(&[Filter<'_>]) -> T,
+) -> Result<T, InputError> {
+    let (gateway, mut filters) = (Gateway::new(&source.file().name, &source.yaml), Vec::new());
+    for version in
+        Version::all_in(&gateway, source.file(), file).map_err(|error| source.locate(error))?
+    {
+        let servers =
+            gateway.cluster(&version.config.state.cluster).map(endpoints).unwrap_or_default();
+        filters.push(Filter { version, servers });
     }
-    Ok(read(&versions.into_iter().map(Filter).collect::<Vec<_>>()))
+    Ok(read(&filters))
 }
 
 impl Filter<'_> {
     /// The configuration as the filter understands it.
     #[must_use]
     pub const fn config(&self) -> &Config {
-        &self.0.config
+        &self.version.config
     }
 
     /// The configuration as JSON.
     #[must_use]
     pub const fn written(&self) -> &Value {
-        &self.0.written
+        &self.version.written
+    }
+
+    /// The text that Envoy hands to the filter. Gateways report its SHA-256.
+    #[must_use]
+    pub fn text(&self) -> Option<String> {
+        Some(self.version.guard.as_ref()?.embedded()?.1)
     }
 
     /// The name of its listener, or nothing.
     #[must_use]
     pub fn listener(&self) -> &str {
-        self.0.guard.as_ref().map_or("", |guard| guard.manager.listener_name())
+        self.version.guard.as_ref().map_or("", |guard| guard.manager.listener_name())
     }
 
     /// What the routes say about a request. `path` has no query.
     #[must_use]
     pub fn named_rule(&self, method: &str, host: &str, path: &str) -> NamedRule<'_> {
-        let Some(routing) = &self.0.routing else {
-            return NamedRule { rule: None, is_uncertain: self.0.guard.is_some() };
+        let Some(routing) = &self.version.routing else {
+            return NamedRule { rule: None, is_uncertain: self.version.guard.is_some() };
         };
         let mut routes = routing.of_host(&String::from_utf8_lossy(&plain_host(host.as_bytes())));
         routes.retain(|route| route.has_path(path) && route.matcher.has_method(method));

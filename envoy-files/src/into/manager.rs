@@ -47,6 +47,9 @@ pub(super) fn plan(
             .for_each(|reason| plan.explain(reason));
     }
     if request.is_from_flags && (request.rules.is_some() || !request.order.once_per.is_empty()) {
+        if target.guard.is_none() {
+            target.config.rules.iter().for_each(|rule| plan.explain(rules::scope(rule)));
+        }
         rules::wide_orders(&target.config).for_each(|reason| plan.explain(reason));
         rules::shared_orders(&target.config).for_each(|reason| plan.explain(reason));
     }

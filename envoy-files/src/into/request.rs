@@ -28,6 +28,8 @@ pub struct IntoRequest {
     /// The state endpoint of `latchkey serve`. Without it, an existing cluster stays, and a new
     /// one leads to `127.0.0.1:7070`.
     pub state: Option<Endpoint>,
+    /// The servers after `state`.
+    pub more_servers: Vec<Endpoint>,
     /// The directory with Envoy's certificates for the state endpoint, if it uses TLS.
     pub state_tls: Option<String>,
     /// The path of the filter's WebAssembly file. Without it, an existing filter keeps its path,

@@ -11,6 +11,7 @@ use crate::input::InputError;
 use crate::lint::Lint;
 use crate::node::Node;
 use crate::read::Gateway;
+use crate::read::endpoints;
 use crate::write::parts;
 
 const LISTENERS: &str = "static_resources.listeners";
@@ -117,15 +118,15 @@ fn state(
             return Ok(());
         }
         let endpoint = request.state.as_ref().unwrap_or(&usual);
-        let cluster = parts::state_cluster(name, endpoint, tls)?;
+        let cluster = parts::state_cluster(name, endpoint, &request.more_servers, tls)?;
         plan.change(
             Change::append(CLUSTERS, cluster).with_comment(
                 "Latchkey keeps its keys here: the state endpoint of `latchkey serve`.",
             ),
         );
-        let Endpoint { host, port } = endpoint;
         plan.explain(format!(
-            "The new cluster `{name}` leads to `latchkey serve` at {host}:{port}."
+            "The new cluster `{name}` leads to `latchkey serve` at {}.",
+            addresses(endpoint, &request.more_servers)
         ));
         return Ok(());
     };
@@ -136,7 +137,8 @@ fn state(
         plan.refuse(Lint::CannotBeAdded, gateway.place(old.path(), None), &what, instead);
         return Ok(());
     }
-    let old_endpoint = first_endpoint(old);
+    let old_servers = endpoints(old);
+    let old_endpoint = old_servers.first().cloned();
     if gateway.guards().is_empty() && !is_meant(old_endpoint.as_ref(), request) {
         let what =
             format!("you already have a cluster `{name}`, which may not lead to `latchkey serve`");
@@ -146,8 +148,17 @@ fn state(
         return Ok(());
     }
     let Some(endpoint) = request.state.as_ref().or(old_endpoint.as_ref()) else { return Ok(()) };
-    let new = parts::state_cluster(name, endpoint, tls)?;
-    if Some(endpoint) != old_endpoint.as_ref() {
+    // A command that names only the first server keeps those that the user has added.
+    let more = match old_servers.split_first() {
+        Some((first, added)) if first == endpoint && request.more_servers.is_empty() => added,
+        Some(_) | None => &request.more_servers,
+    };
+    let new = parts::state_cluster(name, endpoint, more, tls)?;
+    if old_servers.split_first() != Some((endpoint, more)) {
+        plan.explain(format!("The cluster `{name}` now leads to {}.", addresses(endpoint, more)));
+        if tls.is_none() && old.get("transport_socket").is_some() {
+            plan.explain("Its TLS still accepts only the old servers' names. To add the new ones, repeat --state-tls.".to_owned());
+        }
         for field in ["type", "load_assignment"] {
             plan.change(Change::set(old.path_of(field), new[field].clone()));
         }
@@ -165,9 +176,11 @@ fn is_meant(endpoint: Option<&Endpoint>, request: &IntoRequest) -> bool {
         || endpoint.is_some_and(|it| it.port == STATE_PORT || request.state.as_ref() == Some(it))
 }
 
-fn first_endpoint(cluster: &Node<'_>) -> Option<Endpoint> {
-    let endpoints = cluster.items("load_assignment.endpoints").first()?.items("lb_endpoints");
-    let address = endpoints.first()?.at("endpoint.address.socket_address")?;
-    let port = address.number("port_value")?.try_into().ok()?;
-    Some(Endpoint { host: address.text("address")?.to_owned(), port })
+fn addresses(first: &Endpoint, more: &[Endpoint]) -> String {
+    [first]
+        .into_iter()
+        .chain(more)
+        .map(|Endpoint { host, port }| format!("{host}:{port}"))
+        .collect::<Vec<_>>()
+        .join(" and ")
 }

@@ -35,13 +35,15 @@ pub(super) fn for_manager(
         let reason = "it has no rules of Latchkey yet. Name the paths and the client, as in \
                       `--path /v1/payments --client-jwt-claim sub`, or pass `--config`";
         let existing = existing.ok_or_else(|| InputError::whole(&envoy.name, reason.to_owned()))?;
-        if !request.order.is_empty() && existing.config()?.rules.len() > 1 {
+        if !request.order.fit_any_rule() && existing.config()?.rules.len() > 1 {
             let reason = "it has several rules, so the flags do not tell which one to change. \
                           Write a field such as `once_per` into the rule, or name it with its \
                           `--path` and its client";
             return Err(InputError::whole(&envoy.name, reason.to_owned()));
         }
-        return request.order.add_to(&without_removed(&existing, request)?, 0);
+        let kept = without_removed(&existing, request)?;
+        let count = json(&kept)["rules"].as_array().map_or(1, Vec::len);
+        return (0..count).try_fold(kept, |rules, at| request.order.add_to(&rules, at));
     };
     let config = requested.config()?;
     if let Some(existing) = existing.as_ref().filter(|_| request.is_from_flags) {
@@ -144,6 +146,21 @@ pub(super) fn changed_paths(guard: &Guard<'_>, new: &Config) -> Vec<String> {
         }
     }
     reasons
+}
+
+/// What a rule from flags guards. `latchkey up` takes the same `--path` for a whole path.
+pub(super) fn scope(rule: &Rule) -> String {
+    let extent = if has_prefix(rule) {
+        ", which is each path that begins so. For one path only, add --exact"
+    } else {
+        ""
+    };
+    format!(
+        "The rule `{}` guards {} to {}{extent}.",
+        rule.name,
+        rule.matches.methods.join(" and "),
+        paths_of(rule)
+    )
 }
 
 fn paths_of(rule: &Rule) -> String {

@@ -18,6 +18,7 @@ mod unreadable;
 
 use latchkey_core::config::Config;
 
+use crate::endpoint::Endpoint;
 use crate::finding::Place;
 use crate::node::Node;
 use crate::yaml::Yaml;
@@ -238,6 +239,21 @@ pub(crate) fn protocol<'a>(cluster: &Node<'a>, version: u8) -> Option<Node<'a>> 
         None if cluster.text("protocol_selection") == Some("USE_DOWNSTREAM_PROTOCOL") => None,
         None => cluster.get(&field),
     }
+}
+
+/// The hosts and ports that a cluster lists itself.
+pub(crate) fn endpoints(cluster: &Node<'_>) -> Vec<Endpoint> {
+    let endpoint = |listed: Node<'_>| {
+        let address = listed.at("endpoint.address.socket_address")?;
+        let port = address.number("port_value")?.try_into().ok()?;
+        Some(Endpoint { host: address.text("address")?.to_owned(), port })
+    };
+    cluster
+        .items("load_assignment.endpoints")
+        .iter()
+        .flat_map(|locality| locality.items("lb_endpoints"))
+        .filter_map(endpoint)
+        .collect()
 }
 
 pub(crate) fn has_tls(cluster: &Node<'_>) -> bool {

@@ -72,6 +72,22 @@ pub(crate) fn check(
             let instead = r#"`"required": true` to reject requests without a key, or `false` to let them pass"#;
             found.add(Lint::KeyOptionalByDefault, place(".key"), what, instead);
         }
+        if written["retry"]["budget"]
+            .as_object()
+            .is_some_and(|budget| !budget.contains_key("min_per_s"))
+            && rule.retry.budget.rule.is_some_and(|limits| limits.min_per_s == 1)
+        {
+            let what = format!(
+                "the budget of the rule `{}` lacks `min_per_s`, which lowers it from 10 to 1",
+                rule.name
+            );
+            found.add(
+                Lint::BudgetMinimumLowered,
+                place(".retry.budget"),
+                what,
+                r#"`"min_per_s": 10`"#,
+            );
+        }
         endpoint_check(rule, &place, found);
         proxies::check(rule, &place, found);
         questions::check(rule, &place, found);

@@ -23,6 +23,9 @@ mod template;
 mod tests;
 mod tls;
 
+use crate::edit::{self, Change};
+use crate::endpoint::Endpoint;
+use crate::read::Gateway;
 use crate::{Document, Findings, InputError, Output, check, human};
 use authentication::Authentication;
 pub use bootstrap::Values;
@@ -122,4 +125,32 @@ fn printed(render: impl FnOnce() -> Result<(String, Findings), InputError>) -> O
         }
         Err(error) => Output::unusable(&error, false),
     }
+}
+
+/// Adds `more` servers to the `text` that [`envoy_config`] has printed for these `values` and `rules`.
+///
+/// # Errors
+/// If `text` is not such a configuration.
+pub fn with_servers(
+    text: String,
+    values: &Values,
+    rules: &Document,
+    more: &[Endpoint],
+) -> Result<String, InputError> {
+    let (envoy, name) =
+        (Document { name: "envoy.yaml".to_owned(), text }, rules.config()?.state.cluster);
+    let (yaml, new) = (
+        envoy.yaml()?,
+        parts::state_cluster(&name, &values.state, more, values.state_tls.as_deref())?,
+    );
+    let gateway = Gateway::new(&envoy.name, &yaml);
+    let change =
+        |field| Some(Change::set(gateway.cluster(&name)?.path_of(field), new.get(field)?.clone()));
+    edit::apply(
+        &envoy,
+        &["type", "load_assignment", "transport_socket"]
+            .into_iter()
+            .filter_map(change)
+            .collect::<Vec<_>>(),
+    )
 }

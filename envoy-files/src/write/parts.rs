@@ -52,20 +52,39 @@ pub(crate) fn execute_extension() -> Result<Value, InputError> {
 pub(crate) fn state_cluster(
     name: &str,
     state: &Endpoint,
+    more: &[Endpoint],
     tls: Option<&str>,
 ) -> Result<Value, InputError> {
     let mut cluster = part("state-health", &json!({}))?;
     cluster["name"] = name.into();
-    cluster["type"] = if state.is_name() { "STRICT_DNS" } else { "STATIC" }.into();
+    let servers = || [state].into_iter().chain(more);
+    cluster["type"] = if servers().any(Endpoint::is_name) { "STRICT_DNS" } else { "STATIC" }.into();
     cluster["connect_timeout"] = "1s".into();
-    let address = json!({ "socket_address": { "address": state.host, "port_value": state.port } });
+    let endpoint = |server: &Endpoint| {
+        let address =
+            json!({ "socket_address": { "address": server.host, "port_value": server.port } });
+        json!({ "endpoint": { "address": address } })
+    };
     cluster["load_assignment"] = json!({
         "cluster_name": name,
-        "endpoints": [{ "lb_endpoints": [{ "endpoint": { "address": address } }] }],
+        "endpoints": [{ "lb_endpoints": servers().map(endpoint).collect::<Vec<_>>() }],
     });
     if let Some(directory) = tls {
-        let values = json!({ "tls": StateTls::new(state, directory) });
-        cluster["transport_socket"] = part("tls-socket", &values)?["transport_socket"].take();
+        // Each server's certificate may have only its own name.
+        let mut names = Vec::new();
+        for server in servers() {
+            let mut socket = part(
+                "tls-socket",
+                &json!({ "tls": StateTls::new(server, directory) }),
+            )?["transport_socket"]
+                .take();
+            let context = &mut socket["typed_config"]["common_tls_context"]["combined_validation_context"]
+                ["default_validation_context"];
+            names.push(context["match_typed_subject_alt_names"][0].take());
+            names.dedup();
+            context["match_typed_subject_alt_names"] = json!(names);
+            cluster["transport_socket"] = socket;
+        }
     }
     Ok(cluster)
 }

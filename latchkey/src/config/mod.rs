@@ -11,6 +11,7 @@ use latchkey_admin_api::{AdminSettings, GatewaySecrets, SecretFile, WebhookSetti
 
 mod deprecated;
 mod deprecated_modules;
+pub(crate) mod prepared;
 mod settings;
 mod sso;
 pub(crate) mod table;
@@ -20,15 +21,17 @@ mod tls;
 mod value;
 mod webhooks;
 
-use settings::Settings;
+pub use prepared::Prepared;
+pub(crate) use settings::written_in;
 pub use settings::{Flags, Variables, process_variables, unknown_variables};
+use settings::{Setting, Settings};
 pub use tls::TlsFiles;
 use value::Part;
 pub(crate) use value::store as parse_store;
 pub(crate) use webhooks::SECRET_VARIABLE as WEBHOOK_SECRET_VARIABLE;
 
 /// The SQLite file in the data directory.
-const SQLITE_FILE: &str = "state.sqlite";
+pub(crate) const SQLITE_FILE: &str = "state.sqlite";
 
 /// A valid configuration.
 #[derive(Clone, Debug)]
@@ -53,6 +56,8 @@ pub struct Config {
     pub store_wait: Duration,
     /// Whether a new store is an error.
     pub store_must_exist: bool,
+    /// The store that `latchkey init` has prepared. The server starts on no other.
+    pub prepared: Option<Prepared>,
     /// The tokens of filters.
     pub tokens: Tokens,
     /// The file that they are from.
@@ -144,7 +149,9 @@ pub fn resolve(
         statistics: settings.get(table::STATISTICS).parse(value::boolean)?,
         store: deprecated::with_synchronous(store(&settings, variables)?, &settings)?,
         store_wait: settings.get(table::STORE_WAIT_S).parse(value::seconds(0..=3600))?,
-        store_must_exist: settings.get(table::STORE_MUST_EXIST).parse(value::boolean)?,
+        store_must_exist: settings.get(table::STORE_MUST_EXIST).parse(value::boolean)?
+            || settings.prepared.is_some(),
+        prepared: settings.prepared.clone(),
         tokens,
         token_file: file.is_set().then(|| file.parse(value::path)).transpose()?,
         tls,
@@ -239,10 +246,7 @@ fn admin(
 
 fn secrets(settings: &Settings, variables: &Variables) -> Result<GatewaySecrets, ConfigError> {
     let file = settings.get(table::SECRET_FILE);
-    match variables.get("LATCHKEY_SECRET") {
-        Some(_) if file.is_set() => {
-            Err(file.error("LATCHKEY_SECRET is set too. Remove one of them."))
-        }
+    match unless_in_file("LATCHKEY_SECRET", &file, settings, variables)? {
         Some(text) => Ok(GatewaySecrets::Text(text.clone())),
         None if file.is_set() => {
             file.parse(value::readable_file).map(SecretFile::open).map(GatewaySecrets::File)
@@ -253,15 +257,38 @@ fn secrets(settings: &Settings, variables: &Variables) -> Result<GatewaySecrets,
 
 fn tokens(settings: &Settings, variables: &Variables) -> Result<Tokens, ConfigError> {
     let file = settings.get(table::TOKEN_FILE);
-    match variables.get("LATCHKEY_TOKEN") {
-        Some(_) if file.is_set() => {
-            Err(file.error("LATCHKEY_TOKEN is set too. Remove one of them."))
-        }
+    match unless_in_file("LATCHKEY_TOKEN", &file, settings, variables)? {
         Some(text) => parse_tokens(text)
             .map_err(|error| ConfigError(format!("token (from LATCHKEY_TOKEN): {error}"))),
         None if file.is_set() => file.parse(|path| read_tokens(Path::new(path))),
         None => Ok(Tokens::none()),
     }
+}
+
+/// The secret in the variable `name`, unless the setting `file` names a file for it. A terminal that also starts
+/// Envoy has the variable anyway, so that is an error only if the file lacks its value.
+fn unless_in_file<'a>(
+    name: &str,
+    file: &Setting,
+    settings: &'a Settings,
+    variables: &'a Variables,
+) -> Result<Option<&'a String>, ConfigError> {
+    match variables.get(name) {
+        value if !file.is_set() => Ok(value.or(settings.from_init.get(name))),
+        Some(value)
+            if !file.parse(|path| {
+                Ok(std::fs::read_to_string(path).is_ok_and(|text| has_secrets(&text, value)))
+            })? =>
+        {
+            Err(file.error(format!("{name} is set too. Remove one of them.")))
+        }
+        Some(_) | None => Ok(None),
+    }
+}
+
+/// Whether `all` has each of the `wanted` secrets or tokens. White space separates them.
+pub(crate) fn has_secrets(all: &str, wanted: &str) -> bool {
+    wanted.split_whitespace().all(|secret| all.split_whitespace().any(|known| known == secret))
 }
 
 /// Reads the tokens of gateways from a file.
@@ -286,7 +313,13 @@ fn parse_tokens(text: &str) -> Result<Tokens, String> {
 fn store(settings: &Settings, variables: &Variables) -> Result<StoreUrl, ConfigError> {
     let store = settings.get(table::STORE);
     if !store.is_set() {
-        return Ok(StoreUrl::sqlite(&data_dir(settings, variables)?.join(SQLITE_FILE)));
+        let url = StoreUrl::sqlite(&data_dir(settings, variables)?.join(SQLITE_FILE));
+        return match &settings.prepared {
+            Some(prepared) if !prepared.is_store(&url, None) => {
+                Err(ConfigError(format!("the settings name no store. {}.", prepared.advice())))
+            }
+            Some(_) | None => Ok(url),
+        };
     }
     let url = store.parse(value::store)?;
     if url.has_password() && store.is_flag() {

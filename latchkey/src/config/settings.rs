@@ -11,6 +11,7 @@ use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
 use toml::Spanned;
 
 use super::ConfigError;
+use super::prepared::{self, Prepared};
 use super::table::{self, DEPRECATED, Kind, Row, SETTINGS};
 
 /// Variables of the environment.
@@ -120,7 +121,12 @@ fn argument(Row { name, kind, default, help, .. }: Row) -> Arg {
 }
 
 /// The settings that you have set. A flag overrides a variable, and a variable overrides the file.
-pub(super) struct Settings(BTreeMap<&'static str, Setting>);
+pub(super) struct Settings {
+    set: BTreeMap<&'static str, Setting>,
+    pub(super) prepared: Option<Prepared>,
+    /// The variables in the file of secrets that `latchkey init` has written. All other sources override them.
+    pub(super) from_init: Variables,
+}
 
 /// The value of a setting, and where it comes from.
 #[derive(Clone)]
@@ -145,8 +151,21 @@ impl Settings {
         flags: &Flags,
         variables: &Variables,
     ) -> Result<Self, ConfigError> {
-        let file = file.or_else(|| variables.get("LATCHKEY_CONFIG").map(Path::new));
-        let mut settings = file.map(read_file).transpose()?.unwrap_or_default();
+        let file = prepared::settings_file(file, flags, variables);
+        let mut settings = file.as_deref().map(read_file).transpose()?.unwrap_or_default();
+        let (mut prepared, mut from_init) = (None, Variables::new());
+        if let Some(file) = &file
+            && let Some(found) = Prepared::read(file)?
+        {
+            (prepared, from_init) = (Some(found), prepared::secrets(file, variables)?);
+            if let Some(text) = from_init.remove("LATCHKEY_STORE") {
+                let (name, origin) = (
+                    table::STORE.name,
+                    Origin::File(prepared::secrets_file(file).display().to_string()),
+                );
+                settings.entry(name).or_insert(Setting { name, text, origin });
+            }
+        }
         for Row { name, .. } in all_rows() {
             if let Some(text) = flags.0.get(name) {
                 settings.insert(name, Setting { name, text: text.clone(), origin: Origin::Flag });
@@ -155,11 +174,11 @@ impl Settings {
                     .insert(name, Setting { name, text: text.clone(), origin: Origin::Variable });
             }
         }
-        Ok(Self(settings))
+        Ok(Self { set: settings, prepared, from_init })
     }
 
     pub(super) fn get(&self, Row { name, default, .. }: Row) -> Setting {
-        match self.0.get(name) {
+        match self.set.get(name) {
             Some(setting) => setting.clone(),
             None => Setting { name, text: default.to_owned(), origin: Origin::Default },
         }
@@ -203,6 +222,11 @@ pub(super) fn flag(name: &str) -> String {
 
 pub(super) fn variable(name: &str) -> String {
     format!("LATCHKEY_{}", name.to_uppercase())
+}
+
+/// The values that the file at `path` itself sets.
+pub(crate) fn written_in(path: &Path) -> Result<BTreeMap<&'static str, String>, ConfigError> {
+    Ok(read_file(path)?.into_iter().map(|(name, setting)| (name, setting.text)).collect())
 }
 
 /// The settings in the file at `path`, by name.

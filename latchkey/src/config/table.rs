@@ -10,7 +10,6 @@ pub(crate) struct Row {
     pub(crate) default: &'static str,
     pub(crate) help: &'static str,
     /// A value for the manual, or empty if the help and the default say enough.
-    #[allow(dead_code, reason = "the test that writes the manual reads it")]
     pub(crate) example: &'static str,
 }
 

@@ -1,9 +1,11 @@
-//! Warns about insecure file permissions and listeners.
+//! Says what is unsafe about a server's settings: in its log, and to `latchkey check --production`.
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
 use latchkey_admin_api::GatewaySecrets;
+use latchkey_api::overview::setup::ServerSetup;
+use latchkey_state::Version;
 use tracing::warn;
 
 use crate::config::{AdminConfig, Config};
@@ -16,9 +18,29 @@ pub(super) async fn warn_if_exposed(config: &Config) {
     for file in config.store.file().into_iter().chain(config.admin.iter().filter_map(secret_file)) {
         warn_if_open(file).await;
     }
-    let listen = config.listen.into_iter().chain(config.admin.as_ref().map(|it| it.listen));
-    if config.tls.is_none() && listen.into_iter().any(|it| !it.ip().is_loopback()) {
+    if lacks_tls(config) {
         warn!("other machines can reach this server without TLS: set tls_cert_file");
+    }
+}
+
+fn lacks_tls(config: &Config) -> bool {
+    let mut addresses =
+        config.listen.into_iter().chain(config.admin.as_ref().map(|admin| admin.listen));
+    config.tls.is_none() && addresses.any(|address| !address.ip().is_loopback())
+}
+
+/// What `latchkey check --production` learns about a server with these settings.
+pub(super) fn describe(config: &Config) -> ServerSetup {
+    let needs_certificates = config.tls.as_ref().is_some_and(|tls| tls.caller_authority.is_some());
+    ServerSetup {
+        id: format!("{:016x}", Version::random().0),
+        listen: config.listen.map(|address| address.to_string()),
+        store: config.store.scheme.clone(),
+        store_must_exist: config.store_must_exist,
+        admits_anybody: config.listen.is_some() && config.tokens.is_none() && !needs_certificates,
+        lacks_tls: lacks_tls(config),
+        notifies: config.admin.is_some() && config.webhooks.notify_url.is_some(),
+        ..ServerSetup::default()
     }
 }
 

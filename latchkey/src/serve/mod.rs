@@ -23,9 +23,11 @@ use std::time::Duration;
 
 use axum::Router;
 use latchkey_admin_api::{AdminPlane, AuditLog, GatewaySecrets, LOCAL_NAME};
+use latchkey_api::overview::setup::ServerSetup;
 use latchkey_state::Driver;
 use latchkey_state::endpoint::Endpoint;
 use latchkey_state::statistics::FLUSH_INTERVAL;
+use parking_lot::Mutex;
 use serde_json::json;
 use tokio::runtime::{Handle, Runtime};
 use tokio::sync::watch;
@@ -144,6 +146,8 @@ async fn run(
             .map(|it| it.listen(limits.operators, certificate_for_others))
             .transpose()?,
     };
+    // With port 0, only the listener knows its address.
+    server.setup.lock().listen = listeners.state.as_ref().map(|state| state.address().to_string());
     let sign_in_link = server.admin.as_ref().filter(|_| !has_tokens).map(AdminPlane::sign_in_link);
     listeners.announce(sign_in_link.as_deref(), logs::is_output_json(&config.logs));
     server.serve(listeners, signals, others).await
@@ -198,6 +202,7 @@ struct Server {
     admin: Option<AdminPlane>,
     tasks: JoinSet<()>,
     task_statuses: TaskStatuses,
+    setup: Arc<Mutex<ServerSetup>>,
 }
 
 impl Server {
@@ -226,11 +231,21 @@ impl Server {
             audit_retention: config.audit_retention,
             secrets: config.secrets.clone(),
             token_file: config.token_file.clone(),
+            setup: Arc::new(Mutex::new(exposure::describe(config))),
             certificate_sources,
         };
         let mut tasks = JoinSet::new();
         let task_statuses = background::start(background::TASKS, &context, others, &mut tasks);
-        Self { endpoint, health, driver, certificate, admin, tasks, task_statuses }
+        Self {
+            endpoint,
+            health,
+            driver,
+            certificate,
+            admin,
+            tasks,
+            task_statuses,
+            setup: context.setup,
+        }
     }
 
     async fn serve(
@@ -269,7 +284,8 @@ impl Server {
                 self.certificate,
                 self.task_statuses,
             )
-            .with_admin(self.admin.clone());
+            .with_admin(self.admin.clone())
+            .noting_scrapes_in(self.setup);
             serve_until_end(listener, metrics_routes(metrics));
         }
         if let Some((listener, plane)) = admin.zip(self.admin) {

@@ -153,10 +153,16 @@ Ctrl-C stops everything.
 /// What else to try, after the first two requests.
 fn hint(arguments: &UpArguments, gateway: &Gateway) -> String {
     let mut lines = Vec::new();
+    if !arguments.path.is_empty() {
+        lines.push(format!(
+            "Only POST and PATCH to exactly {} are guarded, and no path below.",
+            arguments.path.join(" and ")
+        ));
+    }
     let example = &gateway.example;
     if example.session.is_some() {
         lines.push(
-            "A request that comes later runs again, so your service must refuse that itself."
+            "A request that comes later, and after any cooldown, runs again. Your service must refuse that itself."
                 .to_owned(),
         );
     }

@@ -116,8 +116,8 @@ pub fn unknown(timed_out: bool, again: Option<RetryAfter>) -> Problem {
     Problem::new(
         Kind::OutcomeUnknown,
         status,
-        "The service did not send a complete response, so we could not confirm the result. Check \
-         whether the operation completed before you retry with a new key.",
+        "The service did not send a complete response, so we could not confirm the result. Do not use a new key, \
+         because the request may have gone through.",
     )
 }
 
@@ -246,8 +246,8 @@ fn exhausted(last_status: Option<u16>) -> Problem {
         Kind::AttemptsExhausted,
         409,
         format!(
-            "This key is out of attempts. {last}. Check whether the operation completed before you \
-             retry with a new key."
+            "This key is out of attempts. {last}. Do not use a new key, \
+         because the request may have gone through."
         ),
     )
 }
@@ -278,8 +278,8 @@ fn held(rule: &Rule) -> Problem {
     Problem::new(
         Kind::OutcomeUnknown,
         409,
-        "We could not confirm the result. Check whether the operation completed before you retry \
-         with a new key.",
+        "We could not confirm the result. Do not use a new key, \
+         because the request may have gone through.",
     )
 }
 
@@ -296,7 +296,7 @@ fn mismatch(rule: &Rule) -> Problem {
     let detail = format!(
         "This key was used for a different request. A retry needs the same method, host, path, query, \
          {headers}content type, content encoding and body. Send the first request unchanged to get its \
-         result. Check whether the operation completed before you retry with a new key."
+         result. Use a new key only for another operation."
     );
     Problem::new(Kind::KeyReused, rule.mismatch_status, detail)
 }

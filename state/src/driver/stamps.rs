@@ -12,7 +12,7 @@ use parking_lot::{Mutex, MutexGuard};
 use super::recent::UNSTAMPED_MAX;
 use super::{Driver, PING_INTERVAL};
 use crate::clocks::{Moment, SILENCE_US};
-use crate::formats::stamps::{self, INCOMPLETE};
+use crate::formats::stamps;
 use crate::tables::side_data::Text;
 use crate::{Collection, Kept, Name, StoreError};
 
@@ -285,8 +285,8 @@ impl Driver {
     ) -> (Option<Text>, Result<Stamp, StoreError>) {
         let stored = text.and_then(stamps::parse);
         let mut stamp = stored.clone().unwrap_or_else(|| new_stamp(moment));
-        if stamp.incomplete {
-            return (None, Err(StoreError::Down(INCOMPLETE.to_owned())));
+        if let Some(why) = stamps::refusal(&stamp) {
+            return (None, Err(StoreError::Down(why)));
         }
         let is_start = comparison.last_seen.is_none();
         let ours = self.clocks.ours.now();

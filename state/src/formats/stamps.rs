@@ -6,13 +6,21 @@ use crate::tables::side_data;
 use crate::{Collection, Entry, Kept, Name, Store, StoreError, Value};
 
 /// The error message for a store that a copy or a restore has only partly filled.
-pub(crate) const INCOMPLETE: &str = "a copy or a restore into it has not ended. Let it end, or run the same \
+const INCOMPLETE: &str = "a copy or a restore into it has not ended. Let it end, or run the same \
                               `latchkey store` command again";
 
 /// Reads the stamps (id and last write time) of `store`, which reveal data loss. Writes nothing.
 pub(crate) async fn stamps_of(store: &dyn Store) -> Result<Vec<Stamp>, StoreError> {
     let listed = store.list(Collection::Stamps, None, store.parts()).await?;
     Ok(listed.iter().filter_map(|(_, value)| stamp_in(value)).collect())
+}
+
+/// Why nobody may use the store that has this stamp.
+pub(crate) fn refusal(stamp: &Stamp) -> Option<String> {
+    match &stamp.moved_to {
+        Some(place) => Some(format!("it has moved to {place}. Use that store")),
+        None => stamp.incomplete.then(|| INCOMPLETE.to_owned()),
+    }
 }
 
 pub(crate) fn stamp_in(value: &Value) -> Option<Stamp> {

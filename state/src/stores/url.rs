@@ -53,6 +53,15 @@ const OTHER_PATHS: [&str; 4] = ["sslrootcert", "sslcert", "sslkey", "host"];
 // === impl StoreUrl ===
 
 impl StoreUrl {
+    /// The same URL, with a SQLite file's whole path.
+    #[must_use]
+    pub fn absolute(mut self) -> Self {
+        if let Some(path) = self.file().and_then(|file| std::path::absolute(file).ok()) {
+            self.path = path.to_string_lossy().into_owned();
+        }
+        self
+    }
+
     /// The store in the SQLite file at `path`.
     #[must_use]
     pub fn sqlite(path: &Path) -> Self {

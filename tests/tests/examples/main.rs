@@ -2,6 +2,7 @@
 
 mod clients;
 mod command_line;
+mod production;
 mod purchases;
 mod recipes;
 mod services;

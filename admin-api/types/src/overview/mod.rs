@@ -1,6 +1,7 @@
 //! What the dashboard's first page shows.
 
 pub mod rules;
+pub mod setup;
 pub mod status;
 
 use serde::{Deserialize, Serialize};

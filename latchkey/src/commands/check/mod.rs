@@ -1,12 +1,17 @@
-//! `latchkey check`. The crate `latchkey-envoy-files` does the work.
+//! `latchkey check`. It checks files, a recorded purchase, or the running system.
 
+mod production;
 mod requests;
 
 use std::num::NonZeroU32;
 use std::path::PathBuf;
 
 use clap::Args;
-use latchkey_envoy_files::{Network, Output, check_files_against};
+use latchkey_envoy_files::{
+    InputError, Network, Output, findings_in_files, json, report, report_for_people,
+};
+
+use crate::output::is_for_people;
 
 pub(crate) const HELP: &str = "\
 Exit codes:
@@ -14,14 +19,17 @@ Exit codes:
   1  at least one error, or with --strict at least one warning
   2  a file is unreadable or invalid; standard error has the reason
 
-Each finding names its place in the manual, such as docs/check.md#failure-policy-open. That path
-works in the repository, and after the address of a packaged server's dashboard.
+With --requests, the code is 1 if the rules fail the recording. With --production, it is 1 if an item
+fails, or cannot be verified.
+
+`latchkey explain NAME` explains each finding and item.
 
 Examples:
   latchkey check filter.json
   latchkey check filter.json --envoy envoy.yaml
   latchkey check --envoy envoy.yaml --json
   latchkey check --envoy http://127.0.0.1:9901
+  latchkey check --production --envoy envoy.yaml --accept backup
   latchkey check --requests purchase.har
   latchkey check filter.json --requests purchase.har
   latchkey check new.json --against old.json
@@ -77,15 +85,39 @@ pub struct CheckArguments {
     /// Print JSON
     #[arg(long)]
     pub json: bool,
+    #[command(flatten)]
+    production: production::ProductionArguments,
 }
 
-pub(crate) fn run(arguments: CheckArguments) -> Output {
-    if let Some(recording) = &arguments.requests {
-        return requests::run(recording, &arguments);
-    }
-    let CheckArguments { filter, envoy, resources, against, strict, json, .. } = arguments;
-    let round_trip_ms = arguments.round_trip_ms.unwrap_or(0);
-    let network = Network { round_trip_ms, mbit_per_s: arguments.mbit_per_s };
-    let [filter, envoy, old] = [&filter, &envoy, &against].map(Option::as_deref);
-    check_files_against(filter, envoy, &resources, old, network, strict, json)
+pub(crate) fn run(arguments: &CheckArguments) -> Output {
+    let network = Network {
+        round_trip_ms: arguments.round_trip_ms.unwrap_or(0),
+        mbit_per_s: arguments.mbit_per_s,
+    };
+    let checked = match &arguments.requests {
+        Some(recording) => requests::run(recording, arguments),
+        None if arguments.production.production => production::run(arguments, network),
+        None => check_files(arguments, network),
+    };
+    checked.unwrap_or_else(|error| Output::unusable(&error, arguments.json))
+}
+
+fn check_files(arguments: &CheckArguments, network: Network) -> Result<Output, InputError> {
+    let [filter, envoy, old] =
+        [&arguments.filter, &arguments.envoy, &arguments.against].map(Option::as_deref);
+    let findings = findings_in_files(filter, envoy, &arguments.resources, old, network)?;
+    let stdout = match (arguments.json, is_for_people()) {
+        (true, _) => json(&findings),
+        (false, true) => report_for_people(&findings),
+        (false, false) => report(&findings),
+    };
+    let code = findings.exit_code(arguments.strict);
+    // A job may treat any message of a check that passes as a failure.
+    let worst = findings.all().first().filter(|_| {
+        !arguments.json && (code > 0 || is_for_people() && findings.exit_code(true) > 0)
+    });
+    let stderr = worst
+        .map(|finding| format!("See `latchkey explain {}`.\n", finding.lint.id()))
+        .unwrap_or_default();
+    Ok(Output { stdout, stderr, code })
 }

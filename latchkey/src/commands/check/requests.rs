@@ -16,13 +16,13 @@ use crate::output::print_aside;
 
 const PROGRESS_EVERY: Duration = Duration::from_secs(5);
 
-pub(super) fn run(file: &Path, arguments: &CheckArguments) -> Output {
-    let CheckArguments { filter, envoy, resources, json, .. } = arguments;
+pub(super) fn run(file: &Path, arguments: &CheckArguments) -> Result<Output, InputError> {
+    let CheckArguments { filter, envoy, resources, .. } = arguments;
     let checked = with_filters(filter.as_deref(), envoy.as_deref(), resources, |filters| {
         check(file, filters, arguments)
             .map_err(|error| InputError::whole(&file.display().to_string(), error.to_string()))
     });
-    checked.flatten().unwrap_or_else(|error| Output::unusable(&error, *json))
+    checked.flatten()
 }
 
 fn check(
@@ -52,11 +52,10 @@ fn check(
     }
     // A recording does not show which listener is behind its host.
     match verdicts.into_iter().max_by_key(|verdict| (verdict.guarded, verdict.errors)) {
-        Some(verdict) => printed(
-            &verdict,
-            arguments.json,
-            !verdict.passed || arguments.strict && verdict.warnings > 0,
-        ),
+        Some(mut verdict) => {
+            verdict.passed &= !arguments.strict || verdict.warnings == 0;
+            printed(&verdict, arguments.json, !verdict.passed)
+        }
         None => printed(&Survey::of(&mut recording)?, arguments.json, false),
     }
 }

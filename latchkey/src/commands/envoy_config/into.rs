@@ -5,6 +5,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
+use latchkey_core::config::{DEFAULT_RULE, NO_RULE};
+use latchkey_core::request::misses::is_words;
 use latchkey_envoy_files::{
     Document, Fitted, IntoError, IntoRequest, OrderFlags, Output, human, read_resources,
     suggest_order, variables,
@@ -28,7 +30,9 @@ const NEW_RULES: [&str; 7] =
     ["path", "exact", "config", "once_per", "label", "one_at_a_time", "credential"];
 
 /// The other flags that need a filter to stay.
-const SETTINGS: [&str; 10] = [
+const SETTINGS: [&str; 12] = [
+    "on_store_loss",
+    "timeout_ms",
     "client_header_set_by",
     "observe",
     "enforce",
@@ -134,13 +138,13 @@ pub(super) struct IntoArguments {
 
 impl IntoArguments {
     /// The filter's configuration that --path and a client's flag stand for.
-    fn rules(&self) -> Option<Document> {
-        if self.path.is_empty() {
-            return None;
-        }
+    fn rules(&self, envoy: &Document) -> Option<Document> {
+        let name = rule_name(self.path.first()?, envoy);
         // --credential keeps this client, and --one-at-a-time removes it.
         let client = self.client().unwrap_or_else(|| json!({ "fixed": OrderFlags::SHARED_CLIENT }));
-        let rules = json!({ "rules": [{ "paths": self.path, "client": client }] });
+        // An existing rule takes only the paths and the client.
+        let rule = json!({ "name": name, "paths": self.path, "client": client, "on_conflict": { "wait": {} } });
+        let rules = json!({ "rules": [rule] });
         Some(Document { name: Document::COMMAND_LINE.to_owned(), text: format!("{rules:#}\n") })
     }
 
@@ -182,7 +186,7 @@ pub(super) fn run(file: &Path, arguments: &EnvoyConfigArguments) -> Result<Outpu
         };
     }
 
-    let mut request = request(arguments, resources)?;
+    let mut request = request(arguments, &old, resources)?;
     let mut fitted = latchkey_envoy_files::into(&old, &request);
     let replacement = fitted.as_ref().ok().and_then(|new| {
         filter_replacement(&users_files(&new.text, &new.resources), arguments, new)
@@ -214,12 +218,13 @@ pub(super) fn run(file: &Path, arguments: &EnvoyConfigArguments) -> Result<Outpu
 
 fn request(
     arguments: &EnvoyConfigArguments,
+    envoy: &Document,
     resources: Vec<Document>,
 ) -> Result<IntoRequest, String> {
     let flags = &arguments.existing;
     let config = arguments.config.as_deref().map(Document::read).transpose();
     Ok(IntoRequest {
-        rules: config.map_err(|error| error.to_string())?.or_else(|| flags.rules()),
+        rules: config.map_err(|error| error.to_string())?.or_else(|| flags.rules(envoy)),
         is_from_flags: arguments.config.is_none(),
         order: arguments.order.flags(if flags.exact { &flags.path } else { &[] }),
         observe: flags.observe,
@@ -227,7 +232,8 @@ fn request(
         attached: flags.attached,
         client_header_set_by: arguments.client_header_set_by.clone(),
         listener: flags.listener.clone(),
-        state: arguments.state.clone(),
+        state: arguments.state.first().cloned(),
+        more_servers: arguments.state.iter().skip(1).cloned().collect(),
         state_tls: arguments.state_tls.clone(),
         filter: arguments.filter.clone(),
         resources,
@@ -235,6 +241,13 @@ fn request(
         removed_rules: flags.remove_rule.clone(),
         may_stop_guarding: flags.stop_guarding,
     })
+}
+
+/// `payments` for `/v1/payments`. A route that has metadata for Latchkey may name the rule `default`.
+fn rule_name<'a>(path: &'a str, envoy: &Document) -> &'a str {
+    let is_name = |word: &&str| word.len() > 2 && *word != NO_RULE && is_words(word.as_bytes());
+    let may_be_named = envoy.text.contains("filter_metadata") && envoy.text.contains("latchkey");
+    path.rsplit('/').find(is_name).filter(|_| !may_be_named).unwrap_or(DEFAULT_RULE)
 }
 
 fn refuse(error: IntoError, aim: &str) -> Result<Output, String> {

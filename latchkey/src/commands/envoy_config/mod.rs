@@ -16,7 +16,7 @@ use clap::{ArgGroup, Args};
 use latchkey_envoy_files::{
     Document, Endpoint, IMAGE, InputError, Manifests, Output, Platform, STATE_SERVICE, Target,
     Values, default_rules, envoy_config, envoy_config_without_authentication, has_only_senders,
-    manifests, prints_api_keys, suggest_order, variables,
+    manifests, prints_api_keys, suggest_order, variables, with_servers,
 };
 
 use crate::api_keys;
@@ -73,11 +73,12 @@ pub struct EnvoyConfigArguments {
     #[arg(long, value_name = "FILE", conflicts_with = "setup")]
     upstream_ca: Option<PathBuf>,
 
-    /// Host and port of `latchkey serve`. With --for, its Service is the default
+    /// Host and port of `latchkey serve`. Repeat it for each server. With --for, their Service is the default
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:7070")]
     #[arg(default_value_if("platform", IsPresent, STATE_SERVICE))]
     #[arg(default_value_if("into", IsPresent, None::<&str>))]
-    pub state: Option<Endpoint>,
+    #[arg(value_delimiter = ',')]
+    pub state: Vec<Endpoint>,
 
     /// Use TLS for --state, with the certificates in this directory on Envoy's machine
     #[arg(long, value_name = "DIRECTORY")]
@@ -164,9 +165,13 @@ fn rules(arguments: &EnvoyConfigArguments) -> Result<Document, InputError> {
 fn print(arguments: EnvoyConfigArguments, rules: &Document) -> Output {
     let EnvoyConfigArguments { listen, upstream, state, state_tls, filter, .. } = arguments;
     // Only --into takes their defaults away.
-    let (Some(state), Some(filter)) = (state, filter) else {
+    let (Some((state, more_servers)), Some(filter)) = (state.split_first(), filter) else {
         return unusable("pass --state and --filter");
     };
+    let state = state.clone();
+    if arguments.platform.is_some() && !more_servers.is_empty() {
+        return unusable("with --for, pass one --state: the Service in front of all servers");
+    }
     if let Some(platform) = arguments.platform {
         let EnvoyConfigArguments { target, xds_listener, xds_routes, client_header_set_by, .. } =
             arguments;
@@ -220,6 +225,12 @@ fn print(arguments: EnvoyConfigArguments, rules: &Document) -> Output {
     };
     let values = Values { listen, upstream, upstream_tls, state, state_tls, filter, api_keys };
     let mut output = render(&values, Some(rules));
+    if !more_servers.is_empty() && !output.stdout.is_empty() {
+        output.stdout = match with_servers(output.stdout, &values, rules, more_servers) {
+            Ok(text) => text,
+            Err(error) => return unusable(&error.to_string()),
+        };
+    }
     if has_keys {
         output.stderr += "latchkey: the configuration contains API keys, so keep it private\n";
     }

@@ -6,8 +6,9 @@ use latchkey_api::keys::orders::{self, OrderTry};
 use latchkey_api::keys::{Happening, Headline, KeyDetail, KeyState, KeySummary};
 use latchkey_api::questions::AnsweredQuestion;
 
+use super::next_step::next_step;
 use crate::commands::shared::table::{Table, fields};
-use crate::output::is_for_people;
+use crate::output::{is_for_people, word};
 use crate::text;
 
 /// Digits of an execution in a timeline.
@@ -59,7 +60,7 @@ pub(super) fn with_tries(detail: &KeyDetail, tries_max: usize) -> String {
     }
     let doubts = detail.doubts.all();
     if !doubts.is_empty() {
-        output += "\nDoubts\n";
+        output += word("\nDoubts, which `latchkey explain NAME` explains\n", "\nDoubts\n");
     }
     for doubt in doubts {
         output += &format!("  {}: {}\n", doubt.kind.name(), text::shown(&doubt.fact));
@@ -154,9 +155,13 @@ fn facts(detail: &KeyDetail) -> String {
         ("fence", key.fence.to_string()),
         ("revision", key.revision.to_string()),
     ];
-    // Scripts may find a row by its number, so a pipe gets the headline last.
-    let place = if is_for_people() { 2 } else { rows.len() };
-    rows.insert(place, ("headline", headline));
+    if is_for_people() {
+        rows.retain(|(name, value)| !value.is_empty() && !["state", "if unknown"].contains(name));
+        rows.splice(..0, [("headline", headline), ("next step", next_step(key).1)]);
+    } else {
+        // Scripts may find a row by its number.
+        rows.push(("headline", headline));
+    }
     let sent = key.sent_keys.iter().map(|sent| format!("{}: {}", sent.header, sent.value));
     // The usual header needs no row of its own.
     let sent = Some(sent.collect::<Vec<_>>().join(", ")).filter(|sent| {
@@ -190,10 +195,14 @@ fn meaning(key: &KeySummary) -> &'static str {
 }
 
 fn try_table(tries: &[&OrderTry]) -> String {
-    let mut head = vec!["TRY", "BEGAN", "UPSTREAM KEY", "STANDING", "STATUS", "NOTE"];
-    let has_headlines = is_for_people();
-    head.extend(has_headlines.then_some("HEADLINE"));
-    let mut table = Table::new(&head);
+    let mut table = Table::new(&[
+        "TRY",
+        "BEGAN",
+        "UPSTREAM KEY",
+        word("HEADLINE", "STANDING"),
+        "STATUS",
+        "NOTE",
+    ]);
     for order_try in tries {
         let notes = [
             (order_try.is_current, "current"),
@@ -201,16 +210,19 @@ fn try_table(tries: &[&OrderTry]) -> String {
             (order_try.is_observed, "observed"),
         ];
         let notes: Vec<_> = notes.iter().filter(|(holds, _)| *holds).map(|(_, it)| *it).collect();
-        let mut cells = vec![
+        let result = match order_try.headline {
+            Some(headline) if is_for_people() => headline.text(Headline::label),
+            _ if order_try.is_pending => "pending",
+            _ => &order_try.standing,
+        };
+        let cells = [
             order_try.number.to_string(),
             text::time(order_try.created_at_us),
             order_try.upstream_key.clone(),
-            if order_try.is_pending { "pending".to_owned() } else { order_try.standing.clone() },
+            result.to_owned(),
             order_try.status.map(|status| status.to_string()).unwrap_or_default(),
             notes.join(", "),
         ];
-        let headline = order_try.headline.map_or("", |headline| headline.text(Headline::label));
-        cells.extend(has_headlines.then(|| headline.to_owned()));
         table.add(cells);
     }
     table.lines()
@@ -225,7 +237,7 @@ fn timeline(timeline: &[Happening], now_us: u64) -> String {
         table.add([
             text::time(happening.at_us),
             text::age(happening.at_us, now_us),
-            happening.what.name().to_owned(),
+            word(happening.what.text(|what| what.label()), happening.what.name()).to_owned(),
             happening.actor.clone().unwrap_or(execution),
             happening.text().to_owned(),
         ]);

@@ -3,8 +3,9 @@
 use latchkey_api::Open;
 use latchkey_api::keys::{Cause, KeySummary};
 
+use super::next_step::next_step;
 use crate::commands::shared::table::Table;
-use crate::output::is_for_people;
+use crate::output::{is_for_people, word};
 use crate::text;
 use crate::text::short;
 
@@ -13,7 +14,16 @@ const NAME_MAX: usize = 32;
 
 /// Keys, a line each.
 pub(super) fn table(keys: &[KeySummary], now_us: u64, wide: bool) -> Table {
-    let mut head = vec!["IDENTITY", "KEY", "STATE", "CAUSE", "AGE", "ATTEMPTS", "RULE", "CLIENT"];
+    let mut head = vec![
+        "IDENTITY",
+        "KEY",
+        word("HEADLINE", "STATE"),
+        "CAUSE",
+        "AGE",
+        "ATTEMPTS",
+        "RULE",
+        "CLIENT",
+    ];
     head.push("GATEWAY");
     if wide {
         head.extend(["NAMESPACE", "REQUEST", "REQUEST ID", "UPSTREAM KEY", "CHANGED"]);
@@ -26,7 +36,7 @@ pub(super) fn table(keys: &[KeySummary], now_us: u64, wide: bool) -> Table {
     head.extend(has_proposals.then_some("PROPOSED BY"));
     // Scripts read the last column, so a pipe keeps the columns of 0.5.0.
     let has_headlines = is_for_people();
-    head.extend(has_headlines.then_some("HEADLINE"));
+    head.extend(has_headlines.then_some("NEXT STEP"));
     let name = |text: &str| if wide { text.to_owned() } else { text::cut(text, NAME_MAX) };
     let mut table = Table::new(&head);
     for key in keys {
@@ -41,8 +51,14 @@ pub(super) fn table(keys: &[KeySummary], now_us: u64, wide: bool) -> Table {
         let mut cells = vec![
             identity,
             name(&key.key),
-            if key.is_earlier_try { "Earlier try" } else { key.state_label_without_proposal() }
-                .to_owned(),
+            if has_headlines {
+                key.headline_label()
+            } else if key.is_earlier_try {
+                "Earlier try"
+            } else {
+                key.state_label_without_proposal()
+            }
+            .to_owned(),
             cause,
             text::age(key.created_at_us, now_us),
             format!("{}/{}", key.sent, key.attempts_max),
@@ -58,7 +74,7 @@ pub(super) fn table(keys: &[KeySummary], now_us: u64, wide: bool) -> Table {
         cells.extend(has_labels.then(|| name(&key.label)));
         cells.extend(has_warnings.then(|| key.expiry_warning(now_us).unwrap_or_default()));
         cells.extend(has_proposals.then(|| name(key.proposed_by.as_deref().unwrap_or_default())));
-        cells.extend(has_headlines.then(|| key.headline_label().to_owned()));
+        cells.extend(has_headlines.then(|| next_step(key).0.to_owned()));
         table.add(cells);
     }
     table

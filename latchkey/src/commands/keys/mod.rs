@@ -14,6 +14,7 @@ mod find;
 mod keep;
 mod key_table;
 mod list;
+mod next_step;
 mod release;
 mod reopen;
 mod resolve;

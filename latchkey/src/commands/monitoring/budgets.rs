@@ -3,10 +3,10 @@
 use clap::Args;
 use latchkey_api::budgets::{BudgetList, BudgetQuery, BudgetRaise, BudgetView, RaiseBudget};
 
-use super::shared::arguments::Watched;
-use super::shared::failure::Failure;
-use super::shared::http::Client;
-use super::shared::table::{ALL, Table};
+use crate::commands::shared::arguments::Watched;
+use crate::commands::shared::failure::Failure;
+use crate::commands::shared::http::Client;
+use crate::commands::shared::table::{ALL, Table};
 use crate::output::{print, print_aside, print_json};
 use crate::text;
 

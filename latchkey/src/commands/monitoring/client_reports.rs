@@ -8,11 +8,11 @@ use latchkey_api::client_reports::{
 };
 use serde_json::json;
 
-use super::shared::arguments::{SERVER_HELP, ServerArguments, named};
-use super::shared::failure::Failure;
-use super::shared::http::Client;
-use super::shared::table::Table;
-use super::shared::terminal;
+use crate::commands::shared::arguments::{SERVER_HELP, ServerArguments, named};
+use crate::commands::shared::failure::Failure;
+use crate::commands::shared::http::Client;
+use crate::commands::shared::table::Table;
+use crate::commands::shared::terminal;
 use crate::output::{print, print_aside, print_json};
 use crate::text;
 

@@ -9,10 +9,10 @@ use latchkey_api::statistics::{
 };
 use serde_json::json;
 
-use super::shared::arguments::WindowArguments;
-use super::shared::failure::Failure;
-use super::shared::http::Client;
-use super::shared::table::{NO_RULE, Table};
+use crate::commands::shared::arguments::WindowArguments;
+use crate::commands::shared::failure::Failure;
+use crate::commands::shared::http::Client;
+use crate::commands::shared::table::{NO_RULE, Table};
 use crate::output::{is_for_people, print, print_aside, print_json};
 use crate::text;
 use crate::text::short;

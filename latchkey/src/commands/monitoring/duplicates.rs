@@ -6,12 +6,12 @@ use latchkey_api::duplicates::{
 };
 use latchkey_api::text::count;
 
-use super::shared::arguments::{SERVER_HELP, ServerArguments};
-use super::shared::csv::{DayArguments, print_csv};
-use super::shared::failure::Failure;
-use super::shared::http::Client;
-use super::shared::table::Table;
-use super::shared::terminal;
+use crate::commands::shared::arguments::{SERVER_HELP, ServerArguments};
+use crate::commands::shared::csv::{DayArguments, print_csv};
+use crate::commands::shared::failure::Failure;
+use crate::commands::shared::http::Client;
+use crate::commands::shared::table::Table;
+use crate::commands::shared::terminal;
 use crate::output::{print_aside, print_json};
 use crate::text;
 

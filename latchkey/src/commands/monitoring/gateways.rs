@@ -3,10 +3,10 @@
 use latchkey_api::gateways::{GatewayList, GatewayRule};
 use latchkey_core::time::SECOND_US;
 
-use super::shared::arguments::ServerArguments;
-use super::shared::failure::Failure;
-use super::shared::http::Client;
-use super::shared::table::Table;
+use crate::commands::shared::arguments::ServerArguments;
+use crate::commands::shared::failure::Failure;
+use crate::commands::shared::http::Client;
+use crate::commands::shared::table::Table;
 use crate::output::print_aside;
 use crate::text;
 use crate::text::short;

@@ -2,10 +2,10 @@
 
 use latchkey_api::outages::{Outage, OutageList, OutageQuery};
 
-use super::shared::arguments::WindowArguments;
-use super::shared::failure::Failure;
-use super::shared::http::Client;
-use super::shared::table::Table;
+use crate::commands::shared::arguments::WindowArguments;
+use crate::commands::shared::failure::Failure;
+use crate::commands::shared::http::Client;
+use crate::commands::shared::table::Table;
 use crate::output::{print, print_aside};
 use crate::text;
 

@@ -7,11 +7,11 @@ use latchkey_api::statistics::{
     By, HISTORY_MINUTES, Savings, Statistics, StatisticsQuery, Sums, Whole,
 };
 
-use super::shared::arguments::{Watched, named};
-use super::shared::failure::Failure;
-use super::shared::http::Client;
-use super::shared::since;
-use super::shared::table::{ALL, NO_RULE, Table, fields, outcome_heads};
+use crate::commands::shared::arguments::{Watched, named};
+use crate::commands::shared::failure::Failure;
+use crate::commands::shared::http::Client;
+use crate::commands::shared::since;
+use crate::commands::shared::table::{ALL, NO_RULE, Table, fields, outcome_heads};
 use crate::output::{is_for_people, print, print_aside};
 
 /// The arguments of `stats`.

@@ -1,12 +1,13 @@
 //! `latchkey status`.
 
+use latchkey_api::Named as _;
 use latchkey_api::overview::status::{Finding, Status};
 use latchkey_api::text::many;
 
-use super::shared::arguments::ServerArguments;
-use super::shared::failure::Failure;
-use super::shared::http::{ApiResponse, Client};
-use super::shared::table::{Table, outcome_heads, rule_name};
+use crate::commands::shared::arguments::ServerArguments;
+use crate::commands::shared::failure::Failure;
+use crate::commands::shared::http::{ApiResponse, Client};
+use crate::commands::shared::table::{Table, outcome_heads, rule_name};
 use crate::output::{is_for_people, print, print_json};
 use crate::text;
 
@@ -24,7 +25,10 @@ pub(crate) fn run(server: &ServerArguments) -> Result<(), Failure> {
     }
     if status.must_act {
         let findings = many(status.findings.len() as u64, "finding");
-        return Err(Failure::NotDone(format!("You must act: {findings}.")));
+        let kind = status.findings.first().map_or("", |finding| finding.kind.name());
+        return Err(Failure::NotDone(format!(
+            "You must act: {findings}. See `latchkey explain {kind}`."
+        )));
     }
     Ok(())
 }

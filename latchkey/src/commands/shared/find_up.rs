@@ -6,7 +6,7 @@
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, TcpStream};
 use std::time::Duration;
 
-use crate::config::{Variables, has_default_store};
+use crate::config::{Variables, has_default_store, prepared};
 use crate::environment;
 use crate::output::print_aside;
 use crate::running_up::RunningUp;
@@ -46,7 +46,7 @@ pub(crate) fn store_variables(mut variables: Variables) -> Variables {
         return variables;
     }
     match RunningUp::all().as_slice() {
-        [up] if !has_default_store(&variables) => {
+        [up] if !has_default_store(&variables) && prepared::find_settings(&variables).is_none() => {
             variables.insert("LATCHKEY_DATA_DIR".to_owned(), up.data_dir.display().to_string());
             let secrets = environment::read(&up.data_dir.join(environment::FILE), &up.secret_names);
             if let Some(secrets) = secrets

@@ -101,7 +101,13 @@ pub(crate) fn locate(arguments: &StoreArguments, absent: Absent) -> Result<Store
              --store, --data-dir or --config.\n"
         ));
     }
+    announce(&url);
     Ok(url)
+}
+
+/// Says which store a command opens, so that nobody works on the wrong one unawares.
+pub(crate) fn announce(url: &StoreUrl) {
+    print_aside(&format!("Store: {url}\n"));
 }
 
 /// Who runs these commands, in the audit log.

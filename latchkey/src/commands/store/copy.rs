@@ -2,8 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
+use latchkey_admin_api::setup;
+use latchkey_core::data_loss::Stamp;
+use latchkey_state::open::drive;
 use latchkey_state::transfer::{
-    Filling, copy_log_since, is_served, latest_block_number, put, whole_stamp,
+    Filling, copy_log_since, is_served, latest_block_number, mark_as_moved, put, whole_stamp,
 };
 use latchkey_state::{Entry, StoreUrl};
 use serde_json::json;
@@ -11,14 +14,16 @@ use serde_json::json;
 use super::opened::Opened;
 use super::{count_keys, report};
 use crate::commands::shared::failure::Failure;
-use crate::commands::shared::open_store::{Absent, StoreArguments, locate};
+use crate::commands::shared::open_store::{Absent, StoreArguments, announce, locate};
 use crate::config::parse_store;
 use crate::data_loss;
 use crate::output::print_aside;
 use crate::text::time;
 
-pub(super) async fn copy(from: &str, to: &str, json: bool) -> Result<(), Failure> {
+pub(super) async fn copy(from: &str, to: &str, moves: bool, json: bool) -> Result<(), Failure> {
     let (from, to) = (url("FROM", from)?, url("TO", to)?);
+    announce(&from);
+    announce(&to);
     // Opening it for writing would create it.
     from.file().map(Opened::file).transpose()?;
     let from = Opened::at(from).await?;
@@ -35,11 +40,26 @@ pub(super) async fn copy(from: &str, to: &str, json: bool) -> Result<(), Failure
     from.verify(false).await?;
     let (before, stamp) = (from.ask(whole_stamp(&*from.store)).await?, from.stamp().await?);
     let to = Opened::at(to).await?;
-    let (filling, keys) = fill(&from, &to).await?;
-    if from.ask(whole_stamp(&*from.store)).await? != before {
-        return Err(served());
+    let place = to.url.clone().absolute().to_string();
+    let mut keys = 0;
+    if moves && is_unused_copy(&from, &to, before.as_ref()).await? {
+        to.read("Reading", async |page| {
+            keys += count_keys(&page);
+            Ok(())
+        })
+        .await?;
+    } else {
+        let filling;
+        (filling, keys) = fill(&from, &to).await?;
+        if from.ask(whole_stamp(&*from.store)).await? != before {
+            return Err(served());
+        }
+        to.ask(filling.finish(&stamp)).await?;
     }
-    to.ask(filling.finish(&stamp)).await?;
+    if moves {
+        from.ask(mark_as_moved(&*from.store, &stamp, place)).await?;
+        print_aside(&format!("From now on, servers and commands refuse {}.\n", from.url));
+    }
     let text = format!(
         "Copied {} with tokens, audit log and statistics to {}. Start all servers with this store.\n",
         plain_key_count(keys),
@@ -47,6 +67,21 @@ pub(super) async fn copy(from: &str, to: &str, json: bool) -> Result<(), Failure
     );
     report(json, &json!({ "keys": keys }), &text);
     Ok(())
+}
+
+/// Whether a move was interrupted after its copy. Two URLs of one store have equal stamps too, so a write must tell
+/// the stores apart.
+async fn is_unused_copy(
+    from: &Opened,
+    to: &Opened,
+    stamp: Option<&Stamp>,
+) -> Result<bool, Failure> {
+    if stamp.is_none() || whole_stamp(&*to.store).await.ok().flatten().as_ref() != stamp {
+        return Ok(false);
+    }
+    let (source, copy) =
+        (from.ask(drive(from.store.clone())).await?, to.ask(drive(to.store.clone())).await?);
+    Ok(!from.ask(setup::is_same_store(&source, &copy)).await?)
 }
 
 pub(super) async fn backup(file: &Path, arguments: &StoreArguments) -> Result<(), Failure> {
@@ -77,6 +112,12 @@ pub(super) async fn backup(file: &Path, arguments: &StoreArguments) -> Result<()
     let text =
         format!("{name} has {}, as of {}.\n", plain_key_count(keys), time(stamp.written_at_us()));
     report(arguments.json, &json!({ "keys": keys, "until_us": stamp.written_at_us() }), &text);
+    if let Err(error) = async { setup::note_backup(&*drive(from.store.clone()).await?).await }.await
+    {
+        print_aside(&format!(
+            "latchkey: `check --production` will not know of this backup: {error}.\n"
+        ));
+    }
     if keys == 0 {
         print_aside(&format!(
             "latchkey: {} has no keys. If your server uses another store, pass its --config or --store.\n",

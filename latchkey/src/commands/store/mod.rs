@@ -30,6 +30,9 @@ pub enum StoreCommand {
         from: String,
         /// The destination store
         to: String,
+        /// Then mark the source, so that servers and commands refuse it and name the new store
+        #[arg(long = "move")]
+        moves: bool,
         /// Print JSON
         #[arg(long)]
         json: bool,
@@ -99,13 +102,13 @@ Exit codes:
 Examples:
   latchkey store backup monday.sqlite --config /etc/latchkey/server.toml
   latchkey store check --store sqlite:monday.sqlite
-  latchkey store copy sqlite:/var/lib/latchkey/state.sqlite redis://127.0.0.1:6379
+  latchkey store copy --move sqlite:/var/lib/latchkey/state.sqlite redis://127.0.0.1:6379
 
 More: docs/stores.md.";
 
 pub(crate) async fn run(command: &StoreCommand) -> Result<(), Failure> {
     match command {
-        StoreCommand::Copy { from, to, json } => copy::copy(from, to, *json).await,
+        StoreCommand::Copy { from, to, moves, json } => copy::copy(from, to, *moves, *json).await,
         StoreCommand::Backup { file, store } => copy::backup(file, store).await,
         StoreCommand::Restore { file, merge, store } => restore::restore(file, *merge, store).await,
         StoreCommand::Check(store) => inspect::check(store).await,

@@ -10,7 +10,7 @@ use latchkey_core::time::StoreTime;
 use latchkey_core::wire::decode_record;
 use latchkey_state::open::connect;
 use latchkey_state::stores::sqlite::SqliteStore;
-use latchkey_state::transfer::{Pages, raise_counts, whole_stamp};
+use latchkey_state::transfer::{Pages, moved, raise_counts, whole_stamp};
 use latchkey_state::{Collection, Entry, Inventory, StoreError, StoreUrl, Version};
 
 use crate::commands::shared::failure::Failure;
@@ -32,10 +32,15 @@ impl Opened {
 
     /// Does not change a SQLite file, which may be a backup.
     pub(super) async fn to_read(url: StoreUrl) -> Result<Self, Failure> {
-        match url.file() {
-            Some(file) => Self::file(file),
-            None => Self::at(url).await,
+        let opened = match url.file() {
+            Some(file) => Self::file(file)?,
+            None => Self::at(url).await?,
+        };
+        // The caller reports other faults, such as damage.
+        if let Ok(Some(_)) = moved(&*opened.store).await {
+            opened.ask(whole_stamp(&*opened.store)).await?;
         }
+        Ok(opened)
     }
 
     pub(super) fn file(file: &Path) -> Result<Self, Failure> {

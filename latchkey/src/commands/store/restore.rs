@@ -16,7 +16,7 @@ use latchkey_core::transition::duplicates::{self, Finding};
 use latchkey_core::wire::{decode_record, decode_stored};
 use latchkey_state::duplicates::Duplicate;
 use latchkey_state::open::drive;
-use latchkey_state::transfer::{Filling, put, set_record, whole_stamp};
+use latchkey_state::transfer::{Filling, moved, put, set_record, whole_stamp};
 use latchkey_state::{Collection, Driver, Entry, Name, StoreError, Value};
 use serde::Serialize;
 use serde_json::json;
@@ -61,8 +61,11 @@ pub(super) async fn restore(
     let backup = Opened::file(file)?;
     backup.verify(true).await?;
     // A backup of an older version does not name its store.
-    let is_named = backup.ask(whole_stamp(&*backup.store)).await?.is_some();
-    let mut stamp = backup.stamp().await?;
+    // If the new store fails, the file that has moved there may be the only backup.
+    let (is_named, mut stamp) = match backup.ask(moved(&*backup.store)).await? {
+        Some((_, stamp)) => (true, stamp),
+        None => (backup.ask(whole_stamp(&*backup.store)).await?.is_some(), backup.stamp().await?),
+    };
     let arguments = &arguments.without_running_up();
     let to = Opened::at(locate(arguments, Absent::Make)?).await?;
     to.verify(false).await?;

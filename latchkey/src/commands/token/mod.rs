@@ -5,6 +5,8 @@
 
 mod arguments;
 
+use std::time::Duration;
+
 use latchkey_admin_api::{
     AuditLog, GatewaySecrets, Rights, Signer, audit_entry, create_token, parse_token, remove_token,
     token_infos, token_texts,
@@ -70,18 +72,7 @@ async fn create(arguments: &CreateArguments) -> Result<(), Failure> {
     let signer = secrets.signer().await;
     let rights = Rights { role: *role, may_see_bodies: *bodies, namespaces: namespaces.clone() };
     let log = open_store::audit_log_to_append(&opened, store).await?;
-    let (info, secret) = create_token(&opened, &signer, name, rights, expires.0).await?;
-    if let Err(error) = audit(&opened, &log, Action::CreateToken, &info).await {
-        // No token without an entry in the audit log.
-        let removed = remove_token(&opened, &info.id).await;
-        let rest = match removed {
-            Ok(_) => "No token was created.".to_owned(),
-            Err(_) => format!("An unused token is left. Revoke {}.", info.id),
-        };
-        return Err(Failure::Unreachable(format!(
-            "The audit log cannot be written: {error}. {rest}"
-        )));
-    }
+    let (info, secret) = create_audited(&opened, &log, &signer, name, rights, expires.0).await?;
     print_aside(&format!(
         "Created token {} for {} ({}) in {location}. It expires: {}. Copy it now. It won't be shown \
          again.\n",
@@ -107,6 +98,28 @@ async fn create(arguments: &CreateArguments) -> Result<(), Failure> {
         print(&format!("{secret}\n"));
     }
     Ok(())
+}
+
+/// No token exists without an entry in the audit log.
+pub(super) async fn create_audited(
+    driver: &Driver,
+    log: &AuditLog,
+    signer: &Signer,
+    name: &str,
+    rights: Rights,
+    lifetime: Option<Duration>,
+) -> Result<(TokenInfo, String), Failure> {
+    let (info, secret) = create_token(driver, signer, name, rights, lifetime).await?;
+    if let Err(error) = audit(driver, log, Action::CreateToken, &info).await {
+        let rest = match remove_token(driver, &info.id).await {
+            Ok(_) => "No token was created.".to_owned(),
+            Err(_) => format!("An unused token is left. Revoke {}.", info.id),
+        };
+        return Err(Failure::Unreachable(format!(
+            "The audit log cannot be written: {error}. {rest}"
+        )));
+    }
+    Ok((info, secret))
 }
 
 async fn list(arguments: &StoreArguments) -> Result<(), Failure> {

@@ -5,8 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use latchkey_admin_api::{AdminPlane, AuditLog, GatewaySecrets};
+use latchkey_api::overview::setup::ServerSetup;
 use latchkey_state::Driver;
 use latchkey_state::endpoint::Endpoint;
+use parking_lot::Mutex;
 
 use crate::serve::health::StoreHealth;
 use crate::serve::listeners::certificate::CertificateSource;
@@ -21,6 +23,7 @@ pub(crate) struct Context {
     pub(crate) audit_log: Arc<AuditLog>,
     pub(crate) audit_retention: Duration,
     pub(crate) secrets: GatewaySecrets,
+    pub(crate) setup: Arc<Mutex<ServerSetup>>,
     /// The file with the gateways' tokens.
     pub(crate) token_file: Option<PathBuf>,
     /// Empty without TLS.

@@ -16,6 +16,7 @@ mod questions;
 mod revoked_tokens;
 mod runner;
 mod settlements;
+mod setup;
 mod sign_audit_log;
 mod sign_tokens;
 mod sweep;
@@ -27,6 +28,7 @@ mod write_probe;
 
 use std::time::Duration;
 
+use latchkey_api::overview::setup::RENEWED_EVERY_S;
 use latchkey_state::budgets::DEPOSIT_INTERVAL;
 use latchkey_state::driver::PING_INTERVAL;
 use latchkey_state::statistics::FLUSH_INTERVAL;
@@ -57,6 +59,7 @@ pub(super) const TASKS: &[Row] = &[
     row::<flush_buffers::FlushBuffers>("flush_buffers", Every(FLUSH_INTERVAL), Admin),
     row::<buffer_warnings::BufferWarnings>("buffer_warnings", Every(seconds(60)), Admin),
     row::<namespaces::StoreNamespaces>("namespaces", Every(FLUSH_INTERVAL), Admin),
+    row::<setup::DescribeServer>("setup", Every(seconds(RENEWED_EVERY_S)), Admin),
     row::<revoked_tokens::RememberRevokedTokens>("revoked_tokens", Every(seconds(2)), Admin),
     // What has expired, or exceeds a limit.
     row::<sweep::finished_keys::SweepFinishedKeys>("sweep_finished_keys", After(SWEEP_INTERVAL), Admin),

@@ -23,6 +23,7 @@ use crate::serve::tests::{START, start as start_store};
 /// A server without an admin API, secrets or files, with an audit retention of an hour.
 fn context(driver: &Arc<Driver>) -> Context {
     Context {
+        setup: Arc::default(),
         driver: driver.clone(),
         endpoint: Endpoint::new(driver.clone(), Tokens::default()),
         health: Arc::new(StoreHealth::up()),

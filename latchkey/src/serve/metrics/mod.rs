@@ -14,11 +14,13 @@ use std::time::{Duration, Instant};
 
 use latchkey_admin_api::{AdminPlane, token_infos};
 use latchkey_api::Named as _;
+use latchkey_api::overview::setup::ServerSetup;
 use latchkey_api::statistics::Outcomes;
 use latchkey_core::record::counter::{Counter, Counts};
 use latchkey_state::endpoint::{BatchResult, Endpoint, OperationKind, ResultKind};
 use latchkey_state::reports::refused_events::Refusals;
 use latchkey_state::{Driver, Space, SpaceLimit};
+use parking_lot::Mutex;
 use tokio::time::timeout;
 
 use super::background::TaskStatuses;
@@ -43,6 +45,7 @@ pub(super) struct Metrics {
     stuck_keys: StuckKeys,
     admin: Option<AdminPlane>,
     must_act: Cached<bool>,
+    setup: Arc<Mutex<ServerSetup>>,
 }
 
 impl Metrics {
@@ -67,6 +70,7 @@ impl Metrics {
             stuck_keys,
             admin: None,
             must_act: Cached::default(),
+            setup: Arc::default(),
         }
     }
 
@@ -76,8 +80,14 @@ impl Metrics {
         Self { admin, ..self }
     }
 
+    #[must_use]
+    pub(super) fn noting_scrapes_in(self, setup: Arc<Mutex<ServerSetup>>) -> Self {
+        Self { setup, ..self }
+    }
+
     /// All current values. If the store does not answer, its counts are missing.
     pub(super) async fn text(&self) -> String {
+        self.setup.lock().scraped_at_us = Some(self.driver.moment().now.0);
         let (must_act, counts, stuck_counts, refusals, space, tokens) = tokio::join!(
             self.must_act(),
             timeout(STORE_TIMEOUT, self.driver.counts()),

@@ -59,7 +59,10 @@ impl PostgresServer {
         let (folder, port) = (Folder::with_signal("QUIT").unwrap(), ports::free().unwrap().port());
         let mut command = create(folder.path(), port).unwrap();
         fs::write(folder.path().join("data/pg_hba.conf"), LOGINS).unwrap();
-        command.args(["-c", "fsync=off", "-c", "max_connections=400"]);
+        // Unlike a flag, a line of this file gives way to `ALTER SYSTEM`.
+        let settings = folder.path().join("data/postgresql.conf");
+        fs::write(&settings, fs::read_to_string(&settings).unwrap() + "\nfsync = off\n").unwrap();
+        command.args(["-c", "max_connections=400"]);
         // The default that differs most from what the store needs.
         command.args(["-c", "default_transaction_isolation=serializable"]);
         let mut process = folder.start("postgres", &mut command);

@@ -132,13 +132,16 @@ class Stage(ExitStack):
         assert process.poll() is None, f"{name} has ended"
         return re.search(ready, log.read_text())
 
-    def start_shop(self, command, **variables):
-        """The program listens on PORT. With RESTARTED, it keeps its database."""
-        # This socket never listens. It keeps other tests from getting the port while the program restarts.
+    def reserve_port(self):
+        """This socket never listens. It keeps other tests from getting the port while a program restarts."""
         reservation = self.enter_context(socket.socket())
         reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         reservation.bind(("127.0.0.1", 0))
-        self.shop_port = reservation.getsockname()[1]
+        return reservation.getsockname()[1]
+
+    def start_shop(self, command, **variables):
+        """The program listens on PORT. With RESTARTED, it keeps its database."""
+        self.shop_port = self.reserve_port()
         self.run_shop = partial(self.start, "shop", command, "Listening on", PORT=str(self.shop_port), **variables)
         self.run_shop()
 

@@ -1,0 +1,145 @@
+//! The facts for `latchkey check --production`. Servers do not know each other, so each describes itself in the store.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use axum::Json;
+use axum::extract::State;
+use latchkey_api::access::Role;
+use latchkey_api::overview::setup::{SeenConfiguration, ServerSetup, Setup};
+use latchkey_core::time::{DAY_US, MINUTE_US};
+use latchkey_state::endpoint::Gateways;
+use latchkey_state::tables::{RowChange, Table};
+use latchkey_state::{Collection, Driver, Kept, Name, StoreError};
+
+use crate::Admin;
+use crate::auth::extract::Viewer;
+use crate::http::problem::{ApiError, ApiResult};
+use crate::notifications::was_notified;
+use crate::secrets::random::random;
+use crate::{parse_token, token_texts};
+
+/// An older `latchkey store backup` fails on a collection that it does not know. Every release knows this one, and
+/// reads only the names of its own entries there.
+const COLLECTION: Collection = Collection::Accounts;
+
+const SERVERS: Name = Name([1; 32]);
+const BACKUP: Name = Name([2; 32]);
+
+const SERVERS_MAX: usize = 64;
+const CONFIGURATIONS_MAX: usize = 32;
+
+/// Renews this server's entry.
+///
+/// # Errors
+/// If the store cannot be written.
+pub async fn note_server(
+    driver: &Driver,
+    gateways: &Gateways,
+    mut server: ServerSetup,
+) -> Result<(), StoreError> {
+    let now = driver.moment().now;
+    (server.seen_at_us, server.configurations) = (now.0, configurations(gateways, now.0));
+    let renew = |row: Option<Vec<ServerSetup>>, _| {
+        let is_kept = |other: &ServerSetup| {
+            other.id != server.id && other.seen_at_us.abs_diff(now.0) < MINUTE_US
+        };
+        let all = [server.clone()].into_iter().chain(row.into_iter().flatten().filter(is_kept));
+        (
+            Some(RowChange::Put(all.take(SERVERS_MAX).collect(), Kept::Until(now.plus(MINUTE_US)))),
+            (),
+        )
+    };
+    Table::new(driver.side_data(), COLLECTION).update(SERVERS, renew).await
+}
+
+fn configurations(gateways: &Gateways, now_us: u64) -> Vec<SeenConfiguration> {
+    let mut times = BTreeMap::<_, [u64; 2]>::new();
+    for worker in gateways.list() {
+        let [started_us, seen_us] = [worker.first_seen, worker.last_seen]
+            .map(|at| now_us.saturating_sub(at.elapsed().as_micros() as u64));
+        let latest = times.entry((worker.namespace, worker.configuration_hash)).or_default();
+        *latest = [latest[0].max(started_us), latest[1].max(seen_us)];
+    }
+    let seen = |((namespace, hash), [started_at_us, seen_at_us]): (_, [u64; 2])| {
+        SeenConfiguration { namespace, hash, started_at_us, seen_at_us }
+    };
+    let mut all: Vec<_> = times.into_iter().map(seen).collect();
+    all.sort_by_key(|configuration| Reverse(configuration.seen_at_us));
+    all.truncate(CONFIGURATIONS_MAX);
+    all
+}
+
+/// Notes that a backup of this store has just been made.
+///
+/// # Errors
+/// If the store cannot be written.
+pub async fn note_backup(driver: &Driver) -> Result<(), StoreError> {
+    let now = driver.moment().now;
+    times(driver).put(BACKUP, &now.0, Kept::Until(now.plus(90 * DAY_US))).await
+}
+
+/// Whether `other` sees what `one` writes.
+///
+/// # Errors
+/// If a store cannot be reached.
+pub async fn is_same_store(one: &Driver, other: &Driver) -> Result<bool, StoreError> {
+    let (name, now) = (Name(random()), one.moment().now);
+    times(one).put(name, &now.0, Kept::Until(now.plus(DAY_US))).await?;
+    Ok(times(other).get(name).await?.is_some())
+}
+
+fn times(driver: &Driver) -> Table<u64> {
+    Table::new(driver.side_data(), COLLECTION)
+}
+
+/// Get the facts behind `latchkey check --production`
+#[utoipa::path(
+    get, path = "/setup", operation_id = "show_setup", tag = "gateways",
+    responses((status = 200, body = Setup), ApiError),
+)]
+pub(crate) async fn show(
+    State(admin): State<Arc<Admin>>,
+    Viewer(actor): Viewer,
+) -> ApiResult<Json<Setup>> {
+    let (driver, scope) = (&*admin.driver, actor.sees());
+    let (servers, times) =
+        (Table::<Vec<ServerSetup>>::new(driver.side_data(), COLLECTION), times(driver));
+    let (servers, backup_at_us, space, was_notified, has_operator) = tokio::try_join!(
+        servers.get(SERVERS),
+        times.get(BACKUP),
+        driver.space(),
+        was_notified(driver),
+        has_operator(&admin)
+    )?;
+    let mut servers = servers.unwrap_or_default();
+    for server in &mut servers {
+        server.configurations.retain(|configuration| scope.has(&configuration.namespace));
+    }
+    let (used_bytes, free_bytes) = (space.used, space.limit.map(|limit| limit.free));
+    Ok(Json(Setup {
+        now_us: driver.moment().now.0,
+        servers,
+        used_bytes,
+        free_bytes,
+        backup_at_us,
+        was_notified,
+        has_operator,
+    }))
+}
+
+async fn has_operator(admin: &Admin) -> Result<bool, StoreError> {
+    let (settings, now) = (&admin.settings, admin.driver.moment().now);
+    let (signer, texts) = (settings.secrets.signer().await, token_texts(&admin.driver).await?);
+    let mut tokens = texts
+        .iter()
+        .filter_map(|(id, text)| Some(parse_token(id, text, &signer).ok()?.listed(&signer, now)));
+    let has_token = tokens.any(|token| token.role == Role::Operator && token.warning.is_none());
+    let has_group = settings
+        .sso
+        .iter()
+        .flat_map(|sso| &sso.groups)
+        .any(|(_, rights)| rights.role == Role::Operator);
+    Ok(!settings.read_only && signer.has_secret() && (has_token || has_group))
+}

@@ -1,0 +1,67 @@
+//! What only the servers know about a deployment. `latchkey check --production` judges it.
+
+use serde::{Deserialize, Serialize};
+
+/// How often a server renews its entry, in seconds.
+pub const RENEWED_EVERY_S: u64 = 3;
+
+/// The servers of one store, and what surrounds them.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct Setup {
+    /// The store's time.
+    pub now_us: u64,
+    /// The servers of the last minute. Those up to 0.6.0 are missing.
+    pub servers: Vec<ServerSetup>,
+    /// The size of the store.
+    pub used_bytes: u64,
+    /// Its free space. Postgres does not tell, nor does Redis without `maxmemory`.
+    pub free_bytes: Option<u64>,
+    /// When `latchkey store backup` last succeeded.
+    pub backup_at_us: Option<u64>,
+    /// Whether the last notification was delivered. Null if none has been sent.
+    pub was_notified: Option<bool>,
+    /// Whether somebody can sign in to this server, and release and resolve keys.
+    pub has_operator: bool,
+}
+
+/// What a server says about itself.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(default)]
+pub struct ServerSetup {
+    /// Different for each start.
+    pub id: String,
+    /// When it last renewed this entry, which it does every three seconds.
+    pub seen_at_us: u64,
+    /// Its address for gateways. Null with `only = "admin"`.
+    pub listen: Option<String>,
+    /// The scheme of its store's URL.
+    pub store: String,
+    /// Whether it refuses a new store.
+    pub store_must_exist: bool,
+    /// Whether it serves gateways that have neither a token nor a certificate.
+    pub admits_anybody: bool,
+    /// Whether other machines can reach it without TLS.
+    pub lacks_tls: bool,
+    /// Whether it has a `notify_url`.
+    pub notifies: bool,
+    /// When somebody last read its metrics.
+    pub scraped_at_us: Option<u64>,
+    /// The configurations of the gateways that have called it, the latest first.
+    pub configurations: Vec<SeenConfiguration>,
+}
+
+/// A configuration that gateways have run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct SeenConfiguration {
+    /// Its namespace.
+    pub namespace: String,
+    /// The SHA-256 of its text.
+    pub hash: String,
+    /// When its newest worker first called.
+    pub started_at_us: u64,
+    /// When one of its workers last called.
+    pub seen_at_us: u64,
+}

@@ -1,0 +1,186 @@
+//! The items about the servers, their store, and the people behind them.
+
+use std::net::{IpAddr, SocketAddr};
+
+use latchkey_api::overview::setup::ServerSetup;
+use latchkey_api::overview::status::FindingKind;
+use latchkey_core::hex;
+use latchkey_core::time::MINUTE_US;
+use latchkey_envoy_files::{Endpoint, Filter};
+use sha2::{Digest as _, Sha256};
+
+use super::facts::Facts;
+use super::judgement::{Flaw, Judgement, fails_if, unknown_if};
+use crate::text::{age, span};
+
+/// A night's job may run late.
+const BACKUP_AGE_MAX_US: u64 = 26 * 60 * MINUTE_US;
+const SCRAPE_AGE_MAX_US: u64 = 5 * MINUTE_US;
+
+pub(super) fn durable_store(facts: &Facts<'_>) -> Judgement {
+    for kind in [FindingKind::DataLoss, FindingKind::StoreAtRisk] {
+        facts
+            .running()?
+            .finding(kind)
+            .map_or(Ok(()), |finding| Err(Flaw::Fails(format!("{}.", finding.text))))?;
+    }
+    for ServerSetup { store, .. } in facts.servers()? {
+        fails_if(
+            store == "sqlite",
+            "The keys are in a SQLite file, and are lost with its machine.",
+        )?;
+        unknown_if(
+            !store.starts_with("postgres"),
+            "Redis has an append-only file, but does not show whether it syncs each write.",
+        )?;
+    }
+    Ok("Postgres writes each key to disk.".to_owned())
+}
+
+pub(super) fn store_must_exist(facts: &Facts<'_>) -> Judgement {
+    for server in facts.servers()? {
+        fails_if(
+            !server.store_must_exist,
+            format!("{} would start on an empty store.", name(server)),
+        )?;
+    }
+    Ok("No server starts on an empty store.".to_owned())
+}
+
+pub(super) fn two_servers(facts: &Facts<'_>) -> Judgement {
+    let servers: Vec<_> =
+        facts.servers()?.iter().filter(|server| server.listen.is_some()).collect();
+    fails_if(
+        servers.len() < 2,
+        format!("{} server runs for gateways.", if servers.is_empty() { "No" } else { "Only one" }),
+    )?;
+    for filter in facts.filters()? {
+        let is_listed = |server: &ServerSetup| {
+            filter.servers.iter().any(|endpoint| may_lead_to(endpoint, server))
+        };
+        let mut useful: Vec<_> = filter
+            .servers
+            .iter()
+            .filter(|endpoint| servers.iter().any(|server| may_lead_to(endpoint, server)))
+            .collect();
+        useful.dedup();
+        if useful.len() >= 2 && servers.iter().filter(|server| is_listed(server)).count() >= 2 {
+            continue;
+        }
+        // Behind a Service or a load balancer, only the gateways' calls show where an address leads.
+        let is_address = |endpoint: &&Endpoint| {
+            servers.iter().any(|server| {
+                address(server).is_some_and(|own| endpoint.host.parse() == Ok(own.ip()))
+            })
+        };
+        fails_if(
+            useful.iter().any(is_address),
+            "Envoy has the address of only one running server.",
+        )?;
+        let hash = hash(filter);
+        let called = servers
+            .iter()
+            .filter(|server| server.configurations.iter().any(|seen| seen.hash == hash));
+        unknown_if(
+            called.count() < 2,
+            "Two servers run, but gateways with this configuration have not called both.",
+        )?;
+    }
+    Ok(format!("{} servers run, and Envoy can use them.", servers.len()))
+}
+
+fn may_lead_to(endpoint: &Endpoint, server: &ServerSetup) -> bool {
+    let has_host = |own: IpAddr| {
+        own.is_unspecified()
+            || endpoint.host.parse::<IpAddr>().ok().is_none_or(|listed| listed == own)
+    };
+    address(server).is_some_and(|own| own.port() == endpoint.port && has_host(own.ip()))
+}
+
+pub(super) fn backup(facts: &Facts<'_>) -> Judgement {
+    let setup = &facts.running()?.setup;
+    let at_us =
+        setup.backup_at_us.ok_or_else(|| Flaw::Fails("Latchkey knows of no backup.".to_owned()))?;
+    let what = format!("The last backup was made {} ago.", age(at_us, setup.now_us));
+    fails_if(setup.now_us.saturating_sub(at_us) > BACKUP_AGE_MAX_US, &what)?;
+    Ok(what)
+}
+
+pub(super) fn access(facts: &Facts<'_>) -> Judgement {
+    for server in facts.servers()? {
+        fails_if(server.admits_anybody, format!("{} asks gateways for no token.", name(server)))?;
+        fails_if(server.lacks_tls, format!("{} serves other machines without TLS.", name(server)))?;
+    }
+    Ok("Only your gateways get in, and nothing leaves a machine without TLS.".to_owned())
+}
+
+/// Gateways do not sign off. So another configuration counts only if it has called since this one began.
+pub(super) fn changes(facts: &Facts<'_>) -> Judgement {
+    let (hashes, now_us): (Vec<_>, _) =
+        (facts.filters()?.iter().map(hash).collect(), facts.running()?.setup.now_us);
+    let mut live: Vec<_> =
+        facts.servers()?.iter().flat_map(|server| &server.configurations).collect();
+    live.retain(|seen| now_us.saturating_sub(seen.seen_at_us) < MINUTE_US);
+    for (filter, hash) in facts.filters.iter().zip(&hashes) {
+        let began_us =
+            live.iter().filter(|seen| seen.hash == *hash).map(|seen| seen.started_at_us).max();
+        let began_us = began_us.ok_or_else(|| {
+            Flaw::Fails(
+                "No gateway has called these servers with this configuration in the last minute."
+                    .to_owned(),
+            )
+        })?;
+        let mut others = live.iter().filter(|seen| {
+            seen.namespace == filter.config().namespace && !hashes.contains(&seen.hash)
+        });
+        fails_if(
+            others.any(|other| other.seen_at_us > began_us),
+            "A gateway has run another configuration in the last minute.",
+        )?;
+    }
+    Ok("The gateways run this configuration.".to_owned())
+}
+
+pub(super) fn alerts(facts: &Facts<'_>) -> Judgement {
+    let (setup, servers) = (&facts.running()?.setup, facts.servers()?);
+    let scraped_us = servers
+        .iter()
+        .filter_map(|server| Some(setup.now_us.saturating_sub(server.scraped_at_us?)))
+        .min();
+    if let Some(ago_us) = scraped_us.filter(|ago_us| *ago_us < SCRAPE_AGE_MAX_US) {
+        return Ok(format!("Somebody collected the metrics {} ago.", span(ago_us)));
+    }
+    fails_if(
+        !servers.iter().any(|server| server.notifies),
+        "Nobody collects the metrics, and no server has a `notify_url`.",
+    )?;
+    unknown_if(
+        setup.was_notified.is_none(),
+        "No notification has been sent yet, so nothing shows that `notify_url` works.",
+    )?;
+    fails_if(setup.was_notified == Some(false), "The last notification did not arrive.")?;
+    Ok("The last notification has arrived.".to_owned())
+}
+
+pub(super) fn on_call(facts: &Facts<'_>) -> Judgement {
+    fails_if(
+        !facts.running()?.setup.has_operator,
+        "Nobody can resolve a key on this server. That needs an operator's token, and the gateways' secret.",
+    )?;
+    Ok("An operator can decide stuck keys.".to_owned())
+}
+
+fn hash(filter: &Filter<'_>) -> String {
+    hex::encode(&Sha256::digest(filter.text().unwrap_or_default()))
+}
+
+fn address(server: &ServerSetup) -> Option<SocketAddr> {
+    server.listen.as_ref()?.parse().ok()
+}
+
+fn name(server: &ServerSetup) -> String {
+    server
+        .listen
+        .as_ref()
+        .map_or("The server for operators".to_owned(), |address| format!("The server at {address}"))
+}

@@ -1,0 +1,109 @@
+//! `latchkey explain`.
+
+use clap::Args;
+use serde_json::json;
+
+use super::shared::failure::Failure;
+use crate::explanations::{Entry, Topic, plain, topics};
+use crate::output::{print, print_json};
+use crate::text;
+
+const SUGGESTIONS_MAX: usize = 5;
+const SIMILARITY_MIN: f64 = 0.6;
+const NAME_CHARACTERS_MAX: usize = 100;
+
+/// The arguments of `explain`.
+#[derive(Args, Debug)]
+#[expect(clippy::doc_markdown, reason = "these comments are the flags' help: plain text")]
+pub struct ExplainArguments {
+    /// A name from a message, such as idempotency-key-reused, still_working or LatchkeyMustAct
+    #[arg(allow_hyphen_values = true)]
+    name: Option<String>,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+}
+
+pub(crate) fn run(arguments: &ExplainArguments) -> Result<(), Failure> {
+    let topics = topics();
+    let mut found: Vec<_> = topics
+        .iter()
+        .flat_map(|topic| topic.entries.iter().map(move |entry| (topic, entry)))
+        .collect();
+    if let Some(name) = &arguments.name {
+        found = find(&found, &text::cut(name, NAME_CHARACTERS_MAX))?;
+    }
+    if arguments.json {
+        let entry = |(topic, entry): &(&Topic, &Entry)| json!({"name": entry.name, "topic": topic.title, "meaning": plain(&entry.meaning), "remedy": plain(&entry.remedy)});
+        print_json(
+            &json!({"explanations": found.iter().map(entry).collect::<Vec<_>>()}).to_string(),
+        );
+    } else if arguments.name.is_some() {
+        let text = |(Topic { title, page, .. }, entry): &(&Topic, &Entry)| {
+            format!(
+                "{}\n\n{}\n\nWhat to do: {}\n\n{title}: docs/{page}\n",
+                entry.name,
+                plain(&entry.meaning),
+                plain(&entry.remedy)
+            )
+        };
+        print(&found.iter().map(text).collect::<Vec<_>>().join("\n\n"));
+    } else {
+        for Topic { title, entries, .. } in &topics {
+            let names: Vec<_> = entries.iter().map(|entry| entry.name.as_str()).collect();
+            print(&format!("{title}:\n  {}\n\n", names.join("\n  ")));
+        }
+    }
+    Ok(())
+}
+
+fn find<'a>(
+    all: &[(&'a Topic, &'a Entry)],
+    name: &str,
+) -> Result<Vec<(&'a Topic, &'a Entry)>, Failure> {
+    let wanted = normalized(name);
+    let select = |fits: &dyn Fn(&str) -> bool| -> Vec<_> {
+        all.iter().copied().filter(|(_, entry)| fits(&normalized(&entry.name))).collect()
+    };
+    // `timeout_ms` finds each field that ends with it.
+    let readings =
+        [select(&|own| own == wanted), select(&|own| own.ends_with(&format!(".{wanted}")))];
+    if let Some(found) = readings.into_iter().find(|found| !found.is_empty()) {
+        return Ok(found);
+    }
+    let similarity = |own: &str| strsim::normalized_damerau_levenshtein(own, &wanted);
+    let mut similar = select(&|own| {
+        similarity(own) >= SIMILARITY_MIN || wanted.len() > 2 && own.contains(&wanted)
+    });
+    similar.sort_by(|(_, one), (_, other)| {
+        similarity(&normalized(&other.name)).total_cmp(&similarity(&normalized(&one.name)))
+    });
+    let mut names: Vec<_> =
+        similar.iter().take(SUGGESTIONS_MAX).map(|(_, entry)| entry.name.as_str()).collect();
+    names.dedup();
+    let suggestion = if names.is_empty() {
+        String::new()
+    } else {
+        format!(" Did you mean {}?", names.join(" or "))
+    };
+    Err(Failure::Usage(format!(
+        "Unknown name `{}`.{suggestion} `latchkey explain` lists all names.",
+        text::shown(name)
+    )))
+}
+
+/// People paste a name as they see it: as `error[name]`, a flag, a variable, an error's `type`, or `rules[0].ttl_s`.
+fn normalized(name: &str) -> String {
+    let name = name.rsplit(['/', '#']).next().unwrap_or(name).to_ascii_lowercase();
+    let name = ["error[", "warning[", "note["]
+        .iter()
+        .find_map(|start| name.strip_prefix(start))
+        .unwrap_or(&name);
+    let letters: String = name
+        .chars()
+        .filter(|character| character.is_ascii_lowercase() || *character == '.')
+        .collect();
+    let rest =
+        ["idempotency", "latchkey", "rules."].iter().find_map(|start| letters.strip_prefix(start));
+    rest.unwrap_or(&letters).trim_matches('.').to_owned()
+}

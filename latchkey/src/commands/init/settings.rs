@@ -1,0 +1,158 @@
+//! The server's settings as `init` finds them, and the lines that it adds.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+
+use super::files::{self, Readers};
+use super::target::Target;
+use crate::commands::shared::failure::Failure;
+use crate::config::prepared::{PACKAGE_SETTINGS, POINTER_FILE, SETTINGS_FILE, secrets_file};
+use crate::config::{Prepared, Variables, default_data_dir, table, written_in};
+use crate::environment;
+use crate::output::print_aside;
+
+const STORE_VARIABLE: &str = "LATCHKEY_STORE";
+const HAS_TOKEN: &str = "HAS_TOKEN=true\n";
+
+pub(super) struct Settings {
+    pub(super) file: PathBuf,
+    pub(super) written: BTreeMap<&'static str, String>,
+    /// Those in `server.env`, and in the package's older file `environment`.
+    pub(super) saved_variables: Variables,
+    pub(super) package_variables: Variables,
+    pub(super) prepared: Option<Prepared>,
+}
+
+impl Settings {
+    pub(super) fn read(named: Option<&Path>) -> Result<Self, Failure> {
+        let (here, package) = (Path::new(SETTINGS_FILE), Path::new(PACKAGE_SETTINGS));
+        let file = match named {
+            Some(folder) if folder.is_dir() => folder.join(here),
+            Some(file) => file.to_owned(),
+            None if !here.exists()
+                && package.exists()
+                && files::ensure_writable(package).is_ok() =>
+            {
+                package.to_owned()
+            }
+            None => here.to_owned(),
+        };
+        let file = std::path::absolute(&file).map_err(|error| files::unwritable(&file, &error))?;
+        for path in [&file, &secrets_file(&file), &Prepared::file_for(&file)] {
+            files::ensure_writable(path)?;
+        }
+        let older = Some(file.with_file_name("environment")).filter(|older| older.is_file());
+        Ok(Self {
+            written: if file.exists() { written_in(&file)? } else { BTreeMap::new() },
+            saved_variables: environment::all(&files::read(&secrets_file(&file))?),
+            package_variables: environment::all(
+                &older.as_deref().map(files::read).transpose()?.unwrap_or_default(),
+            ),
+            prepared: Prepared::read(&file)?,
+            file,
+        })
+    }
+
+    pub(super) fn is_of_package(&self) -> bool {
+        self.file == Path::new(PACKAGE_SETTINGS)
+    }
+
+    /// The URL of the store that these settings name.
+    pub(super) fn store(&self) -> Option<&String> {
+        self.package_variables
+            .get(STORE_VARIABLE)
+            .or(self.written.get(table::STORE.name))
+            .or(self.saved_variables.get(STORE_VARIABLE))
+    }
+
+    /// Whether the settings say that their store has existed before.
+    pub(super) fn demand_store(&self) -> bool {
+        self.prepared.is_some()
+            || self.store().is_some()
+                && self
+                    .written
+                    .get(table::STORE_MUST_EXIST.name)
+                    .is_some_and(|value| value == "true")
+    }
+
+    pub(super) fn save(&self, target: &Target, listen: Option<SocketAddr>) -> Result<(), Failure> {
+        let (secrets, mut lines) = (secrets_file(&self.file), String::new());
+        if !self.store().is_some_and(|url| target.is_at(url)) {
+            // The store that was named has moved to the target.
+            files::comment_out(&self.file, table::STORE.name)?;
+            files::comment_out(&secrets, STORE_VARIABLE)?;
+            if self.package_variables.contains_key(STORE_VARIABLE) {
+                files::comment_out(&self.file.with_file_name("environment"), STORE_VARIABLE)?;
+            }
+            if target.url.has_password() {
+                files::append(
+                    &secrets,
+                    &format!(
+                        "{STORE_VARIABLE}='{}'\n",
+                        target.text.replace('\'', "%27").replace(' ', "%20")
+                    ),
+                    Readers::Owner,
+                )?;
+                lines += &format!(
+                    "# The store is {}. Its URL has a password, so it stands in {}.\n",
+                    target.url,
+                    secrets.display()
+                );
+            } else {
+                lines += &format!("store = {}\n", toml::Value::from(target.text.as_str()));
+            }
+        } else if self.store() != Some(&target.text) {
+            print_aside(
+                "The settings name this store already. Their user, password and options stay as they are.\n",
+            );
+        }
+        if !self.written.contains_key(table::STORE_MUST_EXIST.name) {
+            lines += "store_must_exist = true\n";
+        }
+        match (listen, self.written.get(table::LISTEN.name)) {
+            (Some(address), None) => lines += &format!("listen = \"{address}\"\n"),
+            (Some(address), Some(kept)) if *kept != address.to_string() => {
+                print_aside(&format!("The settings keep their `listen`, {kept}.\n"))
+            }
+            _ => {}
+        }
+        files::append(&self.file, &lines, Readers::All)?;
+        print_aside(&format!(
+            "The settings are in {}, and the secrets in {}.\n",
+            self.file.display(),
+            secrets.display()
+        ));
+        Ok(())
+    }
+
+    pub(super) fn save_store(
+        &self,
+        target: &Target,
+        id: u64,
+        has_token: bool,
+        variables: &Variables,
+    ) -> Result<(), Failure> {
+        let (store, id) = (target.url.to_string(), format!("{id:016x}"));
+        if self.prepared.as_ref().is_none_or(|old| (&old.store, &old.id) != (&store, &id)) {
+            let token = if has_token { HAS_TOKEN } else { "" };
+            let lines = format!(
+                "# From `latchkey init`: the server starts only on this store, or on a copy of it.\nSTORE={store}\nID={id}\n{token}"
+            );
+            files::append(&Prepared::file_for(&self.file), &lines, Readers::All)?;
+        }
+        let line = format!("{}\n", self.file.display());
+        if let Some(pointer) = default_data_dir(variables).map(|folder| folder.join(POINTER_FILE))
+            && !self.is_of_package()
+            && !files::read(&pointer).is_ok_and(|paths| paths.ends_with(&line))
+            && files::append(&pointer, &line, Readers::Owner).is_err()
+        {
+            print_aside("In other folders, pass these settings with --config.\n");
+        }
+        Ok(())
+    }
+
+    pub(super) fn note_token(&self) -> Result<(), Failure> {
+        files::append(&Prepared::file_for(&self.file), HAS_TOKEN, Readers::All)
+    }
+}

@@ -1,0 +1,87 @@
+//! The store that `init` prepares.
+
+use std::os::unix::fs::{MetadataExt as _, chown};
+use std::path::Path;
+use std::sync::Arc;
+
+use latchkey_state::open::open;
+use latchkey_state::{Driver, StoreError, StoreUrl};
+
+use crate::commands::shared::failure::Failure;
+use crate::config::parse_store;
+
+/// The options of a URL that name a file.
+const FILE_OPTIONS: [&str; 8] =
+    ["user_file", "password_file", "ca", "cert", "key", "sslrootcert", "sslcert", "sslkey"];
+
+pub(super) struct Target {
+    /// With whole paths, so that it works in any folder.
+    pub(super) text: String,
+    pub(super) url: StoreUrl,
+}
+
+impl Target {
+    pub(super) fn parse(given: &str) -> Result<Self, Failure> {
+        let parse =
+            |text: &str| parse_store(text).map_err(|why| Failure::Usage(format!("--store: {why}")));
+        let (url, (place, query)) =
+            (parse(given)?.absolute(), given.split_once('?').unwrap_or((given, "")));
+        let folder = std::env::current_dir()
+            .unwrap_or_default()
+            .display()
+            .to_string()
+            .replace('%', "%25")
+            .replace('&', "%26");
+        let mut text =
+            if url.file().is_some() { format!("sqlite:{}", url.path) } else { place.to_owned() };
+        for (index, (name, value)) in
+            query.split('&').filter_map(|option| option.split_once('=')).enumerate()
+        {
+            let is_relative = FILE_OPTIONS.contains(&name)
+                && url.option(name).is_some_and(|path| !path.starts_with('/') && path != "system");
+            let start = if is_relative { format!("{folder}/") } else { String::new() };
+            text += &format!("{}{name}={start}{value}", if index == 0 { '?' } else { '&' });
+        }
+        Ok(Self { url: parse(&text)?, text })
+    }
+
+    /// Whether `url` has the same hosts and path.
+    pub(super) fn is_at(&self, url: &str) -> bool {
+        parse_store(url).is_ok_and(|url| url.absolute().to_string() == self.url.to_string())
+    }
+
+    /// The files in the URL that only their owner or group may read.
+    pub(super) fn private_files(&self) -> impl Iterator<Item = &str> {
+        let files = FILE_OPTIONS.iter().filter_map(|name| self.url.option(name));
+        files.filter(|file| Path::new(file).metadata().is_ok_and(|found| found.mode() & 0o044 == 0))
+    }
+
+    /// Gives the store its stamp, unless it has one, and returns its id.
+    pub(super) async fn create(&self) -> Result<(Arc<Driver>, u64), Failure> {
+        let stamped = async {
+            let driver = open(&self.url).await?;
+            if driver.stamps().await?.is_empty() {
+                driver.watch().await?;
+            }
+            let id = driver.stamps().await?.first().map_or(0, |stamp| stamp.id);
+            Ok((driver, id))
+        };
+        let created = stamped.await.map_err(|error| self.failure(&error))?;
+        // Root prepares the package's store, and the folder belongs to the server's user.
+        if let Some(file) = self.url.file()
+            && let Ok(folder) = file.with_file_name(".").metadata()
+            && file.metadata().is_ok_and(|own| own.uid() == 0)
+        {
+            let _only_root_may = chown(file, Some(folder.uid()), Some(folder.gid()));
+        }
+        Ok(created)
+    }
+
+    pub(super) fn failure(&self, error: &StoreError) -> Failure {
+        Failure::Unreachable(format!(
+            "Cannot open {}: {}. Correct that, and run the command again.",
+            self.url,
+            error.reason().trim_end_matches('.')
+        ))
+    }
+}

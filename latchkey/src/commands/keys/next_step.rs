@@ -1,0 +1,47 @@
+//! What a person should do about a key. With the headline, that replaces the key's state at a terminal.
+
+use latchkey_api::keys::{Headline, KeyState, KeySummary};
+
+use crate::text::short;
+
+/// In two or three words for a list, and as a sentence.
+pub(super) fn next_step(key: &KeySummary) -> (&'static str, String) {
+    let id = short(&key.identity);
+    let is_unclear = key
+        .headline
+        .is_some_and(|headline| headline == Headline::Unknown || headline == Headline::Pending);
+    let (label, sentence) = match key.state.known() {
+        _ if key.proposed_by.is_some() => (
+            "Needs approval",
+            &*format!("A second person runs `latchkey keys approve {id}`, or declines."),
+        ),
+        _ if key.is_earlier_try => ("See its order", "This is an earlier try. Look at its order."),
+        _ if key.asking => (
+            "Wait for answer",
+            "Wait. Latchkey is asking your service, whose answer decides the key.",
+        ),
+        _ if key.frees_itself_at_us.is_some() => {
+            ("Wait", "Wait. Nobody saw the request's end, and its session frees itself.")
+        }
+        Some(KeyState::InProgress) if key.stuck => {
+            ("Check the service", "Find out why your service has not responded for so long.")
+        }
+        Some(KeyState::InProgress) => ("Wait", "Wait for your service's response."),
+        Some(KeyState::Retryable) => {
+            ("Waiting for retry", "Nothing. The client's next retry runs.")
+        }
+        Some(KeyState::Lost | KeyState::Held | KeyState::Exhausted) => (
+            "Needs decision",
+            &*format!(
+                "Look it up at your provider. If it went through, run `latchkey keys resolve {id}`. If not, run `latchkey keys release {id}`."
+            ),
+        ),
+        Some(KeyState::Completed) if is_unclear => (
+            "Ask your provider",
+            "Ask your provider if you need to know. Retries get the stored result.",
+        ),
+        Some(KeyState::Completed) => ("", "Nothing. Retries get the stored result."),
+        None => ("", "Upgrade the command line, which does not know this key's state."),
+    };
+    (label, sentence.to_owned())
+}

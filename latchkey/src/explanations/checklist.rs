@@ -1,0 +1,157 @@
+//! The items of `latchkey check --production`. The last four are questions, because no program can see them.
+
+use clap::ValueEnum;
+use serde::Serialize;
+
+/// An item of the checklist. Its id is its name in kebab case.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Item {
+    Routes,
+    Clients,
+    Orders,
+    Retention,
+    Timeout,
+    UnknownOutcomes,
+    DurableStore,
+    StoreMustExist,
+    TwoServers,
+    Room,
+    Backup,
+    StoreLoss,
+    Access,
+    Changes,
+    ClientKeys,
+    Alerts,
+    OnCall,
+    Enforced,
+    Statuses,
+    Proxies,
+    Drain,
+    Restarts,
+}
+
+impl Item {
+    pub(crate) fn id(self) -> String {
+        self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
+    }
+
+    /// What must hold, and what to do if it does not.
+    pub(crate) const fn explained(self) -> (&'static str, &'static str) {
+        match self {
+            Self::Routes => (
+                "Each payment route has a rule, and `latchkey check` finds no error.",
+                "Run `latchkey check --envoy FILE` and `latchkey status`, and follow their advice. Run that check in CI \
+            too, because a changed route can bypass its rule.",
+            ),
+            Self::Clients => (
+                "Your authentication has verified each client's name. If that name changes after a new sign-in, a retry \
+            runs again.",
+                "Run `latchkey check --envoy FILE`, and [name clients](identify.md) as it advises.",
+            ),
+            Self::Orders => (
+                "Each rule knows its order or its session. Otherwise a second tab pays again, and Latchkey cannot even \
+            tell you so.",
+                "Say [where a request names its order](orders.md): `latchkey envoy-config --into FILE --once-per \
+            body:order --write`, or at least `--label`. Refunds need their own rule.",
+            ),
+            Self::Retention => (
+                "Keys are kept for at least a day. An expired key runs again.",
+                "Raise the rule's `ttl_s` above the time for which clients retry, and for which an order can be paid.",
+            ),
+            Self::Timeout => (
+                "Your service has at least 10 s, and under 5 % of the last hour's requests lost their response. Each \
+            timeout makes an outcome unknown.",
+                "Allow [more than your slowest payment takes](timeouts.md): `latchkey envoy-config --into FILE \
+            --timeout-ms 30000 --write`.",
+            ),
+            Self::UnknownOutcomes => (
+                "A request whose outcome is unknown is held, and does not run again.",
+                "Remove `on_ambiguous` from the rule. Accept `reexecute` only if your service removes duplicates, and \
+            `ask` only after [`latchkey ask-test`](ask-test.md) has passed.",
+            ),
+            Self::DurableStore => (
+                "The keys are in Postgres or Redis, which writes each key to disk and evicts none.",
+                "[Use such a store](stores.md), with `latchkey init --store URL`. Accept SQLite if you have only one \
+            machine, and Redis once you have seen `appendfsync always`. Know [what a failover can \
+            lose](guarantees.md#failovers).",
+            ),
+            Self::StoreMustExist => (
+                "No server starts on an empty store, where every retry would run again.",
+                "Run `latchkey init --store URL` for each server, or set `store_must_exist`. Then restart the server.",
+            ),
+            Self::TwoServers => (
+                "Two servers run, and Envoy can use both. Without a server, new payments get 503.",
+                "[Start a second server](stores.md#run-two-servers), and name both: `latchkey envoy-config --into FILE \
+            --state HOST:PORT --state HOST:PORT --write`.",
+            ),
+            Self::Room => (
+                "A fifth of the store's space is free, and it has room for all keys of one `ttl_s` at the last hour's \
+            pace.",
+                "[Give the store more room](performance.md#what-the-store-needs). If Latchkey cannot see the free space, \
+            as with Postgres, let your own monitoring watch it, and accept this item.",
+            ),
+            Self::Backup => (
+                "A backup was made in the last 26 hours.",
+                "Run [`latchkey store backup FILE`](backups.md) every night. Save `latchkey.env` elsewhere too: without \
+            its secret, retries of earlier payments get 503.",
+            ),
+            Self::StoreLoss => (
+                "Each rule says what happens after the store has lost keys. By default, their retries run again.",
+                "Choose `reject`, which stops payments until you have looked, or `continue`: `latchkey envoy-config \
+            --into FILE --on-store-loss reject --write`.",
+            ),
+            Self::Access => (
+                "Gateways need a token or a certificate, and use TLS between machines. Whoever gets in can make a payment \
+            run again.",
+                "Let `latchkey init` give the server a token, and [turn on TLS](server.md#tls). \
+            [Security](security.md#before-production) has further steps.",
+            ),
+            Self::Changes => (
+                "The gateways run this configuration, and no other. With `--against`, the change also keeps the stored \
+            keys.",
+                "[Compare a changed rule](changes.md) with the old one: `latchkey check --envoy NEW --against OLD`. Then \
+            restart each gateway with the new file.",
+            ),
+            Self::ClientKeys => (
+                "Each rule has had a success in the last hour, and under 5 % of its requests had a missing, invalid or \
+            reused key.",
+                "Make a payment through each rule. `latchkey conflicts` names the clients that do not [keep their \
+            key](clients.md).",
+            ),
+            Self::Alerts => (
+                "Somebody has collected the metrics in the last five minutes, or the last notification has arrived. A \
+            stuck key that nobody decides expires after 30 days, and its retry then runs.",
+                "Let Prometheus [scrape the servers and load the alerts](metrics.md). Or [set \
+            `notify_url`](notifications.md), and restart the servers.",
+            ),
+            Self::OnCall => (
+                "An operator can sign in, and decide a stuck key.",
+                "Run `latchkey token create --role operator --name NAME` for whoever is on call. They must be able to \
+            search your provider's records, and can practise on [the tutorial's stuck key](tutorial.md).",
+            ),
+            Self::Enforced => (
+                "Each rule enforces. An observing rule stops nothing.",
+                "Read `latchkey observations`, and [switch](observe.md): `latchkey envoy-config --into FILE --enforce \
+            --write`.",
+            ),
+            Self::Statuses => (
+                "Does your service answer a declined card with an error, such as 402, or does your rule name the decline?",
+                "[Try a recorded purchase](recording.md). A response is `not_done` or `retryable` only if it never \
+            follows a charge.",
+            ),
+            Self::Proxies => (
+                "Are you sure that no proxy behind the gateway repeats a POST?",
+                "[Turn such retries off](services.md#behind-another-proxy). Latchkey cannot see them.",
+            ),
+            Self::Drain => (
+                "Do you drain a gateway before you stop it?",
+                "[Drain it](upgrading.md#the-drain). Each payment that Envoy cuts off has an unknown outcome.",
+            ),
+            Self::Restarts => (
+                "Does your service finish its requests before it restarts?",
+                "[Restart it gracefully](deploying.md). Otherwise each deploy leaves stuck keys.",
+            ),
+        }
+    }
+}

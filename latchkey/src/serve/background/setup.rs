@@ -1,0 +1,29 @@
+//! Describes this server in the store, for `latchkey check --production`.
+
+use std::sync::Arc;
+
+use latchkey_admin_api::setup::note_server;
+use latchkey_api::overview::setup::ServerSetup;
+use latchkey_state::Driver;
+use latchkey_state::endpoint::Endpoint;
+use parking_lot::Mutex;
+
+use super::context::Context;
+use super::runner::{Task, TaskError};
+
+pub(super) struct DescribeServer {
+    driver: Arc<Driver>,
+    endpoint: Endpoint,
+    setup: Arc<Mutex<ServerSetup>>,
+}
+
+impl Task for DescribeServer {
+    fn new(Context { driver, endpoint, setup, .. }: &Context) -> Option<Self> {
+        Some(Self { driver: driver.clone(), endpoint: endpoint.clone(), setup: setup.clone() })
+    }
+
+    async fn run(&mut self) -> Result<(), TaskError> {
+        let setup = self.setup.lock().clone();
+        Ok(note_server(&self.driver, self.endpoint.gateways(), setup).await?)
+    }
+}

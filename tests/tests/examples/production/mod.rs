@@ -1,0 +1,45 @@
+//! The way to production: `init`, `store copy --move` and `check --production`, with real stores and real Envoy.
+
+use latchkey_harness::postgres::PostgresServer;
+use latchkey_harness::redis::RedisServer;
+use latchkey_tests::tools::output;
+
+use crate::recipes::script;
+
+/// Runs one function of a script, with an empty Postgres and an empty Redis.
+async fn run(file: &str, function: &str) -> anyhow::Result<()> {
+    let (postgres, redis) = (PostgresServer::start(), RedisServer::start(&[]).await);
+    postgres.run("ALTER SYSTEM SET fsync = on").await;
+    postgres.run("SELECT pg_reload_conf()").await;
+    let mut python = script(&format!("../production/{file}"))?;
+    python
+        .env("POSTGRES_PORT", postgres.port.to_string())
+        .env("REDIS_PORT", redis.port.to_string());
+    output(python.arg(function)).map(drop)
+}
+
+#[tokio::test]
+async fn a_users_envoy_goes_live_without_an_edit_and_each_broken_item_fails() -> anyhow::Result<()>
+{
+    run("checklist.py", "on_postgres").await
+}
+
+#[tokio::test]
+async fn one_sqlite_server_and_a_fragile_or_full_redis_fail_the_checklist() -> anyhow::Result<()> {
+    run("checklist.py", "on_other_stores").await
+}
+
+#[tokio::test]
+async fn init_can_be_killed_at_each_write() -> anyhow::Result<()> {
+    run("init.py", "killed").await
+}
+
+#[tokio::test]
+async fn init_names_each_obstacle_and_changes_nothing() -> anyhow::Result<()> {
+    run("init.py", "obstacles").await
+}
+
+#[tokio::test]
+async fn after_init_no_server_or_command_takes_another_store() -> anyhow::Result<()> {
+    run("init.py", "wrong_stores").await
+}
