@@ -1,4 +1,4 @@
-//! A host and a port.
+//! Parses and prints `host:port` addresses, such as those in the flags of `latchkey envoy-config`.
 
 use std::net::IpAddr;
 use std::str::FromStr;

@@ -1,4 +1,4 @@
-//! Findings and their places.
+//! The results of `latchkey check`. A `Finding` is one problem in a configuration, with its file, line and fix.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! Reading files, standard input, and what Envoy runs with.
+//! Reads the input of `latchkey check` and `envoy-config` from a file, standard input, or Envoy's admin endpoint.
 
 use std::io::Read;
 use std::path::Path;

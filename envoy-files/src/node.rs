@@ -1,4 +1,4 @@
-//! Navigation in Envoy's configuration.
+//! `Node` reads the fields of Envoy's configuration in snake case or camel case, and tracks their paths for messages.
 //!
 //! A reader gets `None` both for a missing value and for one that it cannot read, such as
 //! `timeout: ${PAY_TIMEOUT}`. The second kind is noted here, so that no reader can forget to report it.

@@ -1,4 +1,5 @@
-//! The flags that describe one operation: its whole path, and where it has its order, session or credential.
+//! Writes flags of `latchkey envoy-config` and `latchkey up` into a rule. An example is `--once-per`, which says where
+//! a request has the number of an order that may be paid only once.
 
 use latchkey_core::config::{ClientName, Config, Part, PathMatch, Rule};
 use serde_json::{Value, json};

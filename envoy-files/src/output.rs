@@ -1,4 +1,4 @@
-//! Text and JSON output.
+//! Formats the findings of `latchkey check` as text or JSON. `Output` is what a command prints, with its exit code.
 
 use std::fmt::Write as _;
 

@@ -1,4 +1,4 @@
-//! The list of routes with their rules, as text and as JSON.
+//! Prints the route list of `latchkey check`, as text or JSON: Envoy's routes, each with the rules that cover it.
 
 use std::fmt;
 

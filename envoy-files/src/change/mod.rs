@@ -1,4 +1,5 @@
-//! What a change of the configuration does to stored keys: `latchkey check --against`.
+//! `latchkey check --against`: compares two configurations, and reports changes after which a retry no longer finds its
+//! stored idempotency key, so that it runs again or is rejected.
 
 mod naming;
 mod orders;
@@ -86,7 +87,7 @@ pub(crate) fn compare(
             settings::filter_gone(old, gateway, found);
         }
         for at in successors {
-            // All filters share a file, so one fix has to fit all of them.
+            // If `filter` is given, all filters share that configuration, so one fix has to fit all of them.
             let remedies = &mut remedies[if filter.is_some() { 0 } else { at }];
             let mut report = Report { old, new: &news[at], found, remedies };
             settings::check(&mut report);
@@ -105,7 +106,7 @@ pub(crate) fn compare(
     Ok(())
 }
 
-/// The content, unless it is a filter's configuration.
+/// Reads `document` as Envoy's configuration. `None` if it is the Latchkey filter's own configuration.
 fn as_envoy(document: &Document) -> Result<Option<Source>, InputError> {
     if document.config().is_ok() {
         return Ok(None);

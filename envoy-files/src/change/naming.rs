@@ -1,4 +1,6 @@
-//! Whether a rule finds and recognises the keys of another.
+//! `latchkey check --against`: whether a new rule finds the keys that an old rule stored, and accepts their retries. A
+//! *naming* (`Previous`) is one set of the settings by which a key is stored and compared: namespace, client, key,
+//! `once_per` and fingerprints. A `Recipe` says which parts of a request go into its fingerprint.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +14,7 @@ use super::requests::Move;
 /// A finding about stored keys: its lint, the rule's field, and what happens.
 pub(super) type Loss = (Lint, &'static str, String);
 
-/// How a rule names keys now, and then how it did.
+/// The rule's current naming, followed by the earlier namings in its `previous`.
 pub(super) fn all(config: &Config, rule: &Rule) -> Vec<Previous> {
     let Rule { key, client, fingerprints, once_per, previous, .. } = rule.clone();
     let namespace = config.namespace.clone();
@@ -28,7 +30,7 @@ pub(super) fn all(config: &Config, rule: &Rule) -> Vec<Previous> {
     namings
 }
 
-/// [`all`] for the old rule of `moved`, with the names that the pieces of its path have in the new rule.
+/// [`all`] for the old rule of `moved`, with its path parameters renamed as in the new rule.
 pub(super) fn before(config: &Config, moved: &Move) -> Vec<Previous> {
     let mut namings = all(config, &config.rules[moved.from]);
     for Previous { key, once_per, .. } in &mut namings {
@@ -44,16 +46,19 @@ pub(super) fn before(config: &Config, moved: &Move) -> Vec<Previous> {
     namings
 }
 
-/// The worst that happens under `new` to keys that `old` named and `recipe` compared.
+/// The worst result under the namings `new` for retries of keys stored under `old` with the fingerprint `recipe`.
+/// Running again is worse than being rejected. `None` if all retries are still recognised.
 pub(super) fn loss(old: &Previous, recipe: &Recipe, new: &[Previous]) -> Option<Loss> {
     let longest = "k".repeat(old.key.length_max);
     let quoted = format!("\"{longest}\"");
     let values = ["k", "\"k\"", "\"k", &longest, &quoted];
-    // `None` stands for the body, or for parts.
+    // `None` stands for a key from `key.body` or `key.parts`.
     let headers =
         old.key.headers.iter().map(Some).chain(old.key.headers.is_empty().then_some(None));
     let retries = headers.flat_map(|header| values.map(|value| Retry { old, header, value }));
-    retries.filter_map(|it| it.loss(recipe, new)).min_by_key(|it| it.0 != Lint::KeysForgotten)
+    retries
+        .filter_map(|retry| retry.loss(recipe, new))
+        .min_by_key(|(lint, _, _)| *lint != Lint::KeysForgotten)
 }
 
 /// The changed fields among those that say to whom a key or an order belongs.
@@ -79,24 +84,26 @@ struct Retry<'a> {
 
 impl Retry<'_> {
     fn is_seen_by(&self, rule: &KeyRule) -> bool {
-        self.header.map_or(has_same_place(&self.old.key, rule), |it| rule.headers.contains(it))
+        self.header
+            .map_or(has_same_place(&self.old.key, rule), |header| rule.headers.contains(header))
     }
 
     fn key(&self, rule: &KeyRule) -> Option<Key> {
         let in_header = self.header.is_some()
-            || rule.forms.iter().any(|it| matches!(it.last(), Some(Part::Header(_))));
+            || rule.forms.iter().any(|form| matches!(form.last(), Some(Part::Header(_))));
         let syntax = if in_header { rule.syntax } else { KeySyntax::Opaque };
         let key = key::parse(&[self.value.as_bytes()], syntax, rule.length_max).ok()?;
         key.filter(|_| self.is_seen_by(rule))
     }
 
-    /// The fields that give the key another name. `fallback` is the key that any naming found.
+    /// The changed fields that make `new` look this key up under another name. If `new` cannot read a key from the
+    /// retry, it uses `fallback`, the key that another naming has read.
     fn changes(&self, new: &Previous, fallback: Option<&Key>) -> Vec<&'static str> {
         let old = self.old;
         let key = self.key(&new.key).or(fallback.cloned());
         let fields = [
             ("key.scope", old.key.scope != new.key.scope),
-            // The other place can hold another value.
+            // Another body field can hold another value.
             ("key.body", old.key.body != new.key.body),
             ("key.parts", !keeps_parts(&old.key, &new.key)),
             (
@@ -110,9 +117,9 @@ impl Retry<'_> {
     fn loss(&self, recipe: &Recipe, new: &[Previous]) -> Option<Loss> {
         let stored = self.key(&self.old.key)?;
         let present = new.first()?;
-        let key = new.iter().find_map(|it| self.key(&it.key));
+        let key = new.iter().find_map(|naming| self.key(&naming.key));
         let same: Vec<_> =
-            new.iter().filter(|it| self.changes(it, key.as_ref()).is_empty()).collect();
+            new.iter().filter(|naming| self.changes(naming, key.as_ref()).is_empty()).collect();
         if same.is_empty() {
             let fields = self.changes(present, key.as_ref());
             let retries = match fields[..] {
@@ -131,21 +138,21 @@ impl Retry<'_> {
             return Some(self.unread(&stored, present));
         }
         let excluded = BTreeSet::from_iter(&recipe.query_exclude);
-        let mut recipes = same.iter().flat_map(|it| &it.fingerprints);
+        let mut recipes = same.iter().flat_map(|naming| &naming.fingerprints);
         let keeps_scope = self.old.key.scope != KeyScope::Url
             || excluded.is_empty()
-            || recipes.any(|it| BTreeSet::from_iter(&it.query_exclude) == excluded);
+            || recipes.any(|new_recipe| BTreeSet::from_iter(&new_recipe.query_exclude) == excluded);
         if !keeps_scope {
             let what =
                 "retries run again. You change `fingerprint.query_exclude`, which names these keys";
             return Some((Lint::KeysForgotten, "fingerprint", what.to_owned()));
         }
-        let is_known = same.iter().any(|it| knows(it, recipe));
+        let is_known = same.iter().any(|naming| knows(naming, recipe));
         let what = "retries get 503. You change `fingerprint`";
         (!is_known).then(|| (Lint::KeysRefused, "fingerprint", what.to_owned()))
     }
 
-    /// Why `present` finds no valid key.
+    /// Explains why the new rule's current naming, `present`, reads no valid key from this retry.
     fn unread(&self, stored: &Key, present: &Previous) -> Loss {
         let new = &present.key;
         if let Some(header) = self.header.filter(|_| !self.is_seen_by(new)) {
@@ -167,7 +174,7 @@ impl Retry<'_> {
     }
 }
 
-/// Whether requests that had a key by the parts of `old` have the same one now.
+/// Whether `key.parts` still gives old requests the same key. `new` may only append fallbacks.
 fn keeps_parts(old: &KeyRule, new: &KeyRule) -> bool {
     old.forms.is_empty() == new.forms.is_empty() && new.forms.starts_with(&old.forms)
 }
@@ -176,14 +183,16 @@ fn has_same_place(old: &KeyRule, new: &KeyRule) -> bool {
     old.body == new.body && keeps_parts(old, new)
 }
 
-/// Whether `new` goes back to a name in `previous`, under which the old rule has left marks.
+/// Whether `new` goes back to a naming in the old rule's `previous`. Under that naming, the old rule has stored marks:
+/// pointers to the names that hold the keys' records.
 pub(super) fn finds_marks(previous: &[Previous], new: &[Previous]) -> bool {
-    let is_found = |old, recipe| loss(old, recipe, new).is_none_or(|it| it.1 == "fingerprint");
-    previous.iter().any(|old| old.fingerprints.iter().any(|it| is_found(old, it)))
+    let is_found =
+        |old, recipe| loss(old, recipe, new).is_none_or(|(_, field, _)| field == "fingerprint");
+    previous.iter().any(|old| old.fingerprints.iter().any(|recipe| is_found(old, recipe)))
 }
 
 pub(super) fn knows(naming: &Previous, recipe: &Recipe) -> bool {
-    naming.fingerprints.iter().any(|it| is_same(it, recipe))
+    naming.fingerprints.iter().any(|known| is_same(known, recipe))
 }
 
 fn is_same(one: &Recipe, other: &Recipe) -> bool {

@@ -1,4 +1,5 @@
-//! What happens to the orders of requests that move from an old rule to a new one.
+//! `latchkey check --against`: whether a paid order can be paid again after a rule changes. An *order* is the record by
+//! which `once_per` allows one payment, whatever idempotency key the client sends.
 
 use latchkey_core::config::{Config, Previous, Rule, RuleMode};
 
@@ -9,7 +10,7 @@ use super::{Lint, Report, naming};
 /// Compares the old rule of `moved` with the new rule `to`.
 pub(super) fn check(moved: &Move, to: usize, report: &mut Report<'_>) {
     let (old, new) = (&report.old.config.rules[moved.from], &report.new.config.rules[to]);
-    // `rule` reports a rule that no longer enforces.
+    // `rule.rs` and `sessions.rs` report a rule that no longer enforces.
     if new.mode == RuleMode::Observe {
         return;
     }
@@ -55,7 +56,10 @@ pub(super) fn check(moved: &Move, to: usize, report: &mut Report<'_>) {
                     what,
                     instead,
                 );
-            } else if olds.iter().any(|it| it.once_per.is_some() && !finds(&news, it)) {
+            } else if olds
+                .iter()
+                .any(|earlier| earlier.once_per.is_some() && !finds(&news, earlier))
+            {
                 let what = "orders with an earlier name are no longer found".to_owned();
                 let instead = "keep `previous` and `previous_namespace` until their orders expire. If you \
                                change another field, add its old value to each entry of `previous`";
@@ -66,7 +70,8 @@ pub(super) fn check(moved: &Move, to: usize, report: &mut Report<'_>) {
     }
 }
 
-/// Whether `old` is split by `match.when`, so that its unnamed orders belong to the new rule with its name.
+/// Whether the orders of `old` now belong to another rule than `new`. If `match.when` splits a rule `pay` without
+/// `orders` into `pay` and `refund`, the stored orders stay with `pay`.
 fn stays_with_namesake(moved: &Move, old: &Rule, new: &Rule, config: &Config) -> bool {
     // An example begins like "`POST host/path`".
     let target = moved.example.split('`').nth(1).and_then(|target| target.split_once(' '));
@@ -112,7 +117,7 @@ fn reopened(fields: &[&str], keys: String, moved: &Move, to: usize, report: &mut
 
 /// Whether one of the namings in `new` finds the orders that `old` has named.
 pub(super) fn finds(new: &[Previous], old: &Previous) -> bool {
-    old.once_per.is_some() && new.iter().any(|it| changes(old, it).is_empty())
+    old.once_per.is_some() && new.iter().any(|candidate| changes(old, candidate).is_empty())
 }
 
 /// The fields that give an order another name. The key and the rule's own name are not among them.

@@ -1,4 +1,5 @@
-//! Examples for the parts that `match.when` reads, and the names of a path's pieces.
+//! `latchkey check --against`: builds example values for the request parts that `match.when` reads, such as headers,
+//! and finds renamed path parameters (*pieces*), such as `{cart}`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -15,7 +16,7 @@ const OTHER: &str = "…";
 /// The parts that an example request has, with their values.
 pub(super) type Values<'a> = Vec<(&'a Part, String)>;
 
-/// The new name of each `path:NAME` that has another one now. It is empty if no name has that piece.
+/// Maps the old name of each renamed path parameter to its new name, or to "" if the new rule does not capture it.
 pub(super) type Renamed = BTreeMap<String, String>;
 
 /// An example for each kind of request that the conditions tell apart. `None` if there are too many.
@@ -55,7 +56,8 @@ pub(super) fn fit(values: &Values<'_>, condition: &Condition) -> bool {
     })
 }
 
-/// Only the value of a piece names a key or an order, so `{cart}` can become `{id}` at the same place.
+/// Finds renamed path parameters. Keys and orders are stored by a parameter's value, so `/carts/{cart}` can safely
+/// become `/carts/{id}`.
 pub(super) fn renamed(old: &Match, new: &Match, path: &str) -> Renamed {
     let mut renamed = Renamed::new();
     if old.paths != new.paths
@@ -70,7 +72,7 @@ pub(super) fn renamed(old: &Match, new: &Match, path: &str) -> Renamed {
     renamed
 }
 
-/// Where `path` has each name of the first pattern that fits.
+/// The name and byte range of each parameter in `path`, by the first pattern that matches.
 fn pieces(matches: &Match, path: &str) -> Option<Vec<(String, Range<usize>)>> {
     matches.paths.iter().find_map(|listed| {
         let PathMatch::Regex(listed) = listed else { return None };

@@ -1,4 +1,4 @@
-//! Suggests the `previous` setting with which a changed rule still finds its stored keys.
+//! `latchkey check --against`: suggests the `previous` setting with which a changed rule still finds its stored keys.
 
 use latchkey_core::config::Config;
 use serde_json::{Map, Value};
@@ -18,9 +18,9 @@ pub(super) struct Remedies {
     written: Value,
     /// The new configuration with all fixes so far.
     fixed: Value,
-    /// Each with its rule, or `None` for `previous_namespace`.
+    /// Each finding with the index of the rule whose `previous` fixes it, or `None` if `previous_namespace` does.
     findings: Vec<(Finding, Option<usize>)>,
-    /// No `previous` helps against these.
+    /// Findings that no entry in `previous` can fix.
     without_fix: Vec<Finding>,
 }
 
@@ -37,10 +37,10 @@ impl Remedies {
     /// Makes the new rule `to` find the keys of the old rule of `moved`. The fix goes in front of the
     /// finding's `instead`.
     pub(super) fn add(&mut self, finding: Finding, old: &Version<'_>, moved: &Move, to: usize) {
-        // An entry of `previous` has no paths, so it would read the new pieces.
+        // An entry of `previous` has no paths of its own, so it cannot read a path parameter by its old name.
         let old_text = old.written["rules"][moved.from].to_string();
         if let Some(name) =
-            moved.renamed.keys().find(|it| old_text.contains(&format!("\"path:{it}\"")))
+            moved.renamed.keys().find(|old_name| old_text.contains(&format!("\"path:{old_name}\"")))
         {
             let instead = format!("keep the name `{name}` for the same piece of the path");
             return self.without_fix.push(Finding { instead, ..finding });
@@ -48,10 +48,11 @@ impl Remedies {
         let (before, after) = (&old.written["rules"][moved.from], &self.fixed["rules"][to]);
         let has_orders = !before["once_per"].is_null() && !after["once_per"].is_null();
         let fields = FIELDS.into_iter().chain(ORDER_FIELDS.into_iter().filter(|_| has_orders));
-        let changed = fields.filter(|it| before[it] != after[it]);
-        let mut entry: Map<_, _> = changed.map(|it| (it.to_owned(), before[it].clone())).collect();
+        let changed = fields.filter(|field| before[field] != after[field]);
+        let mut entry: Map<_, _> =
+            changed.map(|field| (field.to_owned(), before[field].clone())).collect();
         let (namespace, earlier) = (&old.written["namespace"], &self.fixed["previous_namespace"]);
-        // The filter also reads a list of values as a rule, which has no place for a fix.
+        // The filter also accepts a rule that is written as a JSON array, where we cannot add the field `previous`.
         if !after.is_object() {
             return self.findings.push((finding, Some(to)));
         }

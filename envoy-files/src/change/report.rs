@@ -1,4 +1,4 @@
-//! The findings about one pair of filters.
+//! `latchkey check --against`: collects the findings about one old Latchkey filter and a filter that replaces it.
 
 use latchkey_core::config::Rule;
 

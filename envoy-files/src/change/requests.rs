@@ -1,4 +1,5 @@
-//! Which rule the requests of each old rule have now.
+//! `latchkey check --against`: matches example requests against the old and the new configuration, to learn which new
+//! rule, if any, gets the requests of each old rule. Each such pair is a `Move`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -12,16 +13,16 @@ use crate::read::{Choice, Handling, Routing, examples, handling, handlings};
 /// Stands for the hosts that no rule and no route names.
 const OTHER_HOST: &str = "";
 
-/// An example of requests that both configurations treat alike.
+/// An example request. It stands for all requests that neither configuration can tell from it.
 struct Request<'a> {
     method: &'a str,
     host: &'a str,
     path: &'a str,
-    /// The condition of a route that it meets.
+    /// The route condition that the request meets, such as a header match.
     condition: Option<&'a str>,
 }
 
-/// Requests of the old rule `from` that are now handled alike.
+/// A group of requests that had the old rule at index `from`, and that all get the handling `to` now.
 pub(super) struct Move {
     pub(super) from: usize,
     pub(super) to: Handling,
@@ -43,10 +44,15 @@ type Examples = BTreeMap<([Handling; 2], Renamed), String>;
 pub(super) fn moves(report: &mut Report<'_>) -> Moves {
     let (old, new) = (report.old, report.new);
     let configs = [&old.config, &new.config];
-    // Routes that only one side shows count as unchanged.
+    // If only one of the two configurations includes Envoy's routes, assume that the routes have not changed.
     let (before, after) = (old.routing.as_ref(), new.routing.as_ref());
     let mut routings = [before.or(after), after.or(before)];
-    if routings.iter().flatten().flat_map(|it| &it.choices).all(|it| it.rule.is_none()) {
+    if routings
+        .iter()
+        .flatten()
+        .flat_map(|routing| &routing.choices)
+        .all(|route| route.rule.is_none())
+    {
         routings = [None, None];
     }
     let examples = by_request(configs, routings);
@@ -81,7 +87,7 @@ pub(super) fn moves(report: &mut Report<'_>) -> Moves {
     moves
 }
 
-/// Each method once. The first that fits becomes the example.
+/// Removes duplicate methods and puts `POST` first, because findings show the first method that matches.
 fn post_first<'a>(methods: impl IntoIterator<Item = &'a String>) -> Vec<&'a String> {
     let mut methods = Vec::from_iter(BTreeSet::from_iter(methods));
     methods.sort_by_key(|it| *it != "POST");
@@ -99,12 +105,12 @@ fn by_name(configs: [&Config; 2], rule: &Rule, examples: &mut Examples) {
 }
 
 fn by_request(configs: [&Config; 2], routings: [Option<&Routing<'_>>; 2]) -> Option<Examples> {
-    let matches = || configs.iter().flat_map(|it| &it.rules).map(|it| &it.matches);
-    let choices = || routings.iter().flatten().flat_map(|it| &it.choices);
+    let matches = || configs.iter().flat_map(|config| &config.rules).map(|rule| &rule.matches);
+    let choices = || routings.iter().flatten().flat_map(|routing| &routing.choices);
     let of_routes = choices().filter_map(|it| Some(it.path.as_ref()?.to_string()));
     let paths = examples::of(&matches().flat_map(examples::patterns).chain(of_routes).collect())?;
     let methods = post_first(matches().flat_map(|it| &it.methods));
-    // A wildcard is its own example: no exact name has a `*`.
+    // `*.example.com` can serve as an example host for that wildcard, because no exact host contains `*`.
     let hosts = matches().flat_map(|it| &it.hosts).map(|host| match host {
         Host::Exact(name) => name.clone(),
         Host::Below(end) => format!("*{end}"),
@@ -114,10 +120,11 @@ fn by_request(configs: [&Config; 2], routings: [Option<&Routing<'_>>; 2]) -> Opt
 
     let mut examples = Examples::new();
     for host in &hosts {
-        let routes = routings.map(|it| it.map(|it| it.of_host(host)).unwrap_or_default());
+        let routes =
+            routings.map(|side| side.map(|routing| routing.of_host(host)).unwrap_or_default());
         for path in &paths {
             let mut routes = routes.clone();
-            routes.iter_mut().for_each(|it| it.retain(|route| route.has_path(path)));
+            routes.iter_mut().for_each(|side| side.retain(|route| route.has_path(path)));
             // Without a route, no request reached the upstream.
             if routings[0].is_some() && routes[0].is_empty() {
                 continue;
@@ -135,7 +142,7 @@ fn by_request(configs: [&Config; 2], routings: [Option<&Routing<'_>>; 2]) -> Opt
 }
 
 impl Request<'_> {
-    /// Adds it with each kind of values that `match.when` tells apart. `None` if there are too many.
+    /// Adds this request to `examples`, trying all values that `match.when` tells apart. `None` if there are too many.
     fn add_to(
         &self,
         examples: &mut Examples,
@@ -144,12 +151,15 @@ impl Request<'_> {
     ) -> Option<()> {
         let sides =
             [0, 1].map(|side| (configs[side], self.handlings(configs[side], &routes[side])));
-        let conditions =
-            sides.iter().flat_map(|(config, all)| all.iter().filter_map(|it| it.when(config)));
+        let conditions = sides
+            .iter()
+            .flat_map(|(config, all)| all.iter().filter_map(|candidate| candidate.when(config)));
         let mut pairs = BTreeMap::new();
         for values in parts::examples(&conditions.collect::<Vec<_>>())? {
             let [from, to] = sides.each_ref().map(|(config, all)| {
-                all.iter().find(|it| it.when(config).is_none_or(|when| parts::fit(&values, when)))
+                all.iter().find(|candidate| {
+                    candidate.when(config).is_none_or(|when| parts::fit(&values, when))
+                })
             });
             pairs.entry([*from?, *to?]).or_insert(values);
         }
@@ -167,8 +177,10 @@ impl Request<'_> {
     }
 
     fn handlings(&self, config: &Config, routes: &[&Choice<'_>]) -> Vec<Handling> {
-        let named =
-            routes.iter().find(|it| it.takes(self.method, self.condition)).and_then(|it| it.rule);
+        let named = routes
+            .iter()
+            .find(|route| route.takes(self.method, self.condition))
+            .and_then(|route| route.rule);
         let [method, host, path] = [self.method, self.host, self.path].map(str::as_bytes);
         handlings(config, named, &Target::new(vec![method], host, path))
     }

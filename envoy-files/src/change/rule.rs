@@ -1,4 +1,5 @@
-//! What happens to the keys of requests that move from an old rule to a new one, or to none.
+//! `latchkey check --against`: reports what happens to retries of stored keys when their requests move from an old rule
+//! to a new rule, or to no rule.
 
 use latchkey_core::config::{Config, MissingClient, Rule, RuleMode};
 use latchkey_core::record::OnAmbiguous;
@@ -80,7 +81,7 @@ pub(super) fn servers_first(report: &mut Report<'_>) {
 struct RuleChange<'a, 'r> {
     old: &'a Rule,
     moved: &'r Move,
-    /// Which keys, in words.
+    /// Describes the affected keys and their retention, for findings.
     keys: String,
     report: &'r mut Report<'a>,
 }
@@ -125,11 +126,11 @@ impl RuleChange<'_, '_> {
                     "keep `anonymous` until all clients have names",
                 );
             }
-            // No `previous` helps these clients, so only the others are compared.
+            // No `previous` helps anonymous clients, so compare only the keys of clients that have a name.
             olds.iter_mut().for_each(|it| it.client.missing = MissingClient::Reject);
         }
         let stored =
-            olds.iter().flat_map(|it| it.fingerprints.iter().map(move |recipe| (it, recipe)));
+            olds.iter().flat_map(|old| old.fingerprints.iter().map(move |recipe| (old, recipe)));
         let mut losses = stored.map(|(old, recipe)| naming::loss(old, recipe, &news));
         if let Some((lint, field, mut what)) = losses.next().flatten() {
             if lint == Lint::KeysForgotten && orders::finds(&news, &olds[0]) {
@@ -144,7 +145,7 @@ impl RuleChange<'_, '_> {
             } else {
                 format!("rules[{to}].{field}")
             };
-            let is_known = |recipe| olds.iter().any(|it| naming::knows(it, recipe));
+            let is_known = |recipe| olds.iter().any(|old| naming::knows(old, recipe));
             let remark = if new.fingerprints.first().is_none_or(is_known) { "" } else { ROLLOUT };
             let mut finding = self.report.finding(lint, &field, what, remark);
             finding.keys = Some(self.keys.clone());
@@ -201,7 +202,7 @@ impl RuleChange<'_, '_> {
     }
 }
 
-/// A key takes a stricter value with its next retry. `hold` is the strictest, and then comes `ask`.
+/// A stored key adopts a stricter `on_ambiguous` at its next retry. `hold` is the strictest, followed by `ask`.
 const fn advice_on_ambiguous(before: OnAmbiguous, after: OnAmbiguous) -> &'static str {
     match (before, after) {
         (OnAmbiguous::Hold, OnAmbiguous::Ask) => {

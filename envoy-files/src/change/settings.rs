@@ -1,4 +1,5 @@
-//! Changes that concern the keys of all rules.
+//! `latchkey check --against`: reports changes that affect the stored keys of all rules: a removed filter, other
+//! secrets, another `state.cluster`, or other path normalisation.
 
 use latchkey_core::config::{RuleMode, SecretRef};
 
@@ -26,7 +27,7 @@ pub(super) fn check(report: &mut Report<'_>) {
     let Some(lifetime) = lifetime(report.old) else { return };
     let (old, new) = (&report.old.config, &report.new.config);
     for (at, SecretRef { id, env }) in old.secrets.iter().enumerate() {
-        let what = match new.secrets.iter().find(|it| it.id == *id) {
+        let what = match new.secrets.iter().find(|secret| secret.id == *id) {
             Some(kept) if kept.env == *env => continue,
             Some(kept) => {
                 format!("retries fail if the secret `{id}` has another value in `{}`", kept.env)
@@ -39,7 +40,7 @@ pub(super) fn check(report: &mut Report<'_>) {
         report.add_for(&lifetime, lint, "secrets", what, &instead);
     }
     if let Some(SecretRef { id, .. }) = new.secrets.first()
-        && old.secrets.iter().all(|it| it.id != *id)
+        && old.secrets.iter().all(|secret| secret.id != *id)
     {
         let what =
             format!("retries of new keys get 503 at old gateways, which lack the secret `{id}`");
@@ -60,7 +61,7 @@ pub(super) fn check(report: &mut Report<'_>) {
     }
 }
 
-/// A fingerprint has the path as Envoy has left it.
+/// Reports when path normalisation is turned on or off. A fingerprint has the path after Envoy has normalised it.
 fn spelling_of_paths(lifetime: &str, report: &mut Report<'_>) {
     let changes_paths = |version: &Version<'_>| {
         let manager = &version.guard.as_ref()?.manager.node;

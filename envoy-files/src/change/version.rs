@@ -1,4 +1,5 @@
-//! A filter before or after a change.
+//! Loads one Latchkey filter's configuration with its listener's routes, as a `Version`. `latchkey check --against`
+//! pairs each old version with the new versions that get its requests.
 
 use latchkey_core::config::{ClientName, Config};
 use serde_json::Value;
@@ -11,7 +12,7 @@ use crate::read::{Gateway, Guard, Routing};
 /// A filter's configuration, and what is known of its surroundings.
 pub(crate) struct Version<'a> {
     pub(crate) config: Config,
-    /// The configuration without defaults.
+    /// The JSON as the user wrote it, with only the defaults that `write_defaults` adds.
     pub(crate) written: Value,
     /// The place of a field.
     pub(crate) place: Box<dyn Fn(&str) -> Place + 'a>,
@@ -54,23 +55,23 @@ impl<'a> Version<'a> {
         gateway.guards().into_iter().filter(|it| gateway.may_run(it)).map(read).collect()
     }
 
-    /// The positions of the filters in `news` that get this one's requests.
+    /// The indexes of the filters in `news` that get this old filter's requests.
     pub(crate) fn successors(&self, news: &[Self], gateway: Option<&Gateway<'_>>) -> Vec<usize> {
         let Some((old, gateway)) = self.guard.as_ref().zip(gateway) else {
             return (0..news.len()).collect();
         };
-        // The most similar listener may have no filter now.
-        let best = gateway.managers.iter().map(|it| it.similarity(old.manager)).max();
+        // Search all connection managers, because the most similar one may have lost its Latchkey filter.
+        let best = gateway.managers.iter().map(|manager| manager.similarity(old.manager)).max();
         let guards = news.iter().enumerate().filter_map(|(at, it)| Some((at, it.guard.as_ref()?)));
         let (named, others): (Vec<_>, Vec<_>) = guards
-            .filter(|(_, it)| Some(it.manager.similarity(old.manager)) == best)
-            .partition(|(_, it)| it.filter().name() == old.filter().name());
+            .filter(|(_, new)| Some(new.manager.similarity(old.manager)) == best)
+            .partition(|(_, new)| new.filter().name() == old.filter().name());
         let chosen = if named.is_empty() { others } else { named };
         chosen.into_iter().map(|(at, _)| at).collect()
     }
 }
 
-/// Adds the defaults that name keys, because a fix has to repeat them in `previous`.
+/// Writes out the default namespace and fixed client. Keys are stored under them, so a fix in `previous` needs them.
 fn write_defaults(config: &Config, written: &mut Value) {
     let Some(fields) = written.as_object_mut() else { return };
     fields.insert("namespace".to_owned(), config.namespace.as_str().into());

@@ -1,4 +1,5 @@
-//! Whether unauthenticated callers can reach the service. Only webhook senders may, on their own routes.
+//! `latchkey check`: whether unauthenticated callers can reach the service.
+//! Only webhook senders may, on their own routes.
 
 use latchkey_core::config::{ClientName, PathMatch, Rule};
 

@@ -1,4 +1,5 @@
-//! Whether the clusters, listeners and routes of the filter exist.
+//! `latchkey check`: whether the clusters and internal listeners that the filter calls exist. Also checks TLS, token,
+//! protocol and health checks of the *state* cluster, which leads to `latchkey serve`.
 
 use super::{Case, Findings, Inner, Lint};
 use crate::endpoint::is_local;

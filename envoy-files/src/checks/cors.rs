@@ -1,4 +1,4 @@
-//! Whether scripts in browsers can send keys and recognise replays.
+//! `latchkey check`: whether CORS policies let browsers send the idempotency key and read Latchkey's response headers.
 
 use latchkey_core::config::Rule;
 use latchkey_core::request::headers::EXPOSE;

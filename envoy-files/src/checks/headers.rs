@@ -1,4 +1,5 @@
-//! Whether the service gets the same headers with and without a rule.
+//! `latchkey check`: whether `x-envoy-internal`, `x-forwarded-client-cert` or `traceparent` changes when a request is
+//! *detached*, that is, sent upstream by the filter's own HTTP call.
 
 use latchkey_core::config::{Execute, ExecuteTo, Rule};
 

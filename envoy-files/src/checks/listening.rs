@@ -1,4 +1,5 @@
-//! Whether calls that wait for a late response leave enough circuit breaker capacity for new payments.
+//! `latchkey check`: whether *listening* calls, which the filter keeps open after their timeout to get a late response,
+//! leave enough circuit breaker capacity for new payments.
 //!
 //! They may take half of each limit that an open call counts towards. `max_pending_requests` is no such
 //! limit: a call is only pending until it gets a connection, and half of the connections stay available.

@@ -1,4 +1,5 @@
-//! Whether internal listeners mark who sent a response.
+//! `latchkey check`: whether internal listeners add the two response headers (*markers*) that tell the filter whether
+//! Envoy or the upstream responded, and whether Envoy tried to send the request.
 
 use latchkey_core::http::classify::{ATTEMPTS_HEADER, DETAILS_HEADER};
 

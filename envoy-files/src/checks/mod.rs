@@ -1,4 +1,5 @@
-//! Calls the checks of Envoy's configuration for each Latchkey filter, and says which ones need an enforced rule.
+//! `latchkey check`: runs the checks of Envoy's configuration for each Latchkey filter (a `Guard`). If a rule only
+//! observes, problems that need an enforced rule are reported as applying after the switch to enforce.
 
 mod access;
 mod buffers;

@@ -1,4 +1,5 @@
-//! The order of filters, and what a detached execution skips.
+//! `latchkey check`: checks the order of HTTP filters, and finds the filters and route settings that a request skips
+//! when the filter sends it itself (*detached*), through an internal listener or straight to the cluster (*direct*).
 
 use latchkey_core::config::{Execute, ExecuteTo, Rule};
 use latchkey_core::request::headers::SENT_ONCE;

@@ -1,4 +1,4 @@
-//! Whether a request can bypass a rule with another path or host.
+//! `latchkey check`: whether a request can bypass a rule with another path or host.
 
 use latchkey_core::config::{Match, OnUnmatched, Rule, Target};
 

@@ -1,4 +1,5 @@
-//! Settings that change how a client and the service talk: `100 Continue`, upgrades, and translations to gRPC.
+//! `latchkey check`: finds protocol settings that break or bypass a rule: `100 Continue`, upgrades, and gRPC bridges
+//! and transcoders.
 
 use latchkey_core::config::{Execute, Match, OnUnmatched, PathMatch, Rule, Target};
 

@@ -1,4 +1,5 @@
-//! Finds rules that reject every request, because Envoy has changed or sorted the requests before.
+//! `latchkey check`: finds rules that would reject every request, for example because Envoy removes the idempotency
+//! key's header before the filter sees it.
 
 use latchkey_core::config::Rule;
 

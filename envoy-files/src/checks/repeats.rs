@@ -1,4 +1,5 @@
-//! Whether Envoy could execute a request more than once under one claim.
+//! `latchkey check`: finds retry, hedge, mirror and internal redirect policies by which Envoy could send a request
+//! upstream twice, although Latchkey has allowed it to run once.
 
 use latchkey_core::config::{Execute, ExecuteTo, RuleMode};
 use latchkey_core::request::headers::SENT_ONCE;
@@ -7,10 +8,10 @@ use super::{Case, Findings, Lint, Place, executing};
 use crate::node::Node;
 use crate::read::{Manager, Route, http_options, is_set};
 
-/// Conditions under which the upstream has not seen the request.
+/// The `retry_on` conditions under which the upstream has not seen the request, so that a retry is safe.
 const UNSENT: [&str; 3] = ["connect-failure", "refused-stream", "reset-before-request"];
 
-/// Internal listeners need their own header, because the filter's ends at the first router.
+/// An internal listener must set `x-envoy-max-retries` again, because the first router consumes the filter's header.
 const SEND_ONCE: &str = "the header_mutation filter that `latchkey envoy-config` prints, which \
                          sets `x-envoy-max-retries: 0`";
 
@@ -78,18 +79,19 @@ fn conditions<'a>(policy: &Node<'a>) -> Vec<&'a str> {
 }
 
 fn repeats_sent_requests(policy: &Node<'_>) -> bool {
-    conditions(policy).iter().any(|it| !UNSENT.contains(it))
+    conditions(policy).iter().any(|condition| !UNSENT.contains(condition))
 }
 
 /// Whether requests have the header that turns off retries and hedging.
 fn is_sent_once(execute: &Execute, manager: &Manager<'_>, route: &Route<'_>) -> bool {
     match execute {
-        // The filter sets it for the first router.
+        // The filter sets the header, and these requests pass only one router.
         Execute::Attached | Execute::Detached { to: ExecuteTo::Direct, .. } => true,
         Execute::Detached { to: ExecuteTo::Cluster(_), .. } => {
             let levels = [&route.config, &route.host, &route.node];
-            let mut added = levels.iter().flat_map(|it| it.items("request_headers_to_add"));
-            manager.sets("request_mutations", SENT_ONCE) || added.any(|it| is_set(&it, SENT_ONCE))
+            let mut added = levels.iter().flat_map(|level| level.items("request_headers_to_add"));
+            manager.sets("request_mutations", SENT_ONCE)
+                || added.any(|header| is_set(&header, SENT_ONCE))
         }
     }
 }
@@ -100,7 +102,7 @@ fn clusters(case: &Case<'_>, route: &Route<'_>, found: &mut Findings) {
     });
 }
 
-/// Since Envoy 1.37, clusters can have these policies for routes without one.
+/// Visits the HTTP options of the route's clusters. Since Envoy 1.37, they can have retry and mirror policies too.
 fn each_cluster(case: &Case<'_>, route: &Route<'_>, mut with: impl FnMut(&Node<'_>, PlaceOf<'_>)) {
     let place = |path: &str| case.gateway.place(path, None);
     for cluster in route.clusters().iter().filter_map(|name| case.gateway.cluster(name)) {

@@ -1,4 +1,4 @@
-//! Whether Envoy rewrites the filter's responses.
+//! `latchkey check`: whether `local_reply_config` rewrites the filter's responses, which are local replies to Envoy.
 
 use super::{Case, Findings, Lint};
 use crate::node::Node;

@@ -1,4 +1,4 @@
-//! Whether Latchkey can move a request to another route.
+//! `latchkey check`: whether the Latchkey filter can move a request to another route by clearing the route cache.
 //!
 //! Envoy chooses the route again whenever a Wasm filter changes a request header, and any client can
 //! cause that by sending `idempotency-attempt`. Suppose that a route for `x-preview` needs no token,
@@ -14,7 +14,7 @@ use crate::read::{Changes, Filter, Input, RULE, Route};
 pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     let routes = case.gateway.all_routes(case.guard.manager).unwrap_or_default();
     for of_host in routes.chunk_by(|one, next| one.host.path() == next.host.path()) {
-        if !of_host.iter().any(|it| it.runs(case.guard.filter())) {
+        if !of_host.iter().any(|route| route.runs(case.guard.filter())) {
             continue;
         }
         let mut conditions = Vec::new();
@@ -32,8 +32,8 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     }
 }
 
-/// Whether this is the condition with which a sender's open route rejects a forged client name.
-/// Only a request that has passed authentication gets that header.
+/// Whether `node` requires the client header to be absent, on a route that names a rule. A webhook sender's route keeps
+/// out forged client names this way. Filters add that header only to requests that have passed authentication.
 fn keeps_out_clients(case: &Case<'_>, route: &Route<'_>, input: &Input, node: &Node<'_>) -> bool {
     let Input::Header(name) = input else { return false };
     let mut clients = case.config.rules.iter().flat_map(Rule::clients);
@@ -41,7 +41,8 @@ fn keeps_out_clients(case: &Case<'_>, route: &Route<'_>, input: &Input, node: &N
         && node.get("present_match").is_some()
         && !node.is_true("present_match")
         && !node.is_true("invert_match")
-        && clients.any(|it| matches!(&it.name, ClientName::Header(header) if header == name))
+        && clients
+            .any(|client| matches!(&client.name, ClientName::Header(header) if header == name))
 }
 
 /// Finds the `conditions` whose input the filter with the index `at` changes.
@@ -53,16 +54,16 @@ fn by_filter<'a>(
     found: &mut Findings,
 ) {
     let Some((filter, later)) = case.guard.before()[at..].split_first() else { return };
-    if filter.is_carrier() || !routes.iter().any(|it| it.runs(filter)) {
+    if filter.is_carrier() || !routes.iter().any(|route| route.runs(filter)) {
         return;
     }
-    // Such a filter may already move all of these requests, so that Latchkey changes nothing.
+    // If a later filter clears the route cache anyway, these requests may change their route without Latchkey too.
     let is_chosen_again = later.iter().any(|later| {
-        later.clears_route() && routes.iter().all(|it| it.per_filter(later.name()).is_none())
+        later.clears_route() && routes.iter().all(|route| route.per_filter(later.name()).is_none())
     });
     let configs = filter.configs_on(routes);
     for (input, node) in conditions {
-        let changes = configs.iter().map(|it| filter.changes_silently(it, input)).max();
+        let changes = configs.iter().map(|config| filter.changes_silently(config, input)).max();
         let (lint, verb) = match changes.unwrap_or(Changes::No) {
             Changes::No => continue,
             Changes::Yes if is_chosen_again => (Lint::RouteMayChange, "changes"),
@@ -107,7 +108,10 @@ fn by_latchkey(
         || (name == ours::KEY && node.get("present_match").is_none() && has_value(node));
     let takes_route = |rule: &Rule| {
         rule.execute == Execute::Attached
-            && case.routes(rule).iter().any(|it| it.node.path() == route.node.path())
+            && case
+                .routes(rule)
+                .iter()
+                .any(|rule_route| rule_route.node.path() == route.node.path())
     };
     if is_forged(name) || (is_replaced && case.config.rules.iter().any(takes_route)) {
         let what =
@@ -121,7 +125,7 @@ fn by_latchkey(
     }
 }
 
-/// A condition with only a name asks whether the header exists.
+/// Whether a header matcher compares the value. A matcher with only a name tests whether the header exists.
 fn has_value(condition: &Node<'_>) -> bool {
     let mut fields = condition.value().as_object().into_iter().flatten();
     fields.any(|(name, _)| name != "name" && !name.starts_with("invert"))

@@ -1,4 +1,5 @@
-//! Whether the filter gets every response of the upstream.
+//! `latchkey check`: finds cluster settings that can lose an upstream's response: limits on response headers, and
+//! HTTP/1 connections without an idle timeout.
 
 use latchkey_core::config::{Execute, ExecuteTo, Rule};
 

@@ -1,4 +1,4 @@
-//! Whether Envoy's timeouts fit the rules.
+//! `latchkey check`: whether Envoy's route and stream timeouts fit the time that each rule gives the upstream.
 
 use latchkey_core::config::{EXECUTE_TIMEOUT_MAX_MS, Execute, Rule};
 

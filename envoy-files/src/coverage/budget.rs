@@ -1,4 +1,4 @@
-//! Bounds the time and the memory that a huge document takes.
+//! Limits the time and memory that `latchkey check` spends on matching example requests in a huge configuration.
 
 use std::cell::Cell;
 

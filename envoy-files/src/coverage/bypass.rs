@@ -1,4 +1,5 @@
-//! Unguarded routes that lead to the same path of the same service as a guarded one.
+//! `latchkey check`: finds routes by which a request that no rule covers (*unguarded*) reaches the same upstream and
+//! path as a guarded request. For example, a rule has `/payments`, and a route rewrites `/old/payments` to that path.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +13,7 @@ use crate::lint::Lint;
 use crate::node::Node;
 use crate::read::{Gateway, RULE};
 
-/// A route that forwards.
+/// A route that forwards requests upstream, with its path rewrite and the services that it leads to.
 struct Way<'r> {
     listener: &'r Listener<'r>,
     host: &'r VirtualHost<'r>,
@@ -22,7 +23,7 @@ struct Way<'r> {
     rewrite: Rewrite<'r>,
     /// The names of its clusters, and their addresses.
     services: BTreeSet<String>,
-    /// Whether it keeps paths and names no rule, in a listener whose rules name no hosts.
+    /// Whether the path alone chooses the rule: the route has no rewrite and names no rule, and no rule lists hosts.
     is_by_path: bool,
 }
 
@@ -40,20 +41,21 @@ pub(super) fn check(
     found: &mut Findings,
 ) {
     let ways = ways(gateway, listeners);
-    let has_rule = |way: &&Way<'_>| way.route.taken.iter().any(|(_, it)| it.rule().is_some());
+    let has_rule =
+        |way: &&Way<'_>| way.route.taken.iter().any(|(_, verdict)| verdict.rule().is_some());
     let guarded: Vec<_> = ways.iter().filter(has_rule).collect();
     for open in ways.iter().filter(|it| it.route.passed().next().is_some()) {
         if !budget.spend(guarded.len()) {
             return;
         }
         let start = open.rewrite.start(open.route);
-        let mut alike = guarded.iter().filter(|it| {
-            !it.decides_like(open)
-                && starts_alike(start, it.rewrite.start(it.route))
-                && !it.services.is_disjoint(&open.services)
+        let mut alike = guarded.iter().filter(|way| {
+            !way.decides_like(open)
+                && starts_alike(start, way.rewrite.start(way.route))
+                && !way.services.is_disjoint(&open.services)
         });
         let Some(Bypass { rule, guarded, unguarded }) =
-            alike.find_map(|it| bypass(it, open, budget))
+            alike.find_map(|way| bypass(way, open, budget))
         else {
             continue;
         };
@@ -88,7 +90,7 @@ pub(super) fn check(
     }
 }
 
-/// The host, unless it stands for any.
+/// The host for a message. Empty for the wildcard `*`.
 fn shown(host: &str) -> &str {
     if host == "*" { "" } else { host }
 }
@@ -122,7 +124,7 @@ fn ways<'r>(gateway: &Gateway<'_>, listeners: &'r [Listener<'r>]) -> Vec<Way<'r>
     ways
 }
 
-/// The first address of a cluster. Two clusters with other settings can lead to one service.
+/// A cluster's first endpoint address in sort order. It shows when two clusters lead to the same service.
 fn address(cluster: &Node<'_>) -> Option<String> {
     let localities = cluster.items("load_assignment.endpoints");
     let endpoints = localities.iter().flat_map(|it| it.items("lb_endpoints"));
@@ -133,15 +135,19 @@ fn address(cluster: &Node<'_>) -> Option<String> {
 }
 
 fn bypass<'r>(guarded: &Way<'r>, open: &Way<'r>, budget: &Budget) -> Option<Bypass<'r>> {
-    let with_rule = guarded.route.taken.iter().filter(|(_, it)| it.rule().is_some());
+    let with_rule = guarded.route.taken.iter().filter(|(_, verdict)| verdict.rule().is_some());
     let with_rule: Vec<_> = with_rule.map(|(request, _)| request).collect();
-    let of_guarded: BTreeMap<_, _> =
-        with_rule.iter().map(|it| (guarded.rewrite.apply(&it.path), &it.path)).collect();
-    let of_open = open.route.passed().map(|it| open.rewrite.apply(&it.path));
+    let of_guarded: BTreeMap<_, _> = with_rule
+        .iter()
+        .map(|request| (guarded.rewrite.apply(&request.path), &request.path))
+        .collect();
+    let of_open = open.route.passed().map(|request| open.rewrite.apply(&request.path));
     let upstream_paths: BTreeSet<_> = of_guarded.keys().cloned().chain(of_open).collect();
-    let kinds: BTreeSet<_> =
-        with_rule.iter().map(|it| (it.method != "POST", it.method, &it.host)).collect();
-    let open_hosts: BTreeSet<_> = open.route.passed().map(|it| &it.host).collect();
+    let kinds: BTreeSet<_> = with_rule
+        .iter()
+        .map(|request| (request.method != "POST", request.method, &request.host))
+        .collect();
+    let open_hosts: BTreeSet<_> = open.route.passed().map(|request| &request.host).collect();
     let scans =
         kinds.len() * (guarded.host.routes.len() + open_hosts.len() * open.host.routes.len());
     for upstream in &upstream_paths {
@@ -157,7 +163,7 @@ fn bypass<'r>(guarded: &Way<'r>, open: &Way<'r>, budget: &Budget) -> Option<Bypa
         for &(_, method, host) in &kinds {
             let mut verdicts = guarded.verdicts(method, host, &guarded_paths);
             let Some((request, rule)) =
-                verdicts.find_map(|(request, it)| Some((request, it.rule()?)))
+                verdicts.find_map(|(request, verdict)| Some((request, verdict.rule()?)))
             else {
                 continue;
             };
@@ -165,9 +171,9 @@ fn bypass<'r>(guarded: &Way<'r>, open: &Way<'r>, budget: &Budget) -> Option<Bypa
             let is_reported = |host: &str| {
                 host == "*" && !rule.matches.hosts.is_empty() && open.listener.has_filter()
             };
-            let hosts = open_hosts.iter().filter(|it| !is_reported(it));
+            let hosts = open_hosts.iter().filter(|open_host| !is_reported(open_host));
             let mut verdicts = hosts.flat_map(|host| open.verdicts(method, host, &open_paths));
-            if let Some((unguarded, _)) = verdicts.find(|(_, it)| it.passes()) {
+            if let Some((unguarded, _)) = verdicts.find(|(_, verdict)| verdict.passes()) {
                 return Some(Bypass { rule, guarded: request, unguarded });
             }
         }
@@ -176,7 +182,7 @@ fn bypass<'r>(guarded: &Way<'r>, open: &Way<'r>, budget: &Budget) -> Option<Bypa
 }
 
 impl<'r> Way<'r> {
-    /// Whether the service's path alone decides on both routes if a request is guarded. Most pairs are like this.
+    /// Whether both routes choose among the same rules by the path alone, so that neither can bypass the other.
     fn decides_like(&self, other: &Self) -> bool {
         self.is_by_path && other.is_by_path && std::ptr::eq(self.listener, other.listener)
     }

@@ -1,4 +1,4 @@
-//! The filters of an Envoy, for commands that try their rules.
+//! Gives `latchkey check --requests` and `--production` the Latchkey filters of an Envoy, with their rules and routes.
 
 use std::path::{Path, PathBuf};
 

@@ -1,4 +1,4 @@
-//! Sends example requests through a listener's routes and Latchkey filters.
+//! `latchkey check`: simulates which route of a listener and which Latchkey rule each example request gets.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Sums up what happened to the examples of each route.
+//! Builds the route list of `latchkey check`: which rules cover each route, judged by the example requests it matched.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Rules, and paths of rules, that no request reaches.
+//! `latchkey check`: finds rules, and paths of rules, that no request reaches through Envoy's routes.
 
 use latchkey_core::config::{PathMatch, Rule};
 

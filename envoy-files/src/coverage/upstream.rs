@@ -1,4 +1,4 @@
-//! The path that a route sends to its service.
+//! Applies and reverses a route's path rewrite, so that `latchkey check` can compare the paths that upstreams get.
 
 use std::cell::OnceCell;
 

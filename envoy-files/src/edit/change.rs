@@ -1,4 +1,4 @@
-//! What to change in a document.
+//! One edit of a YAML or JSON document, as `envoy-config --into` plans it: set, insert or remove a value at a path.
 
 use serde_json::Value;
 

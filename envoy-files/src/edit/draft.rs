@@ -1,4 +1,5 @@
-//! The value that a document should get. Its items remember where they came from.
+//! Applies edits to a parsed YAML or JSON document. The result is a `Draft`, in which list items remember their old
+//! index, so that the editor can keep their text.
 
 use serde_json::Value;
 

@@ -1,4 +1,5 @@
-//! Decides which values of the text stay, change, go or are new. `Splices` does the writing.
+//! Compares a YAML or JSON text with the value that it should get (a `Draft`), and decides which values to keep,
+//! change, remove or add. `Splices` does the writing.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Positions in a text, as byte offsets.
+//! Finds line ends, indentation and comments around a byte offset, for the YAML and JSON editor.
 
 const SPACES: [char; 2] = [' ', '\t'];
 pub(super) const WHITESPACE: [char; 4] = [' ', '\t', '\r', '\n'];

@@ -1,4 +1,4 @@
-//! Changes a YAML or JSON text, and keeps the rest of it: comments, order, anchors and layout.
+//! Edits YAML or JSON for `envoy-config --into`, and keeps the rest of the text: comments, order, anchors and layout.
 //!
 //! The changes turn the document's value into a `Draft`. The `Editor` compares the draft with the
 //! `Syntax` of the text, and replaces only the bytes that differ. The result is read again, so a

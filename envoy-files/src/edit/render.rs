@@ -1,4 +1,4 @@
-//! Writes new content in the style of the document. Lines end with `\n` here.
+//! Prints new YAML or JSON values in the style of the edited document. Lines end with `\n` here.
 
 use serde_json::Value;
 

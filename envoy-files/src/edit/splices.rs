@@ -1,4 +1,4 @@
-//! The bytes to replace so that a value changes, or a field or an item comes or goes.
+//! Computes the byte replacements (*splices*) that change, add or remove a value in a YAML or JSON text.
 
 use std::ops::Range;
 

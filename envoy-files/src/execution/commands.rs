@@ -1,4 +1,5 @@
-//! Envoy's command operators, such as `%REQ(x-user)%`, and which listener knows their values.
+//! Parses Envoy's command operators, such as `%REQ(x-user)%`, and says which listener can evaluate each: the client's
+//! (the *first*), or the internal listener through which the filter sends the request upstream.
 
 use serde_json::Value;
 

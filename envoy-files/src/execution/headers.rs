@@ -1,4 +1,4 @@
-//! How routes change headers.
+//! Reads which request and response headers a route adds, overwrites or removes, in Envoy's order.
 
 use latchkey_core::request::headers::is_end_to_end;
 

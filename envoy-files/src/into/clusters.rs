@@ -1,4 +1,5 @@
-//! What the clusters of the user's services need.
+//! `envoy-config --into`: gives HTTP/1 upstream clusters an idle timeout, and removes `x-envoy-internal` in the
+//! clusters that the filter calls directly.
 
 use serde_json::{Value, json};
 

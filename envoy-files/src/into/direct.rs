@@ -1,4 +1,5 @@
-//! Whether the filter can call a rule's cluster itself, and the service gets the same request.
+//! `envoy-config --into`: decides whether the filter can call a route's cluster itself (*direct*) without changing what
+//! the upstream gets. Otherwise the call needs an internal listener with a copy of the route.
 
 use super::filters;
 use super::plan::Target;

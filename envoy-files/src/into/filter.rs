@@ -1,4 +1,5 @@
-//! The Latchkey filter and its place among the user's filters.
+//! `envoy-config --into`: builds the Latchkey filter, and puts it before the router. Its *carriers* are the
+//! `header_mutation` filters on both sides of it, by which values reach an internal listener.
 
 use std::collections::BTreeSet;
 

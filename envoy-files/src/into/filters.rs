@@ -1,4 +1,4 @@
-//! What the user's filters do to a request, as far as their configuration tells.
+//! `envoy-config --into`: judges from their configuration what the user's HTTP filters may change in a request.
 
 use crate::checks::is_authentication;
 use crate::node::Node;

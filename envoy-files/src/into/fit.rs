@@ -1,4 +1,4 @@
-//! Applies the planned changes, and checks the result.
+//! Runs `envoy-config --into`: applies the planned edits to the user's files, and runs `latchkey check` on the result.
 
 use super::listeners;
 use super::request::{Fitted, IntoError, IntoRequest};

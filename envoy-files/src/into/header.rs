@@ -1,4 +1,5 @@
-//! Prevents spoofing of the client ID header: Envoy removes the header, or a declared proxy overwrites it.
+//! `envoy-config --into`: prevents spoofing of the header that identifies clients. Envoy removes the incoming header,
+//! or the file declares a proxy that overwrites it.
 
 use latchkey_core::config::{ClientName, Rule};
 use serde_json::{Map, json};

@@ -1,4 +1,4 @@
-//! Makes `jwt_authn` keep the payload from which a rule reads its client.
+//! `envoy-config --into`: sets `payload_in_metadata` in `jwt_authn`, for rules that identify clients by a JWT claim.
 
 use latchkey_core::config::{ClientName, Rule};
 use serde_json::Value;

@@ -1,5 +1,5 @@
-//! Raises the buffers and timeouts that would end a request while the filter holds it, and keeps
-//! listening within the limits of the user's clusters.
+//! `envoy-config --into`: raises the buffer limits and timeouts that would end a request while the filter holds it.
+//! Also keeps the calls that wait for a late response (*listening*) within the clusters' circuit breakers.
 
 use latchkey_core::config::{Config, Execute, Rule};
 

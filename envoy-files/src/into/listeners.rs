@@ -1,4 +1,4 @@
-//! Which listeners get Latchkey, and the plan for all of them.
+//! `envoy-config --into`: chooses the listeners that get the Latchkey filter, and plans the edits for the whole file.
 
 use super::plan::{Plan, Target};
 use super::reach::Reach;

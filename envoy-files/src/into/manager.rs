@@ -1,4 +1,5 @@
-//! The changes to one connection manager: how each rule executes, and what follows from that.
+//! `envoy-config --into`: plans the edits to one HTTP connection manager (the `Target`). A rule's requests go upstream
+//! on the client's stream (*attached*), or by the filter's own call to the cluster (*direct*) or an internal listener.
 
 use latchkey_core::config::{
     EXECUTE_TIMEOUT_DEFAULT_MS, EXECUTE_TIMEOUT_MAX_MS, Execute, Rule, RuleMode,

@@ -1,4 +1,5 @@
-//! The changes to a file with their reasons, and the connection managers that they are for.
+//! `envoy-config --into`: a `Plan` collects the edits with their explanations, or the reasons to refuse. A `Target` is
+//! an HTTP connection manager that gets the Latchkey filter, or already has it.
 
 use latchkey_core::config::Config;
 use serde_json::Value;

@@ -1,4 +1,4 @@
-//! The routes that a rule's requests can take.
+//! `envoy-config --into`: finds a rule's *reach*, the routes that its requests can take with any spelling of the path.
 
 use latchkey_core::config::Rule;
 

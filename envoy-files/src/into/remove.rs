@@ -1,4 +1,4 @@
-//! `--remove`: what to take out, and what the user has to know afterwards.
+//! Runs `envoy-config --remove`: takes Latchkey out of one listener or all, and tells the user what is left to do.
 
 use super::fit::fit;
 use super::listeners::ensure_bootstrap;

@@ -1,4 +1,4 @@
-//! Keeps the user's mappers of local replies away from Latchkey's responses.
+//! `envoy-config --into`: keeps the mappers in the user's `local_reply_config` from rewriting Latchkey's responses.
 
 use serde_json::json;
 

@@ -1,4 +1,4 @@
-//! The input and result types of `--into`.
+//! The options, result and error types of `envoy-config --into`, which adds Latchkey to a user's Envoy configuration.
 
 use crate::endpoint::Endpoint;
 use crate::finding::Findings;

@@ -1,4 +1,5 @@
-//! What all Latchkey filters of a file share: clusters, internal listeners and their extension.
+//! `envoy-config --into`: adds what a file's Latchkey filters share: the cluster for `latchkey serve` (the *state*
+//! cluster), and the internal listeners with their clusters and bootstrap extension.
 
 use serde_json::Value;
 

@@ -1,4 +1,5 @@
-//! The filter's configuration: where it comes from, and what is added to it.
+//! `envoy-config --into`: builds the Latchkey filter's JSON configuration from `--config`, from flags, and from the
+//! rules that Envoy's file already has.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,5 @@
-//! A Latchkey filter with its configuration.
+//! A `Case` is the input of most checks of `latchkey check`: one Latchkey filter, its rules, and the Envoy
+//! configuration around it. It finds the routes and filters that a rule's requests pass.
 
 use latchkey_core::config::{Config, PathMatch, Rule};
 

@@ -1,4 +1,4 @@
-//! Which control plane has configured an Envoy, and the marks that it leaves.
+//! Detects whether Istio or Envoy Gateway has configured an Envoy, and reads the metadata that they add.
 
 use super::{Gateway, Manager, Node, Route};
 

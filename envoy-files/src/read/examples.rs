@@ -1,4 +1,4 @@
-//! One example for each kind of path that patterns can tell apart.
+//! Generates an example for each kind of path that rules and routes can tell apart, for `latchkey check` to match.
 //!
 //! All patterns run as one automaton. A search of its states finds every combination that can match.
 

@@ -1,4 +1,5 @@
-//! HTTP filters, and which of them are Latchkey's.
+//! Reads Envoy's HTTP filters, and recognises Latchkey's Wasm filter and its *carriers*: the filters on both sides of
+//! it by which values reach an internal listener.
 
 use latchkey_core::config::Config;
 use serde_json::Value;

@@ -1,4 +1,5 @@
-//! A Latchkey filter in its connection manager.
+//! A `Guard` is one Latchkey Wasm filter in an HTTP connection manager. It gives access to the filter's embedded
+//! configuration, and to the filters before and after it.
 
 use latchkey_core::config::Config;
 

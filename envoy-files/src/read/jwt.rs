@@ -1,4 +1,4 @@
-//! Which providers of `jwt_authn` a rule's requests meet.
+//! Finds the `jwt_authn` providers that can verify the tokens of the requests that a Latchkey rule matches.
 
 use latchkey_core::config::Rule;
 use serde_json::Value;

@@ -1,4 +1,4 @@
-//! HTTP connection managers.
+//! Reads a listener's HTTP connection managers, each as a `Manager` with its filter chain, HTTP filters and upgrades.
 
 use super::{Filter, Node};
 

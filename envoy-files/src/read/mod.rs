@@ -1,4 +1,4 @@
-//! Envoy's configuration: listeners, filters, routes and clusters.
+//! Reads one Envoy's listeners, filters, routes and clusters into a `Gateway`, for `latchkey check` and `envoy-config`.
 
 mod case;
 mod conditions;

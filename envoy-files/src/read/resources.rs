@@ -1,4 +1,4 @@
-//! Where a document has its resources.
+//! Collects listeners, routes and clusters from a bootstrap, an xDS file or a `/config_dump`.
 
 use super::Node;
 use crate::yaml::FILES;

@@ -1,4 +1,4 @@
-//! The routes for a rule's requests.
+//! Finds the Envoy routes that the requests of a Latchkey rule (its `Traffic`) can take, and reads their settings.
 
 use latchkey_core::config::{NO_RULE, PathMatch, Rule};
 

@@ -1,4 +1,4 @@
-//! Which rule Envoy's routes name for a request.
+//! Predicts for `latchkey check` which Latchkey rule a request gets. A route can name the rule in its metadata.
 
 use latchkey_core::config::{Config, NO_RULE, OnUnmatched, Rule, Target};
 use latchkey_core::http::condition::Condition;

@@ -1,4 +1,4 @@
-//! Reports configuration values that could not be parsed.
+//! Reports values in Envoy's configuration that are needed but cannot be parsed, such as `timeout: ${PAY_TIMEOUT}`.
 
 use super::Gateway;
 use crate::finding::Findings;

@@ -1,4 +1,4 @@
-//! Takes Latchkey out of a user's configuration.
+//! `envoy-config --remove`: takes Latchkey out of a user's Envoy configuration, and restores what `--into` replaced.
 //!
 //! Latchkey's own filters, clusters and listeners have names that give them away (`parts`). A raised
 //! timeout does not, and its old value is gone. So `--into` tries a removal at once, compares the result

@@ -1,4 +1,4 @@
-//! Finds the parts of a configuration that are Latchkey's own.
+//! `envoy-config --remove`: finds the filters, clusters, listeners and other parts that Latchkey has added.
 
 use serde_json::Value;
 

@@ -1,4 +1,4 @@
-//! What `--into` has replaced in a user's file, as far as Latchkey's names do not show it.
+//! The undo record for `envoy-config --remove`: what `--into` has replaced in a user's file, such as a timeout.
 //!
 //! The record is a text in the metadata of the state's cluster, with one JSON object on each line. So it
 //! stays with the file, also in JSON and after a formatter has dropped the comments.

@@ -1,4 +1,4 @@
-//! Finds rules under which a replay silently drops an event or a session.
+//! `latchkey check`: finds rules under which replaying a stored response silently drops a webhook event or a cookie.
 
 use latchkey_core::config::{Part, Rule};
 use latchkey_core::fingerprint::{BodyMode, Format};

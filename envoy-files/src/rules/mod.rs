@@ -1,4 +1,5 @@
-//! Mistakes in a rule's client, key, fingerprint or cluster, and rules that an earlier rule covers.
+//! `latchkey check`: checks the Latchkey filter's own configuration. Finds mistakes in how a rule identifies clients,
+//! reads keys and compares retries (its *fingerprint*), and rules that an earlier rule shadows.
 
 mod effect;
 mod logins;

@@ -1,4 +1,5 @@
-//! Parts and outcomes that may not mean what their author thinks.
+//! `latchkey check`: finds likely mistakes in the request *parts* that a rule reads, such as headers and body fields,
+//! and in its `outcomes`, which say what each response means.
 
 use std::ops::RangeInclusive;
 

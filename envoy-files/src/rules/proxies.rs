@@ -1,4 +1,4 @@
-//! Whether a header that the gateway adds lets a proxy behind it repeat a request.
+//! `latchkey check`: finds rules that add `Idempotency-Key` to a request, which lets a Go proxy behind Envoy retry it.
 
 use latchkey_core::config::{KeyRule, Part, Rule, UpstreamKey};
 use latchkey_core::request::headers::REPEATED_BY_GO;

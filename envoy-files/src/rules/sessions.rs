@@ -1,4 +1,5 @@
-//! Rules with `one_at_a_time` that protect less than it seems, or that refuse honest requests.
+//! `latchkey check`: checks rules with `one_at_a_time`, which lets only one request of a user's session run at a time.
+//! Finds rules that protect less than it seems, or that reject legitimate requests.
 
 use latchkey_core::config::{Execute, Match, Part, PathMatch, Rule, RuleMode};
 use latchkey_core::http::classify::Word;

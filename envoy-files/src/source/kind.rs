@@ -1,4 +1,4 @@
-//! What kind of input a text is, and what to say about one that is not Envoy's configuration.
+//! Tells a bootstrap, an xDS file and a `/config_dump` apart, and builds the error for any other input.
 
 use serde_json::Value;
 

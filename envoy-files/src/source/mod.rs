@@ -1,4 +1,4 @@
-//! The files of one Envoy, as one value.
+//! Joins the configuration files of one Envoy into one value, a `Source`, for `latchkey check` and `envoy-config`.
 //!
 //! Users keep a bootstrap alone, among other documents, or in a ConfigMap, and its listeners can have a
 //! file of their own. Everything above this module sees the bootstrap, with the other parts in the

@@ -1,4 +1,4 @@
-//! The statistics of a running Envoy that tell whether the filter works. No dump has them.
+//! Fetches the statistics of a running Envoy that tell `latchkey check` whether the filter works. No dump has them.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};

@@ -1,4 +1,5 @@
-//! How the printed gateway learns who its clients are. Senders of events have no credentials.
+//! `latchkey envoy-config`: chooses how the generated Envoy authenticates clients: by API key, JWT or certificate.
+//! Webhook senders have no such credentials.
 
 use latchkey_core::config::{ClientName, Config, Rule};
 use serde::Serialize;

@@ -1,4 +1,5 @@
-//! Fills in the fields that the user's rules leave to the gateway.
+//! `latchkey envoy-config`: fills in the settings that the user's rules omit and that depend on Envoy: how the filter
+//! calls the upstream, the timeout, and where the JWT payload is.
 
 pub(super) use crate::read::EXECUTE_CLUSTER;
 use latchkey_core::config::Config;

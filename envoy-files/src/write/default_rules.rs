@@ -1,4 +1,4 @@
-//! The filter's configuration if the user gives none.
+//! The filter's configuration that `latchkey envoy-config` uses if the user gives none: one rule for payments.
 
 use serde_json::json;
 

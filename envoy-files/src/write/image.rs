@@ -1,4 +1,5 @@
-//! The filter's image. Whoever controls it gets the gateway's secrets, so only the builder or the user names its registry.
+//! `envoy-config --for`: names and checks the Wasm filter's OCI image. Whoever controls the image gets the gateway's
+//! secrets, so only the builder or the user names its registry.
 
 use crate::InputError;
 

@@ -1,4 +1,4 @@
-//! The gateway of `latchkey up`.
+//! Generates and checks the bootstrap of the local Envoy that `latchkey up` runs.
 
 use super::bootstrap::{self, Values, Variant};
 use super::needs_api_key;

@@ -1,4 +1,4 @@
-//! Manifests for control planes. Those for the default rules are in `deploy/`.
+//! `envoy-config --for`: generates Kubernetes manifests for Istio or Envoy Gateway. `deploy/` has the default ones.
 //!
 //! They come in two stages. The first changes no request, and the second switches the filter on. Neither
 //! has anything that protects the user's routes, so deleting them takes away only Latchkey.

@@ -1,4 +1,5 @@
-//! The parts around the filter as values, for a configuration that we do not write as a whole.
+//! Renders single listeners, clusters and filters from the templates, for `envoy-config` to insert into an existing
+//! Envoy configuration.
 
 use serde::Serialize;
 use serde_json::{Value, json};

@@ -1,4 +1,5 @@
-//! The words in paths and the methods by which a script can rule out that a request is guarded.
+//! `envoy-config --for`: finds the path words and methods by which a script in the manifests can tell that a request
+//! matches no rule.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,5 @@
-//! Where Envoy runs, and what Latchkey guards there.
+//! Parses options of `envoy-config --for`: the control plane, the Gateway listener or workload port that gets the
+//! filter (the `Target`), route names, and the rollout stage.
 
 use std::str::FromStr;
 

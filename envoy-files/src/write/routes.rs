@@ -1,4 +1,4 @@
-//! The routes before the last one, which takes all other requests.
+//! `latchkey envoy-config`: generates the routes that come before the last, catch-all route of a standalone Envoy.
 //!
 //! A sender of events gets a route without authentication. Other rules share the last route, so that
 //! what a user adds to that route applies to payments too.

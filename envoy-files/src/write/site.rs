@@ -1,4 +1,5 @@
-//! What the manifests have to know about the Envoys that they guard. It comes from `dump/`, or from flags.
+//! `envoy-config --for`: a `Site` has what the manifest templates need to know about the Envoys that get the filter. It
+//! comes from a `/config_dump`, or from flags.
 
 use std::collections::BTreeSet;
 

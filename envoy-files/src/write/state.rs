@@ -1,4 +1,4 @@
-//! Edits `state`, the connection to the server, in the filter's configuration.
+//! `latchkey envoy-config`: edits `state`, the connection to `latchkey serve`, in the filter's JSON configuration.
 
 use serde_json::{Deserializer, Map, Value};
 

@@ -1,4 +1,4 @@
-//! The cluster names, timeouts, buffer size and drain time in a printed configuration, fitted to the rules.
+//! `latchkey envoy-config`: derives Envoy's cluster names, timeouts, buffer size and drain time from the rules.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! Fills in the templates of `templates/`, which are in the syntax of `MiniJinja`.
+//! Renders the `MiniJinja` templates in `templates/` for `latchkey envoy-config`.
 //!
 //! A line with only a `{% tag %}` prints nothing. Values are printed as they are, so a template passes
 //! each text of the user through `yaml_string`, `quoted` or `yaml_list`. `indented` places a part.

@@ -1,3 +1,5 @@
+//! Tests what `latchkey envoy-config` generates, and that the files in `deploy/` match the templates.
+
 use std::net::SocketAddr;
 
 use latchkey_core::config::Config;

@@ -1,4 +1,4 @@
-//! TLS from Envoy to the service, and mutual TLS to the state endpoint.
+//! `latchkey envoy-config`: the template values for TLS to the upstream, and for mutual TLS to `latchkey serve`.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! Whether a client can spoof its identity.
+//! `latchkey check`: whether a client can spoof its identity, and so get another client's stored responses.
 //!
 //! A header is safe if a filter before Latchkey sets or verifies it, or if a declared proxy overwrites it.
 
@@ -26,7 +26,7 @@ use crate::rules::OWN_LOGINS;
 /// Envoy writes the client's certificate to this header.
 const CERTIFICATE_HEADER: &str = "x-forwarded-client-cert";
 
-/// Those of `deploy/envoy.yaml`.
+/// The example API keys of `deploy/envoy.yaml`, which anybody can read.
 const PUBLIC_KEYS: [&str; 2] = ["acme-demo-key", "globex-demo-key"];
 
 /// Filters that never set a client's name.
@@ -50,11 +50,11 @@ pub(super) const KNOWN: [&str; 14] = [
 /// Whether a filter makes a header safe.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Proof {
-    /// It neither sets nor verifies the header.
+    /// The filter neither sets nor verifies the header.
     None,
-    /// This check cannot see what it does.
+    /// This check cannot see what the filter does.
     Unknown,
-    /// It does.
+    /// The filter sets or verifies the header.
     Proven,
 }
 
@@ -73,7 +73,7 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
 pub(super) fn check_enforced(case: &Case<'_>, found: &mut Findings) {
     for rule in &case.config.rules {
         namesakes::check(case, rule, found);
-        // An old name still gives access to stored responses.
+        // Includes the client settings in `previous`, because an old name still gives access to stored responses.
         for client in rule.clients() {
             match &client.name {
                 ClientName::Header(name) if name == CERTIFICATE_HEADER => {
@@ -105,7 +105,7 @@ fn public_keys(case: &Case<'_>, found: &mut Findings) {
 }
 
 fn header(case: &Case<'_>, rule: &Rule, name: &str, found: &mut Findings) {
-    // If a filter writes the header, what arrives in it is a stranger's, whatever the file declares.
+    // A declared proxy does not count if a filter writes the header: an incoming value is then untrusted.
     if !is_written_by_filter(case.guard.before(), name)
         && let Some(proxy) = proxy_that_sets(case.guard.manager, name)
     {
@@ -164,24 +164,28 @@ fn certificate_header(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     found.add(Lint::ClientForgeable, place, what, instead);
 }
 
-/// Whether the filters before Latchkey make a header safe on all routes of the rule.
+/// Whether the filters before Latchkey make a header safe on all routes of the rule. On each route the strongest filter
+/// counts, and the weakest route decides.
 fn header_proof(
     case: &Case<'_>,
     header: &str,
     rule: &Rule,
     counts: impl Fn(&Filter<'_>) -> bool,
 ) -> Proof {
-    let filters = || case.guard.before().iter().filter(|it| !it.is_carrier() && counts(it));
+    let filters =
+        || case.guard.before().iter().filter(|filter| !filter.is_carrier() && counts(filter));
     let on = |route: &Route<'_>| {
-        let running = filters().filter(|it| route.runs(it));
-        running.map(|it| proof(it, route.per_filter(it.name()).as_ref(), header, rule)).max()
+        let running = filters().filter(|filter| route.runs(filter));
+        running
+            .map(|filter| proof(filter, route.per_filter(filter.name()).as_ref(), header, rule))
+            .max()
     };
     let routes = case.routes(rule);
-    let known = routes.iter().map(|it| on(it).unwrap_or(Proof::None)).min();
+    let known = routes.iter().map(|route| on(route).unwrap_or(Proof::None)).min();
     known.unwrap_or_else(|| {
-        let unknown = |it: &Filter<'_>| match it.needs_route() {
+        let unknown = |filter: &Filter<'_>| match filter.needs_route() {
             true => Proof::Unknown,
-            false => proof(it, None, header, rule),
+            false => proof(filter, None, header, rule),
         };
         filters().map(unknown).max().unwrap_or(Proof::None)
     })
@@ -190,15 +194,18 @@ fn header_proof(
 /// Whether a filter makes a header safe for the rule's requests. `own` is the route's configuration of it.
 fn proof(filter: &Filter<'_>, own: Option<&Node<'_>>, header: &str, rule: &Rule) -> Proof {
     let Some(config) = filter.config() else { return Proof::Unknown };
-    let is = |it: Option<&str>| it.is_some_and(|it| it.eq_ignore_ascii_case(header));
+    let is_header = |name: Option<&str>| name.is_some_and(|name| name.eq_ignore_ascii_case(header));
     let proven = match filter.kind {
         "ApiKeyAuth" => {
-            let of = |field: &str| own.and_then(|it| it.get(field)).or(config.get(field));
+            let of =
+                |field: &str| own.and_then(|per_route| per_route.get(field)).or(config.get(field));
             let sources = of("key_sources").map(|it| it.list()).unwrap_or_default();
-            is(of("forwarding").and_then(|it| it.text("header")))
-                || sources.iter().any(|it| is(it.text("header")))
+            is_header(of("forwarding").and_then(|forwarding| forwarding.text("header")))
+                || sources.iter().any(|source| is_header(source.text("header")))
         }
-        "BasicAuth" => is(config.text("forward_username_header")) || header == "authorization",
+        "BasicAuth" => {
+            is_header(config.text("forward_username_header")) || header == "authorization"
+        }
         "JwtAuthentication" => {
             let mut providers = config.entries("providers").into_iter();
             if providers.any(|(_, provider)| jwt_proves(&provider, header)) {
@@ -215,15 +222,16 @@ fn proof(filter: &Filter<'_>, own: Option<&Node<'_>>, header: &str, rule: &Rule)
 }
 
 fn jwt_proves(provider: &Node<'_>, header: &str) -> bool {
-    let is = |it: Option<&str>| it.is_some_and(|it| it.eq_ignore_ascii_case(header));
-    let sets = provider.items("claim_to_headers").iter().any(|it| is(it.text("header_name")));
+    let is_header = |name: Option<&str>| name.is_some_and(|name| name.eq_ignore_ascii_case(header));
+    let sets =
+        provider.items("claim_to_headers").iter().any(|claim| is_header(claim.text("header_name")));
     let from = provider.items("from_headers");
-    let reads =
-        from.iter().any(|it| is(it.text("name"))) || (from.is_empty() && header == "authorization");
-    sets || reads || is(provider.text("forward_payload_header"))
+    let reads = from.iter().any(|source| is_header(source.text("name")))
+        || (from.is_empty() && header == "authorization");
+    sets || reads || is_header(provider.text("forward_payload_header"))
 }
 
-/// Whether the filter requires a token for the rule's requests. Its first matching rule decides.
+/// Whether `jwt_authn` requires a token for the requests of `rule`. The first match in its own `rules` decides.
 pub(super) fn jwt_required(config: &Node<'_>, rule: &Rule) -> Proof {
     let weakest = rule.matches.paths.iter().map(|it| jwt_required_at(config, rule, Some(it))).min();
     weakest.unwrap_or_else(|| jwt_required_at(config, rule, None))
@@ -242,7 +250,7 @@ fn jwt_required_at(config: &Node<'_>, rule: &Rule, path: Option<&PathMatch>) -> 
         }
     }
     let elsewhere = ["requirement_map", "filter_state_rules"];
-    let touches = |it: &Node<'_>| overlap(it, rule, path) != Overlap::None;
+    let touches = |jwt_rule: &Node<'_>| overlap(jwt_rule, rule, path) != Overlap::None;
     if elsewhere.iter().any(|it| config.get(it).is_some())
         || config.items("rules").iter().any(touches)
     {
@@ -267,12 +275,12 @@ pub(super) fn uncovered(
 ) -> Option<Uncovered> {
     let filters = case.guard.before().iter().filter(|it| it.kind == "JwtAuthentication");
     filters.filter_map(Filter::config).find_map(|config| {
-        let (provider, _) = config.entries("providers").into_iter().find(|(_, it)| fits(it))?;
+        let (provider, _) = config.entries("providers").into_iter().find(|(_, candidate)| fits(candidate))?;
         let mut paths = rule.matches.paths.iter();
-        let open = paths.find(|it| jwt_required_at(&config, rule, Some(it)) == Proof::None)?;
+        let open = paths.find(|path| jwt_required_at(&config, rule, Some(path)) == Proof::None)?;
         let prefix = match open {
             PathMatch::Prefix(path) | PathMatch::Exact(path) => path.as_str(),
-            PathMatch::Regex(regex) => regex.template().and_then(|it| it.split('{').next()).unwrap_or("/"),
+            PathMatch::Regex(regex) => regex.template().and_then(|template| template.split('{').next()).unwrap_or("/"),
         };
         Some(Uncovered {
             path: config.path_of("rules"),
@@ -292,8 +300,9 @@ pub(super) fn uncovered(
 pub(super) fn has_payload(case: &Case<'_>, payload: &str) -> bool {
     let mut filters = case.guard.before().iter().filter(|it| it.kind == "JwtAuthentication");
     filters.any(|filter| {
-        let providers = filter.config().map(|it| it.entries("providers")).unwrap_or_default();
-        providers.iter().any(|(_, it)| it.text("payload_in_metadata") == Some(payload))
+        let providers =
+            filter.config().map(|config| config.entries("providers")).unwrap_or_default();
+        providers.iter().any(|(_, provider)| provider.text("payload_in_metadata") == Some(payload))
     })
 }
 

@@ -1,4 +1,5 @@
-//! Different clients that have the same name within one rule. `sources` compares the clients of different rules.
+//! `latchkey check`: finds different callers that one rule takes for the same client, such as `alice` of two JWT
+//! issuers, or all users behind an Istio gateway. `sources` compares the clients of different rules.
 
 use std::collections::BTreeSet;
 
@@ -36,7 +37,7 @@ pub(super) fn check(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
 fn compares(rule: &Rule, header: &str) -> bool {
     rule.fingerprints
         .first()
-        .is_some_and(|it| it.headers.iter().any(|name| name.eq_ignore_ascii_case(header)))
+        .is_some_and(|recipe| recipe.headers.iter().any(|name| name.eq_ignore_ascii_case(header)))
 }
 
 fn issuers(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
@@ -45,9 +46,9 @@ fn issuers(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
         providers.iter().map(|(_, it)| it.text("issuer").unwrap_or("any")).collect();
     let shows_issuer = |provider: &Node<'_>| {
         let mut claims = provider.items("claim_to_headers").into_iter();
-        claims.any(|it| {
-            it.text("claim_name") == Some("iss")
-                && it.text("header_name").is_some_and(|name| compares(rule, name))
+        claims.any(|claim| {
+            claim.text("claim_name") == Some("iss")
+                && claim.text("header_name").is_some_and(|name| compares(rule, name))
         })
     };
     if issuers.len() < 2 || providers.iter().all(|(_, it)| shows_issuer(it)) {
@@ -114,11 +115,12 @@ fn gateways(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     }
 }
 
-/// The workloads that authorisation policies let in. `None` if some policy names none, or if there is no policy.
+/// The workloads that RBAC lets in. `None` if there are no `ALLOW` rules, or if a principal names no certain workload.
 fn allowed_principals<'a>(case: &Case<'a>, rule: &Rule) -> Option<Vec<&'a str>> {
     let filters = case.guard.before().iter().filter(|it| it.kind == "RBAC");
     let mut all_rules = filters.filter_map(|it| it.config()?.get("rules"));
-    let rules = all_rules.find(|it| it.text("action").is_none_or(|action| action == "ALLOW"))?;
+    let rules =
+        all_rules.find(|rbac| rbac.text("action").is_none_or(|action| action == "ALLOW"))?;
     let mut all = Vec::new();
     for (_, policy) in rules.entries("policies") {
         if !policy.items("permissions").iter().any(|it| may_permit(it, rule)) {
@@ -146,7 +148,8 @@ fn may_permit(permission: &Node<'_>, rule: &Rule) -> bool {
     permission.items("and_rules.rules").iter().all(|it| may_permit(it, rule))
 }
 
-/// Finds exact workloads, and whole namespaces in Istio's form `.*/ns/NAME/.*`. A prefix or an exception names no certain workload.
+/// Finds exact workloads, and whole namespaces in Istio's form `.*/ns/NAME/.*`. Skips prefixes and `not_id`, which name
+/// no certain workload.
 fn collect_principals<'a>(value: &'a Value, all: &mut Vec<&'a str>) {
     for item in value.as_array().into_iter().flatten() {
         collect_principals(item, all);

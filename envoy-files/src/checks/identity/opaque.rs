@@ -1,4 +1,5 @@
-//! Whether a script or an external service may set or verify a header.
+//! `latchkey check`: whether a filter such as Lua or `ext_authz` may set or verify the header that identifies clients.
+//! Only the filter's configuration is visible, so in doubt the answer is that it may.
 
 use regex_lite::Regex;
 use serde_json::Value;
@@ -45,7 +46,7 @@ pub(super) fn ignores(kind: &str, config: &Node<'_>, own: Option<&Node<'_>>, hea
     }
 }
 
-/// Whether `ext_authz` takes the header from its service, and never shows it the client's.
+/// Whether `ext_authz` takes the header from its service's response, and never sends the client's value to the service.
 pub(super) fn authz_only_sets(config: &Node<'_>, header: &str) -> bool {
     let list = "http_service.authorization_response.allowed_upstream_headers";
     let added = config.items("http_service.authorization_request.headers_to_add");
@@ -54,7 +55,7 @@ pub(super) fn authz_only_sets(config: &Node<'_>, header: &str) -> bool {
         && !added.iter().any(|it| names(&it.value().to_string(), header))
 }
 
-/// Whether `ext_authz` sends the header to its service. One that speaks gRPC gets all by default.
+/// Whether `ext_authz` may send the header to its service. A gRPC service gets all headers by default.
 fn shows(config: &Node<'_>, header: &str) -> bool {
     let lists = ["allowed_headers", "http_service.authorization_request.allowed_headers"];
     config.get("http_service").is_none()
@@ -72,11 +73,11 @@ pub(super) fn may_select(pattern: &Node<'_>, header: &str) -> bool {
     let text = |field: &str| pattern.text(field).map(str::to_ascii_lowercase);
     let regex = pattern.text("safe_regex.regex");
     let regex = regex.and_then(|it| Regex::new(&format!("^(?i:{it})$")).ok());
-    (text("exact").map(|it| it == header))
-        .or_else(|| text("prefix").map(|it| header.starts_with(&it)))
-        .or_else(|| text("suffix").map(|it| header.ends_with(&it)))
-        .or_else(|| text("contains").map(|it| header.contains(&it)))
-        .unwrap_or_else(|| regex.is_none_or(|it| it.is_match(header)))
+    (text("exact").map(|exact| exact == header))
+        .or_else(|| text("prefix").map(|prefix| header.starts_with(&prefix)))
+        .or_else(|| text("suffix").map(|suffix| header.ends_with(&suffix)))
+        .or_else(|| text("contains").map(|infix| header.contains(&infix)))
+        .unwrap_or_else(|| regex.is_none_or(|compiled| compiled.is_match(header)))
 }
 
 /// The code of a Lua filter. `None` if some of it is not in the file.
@@ -98,7 +99,7 @@ fn loads_code(code: &str) -> bool {
 fn is_indirect(code: &str) -> bool {
     let code = code.replace(char::is_whitespace, "").replace('\'', "\"");
     let starts_with_literal = |arguments: &str| {
-        let rest = arguments.strip_prefix('"').and_then(|it| it.split_once('"'));
+        let rest = arguments.strip_prefix('"').and_then(|literal| literal.split_once('"'));
         rest.is_some_and(|(_, rest)| rest.starts_with([',', ')']))
     };
     LUA_INDIRECT.iter().any(|it| code.contains(it))

@@ -1,4 +1,4 @@
-//! A proxy in front of Envoy that authenticates clients, and names them in a header.
+//! `latchkey check`: handles a proxy in front of Envoy that authenticates clients, and names them in a header.
 //!
 //! Envoy's file cannot show such a proxy, so its owner declares it in the filter chain.
 
@@ -18,7 +18,7 @@ pub(super) fn proxy_that_sets(manager: &Manager<'_>, header: &str) -> Option<Str
         .then(|| name.escape_debug().to_string())
 }
 
-/// The way out for a header that no filter sets.
+/// The advice about proxies, for a client header that no filter sets.
 pub(super) fn advice(manager: &Manager<'_>, header: &str) -> &'static str {
     if is_removed_early(manager, header) {
         "A proxy in front of Envoy cannot set it, because this listener removes it from each request"
@@ -28,7 +28,7 @@ pub(super) fn advice(manager: &Manager<'_>, header: &str) -> &'static str {
     }
 }
 
-/// Says what the owner of `proxy` has promised.
+/// Reports that the header is safe only if `proxy` always overwrites it, and no client can bypass `proxy`.
 pub(super) fn remind(case: &Case<'_>, header: &str, proxy: &str, found: &mut Findings) {
     let place = case.place(&format!("{}.{header}", case.guard.manager.chain.path_of(SET_BY)));
     let what = format!("Envoy trusts the proxy `{proxy}` to name the client in `{header}`");

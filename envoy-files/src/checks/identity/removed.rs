@@ -1,4 +1,5 @@
-//! A session or a credential tells callers apart only if it reaches the filter.
+//! `latchkey check`: finds a session cookie, token or other credential by which a rule tells callers apart, but which
+//! Envoy removes before the Latchkey filter sees it.
 
 use latchkey_core::config::{ClientName, Part, Rule};
 use latchkey_core::http::part::names_caller;
@@ -14,7 +15,7 @@ const JWT_FILTER: &str = "jwt_authn";
 const FORWARD: &str = "`forward: true` in each provider, which is `forwardOriginalToken` in Istio";
 const LATER: &str = "remove it after the Latchkey filter";
 
-/// Without its session, each request passes unguarded.
+/// Reports if Envoy removes the session that `one_at_a_time` reads. Requests without a session pass unguarded.
 pub(super) fn check_session(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
     let Some(part) = rule.one_at_a_time() else { return };
     let input = match part {
@@ -44,7 +45,8 @@ pub(super) fn check_credentials(case: &Case<'_>, rule: &Rule, found: &mut Findin
     let listed = rule.fingerprints.iter().take(1).flat_map(|recipe| &recipe.headers);
     let mut compared: Vec<&str> =
         listed.map(|name| if name.starts_with("cookie:") { "cookie" } else { name }).collect();
-    // A session compares all credentials. It can do without them if authentication names the caller in a header.
+    // A rule with `one_at_a_time` compares all credentials. Their removal is harmless if the fingerprint has a header
+    // in which an authentication filter names the caller.
     if rule.key.is_session
         && !compared.iter().any(|name| is_written_by_filter(case.guard.before(), name))
     {

@@ -1,4 +1,5 @@
-//! Clients from different sources that share their keys, because they can have the same name.
+//! `latchkey check`: finds rules that store their keys together, but take client names from different *sources*, such
+//! as two JWT issuers or CAs. `alice` of one source would get the stored responses of `alice` of the other.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +14,7 @@ use crate::read::{Filter, Route, jwt};
 /// Filter chains that have the same value here have the same clients, as their owner declares.
 pub(crate) const SAME_CLIENTS: &str = "metadata.filter_metadata.latchkey.clients";
 
-/// The advice for those whose sources agree on names.
+/// The advice for users whose sources never give one name to different clients.
 pub(crate) const DECLARE: &str = "If a name always means the same client, write `metadata: { filter_metadata: \
                                   { latchkey: { clients: shared } } }` into each filter chain";
 
@@ -22,7 +23,7 @@ pub(crate) const DECLARE: &str = "If a name always means the same client, write 
 struct Source {
     /// For messages.
     label: String,
-    /// Issuers, authorities, services or credentials. Two sources that share one are the same.
+    /// What identifies the source: issuers, CAs, services or API keys. Sources that share a value count as one source.
     marks: BTreeSet<String>,
     /// All names, if the file lists them.
     names: Option<BTreeSet<String>>,
@@ -31,7 +32,7 @@ struct Source {
 /// The clients of a rule in a filter chain.
 #[derive(PartialEq)]
 struct Clients {
-    /// The state cluster, the namespace and the realm.
+    /// The state cluster, the namespace and the realm. Clients can share keys only if all three are equal.
     space: (String, String, Option<String>),
     name: ClientName,
     source: Source,
@@ -45,7 +46,7 @@ struct Clients {
 pub(in crate::checks) struct Sources(Vec<Clients>);
 
 impl Sources {
-    /// Compares a filter's clients with those that came before.
+    /// Compares the clients of each of this filter's rules with those of all rules checked so far.
     pub(in crate::checks) fn check(&mut self, case: &Case<'_>, found: &mut Findings) {
         let (manager, config) = (case.guard.manager, case.config);
         for rule in &config.rules {
@@ -63,7 +64,7 @@ impl Sources {
                 place: case.place(&manager.node.path_of("http_filters")),
                 observes: rule.mode == RuleMode::Observe,
             };
-            if let Some(other) = self.0.iter().find(|it| it.collide(&clients)) {
+            if let Some(other) = self.0.iter().find(|earlier| earlier.collide(&clients)) {
                 report(other, &clients, found);
             }
             if !self.0.contains(&clients) {
@@ -76,7 +77,7 @@ impl Sources {
 impl Clients {
     fn collide(&self, other: &Self) -> bool {
         let names = self.source.names.as_ref().zip(other.source.names.as_ref());
-        // The check of the rules reports different fields for `client` in one filter.
+        // `crate::rules` already reports rules of one filter that read the client's name from different places.
         let is_reported = self.place == other.place && self.name != other.name;
         self.space == other.space
             && !is_reported
@@ -109,7 +110,7 @@ fn report(first: &Clients, second: &Clients, found: &mut Findings) {
     found.add_after_switch(finding);
 }
 
-/// `None` if the file does not tell.
+/// Finds what gives the rule's clients their names. `None` if the file does not show a source that could collide.
 fn source<'a>(case: &Case<'a>, rule: &Rule, routes: &[Route<'a>]) -> Option<Source> {
     let issuers = || of_providers(&naming_providers(case, rule, routes));
     match &rule.client.name {
@@ -122,7 +123,9 @@ fn source<'a>(case: &Case<'a>, rule: &Rule, routes: &[Route<'a>]) -> Option<Sour
         // A whole token cannot be mistaken for one of another issuer.
         ClientName::Header(name) if name == "authorization" => None,
         ClientName::Header(name) => issuers()
-            .or_else(|| running(case, routes).rev().find_map(|it| of_filter(case, it, name)))
+            .or_else(|| {
+                running(case, routes).rev().find_map(|filter| of_filter(case, filter, name))
+            })
             .or_else(|| of_proxy(case, name)),
     }
 }
@@ -135,7 +138,7 @@ fn running<'a>(
     case.guard
         .before()
         .iter()
-        .filter(|it| routes.is_empty() || routes.iter().any(|route| route.runs(it)))
+        .filter(|filter| routes.is_empty() || routes.iter().any(|route| route.runs(filter)))
 }
 
 /// The providers of tokens from which the rule takes the names of its clients.
@@ -169,7 +172,7 @@ fn of_providers(providers: &[(&str, Node<'_>)]) -> Option<Source> {
         Some(issuer) => format!("the issuer `{issuer}`"),
         None => format!("the keys of the provider `{name}`"),
     };
-    // Without an issuer, only the keys tell who signs. So one that has none is compared by them.
+    // Identify each provider by its `issuer`. If it has no `issuer`, use its JWKS: the URI, or the local key set.
     let mut marks = BTreeSet::new();
     for (_, provider) in providers {
         let keys = provider.at("remote_jwks.http_uri.uri").or(provider.get("local_jwks"));
@@ -199,12 +202,17 @@ fn of_certificates(chain: &Node<'_>) -> Option<Source> {
 
 fn of_filter(case: &Case<'_>, filter: &Filter<'_>, header: &str) -> Option<Source> {
     let config = filter.config()?;
-    let is = |field: &str| config.text(field).is_some_and(|it| it.eq_ignore_ascii_case(header));
+    let is =
+        |field: &str| config.text(field).is_some_and(|value| value.eq_ignore_ascii_case(header));
     match filter.kind {
         "ApiKeyAuth" if is("forwarding.header") => {
             let credentials = config.items("credentials");
             let all = |field: &str| -> BTreeSet<String> {
-                credentials.iter().filter_map(|it| it.text(field)).map(str::to_owned).collect()
+                credentials
+                    .iter()
+                    .filter_map(|credential| credential.text(field))
+                    .map(str::to_owned)
+                    .collect()
             };
             let label = format!("the API keys of `{}`", filter.name());
             (!credentials.is_empty()).then(|| Source {
@@ -224,7 +232,7 @@ fn of_filter(case: &Case<'_>, filter: &Filter<'_>, header: &str) -> Option<Sourc
             ];
             let service = fields.iter().find_map(|it| config.at(it))?;
             let name = service.value().as_str()?;
-            // Two clusters can lead to one service.
+            // Compare endpoints where possible, because two clusters can lead to the same service.
             let hosts =
                 case.gateway.cluster(name).and_then(|it| it.at("load_assignment.endpoints"));
             Some(single(format!("the service `{name}`"), &hosts.unwrap_or(service)))

@@ -1,4 +1,4 @@
-//! Routes without authentication that other spellings of a guarded path can take.
+//! `latchkey check`: whether a client can skip authentication and spoof its identity by spelling a path differently.
 //!
 //! A rule guards `/V1/payments` and `/public/../v1/payments` too, while Envoy gives them other routes.
 
@@ -21,7 +21,9 @@ pub(super) fn check(case: &Case<'_>, rule: &Rule, header: &str, found: &mut Find
     }
     let resolves_dots = manager.node.is_true("normalize_path");
     let mut open = open_routes(case.gateway, manager, case.guard.before(), rule, header);
-    open.retain(|it| it.runs(case.guard.filter()) && (!resolves_dots || is_fallback(it, rule)));
+    open.retain(|route| {
+        route.runs(case.guard.filter()) && (!resolves_dots || is_fallback(route, rule))
+    });
     let Some(route) = open.first() else { return };
     let what = format!(
         "other spellings of the paths of the rule `{}`, such as with `//` or `..`, can take this \
@@ -55,7 +57,7 @@ pub(crate) fn should_remove<'a>(
         && (fails_open || !open_routes(gateway, manager, filters, rule, header).is_empty())
 }
 
-/// The routes that only other spellings take, and on which none of `filters` looks after the header.
+/// The routes that only other spellings of the rule's paths take, and on which no filter sets or verifies the header.
 fn open_routes<'a>(
     gateway: &Gateway<'a>,
     manager: &Manager<'a>,
@@ -70,17 +72,17 @@ fn open_routes<'a>(
     let mut routes = gateway.all_routes(manager).unwrap_or_default();
     routes.retain(|route| {
         let has_host = rule.matches.hosts.is_empty()
-            || usual.iter().any(|it| it.host.path() == route.host.path());
+            || usual.iter().any(|usual_route| usual_route.host.path() == route.host.path());
         let is_exact = route.node.at("match.path").or(route.node.at("match.connect_matcher"));
-        let protects = |it: &Filter<'_>| {
-            let own = route.per_filter(it.name());
-            route.runs(it) && proof(it, own.as_ref(), header, rule) != Proof::None
+        let protects = |filter: &Filter<'_>| {
+            let own = route.per_filter(filter.name());
+            route.runs(filter) && proof(filter, own.as_ref(), header, rule) != Proof::None
         };
         has_host
             && route.node.text(RULE).is_none()
             && (is_exact.is_none() || is_fallback(route, rule))
-            && usual.iter().all(|it| it.node.path() != route.node.path())
-            && !filters.iter().filter(|it| is_users(it)).any(protects)
+            && usual.iter().all(|usual_route| usual_route.node.path() != route.node.path())
+            && !filters.iter().filter(|filter| is_users(filter)).any(protects)
     });
     routes
 }
@@ -95,18 +97,21 @@ fn is_fallback(route: &Route<'_>, rule: &Rule) -> bool {
     let mut any_method = rule.clone();
     let method = Matcher::of(&route.node).and_then(|it| it.only_method());
     any_method.matches.methods.extend(ANY_METHOD.into_iter().chain(method).map(str::to_owned));
-    rule.matches.paths.iter().any(|it| overlap(&route.node, &any_method, Some(it)) != Overlap::None)
+    rule.matches
+        .paths
+        .iter()
+        .any(|path| overlap(&route.node, &any_method, Some(path)) != Overlap::None)
 }
 
 /// Whether one of `filters` writes the header, so that honest clients do not send it.
 pub(crate) fn is_written_by_filter(filters: &[Filter<'_>], header: &str) -> bool {
-    let is = |it: Option<&str>| it.is_some_and(|it| it.eq_ignore_ascii_case(header));
+    let is_header = |name: Option<&str>| name.is_some_and(|name| name.eq_ignore_ascii_case(header));
     let writes = |filter: &Filter<'_>| {
         filter.config().is_some_and(|config| match filter.kind {
-            "ApiKeyAuth" => is(config.text("forwarding.header")),
-            "BasicAuth" => is(config.text("forward_username_header")),
+            "ApiKeyAuth" => is_header(config.text("forwarding.header")),
+            "BasicAuth" => is_header(config.text("forward_username_header")),
             "JwtAuthentication" => {
-                config.entries("providers").iter().any(|(_, it)| jwt_proves(it, header))
+                config.entries("providers").iter().any(|(_, provider)| jwt_proves(provider, header))
             }
             "ExtAuthz" => opaque::authz_only_sets(&config, header),
             _ => false,
@@ -115,15 +120,20 @@ pub(crate) fn is_written_by_filter(filters: &[Filter<'_>], header: &str) -> bool
     !is_credential(filters, header) && filters.iter().any(writes)
 }
 
-/// Whether the header holds the client's secret. Only its owner can send that, on any route.
+/// Whether the header holds the client's secret, such as an API key. Nobody else knows it, so it cannot be spoofed.
 fn is_credential(filters: &[Filter<'_>], header: &str) -> bool {
     let has = |node: &Node<'_>, list: &str, field: &str| {
-        let is = |it: &Node<'_>| it.text(field).is_some_and(|it| it.eq_ignore_ascii_case(header));
-        node.items(list).iter().any(is)
+        let names_header = |source: &Node<'_>| {
+            source.text(field).is_some_and(|name| name.eq_ignore_ascii_case(header))
+        };
+        node.items(list).iter().any(names_header)
     };
     let reads = |config: Node<'_>| {
         has(&config, "key_sources", "header")
-            || config.entries("providers").iter().any(|(_, it)| has(it, "from_headers", "name"))
+            || config
+                .entries("providers")
+                .iter()
+                .any(|(_, provider)| has(provider, "from_headers", "name"))
     };
     header == "authorization" || filters.iter().filter_map(Filter::config).any(reads)
 }

@@ -1,4 +1,5 @@
-//! What goes wrong because an execution passes a second listener, or a replay passes later filters.
+//! `latchkey check`: finds settings of an internal listener that need the client's connection or metadata, or that time
+//! out too early, and filters that change a response twice.
 
 use latchkey_core::config::{Execute, Rule};
 

@@ -1,4 +1,5 @@
-//! What goes wrong with executions through an internal listener.
+//! `latchkey check`: checks rules for which the filter sends requests upstream through an Envoy internal listener
+//! (`inner`). That listener has its own filters and routes, and does not see the client's connection.
 
 mod listener;
 mod routes;

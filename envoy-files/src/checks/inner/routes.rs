@@ -1,4 +1,5 @@
-//! Whether an internal listener that the user has written does what the client's route does.
+//! `latchkey check`: compares the route that a client's request matches with the route that it takes in the internal
+//! listener, through which the filter sends it upstream.
 
 use latchkey_core::config::{Host, PathMatch, Rule};
 use latchkey_core::request::headers::{ALLOW_CREDENTIALS, ALLOW_ORIGIN};

@@ -1,4 +1,5 @@
-//! Open connections that an old listener still serves without the filter, or with rules that guard less.
+//! `latchkey check` on a running Envoy: finds draining listeners that still serve connections without the filter, or
+//! with rules that cover fewer requests.
 
 use latchkey_core::config::{Config, Rule, RuleMode};
 

@@ -1,4 +1,4 @@
-//! Whether the filter has loaded, and reaches a server.
+//! `latchkey check` on a running Envoy: whether the Wasm filter has loaded, and reaches a Latchkey server.
 
 use latchkey_core::config::checksum;
 

@@ -1,4 +1,5 @@
-//! Whether a running Envoy does what its configuration says, and the remedies under a control plane.
+//! `latchkey check` on a running Envoy: runs the checks that need a `/config_dump`. Under Istio or Envoy Gateway, it
+//! also replaces advice about files with advice about manifests.
 
 mod draining;
 mod loading;

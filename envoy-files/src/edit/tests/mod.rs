@@ -1,4 +1,4 @@
-//! Edits that people would compare by eye. `random` tries their combinations.
+//! Tests the YAML and JSON editor with handwritten examples. `random` tries their combinations.
 
 mod random;
 

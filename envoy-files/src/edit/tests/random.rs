@@ -1,4 +1,4 @@
-//! Random changes, one after the other, to documents in many styles.
+//! Tests the YAML and JSON editor with sequences of random edits to documents in many styles.
 
 use fastrand::Rng;
 use serde_json::{Value, json};

@@ -1,4 +1,5 @@
-//! Carries what only the first listener knows to the internal listener.
+//! `envoy-config --into`: passes values that only the client's listener (the *first*) knows to the internal listener,
+//! in request headers. The filters that add and remove these headers are the *carriers*.
 //!
 //! Suppose that a route sets `x-user` to `%DYNAMIC_METADATA(…:sub)%`. A filter before Latchkey removes
 //! the client's `latchkey-carried-1`, and writes the claim into that header. The internal listener

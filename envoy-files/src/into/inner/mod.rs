@@ -1,4 +1,5 @@
-//! The internal listener that does the work of the user's router for guarded requests.
+//! `envoy-config --into`: generates an Envoy internal listener with copies of the user's routes. The filter's own HTTP
+//! calls skip the user's router, so they go through this listener to get the same rewrites and headers.
 
 mod carried;
 mod mutations;

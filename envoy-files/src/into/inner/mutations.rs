@@ -1,4 +1,4 @@
-//! Writes Envoy's filter `header_mutation`, by which values travel between the two listeners.
+//! `envoy-config --into`: builds the `header_mutation` filters that pass values to and from the internal listener.
 
 use serde_json::{Value, json};
 

@@ -1,4 +1,5 @@
-//! Which listener changes which header of a response.
+//! `envoy-config --into`: divides a route's changes to response headers between the client's listener and the internal
+//! listener, through which the filter calls the upstream.
 //!
 //! The filter answers with a local reply. Envoy applies the client's route to that reply while it is
 //! still empty, and the filter then adds the service's headers. So the client's route still adds its

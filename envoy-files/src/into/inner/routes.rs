@@ -1,4 +1,5 @@
-//! Copies the user's routes for the internal listener, in their order and with their levels.
+//! `envoy-config --into`: copies the user's routes into the internal listener, through which the filter calls the
+//! upstream. Routes keep their order, and settings keep their *level*, such as virtual host or route.
 
 use latchkey_core::request::headers::{RETRY_CONTROLS, SENT_ONCE};
 use serde_json::{Map, Value, json};

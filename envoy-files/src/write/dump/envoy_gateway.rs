@@ -1,4 +1,4 @@
-//! The names and policies in a dump of an Envoy that Envoy Gateway configures.
+//! `envoy-config --for`: reads the Gateway, routes and policies from the `/config_dump` of Envoy Gateway's proxy.
 //!
 //! Sources in Envoy Gateway 1.7 to 1.9: `irRoutePrefix` and `irConfigName` in `internal/gatewayapi/helpers.go`,
 //! `buildListenerMetadata` in `listener.go` there, and `BuildProxyArgs` in `internal/infrastructure/common`.

@@ -1,4 +1,4 @@
-//! The names and settings in a dump of Istio's proxy.
+//! `envoy-config --for`: reads the workload, port and settings from the `/config_dump` of an Istio gateway or sidecar.
 
 use latchkey_core::config::Config;
 

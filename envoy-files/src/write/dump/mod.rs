@@ -1,4 +1,5 @@
-//! Reads what the manifests need from the `/config_dump` of a running Envoy.
+//! `envoy-config --for` with `--envoy`: reads what the Kubernetes manifests need from a running Envoy's `/config_dump`.
+//! Users apply them in two stages: stage 1 prepares Envoy, and stage 2 switches the filter on.
 //!
 //! `envoy_gateway` and `istio` find the names, and `mode` lists the ways in which the rules can execute. `preview`
 //! puts Latchkey into a copy of the dump, and the first way that `latchkey check` accepts there is chosen.

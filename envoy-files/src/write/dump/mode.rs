@@ -1,4 +1,5 @@
-//! The ways in which the rules can execute, so that the service gets the same request as from its route.
+//! `envoy-config --for`: lists the ways in which the filter can send a request upstream as its route would: through an
+//! internal listener, or straight to the route's cluster (*direct*).
 //!
 //! Envoy ends a direct call when the control plane replaces its cluster, as it does for a new backend. So the
 //! internal listener comes first, unless a filter already calls directly: its user has to ask for the change.

@@ -1,4 +1,5 @@
-//! Puts Latchkey into a copy of the dump, and refuses what `latchkey check` would report after stage 2.
+//! `envoy-config --for`: adds Latchkey to a copy of the `/config_dump`, and refuses manifests that `latchkey check`
+//! would find unsafe once the filter is switched on (*stage 2*).
 
 use latchkey_core::config::Config;
 use serde_json::{Value, json};

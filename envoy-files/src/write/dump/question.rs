@@ -1,4 +1,4 @@
-//! The user's options for reading a config dump.
+//! The options of `envoy-config --for` that decide how a `/config_dump` is read, as a `Question`.
 
 use latchkey_core::config::Config;
 

@@ -1,4 +1,4 @@
-//! Where in a dump the filter will run.
+//! `envoy-config --for`: the connection managers and routes of a `/config_dump` on which the filter will run.
 
 use latchkey_core::config::{Config, Rule};
 

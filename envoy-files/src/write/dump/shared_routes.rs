@@ -1,4 +1,5 @@
-//! The routes for the internal listener of a gateway. It borrows those of one of the gateway's listeners.
+//! `envoy-config --for`: chooses which of a gateway's route configurations to reuse in the internal listener, through
+//! which the filter calls upstreams.
 
 use std::collections::BTreeSet;
 
