@@ -75,8 +75,8 @@ pub use audit::{
 };
 pub use auth::Actor;
 pub use auth::tokens::{
-    TokenError, create as create_token, infos as token_infos, parse as parse_token,
-    remove as remove_token, texts as token_texts,
+    TokenError, check_name as check_token_name, create as create_token, infos as token_infos,
+    parse as parse_token, remove as remove_token, texts as token_texts,
 };
 pub use http::client::PrivateAuthorities;
 pub use http::visitor::{LOCAL_NAME, Peer};

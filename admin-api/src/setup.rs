@@ -9,7 +9,7 @@ use axum::extract::State;
 use latchkey_api::access::Role;
 use latchkey_api::overview::setup::{SeenConfiguration, ServerSetup, Setup};
 use latchkey_core::time::{DAY_US, MINUTE_US};
-use latchkey_state::endpoint::Gateways;
+use latchkey_state::endpoint::{Endpoint, Gateways};
 use latchkey_state::tables::{RowChange, Table};
 use latchkey_state::{Collection, Driver, Kept, Name, StoreError};
 
@@ -18,7 +18,7 @@ use crate::auth::extract::Viewer;
 use crate::http::problem::{ApiError, ApiResult};
 use crate::notifications::was_notified;
 use crate::secrets::random::random;
-use crate::{parse_token, token_texts};
+use crate::{Signer, parse_token, token_texts};
 
 /// An older `latchkey store backup` fails on a collection that it does not know. Every release knows this one, and
 /// reads only the names of its own entries there.
@@ -36,11 +36,15 @@ const CONFIGURATIONS_MAX: usize = 32;
 /// If the store cannot be written.
 pub async fn note_server(
     driver: &Driver,
-    gateways: &Gateways,
+    endpoint: &Endpoint,
+    signer: &Signer,
     mut server: ServerSetup,
 ) -> Result<(), StoreError> {
     let now = driver.moment().now;
-    (server.seen_at_us, server.configurations) = (now.0, configurations(gateways, now.0));
+    (server.seen_at_us, server.configurations) =
+        (now.0, configurations(endpoint.gateways(), now.0));
+    (server.token_checksum, server.secret_checksum) =
+        (endpoint.token_checksum(), signer.checksum());
     let renew = |row: Option<Vec<ServerSetup>>, _| {
         let is_kept = |other: &ServerSetup| {
             other.id != server.id && other.seen_at_us.abs_diff(now.0) < MINUTE_US
@@ -129,13 +133,21 @@ pub(crate) async fn show(
     }))
 }
 
-async fn has_operator(admin: &Admin) -> Result<bool, StoreError> {
-    let (settings, now) = (&admin.settings, admin.driver.moment().now);
-    let (signer, texts) = (settings.secrets.signer().await, token_texts(&admin.driver).await?);
+/// Whether the store has an operator's token that is valid under the secret of `signer`.
+///
+/// # Errors
+/// If the store cannot be reached.
+pub async fn has_operator_token(driver: &Driver, signer: &Signer) -> Result<bool, StoreError> {
+    let (texts, now) = (token_texts(driver).await?, driver.moment().now);
     let mut tokens = texts
         .iter()
-        .filter_map(|(id, text)| Some(parse_token(id, text, &signer).ok()?.listed(&signer, now)));
-    let has_token = tokens.any(|token| token.role == Role::Operator && token.warning.is_none());
+        .filter_map(|(id, text)| Some(parse_token(id, text, signer).ok()?.listed(signer, now)));
+    Ok(tokens.any(|token| token.role == Role::Operator && token.warning.is_none()))
+}
+
+async fn has_operator(admin: &Admin) -> Result<bool, StoreError> {
+    let (settings, signer) = (&admin.settings, admin.settings.secrets.signer().await);
+    let has_token = has_operator_token(&admin.driver, &signer).await?;
     let has_group = settings
         .sso
         .iter()

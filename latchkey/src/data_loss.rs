@@ -5,8 +5,7 @@ use latchkey_api::data_loss::StoreLoss;
 
 use crate::text::time;
 
-pub(crate) const ADVICE: &str =
-    "Restore your latest backup, if you have not yet. Then run `latchkey store acknowledge`.";
+pub(crate) const ADVICE: &str = "Restore your latest backup, if you have not yet. Then run `latchkey store acknowledge --reason TEXT`.";
 
 pub(crate) fn sentence(StoreLoss { cause, from_us, until_us }: &StoreLoss) -> String {
     // Whole seconds that contain all of it.

@@ -65,13 +65,11 @@ pub(crate) async fn open_to_serve(config: &Config) -> Result<(Arc<Driver>, bool)
                    its volume, or run `latchkey store restore`. For a first start, run `latchkey init`";
         if config.store_must_exist { Err(StoreError::Unfit(why.to_owned())) } else { Ok(()) }
     };
-    let forbid_other = |id: Option<u64>| match &config.prepared {
-        Some(prepared) if !prepared.is_store(url, id) => Err(StoreError::Unfit(prepared.advice())),
-        Some(_) | None => Ok(()),
-    };
+    if let Some(prepared) = config.prepared.as_ref().filter(|prepared| !prepared.is_at(url)) {
+        return Err(OpenError::Unfit { location: location.to_owned(), why: prepared.advice() });
+    }
     let attempt = || async {
         if url.file().is_some_and(|path| !path.exists()) {
-            forbid_other(None)?;
             forbid_new()?;
         }
         let secrets = config.secrets.read().await.unwrap_or_default();
@@ -81,9 +79,7 @@ pub(crate) async fn open_to_serve(config: &Config) -> Result<(Arc<Driver>, bool)
         with_progress(store.verify_to_serve(), progress).await?;
         // Older versions wrote no stamp, and `latchkey token create` writes none.
         let served = [Collection::Records, Collection::Statistics, Collection::Namespaces];
-        let stamp = whole_stamp(&*store).await?;
-        forbid_other(stamp.as_ref().map(|stamp| stamp.id))?;
-        if let Some(stamp) = stamp {
+        if let Some(stamp) = whole_stamp(&*store).await? {
             let (id, created) = (format!("{:016x}", stamp.id), time(stamp.born_us));
             info!(
                 store = location,

@@ -113,9 +113,23 @@ fn printing_and_the_diff_write_nothing() {
 }
 
 #[test]
+fn a_file_of_rules_that_weakens_on_store_loss_gets_a_note() {
+    let folder = Folder::new();
+    folder.succeed(&format!("{ADD} --on-store-loss reject --write"));
+    let rules = r#"{"rules": [{"name": "payments", "paths": ["/v1/payments"], "client": {"fixed": "shop"}}]}"#;
+    fs::write(folder.path("rules.json"), rules).unwrap();
+    let notes =
+        |flag| folder.succeed(&format!("--into envoy.yaml --config rules.json{flag}")).stderr;
+    assert!(notes("").contains("no longer stops payments"));
+    assert!(!notes(" --on-store-loss reject").contains("no longer stops payments"));
+}
+
+#[test]
 fn standard_input_and_a_file_of_rules_give_the_same_as_flags() {
     let folder = Folder::new();
-    let rules = serde_json::json!({ "rules": [{ "paths": ["/v1/payments"], "client": { "fixed": "shop" } }] });
+    let rules = serde_json::json!({ "rules": [{
+        "name": "payments", "paths": ["/v1/payments"], "client": { "fixed": "shop" }, "on_conflict": { "wait": {} },
+    }] });
     // The new file keeps the layout of the rules, so they need the layout that flags get.
     fs::write(folder.path("rules.json"), format!("{rules:#}")).unwrap();
     let input = File::open(folder.path("envoy.yaml")).unwrap();

@@ -114,13 +114,7 @@ pub async fn create(
     Rights { role, may_see_bodies, namespaces }: Rights,
     life: Option<Duration>,
 ) -> Result<(TokenInfo, String), TokenError> {
-    let is_name = !name.trim().is_empty() && name.chars().count() <= NAME_MAX;
-    if !is_name || name.chars().any(names::is_invisible) {
-        return Err(TokenError::Name);
-    }
-    if names::looks_like_service(name) {
-        return Err(TokenError::NameOfService);
-    }
+    check_name(name)?;
     make_room(driver).await?;
     let secret = format!("{PREFIX}{}", random_hex::<32>());
     let now = driver.moment().now;
@@ -244,4 +238,17 @@ impl std::fmt::Debug for Token {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         self.info.fmt(f)
     }
+}
+
+/// # Errors
+/// If a token cannot have this name.
+pub fn check_name(name: &str) -> Result<(), TokenError> {
+    let is_name = !name.trim().is_empty() && name.chars().count() <= NAME_MAX;
+    if !is_name || name.chars().any(names::is_invisible) {
+        return Err(TokenError::Name);
+    }
+    if names::looks_like_service(name) {
+        return Err(TokenError::NameOfService);
+    }
+    Ok(())
 }

@@ -106,6 +106,12 @@ impl Signer {
         Self(self.0.iter().take(1).cloned().collect())
     }
 
+    /// Shows whether two servers have the same first secret. It is too short to confirm a guess.
+    pub(crate) fn checksum(&self) -> Option<u16> {
+        let [high, low, ..] = self.0.first()?.sign("checksum");
+        Some(u16::from_be_bytes([high, low]))
+    }
+
     /// Adds a signature, if there is a secret.
     pub(crate) fn sign(&self, text: String) -> String {
         match self.0.first() {

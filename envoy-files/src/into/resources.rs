@@ -154,6 +154,9 @@ fn state(
         Some((first, added)) if first == endpoint && request.more_servers.is_empty() => added,
         Some(_) | None => &request.more_servers,
     };
+    if request.state.is_some() && more.len() > request.more_servers.len() {
+        plan.explain(format!("The cluster `{name}` still leads to {}. To keep only its first server, delete the others in the file.", addresses(endpoint, more)));
+    }
     let new = parts::state_cluster(name, endpoint, more, tls)?;
     if old_servers.split_first() != Some((endpoint, more)) {
         plan.explain(format!("The cluster `{name}` now leads to {}.", addresses(endpoint, more)));

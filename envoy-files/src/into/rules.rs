@@ -236,7 +236,7 @@ pub(super) fn json(rules: &Document) -> Value {
     serde_json::from_str(&rules.text).unwrap_or_default()
 }
 
-/// Says which rules `new` switches to another mode than they have in `guard`.
+/// Says which rules `new` switches to another mode, or a weaker `on_store_loss`, than they have in `guard`.
 pub(super) fn switched_modes(guard: &Guard<'_>, new: &Config) -> Vec<String> {
     let old_rules = config_of(guard).map(|config| config.rules).unwrap_or_default();
     let switch = |rule: &Rule| {
@@ -251,7 +251,14 @@ pub(super) fn switched_modes(guard: &Guard<'_>, new: &Config) -> Vec<String> {
             rule.name
         ))
     };
-    new.rules.iter().filter_map(switch).collect()
+    let loss = |rule: &Rule| {
+        old_rules.iter().find(|old| old.name == rule.name && old.heeds_loss && !rule.heeds_loss)?;
+        Some(format!(
+            "The rule `{}` no longer stops payments after the store has lost keys. To keep that, add --on-store-loss reject.",
+            rule.name
+        ))
+    };
+    new.rules.iter().flat_map(|rule| [switch(rule), loss(rule)]).flatten().collect()
 }
 
 /// The changes that give every rule this `mode`.

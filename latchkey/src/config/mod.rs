@@ -103,6 +103,7 @@ pub fn resolve(
     variables: &Variables,
 ) -> Result<Config, ConfigError> {
     let settings = Settings::read(file, flags, variables)?;
+    let prepared = prepared_store(&settings, file, variables);
     let tokens = tokens(&settings, variables)?;
     let tls = TlsFiles::resolve(&settings)?;
     let only = settings.get(table::ONLY).parse(value::only)?;
@@ -150,8 +151,8 @@ pub fn resolve(
         store: deprecated::with_synchronous(store(&settings, variables)?, &settings)?,
         store_wait: settings.get(table::STORE_WAIT_S).parse(value::seconds(0..=3600))?,
         store_must_exist: settings.get(table::STORE_MUST_EXIST).parse(value::boolean)?
-            || settings.prepared.is_some(),
-        prepared: settings.prepared.clone(),
+            || prepared.is_some(),
+        prepared,
         tokens,
         token_file: file.is_set().then(|| file.parse(value::path)).transpose()?,
         tls,
@@ -163,6 +164,19 @@ pub fn resolve(
             json_output: settings.get(table::OUTPUT_FORMAT).parse(value::is_json_or_auto)?,
         },
     })
+}
+
+/// A flag or a second settings file must not lead a server past the store that `latchkey init` has prepared next to
+/// it. Whoever means another store there sets `store_must_exist`, to either value.
+fn prepared_store(
+    settings: &Settings,
+    file: Option<&Path>,
+    variables: &Variables,
+) -> Option<Prepared> {
+    if settings.prepared.is_some() || settings.get(table::STORE_MUST_EXIST).is_set() {
+        return settings.prepared.clone();
+    }
+    Prepared::nearby(file.or(variables.get("LATCHKEY_CONFIG").map(Path::new)))
 }
 
 /// The store of a server with these settings.
@@ -315,7 +329,7 @@ fn store(settings: &Settings, variables: &Variables) -> Result<StoreUrl, ConfigE
     if !store.is_set() {
         let url = StoreUrl::sqlite(&data_dir(settings, variables)?.join(SQLITE_FILE));
         return match &settings.prepared {
-            Some(prepared) if !prepared.is_store(&url, None) => {
+            Some(prepared) if !prepared.is_at(&url) => {
                 Err(ConfigError(format!("the settings name no store. {}.", prepared.advice())))
             }
             Some(_) | None => Ok(url),

@@ -7,6 +7,7 @@
 //! | `server.env` | The server's secrets, as variables. |
 //! | `settings-path` in the data directory | The path of `server.toml`, for commands in other folders. |
 
+use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
@@ -48,16 +49,25 @@ impl Prepared {
         Ok(value("STORE").zip(value("ID")).map(|(store, id)| Self { file, store, id, has_token }))
     }
 
-    /// A store keeps its id at a new address. After a loss, it has a new id at the old one.
-    pub(crate) fn is_store(&self, url: &StoreUrl, id: Option<u64>) -> bool {
+    /// What `latchkey init` has prepared in the folder of `settings`, or in this one.
+    pub(super) fn nearby(settings: Option<&Path>) -> Option<Self> {
+        let beside = settings.map(|file| file.with_file_name(SETTINGS_FILE));
+        beside.into_iter().chain([SETTINGS_FILE.into()]).find_map(|file| Self::read(&file).ok()?)
+    }
+
+    /// The id does not count here: an old copy has it too.
+    pub(crate) fn is_at(&self, url: &StoreUrl) -> bool {
         self.store == url.clone().absolute().to_string()
-            || id.is_some_and(|id| self.id == format!("{id:016x}"))
+    }
+
+    pub(crate) fn has_id(&self, id: u64) -> bool {
+        self.id == format!("{id:016x}")
     }
 
     pub(crate) fn advice(&self) -> String {
         format!(
-            "`latchkey init` has prepared {} for these settings, and on another store all retries would run again. \
-             To put it back into the settings, run `latchkey init` with its URL. To give up its keys, delete {}",
+            "`latchkey init` has prepared {} here. On another store, or on an old copy, retries would run again. \
+             Run `latchkey init` with the URL of the store that has your keys. To give up these keys, delete {}",
             self.store,
             self.file.display()
         )
@@ -68,15 +78,20 @@ pub(crate) fn secrets_file(settings: &Path) -> PathBuf {
     settings.with_extension("env")
 }
 
-/// The settings that `latchkey init` has written on this machine.
-pub(crate) fn find_settings(variables: &Variables) -> Option<PathBuf> {
+/// The settings that `latchkey init` has written in this folder, or else all that it has written on this machine.
+pub(crate) fn find_settings(variables: &Variables) -> Vec<PathBuf> {
+    let is_prepared = |settings: &PathBuf| {
+        !matches!(Prepared::read(settings), Ok(None)) && Prepared::file_for(settings).exists()
+    };
+    let here = PathBuf::from(SETTINGS_FILE);
+    if is_prepared(&here) {
+        return vec![here];
+    }
     let pointed = default_data_dir(variables)
         .and_then(|folder| std::fs::read_to_string(folder.join(POINTER_FILE)).ok());
-    let pointed = pointed.iter().flat_map(|paths| paths.lines().rev());
-    let places = [SETTINGS_FILE].into_iter().chain(pointed).chain([PACKAGE_SETTINGS]);
-    places.map(PathBuf::from).find(|settings| {
-        !matches!(Prepared::read(settings), Ok(None)) && Prepared::file_for(settings).exists()
-    })
+    let places: BTreeSet<_> =
+        pointed.iter().flat_map(|paths| paths.lines()).chain([PACKAGE_SETTINGS]).collect();
+    places.into_iter().map(PathBuf::from).filter(is_prepared).collect()
 }
 
 /// The settings file that is named, or else the one from `init`. Whoever names only a store means no file.
@@ -84,23 +99,30 @@ pub(super) fn settings_file(
     named: Option<&Path>,
     flags: &Flags,
     variables: &Variables,
-) -> Option<PathBuf> {
+) -> Result<Option<PathBuf>, ConfigError> {
     let names_store =
         [table::STORE, table::DATA_DIR].iter().any(|row| flags.0.contains_key(row.name))
             || variables.contains_key("LATCHKEY_DATA_DIR");
     // The variable for the store may still be set from `init` itself.
     let has_same_store =
         |settings: &PathBuf| match (variables.get("LATCHKEY_STORE"), Prepared::read(settings)) {
-            (Some(url), Ok(Some(prepared))) => {
-                url.parse().is_ok_and(|url| prepared.is_store(&url, None))
-            }
+            (Some(url), Ok(Some(prepared))) => url.parse().is_ok_and(|url| prepared.is_at(&url)),
             (url, _) => url.is_none(),
         };
     let named =
         named.map(Path::to_owned).or_else(|| variables.get("LATCHKEY_CONFIG").map(PathBuf::from));
-    named.or_else(|| {
-        find_settings(variables).filter(|settings| !names_store && has_same_store(settings))
-    })
+    if named.is_some() || names_store {
+        return Ok(named);
+    }
+    let mut found = find_settings(variables).into_iter().filter(has_same_store);
+    match (found.next(), found.next()) {
+        (Some(one), Some(other)) => Err(ConfigError(format!(
+            "`latchkey init` has prepared both {} and {}. Choose one with --config.",
+            one.display(),
+            other.display()
+        ))),
+        (only, _) => Ok(only),
+    }
 }
 
 /// The variables in `server.env`. Under systemd, only root may read that file, and passes them on.

@@ -151,7 +151,7 @@ impl Settings {
         flags: &Flags,
         variables: &Variables,
     ) -> Result<Self, ConfigError> {
-        let file = prepared::settings_file(file, flags, variables);
+        let file = prepared::settings_file(file, flags, variables)?;
         let mut settings = file.as_deref().map(read_file).transpose()?.unwrap_or_default();
         let (mut prepared, mut from_init) = (None, Variables::new());
         if let Some(file) = &file

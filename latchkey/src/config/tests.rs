@@ -91,6 +91,7 @@ fn defaults_use_a_file_in_the_home_directory() {
         store: /home/ada/.local/share/latchkey/state.sqlite,
         store_wait: 30s,
         store_must_exist: false,
+        prepared: None,
         tokens: Tokens(0),
         token_file: None,
         tls: None,

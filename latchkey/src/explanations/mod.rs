@@ -4,6 +4,7 @@
 //! Each list comes from the type that the program prints, so a new variant does not compile without its text.
 
 pub(crate) mod checklist;
+mod decisions;
 mod doubts;
 mod errors;
 mod files;
@@ -14,6 +15,7 @@ mod tests;
 use clap::ValueEnum as _;
 use latchkey_api::Named as _;
 use latchkey_api::keys::doubts::DoubtKind;
+use latchkey_api::keys::operations::OperationOutcome;
 use latchkey_api::overview::status::FindingKind;
 use latchkey_api::problem::Code;
 use latchkey_api::results::{RequestResult, remedy};
@@ -74,6 +76,13 @@ pub(crate) fn topics() -> Vec<Topic> {
         topic("Findings of check", "check.md", Lint::ALL.iter().map(lint).collect()),
         topic("Findings about a recording", "check.md", recording_findings()),
         topic("Items of check --production", "checklist.md", checklist_items()),
+        topic(
+            "Results of a decision",
+            "api.md",
+            OperationOutcome::all()
+                .map(|outcome| Entry::new(outcome.name(), decisions::result(outcome)))
+                .collect(),
+        ),
         topic("Fields of the rules", "filter.md", files::fields()),
         topic("Settings of the server", "settings.md", settings()),
     ]

@@ -29,8 +29,9 @@ fn explain_knows_each_name_that_the_program_can_print() {
     );
     let schema: serde_json::Value =
         serde_json::from_str(include_str!("../../../docs/filter.schema.json")).unwrap();
+    let mut names: Vec<_> = names.into_iter().map(str::to_owned).collect();
     for object in [&schema, &schema["$defs"]["Rule"]] {
-        names.extend(object["properties"].as_object().unwrap().keys().map(String::as_str));
+        names.extend(object["properties"].as_object().unwrap().keys().cloned());
     }
     for name in names {
         assert!(

@@ -8,6 +8,9 @@ use parking_lot::{Mutex, MutexGuard};
 /// The maximum age of the last successful ping.
 pub(crate) const READY: Duration = Duration::from_secs(3);
 
+/// By default, Envoy checks the health of an idle cluster once a minute.
+const ENVOY_CHECKS_WITHIN: Duration = Duration::from_secs(70);
+
 /// What this server has seen, for metrics. The store cannot count its own losses.
 #[derive(Debug, Default)]
 pub(crate) struct Losses {
@@ -32,6 +35,7 @@ pub(crate) struct StoreHealth {
 #[derive(Debug)]
 struct Last {
     pings: PingCounts,
+    envoy_checked_at: Option<Instant>,
     answered_at: Instant,
     failure: Option<String>,
     /// For each [`Writes`], since when they fail although pings do not, and why.
@@ -65,6 +69,7 @@ impl StoreHealth {
         Self {
             last: Mutex::new(Last {
                 pings: PingCounts::default(),
+                envoy_checked_at: None,
                 answered_at: Instant::now(),
                 failure: None,
                 failing: [None, None],
@@ -95,6 +100,15 @@ impl StoreHealth {
                 None => Change::Down,
             },
         }
+    }
+
+    pub(crate) fn note_check_by_envoy(&self) {
+        self.last().envoy_checked_at = Some(Instant::now());
+    }
+
+    /// Whether a running Envoy knows this server, even if it sends its calls to another.
+    pub(crate) fn is_checked_by_envoy(&self) -> bool {
+        self.last().envoy_checked_at.is_some_and(|at| at.elapsed() < ENVOY_CHECKS_WITHIN)
     }
 
     pub(crate) fn ping_counts(&self) -> PingCounts {

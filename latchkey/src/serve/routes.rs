@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use axum::Router;
 use axum::extract::{RawQuery, State};
-use axum::http::StatusCode;
+use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use latchkey_state::endpoint::{Endpoint, problem};
@@ -36,7 +36,11 @@ pub(super) fn compressed(routes: Router) -> Router {
 async fn ready(
     State((health, endpoint)): State<(Arc<StoreHealth>, Endpoint)>,
     RawQuery(query): RawQuery,
+    headers: HeaderMap,
 ) -> Response {
+    if headers.get("user-agent").is_some_and(|agent| agent == "Envoy/HC") {
+        health.note_check_by_envoy();
+    }
     let ready = match query.as_deref() {
         Some("exclude=full") => health.serves_old_keys(Instant::now()),
         _ => health.ready(Instant::now()),

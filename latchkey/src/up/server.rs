@@ -18,7 +18,15 @@ use crate::config::WEBHOOK_SECRET_VARIABLE;
 pub(super) async fn start(arguments: &UpArguments, gateway: &Gateway) -> Result<(Child, String)> {
     let mut command = command(&std::env::current_exe()?);
     command
-        .args(["serve", "--metrics-listen", "off", "--log", "warn", "--data-dir"])
+        .args([
+            "serve",
+            "--metrics-listen",
+            "off",
+            "--log",
+            "warn",
+            "--store-must-exist=false",
+            "--data-dir",
+        ])
         .arg(&gateway.folder);
     command.args([
         "--listen",

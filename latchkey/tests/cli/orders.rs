@@ -74,7 +74,7 @@ fn show_and_list_have_the_headline() {
 }
 
 #[test]
-fn the_headline_follows_the_label_at_a_terminal_and_is_the_last_row_in_a_pipe() {
+fn the_headline_comes_first_at_a_terminal_and_is_the_last_row_in_a_pipe() {
     let world = World::start();
     world.hold("order-17");
     let command = ["keys", "show", "order-17"];
@@ -82,12 +82,16 @@ fn the_headline_follows_the_label_at_a_terminal_and_is_the_last_row_in_a_pipe() 
         let row = output.lines().take_while(|line| !line.starts_with("headline")).last().unwrap();
         row.split_whitespace().next().unwrap().to_owned()
     };
-    assert_eq!(row_before_headline(&world.shown_at_terminal(&command)), "label");
+    let shown = world.shown_at_terminal(&command);
+    assert!(
+        shown.starts_with("headline") && shown.lines().nth(1).unwrap().starts_with("next step"),
+        "{shown}"
+    );
     assert_eq!(row_before_headline(&world.run(&command).ok().out), "revision");
 }
 
 #[test]
-fn tables_end_with_the_headline_at_a_terminal_and_keep_their_columns_in_a_pipe() {
+fn tables_have_the_headline_at_a_terminal_and_keep_their_columns_in_a_pipe() {
     let world = World::start();
     world.try_order("card-a", 1, 402);
     world.try_order("card-b", 2, 201);
@@ -100,9 +104,13 @@ fn tables_end_with_the_headline_at_a_terminal_and_keep_their_columns_in_a_pipe()
             let rows = output.lines().skip_while(|line| !line.starts_with(first_column));
             rows.map_while(|row| row.split_whitespace().next_back()).map(str::to_owned).collect()
         };
-        let at_terminal = last_words(&world.shown_at_terminal(command));
-        assert_eq!(at_terminal[0], "HEADLINE");
-        assert!(at_terminal.iter().any(|word| word == headline), "{at_terminal:?}");
+        let shown = world.shown_at_terminal(command);
+        let mut rows = shown.lines().skip_while(|line| !line.starts_with(first_column));
+        let column = rows.next().unwrap().find("HEADLINE").unwrap();
+        assert!(
+            rows.any(|row| row.chars().skip(column).collect::<String>().starts_with(headline)),
+            "{shown}"
+        );
         assert_eq!(last_words(&world.run(command).ok().out)[0], last_column);
     }
 }

@@ -1,6 +1,6 @@
 //! Turns an entry into the request and the response that a gateway would have seen.
 //!
-//! The exporters differ. Their sources are `Log.ts` in Chromium's DevTools, `har-builder.js` in Firefox,
+//! The exporters differ. Their sources are `Log.ts` in Chromium's developer tools, `har-builder.js` in Firefox,
 //! `HARBuilder.js` in Safari, `harTracer.ts` in Playwright, and `savehar.py` in mitmproxy.
 
 use base64::Engine as _;

@@ -204,6 +204,12 @@ impl Endpoint {
         self.0.tokens.read().expiries()
     }
 
+    /// Shows whether two servers accept the same callers. It is too short to confirm a guess. `None` without tokens.
+    #[must_use]
+    pub fn token_checksum(&self) -> Option<u16> {
+        self.0.tokens.read().checksum()
+    }
+
     /// Accepts callers with one of `tokens` from now on.
     pub fn replace_tokens(&self, tokens: Tokens) {
         *self.0.tokens.write() = tokens;

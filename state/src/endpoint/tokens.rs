@@ -76,6 +76,18 @@ pub enum TokenError {
 // === impl Tokens ===
 
 impl Tokens {
+    /// The sum of the first two bytes of each entry's digest, so that the order of the lines does not count.
+    pub(super) fn checksum(&self) -> Option<u16> {
+        let of_access = |access: &Access| {
+            let [high, low, ..] = match &access.proof {
+                Proof::Token(token) => *token,
+                Proof::Certificate(name) => digest(name.as_bytes()),
+            };
+            u16::from_be_bytes([high, low])
+        };
+        self.0.iter().map(of_access).reduce(u16::wrapping_add)
+    }
+
     /// Every caller is accepted.
     #[must_use]
     pub fn none() -> Self {

@@ -48,6 +48,12 @@ pub struct ServerSetup {
     pub notifies: bool,
     /// When somebody last read its metrics.
     pub scraped_at_us: Option<u64>,
+    /// Whether an Envoy has checked its health in the last 70 seconds.
+    pub is_checked_by_envoy: bool,
+    /// Equal for servers that accept the same gateways. Null without tokens.
+    pub token_checksum: Option<u16>,
+    /// Equal for servers with the same first secret. Null without a secret.
+    pub secret_checksum: Option<u16>,
     /// The configurations of the gateways that have called it, the latest first.
     pub configurations: Vec<SeenConfiguration>,
 }

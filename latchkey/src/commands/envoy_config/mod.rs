@@ -126,6 +126,10 @@ pub struct EnvoyConfigArguments {
 }
 
 pub(crate) fn run(arguments: EnvoyConfigArguments) -> Output {
+    let servers = &arguments.state;
+    if (1..servers.len()).any(|at| servers[..at].contains(&servers[at])) {
+        return unusable("--state names one server twice. Name each server once");
+    }
     if let Some(file) = &arguments.existing.into {
         return into::run(file, &arguments).unwrap_or_else(|why| unusable(&why));
     }

@@ -16,7 +16,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
-use latchkey_admin_api::{AuditLog, GatewaySecrets, Rights, token_texts};
+use latchkey_admin_api::setup::has_operator_token;
+use latchkey_admin_api::{AuditLog, GatewaySecrets, Rights, check_token_name};
 use latchkey_api::access::Role;
 use latchkey_state::Driver;
 
@@ -71,6 +72,7 @@ pub struct InitArguments {
 }
 
 pub(crate) async fn run(arguments: &InitArguments) -> Result<(), Failure> {
+    check_token_name(&arguments.name)?;
     let variables = process_variables();
     let target = target::Target::parse(&arguments.store)?;
     announce(&target.url);
@@ -83,11 +85,12 @@ pub(crate) async fn run(arguments: &InitArguments) -> Result<(), Failure> {
 
     let secret = secrets.save(&settings)?;
     let (driver, id) = target.create().await?;
-    settings.save(&target, arguments.listen)?;
-    let has_tokens =
-        !token_texts(&driver).await.map_err(|error| target.failure(&error))?.is_empty();
+    settings.save(&target, arguments.listen).await?;
+    let signer = GatewaySecrets::Text(secret.clone()).signer().await;
+    let has_operator =
+        has_operator_token(&driver, &signer).await.map_err(|error| target.failure(&error))?;
     let awaits_token =
-        settings.prepared.as_ref().map_or(!has_tokens, |prepared| !prepared.has_token);
+        settings.prepared.as_ref().map_or(!has_operator, |prepared| !prepared.has_token);
     settings.save_store(&target, id, !awaits_token, &variables)?;
     if awaits_token {
         print_token(&driver, secret, &arguments.name).await?;
@@ -99,8 +102,7 @@ pub(crate) async fn run(arguments: &InitArguments) -> Result<(), Failure> {
         );
     }
 
-    let is_found = prepared::find_settings(&variables).and_then(|file| file.canonicalize().ok())
-        == settings.file.canonicalize().ok();
+    let is_found = matches!(&prepared::find_settings(&variables)[..], [only] if only.canonicalize().ok() == settings.file.canonicalize().ok());
     let start = match (settings.is_of_package(), is_found) {
         (true, _) => "systemctl enable latchkey && systemctl restart latchkey".to_owned(),
         (false, true) => "latchkey serve".to_owned(),

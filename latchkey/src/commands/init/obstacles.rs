@@ -12,8 +12,10 @@ use super::files;
 use super::settings::Settings;
 use super::target::Target;
 use crate::commands::shared::failure::Failure;
-use crate::config::{Flags, SQLITE_FILE, Variables, parse_store, resolve_store, table};
+use crate::config::{Flags, Prepared, SQLITE_FILE, Variables, parse_store, resolve_store, table};
+use crate::output::print_aside;
 use crate::store::lists_any;
+use crate::text::time;
 
 /// Returns whether the target has been used before.
 pub(super) async fn examine(
@@ -35,13 +37,23 @@ pub(super) async fn examine(
     };
     let (stamp, is_in_use) = contents.await.map_err(|error| target.failure(&error))?;
 
-    let is_prepared =
-        settings.prepared.as_ref().is_some_and(|prepared| prepared.is_store(&target.url, None));
-    if let Some(old) = former_store(settings, variables, is_prepared)?
-        .filter(|old| old.to_string() != target.url.to_string())
+    let prepared = settings.prepared.as_ref();
+    let is_prepared = prepared.is_some_and(|prepared| prepared.is_at(&target.url));
+    let is_copy =
+        prepared.zip(stamp.as_ref()).is_some_and(|(prepared, stamp)| prepared.has_id(stamp.id));
+    let advice = |old: &StoreUrl| how_to_move(old, target, is_in_use);
+    if let Some(old) = former_store(settings, variables)?
+        .into_iter()
+        .chain(prepared.filter(|_| is_copy).and_then(address_of))
+        .find(|old| old.to_string() != target.url.to_string())
     {
         match Former::of(&old, stamp.as_ref()).await {
             Ok(Former::Copied) => {}
+            Ok(Former::Empty) | Err(_) if is_copy => print_aside(&format!(
+                "Your keys were in {old}, which is gone or cannot be read. This store has those until {}. If the old one \
+                 has been used since then, stop: retries of these payments would run again.\n",
+                time(stamp.as_ref().map_or(0, Stamp::written_at_us))
+            )),
             Ok(Former::Empty) if settings.store().is_none() => {}
             Ok(Former::MovedTo(place)) => {
                 return Err(refusal(&format!(
@@ -52,22 +64,18 @@ pub(super) async fn examine(
                 let file = settings.file.display();
                 return Err(refusal(&format!(
                     "{file} names another store, {old}. If that one has no keys, remove its line. {}",
-                    how_to_move(&old, target)
+                    advice(&old)
                 )));
             }
             Ok(Former::Empty | Former::HasKeys) | Err(_) => {
                 return Err(refusal(&format!(
                     "Your keys are in {old}, and their retries would run again on another store. {}",
-                    how_to_move(&old, target)
+                    advice(&old)
                 )));
             }
         }
     }
-    if let Some(prepared) = settings
-        .prepared
-        .as_ref()
-        .filter(|prepared| !prepared.is_store(&target.url, stamp.as_ref().map(|stamp| stamp.id)))
-    {
+    if let Some(prepared) = prepared.filter(|_| !is_prepared && !is_copy) {
         return Err(refusal(&prepared.advice()));
     }
     if settings.demand_store() && stamp.is_none() && !is_in_use {
@@ -111,11 +119,7 @@ impl Former {
 }
 
 /// The store that the settings name, or else the one that `latchkey serve` would use today.
-fn former_store(
-    settings: &Settings,
-    variables: &Variables,
-    is_prepared: bool,
-) -> Result<Option<StoreUrl>, Failure> {
+fn former_store(settings: &Settings, variables: &Variables) -> Result<Option<StoreUrl>, Failure> {
     let data_dir = variables
         .get("LATCHKEY_DATA_DIR")
         .or(settings.written.get(table::DATA_DIR.name))
@@ -126,7 +130,7 @@ fn former_store(
                 Failure::Usage(format!("{}: store: {why}", settings.file.display()))
             })?)
         }
-        None if is_prepared => None,
+        None if settings.prepared.is_some() => None,
         None if let Some(folder) = data_dir => Some(StoreUrl::sqlite(&folder.join(SQLITE_FILE))),
         None => {
             // These two name what `init` is to prepare.
@@ -138,6 +142,15 @@ fn former_store(
     Ok(url.map(StoreUrl::absolute))
 }
 
+/// Where the prepared store was, without a user or a password.
+fn address_of(Prepared { store, .. }: &Prepared) -> Option<StoreUrl> {
+    if store.starts_with('/') {
+        Some(StoreUrl::sqlite(store.as_ref()))
+    } else {
+        parse_store(store).ok()
+    }
+}
+
 /// Opening a missing file would create it.
 async fn existing(url: &StoreUrl) -> Result<Option<Arc<dyn Inventory>>, StoreError> {
     if url.file().is_some_and(|file| !file.exists()) {
@@ -147,7 +160,8 @@ async fn existing(url: &StoreUrl) -> Result<Option<Arc<dyn Inventory>>, StoreErr
     }
 }
 
-fn how_to_move(old: &StoreUrl, target: &Target) -> String {
+fn how_to_move(old: &StoreUrl, target: &Target, is_in_use: bool) -> String {
+    let first = if is_in_use { " empty the new store," } else { "" };
     let from = if old.file().is_some() { format!("'sqlite:{old}'") } else { "OLD_URL".to_owned() };
     let to = if target.url.has_password() {
         "NEW_URL_WITH_PASSWORD_FILE".to_owned()
@@ -155,7 +169,7 @@ fn how_to_move(old: &StoreUrl, target: &Target) -> String {
         format!("'{}'", target.text)
     };
     format!(
-        "To move the keys, stop all servers, and run:\n  latchkey store copy --move {from} {to}\nThen run `latchkey init` again"
+        "To move the keys, stop all servers,{first} and run:\n  latchkey store copy --move {from} {to}\nThen run `latchkey init` again"
     )
 }
 

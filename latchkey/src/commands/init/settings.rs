@@ -76,10 +76,14 @@ impl Settings {
                     .is_some_and(|value| value == "true")
     }
 
-    pub(super) fn save(&self, target: &Target, listen: Option<SocketAddr>) -> Result<(), Failure> {
+    pub(super) async fn save(
+        &self,
+        target: &Target,
+        listen: Option<SocketAddr>,
+    ) -> Result<(), Failure> {
         let (secrets, mut lines) = (secrets_file(&self.file), String::new());
-        if !self.store().is_some_and(|url| target.is_at(url)) {
-            // The store that was named has moved to the target.
+        if !target.is_reached_by(self.store()).await {
+            // The store that was named has moved to the target, or has a new password.
             files::comment_out(&self.file, table::STORE.name)?;
             files::comment_out(&secrets, STORE_VARIABLE)?;
             if self.package_variables.contains_key(STORE_VARIABLE) {
@@ -137,7 +141,7 @@ impl Settings {
         if self.prepared.as_ref().is_none_or(|old| (&old.store, &old.id) != (&store, &id)) {
             let token = if has_token { HAS_TOKEN } else { "" };
             let lines = format!(
-                "# From `latchkey init`: the server starts only on this store, or on a copy of it.\nSTORE={store}\nID={id}\n{token}"
+                "# From `latchkey init`: the server starts only on this store.\nSTORE={store}\nID={id}\n{token}"
             );
             files::append(&Prepared::file_for(&self.file), &lines, Readers::All)?;
         }

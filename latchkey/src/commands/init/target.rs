@@ -45,9 +45,12 @@ impl Target {
         Ok(Self { url: parse(&text)?, text })
     }
 
-    /// Whether `url` has the same hosts and path.
-    pub(super) fn is_at(&self, url: &str) -> bool {
-        parse_store(url).is_ok_and(|url| url.absolute().to_string() == self.url.to_string())
+    /// Whether `url` has the same hosts and path, and its user and password still work.
+    pub(super) async fn is_reached_by(&self, url: Option<&String>) -> bool {
+        let Some(Ok(url)) = url.map(|text| parse_store(text).map(StoreUrl::absolute)) else {
+            return false;
+        };
+        url.to_string() == self.url.to_string() && open(&url).await.is_ok()
     }
 
     /// The files in the URL that only their owner or group may read.
@@ -56,7 +59,8 @@ impl Target {
         files.filter(|file| Path::new(file).metadata().is_ok_and(|found| found.mode() & 0o044 == 0))
     }
 
-    /// Gives the store its stamp, unless it has one, and returns its id.
+    /// Creates the store, and returns its random id. The id stands in the store's `StoreStamp`, which the first check for
+    /// lost data (`watch`) writes.
     pub(super) async fn create(&self) -> Result<(Arc<Driver>, u64), Failure> {
         let stamped = async {
             let driver = open(&self.url).await?;

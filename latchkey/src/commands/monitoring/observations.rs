@@ -9,7 +9,10 @@ use crate::commands::shared::table::Table;
 use crate::output::print;
 
 pub(crate) fn run(server: &ServerArguments) -> Result<(), Failure> {
-    Client::new(server)?.show("/observations", &(), |list: ObservationList| {
+    Client::new(server)?.show("/observations", &(), |mut list: ObservationList| {
+        // Servers write their sums a few seconds after their lists.
+        list.day.orders_paid_twice =
+            list.day.orders_paid_twice.max(list.orders_paid_twice.len() as u64);
         let Some(summary) = list.day.summary() else {
             return print("No request was observed in the last 24 hours.\n");
         };

@@ -46,7 +46,9 @@ pub(crate) fn store_variables(mut variables: Variables) -> Variables {
         return variables;
     }
     match RunningUp::all().as_slice() {
-        [up] if !has_default_store(&variables) && prepared::find_settings(&variables).is_none() => {
+        [up] if !has_default_store(&variables)
+            && prepared::find_settings(&variables).is_empty() =>
+        {
             variables.insert("LATCHKEY_DATA_DIR".to_owned(), up.data_dir.display().to_string());
             let secrets = environment::read(&up.data_dir.join(environment::FILE), &up.secret_names);
             if let Some(secrets) = secrets

@@ -59,6 +59,10 @@ pub(super) async fn copy(from: &str, to: &str, moves: bool, json: bool) -> Resul
     if moves {
         from.ask(mark_as_moved(&*from.store, &stamp, place)).await?;
         print_aside(&format!("From now on, servers and commands refuse {}.\n", from.url));
+    } else {
+        print_aside(
+            "The old store stays usable, and this copy will lack its next keys. `--move` closes the old store.\n",
+        );
     }
     let text = format!(
         "Copied {} with tokens, audit log and statistics to {}. Start all servers with this store.\n",

@@ -223,7 +223,7 @@ impl Report {
     fn text(&self) -> String {
         let gap = self.loss.as_ref().map_or_else(
             || "No loss since then is known.\n".to_owned(),
-            |it| format!("{}\nIf you have not yet, tell the owners of your services, and run `latchkey store acknowledge`.\n", data_loss::sentence(it)),
+            |it| format!("{}\nIf you have not yet, tell the owners of your services, and run `latchkey store acknowledge --reason TEXT`.\n", data_loss::sentence(it)),
         );
         let keys = |title, keys: &[Key]| {
             let row = |it: &Key| {

@@ -65,6 +65,7 @@ class Shop(Machine):
 def go_live(shop):
     shop.init(POSTGRES)
     shop.restart_servers()
+    expect([shop.open_items("", False)[item] for item in ("two-servers", "timeout")], ["fail", "unknown"])
     shop.restart_envoy()
     expect([shop.pay("1001"), shop.pay("1001")], [201, 201])
     until("the duplicate is listed", lambda: "Preventable" in shop.run("observations").stdout, pause_s=0.5)
@@ -105,13 +106,17 @@ def break_servers(shop):
     shop.kill("second")
     expect(shop.open_items("--accept room", True), {"two-servers": "fail"})
     for item, flags, secrets in [
-        ("store-must-exist", "", shop.secrets()),
+        ("store-must-exist", "--store-must-exist=false", shop.secrets()),
+        ("two-servers", "", shop.secrets() | {"LATCHKEY_TOKEN": "the-token-of-another-fleet"}),
         ("access", "--store-must-exist", {"LATCHKEY_SECRET": shop.secrets()["LATCHKEY_SECRET"]}),
     ]:
         shop.serve("second", shop.second, f"--store {POSTGRES} {flags}", **secrets)
         shop.expect_failing(item)
         shop.kill("second")
     expect(shop.open_items("", False)["two-servers"], "unknown")
+    shop.serve("second", shop.second, LATCHKEY_SECRET="the-secret-of-another-fleet")
+    assert "different secrets" in shop.run("check --production", 1).stdout
+    shop.kill("second")
     shop.serve("second", shop.second)
 
 

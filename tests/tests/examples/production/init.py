@@ -63,6 +63,7 @@ def obstacles():
             ("--store postgres://latchkey@127.0.0.1:1/latchkey", 3, "refused"),
             (f"--store {with_password.replace('s3cret', 'wrong')}", 3, "password"),
             (f"--store {REDIS} --config closed/server.toml", 1, "Permission denied"),
+            (f"--store {REDIS} --name=", 2, "name"),
             ("--store sqlite:closed/data/state.sqlite", 1, "Permission denied"),
         ]:
             assert "-password" not in machine.run(f"init {arguments}", code, cause, as_user).stderr
@@ -85,6 +86,10 @@ def obstacles():
             second.run(f"init --store {REDIS}", 1, "another LATCHKEY_SECRET", LATCHKEY_SECRET="another-secret-of-mine")
             expect_working_server(second, done.stdout.strip(), second.run(f"init --store {REDIS}").stderr)
 
+        redis("ACL SETUSER latchkey resetpass >s3cret-password-2")
+        with_password = with_password.replace("-password", "-password-2")
+        expect_working_server(machine, done.stdout.strip(), machine.run("init", LATCHKEY_STORE=with_password).stderr)
+
         redis("FLUSHALL")
         machine.run("init", 1, "latchkey store restore", LATCHKEY_STORE=with_password)
         machine.run(SERVE, 1, "new or empty")
@@ -98,6 +103,17 @@ def wrong_stores():
         (machine.folder / "elsewhere").mkdir()
         for command in "token list", "store size", "store check", "store backup copy.sqlite", "audit verify":
             machine.run(command, says=f"Store: {machine.folder}/first.sqlite", folder="elsewhere")
+
+        (machine.folder / "other.toml").write_text('log = "info"')
+        for flags in "--data-dir fresh", "--store sqlite:used.sqlite", "--config other.toml":
+            machine.run(f"{SERVE} {flags}", 1, "`latchkey init` has prepared")
+
+        machine.run("store copy sqlite:first.sqlite sqlite:stale.sqlite", says="stays usable")
+        machine.serve()
+        (machine.folder / "server.toml").write_text('store = "sqlite:stale.sqlite"')
+        machine.run(SERVE, 1, "an old copy")
+        machine.run("init --store sqlite:stale.sqlite", 1, "empty the new store")
+        machine.kill("server")
 
         for settings in 'store = "sqlite:new.sqlite"', 'store = "sqlite:used.sqlite"', "store_must_exist = false":
             (machine.folder / "server.toml").write_text(settings)
@@ -116,6 +132,13 @@ def wrong_stores():
             assert machine.run(command, None, "moved to postgres://127.0.0.1").returncode
         expect_working_server(machine, token, machine.run(f"init --store {POSTGRES}").stderr)
         machine.run("store restore first.sqlite --store sqlite:rescued.sqlite")
+
+        (machine.folder / "staging").mkdir()
+        machine.run("init --store sqlite:state.sqlite", folder="staging")
+        machine.run("token list", 2, "Choose one with --config", folder="elsewhere")
+        (machine.folder / "staging").rename(machine.folder / "renamed")
+        machine.run("init --store sqlite:state.sqlite", says="which is gone", folder="renamed")
+        machine.run("token list", says="renamed/state.sqlite", folder="renamed")
 
 
 globals()[sys.argv[1]]()

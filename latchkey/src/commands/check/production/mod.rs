@@ -150,6 +150,8 @@ impl Line {
             plain(remedy).replace("--envoy FILE", &format!("--envoy {}", envoy.display()));
         if envoy.is_file() {
             remedy = remedy.replace("--into FILE", &format!("--into {}", envoy.display()));
+        } else if remedy.contains("--into FILE") {
+            remedy += " Under a control plane, change your rules or flags for `envoy-config --for` instead.";
         }
         let (result, what, remedy) = match judge(id, facts) {
             Some(Ok(what)) => return Self { id, result: ItemResult::Pass, what, remedy: None },
@@ -171,7 +173,7 @@ impl Line {
 }
 
 fn report(lines: &[Line], note: Option<String>, open: usize) -> String {
-    let mut report = String::new();
+    let mut report = note.map(|note| format!("{note}\n\n")).unwrap_or_default();
     for Line { id, result, what, remedy } in lines {
         let word = match result {
             ItemResult::Pass => "ok",
@@ -188,7 +190,7 @@ fn report(lines: &[Line], note: Option<String>, open: usize) -> String {
                 .map(|remedy| format!("{:28}{remedy}\n", "")),
         );
     }
-    report.extend(note.map(|note| format!("\n{note}\n")));
+
     let verdict = match open {
         0 => "Ready for production, if you can answer each question with yes.".to_owned(),
         _ => format!(

@@ -1,5 +1,6 @@
 //! The items about the servers, their store, and the people behind them.
 
+use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 
 use latchkey_api::overview::setup::ServerSetup;
@@ -19,10 +20,9 @@ const SCRAPE_AGE_MAX_US: u64 = 5 * MINUTE_US;
 
 pub(super) fn durable_store(facts: &Facts<'_>) -> Judgement {
     for kind in [FindingKind::DataLoss, FindingKind::StoreAtRisk] {
-        facts
-            .running()?
-            .finding(kind)
-            .map_or(Ok(()), |finding| Err(Flaw::Fails(format!("{}.", finding.text))))?;
+        facts.running()?.finding(kind).map_or(Ok(()), |finding| {
+            Err(Flaw::Fails(format!("{}. Follow `latchkey status` first.", finding.text)))
+        })?;
     }
     for ServerSetup { store, .. } in facts.servers()? {
         fails_if(
@@ -54,6 +54,16 @@ pub(super) fn two_servers(facts: &Facts<'_>) -> Judgement {
         servers.len() < 2,
         format!("{} server runs for gateways.", if servers.is_empty() { "No" } else { "Only one" }),
     )?;
+    let all = facts.servers()?;
+    let differ = |checksums: BTreeSet<u16>| checksums.len() > 1;
+    fails_if(
+        differ(servers.iter().filter_map(|server| server.token_checksum).collect()),
+        "The servers accept different tokens of gateways.",
+    )?;
+    fails_if(
+        differ(all.iter().filter_map(|server| server.secret_checksum).collect()),
+        "The servers have different secrets.",
+    )?;
     for filter in facts.filters()? {
         let is_listed = |server: &ServerSetup| {
             filter.servers.iter().any(|endpoint| may_lead_to(endpoint, server))
@@ -65,6 +75,11 @@ pub(super) fn two_servers(facts: &Facts<'_>) -> Judgement {
             .collect();
         useful.dedup();
         if useful.len() >= 2 && servers.iter().filter(|server| is_listed(server)).count() >= 2 {
+            let known = servers.iter().filter(|server| server.is_checked_by_envoy);
+            fails_if(
+                known.count() < 2,
+                "The configuration names two servers, but no running Envoy checks both.",
+            )?;
             continue;
         }
         // Behind a Service or a load balancer, only the gateways' calls show where an address leads.
@@ -156,9 +171,12 @@ pub(super) fn alerts(facts: &Facts<'_>) -> Judgement {
     )?;
     unknown_if(
         setup.was_notified.is_none(),
-        "No notification has been sent yet, so nothing shows that `notify_url` works.",
+        "No notification has been sent yet, so nothing shows that `notify_url` works. A stuck key for practice sends one.",
     )?;
-    fails_if(setup.was_notified == Some(false), "The last notification did not arrive.")?;
+    fails_if(
+        setup.was_notified == Some(false),
+        "The last notification did not arrive. The server's log says why.",
+    )?;
     Ok("The last notification has arrived.".to_owned())
 }
 

@@ -30,6 +30,7 @@ pub(super) fn routes(facts: &Facts<'_>) -> Judgement {
 }
 
 pub(super) fn timeout(facts: &Facts<'_>) -> Judgement {
+    let mut has_requests = false;
     for rule in facts.rules()? {
         if let Execute::Detached { timeout_ms, .. } = rule.execute {
             fails_if(
@@ -38,6 +39,7 @@ pub(super) fn timeout(facts: &Facts<'_>) -> Judgement {
             )?;
         }
         let sums = last_hour(facts, rule, |_| true)?;
+        has_requests |= sums.first_executions + sums.observed.requests > 0;
         // Retries of one stuck key get this error too, so count only as many as there were attempts without a result.
         let lost = sums.count_of(RequestResult::OutcomeUnknown).min(sums.unknown_results);
         fails_if(
@@ -48,6 +50,7 @@ pub(super) fn timeout(facts: &Facts<'_>) -> Judgement {
             ),
         )?;
     }
+    unknown_if(!has_requests, "No request has reached your service in the last hour.")?;
     Ok("Your service responds within its time.".to_owned())
 }
 
