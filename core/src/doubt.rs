@@ -30,7 +30,7 @@ pub enum Decision {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum NamedBy {
-    /// The order label: an order's id, such as its number, which several keys can share.
+    /// The label: an order's id, such as its number, which several keys can share.
     Label,
     /// The idempotency key as the client sent it. Several clients can use the same value.
     Key,
@@ -72,10 +72,10 @@ pub struct Evidence {
     pub earlier_payments: usize,
 }
 
-/// Another key with the same order label or key value as the key that is being decided.
+/// Another key with the same label or key value as the key that is being decided.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OtherKey {
-    /// Which identifier the two keys share, such as the order label or the key value.
+    /// Which identifier the two keys share, such as the label or the key value.
     pub shares: NamedBy,
     /// Whether both keys are in the same namespace.
     pub is_same_namespace: bool,
@@ -99,24 +99,24 @@ pub struct OtherKey {
 /// Why some keys may be missing among the [`OtherKeys`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Gap {
-    /// Reading the other keys with the same order label or key value from the store failed.
+    /// Reading the other keys with the same label or key value from the store failed.
     Unreadable,
-    /// Too many keys share the order label or key value to look at them all.
+    /// Too many keys share the label or key value to look at them all.
     TooManyKeys,
-    /// Too many keys share the order label to check them all. At least this many of them belong to the same
+    /// Too many keys share the label to check them all. At least this many of them belong to the same
     /// client and have succeeded.
     TooManyPayments(u64),
-    /// Too many keys of other clients share the order label to check them all. The search is complete only for
+    /// Too many keys of other clients share the label to check them all. The search is complete only for
     /// the client whose key the operator is deciding.
     OtherClients,
 }
 
-/// The keys with the same order label or key value as the key that is being decided.
+/// The keys with the same label or key value as the key that is being decided.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OtherKeys {
-    /// The keys that were found with the same order label or key value.
+    /// The keys that were found with the same label or key value.
     pub keys: Vec<OtherKey>,
-    /// Why the search for keys with the same order label or key value may be incomplete. `None` if it is complete.
+    /// Why the search for keys with the same label or key value may be incomplete. `None` if it is complete.
     pub gap: Option<Gap>,
 }
 
@@ -129,7 +129,7 @@ pub struct Case<'a> {
     pub decision: Decision,
     /// The line of a payment provider's export on which the decision is based. `None` if a person decides.
     pub evidence: Option<Evidence>,
-    /// The other keys with the same order label or key value.
+    /// The other keys with the same label or key value.
     pub others: &'a OtherKeys,
 }
 
@@ -163,7 +163,7 @@ pub enum Doubt {
         /// The earliest time at which a payment provider's export would be recent enough to decide the key.
         needed_at: StoreTime,
     },
-    /// The other keys with the same order label or key value could not be checked.
+    /// The other keys with the same label or key value could not be checked.
     CannotCheck(Gap),
 }
 
@@ -328,7 +328,7 @@ fn against_success(case: &Case<'_>) -> Vec<Doubt> {
             continue;
         }
         // If a line of the payment provider's export is matched by idempotency key, it says nothing about other keys
-        // with the same order label.
+        // with the same label.
         let looks_at_label =
             case.evidence.is_none_or(|evidence| evidence.names_key_by == NamedBy::Label);
         if looks_at_label && is_same_order(case, other) {

@@ -35,7 +35,7 @@ impl RoundTrip {
     }
 }
 
-/// The most round trips from the server to the store to claim a key without an order, an order label or a check
+/// The most round trips from the server to the store to claim a key without an order, a label or a check
 /// for data loss: a retry reads, and then writes.
 pub const PLAIN_ROUND_TRIPS: u64 = 2;
 
@@ -43,7 +43,7 @@ pub const PLAIN_ROUND_TRIPS: u64 = 2;
 /// time to send the largest response over the slowest network path.
 #[must_use]
 pub const fn timeout_needed_ms(round_trips: u64, round_trip_ms: u64, transfer_ms: u64) -> u64 {
-    // A quarter of a round trip more, for jitter.
+    // For jitter, add a quarter of a round trip, and half of the transfer time.
     let quarters = round_trip_ms.saturating_mul(round_trips.saturating_mul(4).saturating_add(1));
     quarters.saturating_add(transfer_ms.saturating_mul(6)).div_ceil(4)
 }

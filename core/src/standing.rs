@@ -9,7 +9,7 @@
 //!   Only a 402, or a service that says `declined`, speaks for the whole key.
 //! * **An attempt whose end nobody has seen may still run**, for five minutes from the last contact.
 //!
-//! Used by transitions, questions to the service, operator warnings, order labels, responses and the admin API.
+//! Used by transitions, questions to the service, operator warnings, labels, responses and the admin API.
 
 use crate::operation::FailKind;
 use crate::record::attempts::{Attempt, Fate, SERVICE_WORKS_US};
@@ -45,6 +45,15 @@ impl Fate {
 }
 
 impl Standing {
+    /// Unknown instead of running, if the gateway of `record` is lost. The record itself stays in progress until a retry
+    /// finds it. `resumed_at` is the end of the store's last outage.
+    #[must_use]
+    pub fn unless_lost(self, record: &Record, now: StoreTime, resumed_at: StoreTime) -> Self {
+        let is_lost = record.lease_until(resumed_at).is_some_and(|until| until <= now)
+            || record.has_unseen_end(now);
+        if self == Self::Running && is_lost { Self::Unknown } else { self }
+    }
+
     /// Whether the request of the key with this `record` has taken effect, judged by all its attempts.
     #[must_use]
     pub fn of(record: &Record) -> Self {
@@ -99,7 +108,7 @@ impl KeyStanding {
             (_, Some(success)) if !record.has_stored_success() => {
                 Self { standing, status: success.said_done.or(success.status) }
             }
-            // Answer "unknown": another key with the same order label has paid, or may have. "Declined" would make the
+            // Answer "unknown": another key with the same label has paid, or may have. "Declined" would make the
             // client pay with a new key, and a shared label is too weak to say "paid".
             (State::Completed { outcome, .. }, _) if outcome.yields_to_other_key => {
                 Self { standing: Standing::Unknown, status }
@@ -218,7 +227,7 @@ impl Record {
         matches!(&self.state, State::Completed { outcome, .. } if outcome.kind == FinalKind::Pending)
     }
 
-    /// Whether the key's next attempt must first check that no other key with its order label has paid.
+    /// Whether the key's next attempt must first check that no other key with its label has paid.
     #[must_use]
     pub fn looks_at_other_keys(&self) -> bool {
         self.attempts.was_held && !self.subject.label.is_empty() && !self.terms.label_repeats

@@ -111,10 +111,10 @@ lints! {
          delay those about real keys. A flood can also push out a key that waits for its answer."
         => "Use `reexecute` for webhooks. If an earlier filter authenticates the senders, set \
          `open_to_strangers` to `false`.";
-    AskWithOneAttempt = ("ask-with-one-attempt", Warning):
-        "A server of 0.4.0 also counts an attempt that your service has not done. The key is then out of attempts, \
+    AskWithOneAttempt = ("ask-with-one-attempt", Note):
+        "An outdated server also counts an attempt that your service has not done. The key is then out of attempts, \
          and needs a person."
-        => "Set `retry.attempts_max` to 2 or more. You can ignore this finding if all your servers are newer.";
+        => "Set `retry.attempts_max` to 2 or more. You can ignore this finding if all your servers are up to date.";
     OrderNumbersGuessable = ("order-numbers-guessable", Warning):
         "An order belongs to a client name. If shoppers share that name, one of them can send another's \
          order number first, and the real payment is then rejected."

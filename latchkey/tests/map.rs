@@ -129,12 +129,11 @@ fn no_source_folder_is_crowded() {
 }
 
 #[test]
-fn the_map_has_a_row_for_each_collection() {
-    let (_, section) = MAP.split_once("\n### Collections").unwrap();
-    let section = section.split("\n#").next().unwrap();
+fn the_readme_of_state_has_a_row_for_each_collection() {
+    let section = include_str!("../../state/README.md");
     let first_cells: String = section.lines().filter_map(|line| line.split('|').nth(1)).collect();
     for collection in Collection::ALL {
         let name = format!("`{}`", collection.name());
-        assert!(first_cells.contains(&name), "the map lacks the collection {name}");
+        assert!(first_cells.contains(&name), "state/README.md lacks the collection {name}");
     }
 }

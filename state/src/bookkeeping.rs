@@ -6,7 +6,7 @@
 //! | writer | is updated | durability |
 //! |---|---|---|
 //! | [`Labels`] | before a claim is granted | durable; how the request ended is buffered |
-//! | [`Orders`] | by `Labels`, when a key succeeds and its order has another key | buffered |
+//! | [`LabelGroups`] | by `Labels`, when a key succeeds and its order has another key | buffered |
 //! | [`ExpiryNotes`] | before a record with an unknown outcome is removed | durable |
 //! | [`Duplicates`] | before the reply that shows a duplicate | durable |
 //! | [`Strangers`] | when an unauthenticated sender's record or pointer is written | buffered |
@@ -21,7 +21,7 @@ use latchkey_core::time::StoreTime;
 
 use crate::expiries::{Expiry, ExpiryNotes};
 use crate::incidents::duplicates::{Duplicate, Duplicates};
-use crate::labels::orders::Orders;
+use crate::labels::groups::LabelGroups;
 use crate::labels::{LabelNote, Labels, SeenHistories};
 use crate::search::{KeyNames, SearchIndex};
 use crate::strangers::Strangers;
@@ -32,10 +32,10 @@ use crate::{Addition, Name, StoreError, Version};
 /// The writers of the secondary data that a server derives from key records, such as the search index.
 #[derive(Debug)]
 pub struct Bookkeeping {
-    /// The keys that have been used with each order label.
+    /// The keys that have been used with each label.
     pub labels: Arc<Labels>,
     /// Detects orders that were paid under two keys.
-    pub orders: Orders,
+    pub orders: LabelGroups,
     /// The keys that have expired with an unknown outcome, for the audit log.
     pub expiries: ExpiryNotes,
     /// The requests that may have run twice.
@@ -49,7 +49,7 @@ pub struct Bookkeeping {
 /// The updates to secondary data, such as the search index, that follow if a decision about a key is committed.
 #[derive(Default)]
 pub(crate) struct KeyNews {
-    /// The update for the list of keys that share this key's order label.
+    /// The update for the list of keys that share this key's label.
     pub(crate) label: Option<LabelNote>,
     /// The search terms of a key that has just been completed.
     pub(crate) completed: Option<KeyNames>,
@@ -63,7 +63,7 @@ impl Bookkeeping {
     pub(crate) fn new(side_data: &SideData) -> Self {
         let labels = Arc::new(Labels::new(side_data.clone()));
         Self {
-            orders: Orders::new(side_data.clone(), Arc::clone(&labels)),
+            orders: LabelGroups::new(side_data.clone(), Arc::clone(&labels)),
             expiries: ExpiryNotes::new(side_data.clone()),
             duplicates: Duplicates::new(side_data.clone()),
             strangers: Strangers::new(side_data.clone(), Arc::clone(&labels)),
@@ -97,7 +97,7 @@ impl Bookkeeping {
     }
 
     /// Called after `claim` has stored a forwarding pointer from the storage name `name` to the key `moved_to`.
-    pub(crate) fn after_mark_is_written(
+    pub(crate) fn after_placeholder_is_written(
         &self,
         claim: &Claim,
         name: Name,
@@ -105,7 +105,7 @@ impl Bookkeeping {
         moved_to: Identity,
         now: StoreTime,
     ) {
-        self.strangers.note_mark(claim, name, version, moved_to, now);
+        self.strangers.note_placeholder(claim, name, version, moved_to, now);
     }
 
     /// Caches the list of keys used for an order, which the store has just created together with a record.

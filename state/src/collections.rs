@@ -1,6 +1,6 @@
 //! All collections (tables) in a store, such as statistics and login sessions, and how long their entries stay.
 //!
-//! Each collection has its name in stores, its kind, and its rule for expiry.
+//! Each collection has its name in stores, its kind, and its rule for expiry. This crate's README names its writer.
 //!
 //! A new collection is one more row at the end of the list. The row is all that the
 //! [sweep](crate::tables::Sweep) needs to delete the collection's expired entries.
@@ -152,7 +152,7 @@ collections! {
         if_damaged: IfDamaged::Delete,
     };
 
-    /// The keys that have been used with each order label.
+    /// The keys that have been used with each label.
     Labels: "labels", OwnLayout, StoreDrops;
 
     /// The eviction queues for the keys of unauthenticated senders.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use latchkey_core::data_loss::{INTERVAL_US, Loss, Stamp};
+use latchkey_core::data_loss::{INTERVAL_US, Loss, StoreStamp};
 use latchkey_core::record::Record;
 use latchkey_core::record::counter::{Counter, Counts};
 use latchkey_core::time::{MINUTE_US, StoreTime};
@@ -35,7 +35,7 @@ pub struct Pages<'a> {
 /// The destination store of a copy or restore in progress. Servers do not use it before [`Self::finish`].
 pub struct Filling<'a> {
     store: &'a dyn Inventory,
-    mark: Stamp,
+    mark: StoreStamp,
 }
 
 // === impl Pages ===
@@ -79,7 +79,7 @@ impl<'a> Filling<'a> {
         if !is_left_over && (has_any(store, &precious).await? || is_served(store).await?) {
             return Ok(None);
         }
-        let mut mark = Stamp::new(fastrand::u64(..), wall_time());
+        let mut mark = StoreStamp::new(fastrand::u64(..), wall_time());
         mark.incomplete = true;
         replace_stamps(store, &stamps, &mark).await?;
         let mut pages = Pages::of(store);
@@ -102,7 +102,7 @@ impl<'a> Filling<'a> {
     ///
     /// # Errors
     /// If the store cannot be written, or was emptied meanwhile.
-    pub async fn finish(self, whole: &Stamp) -> Result<(), StoreError> {
+    pub async fn finish(self, whole: &StoreStamp) -> Result<(), StoreError> {
         let marks = vec![self.mark; self.store.parts()];
         if stamps_of(self.store).await? != marks {
             return Err(changed_meanwhile());
@@ -116,7 +116,7 @@ impl<'a> Filling<'a> {
 ///
 /// # Errors
 /// If the store cannot be read, or is an unfinished copy.
-pub async fn whole_stamp(store: &dyn Store) -> Result<Option<Stamp>, StoreError> {
+pub async fn whole_stamp(store: &dyn Store) -> Result<Option<StoreStamp>, StoreError> {
     let stamps = stamps_of(store).await?;
     if let Some(why) = stamps.iter().find_map(refusal) {
         return Err(StoreError::Unfit(why));
@@ -147,7 +147,7 @@ pub async fn is_served(store: &dyn Store) -> Result<bool, StoreError> {
 /// If the store cannot be written.
 pub async fn mark_as_moved(
     store: &dyn Store,
-    whole: &Stamp,
+    whole: &StoreStamp,
     place: String,
 ) -> Result<(), StoreError> {
     let mut mark = whole.clone();
@@ -159,7 +159,7 @@ pub async fn mark_as_moved(
 ///
 /// # Errors
 /// If the store cannot be read.
-pub async fn moved(store: &dyn Store) -> Result<Option<(String, Stamp)>, StoreError> {
+pub async fn moved(store: &dyn Store) -> Result<Option<(String, StoreStamp)>, StoreError> {
     Ok(stamps_of(store).await?.into_iter().find_map(|mut stamp| {
         stamp.incomplete = false;
         Some((stamp.moved_to.take()?, stamp))
@@ -291,7 +291,11 @@ async fn count(store: &dyn Store, counts: Counts) -> Result<StoreTime, StoreErro
 
 /// Writes the store id and last write time in `new` to each store partition. Fails if a server or another
 /// copy operation has written values that are not in `seen`.
-async fn replace_stamps(store: &dyn Store, seen: &[Stamp], new: &Stamp) -> Result<(), StoreError> {
+async fn replace_stamps(
+    store: &dyn Store,
+    seen: &[StoreStamp],
+    new: &StoreStamp,
+) -> Result<(), StoreError> {
     let entries = (0..store.parts()).map(|part| stamp_entry(part, new)).collect();
     let was_seen =
         |_: &mut Entry, present: &Value| stamp_in(present).is_none_or(|it| seen.contains(&it));
@@ -312,7 +316,7 @@ mod tests {
     #[tokio::test]
     async fn a_store_copy_does_not_overwrite_a_store_id_that_another_program_has_written() {
         let store = MemoryStore::new(StoreClock::manual(StoreTime(1)));
-        let [ours, theirs, whole] = [1, 2, 3].map(|id| [Stamp::new(id, StoreTime(1))]);
+        let [ours, theirs, whole] = [1, 2, 3].map(|id| [StoreStamp::new(id, StoreTime(1))]);
         replace_stamps(&store, &[], &ours[0]).await.unwrap();
         replace_stamps(&store, &ours, &theirs[0]).await.unwrap();
         assert_eq!(replace_stamps(&store, &ours, &whole[0]).await, Err(changed_meanwhile()));

@@ -61,7 +61,8 @@ pub(crate) struct Server {
     pub(crate) plane: AdminPlane,
     pub(crate) driver: Arc<Driver>,
     pub(crate) endpoint: Endpoint,
-    /// Whether it was rolled back to a release that refuses claims without their deliveries.
+    /// Whether a release before 0.6.0 answers its next call, as during an upgrade. That release refuses claims
+    /// without their deliveries, and applies the rest.
     pub(crate) is_older: bool,
     gateway_routes: Router,
     output: Sender<Output>,
@@ -136,7 +137,7 @@ impl Server {
         token: Option<u32>,
         mut operations: Vec<Operation>,
     ) {
-        let asks_for_deliveries = !self.is_older;
+        let asks_for_deliveries = !std::mem::take(&mut self.is_older);
         let is_refused =
             |operation: &Operation| !asks_for_deliveries && omits_deliveries(operation);
         let refused: Vec<_> =

@@ -21,7 +21,7 @@ pub(super) fn of_record(record: &Record, moment: Moment) -> Headline {
 
 /// The headline of one try. A key's record is its only try.
 pub(super) fn of_try(tried: &Record, moment: Moment) -> Headline {
-    match (unless_lost(tried.try_standing(), tried, moment), &tried.state) {
+    match (tried.try_standing().unless_lost(tried, moment.now, moment.resumed_at), &tried.state) {
         (Standing::Running, _) => Headline::Running,
         (Standing::Succeeded, _) if tried.is_pending() => Headline::Pending,
         (Standing::Succeeded, _) => Headline::Succeeded,
@@ -39,11 +39,4 @@ pub(super) fn of_try(tried: &Record, moment: Moment) -> Headline {
         (Standing::WaitsForRetry, _) => Headline::NotDone,
         (Standing::Unknown, _) => Headline::Unknown,
     }
-}
-
-/// The `standing` of `record`, which stays in progress after its gateway is lost until a retry finds it.
-pub(super) fn unless_lost(standing: Standing, record: &Record, moment: Moment) -> Standing {
-    let is_lost = record.lease_until(moment.resumed_at).is_some_and(|until| until <= moment.now)
-        || record.has_unseen_end(moment.now);
-    if standing == Standing::Running && is_lost { Standing::Unknown } else { standing }
 }

@@ -24,7 +24,11 @@ pub(super) fn shown(record: &Record, moment: Moment) -> Vec<OrderTry> {
             upstream_key: tried.upstream_key().to_owned(),
             fence: tried.attempts.iter().map(|attempt| attempt.fence).fold(tried.fence, Ord::max).0,
             headline: Some(headline::of_try(tried, moment).into()),
-            standing: headline::unless_lost(tried.try_standing(), tried, moment).name().to_owned(),
+            standing: tried
+                .try_standing()
+                .unless_lost(tried, moment.now, moment.resumed_at)
+                .name()
+                .to_owned(),
             status: tried.last_status(),
             is_reopened: tried.is_reopened(),
             is_pending: tried.is_pending(),

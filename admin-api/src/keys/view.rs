@@ -235,7 +235,8 @@ impl<'a> View<'a> {
             summary,
             fingerprint_prefix: fingerprint.chars().take(FINGERPRINT_DIGITS).collect(),
             on_ambiguous: record.terms.on_ambiguous.name().to_owned(),
-            standing: headline::unless_lost(Standing::of(record), record, self.moment)
+            standing: Standing::of(record)
+                .unless_lost(record, self.moment.now, self.moment.resumed_at)
                 .name()
                 .to_owned(),
             is_pending: record.is_pending(),

@@ -39,7 +39,7 @@ pub struct Rule {
     /// The request parts, such as headers, that can hold a request's label, such as an order number. The first one
     /// with a value is used.
     pub label: Vec<Part>,
-    /// Whether the order label contains a credential, which is stored only as a keyed digest.
+    /// Whether the label contains a credential, which is stored only as a keyed digest.
     pub is_label_credential: bool,
     /// How the client that sent a request is identified.
     pub client: ClientRule,
@@ -381,7 +381,7 @@ impl Rule {
     /// the scenarios that are counted.
     #[must_use]
     pub fn round_trips(&self) -> u64 {
-        // Updating the list of keys with the same order label takes two round trips to the store: a read and a write.
+        // Updating the list of keys with the same label takes two round trips to the store: a read and a write.
         // Under `once_per`, the list is read together with the order, so only the write adds a round trip.
         let for_history = match (&self.once_per, self.label.is_empty()) {
             (Some(_), _) => 1,

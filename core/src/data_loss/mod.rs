@@ -1,6 +1,6 @@
 //! Whether a store still has what was written to it.
 //!
-//! Servers write the time into the store's [`Stamp`] every second, and they and their gateways remember
+//! Servers write the time into the store's [`StoreStamp`] every second, and they and their gateways remember
 //! it. A store that does not know a time that was [seen](SeenStamp) in it has lost data.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -41,7 +41,7 @@ const LONG_GAP_US: u64 = 5 * INTERVAL_US;
 /// How many namespaces a recorded data loss can name. A deployment has a few.
 const NAMESPACES_MAX: usize = 256;
 
-/// What a server or a gateway remembers of a store's timestamp entry ([`Stamp`]) to detect data loss: the
+/// What a server or a gateway remembers of a store's stamp ([`StoreStamp`]) to detect data loss: the
 /// store's id and the time in the entry.
 pub type SeenStamp = state_v1::Sighting;
 
@@ -51,15 +51,15 @@ pub type Evictions = BTreeMap<String, u64>;
 /// How many nodes' counts are kept. A failover can bring any number of addresses.
 const NODES_MAX: usize = 64;
 
-/// A timestamp entry that reveals data loss, with the store's id and the time of its last write.
+/// A stamp that reveals data loss, with the store's id and the time of its last write.
 /// Times are µs of the store's clock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Stamp {
+pub struct StoreStamp {
     /// The store's random id. A copy of the store has the same id.
     pub id: u64,
-    /// When a server first wrote a heartbeat timestamp to the store.
+    /// When a server first wrote a stamp to the store.
     pub born_us: u64,
-    /// When a server last wrote a heartbeat timestamp to the store. This value never decreases.
+    /// When a server last wrote a stamp to the store. This value never decreases.
     pub at_us: u64,
     /// Intervals between consecutive timestamp writes to the store. If a server or gateway saw a timestamp inside
     /// an interval, the store has lost that write. This proves data loss even after later writes.
@@ -132,10 +132,10 @@ pub enum Trace {
     Repeated,
 }
 
-// === impl Stamp ===
+// === impl StoreStamp ===
 
-impl Stamp {
-    /// Creates a store's first timestamp entry, which servers then keep updating to detect data loss.
+impl StoreStamp {
+    /// Creates a store's first stamp, which servers then keep updating to detect data loss.
     #[must_use]
     pub const fn new(id: u64, now: StoreTime) -> Self {
         Self {
@@ -153,13 +153,13 @@ impl Stamp {
         }
     }
 
-    /// The part of the store's timestamp entry that servers and gateways remember, to detect data loss later.
+    /// The part of the store's stamp that servers and gateways remember, to detect data loss later.
     #[must_use]
     pub const fn as_seen(&self) -> SeenStamp {
         SeenStamp { store: self.id, born_us: self.born_us, at_us: self.at_us }
     }
 
-    /// When the store's heartbeat timestamp was last written, for display. `at_us` is unsuitable because it
+    /// When the store's stamp was last written, for display. `at_us` is unsuitable because it
     /// never decreases: after a clock jump to 2028 and back, it stays in 2028.
     #[must_use]
     pub fn written_at_us(&self) -> u64 {
@@ -182,7 +182,7 @@ impl Stamp {
         now.0.abs_diff(self.at_us) >= INTERVAL_US
     }
 
-    /// Advances the store's heartbeat timestamp, and records the interval since the previous heartbeat to
+    /// Advances the store's stamp, and records the interval since the previous stamp to
     /// detect data loss.
     pub fn advance(&mut self, now: StoreTime) {
         let last = self.loss.as_ref().map_or(0, |loss| loss.until_us).max(self.at_us);
@@ -331,9 +331,9 @@ impl Loss {
         }
     }
 
-    /// Merges the unacknowledged data losses that the timestamp entries in `stamps` record.
-    pub fn open_in<'a>(stamps: impl IntoIterator<Item = &'a Stamp>) -> Option<Self> {
-        stamps.into_iter().filter_map(Stamp::open_loss).cloned().reduce(Self::and)
+    /// Merges the unacknowledged data losses that the stamps in `stamps` record.
+    pub fn open_in<'a>(stamps: impl IntoIterator<Item = &'a StoreStamp>) -> Option<Self> {
+        stamps.into_iter().filter_map(StoreStamp::open_loss).cloned().reduce(Self::and)
     }
 
     /// Whether the data loss affects rules in `namespace`.
@@ -395,3 +395,7 @@ fn did_nothing(record: &Record) -> bool {
     }
     matches!(record.state, State::Retryable { unknown: false, .. })
 }
+
+/// The name of [`StoreStamp`] up to 0.6.0.
+#[deprecated = "use `StoreStamp`"]
+pub type Stamp = StoreStamp;

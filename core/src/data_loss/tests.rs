@@ -4,18 +4,18 @@ const fn second(n: u64) -> StoreTime {
     StoreTime(n * 1_000_000)
 }
 
-fn served(mut stamp: Stamp, seconds: std::ops::Range<u64>) -> Stamp {
+fn served(mut stamp: StoreStamp, seconds: std::ops::Range<u64>) -> StoreStamp {
     seconds.for_each(|n| stamp.advance(second(n)));
     stamp
 }
 
-fn found(stamp: &Stamp, seen: &Stamp) -> Option<(Cause, StoreTime)> {
+fn found(stamp: &StoreStamp, seen: &StoreStamp) -> Option<(Cause, StoreTime)> {
     stamp.lacks(&seen.as_seen()).map(|loss| (loss.cause, StoreTime(loss.from_us)))
 }
 
 #[test]
 fn store_outages_and_clock_jumps_do_not_count_as_data_loss() {
-    let (mut stamp, mut seen) = (Stamp::new(1, second(100)), Vec::new());
+    let (mut stamp, mut seen) = (StoreStamp::new(1, second(100)), Vec::new());
     for n in (101..140).chain([900, 901, 50, 51]).chain((1..40).map(|n| n * 1_000)) {
         seen.push(stamp.clone());
         stamp.advance(second(n));
@@ -26,17 +26,17 @@ fn store_outages_and_clock_jumps_do_not_count_as_data_loss() {
 
 #[test]
 fn emptied_rolled_back_and_replaced_stores_are_different_causes_of_data_loss() {
-    let backup = served(Stamp::new(1, second(10)), 11..21);
+    let backup = served(StoreStamp::new(1, second(10)), 11..21);
     let seen = served(backup.clone(), 21..60);
-    assert_eq!(found(&Stamp::new(2, second(70)), &seen), Some((Cause::Empty, second(10))));
-    assert_eq!(found(&Stamp::new(2, second(5)), &seen), Some((Cause::Other, second(10))));
+    assert_eq!(found(&StoreStamp::new(2, second(70)), &seen), Some((Cause::Empty, second(10))));
+    assert_eq!(found(&StoreStamp::new(2, second(5)), &seen), Some((Cause::Other, second(10))));
     assert_eq!(found(&backup, &seen), Some((Cause::Older, second(20))));
     assert_eq!(found(&served(backup, 70..5_000), &seen), Some((Cause::Older, second(20))));
 }
 
 #[test]
 fn an_acknowledgement_covers_only_the_data_loss_that_the_operator_saw() {
-    let mut stamp = Stamp::new(1, second(10));
+    let mut stamp = StoreStamp::new(1, second(10));
     let loss = |until| Loss::new(1, Cause::Older, second(10).0, second(until).0);
     stamp.record(loss(20), second(30));
     stamp.record(loss(35), second(40));
@@ -51,7 +51,7 @@ fn an_acknowledgement_covers_only_the_data_loss_that_the_operator_saw() {
 
 #[test]
 fn data_loss_reported_for_one_namespace_affects_no_other_and_hides_no_later_loss() {
-    let mut stamp = Stamp::new(1, second(10));
+    let mut stamp = StoreStamp::new(1, second(10));
     let only = Some(BTreeSet::from(["cards".to_owned()]));
     stamp.record(Loss { only, ..Loss::new(1, Cause::Other, 0, u64::MAX) }, second(20));
     let loss = stamp.open_loss().unwrap();
@@ -63,7 +63,7 @@ fn data_loss_reported_for_one_namespace_affects_no_other_and_hides_no_later_loss
 
 #[test]
 fn a_report_of_earlier_data_loss_extends_the_loss_period_unless_a_restored_backup_covers_it() {
-    let mut stamp = Stamp::new(1, second(10));
+    let mut stamp = StoreStamp::new(1, second(10));
     let since = |from| Loss::new(1, Cause::Older, second(from).0, second(20).0);
     stamp.record(since(15), second(30));
     stamp.record(since(12), second(31));
@@ -75,7 +75,7 @@ fn a_report_of_earlier_data_loss_extends_the_loss_period_unless_a_restored_backu
 
 #[test]
 fn confirming_older_admin_tokens_after_data_loss_leaves_newer_ones_distrusted() {
-    let mut stamp = Stamp { doubts_tokens_before_us: 9, ..Stamp::new(1, StoreTime(10)) };
+    let mut stamp = StoreStamp { doubts_tokens_before_us: 9, ..StoreStamp::new(1, StoreTime(10)) };
     stamp.confirm_tokens(5);
     assert_eq!(stamp.doubts_tokens_before_us, 9);
     stamp.confirm_tokens(9);
@@ -93,7 +93,7 @@ fn only_a_new_eviction_is_a_data_loss_also_across_a_servers_restart() {
         (None, 6, true),
         (Some(5), 2, true),
     ] {
-        let mut stamp = Stamp::new(1, second(10));
+        let mut stamp = StoreStamp::new(1, second(10));
         stamp.compare_evictions(&counts(5), None, second(11));
         stamp.compare_evictions(&counts(count), last.map(counts).as_ref(), second(12));
         assert_eq!(stamp.open_loss().is_some(), is_loss, "{last:?} {count}");

@@ -1,4 +1,4 @@
-//! The label index: for each order label, a stored list (its *history*) of the keys that have had that label.
+//! The label index: for each label, a stored list (its *history*) of the keys that have had that label.
 //!
 //! All clients share a label's history until it is full. So a payment usually writes to one list, and a row of
 //! a payment provider's export can be compared with the keys of all clients. After that, each client gets its
@@ -12,43 +12,43 @@ use crate::operation::Seen;
 use crate::record::Subject;
 use crate::time::StoreTime;
 
-/// The keys that have had one order label in one namespace: the keys of all clients, or of one client.
+/// The keys that have had one label in one namespace: the keys of all clients, or of one client.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LabelHistory {
-    /// Up to [`KEYS_MAX`] keys that have had this order label, oldest first.
+    /// Up to [`KEYS_MAX`] keys that have had this label, oldest first.
     pub keys: Vec<LabelledKey>,
-    /// Set if the order label has had more than [`KEYS_MAX`] keys: until when its list of keys must be retained for
+    /// Set if the label has had more than [`KEYS_MAX`] keys: until when its list of keys must be retained for
     /// the keys that did not fit, in µs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub overflows_until_us: Option<u64>,
-    /// Whether all keys that did not fit into the order label's list are unauthenticated ones, with
+    /// Whether all keys that did not fit into the label's list are unauthenticated ones, with
     /// `may_be_dropped`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub overflows_by_strangers: bool,
-    /// Set if the order label's shared list of keys is full: since when every key that does not fit goes to a
+    /// Set if the label's shared list of keys is full: since when every key that does not fit goes to a
     /// per-client list, in µs. That excludes unauthenticated keys, and keys from older servers, which drop this
     /// field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clients_complete_from_us: Option<u64>,
-    /// If the list of one client's keys with this order label is full: the latest successful key that did not fit.
+    /// If the list of one client's keys with this label is full: the latest successful key that did not fit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub latest_success: Option<LabelledKey>,
-    /// How many successful keys did not fit into the order label's list of keys.
+    /// How many successful keys did not fit into the label's list of keys.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub successes_left_out: u64,
 }
 
-/// The keys with one order label, merged from the list for all clients and one client's own list.
+/// The keys with one label, merged from the list for all clients and one client's own list.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct OrderHistory {
-    /// The keys with this order label: those of the client being looked up, and those of other clients that fit
+pub struct LabelGroup {
+    /// The keys with this label: those of the client being looked up, and those of other clients that fit
     /// into the label's size-limited shared list.
     pub keys: Vec<LabelledKey>,
-    /// Whether `keys` may lack some of this client's keys with the order label, because stored lists are capped.
+    /// Whether `keys` may lack some of this client's keys with the label, because stored lists are capped.
     pub lacks_own_keys: bool,
-    /// Whether `keys` may lack other clients' keys with the order label, because stored lists are capped.
+    /// Whether `keys` may lack other clients' keys with the label, because stored lists are capped.
     pub lacks_other_clients: bool,
-    /// A lower bound on how many of this client's successful keys did not fit into the order label's list of keys.
+    /// A lower bound on how many of this client's successful keys did not fit into the label's list of keys.
     pub successes_left_out: u64,
 }
 
@@ -56,8 +56,8 @@ const fn is_zero(count: &u64) -> bool {
     *count == 0
 }
 
-impl OrderHistory {
-    /// Merges an order label's `shared` list of keys with the client's `own`, which is empty unless `shared` is full.
+impl LabelGroup {
+    /// Merges a label's `shared` list of keys with the client's `own`, which is empty unless `shared` is full.
     #[must_use]
     pub fn new(mut shared: LabelHistory, own: &LabelHistory, now: StoreTime) -> Self {
         let lacks_other_clients = shared.overflows_until_us.is_some();
@@ -95,7 +95,7 @@ impl OrderHistory {
 }
 
 impl LabelHistory {
-    /// Adds the key in `note` to its order label's list of all clients' keys, unless the list has a newer state of
+    /// Adds the key in `note` to its label's list of all clients' keys, unless the list has a newer state of
     /// that key. Returns whether the list has changed.
     ///
     /// Keys that do not fit into a full list change it at most once a day. So a label that all payments share, such
@@ -128,7 +128,7 @@ impl LabelHistory {
             || before != (self.overflows_by_strangers, self.clients_complete_from_us)
     }
 
-    /// The keys to copy to the order label's per-client list after [`Self::add`]. Empty unless the label's list for
+    /// The keys to copy to the label's per-client list after [`Self::add`]. Empty unless the label's list for
     /// all clients is full. Includes the client's earlier keys, so that the per-client list outlives them all.
     #[must_use]
     pub fn for_client(&self, note: &LabelledKey) -> Vec<LabelledKey> {
@@ -139,7 +139,7 @@ impl LabelHistory {
         earlier.chain([note]).cloned().collect()
     }
 
-    /// Adds the key in `note` to its order label's per-client list of keys, and returns whether the list has
+    /// Adds the key in `note` to its label's per-client list of keys, and returns whether the list has
     /// changed. A full list evicts a declined key if it has one. Otherwise it counts the successful keys that do
     /// not fit, and keeps only the latest of them.
     pub fn add_for_client(&mut self, note: &LabelledKey) -> bool {
@@ -172,7 +172,7 @@ impl LabelHistory {
     }
 
     /// Whether an order may be paid twice: the key in `note` may have succeeded, and so may another key with the
-    /// same order label, client and rule.
+    /// same label, client and rule.
     #[must_use]
     pub fn may_have_second_success(&self, note: &LabelledKey) -> bool {
         let is_rival = |key: &LabelledKey| {
@@ -181,7 +181,7 @@ impl LabelHistory {
                 && (key.rule == note.rule || key.is_order && note.is_order)
                 && key.standing != Standing::Declined
         };
-        // Ignore a key that did not fit into its order label's list of keys: a label with that many keys does not
+        // Ignore a key that did not fit into its label's list of keys: a label with that many keys does not
         // identify one order.
         matches!(note.standing, Standing::Succeeded | Standing::Unknown)
             && self.keys.iter().any(|key| key.identity == note.identity)
@@ -189,7 +189,7 @@ impl LabelHistory {
     }
 
     /// Replaces the key's indexed state with `note` if `note` is newer, and returns whether it did. `None` if the
-    /// key is not in its order label's list yet.
+    /// key is not in its label's list yet.
     fn update(&mut self, note: &LabelledKey) -> Option<bool> {
         let known = self.keys.iter_mut().find(|key| key.identity == note.identity)?;
         let is_later = note.is_later_than(known);
@@ -199,7 +199,7 @@ impl LabelHistory {
         Some(is_later)
     }
 
-    /// Extends the retention of the order label's list of keys to cover a key that did not fit. Returns whether the
+    /// Extends the retention of the label's list of keys to cover a key that did not fit. Returns whether the
     /// list has changed.
     fn overflow(&mut self, note: &LabelledKey) -> bool {
         let is_too_short = self.overflows_until_us.is_none_or(|until_us| until_us < note.until_us);
@@ -209,10 +209,10 @@ impl LabelHistory {
         is_too_short
     }
 
-    /// Removes an evicted, unauthenticated key from its order label's list of keys, unless the list has a newer
+    /// Removes an evicted, unauthenticated key from its label's list of keys, unless the list has a newer
     /// version of the key than `last_seen`. Returns whether the list has changed.
     pub fn remove_dropped(&mut self, identity: Identity, last_seen: Seen) -> bool {
-        // Keep the key if its order label's list of keys has overflowed: the list may have missed the key's success.
+        // Keep the key if its label's list of keys has overflowed: the list may have missed the key's success.
         if self.overflows_until_us.is_some() && !self.overflows_by_strangers {
             return false;
         }
@@ -232,7 +232,7 @@ impl LabelHistory {
         true
     }
 
-    /// When the order label's list of keys expires, because none of them needs it any more.
+    /// When the label's list of keys expires, because none of them needs it any more.
     #[must_use]
     pub fn expires_at(&self) -> StoreTime {
         let ends = self.keys.iter().map(|key| key.until_us).chain(self.overflows_until_us);

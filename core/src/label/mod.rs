@@ -9,7 +9,7 @@ pub mod recheck;
 pub mod second_success;
 
 pub use crate::record::key_standing::Standing;
-pub use history::{LabelHistory, OrderHistory};
+pub use history::{LabelGroup, LabelHistory};
 
 use serde::{Deserialize, Serialize};
 
@@ -17,10 +17,10 @@ use crate::key::identity::{Identity, framed_digest};
 use crate::record::{Record, Subject};
 use crate::transition::stored_error::{Obstacle, obstacle};
 
-/// The most keys in one stored list for an order label. A label with more keys does not identify one operation.
+/// The most keys in one stored list for a label. A label with more keys does not identify one operation.
 pub const KEYS_MAX: usize = 16;
 
-/// Extra retention in the index of keys by order label, for a key without a result. A running key's outcome can
+/// Extra retention in the index of keys by label, for a key without a result. A running key's outcome can
 /// become unknown some hours after its claim, and the update of the index may be lost.
 const MARGIN_US: u64 = 86_400_000_000;
 
@@ -37,7 +37,7 @@ impl Standing {
     }
 }
 
-/// The store's name for the list of keys with `subject`'s order label, in any letter case. `None` without a label.
+/// The store's name for the list of keys with `subject`'s label, in any letter case. `None` without a label.
 #[must_use]
 pub fn history_name(subject: &Subject) -> Option<[u8; 32]> {
     (!subject.label.is_empty()).then(|| name_of(&subject.namespace, &subject.label))
@@ -54,14 +54,14 @@ fn name_of(namespace: &str, label: &str) -> [u8; 32] {
     framed_digest([namespace.as_bytes(), label.to_lowercase().as_bytes()])
 }
 
-/// The storage key for the list of `client`'s keys with one order label. That list is used once the label's
+/// The storage key for the list of `client`'s keys with one label. That list is used once the label's
 /// list for all clients, stored under `shared`, is full.
 #[must_use]
 pub fn client_history_name(shared: &[u8; 32], client: &str) -> [u8; 32] {
     framed_digest([b"client".as_slice(), shared, client.as_bytes()])
 }
 
-/// One key's entry in the index that maps an order label, such as an order number, to its keys.
+/// One key's entry in the index that maps a label, such as an order number, to its keys.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LabelledKey {
     /// The key's identity, in hexadecimal.
@@ -81,14 +81,14 @@ pub struct LabelledKey {
     pub fence: u64,
     /// The revision of the key's record.
     pub revision: u64,
-    /// Until when the list of keys with the same order label must be retained for this key, in µs.
+    /// Until when the list of keys with the same label must be retained for this key, in µs.
     pub until_us: u64,
     /// Whether the key is [unauthenticated](crate::retention::strangers), so that evicting its record also removes
-    /// it from the index of keys by order label.
+    /// it from the index of keys by label.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub may_be_dropped: bool,
     /// Whether the record stands for a whole [order](crate::record::order) and not one idempotency key. Two such
-    /// records with the same order label are different operations, such as a payment and its refund.
+    /// records with the same label are different operations, such as a payment and its refund.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_order: bool,
     /// The method and path of the key's successful request, which distinguish a payment from its capture. Empty if
@@ -114,7 +114,7 @@ impl LabelledKey {
         (self.fence, self.revision, self.until_us) > (known.fence, known.revision, known.until_us)
     }
 
-    /// Builds the key's entry for the index of keys by order label, from its `record`.
+    /// Builds the key's entry for the index of keys by label, from its `record`.
     #[must_use]
     pub fn of(identity: Identity, record: &Record) -> Self {
         let standing = Standing::of(record);
@@ -153,3 +153,7 @@ impl LabelledKey {
         }
     }
 }
+
+/// The name of [`LabelGroup`] up to 0.6.0.
+#[deprecated = "use `LabelGroup`"]
+pub type OrderHistory = LabelGroup;

@@ -8,10 +8,10 @@ use crate::record::Record;
 use crate::time::StoreTime;
 use crate::transition::OtherKeysVerdict;
 
-/// Another key of the same client, with the same order label.
+/// Another key of the same client, with the same label.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct OrderKey {
-    /// The key's state: from its current record, or else from the index of keys by order label.
+pub struct LabelPeer {
+    /// The key's state: from its current record, or else from the index of keys by label.
     pub note: LabelledKey,
     /// Whether the key has a record without a result, so that it can still succeed or fail.
     pub is_open: bool,
@@ -20,14 +20,14 @@ pub struct OrderKey {
 /// Whether the key with this `record` may run, given the other keys of its order. `others` is `None` if
 /// those keys could not be read.
 #[must_use]
-pub fn verdict(record: &Record, others: Option<&[OrderKey]>) -> OtherKeysVerdict {
+pub fn verdict(record: &Record, others: Option<&[LabelPeer]>) -> OtherKeysVerdict {
     let accepted_at = record.attempts.other_keys_accepted_at;
     let Some(others) = others else {
         let is_accepted = accepted_at > StoreTime(0);
         return if is_accepted { OtherKeysVerdict::Run } else { OtherKeysVerdict::Hold };
     };
     let mut verdict = OtherKeysVerdict::Run;
-    for OrderKey { note, is_open } in others {
+    for LabelPeer { note, is_open } in others {
         if note.is_order && record.is_order() {
             continue;
         }
@@ -52,3 +52,7 @@ pub fn verdict(record: &Record, others: Option<&[OrderKey]>) -> OtherKeysVerdict
     }
     verdict
 }
+
+/// The name of [`LabelPeer`] up to 0.6.0.
+#[deprecated = "use `LabelPeer`"]
+pub type OrderKey = LabelPeer;

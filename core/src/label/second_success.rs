@@ -7,7 +7,7 @@ use crate::record::{Record, Subject};
 use crate::time::StoreTime;
 use crate::transition::duplicates::Finding;
 
-/// A key's entry in the index of keys by order label, with its record unless that has expired.
+/// A key's entry in the index of keys by label, with its record unless that has expired.
 type Key<'a> = (LabelledKey, Option<&'a Record>);
 
 /// A successful payment of an order that was already paid.
@@ -22,7 +22,7 @@ pub struct SecondSuccess<'a> {
     pub finding: Finding,
 }
 
-/// The double payments under `rule` among one client's `keys` with the same order label. Rules are compared
+/// The double payments under `rule` among one client's `keys` with the same label. Rules are compared
 /// because a refund under another rule has the same label, but is not a second payment.
 #[must_use]
 pub fn second_successes<'a>(
@@ -82,7 +82,7 @@ fn repeats_one_of(success: &Key<'_>, earlier: &[&Key<'_>]) -> bool {
 }
 
 /// Whether two orders' ids are the same UUID, ignoring letter case. Older filters send no digest of the
-/// lower-case id, so the order labels are compared too.
+/// lower-case id, so the labels are compared too.
 fn is_one_uuid(one: &Subject, other: &Subject) -> bool {
     let in_lower_case =
         |subject: &Subject| subject.lower_case_order.as_deref().copied().or(subject.order);

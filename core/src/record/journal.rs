@@ -34,6 +34,8 @@ pub struct ObservedRun {
     pub wait_ms: u32,
     /// Whether enforce mode would have refused this observe-mode request before its claim reached the key's record.
     pub is_rejected: bool,
+    /// Whether Envoy's own retries have sent the request to the service more than once.
+    pub is_resent: bool,
     /// Set if an enforcing gateway might have got another result.
     pub cannot_tell: Option<CannotTell>,
 }

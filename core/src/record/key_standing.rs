@@ -1,5 +1,5 @@
 //! Whether a key's request has taken effect: running, succeeded, declined and so on. [`crate::standing`]
-//! derives this value. Clients get it, and the index of keys by order label stores it.
+//! derives this value. Clients get it, and the index of keys by label stores it.
 
 use serde::{Deserialize, Serialize};
 

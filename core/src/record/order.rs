@@ -6,30 +6,13 @@
 //!
 //! An order's operations and records have forms that older servers refuse.
 
+pub use super::subject::OrderDigest;
 use super::{ExecutionId, Fence, Record, State, Subject};
 use crate::key::identity::{Identity, framed_digest};
 
 /// The most keys that an order's record keeps. The backoff between payment attempts keeps an order below this
 /// limit, even with the longest retention.
 pub const TRIES_MAX: usize = 1_200;
-
-/// Names an order among those of one client.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct OrderDigest(pub [u8; 32]);
-
-impl OrderDigest {
-    /// The digest of the order with these `values`, in the group named `orders`. The rule's name is not included.
-    #[must_use]
-    pub fn new(orders: Option<&str>, values: &[Vec<u8>]) -> Self {
-        // A part of the order id can be a large request body, and BLAKE3 is much faster than SHA-256 in the filter.
-        let mut hash = blake3::Hasher::new();
-        let name = orders.unwrap_or_default().as_bytes();
-        for part in [name].into_iter().chain(values.iter().map(Vec::as_slice)) {
-            hash.update(&(part.len() as u64).to_be_bytes()).update(part);
-        }
-        Self(hash.finalize().into())
-    }
-}
 
 /// Whether `value` is a UUID, also without its hyphens, in braces or as a URN.
 pub(crate) fn is_uuid(value: &[u8]) -> bool {

@@ -1,7 +1,8 @@
 //! What is stored for a login session, under a rule with `one_at_a_time`. `transition::session` has the rules.
 
 use super::attempts::SERVICE_WORKS_US;
-use super::{ExecutionId, Fence, FinalKind, Record, Sealed, State, Subject};
+pub use super::subject::{CookieDigest, SessionRequest};
+use super::{ExecutionId, Fence, Record, Sealed, State, Subject};
 use crate::fingerprint::Candidate;
 use crate::time::{HOUR_US, StoreTime};
 
@@ -21,33 +22,6 @@ pub struct Answered {
     pub outcome: Sealed,
     /// When the response was stored.
     pub at: StoreTime,
-}
-
-/// What decides how a request affects the other requests of its session.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct SessionRequest {
-    /// The rule's `cooldown_s`, in µs.
-    pub cooldown_us: u64,
-    /// If many guests may send this session, as with `JWT null`: the keyed digests of all cookies, one for each
-    /// secret. They tell the guests apart.
-    pub guest: Vec<u64>,
-    /// In the claim of a request that has waited: its cookies, under each secret.
-    pub cookies: Vec<CookieDigest>,
-    /// In a report: the cookies that the response sets or deletes.
-    pub set_cookies: Vec<CookieDigest>,
-    /// In a report: what the response means, if it was too large to store.
-    pub unstored: Option<FinalKind>,
-    /// The rule's `stranger_keys_max`, unless that is the default.
-    pub stranger_keys_max: Option<u32>,
-}
-
-/// The keyed digests of a cookie's name and value.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct CookieDigest {
-    /// The digest of the name.
-    pub name: u64,
-    /// The digest of the value, or 0 if a response deletes the cookie.
-    pub value: u64,
 }
 
 /// An earlier request of a session that may have paid.

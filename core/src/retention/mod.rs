@@ -11,9 +11,10 @@
 //! Older servers know only `ttl_s` for keys that are not held, and drop [`Record::kept_until`]. So transitions
 //! also raise the record's [`Terms`](crate::record::Terms), which every version honours.
 
+mod deprecated;
 pub mod strangers;
 
-use crate::record::mark::Stored;
+use crate::record::placeholder::Stored;
 use crate::record::{CompletedBy, Record, State};
 use crate::time::StoreTime;
 
@@ -130,18 +131,6 @@ impl Record {
         }
     }
 
-    /// Raises the stored retention settings until an older server computes the same expiry as this one.
-    ///
-    /// A running last attempt is left alone: it usually completes, and must then get the normal retention.
-    pub(crate) fn raise_terms_for_older_servers(&mut self) {
-        if self.has_ended_last_attempt() {
-            self.terms.ttl_us = self.resolved_retention_us();
-        }
-        let kept_us = self.kept_until.since(self.retention_begins());
-        self.terms.ttl_us = self.terms.ttl_us.max(kept_us);
-        self.terms.held_ttl_us = self.terms.held_ttl_us.max(kept_us);
-    }
-
     fn retention_begins(&self) -> StoreTime {
         match self.state {
             State::InProgress { lease_until, .. } => lease_until,
@@ -190,7 +179,7 @@ impl Stored {
             Self::Record(record) => {
                 !record.has_expired(now, is_clock_in_doubt) && record.counts_in(namespace)
             }
-            Self::Mark(mark) => mark.counts(namespace, now),
+            Self::Mark(placeholder) => placeholder.counts(namespace, now),
         }
     }
 }

@@ -7,7 +7,7 @@
 
 use super::{Env, Safeguard, forgery};
 use crate::fingerprint::{Candidate, Fingerprint};
-use crate::operation::{Claim, Verdict};
+use crate::operation::{Claim, Event, FilterEvent, Verdict};
 use crate::record::attempts::{Attempt, Call, Fate};
 use crate::record::{HOPS_MAX, Hop, Record, Sealed, State, Trail};
 
@@ -174,4 +174,10 @@ impl Record {
             trail.is_bound = true;
         }
     }
+}
+
+/// Whether `event` is a claim that has left out its redirect digests, although `record` needs them to decide.
+pub(super) fn lacks_redirect_digests(record: Option<&Record>, event: &Event) -> bool {
+    matches!(event, Event::Filter { event: FilterEvent::Claim(claim), .. } if claim.omits_deliveries)
+        && record.is_some_and(Record::needs_deliveries)
 }

@@ -14,6 +14,7 @@
 //! | [`session`] | When the next request of a session may run. |
 //! | [`observed`] | What a request that was only observed does to its record, and what enforcing would have answered. |
 //! | [`names`] | Where the record is, if a key has several names in the store. |
+//! | `safeguard` | Which of these rules the model checker proves. |
 //!
 //! # What each operation does
 //!
@@ -34,30 +35,14 @@
 //! | Close | not found | live | retryable | already completed | wrong state | retryable |
 //! | Stop asking | not found | `ask` becomes `hold` | as live | already completed | as live | as live |
 //!
-//! # What is proven, and how
-//!
-//! The model checker in `core/tests/exhaustive` removes a variant of `Safeguard`, and shows what then goes
-//! wrong. Its header lists what it does not model. The repository's `tests/simulation` does the same for
-//! the variants that need times, labels or the list of duplicates.
-//!
-//! These rules protect money too, but **the model checker never reaches them**. Tests of single cases check them,
-//! here and in the crates `state` and `plugin`:
-//!
-//! * A request that **waited** for a failed execution does not start the next one.
-//! * A re-execution under a [retry budget](crate::budget) gets a **retry token** before it is claimed.
-//! * After a **loss of data**, a claim with `heeds_loss` does not run.
-//! * A retry does not run before the upstream's **`Retry-After`**.
-//! * **`Idempotency-Outcome: declined`** makes a failure a plain decline.
-//! * A record that an **older server** has written gets its attempts back.
-//! * A **"done"** counts as a duplicate if another key has paid the order.
-//! * A **forged event** does not keep the real event out.
-//! * A request that ran in **observe mode** counts as an attempt. The service
-//!   is not asked about it.
+//! Three operations do not depend on these columns alone. Keep only extends the retention of a key without a result.
+//! Note done records in any state that the service has confirmed an attempt. Reopen makes a payment of an order declined.
 //!
 //! No transition checks an operation's `void_after`. The store does.
 
 mod answer;
 mod claim;
+mod deprecated;
 pub mod duplicates;
 mod forgery;
 mod handover;
@@ -65,19 +50,26 @@ pub mod names;
 pub mod observed;
 mod operator;
 pub mod order;
+mod other_keys;
+mod placeholder;
 mod report;
+mod safeguard;
 pub mod session;
 pub mod stored_error;
 pub mod swap;
 #[cfg(test)]
 mod tests;
 
+pub use deprecated::*;
+pub use other_keys::OtherKeysVerdict;
+pub use placeholder::apply_to_placeholder;
+pub use safeguard::Safeguard;
+
 use crate::key::identity::Identity;
 use crate::operation::{Detour, Event, FilterEvent, Reply, Verdict};
 use crate::record::counter::{Counter, Counts};
 use crate::record::key_standing::KeyStanding;
-use crate::record::mark::{Mark, MarkKind};
-use crate::record::{FinalKind, OnAmbiguous, Record, State};
+use crate::record::{FinalKind, OnAmbiguous, Record, State, SubjectKind};
 use crate::time::StoreTime;
 
 /// What a transition needs to know of the store.
@@ -99,83 +91,10 @@ pub struct Env {
     /// No claim could ever run. So [`names::locate`] chooses one name, say `old`, and the claim
     /// under `old` gets `Some(new)` here.
     pub void_mark: Option<Identity>,
-    /// Whether a key that was held for an operator may run again, given the other keys with its order label.
+    /// Whether a key that was held for an operator may run again, given the other keys with its label.
     pub other_keys: OtherKeysVerdict,
     /// The safeguard that the model checker or the simulation test disables. A server never sets this.
     pub without: Option<Safeguard>,
-}
-
-/// Whether a key that was held for an operator may run, given the other keys of its order. See
-/// [`crate::label::recheck`].
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum OtherKeysVerdict {
-    /// The key may run.
-    #[default]
-    Run,
-    /// Another key may be paying the order, so the key waits.
-    Wait,
-    /// Another key has paid the order, or may have and cannot be checked. The key is held for an operator again.
-    Hold,
-}
-
-/// An invariant that keeps the transitions safe. The model checker or the simulation test disables each one, to
-/// show that it is needed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Safeguard {
-    /// A claim with a different fingerprint is a mismatch, unless the key is free or the claim
-    /// follows the key's redirect.
-    MismatchFirst,
-    /// After an attempt that may have had an effect, the key is never free for another request.
-    EffectsRemembered,
-    /// The request that takes a free key replaces the fingerprint, so the old request cannot run too.
-    FingerprintReplaced,
-    /// An execution id claims once, so a late copy of its claim does nothing.
-    ClaimsOnce,
-    /// A key's fencing token never restarts, so an operator's stale view never matches a new record by chance.
-    FenceNeverRestarts,
-    /// An operator's change applies only if the record still has the revision that the operator saw. A matching
-    /// fencing token is not enough.
-    RevisionCompared,
-    /// The strictest settings of all claims apply.
-    StrictestTerms,
-    /// An outage of the store does not end leases.
-    OutageIsNotALostLease,
-    /// After a store outage, only competing claims see the lease as extended. Its owner is told the stored lease.
-    OwnLeaseByRecord,
-    /// The number of attempts is limited.
-    AttemptsLimited,
-    /// A success after a lost lease completes a key that is retryable or held for an operator.
-    LateSuccessKept,
-    /// A late answer, which comes after the timeout, decides the key as if it had come in time.
-    LateAnswerDecides,
-    /// A success becomes the key's result even while a later attempt runs, or after a failure was stored.
-    SuccessOutranks,
-    /// Only the latest attempt's failure can become the key's result.
-    FailureOfLatestOnly,
-    /// An attempt's unknown outcome is remembered when the next attempt begins. So if the service rejects a later
-    /// attempt, the payment does not count as declined.
-    UnknownIsRemembered,
-    /// An attempt may still be running at the service if no gateway has seen it end.
-    UnseenEndMayRun,
-    /// If the service's answer contradicts the key's stored result, the contradiction is recorded.
-    ContradictionsKept,
-    /// An attempt that the service has closed with "not done" does not count towards `attempts_max`.
-    ClosedAttemptsAreFree,
-    /// While a gateway waits for a response after the timeout, a retry is a duplicate of a running request.
-    OpenCallBlocksRetries,
-    /// A key that was held for an operator runs again only after a check that no other key has paid its order.
-    OtherKeysCount,
-    /// A key begins an attempt to pay an order only while the order's other keys have surely not paid.
-    OneTryAtATime,
-    /// If retries are blocked only because a lease expired, its execution can still renew it or report an outcome.
-    OwnerReturns,
-    /// A record can be deleted only `REST_US` after its last change, so that the key's next fencing token, which
-    /// comes from the clock, is higher.
-    DeletedAtRest,
-    /// A server replies without a write only if the store has just returned the record.
-    RepliesAreCurrent,
-    /// After a write, the key's owner is told the stored lease's remaining time, measured on the store's clock.
-    LeaseOfRecord,
 }
 
 /// The result of an operation.
@@ -194,53 +113,39 @@ pub struct Step {
 /// Applies `event` to `record`, which is `None` if it does not exist.
 #[must_use]
 pub fn apply(record: Option<Record>, event: &Event, env: &Env) -> Step {
-    if let Event::Filter { event: FilterEvent::Claim(claim), .. } = event
-        && claim.omits_deliveries
-        && record.as_ref().is_some_and(Record::needs_deliveries)
-    {
+    if handover::lacks_redirect_digests(record.as_ref(), event) {
         return Step::unchanged(record, Reply::ClaimAgain(Detour::Deliveries));
     }
     let expiry_counts = record.as_ref().and_then(|record| expired(record, env));
-    let mut live_record = if expiry_counts.is_some() { None } else { record };
-    let mut observed_record = None;
-    if let Event::Filter { event: FilterEvent::Claim(claim), .. } = event
-        && live_record.iter().flat_map(Record::tries).any(Record::is_observed)
-    {
-        observed_record.clone_from(&live_record);
-        live_record = live_record.and_then(|record| observed::as_found_by(record, claim));
-    }
-    // Any change makes the list of observe-mode requests stale, so it is put back only if the record stays unchanged.
-    let journal = live_record.as_mut().and_then(|record| record.journal.take());
-    let is_order = match (&live_record, event) {
-        (Some(record), _) => record.is_order(),
-        (None, Event::Filter { event, .. }) => event.subject().order.is_some(),
-        (None, Event::Operator { .. }) => false,
+    let mut record = if expiry_counts.is_some() { None } else { record };
+    let observed_requests = observed::SetAside::take(&mut record, event);
+
+    let mut step = match subject_kind(record.as_ref(), event) {
+        SubjectKind::Key => apply_to_key(record, event, env),
+        SubjectKind::Order => order::apply(record, event, env),
+        SubjectKind::Session => session::apply(record, event, env),
     };
-    let mut step = if is_order {
-        order::apply(live_record, event, env)
-    } else {
-        apply_to_key(live_record, event, env)
-    };
+
     match &mut step.record {
         Some(record) if step.changed => record.raise_terms_for_older_servers(),
-        record if observed_record.is_some() => *record = observed_record,
-        Some(record) => record.journal = journal,
-        None => {}
+        record => observed_requests.put_back(record),
     }
-    if let Reply::NotClaimed(verdict) | Reply::Fenced(verdict) = &mut step.reply
-        && let Verdict::Completed(outcome) = verdict
-        && outcome.text.is_empty()
-    {
-        // There is no response to replay: the request ran in observe mode, its pending payment has failed, or its order
-        // had no room for the response.
-        *verdict = Verdict::Observed { status: outcome.status };
-    }
+    observed::replay_only_stored_responses(&mut step.reply);
     if let Some(expiry_counts) = expiry_counts {
         // The expired record leaves the store, even if the event itself has changed nothing.
         step.changed = true;
         step.counts.add_all(&expiry_counts);
     }
     step
+}
+
+/// A stored record says what it is. Without one, the event does.
+fn subject_kind(record: Option<&Record>, event: &Event) -> SubjectKind {
+    match (record, event) {
+        (Some(record), _) => record.kind(),
+        (None, Event::Filter { event, .. }) => event.subject().kind(),
+        (None, Event::Operator { .. }) => SubjectKind::Key,
+    }
 }
 
 /// Applies `event` to the record of one key, which may be part of an order.
@@ -250,38 +155,11 @@ fn apply_to_key(record: Option<Record>, event: &Event, env: &Env) -> Step {
         Event::Operator { seen, event } => return operator::apply(record, *seen, event, env),
     };
     match event {
-        _ if event.subject().is_session => session::apply(record, event, env),
         FilterEvent::Claim(claim) => claim::claim(record, claim, env),
         FilterEvent::Renew(ticket) => report::renew(record, ticket, env),
         FilterEvent::Complete { ticket, outcome } => report::complete(record, ticket, outcome, env),
         FilterEvent::Fail(fail) => report::fail(record, fail, env),
     }
-}
-
-/// Applies `event` to a key for which the store has the placeholder `mark` instead of a record. The placeholder
-/// is replaced only if the returned step has `changed` set.
-#[must_use]
-pub fn apply_marked(mark: &Mark, event: &Event, env: &Env) -> Step {
-    if let Event::Filter { event: FilterEvent::Claim(claim), .. } = event
-        && mark.counts(&claim.subject.namespace, env.now)
-    {
-        return match mark.kind {
-            MarkKind::Moved(target) => claim::claim_moved_key(target, claim, env),
-            MarkKind::Order { digest, .. } => {
-                Step::unchanged(None, Reply::ClaimAgain(Detour::Order(Some(digest))))
-            }
-            MarkKind::Observed { .. } if claim.omits_deliveries => {
-                Step::unchanged(None, Reply::ClaimAgain(Detour::Deliveries))
-            }
-            MarkKind::Observed { .. } => {
-                let step = apply(mark.record_for(claim, env.now), event, env);
-                // Store the order's record in any case: operators must be able to find an order
-                // that has stopped a request.
-                Step { changed: step.changed || claim.subject.order.is_some(), ..step }
-            }
-        };
-    }
-    apply(None, event, env)
 }
 
 /// What the client of `event` learns about its key after `step`. `None` unless the step has a record, and its reply

@@ -12,7 +12,7 @@
 
 use crate::bounds::EXECUTE_TIMEOUT_MAX_MS;
 use crate::key::identity::Identity;
-use crate::record::mark::{Mark, MarkKind, Stored};
+use crate::record::placeholder::{Placeholder, PlaceholderKind, Stored};
 use crate::record::{REST_US, State};
 use crate::time::StoreTime;
 
@@ -21,13 +21,13 @@ use crate::time::StoreTime;
 const EXECUTION_US: u64 = EXECUTE_TIMEOUT_MAX_MS as u64 * 1_000;
 
 /// How long unauthenticated claims rely on a key's "moved to" pointer in the store without refreshing it. So a
-/// server may delete a pointer that is unchanged for [`STRANGERS_MARK_REST_US`] and leads to no record: no
+/// server may delete a pointer that is unchanged for [`STRANGERS_PLACEHOLDER_REST_US`] and leads to no record: no
 /// claim is in flight.
 const STRANGERS_SPARE_US: u64 = 1_000_000;
 
 /// How long an unauthenticated key's "moved to" pointer must be unchanged before a server deletes it. Any claim
 /// that relies on the pointer times out sooner. See [`reserve_for_stranger`].
-pub const STRANGERS_MARK_REST_US: u64 = STRANGERS_SPARE_US + REST_US;
+pub const STRANGERS_PLACEHOLDER_REST_US: u64 = STRANGERS_SPARE_US + REST_US;
 
 /// One of the storage names that a key's record may have, and what is stored under that name.
 #[derive(Clone, Copy, Debug)]
@@ -40,7 +40,7 @@ pub struct NameInStore<'a> {
 
 /// Under which of a key's names in the store, current or previous, a claim finds or creates the record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Home {
+pub enum Location {
     /// The record belongs under the name in the store that the claim asked for.
     Here {
         /// If the store has a "moved to" pointer with this target, the claim ignores the pointer. See
@@ -53,34 +53,40 @@ pub enum Home {
 }
 
 /// The "moved to" pointer to write under a key's previous name in the store. `found` is the value under that
-/// name, and `home` is the key's current name.
+/// name, and `location` is the key's current name.
 ///
 /// `None` if no write is needed: the previous name is in use, or its pointer lasts long enough.
 #[must_use]
 pub fn reserve(
     found: Option<&Stored>,
-    home: Identity,
+    location: Identity,
     ttl_us: u64,
     now: StoreTime,
-) -> Option<Mark> {
+) -> Option<Placeholder> {
     let needed_until = now.plus(ttl_us).plus(EXECUTION_US);
     let target = match found {
-        None => home,
+        None => location,
         // Extend the "moved to" pointer but keep its target, where the key's record may already be stored.
-        Some(Stored::Mark(Mark { kind: MarkKind::Moved(target), until }))
+        Some(Stored::Mark(Placeholder { kind: PlaceholderKind::Moved(target), until }))
             if *until < needed_until =>
         {
             *target
         }
-        Some(Stored::Mark(Mark { kind: kind @ MarkKind::Order { .. }, until }))
+        Some(Stored::Mark(Placeholder { kind: kind @ PlaceholderKind::Order { .. }, until }))
             if *until < needed_until =>
         {
-            return Some(Mark { until: needed_until.plus(EXECUTION_US), kind: kind.clone() });
+            return Some(Placeholder {
+                until: needed_until.plus(EXECUTION_US),
+                kind: kind.clone(),
+            });
         }
         Some(Stored::Mark(_) | Stored::Record(_)) => return None,
     };
     // Let the pointer to the key's record expire later than needed, so that most retries need not rewrite it.
-    Some(Mark { until: needed_until.plus(EXECUTION_US), kind: MarkKind::Moved(target) })
+    Some(Placeholder {
+        until: needed_until.plus(EXECUTION_US),
+        kind: PlaceholderKind::Moved(target),
+    })
 }
 
 /// [Reserves](reserve) a previous name in the store for an unauthenticated key, which may be evicted early.
@@ -89,12 +95,12 @@ pub fn reserve(
 #[must_use]
 pub fn reserve_for_stranger(
     found: Option<&Stored>,
-    home: Identity,
+    location: Identity,
     ttl_us: u64,
     now: StoreTime,
-) -> Option<Mark> {
+) -> Option<Placeholder> {
     let until = now.plus(ttl_us).plus(EXECUTION_US).plus(STRANGERS_SPARE_US);
-    reserve(found, home, ttl_us, now).map(|mark| Mark { until, ..mark })
+    reserve(found, location, ttl_us, now).map(|placeholder| Placeholder { until, ..placeholder })
 }
 
 /// Chooses the name in the store for a claim's record. `names` has the claim's own name first, and then
@@ -125,18 +131,18 @@ pub fn reserve_for_stranger(
 /// In the last row, the other gateway gets `Previous(0)`, and claims under `new` too. There, only
 /// one of the two claims is granted.
 #[must_use]
-pub fn locate(names: &[NameInStore<'_>]) -> Home {
+pub fn locate(names: &[NameInStore<'_>]) -> Location {
     let Some(winner) = name_in_use(names).or_else(|| winner_of_common_cycle(names)) else {
-        return Home::Here { void_mark: None };
+        return Location::Here { void_mark: None };
     };
     // An order's name in the store can occur twice, since it does not depend on the key. Prefer the first match,
     // which is the name that the claim asked for.
     let place = names.iter().position(|entry| entry.name == winner);
     if let Some(index) = place.and_then(|place| place.checked_sub(1)) {
-        return Home::Previous(index);
+        return Location::Previous(index);
     }
     // The record belongs under the name that the claim asked for. A "moved to" pointer there is part of a cycle.
-    Home::Here { void_mark: follow_mark(names, winner) }
+    Location::Here { void_mark: follow_placeholder(names, winner) }
 }
 
 /// Rule 1 of [`locate`]: the name in the store under which the key has had a request. If two names have the
@@ -173,18 +179,18 @@ fn winner_of_cycle_from(names: &[NameInStore<'_>], start: Identity) -> Option<Id
     // Following as many "moved to" pointers as the key has names visits one name twice, and so ends in a cycle.
     let mut in_cycle = start;
     for _ in 0..names.len() {
-        in_cycle = follow_mark(names, in_cycle)?;
+        in_cycle = follow_placeholder(names, in_cycle)?;
     }
-    let partner = follow_mark(names, in_cycle)?;
-    let partner_points_back = follow_mark(names, partner) == Some(in_cycle);
+    let partner = follow_placeholder(names, in_cycle)?;
+    let partner_points_back = follow_placeholder(names, partner) == Some(in_cycle);
     partner_points_back.then_some(in_cycle.min(partner))
 }
 
 /// The target of the pointer that is stored under `name`. `None` if `name` has no pointer, or is not in `names`.
-fn follow_mark(names: &[NameInStore<'_>], name: Identity) -> Option<Identity> {
+fn follow_placeholder(names: &[NameInStore<'_>], name: Identity) -> Option<Identity> {
     let entry = names.iter().find(|entry| entry.name == name)?;
     match entry.stored? {
-        Stored::Mark(Mark { kind: MarkKind::Moved(target), .. }) => Some(*target),
+        Stored::Mark(Placeholder { kind: PlaceholderKind::Moved(target), .. }) => Some(*target),
         Stored::Mark(_) | Stored::Record(_) => None,
     }
 }
@@ -210,10 +216,10 @@ impl Usage {
     /// The state of the request in `stored`. `None` for a placeholder that only points to another record.
     fn of(stored: &Stored) -> Option<Self> {
         match stored {
-            Stored::Mark(mark) => match mark.kind {
-                MarkKind::Moved(_) | MarkKind::Order { .. } => None,
-                MarkKind::Observed { status: Some(_), .. } => Some(Self::ObservedWithResult),
-                MarkKind::Observed { status: None, .. } => Some(Self::ObservedWithoutResult),
+            Stored::Mark(placeholder) => match placeholder.kind {
+                PlaceholderKind::Moved(_) | PlaceholderKind::Order { .. } => None,
+                PlaceholderKind::Observed { status: Some(_), .. } => Some(Self::ObservedWithResult),
+                PlaceholderKind::Observed { status: None, .. } => Some(Self::ObservedWithoutResult),
             },
             // A declined order lets the next request run.
             Stored::Record(order) if order.is_order() && order.frees_order() => {
@@ -229,3 +235,11 @@ impl Usage {
         }
     }
 }
+
+/// The name of [`Location`] up to 0.6.0.
+#[deprecated = "use `Location`"]
+pub type Home = Location;
+
+/// The name of [`STRANGERS_PLACEHOLDER_REST_US`] up to 0.6.0.
+#[deprecated = "use `STRANGERS_PLACEHOLDER_REST_US`"]
+pub const STRANGERS_MARK_REST_US: u64 = STRANGERS_PLACEHOLDER_REST_US;

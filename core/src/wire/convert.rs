@@ -6,7 +6,9 @@ use super::budgets::{decode_budget, decode_over_budget, encode_budget, encode_ov
 use super::checks::{
     Decoded, execution, fence, fixed, long_text, micros, optional_status, status, text,
 };
-use super::final_kind::{decode_kind, encode_kind, give_older_result_its_kind};
+use super::deprecated::replies::refusal_for_any_filter;
+use super::deprecated::results::give_older_result_its_kind;
+use super::final_kind::{decode_kind, encode_kind};
 use super::mask::{decode_mask, encode_mask};
 use super::session::{decode_session, encode_session};
 use super::{
@@ -43,8 +45,10 @@ const PROTOCOL_OF_COOLDOWNS: u32 = 1;
 pub fn encode_operation(operation: Operation) -> Option<wire::Operation> {
     let Event::Filter { void_after, event } = operation.event else { return None };
     let needs_protocol = if event.subject().has_cooldown() { PROTOCOL_OF_COOLDOWNS } else { 0 };
-    let is_on_order = event.subject().order.is_some();
-    let needs_newer_server = event.subject().needs_newer_server();
+    // A server before 0.6.0 would misread these operations, so they get a form that it refuses.
+    let needs_newer_server = event.subject().needs_newer_server()
+        || event.subject().order.is_some()
+        || matches!(event, FilterEvent::Fail(_));
     let kind = match event {
         FilterEvent::Claim(claim) => wire::operation::Kind::Claim(encode_claim(claim)),
         FilterEvent::Renew(ticket) => {
@@ -69,9 +73,6 @@ pub fn encode_operation(operation: Operation) -> Option<wire::Operation> {
             for_newer_server: message.encode_to_vec(),
             ..Default::default()
         });
-    }
-    if is_on_order {
-        return Some(wire::Operation { on_order: message.encode_to_vec(), ..Default::default() });
     }
     Some(message)
 }
@@ -195,11 +196,6 @@ fn decode_ticket(ticket: Option<wire::Ticket>) -> Decoded<Ticket> {
     })
 }
 
-/// The status reported to older servers in place of a 4xx that tells the client to resend the same request.
-/// Those servers lack that kind of failure. A 503 can hide a success, so after it they never let a different
-/// request use the key.
-const STATUS_THAT_KEEPS_THE_KEY: u32 = 503;
-
 pub(super) fn encode_fail(fail: Fail) -> wire::Fail {
     let kind = match fail.kind {
         FailKind::NeverSent => wire::FailKind::NeverSent,
@@ -215,11 +211,7 @@ pub(super) fn encode_fail(fail: Fail) -> wire::Fail {
     let status = fail.status.map_or(0, u32::from);
     let follows_from_status = fail.status.map(FailKind::of_retryable) == Some(fail.kind);
     let asks_again = matches!(fail.kind, FailKind::SendAgain | FailKind::NeedsHeader);
-    let (status, send_again_status) = if asks_again && !follows_from_status {
-        (STATUS_THAT_KEEPS_THE_KEY, status)
-    } else {
-        (status, 0)
-    };
+    let send_again_status = if asks_again && !follows_from_status { status } else { 0 };
     wire::Fail {
         execution: fail.execution.0.to_vec(),
         fence: fail.fence.map_or(0, |fence| fence.0),
@@ -565,18 +557,10 @@ pub fn encode_reply(reply: Reply) -> wire::Result {
             may_meet_open_call: claimed.may_meet_open_call,
         }),
         Reply::NotClaimed(verdict @ (Verdict::RuleChanged | Verdict::Observed { .. })) => {
-            wire::result::Kind::Unreadable(wire::Unreadable {
-                why: "a gateway with another configuration has stored the key".to_owned(),
-                verdict: Some(encode_verdict(verdict)),
-                order: Vec::new(),
-            })
+            refusal_for_any_filter(encode_verdict(verdict), None)
         }
         Reply::ClaimAgain(Detour::Order(Some(order))) => {
-            wire::result::Kind::Unreadable(wire::Unreadable {
-                why: "a gateway with `once_per` has stored the key".to_owned(),
-                verdict: Some(encode_verdict(Verdict::RuleChanged)),
-                order: order.0.to_vec(),
-            })
+            refusal_for_any_filter(encode_verdict(Verdict::RuleChanged), Some(order))
         }
         Reply::ClaimAgain(Detour::Order(None)) => wire::result::Kind::WithoutOrder(true),
         Reply::ClaimAgain(Detour::OrderName { index, rule, request }) => {
@@ -602,7 +586,7 @@ pub fn encode_reply(reply: Reply) -> wire::Result {
             ..wire::Failed::default()
         }),
         Reply::Full => wire::result::Kind::Failed(wire::Failed {
-            why: deprecated::RULE_FULL.to_owned(),
+            why: deprecated::texts::RULE_FULL.to_owned(),
             code: wire::FailureCode::RuleFull.into(),
         }),
         Reply::NeedsRetryToken(_) => wire::result::Kind::Alone(wire::Alone { unpaid: true }),
@@ -624,12 +608,7 @@ pub fn decode_result(result: wire::Result) -> Decoded<OperationResult> {
             fence: fence(claimed.fence)?.ok_or(WireError::Missing("fence"))?,
             attempt: claimed.attempt,
             sent: claimed.sent,
-            // Older servers omit `earlier_may_have_succeeded`, so derive it from `sent`. That count includes attempts
-            // that the service has confirmed as not done, but a rule with `reexecute` has no such attempts.
-            earlier_may_have_succeeded: claimed.earlier_may_have_succeeded.unwrap_or_else(|| {
-                let policy = claimed.terms.as_ref().map(wire::Terms::on_ambiguous);
-                claimed.sent > 1 && policy == Some(wire::OnAmbiguous::Reexecute)
-            }),
+            earlier_may_have_succeeded: claimed.earlier_may_have_succeeded(),
             earlier_may_have_acted: claimed.earlier_may_have_acted,
             may_meet_open_call: claimed.may_meet_open_call,
             repeated: false,
@@ -664,7 +643,7 @@ pub fn decode_result(result: wire::Result) -> Decoded<OperationResult> {
             Reply::NeedsRetryToken(Budget::default())
         }
         wire::result::Kind::Alone(_) => return Ok(OperationResult::Alone),
-        wire::result::Kind::Failed(failed) => match failed.code_of_any_version() {
+        wire::result::Kind::Failed(failed) => match failed.code() {
             wire::FailureCode::RuleFull => Reply::Full,
             wire::FailureCode::ServerTooOld | wire::FailureCode::Unspecified => {
                 return Ok(OperationResult::Failed(failed.why));

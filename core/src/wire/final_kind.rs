@@ -3,7 +3,7 @@
 
 use super::state_v1 as wire;
 use crate::http::classify::Word;
-use crate::record::{CompletedBy, FinalKind, Subject};
+use crate::record::FinalKind;
 
 pub(super) const fn encode_kind(kind: FinalKind) -> wire::FinalKind {
     match kind {
@@ -30,28 +30,5 @@ pub(super) fn decode_kind(sealed: &wire::Sealed) -> FinalKind {
         Ok(wire::FinalKind::Moved) => FinalKind::Moved,
         Ok(wire::FinalKind::Redirected) => FinalKind::Redirected,
         Ok(wire::FinalKind::Unclear) | Err(_) => FinalKind::Unclear,
-    }
-}
-
-/// Classifies a result from a version up to 0.5.0 as declined or unclear, where its HTTP status is not enough:
-/// if an operator recorded it, or if the service rejected an order's request after possibly doing part of the
-/// work.
-pub(super) fn give_older_result_its_kind(
-    sealed: &mut wire::Sealed,
-    by: CompletedBy,
-    subject: &Subject,
-) {
-    if sealed.kind != i32::from(wire::FinalKind::Unspecified) {
-        return;
-    }
-    // Every filter that supports orders sets `shows_no_work`, so for an order, `false` means that
-    // the service may have done some work.
-    let has_sign_of_work = subject.order.is_some() && !sealed.shows_no_work;
-    match (decode_kind(sealed), by) {
-        (FinalKind::Unclear, CompletedBy::Operator) => sealed.set_kind(wire::FinalKind::Declined),
-        (FinalKind::Refused, CompletedBy::Execution(_)) if has_sign_of_work => {
-            sealed.set_kind(wire::FinalKind::Unclear)
-        }
-        _ => {}
     }
 }

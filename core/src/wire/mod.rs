@@ -35,12 +35,13 @@ pub mod record_v1;
 pub mod state_v1;
 
 pub use convert::{decode_operation, decode_result, encode_operation, encode_reply};
-pub use deprecated::is_refusal_of_form;
+pub use deprecated::names::*;
+pub use deprecated::texts::is_refusal_of_form;
 pub use first_format::FirstRecord;
 pub use key_standing::with_key_standing;
 pub use observed::{decode_run, encode_run};
 pub use prost::Message;
-pub use stored::{decode_record, decode_stored, encode_mark, encode_record, is_mark};
+pub use stored::{decode_record, decode_stored, encode_placeholder, encode_record, is_placeholder};
 
 pub use crate::bounds::{CANDIDATES_MAX, CLAIM_CANDIDATES_MAX, PREVIOUS_MAX};
 use crate::operation::Reply;

@@ -37,6 +37,7 @@ impl wire::CannotTell {
 /// Encodes a request that passed in observe mode as a protobuf message.
 #[must_use]
 pub fn encode_run(run: ObservedRun) -> wire::ObservedRun {
+    let is_resent = (run.is_resent != seems_resent(&run)).then_some(run.is_resent);
     let (outcome, fail) = match run.result {
         Ok(outcome) => (Some(encode_sealed(outcome)), None),
         Err(fail) => (None, Some(encode_fail(fail))),
@@ -50,6 +51,7 @@ pub fn encode_run(run: ObservedRun) -> wire::ObservedRun {
         may_mean_running: run.may_mean_running,
         wait_ms: run.wait_ms,
         is_rejected: run.is_rejected,
+        is_resent,
         cannot_tell: wire::CannotTell::of(run.cannot_tell).into(),
     }
 }
@@ -59,7 +61,8 @@ pub fn encode_run(run: ObservedRun) -> wire::ObservedRun {
 /// # Errors
 /// If it is invalid.
 pub fn decode_run(run: wire::ObservedRun) -> Decoded<ObservedRun> {
-    Ok(ObservedRun {
+    let decoded = ObservedRun {
+        is_resent: false,
         cannot_tell: run.cannot_tell().reason(),
         claim: decode_claim(run.claim.ok_or(WireError::Missing("claim"))?)?,
         began_at: StoreTime(run.began_at_us.min(run.ended_at_us)),
@@ -74,5 +77,16 @@ pub fn decode_run(run: wire::ObservedRun) -> Decoded<ObservedRun> {
         may_mean_running: run.may_mean_running,
         wait_ms: run.wait_ms,
         is_rejected: run.is_rejected,
+    };
+    Ok(ObservedRun {
+        is_resent: run.is_resent.unwrap_or_else(|| seems_resent(&decoded)),
+        ..decoded
     })
+}
+
+/// Usually a request was resent if Envoy has retried it, and the service has answered. A message says only if that is
+/// wrong, as after a retry that has timed out. Version 0.6.0 never says so.
+fn seems_resent(run: &ObservedRun) -> bool {
+    let has_status = run.result.as_ref().err().is_none_or(|fail| fail.status.is_some());
+    run.cannot_tell == Some(CannotTell::EnvoyRetried) && has_status
 }

@@ -5,13 +5,14 @@
 
 use prost::Message;
 
-use super::attempts::{OlderFields, correct_older_fates, decode_attempts, encode_attempts};
+use super::attempts::{decode_attempts, encode_attempts};
 use super::checks::{Decoded, execution, fixed, optional_status};
 use super::convert::{
     decode_candidate, decode_sealed, decode_subject, decode_terms, encode_candidate, encode_sealed,
     encode_subject, encode_terms,
 };
-use super::final_kind::give_older_result_its_kind;
+use super::deprecated::attempts::{OlderFields, correct_older_fates};
+use super::deprecated::results::give_older_result_its_kind;
 use super::observed::{decode_run, encode_run};
 use super::session::{decode_ended, encode_ended};
 use super::{WireError, record_v1 as wire};

@@ -162,7 +162,7 @@ pub struct Waited {
     /// The claim, as an encoded `Operation`.
     #[prost(bytes = "vec", tag = "1")]
     pub claim: ::prost::alloc::vec::Vec<u8>,
-    /// `result` as the name of a metric, for servers of 0.5.0.
+    /// `result` as the name of a metric, from filters of 0.5.0.
     #[prost(string, tag = "2")]
     pub metric: ::prost::alloc::string::String,
     #[prost(uint32, tag = "3")]
@@ -171,7 +171,7 @@ pub struct Waited {
     pub result: i32,
 }
 /// A request that passed under a rule that only observes. Sent after its response.
-/// Where `run` is set, only servers of 0.5.0 need the fields 9, 10, 13, 16 and 19 to 21.
+/// The fields 9, 10, 13 and 19 to 21 count only without `run`, which is from filters up to 0.5.0.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Observation {
     /// The name of the request's key in the store. With neither key nor order, a digest of its client and content.
@@ -267,6 +267,9 @@ pub struct ObservedRun {
     pub is_rejected: bool,
     #[prost(enumeration = "CannotTell", tag = "9")]
     pub cannot_tell: i32,
+    /// Whether Envoy has sent the request more than once. Absent if that follows from `cannot_tell` and the status.
+    #[prost(bool, optional, tag = "10")]
+    pub is_resent: ::core::option::Option<bool>,
 }
 /// The order that a request in observe mode tries to pay.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -312,7 +315,7 @@ pub struct Operation {
     /// reports in `Observations` what the client got.
     #[prost(bool, tag = "9")]
     pub waits: bool,
-    /// An encoded `Operation` whose subject has `is_session` or `outcomes`. `kind` is then absent, so a server of 0.5.0
+    /// An encoded `Operation` that fails, or has an order, a session or `outcomes`. `kind` is then absent, so a server of 0.5.0
     /// refuses the operation instead of misreading it.
     #[prost(bytes = "vec", tag = "10")]
     pub for_newer_server: ::prost::alloc::vec::Vec<u8>,

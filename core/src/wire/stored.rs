@@ -9,7 +9,7 @@ use super::record_message::{check_record, to_message};
 use super::{WireError, record_v1 as wire};
 use crate::key::identity::Identity;
 use crate::record::Record;
-use crate::record::mark::{Mark, MarkKind, Stored};
+use crate::record::placeholder::{Placeholder, PlaceholderKind, Stored};
 use crate::time::StoreTime;
 
 /// The first byte of a stored record. A server leaves a record with an unknown format unchanged.
@@ -29,29 +29,29 @@ const COOLDOWN_FORMAT: u8 = 4;
 
 /// The first byte of a placeholder that reserves one of a key's storage names, such as a pointer to its record.
 /// Older servers do not know this format, so they run no request under that name.
-const MARK: u8 = b'm';
+const PLACEHOLDER: u8 = b'm';
 
 /// Encodes a placeholder that is stored instead of a record, such as a pointer to the key's other storage name.
 #[must_use]
-pub fn encode_mark(mark: Mark) -> Vec<u8> {
-    let until = wire::Mark { until_us: mark.until.0, ..wire::Mark::default() };
-    let message = match mark.kind {
-        MarkKind::Moved(to) => wire::Mark { moved_to: to.0.to_vec(), ..until },
-        MarkKind::Order { digest, identity } => {
+pub fn encode_placeholder(placeholder: Placeholder) -> Vec<u8> {
+    let until = wire::Mark { until_us: placeholder.until.0, ..wire::Mark::default() };
+    let message = match placeholder.kind {
+        PlaceholderKind::Moved(to) => wire::Mark { moved_to: to.0.to_vec(), ..until },
+        PlaceholderKind::Order { digest, identity } => {
             wire::Mark { moved_to: identity.0.to_vec(), order: digest.0.to_vec(), ..until }
         }
-        MarkKind::Observed { namespace, fingerprint, status } => {
+        PlaceholderKind::Observed { namespace, fingerprint, status } => {
             wire::Mark { namespace, fingerprint, status: status.map_or(0, u32::from), ..until }
         }
     };
-    [vec![MARK], message.encode_to_vec()].concat()
+    [vec![PLACEHOLDER], message.encode_to_vec()].concat()
 }
 
 /// Whether `bytes` are a placeholder stored instead of a record, such as a pointer. Only the first byte is
 /// checked, so the rest may be corrupt.
 #[must_use]
-pub const fn is_mark(bytes: &[u8]) -> bool {
-    matches!(bytes, [MARK, ..])
+pub const fn is_placeholder(bytes: &[u8]) -> bool {
+    matches!(bytes, [PLACEHOLDER, ..])
 }
 
 /// Decodes a record, or a placeholder that is stored instead, such as a pointer to a record.
@@ -59,17 +59,19 @@ pub const fn is_mark(bytes: &[u8]) -> bool {
 /// # Errors
 /// If it is corrupt or incomplete.
 pub fn decode_stored(bytes: &[u8]) -> Result<Stored, WireError> {
-    let [MARK, message @ ..] = bytes else { return decode_record(bytes).map(Stored::Record) };
+    let [PLACEHOLDER, message @ ..] = bytes else {
+        return decode_record(bytes).map(Stored::Record);
+    };
     let wire::Mark { until_us, moved_to, namespace, fingerprint, status, order } =
         wire::Mark::decode(message).map_err(|error| WireError::Undecodable(error.to_string()))?;
     let kind = if let Some(digest) = decode_order(&order)? {
-        MarkKind::Order { digest, identity: Identity(fixed(&moved_to, "moved_to")?) }
+        PlaceholderKind::Order { digest, identity: Identity(fixed(&moved_to, "moved_to")?) }
     } else if fingerprint.is_empty() {
-        MarkKind::Moved(Identity(fixed(&moved_to, "moved_to")?))
+        PlaceholderKind::Moved(Identity(fixed(&moved_to, "moved_to")?))
     } else {
-        MarkKind::Observed { namespace, fingerprint, status: optional_status(status)? }
+        PlaceholderKind::Observed { namespace, fingerprint, status: optional_status(status)? }
     };
-    Ok(Stored::Mark(Mark { until: StoreTime(until_us), kind }))
+    Ok(Stored::Mark(Placeholder { until: StoreTime(until_us), kind }))
 }
 
 /// The record as bytes.

@@ -47,9 +47,11 @@ const MODULES_OF_0_3: &[(&str, &str)] = &[
     ("latchkey_state::sqlite::writer", "latchkey_state::stores::sqlite::writer"),
 ];
 
-/// The same for 0.5.0.
-const MODULES_OF_0_5: &[(&str, &str)] =
-    &[("latchkey_admin_api::access::session", "latchkey_admin_api::sign_in::session")];
+/// The same for 0.5.0 and 0.6.0.
+const LATER_MODULES: &[(&str, &str)] = &[
+    ("latchkey_admin_api::access::session", "latchkey_admin_api::sign_in::session"),
+    ("latchkey_state::labels::orders", "latchkey_state::labels::groups"),
+];
 
 /// Adds a directive with the new name for each directive that selects a module by an old name.
 pub(super) fn with_new_modules(filter: &str) -> String {
@@ -61,7 +63,7 @@ pub(super) fn with_new_modules(filter: &str) -> String {
     by_specificity.sort_by_key(|(target, _)| target.len());
     let mut added = Vec::new();
     for (target, level) in by_specificity {
-        for (old, new) in MODULES_OF_0_3.iter().chain(MODULES_OF_0_5) {
+        for (old, new) in MODULES_OF_0_3.iter().chain(LATER_MODULES) {
             // A directive selects every module whose name begins with its target.
             if old.starts_with(target) && !new.starts_with(target) {
                 added.push(format!("{new}{level}"));

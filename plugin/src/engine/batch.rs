@@ -17,9 +17,6 @@ const HEARTBEAT_US: u64 = 10_000_000;
 /// The interval between the empty calls to the server that fetch the store's time, until one succeeds, in µs.
 const GREETING_AGAIN_US: u64 = 250_000;
 
-/// After a reply from an older server, how long to assume that older servers are still running.
-const OLDER_SERVER_US: u64 = 600_000_000;
-
 /// The most operations in one call. With a small stored response for each claim, the reply stays
 /// far below its size limit.
 const OPERATIONS_MAX: usize = 256;
@@ -113,7 +110,7 @@ impl Engine {
         // To save hashing, a new request's claim omits the digests for recognising a redirected request. A waiting
         // duplicate sends them, because the request that it waits for may end with a redirect.
         let is_first = matches!(execution.stage, Stage::Claiming { .. });
-        if need == Need::Claim && (!is_first || now_us < self.older_server_until_us) {
+        if need == Need::Claim && !is_first {
             execution.add_deliveries(&self.secrets);
         }
         let Some(event) = execution.event(need, &self.secrets, now_us) else {
@@ -205,9 +202,6 @@ impl Engine {
             // A failed batch was split for the retry, and one part has now succeeded. So the remaining parts no
             // longer need separate calls.
             self.lanes.joined_up_to = self.fresh_id();
-        }
-        if !reply.asks_for_deliveries {
-            self.older_server_until_us = now_us.saturating_add(OLDER_SERVER_US);
         }
         self.gateway.sighting = reply.sighting.or(self.gateway.sighting);
         let mut results = reply.results.into_iter();

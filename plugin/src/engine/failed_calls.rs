@@ -27,8 +27,8 @@ const NOT_APPLIED_PAUSE_MAX_US: u64 = 100_000;
 enum CallFailure {
     /// The call did not reach the server, so it can be retried before its deadline has passed.
     NeverSent,
-    /// The server has lost its store and has not applied the call, so the call can be retried before its deadline has
-    /// passed. If a proxy has retried the call, an earlier copy may have reached another server.
+    /// The server has lost its store or is too old, and is done with the call. So the call can be retried before its
+    /// deadline has passed. If a proxy has retried the call, an earlier copy may have reached another server.
     NotApplied,
     /// The operation reached the server after its deadline. If the network delivered it twice, the
     /// first copy may have taken effect.
@@ -142,10 +142,15 @@ pub(super) fn read_answer(answer: CallResult) -> Result<RawReply, CallError> {
     let is_not_applied = headers.iter().any(|(name, _)| name == NOT_APPLIED_HEADER);
     let failure = if is_not_applied { CallFailure::NotApplied } else { failure_by_origin };
     match status {
-        Some(200) => read_reply(&body).map_err(|cause| CallError {
-            failure: CallFailure::Unknown,
-            message: format!("invalid response: {cause}"),
-        }),
+        Some(200) => match read_reply(&body) {
+            // Each server since 0.6.0 sets this field. A worker's first call is empty, so an older server gets no claim.
+            Ok(reply) if reply.now_us > 0 && !reply.asks_for_deliveries => error(
+                CallFailure::NotApplied,
+                "the server is too old for this filter. Upgrade all servers to 0.6.0 or later",
+            ),
+            Ok(reply) => Ok(reply),
+            Err(cause) => error(CallFailure::Unknown, &format!("invalid response: {cause}")),
+        },
         Some(401) => error(failure, "the server rejected the token. Check `state.token_env`"),
         Some(404) => error(
             CallFailure::NeverSent,

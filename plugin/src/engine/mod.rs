@@ -106,9 +106,6 @@ pub struct Engine {
     last_call_us: Option<u64>,
     /// When a call to the server next has to include the list of this gateway's rules.
     next_rule_list_us: u64,
-    /// Until this time, every claim includes the digests for recognising a redirected request, because an older
-    /// server cannot ask for them.
-    older_server_until_us: u64,
     /// Whether the latest call got a server's reply. See [`Self::take_server_reached`].
     server_reached: Option<bool>,
     last_warning_us: Option<u64>,
@@ -140,7 +137,6 @@ impl Engine {
             next_id: 0,
             last_call_us: None,
             next_rule_list_us: 0,
-            older_server_until_us: 0,
             server_reached: None,
             last_warning_us: None,
             unreported: Unguarded::default(),

@@ -27,9 +27,6 @@ impl Engine {
     ) {
         let Some(execution) = self.executions.get_mut(&id) else { return };
         let OperationState::Sent { need, at_us } = execution.operation else { return };
-        let is_refused_by_older_server = need == Need::Claim
-            && execution.claim.omits_deliveries
-            && now_us < self.older_server_until_us;
         let reply = match answer {
             OperationResult::Reply(reply) => reply,
             OperationResult::Alone => {
@@ -37,20 +34,9 @@ impl Engine {
                 let group = self.fresh_id();
                 return self.enqueue(id, Some(group), now_us);
             }
-            OperationResult::Failed(_) if is_refused_by_older_server => {
-                execution.add_deliveries(&self.secrets);
-                // Retry the claim as one that may have taken effect: a proxy may have given a copy
-                // of the call to another server.
-                return self.retry_void(id, now_us);
-            }
             OperationResult::Failed(mut why) => {
                 if execution.claim.subject.has_cooldown() && is_refusal_of_form(&why) {
                     "the server is too old for cooldown_s. Upgrade all servers"
-                        .clone_into(&mut why);
-                } else if execution.claim.subject.needs_newer_server() && is_refusal_of_form(&why) {
-                    "the server is too old for one_at_a_time, or for this rule's outcomes. Upgrade all servers".clone_into(&mut why);
-                } else if execution.claim.subject.order.is_some() && is_refusal_of_form(&why) {
-                    "the server is too old for a rule with once_per. Upgrade all servers"
                         .clone_into(&mut why);
                 }
                 self.warn(now_us, &format!("the state could not apply an operation: {why}"), out);
@@ -160,8 +146,8 @@ impl Engine {
         now_us: u64,
         out: &mut Vec<Command>,
     ) {
-        // Check whether an earlier attempt still has an open upstream call. An older server does not set
-        // `may_meet_open_call`, so fall back on its count of attempts since the key was last released.
+        // Check whether an earlier attempt still has an open upstream call. Any attempt since the key's last
+        // release counts, even if the server believes that its call has ended.
         let may_meet_open_call = claimed.may_meet_open_call || claimed.sent > 1;
         let meets_open_call = may_meet_open_call && self.has_other_open_call(id);
         let Some(execution) = self.executions.get_mut(&id) else { return };

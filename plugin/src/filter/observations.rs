@@ -28,13 +28,19 @@ const COPIED_BYTES_MAX: usize = 32 * 1024 * 1024;
 /// A worker's unsent background reports: about requests in observe mode, webhook events and waiting duplicates.
 #[derive(Default)]
 pub(super) struct Observations {
-    waiting: RefCell<Vec<Observation>>,
-    refused_events: RefCell<Vec<Observation>>,
-    differing_events: RefCell<Vec<Observation>>,
+    waiting: RefCell<Vec<Queued>>,
+    refused_events: RefCell<Vec<Queued>>,
+    differing_events: RefCell<Vec<Queued>>,
     waited: RefCell<Vec<Waited>>,
     /// For each rule, how many reports of requests in observe mode never reached the server.
     lost: RefCell<BTreeMap<String, u64>>,
     copied_bytes: Rc<Cell<usize>>,
+}
+
+/// A report, and when its request ended on this worker's clock.
+struct Queued {
+    at_us: u64,
+    report: Observation,
 }
 
 /// A copy of a body that streams through the filter. It counts towards [`COPIED_BYTES_MAX`] until it is dropped.
@@ -46,10 +52,12 @@ pub(super) struct Copied {
 // === impl Observations ===
 
 impl Observations {
-    pub(super) fn put(&self, metrics: &Metrics, observation: Observation) {
+    pub(super) fn put(&self, metrics: &Metrics, at_us: u64, observation: Observation) {
         metrics.count(Metric::Observed);
         match self.waiting.try_borrow_mut() {
-            Ok(mut waiting) if waiting.len() < WAITING_MAX => waiting.push(observation),
+            Ok(mut waiting) if waiting.len() < WAITING_MAX => {
+                waiting.push(Queued { at_us, report: observation })
+            }
             Ok(_) | Err(_) => self.lose(metrics, &observation.rule),
         }
     }
@@ -67,13 +75,13 @@ impl Observations {
         }
     }
 
-    pub(super) fn refuse(&self, metrics: &Metrics, event: Observation) {
-        queue(&self.refused_events, metrics, event);
+    pub(super) fn refuse(&self, metrics: &Metrics, at_us: u64, event: Observation) {
+        queue(&self.refused_events, metrics, Queued { at_us, report: event });
     }
 
     /// Reports a webhook event that got the replay of an earlier delivery with a different body.
-    pub(super) fn differs(&self, metrics: &Metrics, event: Observation) {
-        queue(&self.differing_events, metrics, event);
+    pub(super) fn differs(&self, metrics: &Metrics, at_us: u64, event: Observation) {
+        queue(&self.differing_events, metrics, Queued { at_us, report: event });
     }
 
     pub(super) fn waited(&self, metrics: &Metrics, waited: Waited) {
@@ -82,7 +90,7 @@ impl Observations {
 
     /// Whether a whole call's worth of reports is queued.
     pub(super) fn fills_a_call(&self) -> bool {
-        let has = |queue: &RefCell<Vec<Observation>>| {
+        let has = |queue: &RefCell<Vec<Queued>>| {
             queue.try_borrow().is_ok_and(|queue| queue.len() >= CALL_MAX)
         };
         has(&self.waiting)
@@ -95,10 +103,15 @@ impl Observations {
     }
 
     /// Takes the oldest reports of each kind, as many as fit in one call.
-    pub(super) fn take(&self) -> wire::Observations {
+    pub(super) fn take(&self, now_us: u64) -> wire::Observations {
+        let with_age = |Queued { at_us, report }| Observation {
+            ago_us: now_us.saturating_sub(at_us),
+            ..report
+        };
+        let oldest = |queue, max| first(queue, max).into_iter().map(with_age).collect();
         let mut bytes = 0_usize;
-        let fits = |observation: &&Observation| {
-            bytes = bytes.saturating_add(observation.encoded_len());
+        let fits = |queued: &&Queued| {
+            bytes = bytes.saturating_add(queued.report.encoded_len());
             bytes <= CALL_BYTES_MAX
         };
         let fitting = self
@@ -106,10 +119,10 @@ impl Observations {
             .try_borrow()
             .map_or(0, |waiting| waiting.iter().take(CALL_MAX).take_while(fits).count());
         wire::Observations {
-            observations: first(&self.waiting, fitting.max(1)),
-            refusals: first(&self.refused_events, CALL_MAX),
+            observations: oldest(&self.waiting, fitting.max(1)),
+            refusals: oldest(&self.refused_events, CALL_MAX),
             waited: first(&self.waited, WAITED_CALL_MAX),
-            differing_events: first(&self.differing_events, CALL_MAX),
+            differing_events: oldest(&self.differing_events, CALL_MAX),
             lost: self.lost.take(),
             ..wire::Observations::default()
         }

@@ -72,9 +72,8 @@ pub(super) struct Results {
     misses: RefCell<MissCounts<MissKind, 1>>,
     /// When a timer tick first saw request counts that are not yet in a statistics report for the server.
     counted_since_us: Cell<Option<u64>>,
-    /// The reports of request counts that wait for a call. While a report is queued, its `ago_us` is
-    /// not an age, but a timestamp on the worker's clock.
-    unsent: RefCell<VecDeque<ResultReport>>,
+    /// The reports of request counts that wait for a call. Each has the time of its first count.
+    unsent: RefCell<VecDeque<(u64, ResultReport)>>,
 
     next_report_us: Cell<u64>,
     is_debugging: Cell<bool>,
@@ -234,12 +233,12 @@ impl Results {
                 requests,
             },
         );
-        unsent.push_back(ResultReport {
-            id: Vec::new(),
-            ago_us: since_us,
+        let report = ResultReport {
             counts: counts.collect(),
             misses: misses.collect(),
-        });
+            ..ResultReport::default()
+        };
+        unsent.push_back((since_us, report));
         self.counted_since_us.set(None);
         self.next_report_us.set(now_us.saturating_add(REPORT_EVERY_US));
     }
@@ -253,8 +252,9 @@ impl Results {
         self.unsent.try_borrow().map_or(0, |unsent| unsent.len())
     }
 
-    pub(super) fn take_report(&self) -> Option<ResultReport> {
-        self.unsent.try_borrow_mut().ok()?.pop_front()
+    pub(super) fn take_report(&self, now_us: u64) -> Option<ResultReport> {
+        let (since_us, report) = self.unsent.try_borrow_mut().ok()?.pop_front()?;
+        Some(ResultReport { ago_us: now_us.saturating_sub(since_us), ..report })
     }
 
     pub(super) fn is_empty(&self) -> bool {

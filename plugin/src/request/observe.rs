@@ -158,7 +158,6 @@ impl Plan {
         if let Some(key) = Identity::of_key(&claim.subject) {
             let fingerprint = claim.candidates.first()?.fingerprint.digest;
             (observation.name, observation.fingerprint) = (key.0.to_vec(), fingerprint.to_vec());
-            observation.content = delivery.signed_content(secret).to_vec();
             // If the fingerprint ignores the body, it cannot show that two requests have equal content.
             if let Some(client) = client
                 && rule.fingerprints.first()?.body != BodyMode::Ignore

@@ -1,7 +1,7 @@
 //! Whether the store's clock can be trusted to expire the audit log, and keys with an unknown outcome.
 //!
 //! After a [large jump](LARGE_JUMP_US), a server distrusts the clock until it has been [steady](STEADY_US). The
-//! server measures both with its own monotonic clock. It saves the remaining time in the store's heartbeat
+//! server measures both with its own monotonic clock. It saves the remaining time in the store's stamp
 //! entry, so that the distrust survives a restart.
 
 use std::sync::atomic::{AtomicU64, Ordering};

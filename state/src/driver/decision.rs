@@ -4,7 +4,7 @@ use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Event, FilterEvent, Operation, Reply, Verdict};
 use latchkey_core::record::counter::Counts;
 use latchkey_core::record::key_standing::KeyStanding;
-use latchkey_core::record::mark::Mark;
+use latchkey_core::record::placeholder::Placeholder;
 use latchkey_core::record::{Fence, Record};
 use latchkey_core::time::StoreTime;
 use latchkey_core::transition::duplicates::{Finding, release_of};
@@ -74,9 +74,13 @@ pub(super) struct Decision {
 }
 
 impl Question<'_> {
-    /// Applies the operations one after the other. For their key, the store has `record`, or `mark`, which points
+    /// Applies the operations one after the other. For their key, the store has `record`, or `placeholder`, which points
     /// to a record stored elsewhere, or neither.
-    pub(super) fn decide(&self, mut record: Option<Record>, mark: Option<&Mark>) -> Decision {
+    pub(super) fn decide(
+        &self,
+        mut record: Option<Record>,
+        placeholder: Option<&Placeholder>,
+    ) -> Decision {
         let progress_before = record.as_ref().map(Progress::of);
         // A completed record no longer has the client's key, but the search index needs it.
         let stored_key = record.as_ref().map(|record| record.subject.key.clone());
@@ -95,10 +99,10 @@ impl Question<'_> {
             }
             let operation = &batch_operation.operation;
             let release = record.as_ref().and_then(release_of);
-            let step = match mark {
+            let step = match placeholder {
                 // The key holds a forwarding pointer only until the first change, which replaces it with a record.
-                Some(mark) if !has_changed => {
-                    transition::apply_marked(mark, &operation.event, self.env)
+                Some(placeholder) if !has_changed => {
+                    transition::apply_to_placeholder(placeholder, &operation.event, self.env)
                 }
                 Some(_) | None => transition::apply(record, &operation.event, self.env),
             };
@@ -120,7 +124,7 @@ impl Question<'_> {
             replies.push(step.reply);
         }
 
-        // Skip a `one_at_a_time` session: it has no order label, and is gone before anybody searches for it.
+        // Skip a `one_at_a_time` session: it has no label, and is gone before anybody searches for it.
         if let Some(record) = record.as_ref().filter(|record| !record.subject.is_session) {
             // A lease renewal does not update the order's list of keys. A repeated claim or outcome report does,
             // even if the record is unchanged: the original may have failed to update that list.

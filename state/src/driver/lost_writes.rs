@@ -19,7 +19,7 @@ struct Asked {
 }
 
 impl Driver {
-    /// For each of `parts` of the store: the time of a lost write that is newer than the part's heartbeat
+    /// For each of `parts` of the store: the time of a lost write that is newer than the part's stamp
     /// timestamp, if there is one. Checks the latest `writes_max` writes of each part.
     pub(super) async fn lost_writes(
         &self,

@@ -14,8 +14,8 @@
 //!
 //! | files | job |
 //! |---|---|
-//! | `apply`, `turn`, `decision`, `owned` | Applies a batch. Begin with [`Driver::apply`]. |
-//! | `homes`, `marks` | Keys with several names. |
+//! | `apply`, `transaction`, `decision`, `owned` | Applies a batch. Begin with [`Driver::apply`]. |
+//! | `locations`, `placeholders` | Keys with several names. |
 //! | `observed` | Requests that ran while their rule only observed. |
 //! | `records`, `open_keys` | Reads for operators. |
 //! | `sweep`, `waiting` | Deletes expired records, and moves those that wait for a retry to an index. |
@@ -24,19 +24,19 @@
 
 mod apply;
 mod decision;
-mod homes;
+mod locations;
 mod lost_writes;
-mod marks;
 mod observed;
 mod open_keys;
 mod owned;
+mod placeholders;
 mod recent;
 mod records;
 mod repeated;
 mod space;
 mod stamps;
 mod sweep;
-mod turn;
+mod transaction;
 mod waiting;
 
 use std::sync::Arc;

@@ -6,15 +6,15 @@ use std::collections::BTreeMap;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Detour, Event, FilterEvent, Operation, Reply};
 use latchkey_core::record::journal::{CannotTell, ObservedRun};
-use latchkey_core::record::mark::{MarkKind, Stored};
+use latchkey_core::record::placeholder::{PlaceholderKind, Stored};
 use latchkey_core::record::{Record, Subject};
 use latchkey_core::time::StoreTime;
 use latchkey_core::transition::Env;
 use latchkey_core::transition::observed::{self, Answer, Forecast, News};
 
 use super::Driver;
-use super::homes::Way;
-use super::marks::{Marked, Replacement};
+use super::locations::Way;
+use super::placeholders::{Replacement, Reserved};
 use crate::bookkeeping::KeyNews;
 use crate::labels::LabelNote;
 use crate::search::KeyNames;
@@ -45,11 +45,11 @@ impl Driver {
         &self,
         runs: Vec<(Identity, ObservedRun)>,
     ) -> BTreeMap<Identity, Noted> {
-        let pending = self.group_by_home(runs).await;
+        let pending = self.group_by_location(runs).await;
         let names = pending.iter().map(|(name, pending)| (*name, (*name, &pending.runs))).collect();
         // Records can change concurrently, so keep only the decision whose compare-and-swap succeeds.
         let mut decided = BTreeMap::new();
-        let writing = self.mark(&names, |(name, runs), found, now| {
+        let writing = self.placeholder(&names, |(name, runs), found, now| {
             let noted = self.add_runs(found, runs, now);
             let record = noted.record.clone();
             decided.insert(*name, noted);
@@ -58,8 +58,8 @@ impl Driver {
         let mut written = writing.await;
         for (name, Pending { runs, news }) in pending {
             let noted = decided.entry(name).or_default();
-            if let Some(Ok(marked)) = written.remove(&name) {
-                self.keep_books(name, &marked, runs.iter().map(|run| &run.claim.subject));
+            if let Some(Ok(reserved)) = written.remove(&name) {
+                self.keep_books(name, &reserved, runs.iter().map(|run| &run.claim.subject));
             } else {
                 *noted = unknown(&runs, CannotTell::ReportLost);
             }
@@ -76,22 +76,24 @@ impl Driver {
         &self,
         subjects: &BTreeMap<Identity, Subject>,
     ) -> Result<Vec<Identity>, StoreError> {
-        let adopting = self.mark(subjects, |subject, found, now| match found? {
-            Stored::Mark(mark) => mark.record(subject.clone(), now).map(Stored::Record),
+        let adopting = self.placeholder(subjects, |subject, found, now| match found? {
+            Stored::Mark(placeholder) => {
+                placeholder.record(subject.clone(), now).map(Stored::Record)
+            }
             Stored::Record(_) => None,
         });
         let mut taken = Vec::new();
-        for (name, marked) in adopting.await {
-            let marked = marked?;
-            self.keep_books(name, &marked, subjects.get(&name).into_iter());
-            taken.extend(marked.current().map(|_| name));
+        for (name, reserved) in adopting.await {
+            let reserved = reserved?;
+            self.keep_books(name, &reserved, subjects.get(&name).into_iter());
+            taken.extend(reserved.current().map(|_| name));
         }
         Ok(taken)
     }
 
     /// Groups the observe mode requests in `runs` by the storage name that enforce mode would claim. If a claim
     /// would be redirected to another storage name, uses that name if the server can compute it.
-    async fn group_by_home(
+    async fn group_by_location(
         &self,
         runs: Vec<(Identity, ObservedRun)>,
     ) -> BTreeMap<Identity, Pending> {
@@ -102,14 +104,15 @@ impl Driver {
                 event: Event::Filter { void_after: run.ended_at, event },
             }
         };
-        let mut homes = self.find_homes(&runs.iter().map(claim).collect::<Vec<_>>()).await.by_place;
+        let mut locations =
+            self.find_locations(&runs.iter().map(claim).collect::<Vec<_>>()).await.by_place;
         let mut pending = BTreeMap::<Identity, Pending>::new();
         for (place, (mut name, mut run)) in runs.into_iter().enumerate() {
             let previous = std::mem::take(&mut run.claim.previous);
             let mut news = Vec::new();
-            if let Some(Ok(Way::Back(reply, _))) = homes.remove(&place) {
-                if let Some(home) = home_after(&reply, &run.claim.subject, &previous) {
-                    (name, run.claim.subject) = (Identity::of(&home), home);
+            if let Some(Ok(Way::Back(reply, _))) = locations.remove(&place) {
+                if let Some(location) = location_after(&reply, &run.claim.subject, &previous) {
+                    (name, run.claim.subject) = (Identity::of(&location), location);
                     // Drop the response: its encryption is bound to the storage name that was just replaced.
                     run.result.iter_mut().for_each(|outcome| outcome.text.clear());
                 } else if let Reply::NotClaimed(verdict) = &*reply {
@@ -143,7 +146,7 @@ impl Driver {
         let env = Env { now, without: self.without, ..self.moment().into() };
         let mut record = match found {
             None => None,
-            Some(Stored::Mark(mark)) if now > mark.until => None,
+            Some(Stored::Mark(placeholder)) if now > placeholder.until => None,
             Some(Stored::Record(record)) if record.has_expired(now, env.is_clock_in_doubt) => None,
             // An older filter sends only the key's digest, and must not change another namespace's record.
             Some(Stored::Record(record))
@@ -152,11 +155,11 @@ impl Driver {
             {
                 Some(record.clone())
             }
-            Some(Stored::Mark(mark))
-                if matches!(mark.kind, MarkKind::Observed { .. })
-                    && mark.counts(&claim.subject.namespace, now) =>
+            Some(Stored::Mark(placeholder))
+                if matches!(placeholder.kind, PlaceholderKind::Observed { .. })
+                    && placeholder.counts(&claim.subject.namespace, now) =>
             {
-                mark.record_for(claim, *began_at)
+                placeholder.record_for(claim, *began_at)
             }
             Some(_) => return unknown(runs, CannotTell::RuleChanged),
         };
@@ -171,10 +174,11 @@ impl Driver {
     fn keep_books<'s>(
         &self,
         Identity(name): Identity,
-        marked: &Marked,
+        reserved: &Reserved,
         requests: impl Iterator<Item = &'s Subject>,
     ) {
-        let Some(Replacement { version, stored: Stored::Record(record) }) = &marked.written else {
+        let Some(Replacement { version, stored: Stored::Record(record) }) = &reserved.written
+        else {
             return;
         };
         let name = Name(name);
@@ -183,7 +187,7 @@ impl Driver {
             ..KeyNews::default()
         };
         self.bookkeeping.before_record_is_written(name, *version, record, &mut news);
-        self.bookkeeping.after_replies_are_final(news, Some(marked.now));
+        self.bookkeeping.after_replies_are_final(news, Some(reserved.now));
         if let Some(note) = LabelNote::of(name, record) {
             self.bookkeeping.note_label_later(note);
         }
@@ -193,7 +197,7 @@ impl Driver {
 /// The storage name under which a gateway would claim again after `reply`. `None` for another rule's order,
 /// because only a gateway can tell whether the request belongs to it. Also `None` if the key has a record from
 /// before its rule had `once_per`, because the request must still be added to the order's record.
-fn home_after(reply: &Reply, own: &Subject, previous: &[Subject]) -> Option<Subject> {
+fn location_after(reply: &Reply, own: &Subject, previous: &[Subject]) -> Option<Subject> {
     let Reply::ClaimAgain(detour) = reply else { return None };
     match detour {
         Detour::Name(index) if own.order.is_none() => previous.get(*index).cloned(),

@@ -20,7 +20,7 @@ const CLAIMS_MAX: usize = 1 << 17;
 /// to check the last write before each pause.
 const PAUSE_US: u64 = 10_000;
 
-/// The most writes that are tracked for data loss in one part of the store, between two heartbeat timestamps.
+/// The most writes that are tracked for data loss in one part of the store, between two stamps.
 pub(super) const UNSTAMPED_MAX: usize = 128;
 
 /// For how long after a loss of data the server checks whether lost claims have run again, in µs.
@@ -41,7 +41,7 @@ pub(super) struct Written {
     pub(super) is_final: bool,
 }
 
-/// A write that is newer than the heartbeat timestamp in its part of the store. That timestamp cannot reveal
+/// A write that is newer than the stamp in its part of the store. That timestamp cannot reveal
 /// the loss of this write.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Unstamped {
@@ -63,7 +63,7 @@ pub(super) struct Recent(Mutex<Lists>);
 struct Lists {
     /// The claims that this server has granted, the latest first.
     claims: VecDeque<Written>,
-    /// For each part of the store: the writes since its last heartbeat timestamp, oldest first.
+    /// For each part of the store: the writes since its last stamp, oldest first.
     unstamped: [Vec<Unstamped>; Name::SHARDS],
     /// The claims that the store may have lost, and until when the server checks them.
     wanted: VecDeque<Written>,
@@ -153,7 +153,7 @@ impl Recent {
         unstamped.push(Unstamped { at: now, written });
     }
 
-    /// Stops tracking the writes to this `part` of the store that precede its heartbeat timestamp `at_us`. After a
+    /// Stops tracking the writes to this `part` of the store that precede its stamp `at_us`. After a
     /// new data loss, starts the search for lost claims whose requests ran again.
     pub(super) fn stamped(&self, part: usize, at_us: u64, has_new_loss: bool) {
         let mut lists = self.0.lock();
@@ -165,7 +165,7 @@ impl Recent {
         }
     }
 
-    /// Up to `most` writes that are newer than the heartbeat timestamp in this `part` of the store, latest first.
+    /// Up to `most` writes that are newer than the stamp in this `part` of the store, latest first.
     pub(super) fn latest_unstamped(&self, part: usize, most: usize) -> Vec<Unstamped> {
         self.0.lock().unstamped[part].iter().rev().take(most).copied().collect()
     }

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use latchkey_core::data_loss::{Cause, Evictions, Loss, SeenStamp, Stamp};
+use latchkey_core::data_loss::{Cause, Evictions, Loss, SeenStamp, StoreStamp};
 use latchkey_core::time::StoreTime;
 use parking_lot::{Mutex, MutexGuard};
 
@@ -23,7 +23,7 @@ const REPORTS_MAX: usize = 256;
 /// How many of the latest writes to a part of the store are checked for data loss while a claim waits.
 const WRITES_BEFORE_CLAIM: usize = 4;
 
-/// How long heartbeat writes to the store must fail to count as an outage, in µs. One ping interval is
+/// How long stamp writes to the store must fail to count as an outage, in µs. One ping interval is
 /// subtracted, because a server can see another server's last write that much later.
 const FAILING_WRITES_US: u64 = SILENCE_US - PING_INTERVAL.as_micros() as u64;
 
@@ -46,13 +46,13 @@ struct GatewayReport {
 
 impl GatewayReport {
     /// The data loss, if the store's id and write time in `stamp` contradict those that the gateway saw earlier.
-    fn loss(&self, stamp: &Stamp) -> Option<Loss> {
+    fn loss(&self, stamp: &StoreStamp) -> Option<Loss> {
         let loss = stamp.lacks(&self.seen)?;
         let only = self.only_namespace.clone().map(|namespace| BTreeSet::from([namespace]));
         Some(Loss { only, ..loss })
     }
 
-    fn is_news_for(&self, stamp: &Stamp) -> bool {
+    fn is_news_for(&self, stamp: &StoreStamp) -> bool {
         self.loss(stamp).is_some_and(|loss| !stamp.knows(&loss))
     }
 }
@@ -78,7 +78,7 @@ pub(super) struct Stamps(Mutex<Known>);
 #[derive(Debug, Default)]
 struct Known {
     /// The id and write time that were last seen in each part of the store.
-    last: BTreeMap<usize, Stamp>,
+    last: BTreeMap<usize, StoreStamp>,
     /// For each part of the store: when this server last saw its write time advance, by the server's own clock.
     advanced_at: BTreeMap<usize, StoreTime>,
     /// For each part of the store: the counts of evictions that were last compared with its stamp.
@@ -159,7 +159,7 @@ impl Driver {
                 return None;
             }
         }
-        stamp.map(Stamp::as_seen)
+        stamp.map(StoreStamp::as_seen)
     }
 
     /// The unacknowledged data loss at the last check. Does not call the store.
@@ -169,7 +169,7 @@ impl Driver {
     }
 
     /// Operators' tokens from before this time may have been revoked in lost data, as of the last check. See
-    /// [`Stamp::doubts_tokens_before_us`]. Does not call the store.
+    /// [`StoreStamp::doubts_tokens_before_us`]. Does not call the store.
     #[must_use]
     pub fn doubts_tokens_before_us(&self) -> u64 {
         let known = self.stamps.known();
@@ -180,7 +180,7 @@ impl Driver {
     ///
     /// # Errors
     /// If the store cannot be reached.
-    pub async fn stamps(&self) -> Result<Vec<Stamp>, StoreError> {
+    pub async fn stamps(&self) -> Result<Vec<StoreStamp>, StoreError> {
         stamps::stamps_of(&*self.store).await
     }
 
@@ -190,7 +190,7 @@ impl Driver {
     /// If a part of the store cannot be reached. The others are changed.
     pub async fn change_stamps(
         &self,
-        change: impl Fn(&mut Stamp, Moment),
+        change: impl Fn(&mut StoreStamp, Moment),
     ) -> Result<(), StoreError> {
         let names: Vec<_> = (0..self.store.parts()).map(Name::first_in).collect();
         let decide = |_, text: Option<&str>, moment| {
@@ -207,7 +207,7 @@ impl Driver {
         &self,
         parts: &[usize],
         inspection: Inspection,
-    ) -> Vec<Result<Stamp, StoreError>> {
+    ) -> Vec<Result<StoreStamp, StoreError>> {
         // Copy the write times that gateways have seen before reading the store: a time seen after that read
         // proves no data loss.
         let reports = self.stamps.known().reports.clone();
@@ -263,7 +263,7 @@ impl Driver {
         for part in parts {
             comparisons.push(Comparison {
                 inspection,
-                last_seen: known.last.get(part).map(Stamp::as_seen),
+                last_seen: known.last.get(part).map(StoreStamp::as_seen),
                 // Gateways only see the store id and last write time of the first shard, so their reports apply only to
                 // it.
                 reports: if *part == 0 { reports } else { &[] },
@@ -275,14 +275,14 @@ impl Driver {
         comparisons
     }
 
-    /// Adds the data losses that `comparison` shows to the store's heartbeat entry, the [`Stamp`] in `text`.
+    /// Adds the data losses that `comparison` shows to the store's stamp, the [`StoreStamp`] in `text`.
     /// Returns what to write, and the updated entry.
     fn compare_stamp(
         &self,
         text: Option<&str>,
         moment: Moment,
         comparison: Comparison<'_>,
-    ) -> (Option<Text>, Result<Stamp, StoreError>) {
+    ) -> (Option<Text>, Result<StoreStamp, StoreError>) {
         let stored = text.and_then(stamps::parse);
         let mut stamp = stored.clone().unwrap_or_else(|| new_stamp(moment));
         if let Some(why) = stamps::refusal(&stamp) {
@@ -304,7 +304,7 @@ impl Driver {
         (has_changed.then(|| put(&stamp)), Ok(stamp))
     }
 
-    fn remember_stamp(&self, part: usize, stamp: &Stamp, compared_reports: &[GatewayReport]) {
+    fn remember_stamp(&self, part: usize, stamp: &StoreStamp, compared_reports: &[GatewayReport]) {
         let mut known = self.stamps.known();
         if part == 0 {
             known.reports.retain(|report| !compared_reports.contains(report));
@@ -325,9 +325,9 @@ impl Driver {
 }
 
 impl Comparison<'_> {
-    /// Records data losses in `stamp`, the store's heartbeat entry. Finds all losses first, because they are found
+    /// Records data losses in `stamp`, the store's stamp. Finds all losses first, because they are found
     /// by comparing with `stamp`, which recording changes.
-    fn record_losses(&self, stamp: &mut Stamp, now: StoreTime) {
+    fn record_losses(&self, stamp: &mut StoreStamp, now: StoreTime) {
         let mut seen_by_server = Vec::new();
         if let Some(seen) = &self.last_seen {
             seen_by_server.extend(stamp.lacks(seen));
@@ -348,14 +348,14 @@ impl Comparison<'_> {
     }
 }
 
-fn end_of_loss_us(stamp: &Stamp) -> Option<u64> {
+fn end_of_loss_us(stamp: &StoreStamp) -> Option<u64> {
     stamp.loss.as_ref().map(|loss| loss.until_us)
 }
 
-fn new_stamp(moment: Moment) -> Stamp {
-    Stamp::new(fastrand::u64(..), moment.now)
+fn new_stamp(moment: Moment) -> StoreStamp {
+    StoreStamp::new(fastrand::u64(..), moment.now)
 }
 
-fn put(stamp: &Stamp) -> Text {
+fn put(stamp: &StoreStamp) -> Text {
     Text::Put(stamps::text(stamp), Kept::Listed)
 }

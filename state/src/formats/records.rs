@@ -1,7 +1,7 @@
 //! Reads a key's stored value: its record, or a placeholder, such as a pointer to where the record is.
 
 use latchkey_core::record::Record;
-use latchkey_core::record::mark::Stored;
+use latchkey_core::record::placeholder::Stored;
 use latchkey_core::wire::decode_stored;
 
 use crate::{Kept, Name, StoreError, Value, Version};

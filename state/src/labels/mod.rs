@@ -8,13 +8,13 @@
 //! record, and costs no round trip. If the label has a history already, or the store skips the addition, the claim
 //! waits for a separate write. If the label's shared history is full, a second write goes to a per-client history.
 
-pub mod orders;
+pub mod groups;
 mod seen;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use latchkey_core::key::identity::Identity;
-use latchkey_core::label::{self, KEYS_MAX, LabelHistory, LabelledKey, OrderHistory, Standing};
+use latchkey_core::label::{self, KEYS_MAX, LabelGroup, LabelHistory, LabelledKey, Standing};
 use latchkey_core::operation::Seen;
 use latchkey_core::record::{Record, Subject};
 use latchkey_core::time::StoreTime;
@@ -26,23 +26,23 @@ use crate::tables::side_data::{SideData, Text, UPDATE_ROUNDS_MAX, busy, read, va
 use crate::tables::write_buffer::WriteBuffer;
 use crate::{Addition, Collection, Kept, Name, StoreError, Value};
 
-/// The most order label updates that are buffered for the store.
+/// The most label updates that are buffered for the store.
 const UNWRITTEN_MAX: usize = 100_000;
 
-/// The most order label updates in a request to the store. Claims wait while it writes them.
+/// The most label updates in a request to the store. Claims wait while it writes them.
 const WRITTEN_AT_ONCE: usize = 100;
 
-// Each key changes its order label's history about twice until the history is full. Each change can cost another server
+// Each key changes its label's history about twice until the history is full. Each change can cost another server
 // one compare-and-swap round, so the round limit must cover them all.
 const _: () = assert!(2 * KEYS_MAX < UPDATE_ROUNDS_MAX);
 
-/// How many new key histories of order labels a server caches: 6 seconds of 5,000 payments per second.
+/// How many new key histories of labels a server caches: 6 seconds of 5,000 payments per second.
 const CREATED_MAX: usize = 1 << 15;
 
-/// The largest key history of an order label that a server caches. A history with one key usually has 250 bytes.
+/// The largest key history of a label that a server caches. A history with one key usually has 250 bytes.
 const CREATED_BYTES_MAX: usize = 1024;
 
-/// An update about one key, for the list of keys that share its order label.
+/// An update about one key, for the list of keys that share its label.
 #[derive(Clone, Debug)]
 pub(crate) struct LabelNote {
     history: Name,
@@ -53,7 +53,7 @@ pub(crate) struct LabelNote {
 }
 
 impl LabelNote {
-    /// The update for the key's order label. `None` if the key has no label.
+    /// The update for the key's label. `None` if the key has no label.
     pub(crate) fn of(identity: Name, record: &Record) -> Option<Self> {
         let history = Name(label::history_name(&record.subject)?);
         let key = LabelledKey::of(Identity(identity.0), record);
@@ -74,7 +74,7 @@ impl LabelNote {
         Identity::from_hex(&self.key.identity).filter(|_| is_success)
     }
 
-    /// A new key history for the order label, with only this key. The store creates it together with the record's write
+    /// A new key history for the label, with only this key. The store creates it together with the record's write
     /// at index `write`. `None` if the key belongs in several histories.
     pub(crate) fn to_addition(&self, write: usize) -> Option<Addition> {
         let (value, end) = new_history(&self.key).filter(|_| self.aliases.is_empty())?;
@@ -90,7 +90,7 @@ pub(crate) struct DroppedKey {
     pub(crate) last_seen: Seen,
 }
 
-/// The history of each order label: the keys that were used with it.
+/// The history of each label: the keys that were used with it.
 ///
 /// **Durability: a key's claim is stored, its result is buffered.** The stored history has a key before its
 /// request runs. Later updates wait in memory for the next [flush](Self::flush). A crash loses them, and a full
@@ -98,7 +98,7 @@ pub(crate) struct DroppedKey {
 #[derive(Debug)]
 pub struct Labels {
     side_data: SideData,
-    /// The buffered order label updates, which no request waits for.
+    /// The buffered label updates, which no request waits for.
     unwritten: Mutex<WriteBuffer<Vec<LabelNote>, UNWRITTEN_MAX>>,
     /// A cache of the label histories that this server has created, so that their first update needs no read.
     created: Mutex<HashMap<Name, Value>>,
@@ -106,18 +106,18 @@ pub struct Labels {
     to_compare: Mutex<WriteBuffer<BTreeSet<Identity>, UNWRITTEN_MAX>>,
 }
 
-/// The updates to write, grouped by the order label's key history that they change.
+/// The updates to write, grouped by the label's key history that they change.
 type NotesByHistory<'a> = BTreeMap<Name, Vec<&'a LabelNote>>;
 
-/// The updates for one client's own key history, which is used once an order label's shared history is full.
+/// The updates for one client's own key history, which is used once a label's shared history is full.
 #[derive(Default)]
 struct ClientNotes<'a> {
     notes: Vec<&'a LabelNote>,
-    /// The keys being updated, plus this client's keys from the order label's history that all clients share.
+    /// The keys being updated, plus this client's keys from the label's history that all clients share.
     keys: Vec<LabelledKey>,
 }
 
-/// The result of the write for each order label's key history.
+/// The result of the write for each label's key history.
 type Results = BTreeMap<Name, Result<(), StoreError>>;
 
 impl Labels {
@@ -130,24 +130,24 @@ impl Labels {
         }
     }
 
-    /// For each of `subjects`: the keys that were used with its order label. Empty if the store has none.
-    pub async fn histories(&self, subjects: &[&Subject]) -> Vec<Result<OrderHistory, StoreError>> {
+    /// For each of `subjects`: the keys that were used with its label. Empty if the store has none.
+    pub async fn histories(&self, subjects: &[&Subject]) -> Vec<Result<LabelGroup, StoreError>> {
         self.histories_in_batch(subjects, &SeenHistories::default()).await
     }
 
-    /// Prefetches the order labels' key histories with these `names`, for a batch that may need them later.
+    /// Prefetches the labels' key histories with these `names`, for a batch that may need them later.
     pub(crate) async fn read_ahead(&self, mut names: Vec<Name>, seen: &SeenHistories) {
         names.sort_unstable();
         names.dedup();
         seen.read_ahead(&self.side_data, &names).await;
     }
 
-    /// The key histories of the order labels of `subjects`. Reads only those that the batch has not `seen` yet.
+    /// The key histories of the labels of `subjects`. Reads only those that the batch has not `seen` yet.
     async fn histories_in_batch(
         &self,
         subjects: &[&Subject],
         seen: &SeenHistories,
-    ) -> Vec<Result<OrderHistory, StoreError>> {
+    ) -> Vec<Result<LabelGroup, StoreError>> {
         let (mut shared_names, mut clients) = (Vec::new(), Vec::new());
         for (place, subject) in subjects.iter().enumerate() {
             let own = label::history_name(subject).map(|name| (name, &subject.client));
@@ -165,11 +165,11 @@ impl Labels {
         }
         let own = self.read(&own_names, seen).await;
         let now = self.side_data.moment().now;
-        let mut merged = vec![Ok(OrderHistory::default()); subjects.len()];
+        let mut merged = vec![Ok(LabelGroup::default()); subjects.len()];
         for (((place, _), shared), own) in clients.into_iter().zip(shared).zip(own) {
             match (&mut merged[place], shared, own) {
                 (Ok(history), Ok(shared), Ok(own)) => {
-                    history.merge(OrderHistory::new(shared, &own, now), subjects[place])
+                    history.merge(LabelGroup::new(shared, &own, now), subjects[place])
                 }
                 (history, Err(error), _) | (history, _, Err(error)) => *history = Err(error),
                 (Err(_), Ok(_), Ok(_)) => {}
@@ -178,7 +178,7 @@ impl Labels {
         merged
     }
 
-    /// Reads the order labels' key histories with the `wanted` names, in their order. `None` gives an empty history.
+    /// Reads the labels' key histories with the `wanted` names, in their order. `None` gives an empty history.
     async fn read(
         &self,
         wanted: &[Option<Name>],
@@ -227,7 +227,7 @@ impl Labels {
         }
     }
 
-    /// Writes the order label updates that requests wait for, and returns one result for each update.
+    /// Writes the label updates that requests wait for, and returns one result for each update.
     pub(crate) async fn write_now(
         &self,
         notes: &[LabelNote],
@@ -236,7 +236,7 @@ impl Labels {
         self.write(notes, Expect::NewLabel, seen.take_existing().await).await
     }
 
-    /// Caches an order label's key history that the store has just created.
+    /// Caches a label's key history that the store has just created.
     pub(crate) fn remember_created(&self, name: Name, history: Value) {
         if history.bytes.len() > CREATED_BYTES_MAX {
             return;
@@ -249,14 +249,14 @@ impl Labels {
         created.insert(name, history);
     }
 
-    /// Buffers an update of an order label's key history for the next flush, if the buffer has room.
+    /// Buffers an update of a label's key history for the next flush, if the buffer has room.
     pub(crate) fn write_later(&self, note: LabelNote) {
         if let Some(notes) = self.unwritten.lock().admit() {
             notes.push(note);
         }
     }
 
-    /// Writes the buffered outcomes of requests to their order labels' key histories.
+    /// Writes the buffered outcomes of requests to their labels' key histories.
     ///
     /// # Errors
     /// If the store cannot be reached. The next call writes the rest.
@@ -278,7 +278,7 @@ impl Labels {
         result
     }
 
-    /// Takes evicted `keys` out of their order labels' histories, and deletes the histories that have no other key.
+    /// Takes evicted `keys` out of their labels' histories, and deletes the histories that have no other key.
     pub(crate) async fn remove_dropped(&self, keys: &[DroppedKey]) -> Result<(), StoreError> {
         let mut by_history = BTreeMap::<Name, Vec<&DroppedKey>>::new();
         for key in keys {
@@ -297,7 +297,7 @@ impl Labels {
         Ok(())
     }
 
-    /// Adds `notes` to their order labels' key histories, and returns one result for each update. `known` has the
+    /// Adds `notes` to their labels' key histories, and returns one result for each update. `known` has the
     /// histories that this batch has already read.
     async fn write(
         &self,
@@ -317,7 +317,7 @@ impl Labels {
         }
         self.extend_histories(&left, known, &mut results).await;
         let result = |history: &Name| match results.get(history) {
-            // Skip the update if the order label's history is unreadable: operators are warned about all its keys.
+            // Skip the update if the label's history is unreadable: operators are warned about all its keys.
             Some(Ok(()) | Err(StoreError::Unreadable(_))) => Ok(()),
             Some(Err(error)) => Err(error.clone()),
             None => Err(busy()),
@@ -325,7 +325,7 @@ impl Labels {
         notes.iter().map(|note| note.histories().try_for_each(result)).collect()
     }
 
-    /// Tries to create each order label's key history. If a history exists already, its updates stay in `left`, and
+    /// Tries to create each label's key history. If a history exists already, its updates stay in `left`, and
     /// its stored value is cached in `known`.
     async fn create_histories(
         &self,
@@ -362,7 +362,7 @@ impl Labels {
         }
     }
 
-    /// Adds the updates in `left` to each order label's key history, which is cached or read from the store.
+    /// Adds the updates in `left` to each label's key history, which is cached or read from the store.
     async fn extend_histories(
         &self,
         left: &NotesByHistory<'_>,
@@ -399,7 +399,7 @@ impl Labels {
         }
     }
 
-    /// Writes the per-client key histories of order labels whose shared history is full. A failed write is recorded
+    /// Writes the per-client key histories of labels whose shared history is full. A failed write is recorded
     /// in `results` under the shared history's name.
     async fn extend_client_histories(
         &self,
@@ -438,7 +438,7 @@ impl Labels {
     }
 }
 
-/// Whether the store probably has a key history for the order label. A right guess saves a round trip.
+/// Whether the store probably has a key history for the label. A right guess saves a round trip.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Expect {
     NewLabel,
@@ -454,14 +454,14 @@ fn client_history(shared: Name, client: &str) -> Name {
     Name(label::client_history_name(&shared.0, client))
 }
 
-/// An order label's history with only `key`, and its expiry. `None` if the key needs no history.
+/// A label's history with only `key`, and its expiry. `None` if the key needs no history.
 fn new_history(key: &LabelledKey) -> Option<(Value, StoreTime)> {
     let (change, _) = extended(None, [key].into_iter(), LabelHistory::add);
     let Text::Put(text, Kept::Until(end)) = change? else { return None };
     Some((value(&text), end))
 }
 
-/// The change that adds `keys` to the order label's history in `text`, and the updated history. The change is `None` if
+/// The change that adds `keys` to the label's history in `text`, and the updated history. The change is `None` if
 /// the history is already up to date. Both are `None` if `text` is unreadable.
 fn extended<'a>(
     text: Option<&str>,
@@ -477,7 +477,7 @@ fn extended<'a>(
     (text.map(|text| Text::Put(text, Kept::Until(history.expires_at()))), Some(history))
 }
 
-/// The order label's history in `text` without `keys`. `None` if it has none of them, or if `text` is unreadable.
+/// The label's history in `text` without `keys`. `None` if it has none of them, or if `text` is unreadable.
 fn reduced(text: Option<&str>, keys: &[&DroppedKey]) -> Option<Text> {
     let mut history = parse(text).ok()?;
     let mut has_changed = false;
@@ -491,4 +491,11 @@ fn reduced(text: Option<&str>, keys: &[&DroppedKey]) -> Option<Text> {
         return Some(Text::Delete);
     }
     Some(Text::Put(serde_json::to_string(&history).ok()?, Kept::Until(history.expires_at())))
+}
+
+/// The name of [`groups`] up to 0.6.0.
+pub mod orders {
+    /// The name of [`super::groups::LabelGroups`] up to 0.6.0.
+    #[deprecated = "use `LabelGroups`"]
+    pub type Orders = super::groups::LabelGroups;
 }

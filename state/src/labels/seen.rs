@@ -1,4 +1,4 @@
-//! Caches the key histories of order labels during one batch, so that the batch reads none of them twice.
+//! Caches the key histories of labels during one batch, so that the batch reads none of them twice.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -7,13 +7,13 @@ use tokio::sync::Mutex;
 use crate::tables::side_data::SideData;
 use crate::{Collection, Name, StoreError, Value};
 
-/// A batch's cache of order labels' key histories, with `None` for a label that has no history. A stale entry cannot
+/// A batch's cache of labels' key histories, with `None` for a label that has no history. A stale entry cannot
 /// overwrite a newer one, because each write compares the cached version.
 #[derive(Default)]
 pub(crate) struct SeenHistories(Mutex<HashMap<Name, Option<Value>>>);
 
 impl SeenHistories {
-    /// Prefetches the order labels' key histories with these `names`, which must be distinct. Other readers wait
+    /// Prefetches the labels' key histories with these `names`, which must be distinct. Other readers wait
     /// for the prefetch, and retry a read that failed.
     pub(super) async fn read_ahead(&self, side_data: &SideData, names: &[Name]) {
         let mut seen = self.0.lock().await;
@@ -22,7 +22,7 @@ impl SeenHistories {
         }
     }
 
-    /// The order label's key history under each of `names`. Asks the store only after a cache miss.
+    /// The label's key history under each of `names`. Asks the store only after a cache miss.
     pub(super) async fn read(
         &self,
         side_data: &SideData,
@@ -48,7 +48,7 @@ impl SeenHistories {
         found
     }
 
-    /// Empties the cache, and returns the key histories of the order labels that have one.
+    /// Empties the cache, and returns the key histories of the labels that have one.
     pub(super) async fn take_existing(&self) -> HashMap<Name, Value> {
         self.0.lock().await.drain().filter_map(|(name, value)| Some((name, value?))).collect()
     }

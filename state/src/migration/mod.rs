@@ -7,7 +7,7 @@ pub(crate) mod sqlite;
 
 use std::time::{Duration, Instant};
 
-use latchkey_core::data_loss::Stamp;
+use latchkey_core::data_loss::StoreStamp;
 use latchkey_core::hex;
 use latchkey_core::time::StoreTime;
 use latchkey_core::wire::{FirstRecord, encode_record};
@@ -80,7 +80,7 @@ impl<'a> Migration<'a> {
     /// The migrated store's stamp (id and last write time). Without it, a store with only completed
     /// keys would look new.
     pub(crate) fn stamp(&self) -> Entry {
-        stamp_entry(0, &Stamp::new(fastrand::u64(..), self.now))
+        stamp_entry(0, &StoreStamp::new(fastrand::u64(..), self.now))
     }
 
     /// Converts the next entry of the audit log. Its timestamp becomes its sequence number.

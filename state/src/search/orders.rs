@@ -2,7 +2,7 @@
 
 use latchkey_core::key::identity::Identity;
 use latchkey_core::record::Record;
-use latchkey_core::record::mark::{Mark, MarkKind, Stored};
+use latchkey_core::record::placeholder::{Placeholder, PlaceholderKind, Stored};
 
 use super::SearchIndex;
 use crate::formats::records;
@@ -19,9 +19,10 @@ impl SearchIndex {
         name: Identity,
     ) -> Result<Option<(Identity, Record)>, StoreError> {
         let (identity, stored) = match self.stored(name).await? {
-            Some(Stored::Mark(Mark { kind: MarkKind::Order { identity, .. }, .. })) => {
-                (identity, self.stored(identity).await?)
-            }
+            Some(Stored::Mark(Placeholder {
+                kind: PlaceholderKind::Order { identity, .. },
+                ..
+            })) => (identity, self.stored(identity).await?),
             stored => (name, stored),
         };
         Ok(stored.and_then(Stored::record).map(|record| (identity, record)))

@@ -1,4 +1,4 @@
-//! Remembers for a long time that a request with an order label has succeeded.
+//! Remembers for a long time that a request with a label has succeeded.
 //!
 //! Order 1001 is paid on Monday, and its key expires on Tuesday with the label's key history. On Friday its
 //! refund gets stuck, and the payment provider's export says "1001, paid", which may mean Monday's payment.
@@ -59,7 +59,7 @@ impl PastSuccess {
     }
 }
 
-/// What the search index keeps of a successful request with an order label.
+/// What the search index keeps of a successful request with a label.
 pub(super) struct IndexedSuccess {
     pub(super) name: String,
     pub(super) bytes: [u8; 32],
@@ -67,7 +67,7 @@ pub(super) struct IndexedSuccess {
 }
 
 impl IndexedSuccess {
-    /// What the search index keeps of a successful request. `None` unless the key has an order label, and has
+    /// What the search index keeps of a successful request. `None` unless the key has a label, and has
     /// either succeeded or got a redirect that may lead to a confirmation page.
     pub(super) fn of(identity: &[u8; 32], record: &Record) -> Option<Self> {
         let name = index_name(&record.subject)?;
@@ -85,7 +85,7 @@ impl IndexedSuccess {
     }
 }
 
-/// The internal search term for an order label's successes. Its line break keeps it apart from every key, label
+/// The internal search term for a label's successes. Its line break keeps it apart from every key, label
 /// and request id, so a user's search never finds it.
 fn index_name(subject: &Subject) -> Option<String> {
     Some(format!("succeeded\n{}", latchkey_core::hex::encode(&label::history_name(subject)?)))
@@ -96,7 +96,7 @@ fn short_digest(name: &str) -> [u8; 8] {
 }
 
 impl SearchIndex {
-    /// For each of `subjects`: the last `most` successful keys with its order label within `held_ttl_s`.
+    /// For each of `subjects`: the last `most` successful keys with its label within `held_ttl_s`.
     ///
     /// # Errors
     /// If the store cannot be reached.

@@ -11,7 +11,7 @@ use std::ops::Range;
 use latchkey_core::time::{SECOND_US, StoreTime};
 use serde::{Deserialize, Serialize};
 
-use super::kept::{Count, Counted};
+use super::counted::{Count, Counted};
 use super::{NO_RULE, Names, OTHERS, PAIRS_MAX, Statistic, Width, seconds};
 use crate::collections::HOURS_KEPT_US;
 use crate::tables::buffered::{Mergeable, read_stored};

@@ -5,6 +5,7 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
+use super::counted::{Count, Counted};
 use super::{Row, Sources, Statistic, Width, hours, seconds};
 use crate::tables::side_data::Text;
 use crate::{Collection, Driver, Kept, Name, StoreError};
@@ -31,17 +32,6 @@ pub(super) struct Pair {
     counts: Vec<Count>,
 }
 
-/// The count of one statistic in a ten-second bucket. It is stored as an array.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-#[serde(from = "(u8, u8, u64)", into = "(u8, u8, u64)")]
-pub(super) struct Count {
-    /// Which ten seconds of the minute, from 0.
-    pub(super) part: u8,
-    /// Which statistic was counted, as its [numeric id](Statistic::position).
-    pub(super) position: u8,
-    pub(super) number: u64,
-}
-
 impl From<(String, String, Vec<Count>)> for Pair {
     fn from((rule, client, counts): (String, String, Vec<Count>)) -> Self {
         Self { rule, client, counts }
@@ -51,18 +41,6 @@ impl From<(String, String, Vec<Count>)> for Pair {
 impl From<Pair> for (String, String, Vec<Count>) {
     fn from(pair: Pair) -> Self {
         (pair.rule, pair.client, pair.counts)
-    }
-}
-
-impl From<(u8, u8, u64)> for Count {
-    fn from((part, position, number): (u8, u8, u64)) -> Self {
-        Self { part, position, number }
-    }
-}
-
-impl From<Count> for (u8, u8, u64) {
-    fn from(count: Count) -> Self {
-        (count.part, count.position, count.number)
     }
 }
 
@@ -129,20 +107,6 @@ fn start_of(Name(name): &Name) -> u64 {
     name.first_chunk().map_or(0, |start_s| u64::from_be_bytes(*start_s))
 }
 
-/// The request statistics of one rule and client: from one server for ten seconds, or from all for an hour.
-#[derive(Clone, Copy, Debug)]
-pub struct Counted<'a> {
-    /// The start of the time bucket that these statistics cover, in s.
-    pub at_s: u64,
-    /// The namespace of the counted requests, which tells apart deployments that share a store. Empty if unknown.
-    pub namespace: &'a str,
-    /// The rule.
-    pub rule: &'a str,
-    /// The client.
-    pub client: &'a str,
-    pub(super) counts: &'a [Count],
-}
-
 /// A part of a stored minute.
 #[derive(Clone, Copy, Debug)]
 pub enum Entry<'a> {
@@ -167,15 +131,6 @@ impl StoredSources<'_> {
     #[must_use]
     pub fn parse(&self) -> Sources {
         serde_json::from_str(self.text).unwrap_or_default()
-    }
-}
-
-impl Counted<'_> {
-    /// Each statistic and its count. Skips statistics that only a newer version knows.
-    pub fn numbers(&self) -> impl Iterator<Item = (Statistic, u64)> {
-        self.counts
-            .iter()
-            .filter_map(|count| Some((Statistic::at(count.position.into())?, count.number)))
     }
 }
 

@@ -10,6 +10,7 @@
 //!   [`NO_RULE`].
 //! * Which keys and clients were rejected is in [`reports`](crate::reports).
 
+mod counted;
 mod deprecated;
 mod gathered;
 mod hours;
@@ -30,11 +31,12 @@ pub use results::RuleTotals;
 use crate::collections::{HOURS_KEPT_US, STATISTICS_KEPT_US};
 
 pub use crate::incidents::{NO_RULE, RULES_MAX};
+pub use counted::Counted;
 pub use gathered::{PAIRS_MAX, SPANS_MAX, Statistics};
 pub use hours::each_hour;
 pub use incidents::IncidentCounts;
 pub(crate) use kept::minute;
-pub use kept::{Counted, Entry, StoredSources, each, each_entry, read};
+pub use kept::{Entry, StoredSources, each, each_entry, read};
 pub(crate) use note::{CountedOperation, Note, Waiting, Who};
 pub(crate) use results::{Report, ResultCount};
 pub use sources::{MissKind, Sources, WorkerActivity};

@@ -1,4 +1,4 @@
-//! Deletes the keys that leave an eviction queue, and takes them out of their order labels' histories.
+//! Deletes the keys that leave an eviction queue, and takes them out of their labels' histories.
 
 use latchkey_core::key::identity::Identity;
 use latchkey_core::label;
@@ -37,7 +37,7 @@ impl Strangers {
                     dropping.push((key, record));
                 }
                 Some(VersionedRecord { record, .. }) => {
-                    // Another request has taken the key. If its order label differs, remove the key from
+                    // Another request has taken the key. If its label differs, remove the key from
                     // the index of the old label's keys.
                     let history = label::history_name(&record.subject).map(Name);
                     gone.extend(key.in_label(now).filter(|old| Some(old.history) != history));
@@ -90,7 +90,7 @@ impl Item {
 }
 
 impl Taken {
-    /// The key to remove from the index of keys by order label, given that its record is gone at `now`.
+    /// The key to remove from the index of keys by label, given that its record is gone at `now`.
     fn in_label(&self, now: StoreTime) -> Option<DroppedKey> {
         let label = self.item.label.as_ref()?;
         if label.outlives_key && now.0 > self.item.due_at_us {

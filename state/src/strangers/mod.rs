@@ -9,14 +9,14 @@
 //! Webhook events that are blocked by an unknown outcome are never evicted. While their queue is [`full`], the
 //! server refuses the rule's new events.
 //!
-//! An evicted key also leaves the index of keys by order label.
+//! An evicted key also leaves the index of keys by label.
 //!
 //! A claim can also write pointers to its key, as from an old namespace. They have a queue of
 //! their own, and are deleted once their key is gone.
 
 mod full;
 mod keys;
-mod marks;
+mod placeholders;
 mod queue;
 mod records;
 mod trim;
@@ -30,7 +30,7 @@ use latchkey_core::operation::Claim;
 use latchkey_core::record::Record;
 use latchkey_core::retention::strangers::{Leftover, REFUSED_KEPT_US};
 use latchkey_core::time::StoreTime;
-use latchkey_core::transition::names::STRANGERS_MARK_REST_US;
+use latchkey_core::transition::names::STRANGERS_PLACEHOLDER_REST_US;
 use parking_lot::{Mutex, MutexGuard};
 
 use crate::allowances::{Allowances, Share};
@@ -136,7 +136,7 @@ impl Strangers {
 
     /// Queues for eviction a pointer that `claim` has written: the store entry `name`, which points to the key
     /// `moved_to`.
-    pub(crate) fn note_mark(
+    pub(crate) fn note_placeholder(
         &self,
         claim: &Claim,
         name: Name,
@@ -149,14 +149,18 @@ impl Strangers {
         let item = Item {
             name: name.0.to_vec(),
             version: version.0,
-            droppable_from_us: now.plus(STRANGERS_MARK_REST_US).0,
+            droppable_from_us: now.plus(STRANGERS_PLACEHOLDER_REST_US).0,
             due_at_us: now.plus(REFUSED_KEPT_US + GONE_US).0,
             keys: keys.into_iter().map(|key| key.0.to_vec()).collect(),
             label: None,
         };
         // Allow three times the key limit: that limit applies to each of three kinds of unauthenticated keys,
         // and the pointers of all kinds share one eviction queue.
-        self.lock().add(QueueId::of(&claim.subject, Queue::Marks), 3 * strangers.keys_max, item);
+        self.lock().add(
+            QueueId::of(&claim.subject, Queue::Placeholders),
+            3 * strangers.keys_max,
+            item,
+        );
     }
 
     /// Whether a completed key may enter the search index. A quota applies to unauthenticated senders' keys that

@@ -31,7 +31,7 @@ const ID_BYTES: usize = 16;
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Queue {
     Keys(Leftover),
-    Marks,
+    Placeholders,
 }
 
 /// Identifies an eviction queue. The names of the queue's entries in the store begin with these bytes.
@@ -69,12 +69,12 @@ pub(super) struct Item {
     /// If the queued item is a key pointer, the identities of the keys that need it. Empty if it is a record.
     #[prost(bytes = "vec", repeated, tag = "5")]
     pub(super) keys: Vec<Vec<u8>>,
-    /// Locates the key in the index of keys by order label. `None` for a key pointer, or a record without a label.
+    /// Locates the key in the index of keys by label. `None` for a key pointer, or a record without a label.
     #[prost(message, optional, tag = "6")]
     pub(super) label: Option<ItemLabel>,
 }
 
-/// Locates a key that awaits eviction in the index of keys by order label. Copied into the eviction queue,
+/// Locates a key that awaits eviction in the index of keys by label. Copied into the eviction queue,
 /// because the expiry sweep may delete the key's record first.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct ItemLabel {
@@ -84,7 +84,7 @@ pub(super) struct ItemLabel {
     pub(super) fence: u64,
     #[prost(uint64, tag = "3")]
     pub(super) revision: u64,
-    /// Whether the key stays in the index of keys by order label after a normal expiry, because its request may
+    /// Whether the key stays in the index of keys by label after a normal expiry, because its request may
     /// have had an effect.
     #[prost(bool, tag = "4")]
     pub(super) outlives_key: bool,
@@ -102,7 +102,7 @@ impl QueueId {
     pub(super) fn of(subject: &Subject, queue: Queue) -> Self {
         let queue = match queue {
             Queue::Keys(leftover) => leftover.name(),
-            Queue::Marks => "marks",
+            Queue::Placeholders => "marks",
         };
         let parts = [subject.namespace.as_str(), subject.rule.as_str(), queue];
         Self::of_entry(Name(framed_digest(parts.map(str::as_bytes))))

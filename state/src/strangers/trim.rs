@@ -92,19 +92,19 @@ impl Strangers {
             self.note_room(id);
             Plan::new(entries, items_max, &Outdated::new(), now)
         };
-        let mut needed_marks = Vec::new();
+        let mut needed_placeholders = Vec::new();
         for group in plan.taken.chunks(STEP_ITEMS * STEPS_AT_ONCE) {
             let steps: Vec<_> =
                 group.chunks(STEP_ITEMS).map(|step| self.drop_items(step)).collect();
-            needed_marks.extend(try_join_all(steps).await?.into_iter().flatten());
+            needed_placeholders.extend(try_join_all(steps).await?.into_iter().flatten());
         }
         let are_replaced = self.replace_batches(&plan.changed_entries).await?;
         let mut notes = self.lock();
-        for mark in needed_marks {
+        for placeholder in needed_placeholders {
             // Queue the key pointer again only if this server removed it from the eviction queue. If another
             // server was first, that server queues the pointer.
-            if are_replaced.get(mark.entry) == Some(&true) {
-                notes.add(id, items_max, mark.item);
+            if are_replaced.get(placeholder.entry) == Some(&true) {
+                notes.add(id, items_max, placeholder.item);
             }
         }
         Ok(if notes.full.contains_key(&id) { Length::TooLong } else { plan.length })
@@ -112,9 +112,9 @@ impl Strangers {
 
     /// Evicts the records and key pointers in `step`. Returns the pointers that their keys still need.
     async fn drop_items(&self, step: &[Taken]) -> Result<Vec<Taken>, StoreError> {
-        let (keys, marks): (Vec<_>, Vec<_>) =
+        let (keys, placeholders): (Vec<_>, Vec<_>) =
             step.iter().partition(|taken| taken.item.keys.is_empty());
         self.drop_keys(&keys).await?;
-        self.drop_marks(&marks).await
+        self.drop_placeholders(&placeholders).await
     }
 }

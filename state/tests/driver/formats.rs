@@ -5,7 +5,7 @@ use latchkey_core::fingerprint::{BodyMode, Recipe, Secret};
 use latchkey_core::hex;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::record::Subject;
-use latchkey_core::record::mark::{Mark, MarkKind, Stored};
+use latchkey_core::record::placeholder::{Placeholder, PlaceholderKind, Stored};
 use latchkey_core::time::StoreTime;
 use latchkey_core::wire::{WireError, decode_operation, decode_stored, state_v1};
 use latchkey_state::Collection;
@@ -24,14 +24,17 @@ fn the_stored_identity_of_a_scoped_key_never_changes() {
 
 #[test]
 fn the_stored_formats_of_key_pointers_and_of_fingerprint_settings_checksums_never_change() {
-    let mark = |kind| Ok(Stored::Mark(Mark { until: StoreTime(5), kind }));
+    let placeholder = |kind| Ok(Stored::Mark(Placeholder { until: StoreTime(5), kind }));
     assert_eq!(
         decode_stored(&[&b"m\x08\x05\x12\x20"[..], &[7; 32]].concat()),
-        mark(MarkKind::Moved(Identity([7; 32])))
+        placeholder(PlaceholderKind::Moved(Identity([7; 32])))
     );
-    let observed =
-        MarkKind::Observed { namespace: "n".into(), fingerprint: vec![7], status: Some(201) };
-    assert_eq!(decode_stored(b"m\x08\x05\x1a\x01n\x22\x01\x07\x28\xc9\x01"), mark(observed));
+    let observed = PlaceholderKind::Observed {
+        namespace: "n".into(),
+        fingerprint: vec![7],
+        status: Some(201),
+    };
+    assert_eq!(decode_stored(b"m\x08\x05\x1a\x01n\x22\x01\x07\x28\xc9\x01"), placeholder(observed));
     let recipe = Recipe {
         body: BodyMode::Json,
         headers: vec!["a".into()],

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
-use latchkey_core::label::{KEYS_MAX, OrderHistory, Standing};
+use latchkey_core::label::{KEYS_MAX, LabelGroup, Standing};
 use latchkey_core::operation::{Claim, FailKind, FilterEvent, Reply};
 use latchkey_core::record::{OnAmbiguous, Subject};
 use latchkey_state::faulty::Fault;
@@ -21,7 +21,7 @@ fn labelled(execution: u8) -> Claim {
 }
 
 /// The keys with the test's order label, as another server reads them.
-async fn history(world: &World) -> OrderHistory {
+async fn history(world: &World) -> LabelGroup {
     world.another().await.bookkeeping().labels.histories(&[&order()]).await.remove(0).unwrap()
 }
 
@@ -58,7 +58,7 @@ async fn a_claim_that_is_not_granted_is_not_added_to_the_order_label_index() {
     let reply = world.claim_as(1, labelled(2)).await;
     assert!(matches!(reply, Reply::NotClaimed(_)), "{reply:?}");
     world.driver().bookkeeping().labels.flush().await.unwrap();
-    assert_eq!(history(&world).await, OrderHistory::default());
+    assert_eq!(history(&world).await, LabelGroup::default());
 }
 
 #[tokio::test]

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use latchkey_core::key::identity::Identity;
-use latchkey_core::label::{KEYS_MAX, OrderHistory, Standing};
+use latchkey_core::label::{KEYS_MAX, LabelGroup, Standing};
 use latchkey_core::operation::{
     Claim, Fail, FailKind, FilterEvent, Operation, OperatorEvent, Reply, Ticket, Verdict,
 };
@@ -91,7 +91,7 @@ fn entries(world: &World, collection: Collection) -> usize {
     world.store.store.entry_count(collection)
 }
 
-async fn history(world: &World, label: &str) -> OrderHistory {
+async fn history(world: &World, label: &str) -> LabelGroup {
     let subject = Subject { label: label.to_owned(), ..subject() };
     world.driver().bookkeeping().labels.histories(&[&subject]).await.remove(0).unwrap()
 }
@@ -297,7 +297,7 @@ async fn evicting_forged_events_that_flooded_an_order_label_leaves_only_its_real
     let paid = history(&world, "paid").await;
     let standings: Vec<_> = paid.keys.iter().map(|key| key.standing).collect();
     assert_eq!((standings, paid.lacks_own_keys), (vec![Standing::Succeeded], false));
-    assert_eq!(history(&world, "made up").await, OrderHistory::default());
+    assert_eq!(history(&world, "made up").await, LabelGroup::default());
     let incomplete = history(&world, "paid meanwhile").await;
     assert!(
         incomplete.keys.iter().any(|key| key.standing == Standing::Succeeded),

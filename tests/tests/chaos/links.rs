@@ -16,7 +16,7 @@ async fn start(
     round_trip_ms: u64,
     change: fn(&mut Setup),
 ) -> anyhow::Result<Far> {
-    // Two connections are used up at a rate that any machine can send.
+    // The pool has only two connections to the store, so that even a slow test machine can saturate it.
     let mut far = Far::start(Options::on(store), 2, change).await?;
     far.store_link.set_line(Line { round_trip_ms, ..Line::default() });
     far.restart_server().await?;
@@ -52,11 +52,11 @@ async fn payments_pass_after_all_connections_to_postgres_went_mute() -> anyhow::
 async fn a_call_that_waited_for_a_new_connection_to_redis_does_not_end_it() -> anyhow::Result<()> {
     let redis = RedisServer::start(&[]).await;
     let link = ChaosProxy::start(([127, 0, 0, 1], redis.port).into()).await?;
-    let url = format!("redis://{}?timeout_ms=1400", link.address());
+    let url = format!("redis://{}?timeout_ms=3900", link.address());
     let driver = latchkey_state::open(&url.parse().map_err(anyhow::Error::msg)?).await?;
     // Connecting takes three round trips, so the call that waits for it misses its answer.
-    link.set_line(Line { round_trip_ms: 400, ..Line::default() });
-    let outage = async || {
+    link.set_line(Line { round_trip_ms: 1000, ..Line::default() });
+    for _outage in 0..2 {
         link.mute();
         let mut calls = 0;
         let answered = async || {
@@ -65,9 +65,8 @@ async fn a_call_that_waited_for_a_new_connection_to_redis_does_not_end_it() -> a
         };
         until("Redis answers", answered).await?;
         ensure!(calls <= 3, "call {calls} was the first with an answer");
-        Ok(Some(()))
-    };
-    until("a mute link costs two calls", outage).await
+    }
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -10,7 +10,7 @@ use futures_util::StreamExt as _;
 use latchkey_core::doubt::{Gap, NamedBy, OtherKey, OtherKeys};
 use latchkey_core::key::identity::Identity;
 use latchkey_core::label::second_success::are_two_steps;
-use latchkey_core::label::{KEYS_MAX, LabelledKey, OrderHistory, Standing};
+use latchkey_core::label::{KEYS_MAX, LabelGroup, LabelledKey, Standing};
 use latchkey_core::record::{Record, Subject};
 use latchkey_core::time::StoreTime;
 use latchkey_state::StoreError;
@@ -201,7 +201,7 @@ struct Gatherer<'a> {
 
 impl Gatherer<'_> {
     /// Returns whether the history covers the key in question.
-    fn add_history(&mut self, history: &Result<OrderHistory, StoreError>) -> bool {
+    fn add_history(&mut self, history: &Result<LabelGroup, StoreError>) -> bool {
         let Ok(history) = history else {
             self.others.gap = Some(Gap::Unreadable);
             return false;

@@ -203,7 +203,7 @@ impl FinalKind {
 }
 
 impl Outcome {
-    /// The status that is stored in the key's record, for operators and order labels. A failed RPC
+    /// The status that is stored in the key's record, for operators and labels. A failed RPC
     /// gets the status of its gRPC code: a declined gRPC-Web call has HTTP 200, but is no success.
     #[must_use]
     pub fn recorded_status(&self) -> u16 {

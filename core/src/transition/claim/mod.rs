@@ -1,13 +1,13 @@
 //! Claim: may this request run?
 //!
 //! [`decide`] answers that for the request that has the key. [`attempt`] grants the claim, [`other_request`]
-//! handles a different request, and [`marked`] handles a key that has moved to another name in the store.
+//! handles a different request, and [`moved`] handles a key that has moved to another name in the store.
 
 mod attempt;
-mod marked;
+mod moved;
 mod other_request;
 
-pub(super) use marked::claim_moved_key;
+pub(super) use moved::claim_moved_key;
 
 use attempt::LastAttempt;
 

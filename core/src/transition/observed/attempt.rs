@@ -217,7 +217,7 @@ fn without_attempts(run: &ObservedRun, fence: Fence) -> Option<Record> {
 
 /// Copies the result of `tried` into its `attempts`, because `run` may replace that result or follow its redirect.
 fn with_latest_attempt_listed(mut tried: Record, run: &ObservedRun, env: &Env) -> Record {
-    super::deprecated::complete_record(&mut tried, &run.claim);
+    super::deprecated::fingerprints::complete_record(&mut tried, &run.claim);
     let State::Completed { outcome, by } = &tried.state else { return tried };
     if *by != CompletedBy::Operator && tried.attempts.iter().next().is_none() {
         let (fate, status) = (Fate::of_result(outcome.kind), Some(outcome.status));

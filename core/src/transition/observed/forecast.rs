@@ -124,7 +124,7 @@ impl Forecast {
             cannot_tell: None,
             finding,
             pays_again,
-            is_resent: run.cannot_tell == Some(CannotTell::EnvoyRetried) && run.status().is_some(),
+            is_resent: run.is_resent,
             earlier_request_id: same_key
                 .or(before)
                 .map(|tried| tried.subject.request_id.clone())

@@ -13,18 +13,17 @@
 
 mod attempt;
 pub mod deprecated;
+mod enforcing;
 mod forecast;
 mod session;
 
+pub(super) use enforcing::{SetAside, replay_only_stored_responses};
 pub use forecast::{Answer, Finding, Forecast};
 
 use super::Env;
-use super::order::rearrange;
 use crate::operation::Claim;
-use crate::record::attempts::Fate;
+use crate::record::Record;
 use crate::record::journal::{Journal, ObservedRun, RUNS_MAX};
-use crate::record::{CompletedBy, ExecutionId, OnAmbiguous, Record, State};
-use crate::time::StoreTime;
 
 /// A new or changed forecast of what enforcing would have answered to a request. A gateway's late report can change the
 /// forecasts of other requests.
@@ -49,7 +48,7 @@ pub fn note(record: &mut Option<Record>, mut run: ObservedRun, env: &Env) -> Vec
     }
     let (fence, revision) =
         record.as_ref().map(|record| (record.fence, record.revision)).unwrap_or_default();
-    deprecated::complete_fingerprint(&mut run, record.as_ref());
+    deprecated::fingerprints::complete_fingerprint(&mut run, record.as_ref());
     let mut journal = journal_for(record.take(), &run.claim, env);
     let (_, before) = forecast::replay(&journal, env);
     let place = journal.runs.partition_point(|earlier| earlier.began_at <= run.began_at);
@@ -99,51 +98,4 @@ fn set_key(journal: &mut Journal, key: &str) {
     for run in &mut journal.runs {
         key.clone_into(&mut run.claim.subject.key);
     }
-}
-
-/// Prepares a `record` from observe mode for an enforced `claim`. `None` if nothing in it applies to that claim.
-pub(super) fn as_found_by(mut record: Record, claim: &Claim) -> Option<Record> {
-    let namespace = &claim.subject.namespace;
-    if !record.is_order() {
-        if record.unresolved() {
-            record.subject.key.clone_from(&claim.subject.key);
-        }
-        prepare(&mut record, claim);
-        return record.counts_in(namespace).then_some(record);
-    }
-    record.journal = None;
-    rearrange(Some(record), |tries| {
-        tries.retain(|tried| tried.try_counts_in(namespace));
-        for tried in tries.iter_mut().filter(|tried| tried.is_observed()) {
-            doubt_if_outcomes_changed(tried, claim);
-            prepare(tried, claim);
-        }
-    })
-}
-
-fn prepare(observed: &mut Record, claim: &Claim) {
-    deprecated::complete_record(observed, claim);
-    // Count the observe-mode attempt only now that the rule enforces. With `attempts_max` 1, the key would
-    // otherwise have run out of attempts in observe mode.
-    if observed.is_only_observed() && observed.may_have_succeeded() {
-        observed.sent = 1;
-    }
-}
-
-/// Makes a success from observe mode unknown if the rule's `outcomes` have changed since. The old rule may have been
-/// wrong, and taken a decline for a success.
-fn doubt_if_outcomes_changed(tried: &mut Record, claim: &Claim) {
-    let (then, now) = (tried.terms.outcomes, claim.terms.outcomes);
-    let State::Completed { outcome, by: CompletedBy::Execution(ExecutionId::OBSERVED) } =
-        &tried.state
-    else {
-        return;
-    };
-    if then == now || then == 0 || now == 0 || !outcome.is_success() {
-        return;
-    }
-    let (last_status, not_before) = (Some(outcome.status), StoreTime(0));
-    tried.state = State::Retryable { last_status, not_before, unknown: true, released: false };
-    tried.attempts.set_fate(Fate::Unknown, |attempt| attempt.fate == Fate::Succeeded);
-    tried.terms.on_ambiguous = OnAmbiguous::Hold;
 }

@@ -13,8 +13,8 @@
 
 use crate::key::identity::Identity;
 use crate::operation::{Claim, Detour};
-use crate::record::mark::{Mark, MarkKind, Stored};
 use crate::record::order::OrderDigest;
+use crate::record::placeholder::{Placeholder, PlaceholderKind, Stored};
 use crate::record::{Record, State};
 use crate::time::StoreTime;
 use crate::transition::names::{self, NameInStore};
@@ -33,16 +33,16 @@ pub enum Obstacle {
 /// The pointer to store under the claim's key, which ties the key to its order. `found` is what is stored there
 /// now. `None` if no write is needed.
 #[must_use]
-pub fn reserve(found: Option<&Stored>, claim: &Claim, now: StoreTime) -> Option<Mark> {
+pub fn reserve(found: Option<&Stored>, claim: &Claim, now: StoreTime) -> Option<Placeholder> {
     let (digest, identity) = (claim.subject.order?, Identity::of(&claim.subject));
     let kind = match found {
-        None => MarkKind::Order { digest, identity },
-        Some(Stored::Mark(mark)) => mark.kind.clone(),
+        None => PlaceholderKind::Order { digest, identity },
+        Some(Stored::Mark(placeholder)) => placeholder.kind.clone(),
         Some(Stored::Record(_)) => return None,
     };
     let retention_us = claim.terms.ttl_us.max(claim.terms.held_ttl_us);
     let until = names::reserve(found, identity, retention_us, now)?.until;
-    Some(Mark { until, kind })
+    Some(Placeholder { until, kind })
 }
 
 /// Why `claim` may not use the record that it asks for, as when its key belongs to another order. `keys` is
@@ -56,9 +56,10 @@ pub fn obstacle(
 ) -> Option<Obstacle> {
     let own_records =
         || keys.iter().filter_map(|key| key.stored).filter(|stored| is_in_use(stored));
-    let marks = || keys.iter().filter_map(|key| mark_kind(key.stored?));
+    let placeholders = || keys.iter().filter_map(|key| placeholder_kind(key.stored?));
     if claim.subject.order.is_none() {
-        let digest = marks().find_map(order_of).filter(|_| own_records().next().is_none())?;
+        let digest =
+            placeholders().find_map(order_of).filter(|_| own_records().next().is_none())?;
         return Some(Obstacle::Detour(Detour::Order(Some(digest))));
     }
 
@@ -70,8 +71,8 @@ pub fn obstacle(
     });
     let would_run = |stored: &Stored| match stored {
         Stored::Record(record) => matches!(record.state, State::Retryable { .. }),
-        Stored::Mark(mark) => {
-            matches!(mark.kind, MarkKind::Observed { status: None, .. })
+        Stored::Mark(placeholder) => {
+            matches!(placeholder.kind, PlaceholderKind::Observed { status: None, .. })
                 && !claim.terms.on_ambiguous.holds()
         }
     };
@@ -80,13 +81,13 @@ pub fn obstacle(
     }
 
     let is_known = |name: Identity| keys.iter().chain(records).any(|known| known.name == name);
-    marks().find_map(|kind| match kind {
-        MarkKind::Order { digest, identity } => {
+    placeholders().find_map(|kind| match kind {
+        PlaceholderKind::Order { digest, identity } => {
             let is_named = claim.subjects().any(|subject| subject.order == Some(*digest));
             (!is_named).then_some(Obstacle::OtherOrder(*identity))
         }
-        MarkKind::Moved(target) => (!is_known(*target)).then_some(Obstacle::UnknownName),
-        MarkKind::Observed { .. } => None,
+        PlaceholderKind::Moved(target) => (!is_known(*target)).then_some(Obstacle::UnknownName),
+        PlaceholderKind::Observed { .. } => None,
     })
 }
 
@@ -105,13 +106,17 @@ pub fn detour_to(index: usize, stored: Option<&Stored>) -> Detour {
 }
 
 const fn is_in_use(stored: &Stored) -> bool {
-    matches!(stored, Stored::Record(_) | Stored::Mark(Mark { kind: MarkKind::Observed { .. }, .. }))
+    matches!(
+        stored,
+        Stored::Record(_)
+            | Stored::Mark(Placeholder { kind: PlaceholderKind::Observed { .. }, .. })
+    )
 }
 
-const fn mark_kind(stored: &Stored) -> Option<&MarkKind> {
-    if let Stored::Mark(mark) = stored { Some(&mark.kind) } else { None }
+const fn placeholder_kind(stored: &Stored) -> Option<&PlaceholderKind> {
+    if let Stored::Mark(placeholder) = stored { Some(&placeholder.kind) } else { None }
 }
 
-const fn order_of(kind: &MarkKind) -> Option<OrderDigest> {
-    if let MarkKind::Order { digest, .. } = kind { Some(*digest) } else { None }
+const fn order_of(kind: &PlaceholderKind) -> Option<OrderDigest> {
+    if let PlaceholderKind::Order { digest, .. } = kind { Some(*digest) } else { None }
 }

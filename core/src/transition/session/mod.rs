@@ -18,7 +18,7 @@ pub use report::{Repeat, repeats};
 
 use super::{Env, Step};
 use crate::http::classify::Meaning;
-use crate::operation::FilterEvent;
+use crate::operation::{Event, FilterEvent};
 use crate::record::attempts::Fate;
 use crate::record::{ExecutionId, FinalKind, Record, State};
 
@@ -38,7 +38,8 @@ pub fn meaning(for_key: Meaning, status: Option<u16>) -> Meaning {
     }
 }
 
-pub(super) fn apply(record: Option<Record>, event: &FilterEvent, env: &Env) -> Step {
+pub(super) fn apply(record: Option<Record>, event: &Event, env: &Env) -> Step {
+    let Event::Filter { event, .. } = event else { return super::apply_to_key(record, event, env) };
     match event {
         FilterEvent::Claim(claim) => claim::claim(record, claim, env),
         FilterEvent::Renew(ticket) => super::report::renew(record, ticket, env),

@@ -45,7 +45,7 @@ fn alone(store: &Store, decision: Decision) -> Vec<&'static str> {
     against(store, decision, None, &OtherKeys::default())
 }
 
-/// Another key with the same client, rule and order label, which has just reached the payment state `standing`.
+/// Another key with the same client, rule and label, which has just reached the payment state `standing`.
 fn sibling(store: &Store, standing: Standing) -> OtherKey {
     OtherKey {
         shares: NamedBy::Label,
@@ -64,7 +64,7 @@ fn only(key: OtherKey) -> OtherKeys {
     OtherKeys { keys: vec![key], gap: None }
 }
 
-/// A line of a payment provider's export that has no timestamp, and matches its key by the order label.
+/// A line of a payment provider's export that has no timestamp, and matches its key by the label.
 const UNDATED: Evidence = Evidence {
     names_key_by: NamedBy::Label,
     line_time: None,

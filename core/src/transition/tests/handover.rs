@@ -7,12 +7,12 @@ use crate::operation::{
     Claim, Detour, Event, Fail, FailKind, FilterEvent, Operation, Reply, Ticket, Verdict,
 };
 use crate::record::attempts::{Call, Fate};
-use crate::record::mark::{Mark, MarkKind};
+use crate::record::placeholder::{Placeholder, PlaceholderKind};
 use crate::record::{FinalKind, HISTORY_MAX, HOPS_MAX, Redirect, Sealed, Strangers};
 use crate::time::StoreTime;
-use crate::transition::apply_marked;
+use crate::transition::apply_to_placeholder;
 use crate::transition::handover::hand_over;
-use crate::wire::{decode_operation, encode_operation, state_v1 as wire};
+use crate::wire::{decode_operation, encode_operation};
 
 const MISMATCH: Reply = Reply::NotClaimed(Verdict::Mismatch);
 
@@ -94,9 +94,11 @@ fn a_key_that_may_have_had_an_effect_rejects_other_requests_despite_releases_and
         },
         |store| {
             let (namespace, fingerprint) = (subject().namespace, vec![1; 32]);
-            let kind = MarkKind::Observed { namespace, fingerprint, status: None };
+            let kind = PlaceholderKind::Observed { namespace, fingerprint, status: None };
             let event = Event::Filter { void_after: START, event: FilterEvent::Claim(of(1, 1)) };
-            store.record = apply_marked(&Mark { until: START, kind }, &event, &store.env).record;
+            store.record =
+                apply_to_placeholder(&Placeholder { until: START, kind }, &event, &store.env)
+                    .record;
             store.filter(FilterEvent::Fail(unheard(1)));
         },
     ];
@@ -186,18 +188,16 @@ fn each_redirect_hop_runs_once_even_with_the_same_fingerprint() {
 }
 
 #[test]
-fn an_older_server_lets_a_retry_run_after_a_419_but_rejects_a_different_request() {
+fn a_reported_419_lets_a_retry_run_but_not_a_different_request() {
     let mut store = Store::new();
     let ticket = run(&mut store, of(1, 1));
     let fail = Fail { status: Some(419), ..failure(&ticket, FailKind::SendAgain) };
     let event = Event::Filter { void_after: StoreTime(u64::MAX), event: FilterEvent::Fail(fail) };
     let operation = Operation { identity: Identity::of(&subject()), event };
-    let mut message = encode_operation(operation.clone()).unwrap();
+    let message = encode_operation(operation.clone()).unwrap();
     assert_eq!(decode_operation(message.clone()), Ok(operation));
 
-    let Some(wire::operation::Kind::Fail(fail)) = &mut message.kind else { panic!("a failure") };
-    // Simulate an older server, which does not know `send_again_status`.
-    fail.send_again_status = 0;
+    assert!(message.kind.is_none(), "a server before 0.6.0 must refuse it");
     assert_eq!(store.apply(&decode_operation(message).unwrap().event), Reply::Reported);
     assert_eq!(store.claim(of(2, 2)), MISMATCH);
     assert_eq!(run(&mut store, of(3, 1)).attempt, 2);

@@ -1,19 +1,19 @@
-//! Keys that share an order label: the index of keys by label, a key that runs again after it was held for an
+//! Keys that share a label: the index of keys by label, a key that runs again after it was held for an
 //! operator, and second payments of the order.
 
 use super::fixture::*;
 use crate::key::identity::Identity;
 use crate::label::Standing::{self, Declined, Running, Succeeded, Unknown, WaitsForRetry};
-use crate::label::recheck::{self, OrderKey};
+use crate::label::recheck::{self, LabelPeer};
 use crate::label::second_success::second_successes;
-use crate::label::{KEYS_MAX, LabelHistory, LabelledKey, OrderHistory};
+use crate::label::{KEYS_MAX, LabelGroup, LabelHistory, LabelledKey};
 use crate::operation::{Fail, FailKind, FilterEvent, OperatorEvent, Reply, Verdict};
 use crate::record::{FinalKind, Sealed};
 use crate::time::StoreTime;
 use crate::transition::OtherKeysVerdict::{Hold, Run, Wait};
 use crate::transition::duplicates::Finding;
 
-/// An entry in the index of keys by order label. Its key ran, and reached the payment state `standing` at
+/// An entry in the index of keys by label. Its key ran, and reached the payment state `standing` at
 /// `number` seconds after the test's start.
 fn note(number: u8, standing: Standing) -> LabelledKey {
     let at_us = START.0 + u64::from(number) * SECOND;
@@ -33,7 +33,7 @@ fn note(number: u8, standing: Standing) -> LabelledKey {
     }
 }
 
-/// A key with an order label, which an operator has released ten seconds after the start.
+/// A key with a label, which an operator has released ten seconds after the start.
 fn released(accepts_other_keys: bool) -> Store {
     let (mut store, _) = held();
     store.record.as_mut().unwrap().subject.label = "order-1001".to_owned();
@@ -57,7 +57,7 @@ fn a_released_key_runs_again_only_if_no_other_key_of_its_order_may_have_paid() {
     let (plain, overridden) = (released(false), released(true));
     for (standing, is_open, expected) in table {
         let verdict = |store: &Store, second| {
-            let other = OrderKey { note: note(second, standing), is_open };
+            let other = LabelPeer { note: note(second, standing), is_open };
             recheck::verdict(store.the_record(), Some(&[other]))
         };
         assert_eq!(verdict(&plain, 5), expected, "{standing:?}");
@@ -68,9 +68,9 @@ fn a_released_key_runs_again_only_if_no_other_key_of_its_order_may_have_paid() {
 
 #[test]
 fn a_released_key_is_blocked_by_another_keys_newly_known_payment_even_if_a_third_key_runs() {
-    let running = OrderKey { note: note(15, Running), is_open: true };
+    let running = LabelPeer { note: note(15, Running), is_open: true };
     let paid_late = LabelledKey { at_us: START.0 + 20 * SECOND, ..note(5, Succeeded) };
-    let others = [running, OrderKey { note: paid_late, is_open: false }];
+    let others = [running, LabelPeer { note: paid_late, is_open: false }];
     assert_eq!(recheck::verdict(released(true).the_record(), Some(&others)), Hold);
 }
 
@@ -80,7 +80,7 @@ fn a_released_key_is_blocked_if_the_service_later_confirms_another_keys_payment_
     other.pass(20 * SECOND);
     other.note_done(&ticket);
     let note = LabelledKey::of(Identity([2; 32]), other.the_record());
-    let others = [OrderKey { note, is_open: true }];
+    let others = [LabelPeer { note, is_open: true }];
     assert_eq!(recheck::verdict(released(true).the_record(), Some(&others)), Hold);
 }
 
@@ -175,7 +175,7 @@ fn a_422_after_a_503_is_listed_as_a_possible_second_payment_of_the_order() {
     }
 }
 
-// --- the index of keys by order label ---
+// --- the index of keys by label ---
 
 fn history_of_client(standings: impl IntoIterator<Item = Standing>) -> LabelHistory {
     let mut history = LabelHistory::default();
@@ -201,7 +201,7 @@ fn other_clients_that_fill_an_order_labels_index_do_not_hide_a_clients_keys() {
     }
     assert_eq!(own.keys, [early, late.clone()]);
 
-    let order = OrderHistory::new(shared, &own, START);
+    let order = LabelGroup::new(shared, &own, START);
     assert_eq!((order.keys.len(), order.keys.last()), (KEYS_MAX + 1, Some(&late)));
     assert_eq!((order.lacks_own_keys, order.lacks_other_clients), (false, true));
 }
@@ -211,7 +211,7 @@ fn an_orders_key_index_is_incomplete_until_the_keys_that_an_older_server_omitted
     let until = START.plus(TTL);
     let mut shared = LabelHistory { overflows_until_us: Some(until.0), ..LabelHistory::default() };
     let lacks_own_keys = |shared: &LabelHistory, now: StoreTime| {
-        OrderHistory::new(shared.clone(), &LabelHistory::default(), now).lacks_own_keys
+        LabelGroup::new(shared.clone(), &LabelHistory::default(), now).lacks_own_keys
     };
     assert!(lacks_own_keys(&shared, until));
     shared.add(&note(1, Running));
@@ -232,7 +232,7 @@ fn a_clients_full_order_label_index_keeps_the_latest_success_and_counts_omitted_
     for repeated in [&latest, &note(KEYS_MAX as u8 + 1, Succeeded)] {
         assert!(!history.add_for_client(repeated));
     }
-    let order = OrderHistory::new(LabelHistory::default(), &history, START);
+    let order = LabelGroup::new(LabelHistory::default(), &history, START);
     assert_eq!(order.keys.last(), Some(&latest));
     assert_eq!((order.successes_left_out, order.lacks_own_keys), (2, true));
 }

@@ -12,11 +12,11 @@ use crate::operation::{
     Verdict,
 };
 use crate::questions::{PATIENCE_US, Reason, UnknownOutcome, pause_us};
-use crate::record::mark::{Mark, MarkKind};
+use crate::record::placeholder::{Placeholder, PlaceholderKind};
 use crate::record::{FinalKind, Sealed, Strangers};
 use crate::retention::strangers::Leftover;
 use crate::time::StoreTime;
-use crate::transition::apply_marked;
+use crate::transition::apply_to_placeholder;
 use crate::wire::{
     Message, OperationResult, decode_record, decode_result, encode_record, encode_reply, record_v1,
     state_v1,
@@ -262,15 +262,15 @@ fn policies_for_unknown_outcomes_get_stricter_from_reexecute_to_ask_to_hold() {
 
 #[test]
 fn the_service_is_not_asked_about_a_request_that_ran_in_observe_mode() {
-    let kind = MarkKind::Observed {
+    let kind = PlaceholderKind::Observed {
         namespace: subject().namespace,
         fingerprint: candidate(1).fingerprint.digest.to_vec(),
         status: None,
     };
-    let mark = Mark { until: START.plus(TTL), kind };
+    let placeholder = Placeholder { until: START.plus(TTL), kind };
     let event = FilterEvent::Claim(claim(1, ASK));
     let event = Event::Filter { void_after: StoreTime(u64::MAX), event };
-    let step = apply_marked(&mark, &event, &Store::new().env);
+    let step = apply_to_placeholder(&placeholder, &event, &Store::new().env);
     assert_eq!(step.reply, HELD);
     assert_eq!(step.record.unwrap().terms.on_ambiguous, HOLD);
 }

@@ -8,14 +8,14 @@ use crate::fixture::{HOLD, START, TTL, claim};
 use crate::key::identity::Identity;
 use crate::operation::{Claim, Detour, Event, FilterEvent, Reply, Verdict};
 use crate::record::Subject;
-use crate::record::mark::{MarkKind, Stored};
+use crate::record::placeholder::{PlaceholderKind, Stored};
 use crate::time::StoreTime;
-use crate::transition::names::{Home, NameInStore, locate, reserve};
-use crate::transition::{Env, apply, apply_marked};
+use crate::transition::names::{Location, NameInStore, locate, reserve};
+use crate::transition::{Env, apply, apply_to_placeholder};
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Safeguard {
-    NamesAreMarked,
+    NamesAreReserved,
     TiesAreBroken,
 }
 
@@ -50,9 +50,11 @@ impl World {
     fn ask(&mut self, by: usize, at: usize) {
         let gateway = &mut self.gateways[by];
         let held = &mut self.store[usize::from(gateway[at].0)];
-        let marks = at > 0 && self.without != Some(Safeguard::NamesAreMarked);
-        if marks && let Some(mark) = reserve(held.as_ref(), identity(gateway[0].0), TTL, START) {
-            *held = Some(Stored::Mark(mark));
+        let placeholders = at > 0 && self.without != Some(Safeguard::NamesAreReserved);
+        if placeholders
+            && let Some(placeholder) = reserve(held.as_ref(), identity(gateway[0].0), TTL, START)
+        {
+            *held = Some(Stored::Mark(placeholder));
         }
         gateway[at].1 = Some(held.clone());
     }
@@ -66,10 +68,10 @@ impl World {
             .iter()
             .map(|(name, it)| Some(NameInStore { name: *name, stored: it.as_ref()?.as_ref() }));
         let void_mark = match locate(&found.collect::<Option<Vec<_>>>()?) {
-            Home::Here { void_mark } => {
+            Location::Here { void_mark } => {
                 void_mark.filter(|_| self.without != Some(Safeguard::TiesAreBroken))
             }
-            Home::Previous(at) => {
+            Location::Previous(at) => {
                 gateway.swap(0, at + 1);
                 return None;
             }
@@ -82,7 +84,7 @@ impl World {
         };
         let held = &mut self.store[usize::from(gateway[0].0)];
         let step = match held.clone() {
-            Some(Stored::Mark(mark)) => apply_marked(&mark, &event, &env),
+            Some(Stored::Mark(placeholder)) => apply_to_placeholder(&placeholder, &event, &env),
             record => apply(record.and_then(Stored::record), &event, &env),
         };
         *held = step.record.map(Stored::Record).or(held.take());
@@ -103,8 +105,10 @@ impl World {
         let pack = |held: &Held| match held {
             None => 0,
             Some(Stored::Record(_)) => 1,
-            Some(Stored::Mark(mark)) => {
-                2 + (0..3).find(|it| mark.kind == MarkKind::Moved(identity(*it))).unwrap()
+            Some(Stored::Mark(placeholder)) => {
+                2 + (0..3)
+                    .find(|it| placeholder.kind == PlaceholderKind::Moved(identity(*it)))
+                    .unwrap()
             }
         };
         let names = self.gateways.iter().flatten();
@@ -163,7 +167,7 @@ fn gateways_with_the_old_and_the_new_configuration_never_both_run_a_request() {
 #[test]
 fn without_a_pointer_under_the_keys_old_storage_name_a_request_runs_twice() {
     assert_eq!(
-        search(&[&[1, 0], &[0]], Some(Safeguard::NamesAreMarked)),
+        search(&[&[1, 0], &[0]], Some(Safeguard::NamesAreReserved)),
         Err(Violation::RunsTwice)
     );
 }

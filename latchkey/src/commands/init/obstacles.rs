@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use latchkey_core::data_loss::Stamp;
+use latchkey_core::data_loss::StoreStamp;
 use latchkey_state::open::connect;
 use latchkey_state::transfer::{has_any, is_served, moved, whole_stamp};
 use latchkey_state::{Collection, Inventory, StoreError, StoreUrl};
@@ -52,7 +52,7 @@ pub(super) async fn examine(
             Ok(Former::Empty) | Err(_) if is_copy => print_aside(&format!(
                 "Your keys were in {old}, which is gone or cannot be read. This store has those until {}. If the old one \
                  has been used since then, stop: retries of these payments would run again.\n",
-                time(stamp.as_ref().map_or(0, Stamp::written_at_us))
+                time(stamp.as_ref().map_or(0, StoreStamp::written_at_us))
             )),
             Ok(Former::Empty) if settings.store().is_none() => {}
             Ok(Former::MovedTo(place)) => {
@@ -99,9 +99,9 @@ enum Former {
 }
 
 impl Former {
-    async fn of(url: &StoreUrl, target: Option<&Stamp>) -> Result<Self, StoreError> {
+    async fn of(url: &StoreUrl, target: Option<&StoreStamp>) -> Result<Self, StoreError> {
         let Some(store) = existing(url).await? else { return Ok(Self::Empty) };
-        let is_copied = |stamp: &Stamp| {
+        let is_copied = |stamp: &StoreStamp| {
             target.is_some_and(|copy| copy.id == stamp.id && copy.at_us >= stamp.at_us)
         };
         Ok(match moved(&*store).await? {

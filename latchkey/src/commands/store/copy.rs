@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use latchkey_admin_api::setup;
-use latchkey_core::data_loss::Stamp;
+use latchkey_core::data_loss::StoreStamp;
 use latchkey_state::open::drive;
 use latchkey_state::transfer::{
     Filling, copy_log_since, is_served, latest_block_number, mark_as_moved, put, whole_stamp,
@@ -78,7 +78,7 @@ pub(super) async fn copy(from: &str, to: &str, moves: bool, json: bool) -> Resul
 async fn is_unused_copy(
     from: &Opened,
     to: &Opened,
-    stamp: Option<&Stamp>,
+    stamp: Option<&StoreStamp>,
 ) -> Result<bool, Failure> {
     if stamp.is_none() || whole_stamp(&*to.store).await.ok().flatten().as_ref() != stamp {
         return Ok(false);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use latchkey_core::record::mark::Stored;
+use latchkey_core::record::placeholder::Stored;
 use latchkey_core::wire::decode_stored;
 use latchkey_state::{Collection, Entry};
 use serde::Serialize;

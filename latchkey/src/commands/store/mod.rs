@@ -9,7 +9,7 @@ mod restore;
 use std::path::PathBuf;
 
 use clap::Subcommand;
-use latchkey_core::wire::is_mark;
+use latchkey_core::wire::is_placeholder;
 use latchkey_state::{Collection, Entry};
 use serde_json::Value;
 
@@ -121,7 +121,7 @@ pub(crate) async fn run(command: &StoreCommand) -> Result<(), Failure> {
 
 /// A mark does not count: it is only another name of a key or an order.
 fn is_key(entry: &Entry) -> bool {
-    entry.collection == Collection::Records && !is_mark(&entry.value.bytes)
+    entry.collection == Collection::Records && !is_placeholder(&entry.value.bytes)
 }
 
 fn count_keys(entries: &[Entry]) -> usize {

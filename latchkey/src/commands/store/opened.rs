@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use latchkey_core::data_loss::Stamp;
+use latchkey_core::data_loss::StoreStamp;
 use latchkey_core::time::StoreTime;
 use latchkey_core::wire::decode_record;
 use latchkey_state::open::connect;
@@ -64,7 +64,7 @@ impl Opened {
     }
 
     /// The stamp for a copy. A store of an older version has everything until its latest key.
-    pub(super) async fn stamp(&self) -> Result<Stamp, Failure> {
+    pub(super) async fn stamp(&self) -> Result<StoreStamp, Failure> {
         if let Some(stamp) = self.ask(whole_stamp(&*self.store)).await? {
             return Ok(stamp);
         }
@@ -81,7 +81,7 @@ impl Opened {
         let empty = || {
             Failure::NotDone(format!("{} is empty. Check that it is the server's store.", self.url))
         };
-        Ok(Stamp::new(Version::random().0, latest.ok_or_else(empty)?))
+        Ok(StoreStamp::new(Version::random().0, latest.ok_or_else(empty)?))
     }
 
     /// Gives each page to `take`.

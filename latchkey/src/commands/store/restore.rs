@@ -8,9 +8,9 @@ use latchkey_api::access::TokenInfo;
 use latchkey_api::audit::{Action, AuditEntry, Phase};
 use latchkey_api::data_loss::StoreLoss;
 use latchkey_api::keys::operations::OperationOutcome;
-use latchkey_core::data_loss::{Cause, Loss, Stamp, joined, ran_twice};
+use latchkey_core::data_loss::{Cause, Loss, StoreStamp, joined, ran_twice};
 use latchkey_core::key::identity::Identity;
-use latchkey_core::record::mark::Stored;
+use latchkey_core::record::placeholder::Stored;
 use latchkey_core::record::{Record, Subject};
 use latchkey_core::transition::duplicates::{self, Finding};
 use latchkey_core::wire::{decode_record, decode_stored};
@@ -120,7 +120,7 @@ pub(super) async fn restore(
 }
 
 /// Records the loss that the backup proves, in case no server has seen it.
-async fn record_loss(driver: &Driver, backup: &Stamp) -> Result<(), StoreError> {
+async fn record_loss(driver: &Driver, backup: &StoreStamp) -> Result<(), StoreError> {
     let found = match driver.stamps().await?.first() {
         Some(present) => present.lacks(&backup.as_seen()),
         None => Some(Loss::new(backup.id, Cause::Empty, backup.born_us, backup.at_us)),
@@ -204,12 +204,12 @@ fn record(entry: &Entry) -> Option<Record> {
 
 /// The order that 0.5.0 has observed, if `entry` is its mark. The `present` record says whose order that is.
 fn observed_order(entry: &Entry, present: &Record) -> Option<Record> {
-    let Ok(Stored::Mark(mark)) = decode_stored(&entry.value.bytes) else { return None };
+    let Ok(Stored::Mark(placeholder)) = decode_stored(&entry.value.bytes) else { return None };
     // A try that was observed may be this very mark.
     let is_missing = present.is_order() && !present.tries().any(Record::is_observed);
     let subject =
         Subject { key: String::new(), request_id: String::new(), ..present.subject.clone() };
-    mark.record(subject, present.created_at).filter(|_| is_missing)
+    placeholder.record(subject, present.created_at).filter(|_| is_missing)
 }
 
 impl Key {

@@ -45,15 +45,13 @@ fn start_tasks(context: &Context, prefix: &str) -> (JoinSet<()>, TaskStatuses) {
 }
 
 #[test]
-fn each_task_has_its_own_name_and_a_row_in_the_map() {
-    let map = include_str!("../../../../docs/architecture.md");
-    let (_, section) = map.split_once("# Background tasks").unwrap();
-    let section = section.split("\n#").next().unwrap();
+fn each_task_has_its_own_name_and_a_row_in_the_readme() {
+    let table = include_str!("README.md");
     let mut names = BTreeSet::new();
     for row in TASKS {
         assert!(names.insert(row.name), "two tasks are named {}", row.name);
         let start = format!("\n| `{}` |", row.name);
-        assert!(section.contains(&start), "docs/architecture.md lacks the task {}", row.name);
+        assert!(table.contains(&start), "README.md lacks the task {}", row.name);
     }
 }
 

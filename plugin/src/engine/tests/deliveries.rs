@@ -2,7 +2,7 @@
 //! when the server needs them.
 
 use latchkey_core::operation::{Detour, Reply};
-use latchkey_core::wire::{encode_reply, state_v1 as wire};
+use latchkey_core::wire::encode_reply;
 
 use super::fixture::{Fixture, LEASE, MS};
 use super::replies::claimed;
@@ -20,21 +20,16 @@ fn a_claim_omits_the_digests_for_recognising_redirects_until_the_server_asks() {
 }
 
 #[test]
-fn after_an_older_server_has_refused_a_claim_all_claims_include_their_redirect_digests() {
+fn a_server_before_0_6_0_is_named_in_the_log_and_nothing_runs_on_its_word() {
     let mut it = Fixture::greeted();
     it.submit("a");
     let first = it.call();
     it.has_older_server = true;
-    let refusal = Some(wire::result::Kind::Failed(wire::Failed::default()));
-    it.reply(&first, vec![wire::Result { kind: refusal, ..wire::Result::default() }]);
+    it.reply(&first, vec![claimed(&first, LEASE)]);
+    assert!(it.is_quiet() && it.warnings[0].contains("too old"), "{:?}", it.warnings);
     it.pass(50 * MS);
-    let second = it.call();
-    assert_eq!(second.claim().deliveries.len(), 2);
-    // Claims still include the digests for recognising redirected requests after a newer server has replied.
     it.has_older_server = false;
+    let second = it.call();
     it.reply(&second, vec![claimed(&second, LEASE)]);
     it.sent();
-    it.submit("b");
-    assert_eq!(it.call().claim().deliveries.len(), 2);
-    assert_eq!(it.warnings, [""; 0]);
 }

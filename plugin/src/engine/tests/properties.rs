@@ -189,7 +189,8 @@ impl Run {
                 };
                 self.leaves += results.iter().filter(granted).count();
                 let now_us = (AHEAD + self.it.now).saturating_add_signed(skew);
-                let reply = wire::BatchReply { now_us, results, ..wire::BatchReply::default() };
+                let reply =
+                    wire::BatchReply { now_us, results, sighting: None, asks_for_deliveries: true };
                 self.it.end(&call, answered(200, &reply.encode_to_vec()));
             }
         }

@@ -5,6 +5,7 @@
 //! cancel them. Then it calls `done` once. If the VM is replaced too, Envoy ends it with the drain.
 
 mod backlog;
+mod deprecated;
 mod long_calls;
 mod reports;
 mod stalled;
@@ -523,11 +524,7 @@ impl Running {
             Pending::State { batch } => Some(Input::StateAnswered { batch, answer }),
             Pending::Upstream { execution } => Some(Input::UpstreamAnswered { execution, answer }),
             Pending::Reports => {
-                if let Some(warning) =
-                    self.reports.ended(&self.shared, &answer, self.owes_done, self.host.now_us())
-                {
-                    self.host.warn(warning);
-                }
+                self.reports.ended(&self.shared, &answer, self.owes_done);
                 None
             }
         }

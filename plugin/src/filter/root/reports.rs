@@ -4,25 +4,19 @@ use latchkey_core::time::SECOND_US;
 use latchkey_core::wire::state_v1::{Observations, ObservationsReply};
 use latchkey_core::wire::{Message as _, SIGN_OF_LIFE_EVERY_S, SIGNS_OF_LIFE_FOR_S};
 
+use super::deprecated::take_repeatable;
 use crate::engine::CallResult;
 use crate::filter::shared::Shared;
 
 /// The shortest interval between two calls, unless reports pile up.
 const GATHER_US: u64 = SECOND_US;
 
-/// How often a worker warns that the server's version is too old for `once_per`.
-const WARNING_EVERY_US: u64 = 60 * SECOND_US;
-
-const SERVER_TOO_OLD: &str = "latchkey: the server is too old for `once_per`. It ignores the orders of observed \
-    requests, so it counts no order that was paid twice, and does not protect these orders once the rule \
-    enforces. Upgrade all Latchkey servers";
-
 /// One worker's calls with reports. One is under way at a time.
 #[derive(Default)]
 pub(super) struct Reports {
     worker: [u8; 16],
     calls: u64,
-    /// The call that no server has taken yet. Each `ago_us` in it is a time on the worker's clock, and no age.
+    /// The call that no server has taken yet. Its reports have the ages that they had at `last_call_us`.
     unconfirmed: Option<Observations>,
     is_under_way: bool,
     last_call_us: u64,
@@ -30,7 +24,6 @@ pub(super) struct Reports {
     shows_life_until_us: u64,
     /// Whether the last reply came from a server up to 0.6.0, which would count observations twice.
     is_server_old: bool,
-    next_warning_us: u64,
 }
 
 impl Reports {
@@ -55,15 +48,19 @@ impl Reports {
             results.queued_reports() > 0 || !observations.is_empty() || observations.has_lost();
         let shows_life =
             now_us < self.shows_life_until_us && quiet_us >= SIGN_OF_LIFE_EVERY_S * SECOND_US;
-        if self.is_empty() && (has_news || shows_life) {
+        if let Some(call) = &mut self.unconfirmed {
+            let ages = call
+                .observations
+                .iter_mut()
+                .chain(&mut call.refusals)
+                .map(|report| &mut report.ago_us);
+            for ago_us in ages.chain(call.results.iter_mut().map(|report| &mut report.ago_us)) {
+                *ago_us = ago_us.saturating_add(quiet_us);
+            }
+        } else if has_news || shows_life {
             self.unconfirmed = Some(self.gather(shared, now_us));
         }
-        let mut call = self.unconfirmed.clone()?;
-        let times =
-            call.observations.iter_mut().chain(&mut call.refusals).map(|report| &mut report.ago_us);
-        for time_us in times.chain(call.results.iter_mut().map(|report| &mut report.ago_us)) {
-            *time_us = now_us.saturating_sub(*time_us);
-        }
+        let call = self.unconfirmed.as_ref()?;
         (self.is_under_way, self.last_call_us) = (true, now_us);
         Some(call.encode_to_vec())
     }
@@ -71,7 +68,7 @@ impl Reports {
     fn gather(&mut self, shared: &Shared, now_us: u64) -> Observations {
         self.calls = self.calls.wrapping_add(1);
         let id = [&self.worker[..], &self.calls.to_be_bytes()].concat();
-        let mut results = shared.results.take_report();
+        let mut results = shared.results.take_report(now_us);
         if let Some(report) = &mut results {
             report.id.clone_from(&id);
             if !report.counts.is_empty() {
@@ -85,87 +82,27 @@ impl Reports {
             id,
             node: shared.gateway.clone(),
             worker: self.worker.to_vec(),
-            ..shared.observations.take()
+            ..shared.observations.take(now_us)
         }
     }
 
-    /// Handles the end of a call. Returns a warning to log, if there is one.
-    pub(super) fn ended(
-        &mut self,
-        shared: &Shared,
-        answer: &CallResult,
-        is_draining: bool,
-        now_us: u64,
-    ) -> Option<&'static str> {
+    /// Handles the end of a call.
+    pub(super) fn ended(&mut self, shared: &Shared, answer: &CallResult, is_draining: bool) {
         self.is_under_way = false;
-        let mut call = self.unconfirmed.take()?;
+        let Some(mut call) = self.unconfirmed.take() else { return };
         if let CallResult::Ended { status: Some(200), body, .. } = answer {
-            return self.note_reply(&call, body, now_us);
+            self.is_server_old =
+                !ObservationsReply::decode(&body[..]).unwrap_or_default().counts_once;
+            return;
         }
         // A call that no server can read must not block the next ones.
         if is_draining || matches!(answer, CallResult::Ended { status: Some(400 | 413), .. }) {
             shared.observations.give_up(&shared.metrics, &call);
         } else if self.is_server_old {
-            let (results, refusals) =
-                (std::mem::take(&mut call.results), std::mem::take(&mut call.refusals));
+            self.unconfirmed = Some(take_repeatable(&mut call));
             shared.observations.give_up(&shared.metrics, &call);
-            let Observations { namespace, id, node, worker, .. } = call;
-            self.unconfirmed = Some(Observations {
-                namespace,
-                id,
-                node,
-                worker,
-                results,
-                refusals,
-                reports_results: true,
-                ..Observations::default()
-            });
         } else {
             self.unconfirmed = Some(call);
         }
-        None
-    }
-
-    fn note_reply(
-        &mut self,
-        call: &Observations,
-        reply: &[u8],
-        now_us: u64,
-    ) -> Option<&'static str> {
-        let reply = ObservationsReply::decode(reply).unwrap_or_default();
-        self.is_server_old = !reply.counts_once;
-        let has_orders = call.observations.iter().any(|observation| observation.order.is_some());
-        if !has_orders || reply.knows_orders || now_us < self.next_warning_us {
-            return None;
-        }
-        self.next_warning_us = now_us.saturating_add(WARNING_EVERY_US);
-        Some(SERVER_TOO_OLD)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use latchkey_core::wire::state_v1::{Observation, ObservedOrder};
-
-    use super::*;
-
-    #[test]
-    fn the_filter_warns_once_a_minute_if_the_server_ignores_order_numbers_in_observe_mode() {
-        let mut reports = Reports::default();
-        let mut call = |order: Option<ObservedOrder>, reply: &[u8], now_s: u64| {
-            let observations = vec![Observation { order, ..Observation::default() }];
-            reports.note_reply(
-                &Observations { observations, ..Observations::default() },
-                reply,
-                now_s.saturating_mul(SECOND_US),
-            )
-        };
-        let order = || Some(ObservedOrder::default());
-        let new_reply = ObservationsReply { knows_orders: true, counts_once: true }.encode_to_vec();
-        assert_eq!(call(None, b"", 1), None);
-        assert_eq!(call(order(), &new_reply, 2), None);
-        assert_eq!(call(order(), b"", 3), Some(SERVER_TOO_OLD));
-        assert_eq!(call(order(), b"", 62), None);
-        assert_eq!(call(order(), b"", 63), Some(SERVER_TOO_OLD));
     }
 }

@@ -54,7 +54,7 @@ impl Stream {
     pub(super) fn report_event(&mut self, shared: &Shared) {
         let Some(Event { rule, mut report }) = self.event.take().map(|it| *it) else { return };
         if self.host.property(&[log::BODY_DIFFERS]).is_some_and(|it| !it.is_empty()) {
-            return shared.observations.differs(&shared.metrics, report);
+            return shared.observations.differs(&shared.metrics, self.host.now_us(), report);
         }
         let details = self.details();
         let outcome = match details.as_slice() {
@@ -66,8 +66,7 @@ impl Stream {
         let rule = shared.config.rules.get(rule);
         if let Some(kind) = kind.filter(|kind| rule.is_some_and(|it| it.refuses_for_good(*kind))) {
             kind.outcome().clone_into(&mut report.rejected);
-            report.ago_us = self.host.now_us();
-            shared.observations.refuse(&shared.metrics, report);
+            shared.observations.refuse(&shared.metrics, self.host.now_us(), report);
         }
     }
 }

@@ -11,7 +11,7 @@ use latchkey_core::http::classify::{
 use latchkey_core::http::problem::Problem;
 use latchkey_core::http::rpc;
 use latchkey_core::key::identity::Identity;
-use latchkey_core::observe::{self, deprecated};
+use latchkey_core::observe;
 use latchkey_core::operation::{Claim, Fail, FailKind};
 use latchkey_core::record::journal::{CannotTell, ObservedRun};
 use latchkey_core::record::{FinalKind, Outcome, Sealed};
@@ -125,9 +125,11 @@ impl Stream {
     pub(super) fn report_refused(&self, shared: &Shared, rule: &Rule, problem: &Problem) {
         let headers = Headers(self.host.map(Map::RequestHeaders));
         let attributes = HostAttributes(self.host.as_ref());
-        shared
-            .observations
-            .put(&shared.metrics, rejected(rule, problem, headers, &attributes, &shared.secrets));
+        shared.observations.put(
+            &shared.metrics,
+            self.host.now_us(),
+            rejected(rule, problem, headers, &attributes, &shared.secrets),
+        );
     }
 
     /// Classifies the response of a finished request in observe mode, and queues a report for the server.
@@ -182,9 +184,8 @@ impl Stream {
             .and_then(|claim| reading.result(claim, &request, &shared.secrets));
         let Watched { mut observation, claim, .. } = request;
         reading.note_whether_it_ran(&mut observation);
-        // Until it is sent, `observation.ago_us` holds the request's end time on this VM's monotonic clock, not an age.
-        let ago_us = self.host.unix_us().saturating_sub(ended_at.0);
-        observation.ago_us = self.host.now_us().saturating_sub(ago_us);
+        let age_us = self.host.unix_us().saturating_sub(ended_at.0);
+        let at_us = self.host.now_us().saturating_sub(age_us);
         if let Some((mut claim, result)) = claim.zip(result) {
             if claim.subject.is_session
                 && let Some(secret) = shared.secrets.first()
@@ -201,15 +202,18 @@ impl Stream {
                 may_mean_running: reading.meaning(&after_unknown) != reading.meaning(&response),
                 wait_ms: rule.on_conflict.wait_ms,
                 is_rejected: !observation.rejected.is_empty(),
+                is_resent: observation.resent,
                 cannot_tell,
             };
-            deprecated::describe(&mut observation, &run);
+            // A session's next purchase has the same content, and must not look like a retry.
+            observation.ran &= !run.claim.subject.is_session;
+            observation.strangers = run.claim.terms.strangers.map(Into::into);
             observation.run = encode_run(run).encode_to_vec();
         } else {
             observation.may_resend =
                 observation.rejected.is_empty() && rule.unkeyed_retries == UnkeyedRetries::Keep;
         }
-        shared.observations.put(&shared.metrics, observation);
+        shared.observations.put(&shared.metrics, at_us, observation);
     }
 }
 

@@ -30,7 +30,7 @@ pub struct Clash {
     pub rule: String,
     /// The client of the last rejected request.
     pub client: String,
-    /// The order label of the last rejected request. Empty if it reused the key of a different request.
+    /// The label of the last rejected request. Empty if it reused the key of a different request.
     pub label: String,
     /// How often another request with the key was running.
     pub conflicts: u64,

@@ -3,11 +3,9 @@
 use std::sync::Once;
 
 use super::connection::Connection;
-use super::settings::{Settings, Topology};
+use super::settings::{NEEDED, Settings, Topology};
 use crate::StoreError;
 use crate::stores::risks::StoreRisk;
-
-pub(super) const NEEDED: &str = "noeviction";
 
 /// Records the Redis server's risks of data loss in `settings`. Rejects an eviction policy other than `noeviction`.
 pub(super) async fn check(server: &Connection, settings: &Settings) -> Result<(), StoreError> {

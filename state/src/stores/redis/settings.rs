@@ -8,13 +8,15 @@ use latchkey_core::data_loss::Evictions;
 use parking_lot::Mutex;
 use tokio_rustls::TlsConnector;
 
-use super::policy::NEEDED;
 pub(super) use crate::stores::network::Address;
 use crate::stores::network::TimeLimit;
 use crate::stores::risks::Risks;
 use crate::stores::tls_client;
 use crate::stores::url::Login;
 use crate::{StoreError, StoreUrl};
+
+/// The only `maxmemory-policy` under which Redis deletes no key.
+pub(super) const NEEDED: &str = "noeviction";
 
 /// The connection settings from a Redis URL.
 pub(super) struct Settings {

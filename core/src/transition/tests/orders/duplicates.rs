@@ -1,4 +1,4 @@
-//! Which pairs of successes with the same order label are reported as duplicates.
+//! Which pairs of successes with the same label are reported as duplicates.
 
 use super::*;
 use crate::label::LabelledKey;

@@ -19,8 +19,8 @@ use crate::operation::{
     Ticket, Verdict,
 };
 use crate::record::key_standing::Standing;
-use crate::record::mark::{Mark, MarkKind, Stored};
 use crate::record::order::TRIES_MAX;
+use crate::record::placeholder::{Placeholder, PlaceholderKind, Stored};
 use crate::record::{Fence, FinalKind, OnAmbiguous, Redirect, Sealed};
 use crate::transition::duplicates::{Cause, Finding};
 use crate::transition::names::NameInStore;
@@ -338,9 +338,10 @@ fn a_key_from_observe_mode_is_checked_against_its_paid_order_before_it_runs_agai
         [(REEXECUTE, None, true), (REEXECUTE, Some(402), false), (HOLD, None, false)]
     {
         let claim = order_claim(2, "b", 2, policy);
-        let kind = MarkKind::Observed { namespace: String::new(), fingerprint: Vec::new(), status };
-        let mark = Stored::Mark(Mark { until: START.plus(TTL), kind });
-        let key = NameInStore { name: Identity([1; 32]), stored: Some(&mark) };
+        let kind =
+            PlaceholderKind::Observed { namespace: String::new(), fingerprint: Vec::new(), status };
+        let placeholder = Stored::Mark(Placeholder { until: START.plus(TTL), kind });
+        let key = NameInStore { name: Identity([1; 32]), stored: Some(&placeholder) };
         let record = NameInStore { name: Identity::of(&claim.subject), stored: Some(&order) };
         assert_eq!(obstacle(&claim, &[key], &[record]).is_none(), goes_to_order, "{status:?}");
     }
@@ -444,7 +445,7 @@ fn an_older_server_cannot_decode_the_operations_or_records_of_orders() {
     let mut message = encode_operation(operation.clone()).unwrap();
     assert_eq!(decode_operation(message.clone()), Ok(operation));
 
-    message.on_order.clear();
+    message.for_newer_server.clear();
     assert!(is_refusal_of_form(&decode_operation(message).unwrap_err().to_string()));
     assert_eq!(
         encode_record(answered(201).the_record().clone())[0],

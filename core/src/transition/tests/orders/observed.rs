@@ -8,7 +8,7 @@ use crate::http::classify::Meaning;
 use crate::record::attempts::{Call, Fate};
 use crate::record::journal::{CannotTell, ObservedRun, RUNS_MAX};
 use crate::record::{Strangers, Subject};
-use crate::transition::apply_marked;
+use crate::transition::apply_to_placeholder;
 use crate::transition::observed::{self, Answer, Finding, News};
 use crate::transition::tests::fixture::{claim, subject};
 use crate::wire::decode_record;
@@ -31,6 +31,7 @@ fn run(claim: Claim, answer: &str) -> ObservedRun {
         may_mean_running: false,
         wait_ms: 0,
         is_rejected: false,
+        is_resent: false,
         cannot_tell: None,
     }
 }
@@ -239,21 +240,24 @@ fn in_observe_mode_an_unknown_outcome_counts_towards_the_attempt_limit_but_a_429
 
 #[test]
 fn an_order_from_an_older_versions_observe_mode_becomes_a_record_that_can_be_reopened() {
-    let kind = MarkKind::Observed {
+    let kind = PlaceholderKind::Observed {
         namespace: "prod".to_owned(),
         fingerprint: vec![1; 32],
         status: Some(202),
     };
-    let mark = Mark { until: START.plus(TTL), kind };
-    assert_eq!(mark.record(Subject::default(), START), None, "another namespace");
+    let placeholder = Placeholder { until: START.plus(TTL), kind };
+    assert_eq!(placeholder.record(Subject::default(), START), None, "another namespace");
     let mut later = order_claim(1, "b", 2, HOLD);
     (later.subject.request_id, later.terms.outcomes) = ("later".to_owned(), 7);
-    let adopted = mark.record_for(&later, START).unwrap();
+    let adopted = placeholder.record_for(&later, START).unwrap();
     assert_eq!((adopted.subject.request_id.as_str(), adopted.terms.outcomes), ("", 0));
     for (previous, rule) in [(vec![], "payments"), (vec![Subject::default()], "")] {
         let event = FilterEvent::Claim(Claim { previous, ..order_claim(1, "b", 2, HOLD) });
-        let step =
-            apply_marked(&mark, &Event::Filter { void_after: START, event }, &Store::new().env);
+        let step = apply_to_placeholder(
+            &placeholder,
+            &Event::Filter { void_after: START, event },
+            &Store::new().env,
+        );
         assert_eq!(
             (step.changed, step.reply),
             (true, Reply::NotClaimed(Verdict::OrderCompleted { status: 202 }))
@@ -261,7 +265,7 @@ fn an_order_from_an_older_versions_observe_mode_becomes_a_record_that_can_be_reo
         let order = step.record.unwrap();
         assert_eq!(
             (order.expires_at(), order.subject.rule.as_str(), order.try_key()),
-            (mark.until, rule, None)
+            (placeholder.until, rule, None)
         );
         let mut store = Store { record: Some(order.clone()), ..Store::new() };
         assert_eq!(store.refuses(order_claim(2, "c", 1, HOLD)), Verdict::Observed { status: 202 });
@@ -422,9 +426,12 @@ fn a_login_sessions_record_in_observe_mode_keeps_the_latest_end_time_of_its_requ
 
 #[test]
 fn an_old_versions_observe_mode_entry_without_a_status_becomes_an_ended_unknown_attempt() {
-    let kind =
-        MarkKind::Observed { namespace: "prod".to_owned(), fingerprint: vec![1; 32], status: None };
-    let record = Mark { until: START.plus(TTL), kind }.record(subject(), START).unwrap();
+    let kind = PlaceholderKind::Observed {
+        namespace: "prod".to_owned(),
+        fingerprint: vec![1; 32],
+        status: None,
+    };
+    let record = Placeholder { until: START.plus(TTL), kind }.record(subject(), START).unwrap();
     assert_eq!(Vec::from_iter(record.attempts.iter().map(|attempt| attempt.fate)), [Fate::Unknown]);
     assert_eq!(decode_record(&encode_record(record.clone())).ok(), Some(record));
 }
@@ -457,4 +464,21 @@ fn a_decline_in_observe_mode_evicts_no_possible_payment_from_an_order_at_its_key
     let before = attempts(&store);
     store.observes(run(order_claim(65, "declined", 2, HOLD), "402"));
     assert_eq!(attempts(&store), before);
+}
+
+#[test]
+fn a_report_keeps_whether_envoy_has_resent_a_request_that_got_no_status() {
+    for is_resent in [true, false] {
+        let result = Err(Fail::observed(FailKind::Ambiguous, None, 0));
+        let sent = ObservedRun {
+            is_resent,
+            result,
+            cannot_tell: Some(CannotTell::EnvoyRetried),
+            ..run(order_claim(1, "a", 1, HOLD), "201")
+        };
+        assert_eq!(
+            crate::wire::decode_run(crate::wire::encode_run(sent)).unwrap().is_resent,
+            is_resent
+        );
+    }
 }

@@ -20,17 +20,17 @@ impl Recent {
         Self(StoredValue::new(None))
     }
 
-    /// What `query` asks for.
+    /// Fetches the statistics that `query` asks for.
     pub(crate) async fn get(self, query: StatisticsQuery) -> ApiResult<Statistics> {
         self.within("/statistics", query, |statistics| statistics).await
     }
 
-    /// The same from an endpoint whose response has them as a `part`.
+    /// Fetches a larger response that contains statistics, such as `/overview`. `statistics_of` finds them in it.
     pub(crate) async fn within<T: DeserializeOwned>(
         self,
         path: &'static str,
         query: StatisticsQuery,
-        part: fn(&mut T) -> &mut Statistics,
+        statistics_of: fn(&mut T) -> &mut Statistics,
     ) -> ApiResult<T> {
         let before = self.0.try_update_value(Option::take).flatten();
         let before = before.filter(|(asked, _)| *asked == query).map(|(_, before)| before);
@@ -38,10 +38,10 @@ impl Recent {
             StatisticsQuery { spans_from_s: before.as_ref().map(new_from_s), ..query.clone() };
         let mut now = fetch::get::<T>(&format!("{path}{}", write(&new))).await?;
         if let Some(before) = before {
-            add_earlier(part(&mut now), before);
+            add_earlier(statistics_of(&mut now), before);
         }
         // The page may be closed by now.
-        self.0.try_set_value(Some((query, part(&mut now).clone())));
+        self.0.try_set_value(Some((query, statistics_of(&mut now).clone())));
         Ok(now)
     }
 }

@@ -82,7 +82,7 @@ impl Subject {
     }
 
     /// Maps an identity that was computed from the masked client and key to the real identity.
-    pub(super) fn unmasked(&self, computed: Identity) -> Identity {
+    pub(crate) fn unmasked(&self, computed: Identity) -> Identity {
         let mut pairs = self.mask.iter().flat_map(|mask| &mask.identities);
         pairs.find(|[masked, _]| *masked == computed).map_or(computed, |[_, real]| *real)
     }

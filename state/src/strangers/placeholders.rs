@@ -14,11 +14,11 @@ use super::{GONE_US, Strangers};
 use crate::{Change, Name, StoreError, Swapped, Version, Write};
 
 /// How long eviction waits at least before it rechecks a key pointer that was still needed, in µs.
-const MARK_PAUSE_US: u64 = 5 * SECOND_US;
+const PLACEHOLDER_PAUSE_US: u64 = 5 * SECOND_US;
 
 /// For how long a key still needs its pointer: a store entry that points to the key, as from an old namespace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum MarkUse {
+enum PlaceholderUse {
     /// The keys that needed this pointer in the store are gone, so the pointer can be deleted.
     None,
     /// The key is still running or can still be evicted, so check at this time whether it still needs its pointer.
@@ -30,37 +30,46 @@ enum MarkUse {
 impl Strangers {
     /// Deletes unused key pointers. Returns the pointers to put back into the eviction queue, each with the time of
     /// its next check.
-    pub(super) async fn drop_marks(&self, marks: &[&Taken]) -> Result<Vec<Taken>, StoreError> {
-        let keys = marks.iter().flat_map(|mark| &mark.item.keys);
+    pub(super) async fn drop_placeholders(
+        &self,
+        placeholders: &[&Taken],
+    ) -> Result<Vec<Taken>, StoreError> {
+        let keys = placeholders.iter().flat_map(|placeholder| &placeholder.item.keys);
         let records = self.read_records(keys.filter_map(|key| name_from(key)).collect()).await?;
         // A key pointer may be queued several times, but only its latest version can still be in the store.
-        let latest: BTreeMap<Name, &Taken> = marks.iter().map(|mark| (mark.name, *mark)).collect();
+        let latest: BTreeMap<Name, &Taken> =
+            placeholders.iter().map(|placeholder| (placeholder.name, *placeholder)).collect();
         let (mut asked, mut writes) = (Vec::new(), Vec::new());
-        for mark in latest.into_values() {
-            let now = self.side_data.clocks.estimate(&mark.name).now;
-            let mut mark_use = MarkUse::None;
-            for key in &mark.item.keys {
+        for placeholder in latest.into_values() {
+            let now = self.side_data.clocks.estimate(&placeholder.name).now;
+            let mut placeholder_use = PlaceholderUse::None;
+            for key in &placeholder.item.keys {
                 if let Some(stored) = name_from(key).and_then(|key| records.get(&key)) {
-                    mark_use = mark_use.max(MarkUse::by(&stored.record, now));
+                    placeholder_use = placeholder_use.max(PlaceholderUse::by(&stored.record, now));
                 }
             }
-            let expected = Some(Version(mark.item.version));
-            writes.push(match mark_use {
-                MarkUse::None => Write::decided_at(now, mark.name, expected, Change::Delete),
-                MarkUse::Until(_) => Write::check(mark.name, expected),
-                MarkUse::Lasting => continue,
+            let expected = Some(Version(placeholder.item.version));
+            writes.push(match placeholder_use {
+                PlaceholderUse::None => {
+                    Write::decided_at(now, placeholder.name, expected, Change::Delete)
+                }
+                PlaceholderUse::Until(_) => Write::check(placeholder.name, expected),
+                PlaceholderUse::Lasting => continue,
             });
-            asked.push((mark, mark_use));
+            asked.push((placeholder, placeholder_use));
         }
         let mut needed = Vec::new();
-        for ((mark, mark_use), answer) in asked.into_iter().zip(self.swap_records(writes).await) {
+        for ((placeholder, placeholder_use), answer) in
+            asked.into_iter().zip(self.swap_records(writes).await)
+        {
             let answer = answer?;
-            match (answer.result, mark_use) {
+            match (answer.result, placeholder_use) {
                 (Swapped::Void, _) => return Err(StoreError::void_write()),
-                (Swapped::Done, MarkUse::Until(due_at)) => {
-                    let droppable_from_us = answer.now.plus(MARK_PAUSE_US).0;
-                    let item = Item { droppable_from_us, due_at_us: due_at.0, ..mark.item.clone() };
-                    needed.push(Taken { entry: mark.entry, name: mark.name, item });
+                (Swapped::Done, PlaceholderUse::Until(due_at)) => {
+                    let droppable_from_us = answer.now.plus(PLACEHOLDER_PAUSE_US).0;
+                    let item =
+                        Item { droppable_from_us, due_at_us: due_at.0, ..placeholder.item.clone() };
+                    needed.push(Taken { entry: placeholder.entry, name: placeholder.name, item });
                 }
                 (Swapped::Done | Swapped::Changed(_), _) => {}
             }
@@ -69,7 +78,7 @@ impl Strangers {
     }
 }
 
-impl MarkUse {
+impl PlaceholderUse {
     fn by(record: &Record, now: StoreTime) -> Self {
         let is_running = matches!(record.state, State::InProgress { .. });
         if is_running && record.terms.strangers.is_some() {

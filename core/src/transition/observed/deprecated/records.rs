@@ -1,10 +1,6 @@
-//! Observe-mode data from versions up to 0.5.0. They kept only a key's identity, an HTTP status and the digest
-//! of a fingerprint.
-//!
-//! What they have stored, and what their gateways report, becomes an ordinary record. Its fingerprint has the
-//! version 0, until a claim with the same digest supplies the fingerprint's other fields.
+//! Builds ordinary records from what versions up to 0.5.0 have reported and stored in observe mode.
 
-use super::attempt;
+use super::fingerprints::UNKNOWN_VERSION;
 use crate::bounds::{ATTEMPTS_MAX, LEASE_MIN_MS, TTL_MAX_S};
 use crate::budget::Budget;
 use crate::fingerprint::{Candidate, Fingerprint};
@@ -12,15 +8,11 @@ use crate::hex;
 use crate::operation::{Claim, Fail, FailKind};
 use crate::record::attempts::Fate;
 use crate::record::journal::ObservedRun;
-use crate::record::mark::{Mark, MarkKind};
-use crate::record::{
-    CompletedBy, ExecutionId, FinalKind, OnAmbiguous, REST_US, Record, Sealed, State, Subject,
-    Terms,
-};
+use crate::record::placeholder::{Placeholder, PlaceholderKind};
+use crate::record::{ExecutionId, FinalKind, OnAmbiguous, REST_US, Record, Sealed, Subject, Terms};
 use crate::time::StoreTime;
 use crate::transition::Env;
-
-const UNKNOWN_VERSION: u32 = 0;
+use crate::transition::observed::attempt;
 
 impl ObservedRun {
     /// An observe-mode request of which only the fingerprint's `digest` and the final `status` are known.
@@ -73,16 +65,17 @@ impl ObservedRun {
             may_mean_running: false,
             wait_ms: 0,
             is_rejected: false,
+            is_resent: false,
             cannot_tell: None,
         }
     }
 }
 
-impl Mark {
+impl Placeholder {
     /// Converts an older version's placeholder for an observe-mode request into a record with the same expiry.
     #[must_use]
     pub fn record(&self, subject: Subject, now: StoreTime) -> Option<Record> {
-        let MarkKind::Observed { fingerprint, status, .. } = &self.kind else { return None };
+        let PlaceholderKind::Observed { fingerprint, status, .. } = &self.kind else { return None };
         if !self.counts(&subject.namespace, now) {
             return None;
         }
@@ -113,43 +106,5 @@ impl Mark {
         record.terms = Terms { ttl_us: record.terms.ttl_us, outcomes: 0, ..claim.terms };
         record.leave_to_person();
         Some(record)
-    }
-}
-
-/// If `record` has only the digest of its fingerprint, fills in the rest from `claim`, so that requests can be
-/// compared with the record and an operator can resolve it.
-pub(super) fn complete_record(record: &mut Record, claim: &Claim) {
-    let stored = &record.candidate.fingerprint;
-    let is_resolved = matches!(record.state, State::Completed { by: CompletedBy::Operator, .. });
-    if stored.version != UNKNOWN_VERSION || is_resolved {
-        return;
-    }
-    let digest = stored.digest;
-    let same = claim.candidates.iter().find(|candidate| candidate.fingerprint.digest == digest);
-    let Some(mut candidate) = same.or(claim.candidates.first()).cloned() else { return };
-    if same.is_none() {
-        (candidate.fingerprint.version, candidate.fingerprint.digest) = (UNKNOWN_VERSION, digest);
-    }
-    if record.is_order() {
-        candidate.derived_key.clone_from(&record.candidate.derived_key);
-    } else if record.subject.label.is_empty() {
-        record.subject.label.clone_from(&claim.subject.label);
-    }
-    record.candidate = candidate;
-    (record.subject.order, record.subject.scope) =
-        (claim.subject.order.or(record.subject.order), claim.subject.scope);
-    record.subject.host.clone_from(&claim.subject.host);
-    record.terms.held_ttl_us = record.terms.held_ttl_us.max(claim.terms.held_ttl_us);
-    record.terms.second_person |= claim.terms.second_person;
-}
-
-/// If an older filter sent only the fingerprint's digest, copies the rest from `record`, so that both can be compared.
-pub(super) fn complete_fingerprint(run: &mut ObservedRun, record: Option<&Record>) {
-    if let ([own], Some(record)) = (run.claim.candidates.as_mut_slice(), record)
-        && own.fingerprint.version == UNKNOWN_VERSION
-    {
-        let digest = own.fingerprint.digest;
-        *own = record.candidate.clone();
-        own.fingerprint.digest = digest;
     }
 }

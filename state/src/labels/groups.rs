@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use latchkey_core::key::identity::Identity;
 use latchkey_core::label::LabelledKey;
-use latchkey_core::label::recheck::OrderKey;
+use latchkey_core::label::recheck::LabelPeer;
 use latchkey_core::label::second_success::second_successes;
 use latchkey_core::record::{Record, Subject};
 use tracing::warn;
@@ -23,13 +23,13 @@ use crate::{Collection, Name, StoreError, SwapResult, Swapped, Write};
 /// **Durability: buffered in memory.** A server adds a second payment to the list of duplicates within 1 s.
 /// After a crash in that time the payment is missing there, unless another payment of the order follows.
 #[derive(Debug)]
-pub struct Orders {
+pub struct LabelGroups {
     side_data: SideData,
     labels: Arc<Labels>,
     paid_twice: AtomicU64,
 }
 
-impl Orders {
+impl LabelGroups {
     pub(crate) fn new(side_data: SideData, labels: Arc<Labels>) -> Self {
         Self { side_data, labels, paid_twice: AtomicU64::new(0) }
     }
@@ -46,7 +46,7 @@ impl Orders {
         own: Identity,
         subject: &Subject,
         seen: &SeenHistories,
-    ) -> Result<Vec<OrderKey>, StoreError> {
+    ) -> Result<Vec<LabelPeer>, StoreError> {
         let keys = self.keys_with_records(own, subject, seen).await?;
         Ok(keys.into_iter().map(|(key, _)| key).collect())
     }
@@ -56,7 +56,7 @@ impl Orders {
         own: Identity,
         subject: &Subject,
         seen: &SeenHistories,
-    ) -> Result<Vec<(OrderKey, Option<Record>)>, StoreError> {
+    ) -> Result<Vec<(LabelPeer, Option<Record>)>, StoreError> {
         let mut notes = Vec::new();
         for history in self.labels.histories_in_batch(&[subject], seen).await {
             for note in history?.keys.into_iter().filter(|note| note.client == subject.client) {
@@ -71,11 +71,11 @@ impl Orders {
             // The record is more recent than the label's history, unless the key has since been used for another order.
             let record = record.filter(|record| record.subject.has_label_of(subject));
             let key = match &record {
-                Some(record) => OrderKey {
+                Some(record) => LabelPeer {
                     note: LabelledKey::of(identity, record),
                     is_open: record.unresolved(),
                 },
-                None => OrderKey {
+                None => LabelPeer {
                     note: LabelledKey { standing: note.standing.without_record(), ..note },
                     is_open: false,
                 },

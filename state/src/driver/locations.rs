@@ -17,19 +17,22 @@ use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Claim, Event, FilterEvent, Operation, Reply, Verdict};
 use latchkey_core::record::Subject;
 use latchkey_core::record::key_standing::KeyStanding;
-use latchkey_core::record::mark::{Mark, MarkKind, Stored};
+use latchkey_core::record::placeholder::{Placeholder, PlaceholderKind, Stored};
 use latchkey_core::time::StoreTime;
-use latchkey_core::transition::names::{Home, NameInStore, locate, reserve, reserve_for_stranger};
+use latchkey_core::transition::names::{
+    Location, NameInStore, locate, reserve, reserve_for_stranger,
+};
 use latchkey_core::transition::order::{self, names::Obstacle};
 
 use super::Driver;
-use super::marks::{Marked, Returned};
+use super::decision::BatchOperation;
+use super::placeholders::{Reserved, Returned};
 use crate::tables::side_data::busy;
 use crate::{Name, StoreError};
 
 /// For each claim of a batch whose key has several storage names: the storage name that the claim must use.
 #[derive(Default)]
-pub(super) struct Homes {
+pub(super) struct Locations {
     /// Whether each claim proceeds or is answered at once, by its index in the batch. Only for claims whose key has
     /// several storage names.
     pub(super) by_place: BTreeMap<usize, Result<Way, StoreError>>,
@@ -69,34 +72,46 @@ enum NameUse<'a> {
     KeyOfOrder { claim: &'a Claim, namespace: &'a str },
 }
 
-type MarkedNames = BTreeMap<Identity, Result<Marked, StoreError>>;
+type ReservedNames = BTreeMap<Identity, Result<Reserved, StoreError>>;
 
 impl Driver {
     /// Finds the storage name under which each claim in `operations` must run, and writes forwarding pointers
     /// under its key's other storage names. Does not call the store if no key has other names.
-    pub(super) async fn find_homes(&self, operations: &[Operation]) -> Homes {
+    pub(super) async fn find_locations(&self, operations: &[Operation]) -> Locations {
         let claims = renamed_claims(operations);
         if claims.is_empty() {
-            return Homes::default();
+            return Locations::default();
         }
         let names = names_of(&claims);
-        let marked = self
-            .mark(&names, |name, found, now| self.mark_for(name, found, now).map(Stored::Mark))
+        let reserved = self
+            .placeholder(&names, |name, found, now| {
+                self.placeholder_for(name, found, now).map(Stored::Mark)
+            })
             .await;
-        self.report_new_marks(&names, &marked);
+        self.report_new_placeholders(&names, &reserved);
 
         let mut by_place = BTreeMap::new();
         for renamed in claims {
-            by_place.insert(renamed.place, self.way_of(renamed.claim, &marked).await);
+            by_place.insert(renamed.place, self.way_of(renamed.claim, &reserved).await);
         }
-        let store_time = marked.values().flatten().map(|marked| marked.now).min();
-        let unchanged =
-            |(name, marked): (_, Result<Marked, _>)| Some((name, marked.ok()?.into_unchanged()?));
-        Homes { by_place, store_time, returned: marked.into_iter().filter_map(unchanged).collect() }
+        let store_time = reserved.values().flatten().map(|reserved| reserved.now).min();
+        let unchanged = |(name, reserved): (_, Result<Reserved, _>)| {
+            Some((name, reserved.ok()?.into_unchanged()?))
+        };
+        Locations {
+            by_place,
+            store_time,
+            returned: reserved.into_iter().filter_map(unchanged).collect(),
+        }
     }
 
     /// The forwarding pointer to write under the storage name `name`, which holds `found`. `None` writes nothing.
-    fn mark_for(&self, name: &NameUse<'_>, found: Option<&Stored>, now: StoreTime) -> Option<Mark> {
+    fn placeholder_for(
+        &self,
+        name: &NameUse<'_>,
+        found: Option<&Stored>,
+        now: StoreTime,
+    ) -> Option<Placeholder> {
         let (of, namespace) = match name {
             NameUse::Own => return None,
             NameUse::KeyOfOrder { claim, namespace } => {
@@ -117,18 +132,25 @@ impl Driver {
         }
     }
 
-    fn report_new_marks(&self, names: &BTreeMap<Identity, NameUse<'_>>, marked: &MarkedNames) {
+    fn report_new_placeholders(
+        &self,
+        names: &BTreeMap<Identity, NameUse<'_>>,
+        reserved: &ReservedNames,
+    ) {
         for (identity, name_use) in names {
             let NameUse::Previous { of, .. } = name_use else { continue };
-            let Some(Ok(Marked { written: Some(mark), now, .. })) = marked.get(identity) else {
+            let Some(Ok(Reserved { written: Some(placeholder), now, .. })) = reserved.get(identity)
+            else {
                 continue;
             };
-            if let Stored::Mark(Mark { kind: MarkKind::Moved(moved_to), .. }) = mark.stored {
+            if let Stored::Mark(Placeholder { kind: PlaceholderKind::Moved(moved_to), .. }) =
+                placeholder.stored
+            {
                 let name = Name(identity.0);
-                self.bookkeeping.after_mark_is_written(
+                self.bookkeeping.after_placeholder_is_written(
                     of.claim,
                     name,
-                    mark.version,
+                    placeholder.version,
                     moved_to,
                     *now,
                 );
@@ -137,12 +159,12 @@ impl Driver {
     }
 
     /// Lets `core` choose which of its key's storage names `claim` must use, by what the store has under each one.
-    async fn way_of(&self, claim: &Claim, marked: &MarkedNames) -> Result<Way, StoreError> {
+    async fn way_of(&self, claim: &Claim, reserved: &ReservedNames) -> Result<Way, StoreError> {
         let (mut records, mut keys) = (Vec::new(), Vec::new());
         for subject in claim.subjects() {
-            records.push(self.name_in_store(Identity::of(subject), subject, marked)?);
+            records.push(self.name_in_store(Identity::of(subject), subject, reserved)?);
             if let Some(key) = Identity::of_key(subject) {
-                keys.push(self.name_in_store(key, subject, marked)?);
+                keys.push(self.name_in_store(key, subject, reserved)?);
             }
         }
         let back = |reply| Way::Back(Box::new(reply), None);
@@ -156,11 +178,11 @@ impl Driver {
                 });
                 Way::Back(Box::new(Reply::NotClaimed(Verdict::Mismatch)), standing)
             }
-            (None, Home::Previous(index)) => {
+            (None, Location::Previous(index)) => {
                 let stored = records.get(index + 1).and_then(|previous| previous.stored);
                 back(Reply::ClaimAgain(order::names::detour_to(index, stored)))
             }
-            (None, Home::Here { void_mark }) => Way::Here { void_mark },
+            (None, Location::Here { void_mark }) => Way::Here { void_mark },
         })
     }
 
@@ -168,10 +190,10 @@ impl Driver {
         &self,
         name: Identity,
         subject: &Subject,
-        marked: &'m MarkedNames,
+        reserved: &'m ReservedNames,
     ) -> Result<NameInStore<'m>, StoreError> {
-        let marked = marked.get(&name).ok_or_else(busy)?.as_ref().map_err(Clone::clone)?;
-        let stored = self.unless_expired(marked.current(), &subject.namespace, marked.now);
+        let reserved = reserved.get(&name).ok_or_else(busy)?.as_ref().map_err(Clone::clone)?;
+        let stored = self.unless_expired(reserved.current(), &subject.namespace, reserved.now);
         Ok(NameInStore { name, stored })
     }
 
@@ -227,4 +249,28 @@ fn names_of<'a>(claims: &[RenamedClaim<'a>]) -> BTreeMap<Identity, NameUse<'a>> 
         }
     }
     names
+}
+
+/// Fills in `results` for the claims whose record is under another storage name, or whose lookup failed.
+/// Returns the other operations.
+pub(super) fn redirect_claims(
+    operations: Vec<Operation>,
+    locations: &Locations,
+    results: &mut [Result<Reply, StoreError>],
+    standings: &mut [Option<KeyStanding>],
+) -> Vec<BatchOperation> {
+    let mut remaining = Vec::with_capacity(operations.len());
+    for (place, operation) in operations.into_iter().enumerate() {
+        match locations.by_place.get(&place) {
+            None => remaining.push(BatchOperation { place, operation, void_mark: None }),
+            Some(&Ok(Way::Here { void_mark })) => {
+                remaining.push(BatchOperation { place, operation, void_mark });
+            }
+            Some(Ok(Way::Back(reply, standing))) => {
+                (results[place], standings[place]) = (Ok(Reply::clone(reply)), *standing);
+            }
+            Some(Err(error)) => results[place] = Err(error.clone()),
+        }
+    }
+    remaining
 }

@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::network::WRITE_LIVES_US;
 use latchkey_core::record::counter::Counter;
-use latchkey_core::record::mark::Stored;
+use latchkey_core::record::placeholder::Stored;
 use latchkey_core::time::StoreTime;
-use latchkey_core::wire::{encode_mark, encode_record};
+use latchkey_core::wire::{encode_placeholder, encode_record};
 
 use super::Driver;
 use crate::clocks::Moment;
@@ -21,7 +21,7 @@ use crate::{
 
 /// A key's previous value in the store, and the record or pointer that this server has written in its place.
 #[derive(Clone, Debug)]
-pub(crate) struct Marked {
+pub(crate) struct Reserved {
     pub(crate) before: Option<Stored>,
     /// The record or pointer that was written for the key. `None` if the key's stored value is unchanged.
     pub(super) written: Option<Replacement>,
@@ -45,7 +45,7 @@ pub(super) struct Replacement {
     pub(super) stored: Stored,
 }
 
-impl Marked {
+impl Reserved {
     /// The key's value as read from the store. `None` if the key had no value, or this server has replaced it.
     pub(super) fn into_unchanged(self) -> Option<Returned> {
         let (version, moment) = self.returned.filter(|_| self.written.is_none())?;
@@ -55,7 +55,7 @@ impl Marked {
     /// The key's current value in the store.
     pub(super) fn current(&self) -> Option<&Stored> {
         match &self.written {
-            Some(mark) => Some(&mark.stored),
+            Some(placeholder) => Some(&placeholder.stored),
             None => self.before.as_ref(),
         }
     }
@@ -77,10 +77,10 @@ impl Found {
 }
 
 /// What to remember about a compare-and-swap write until the store responds.
-struct PlannedMark {
+struct PlannedPlaceholder {
     identity: Identity,
     /// The result to return if the compare-and-swap succeeds.
-    marked: Marked,
+    reserved: Reserved,
     /// What the audit log needs about the replaced record, if that record has expired with an unknown outcome.
     replaced_expiry: Option<Expiry>,
 }
@@ -88,21 +88,21 @@ struct PlannedMark {
 /// The result of one compare-and-swap round: finished, or to be retried with the value that the store returned.
 #[expect(clippy::large_enum_variant, reason = "it is matched at once, and never kept")]
 enum Answered {
-    Finished(Marked),
+    Finished(Reserved),
     DecideAgain(Found),
 }
 
 impl Driver {
     /// Runs a compare-and-swap loop for each key in `names`. `decide` gets the key's `T`, its stored value and the
     /// time, and returns the value to write, if any. A new or unchanged key takes one round trip.
-    pub(crate) async fn mark<T: Sync>(
+    pub(crate) async fn placeholder<T: Sync>(
         &self,
         names: &BTreeMap<Identity, T>,
         mut decide: impl FnMut(&T, Option<&Stored>, StoreTime) -> Option<Stored>,
-    ) -> BTreeMap<Identity, Result<Marked, StoreError>> {
+    ) -> BTreeMap<Identity, Result<Reserved, StoreError>> {
         let mut plan = |found: Found| {
-            let mark = decide(&names[&found.identity], found.stored.as_ref(), found.now);
-            self.plan_mark(found, mark)
+            let placeholder = decide(&names[&found.identity], found.stored.as_ref(), found.now);
+            self.plan_placeholder(found, placeholder)
         };
         // The first compare-and-swap round assumes that none of the keys exists in the store.
         let mut next_round = Vec::new();
@@ -115,26 +115,26 @@ impl Driver {
             if next_round.is_empty() {
                 break;
             }
-            let (planned_marks, writes): (Vec<PlannedMark>, Vec<Write>) =
+            let (planned_placeholders, writes): (Vec<PlannedPlaceholder>, Vec<Write>) =
                 next_round.drain(..).unzip();
-            if let Err(error) = self.note_replaced_keys(&planned_marks).await {
-                for planned in planned_marks {
+            if let Err(error) = self.note_replaced_keys(&planned_placeholders).await {
+                for planned in planned_placeholders {
                     results.insert(planned.identity, Err(error.clone()));
                 }
                 break;
             }
             let answers = self.store.swap(Collection::Records, writes).await;
-            for (planned, answer) in planned_marks.into_iter().zip(answers) {
+            for (planned, answer) in planned_placeholders.into_iter().zip(answers) {
                 let identity = planned.identity;
-                let result = match self.read_mark_answer(planned, answer) {
+                let result = match self.read_placeholder_answer(planned, answer) {
                     Err(error) => Err(error),
-                    Ok(Answered::Finished(marked)) => Ok(marked),
+                    Ok(Answered::Finished(reserved)) => Ok(reserved),
                     Ok(Answered::DecideAgain(found)) => {
                         let is_taken = found.returned.is_some();
                         let (planned, write) = plan(found);
-                        if is_taken && planned.marked.written.is_none() {
+                        if is_taken && planned.reserved.written.is_none() {
                             // Nothing to write, and the key's value was just read, so skip the next compare-and-swap.
-                            Ok(planned.marked)
+                            Ok(planned.reserved)
                         } else {
                             next_round.push((planned, write));
                             continue;
@@ -150,9 +150,13 @@ impl Driver {
         results
     }
 
-    /// The write that replaces the stored value `found` with the new value `mark`. If `mark` is `None`, the write
+    /// The write that replaces the stored value `found` with the new value `placeholder`. If `placeholder` is `None`, the write
     /// only compares versions.
-    fn plan_mark(&self, found: Found, mut mark: Option<Stored>) -> (PlannedMark, Write) {
+    fn plan_placeholder(
+        &self,
+        found: Found,
+        mut placeholder: Option<Stored>,
+    ) -> (PlannedPlaceholder, Write) {
         let Found { identity, returned, stored, now } = found;
         let mut write = Write::check(Name(identity.0), returned.map(|(version, _)| version));
         let mut replaced_expiry = None;
@@ -162,9 +166,9 @@ impl Driver {
             let moment = Moment { now, ..self.moment() };
             // While the store's clock is distrusted, some records are kept past their expiry. Never replace those.
             if !record.has_expired(now, moment.is_clock_in_doubt) {
-                mark = None;
+                placeholder = None;
             }
-            if mark.is_some() {
+            if placeholder.is_some() {
                 replaced_expiry = Expiry::of(write.name, record, moment);
             }
             if replaced_expiry.is_some() {
@@ -172,34 +176,41 @@ impl Driver {
             }
         }
         let mut written = None;
-        if let Some(mark) = mark {
-            let (kept, bytes) = match mark.clone() {
-                Stored::Mark(mark) => (Kept::Until(mark.until), encode_mark(mark)),
+        if let Some(placeholder) = placeholder {
+            let (kept, bytes) = match placeholder.clone() {
+                Stored::Mark(placeholder) => {
+                    (Kept::Until(placeholder.until), encode_placeholder(placeholder))
+                }
                 Stored::Record(record) => (records::kept(&record), encode_record(record)),
             };
             let value = Value::new(bytes);
-            written = Some(Replacement { version: value.version, stored: mark });
+            written = Some(Replacement { version: value.version, stored: placeholder });
             write.change = Change::Put(value, kept);
             write.void_after = now.plus(WRITE_LIVES_US);
         }
-        let marked = Marked { before: stored, written, now, returned };
-        (PlannedMark { identity, marked, replaced_expiry }, write)
+        let reserved = Reserved { before: stored, written, now, returned };
+        (PlannedPlaceholder { identity, reserved, replaced_expiry }, write)
     }
 
     /// Saves for the audit log the records that have expired with an unknown outcome. They must not be replaced
     /// before that.
-    async fn note_replaced_keys(&self, planned_marks: &[PlannedMark]) -> Result<(), StoreError> {
-        let expiries: Vec<_> =
-            planned_marks.iter().filter_map(|planned| planned.replaced_expiry.clone()).collect();
+    async fn note_replaced_keys(
+        &self,
+        planned_placeholders: &[PlannedPlaceholder],
+    ) -> Result<(), StoreError> {
+        let expiries: Vec<_> = planned_placeholders
+            .iter()
+            .filter_map(|planned| planned.replaced_expiry.clone())
+            .collect();
         if expiries.is_empty() {
             return Ok(());
         }
         Box::pin(self.bookkeeping.before_expired_keys_go(&expiries)).await
     }
 
-    fn read_mark_answer(
+    fn read_placeholder_answer(
         &self,
-        planned: PlannedMark,
+        planned: PlannedPlaceholder,
         answer: Result<SwapResult, StoreError>,
     ) -> Result<Answered, StoreError> {
         let SwapResult { now, result } = answer?;
@@ -207,7 +218,7 @@ impl Driver {
         let name = Name(identity.0);
         let moment = self.clocks.heard(&name, now);
         Ok(match result {
-            Swapped::Done => Answered::Finished(Marked { now, ..planned.marked }),
+            Swapped::Done => Answered::Finished(Reserved { now, ..planned.reserved }),
             Swapped::Changed(Some(value)) => {
                 let stored = Some(records::read(&name, &value)?);
                 let returned = Some((value.version, moment));

@@ -1,10 +1,19 @@
 //! Operations on a record, and their replies.
 
+mod deprecated;
+mod detour;
+mod operator;
+
+pub use detour::Detour;
+pub use operator::{OperatorEvent, OperatorReply, Seen};
+
 use crate::budget::{Budget, Denied, Scope};
 use crate::fingerprint::{Candidate, Fingerprint};
 use crate::key::identity::Identity;
-use crate::record::order::OrderDigest;
-use crate::record::{ExecutionId, Fence, FinalKind, LocationDigest, Sealed, Subject, Terms};
+use crate::record::execution::{ExecutionId, Fence};
+use crate::record::outcome::Sealed;
+use crate::record::subject::Subject;
+use crate::record::terms::Terms;
 use crate::time::StoreTime;
 
 /// An operation on one key's record. Filters and operators ask for these, stores apply them.
@@ -61,27 +70,39 @@ pub enum FilterEvent {
 pub struct Claim {
     /// The execution that sends the claim.
     pub execution: ExecutionId,
+    /// How operators identify the key.
+    pub subject: Subject,
     /// The request's fingerprint under each version and secret that the gateway knows, the
     /// preferred one first. Without any, nothing matches.
     pub candidates: Vec<Candidate>,
     /// The rule's settings that are stored with the key.
     pub terms: Terms,
-    /// How operators identify the key.
-    pub subject: Subject,
-    /// Other identities under which the key may be stored, from earlier settings of its rule.
-    pub previous: Vec<Subject>,
     /// The gateway that sends the claim.
     pub gateway: String,
-    /// The retry budgets that must grant a token for a re-execution. Empty if none is needed, or it
-    /// was granted already.
-    pub budget: Budget,
+
+    // Duplicates that wait.
     /// Whether this request has waited for another execution. If that execution failed, this request gets a failure
     /// too: only a new retry from the client starts the next attempt.
     pub waited: bool,
+
+    // Retry budgets.
+    /// The retry budgets that must grant a token for a re-execution. Empty if none is needed, or it
+    /// was granted already.
+    pub budget: Budget,
+
+    // Changed rules.
+    /// Other identities under which the key may be stored, from earlier settings of its rule.
+    pub previous: Vec<Subject>,
+
+    // Sessions.
     /// Under `one_at_a_time`: the time since the request arrived at its gateway, in µs.
     pub age_us: u64,
+
+    // Data loss.
     /// Whether the request must not run while the store has a data loss that no operator has acknowledged.
     pub heeds_loss: bool,
+
+    // Redirects.
     /// Digests of the request's [method, URL and body](crate::request::redirect::Delivery), to recognise a followed
     /// redirect. Each gateway secret gives two: without and with the URL's scheme and port. For an unauthenticated
     /// webhook, digests of its [body](crate::request::recipient::Recipient::signed_body) are appended.
@@ -118,12 +139,6 @@ impl Claim {
     /// How the key is identified under its rule's current settings, and then under the rule's earlier settings.
     pub fn subjects(&self) -> impl Iterator<Item = &Subject> {
         [&self.subject].into_iter().chain(&self.previous)
-    }
-
-    /// Whether an older filter version sent this claim. Such filters report some unknown outcomes as retryable, so
-    /// a different request may never reuse the key after their attempts.
-    pub(crate) const fn is_of_older_filter(&self) -> bool {
-        self.deliveries.is_empty() && !self.omits_deliveries
     }
 
     /// What the execution sends with its renewals and its outcome, once the server has granted this claim.
@@ -285,72 +300,6 @@ impl FailKind {
     }
 }
 
-/// The version of a record that an operator saw, for optimistic locking.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Seen {
-    /// The record's fencing token, which rises with each attempt.
-    pub fence: Fence,
-    /// The record's revision.
-    pub revision: u64,
-}
-
-/// The operations that operators can apply to a key's record.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum OperatorEvent {
-    /// Lets the next retry execute.
-    Release {
-        /// Release even while an execution is running. The request may then run twice.
-        force: bool,
-        /// Whether the retry may run even though other keys may have paid the same order before this release.
-        accepts_other_keys: bool,
-    },
-    /// Stores the operator's outcome as the key's result.
-    Resolve {
-        /// The outcome.
-        outcome: Sealed,
-        /// Resolve even while an execution is running.
-        force: bool,
-    },
-    /// Deletes a finished record.
-    Forget,
-    /// Deletes the record only if its outcome is an error response with no sign that the request took effect.
-    ForgetError {
-        /// To delete a stored redirect: the digest of the `Location` that the operator expects it to have.
-        location: Option<LocationDigest>,
-    },
-    /// Keeps a key without a result from expiring.
-    Keep {
-        /// The key stays for at least this long from now, in µs.
-        for_us: u64,
-    },
-    /// The service has promised that no attempt so far takes effect, so the next retry may run. Unlike after a release,
-    /// the retry waits for a backoff, and needs a token from the rule's retry budget.
-    Close,
-    /// Stops asking the service about the key, so that an operator must decide it.
-    StopAsking,
-    /// Records the service's confirmation that the attempt with the fencing token in [`Seen`] is done, and has not
-    /// failed. That stays true however the key has changed since the service was asked, so revisions are not
-    /// compared.
-    NoteDone {
-        /// The execution whose attempt the service has confirmed as done.
-        execution: ExecutionId,
-        /// The HTTP status that the service has reported for the completed attempt, or 200 if it gave none.
-        status: u16,
-        /// Whether the service's response means paid, pending or unclear.
-        kind: FinalKind,
-        /// Whether another key has paid the same order.
-        is_order_paid_twice: bool,
-    },
-    /// The service says that a pending payment has failed, so its order can be paid again. `derived_key` identifies
-    /// that payment, so the record's version in [`Seen`] is not compared.
-    Reopen {
-        /// The idempotency key that the service got for the failed payment.
-        derived_key: String,
-        /// The fencing token of the latest attempt that the service had received when the payment failed.
-        fence: Option<Fence>,
-    },
-}
-
 /// The reply to an operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reply {
@@ -383,32 +332,6 @@ pub enum Reply {
     Void,
     /// The reply to an operator's action.
     Operator(OperatorReply),
-}
-
-/// How a gateway must change its claim to reach the key's record.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Detour {
-    /// The record is stored under one of the key's earlier identities, at this index in [`Claim::previous`].
-    Name(usize),
-    /// Claim again with the host spelled as in the record's [`Subject::host`].
-    Host(String),
-    /// Claim again with the fingerprint format of Latchkey's first release, which the record may have.
-    FirstFraming,
-    /// Claim again with [`Claim::deliveries`], the digests that this record needs to recognise a followed redirect.
-    Deliveries,
-    /// The key belongs to the order with this digest. `None` means that the key has a record of its own, from
-    /// before the rule had `once_per`.
-    Order(Option<OrderDigest>),
-    /// The order's record is stored under an identity from the rule's earlier settings. Unless the setting `orders`
-    /// names a group of rules that share orders, the record may be another rule's, which only the gateway can tell.
-    OrderName {
-        /// The index in [`Claim::previous`] of the earlier identity under which the order is stored.
-        index: usize,
-        /// The rule's name, as stored in the order's record ([`Subject::rule`]).
-        rule: String,
-        /// The request's method and path, as stored in the order's record ([`Subject::request`]).
-        request: String,
-    },
 }
 
 /// A granted claim: the right to send the request upstream.
@@ -523,39 +446,4 @@ impl<O> Verdict<O> {
             }
         })
     }
-}
-
-/// The reply to an operator.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum OperatorReply {
-    /// The next retry executes.
-    Released,
-    /// The key was already released.
-    AlreadyReleased,
-    /// The operator's outcome is now the key's result.
-    Resolved,
-    /// There is an outcome already.
-    AlreadyCompleted,
-    /// The record is gone.
-    Forgotten,
-    /// The record stays for at least as long as the operator asked.
-    Kept,
-    /// The server no longer asks the service about the key's outcome.
-    StoppedAsking,
-    /// The record now stores the service's confirmation that the attempt took effect.
-    NotedDone,
-    /// The pending payment now counts as declined, so its order can be paid again.
-    Reopened,
-    /// The payment already counted as declined.
-    AlreadyReopened,
-    /// An execution is running, and `force` was not given.
-    Live,
-    /// The record's state does not allow the operation.
-    WrongState,
-    /// The deletion is refused because the record has just changed. It can be deleted in a few seconds.
-    TooSoon,
-    /// The record is no longer what the operator saw.
-    Changed,
-    /// The record does not exist.
-    NotFound,
 }

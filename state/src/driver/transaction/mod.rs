@@ -6,23 +6,24 @@
 //!   the record that it has. The loop decides again with that record, and now the reply is a replay.
 //!   A replay changes nothing, so the loop needs no second round.
 
+mod labels;
+
 use latchkey_core::budget::Budget;
-use latchkey_core::key::identity::Identity;
-use latchkey_core::label::recheck::{self, OrderKey};
 use latchkey_core::network::WRITE_LIVES_US;
-use latchkey_core::operation::{Event, FilterEvent, Reply};
+use latchkey_core::operation::{Claim, Event, FilterEvent, Reply};
 use latchkey_core::record::key_standing::KeyStanding;
-use latchkey_core::record::mark::{Mark, Stored};
-use latchkey_core::record::{Record, State, Subject};
+use latchkey_core::record::placeholder::{Placeholder, Stored};
+use latchkey_core::record::{Record, State};
 use latchkey_core::time::StoreTime;
+use latchkey_core::transition::Env;
 use latchkey_core::transition::swap::{self, Certainty, Next};
-use latchkey_core::transition::{Env, OtherKeysVerdict};
 use latchkey_core::wire::encode_record;
 
+use self::labels::OtherKeys;
 use super::Driver;
 use super::decision::{self, BatchOperation, Decision, Question};
-use super::marks::Returned;
 use super::owned::Owned;
+use super::placeholders::Returned;
 use super::recent::Written;
 use crate::bookkeeping::{Bookkeeping, KeyNews};
 use crate::clocks::Moment;
@@ -30,13 +31,11 @@ use crate::expiries::Expiry;
 use crate::formats::records::{self, VersionedRecord};
 use crate::incidents::Incident;
 use crate::incidents::duplicates::Duplicate;
-use crate::labels::orders::Orders;
-use crate::labels::{LabelNote, SeenHistories};
 use crate::tables::side_data::busy;
-use crate::{Addition, Change, Name, StoreError, SwapResult, Swapped, Value, Version, Write};
+use crate::{Change, Name, StoreError, SwapResult, Swapped, Value, Version, Write};
 
 /// The operations of a batch on one key. The key's record is written once for all of them.
-pub(super) struct Turn<'o> {
+pub(super) struct Transaction<'o> {
     pub(super) name: Name,
     /// The batch's operations on this key. Never empty.
     operations: &'o [BatchOperation],
@@ -56,15 +55,6 @@ pub(super) struct Turn<'o> {
     incidents: Vec<Incident>,
     news: KeyNews,
     status: Status,
-}
-
-/// What is known about the other keys of this key's order.
-enum OtherKeys {
-    /// The order's other keys are only needed to rerun a key that was blocked after an unknown outcome.
-    NotNeeded,
-    Needed(Box<Subject>),
-    /// The order's other keys, or `None` if they are unreadable.
-    Read(Option<Vec<OrderKey>>),
 }
 
 enum Status {
@@ -91,7 +81,7 @@ enum Basis {
 enum Content {
     Nothing,
     Record(VersionedRecord),
-    Mark(Version, Mark),
+    Placeholder(Version, Placeholder),
 }
 
 /// What to remember about a write until the store answers.
@@ -108,7 +98,7 @@ struct SentChange {
     replaced_expiry: Option<Expiry>,
 }
 
-impl<'o> Turn<'o> {
+impl<'o> Transaction<'o> {
     /// Begins the work on `operations`, which must all be on one key, and not empty.
     pub(super) fn new(operations: &'o [BatchOperation], driver: &Driver) -> Self {
         let first = &operations[0].operation;
@@ -136,7 +126,7 @@ impl<'o> Turn<'o> {
     }
 
     /// Applies the operations to the key's expected record, and returns the next request to the store. `None` if
-    /// the work on this key is finished, or [its order's other keys](Self::needs_other_keys) must be read first.
+    /// the work on this key is finished, or [its label's other keys](Self::needs_other_keys) must be read first.
     pub(super) fn next_write(&mut self, driver: &Driver) -> Option<Write> {
         if self.is_finished() {
             return None;
@@ -158,18 +148,13 @@ impl<'o> Turn<'o> {
             return Some(ask_for_record);
         }
 
-        let may_need_other_keys = matches!(self.other_keys, OtherKeys::NotNeeded)
-            && content.record().is_some_and(Record::looks_at_other_keys);
+        let may_need_other_keys = self.other_keys.may_be_needed_for(content.record());
         let undecided =
             (may_need_other_keys && certainty == Certainty::Confirmed).then(|| content.clone());
         let Decision { record, has_changed, counts, replies, standings, incidents, news } =
             self.decide(content, moment, driver);
-        if let (OtherKeys::NotNeeded, Some(record)) = (&self.other_keys, &record)
-            && record.looks_at_other_keys()
-            && decision::begins_attempt(&replies)
-        {
-            // Discard this decision, and decide again after reading the order's other keys.
-            self.other_keys = OtherKeys::Needed(Box::new(record.subject.clone()));
+        if self.other_keys.demand_for(record.as_ref(), &replies) {
+            // Discard this decision, and decide again after reading the label's other keys.
             let Some(content) = undecided else { return Some(ask_for_record) };
             self.basis = Basis::Confirmed(content, moment);
             return None;
@@ -205,34 +190,11 @@ impl<'o> Turn<'o> {
         }
     }
 
-    /// Reads the other keys of the key's order, if the next decision needs them.
-    pub(super) async fn read_other_keys(&mut self, orders: &Orders, seen: &SeenHistories) {
-        let OtherKeys::Needed(subject) = &self.other_keys else { return };
-        match Box::pin(orders.other_keys(Identity(self.name.0), subject, seen)).await {
-            Ok(keys) => self.other_keys = OtherKeys::Read(Some(keys)),
-            Err(StoreError::Unreadable(_)) => self.other_keys = OtherKeys::Read(None),
-            Err(error) => self.fail(error),
-        }
-    }
-
-    pub(super) const fn needs_other_keys(&self) -> bool {
-        matches!(self.other_keys, OtherKeys::Needed(_)) && !self.is_finished()
-    }
-
     fn decide(&self, content: Content, moment: Moment, driver: &Driver) -> Decision {
         let void_mark = self.operations.iter().find_map(|operation| operation.void_mark);
-        let other_keys = match (&self.other_keys, content.record()) {
-            (OtherKeys::Read(keys), Some(record)) => recheck::verdict(record, keys.as_deref()),
-            (OtherKeys::NotNeeded | OtherKeys::Needed(_), _) | (_, None) => OtherKeysVerdict::Run,
-        };
+        let other_keys = self.other_keys.verdict(content.record());
         let (has_loss, without) = (self.has_loss, driver.without);
-        let is_full =
-            self.operations.iter().any(|batch_operation| match &batch_operation.operation.event {
-                Event::Filter { event: FilterEvent::Claim(claim), .. } => {
-                    driver.bookkeeping.strangers.is_full(claim)
-                }
-                Event::Filter { .. } | Event::Operator { .. } => false,
-            });
+        let is_full = self.claims().any(|claim| driver.bookkeeping.strangers.is_full(claim));
         let env = Env { has_loss, is_full, void_mark, other_keys, without, ..moment.into() };
         let question = Question {
             name: self.name,
@@ -243,7 +205,7 @@ impl<'o> Turn<'o> {
         match content {
             Content::Nothing => question.decide(None, None),
             Content::Record(stored) => question.decide(Some(stored.record), None),
-            Content::Mark(_, mark) => question.decide(None, Some(&mark)),
+            Content::Placeholder(_, placeholder) => question.decide(None, Some(&placeholder)),
         }
     }
 
@@ -382,31 +344,6 @@ impl<'o> Turn<'o> {
         self.sent.as_ref()?.replaced_expiry.as_ref()
     }
 
-    /// A new list of the keys used for this key's order, to be stored together with the write at index `write`.
-    /// `None` unless that write grants a claim of a new key: the order of an older key already has such a list.
-    pub(super) fn new_history(&self, write: usize) -> Option<Addition> {
-        let note = self.news.label.as_ref()?;
-        if !self.sent.as_ref()?.is_new_key || !self.grants_claim() {
-            return None;
-        }
-        note.to_addition(write)
-    }
-
-    /// Drops the update for the order's [list of keys](Self::new_history), because the store has just created
-    /// that list with this key in it.
-    pub(super) fn drop_label_note(&mut self) {
-        self.news.label = None;
-    }
-
-    /// The update for the list of keys used for this key's order. `None` unless the store has written or
-    /// confirmed the record.
-    pub(super) fn take_label_note(&mut self) -> Option<LabelNote> {
-        match self.status {
-            Status::Succeeded => self.news.label.take(),
-            Status::Unfinished | Status::Failed(_) => None,
-        }
-    }
-
     /// The attempts that may have run twice. Empty unless the store has written or confirmed the record.
     pub(super) fn take_duplicates(&mut self) -> Vec<Duplicate> {
         match self.status {
@@ -415,24 +352,19 @@ impl<'o> Turn<'o> {
         }
     }
 
+    pub(super) fn claims(&self) -> impl Iterator<Item = &'o Claim> + use<'o> {
+        self.operations.iter().filter_map(|batched| match &batched.operation.event {
+            Event::Filter { event: FilterEvent::Claim(claim), .. } => Some(claim),
+            Event::Filter { .. } | Event::Operator { .. } => None,
+        })
+    }
+
     pub(super) fn grants_claim(&self) -> bool {
         decision::grants_claim(&self.replies)
     }
 
     pub(super) fn answers_operator(&self) -> bool {
         self.replies.iter().any(|reply| matches!(reply, Reply::Operator(_)))
-    }
-
-    /// The key's namespace, if the rule of one of its claims suspends requests after the store has lost data.
-    pub(super) fn namespace_that_heeds_losses(&self) -> Option<&'o str> {
-        for BatchOperation { operation, .. } in self.operations {
-            if let Event::Filter { event: FilterEvent::Claim(claim), .. } = &operation.event
-                && claim.heeds_loss
-            {
-                return Some(&claim.subject.namespace);
-            }
-        }
-        None
     }
 }
 
@@ -468,7 +400,7 @@ impl Content {
     fn of_stored(version: Version, stored: Stored) -> Self {
         match stored {
             Stored::Record(record) => Self::Record(VersionedRecord { version, record }),
-            Stored::Mark(mark) => Self::Mark(version, mark),
+            Stored::Mark(placeholder) => Self::Placeholder(version, placeholder),
         }
     }
 
@@ -482,7 +414,7 @@ impl Content {
     const fn version(&self) -> Option<Version> {
         match self {
             Self::Nothing => None,
-            Self::Record(VersionedRecord { version, .. }) | Self::Mark(version, _) => {
+            Self::Record(VersionedRecord { version, .. }) | Self::Placeholder(version, _) => {
                 Some(*version)
             }
         }
@@ -491,7 +423,7 @@ impl Content {
     const fn record(&self) -> Option<&Record> {
         match self {
             Self::Record(stored) => Some(&stored.record),
-            Self::Nothing | Self::Mark(..) => None,
+            Self::Nothing | Self::Placeholder(..) => None,
         }
     }
 }

@@ -13,22 +13,22 @@ pub enum Stored {
     /// The key's record.
     Record(Record),
     /// A placeholder instead of a record, such as a pointer to where the key's record is stored.
-    Mark(Mark),
+    Mark(Placeholder),
 }
 
 /// A placeholder, such as a pointer to the key's record, that reserves one of the key's storage names until
 /// the placeholder expires.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Mark {
+pub struct Placeholder {
     /// When this placeholder, which the store holds instead of a key's record, expires.
     pub until: StoreTime,
     /// Why the store has this placeholder instead of a record.
-    pub kind: MarkKind,
+    pub kind: PlaceholderKind,
 }
 
 /// Why a key's storage name holds a placeholder, such as a pointer, instead of a record.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum MarkKind {
+pub enum PlaceholderKind {
     /// The key's record belongs under this other name in the store.
     Moved(Identity),
     /// The key belongs to an order.
@@ -51,12 +51,11 @@ pub enum MarkKind {
     },
 }
 
-impl Mark {
+impl Placeholder {
     /// Whether this placeholder for a key's record has not expired, and applies to a key in `namespace`.
     #[must_use]
     pub fn counts(&self, namespace: &str, now: StoreTime) -> bool {
-        let is_foreign =
-            matches!(&self.kind, MarkKind::Observed { namespace: its, .. } if its != namespace);
+        let is_foreign = matches!(&self.kind, PlaceholderKind::Observed { namespace: its, .. } if its != namespace);
         now <= self.until && !is_foreign
     }
 }

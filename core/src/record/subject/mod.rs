@@ -1,0 +1,82 @@
+//! What a record is about: whose key, order or session it is. The record's name in the store is a digest of this.
+
+pub mod mask;
+mod order_digest;
+mod session_request;
+
+pub use order_digest::OrderDigest;
+pub use session_request::{CookieDigest, SessionRequest};
+
+/// What a record stands for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SubjectKind {
+    /// One idempotency key.
+    Key,
+    /// Under `once_per`: one order, with all keys that have tried to pay it.
+    Order,
+    /// Under `one_at_a_time`: one login session.
+    Session,
+}
+
+/// How operators identify a key.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Subject {
+    /// The deployment's namespace.
+    pub namespace: String,
+    /// The rule of the first claim.
+    pub rule: String,
+    /// The client's name.
+    pub client: String,
+    /// The client's key. Erased in a completed record, because the key decrypts the outcome.
+    pub key: String,
+    /// SHA-256 of the endpoint or URL, if the rule scopes its keys by one.
+    pub scope: Option<[u8; 32]>,
+    /// How the request spelled its host. Empty if in lower case and without a port.
+    pub host: String,
+    /// Method and path of the request, without the query. Empty if the rule does not store it.
+    pub request: String,
+    /// The latest execution's id in logs and traces. Empty if it has none.
+    pub request_id: String,
+    /// The header in which the service gets its key. Empty if there is none. See [`super::Record::sent_keys`].
+    pub key_header: Option<Box<str>>,
+
+    // Labels.
+    /// The user's own name for the operation, such as an order number. Empty if it has none.
+    pub label: String,
+
+    // Orders.
+    /// Under `once_per`: the order's digest, by which the record is stored. `key` is empty if the request has no
+    /// key.
+    pub order: Option<OrderDigest>,
+    /// If the order id has a UUID with capital letters: the order's digest with that UUID in lower case.
+    pub lower_case_order: Option<Box<OrderDigest>>,
+
+    // Sessions.
+    /// Whether `key` stands for a customer's login [session](super::session), under a rule with `one_at_a_time`.
+    pub is_session: bool,
+    /// Under `one_at_a_time`: the cooldown and the cookies. `None` if there is nothing to say.
+    pub session: Option<Box<SessionRequest>>,
+
+    // Credentials.
+    /// Set if `client` or `key` is a credential, which is stored only as a keyed digest.
+    pub mask: Option<Box<mask::Mask>>,
+
+    // Rules that say what responses mean.
+    /// The rule's `outcomes` setting as JSON, if the HTTP status alone does not identify a success. Set to an empty
+    /// string once the record has a clear result, and no longer needs the setting.
+    pub outcomes: Option<Box<str>>,
+    /// If `outcomes` name a path in `Location`: the hosts on which that path is meant, with spaces between them.
+    pub own_hosts: Option<Box<str>>,
+}
+
+impl Subject {
+    /// Whether this is a key, an order or a session.
+    #[must_use]
+    pub const fn kind(&self) -> SubjectKind {
+        match (self.order, self.is_session) {
+            (Some(_), _) => SubjectKind::Order,
+            (None, true) => SubjectKind::Session,
+            (None, false) => SubjectKind::Key,
+        }
+    }
+}

@@ -1,0 +1,30 @@
+//! What a gateway says about one request of a login session, under a rule with `one_at_a_time`.
+
+use crate::record::final_kind::FinalKind;
+
+/// What decides how a request affects the other requests of its session.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SessionRequest {
+    /// The rule's `cooldown_s`, in µs.
+    pub cooldown_us: u64,
+    /// If many guests may send this session, as with `JWT null`: the keyed digests of all cookies, one for each
+    /// secret. They tell the guests apart.
+    pub guest: Vec<u64>,
+    /// In the claim of a request that has waited: its cookies, under each secret.
+    pub cookies: Vec<CookieDigest>,
+    /// In a report: the cookies that the response sets or deletes.
+    pub set_cookies: Vec<CookieDigest>,
+    /// In a report: what the response means, if it was too large to store.
+    pub unstored: Option<FinalKind>,
+    /// The rule's `stranger_keys_max`, unless that is the default.
+    pub stranger_keys_max: Option<u32>,
+}
+
+/// The keyed digests of a cookie's name and value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CookieDigest {
+    /// The digest of the name.
+    pub name: u64,
+    /// The digest of the value, or 0 if a response deletes the cookie.
+    pub value: u64,
+}

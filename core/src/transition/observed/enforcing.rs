@@ -1,0 +1,96 @@
+//! What an enforced operation finds in a record that requests in observe mode have written.
+
+use super::deprecated::fingerprints::complete_record;
+use crate::operation::{Claim, Event, FilterEvent, Reply, Verdict};
+use crate::record::attempts::Fate;
+use crate::record::journal::Journal;
+use crate::record::{CompletedBy, ExecutionId, OnAmbiguous, Record, State};
+use crate::time::StoreTime;
+use crate::transition::order::rearrange;
+
+/// What a record knows from observe mode. Any change makes that stale, so it is put back only if the record stays
+/// unchanged.
+pub(in crate::transition) struct SetAside {
+    /// The record as it was stored, if a claim has seen it in another form.
+    original: Option<Box<Record>>,
+    journal: Option<Box<Journal>>,
+}
+
+impl SetAside {
+    pub(in crate::transition) fn take(record: &mut Option<Record>, event: &Event) -> Self {
+        let mut original = None;
+        if let Event::Filter { event: FilterEvent::Claim(claim), .. } = event
+            && record.iter().flat_map(Record::tries).any(Record::is_observed)
+        {
+            original = record.clone().map(Box::new);
+            *record = record.take().and_then(|record| as_found_by(record, claim));
+        }
+        Self { original, journal: record.as_mut().and_then(|record| record.journal.take()) }
+    }
+
+    pub(in crate::transition) fn put_back(self, record: &mut Option<Record>) {
+        if let Some(original) = self.original {
+            *record = Some(*original);
+        } else if let Some(record) = record {
+            record.journal = self.journal;
+        }
+    }
+}
+
+/// An outcome can lack its response: the request ran in observe mode, its pending payment has failed, or its order had
+/// no room for the response. The client then learns only the status.
+pub(in crate::transition) fn replay_only_stored_responses(reply: &mut Reply) {
+    if let Reply::NotClaimed(verdict) | Reply::Fenced(verdict) = reply
+        && let Verdict::Completed(outcome) = verdict
+        && outcome.text.is_empty()
+    {
+        *verdict = Verdict::Observed { status: outcome.status };
+    }
+}
+
+/// Prepares a `record` from observe mode for an enforced `claim`. `None` if nothing in it applies to that claim.
+pub(super) fn as_found_by(mut record: Record, claim: &Claim) -> Option<Record> {
+    let namespace = &claim.subject.namespace;
+    if !record.is_order() {
+        if record.unresolved() {
+            record.subject.key.clone_from(&claim.subject.key);
+        }
+        prepare(&mut record, claim);
+        return record.counts_in(namespace).then_some(record);
+    }
+    record.journal = None;
+    rearrange(Some(record), |tries| {
+        tries.retain(|tried| tried.try_counts_in(namespace));
+        for tried in tries.iter_mut().filter(|tried| tried.is_observed()) {
+            doubt_if_outcomes_changed(tried, claim);
+            prepare(tried, claim);
+        }
+    })
+}
+
+fn prepare(observed: &mut Record, claim: &Claim) {
+    complete_record(observed, claim);
+    // Count the observe-mode attempt only now that the rule enforces. With `attempts_max` 1, the key would
+    // otherwise have run out of attempts in observe mode.
+    if observed.is_only_observed() && observed.may_have_succeeded() {
+        observed.sent = 1;
+    }
+}
+
+/// Makes a success from observe mode unknown if the rule's `outcomes` have changed since. The old rule may have been
+/// wrong, and taken a decline for a success.
+fn doubt_if_outcomes_changed(tried: &mut Record, claim: &Claim) {
+    let (then, now) = (tried.terms.outcomes, claim.terms.outcomes);
+    let State::Completed { outcome, by: CompletedBy::Execution(ExecutionId::OBSERVED) } =
+        &tried.state
+    else {
+        return;
+    };
+    if then == now || then == 0 || now == 0 || !outcome.is_success() {
+        return;
+    }
+    let (last_status, not_before) = (Some(outcome.status), StoreTime(0));
+    tried.state = State::Retryable { last_status, not_before, unknown: true, released: false };
+    tried.attempts.set_fate(Fate::Unknown, |attempt| attempt.fate == Fate::Succeeded);
+    tried.terms.on_ambiguous = OnAmbiguous::Hold;
+}

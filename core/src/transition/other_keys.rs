@@ -1,0 +1,14 @@
+//! What the other keys with the same label mean for a key that an operator has released.
+
+/// Whether a key that was held for an operator may run, given the other keys with its label. See
+/// [`crate::label::recheck`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum OtherKeysVerdict {
+    /// The key may run.
+    #[default]
+    Run,
+    /// Another key may be paying for the same label, so the key waits.
+    Wait,
+    /// Another key with the label has paid, or may have and cannot be checked. The key is held for an operator again.
+    Hold,
+}

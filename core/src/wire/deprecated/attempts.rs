@@ -1,0 +1,149 @@
+//! Servers up to 0.4.0 drop a record's list of attempts when they change it. So each record also has the
+//! [`OlderFields`], and the attempts are derived from those if they are missing.
+
+use crate::operation::FailKind;
+use crate::record::attempts::{Attempt, Attempts, Call, ClearedBy, Fate};
+use crate::record::{CompletedBy, Fence, FinalKind, Record, State};
+use crate::time::StoreTime;
+use crate::wire::record_v1 as wire;
+
+/// The record fields in which older servers track a key's attempts, besides its state and its earlier executions.
+#[derive(Default)]
+pub(crate) struct OlderFields {
+    pub(crate) listening: Vec<wire::OpenCall>,
+    pub(crate) timed_out_at_us: u64,
+    pub(crate) is_said_done: bool,
+}
+
+impl OlderFields {
+    pub(crate) fn of(record: &Record) -> Self {
+        let mut fields = Self { is_said_done: record.is_said_done(), ..Self::default() };
+        for attempt in record.attempts.iter().filter(|_| record.unresolved()) {
+            let fence = attempt.fence.0;
+            fields.listening.extend(
+                attempt.listens_until().map(|until| wire::OpenCall { fence, until_us: until.0 }),
+            );
+            if attempt.has_timed_out() && attempt.may_run_until().is_some() {
+                fields.timed_out_at_us = fields.timed_out_at_us.max(attempt.at.0);
+            }
+        }
+        fields
+    }
+
+    /// Reconstructs the list of attempts for a `record` that was stored without one.
+    pub(crate) fn attempts_of(&self, record: &Record) -> Attempts {
+        let mut attempts = Attempts::default();
+        for past in record.history.iter().filter(|past| past.suspected) {
+            let earlier = Attempt::unreported(past.fence, 0, StoreTime(past.fence.0));
+            attempts.put(Attempt { fate: Fate::Unknown, ..earlier });
+        }
+        if let Some(latest) = latest_attempt(record) {
+            attempts.put(latest);
+        }
+        self.add_timeouts(record, &mut attempts);
+
+        let is_released = matches!(record.state, State::Retryable { released: true, .. });
+        if self.is_said_done {
+            // If an attempt is running now, the service's "done" answer was about the attempt before it.
+            let is_running = matches!(record.state, State::InProgress { .. });
+            let earlier = record.history.iter().last().filter(|_| is_running);
+            let fence = earlier.map_or(record.fence, |past| past.fence);
+            let known = attempts.get(fence).copied();
+            let attempt = known.unwrap_or(Attempt::unreported(fence, 0, record.changed_at));
+            attempts.put(Attempt {
+                fate: Fate::Succeeded,
+                said_done: Some(200),
+                cleared_by: None,
+                ..attempt
+            });
+        }
+        let is_resolved_as_failed = matches!(
+            &record.state,
+            State::Completed { outcome, by: CompletedBy::Operator } if outcome.kind.is_failure()
+        );
+        // If the service confirmed that an attempt took effect after an operator had recorded a failure, the attempt
+        // was flagged as a suspected duplicate. The operator's decision does not mark that attempt as without effect.
+        let is_done_later = self.is_said_done
+            && is_resolved_as_failed
+            && record.history.iter().any(|past| past.suspected);
+        if is_released || is_resolved_as_failed {
+            attempts.clear(ClearedBy::Operator, |attempt| {
+                attempt.said_done.is_none() || !is_done_later
+            });
+        }
+        attempts.was_held =
+            is_released || record.closed > 0 || matches!(record.state, State::Held { .. });
+        if is_released {
+            // Assume that the operator released the key in spite of what other keys of the same order had done.
+            attempts.other_keys_accepted_at = record.changed_at;
+        }
+        attempts
+    }
+
+    fn add_timeouts(&self, record: &Record, attempts: &mut Attempts) {
+        let at = StoreTime(self.timed_out_at_us);
+        let mut timeouts: Vec<_> = self
+            .listening
+            .iter()
+            .map(|call| (Fence(call.fence), Call::Open { until: StoreTime(call.until_us) }))
+            .collect();
+        if timeouts.is_empty() && at.0 > 0 {
+            let latest_unknown = attempts.iter().rfind(|attempt| attempt.fate.may_be_success());
+            let fence = latest_unknown.map(|attempt| attempt.fence).or(record
+                .history
+                .iter()
+                .last()
+                .map(|past| past.fence));
+            timeouts.extend(fence.map(|fence| (fence, Call::HungUp)));
+        }
+        for (fence, call) in timeouts {
+            // An earlier attempt that was not flagged as a suspected duplicate must have been released by an operator.
+            let released = Attempt {
+                cleared_by: Some(ClearedBy::Operator),
+                ..Attempt::unreported(fence, 0, at)
+            };
+            let attempt = attempts.get(fence).copied().unwrap_or(released);
+            attempts.put(Attempt { fate: Fate::MayRun, call, at, ..attempt });
+        }
+    }
+}
+
+/// Corrects the results of attempts that version 0.5.0 has stored. That version recorded partial work on an order in
+/// the flag `is_unfinished`, and took a 302 for a success.
+pub(crate) fn correct_older_fates(record: &mut Record, is_unfinished: bool) {
+    if is_unfinished {
+        record.attempts.set_fate(Fate::Partial, |attempt| attempt.fate == Fate::NoEffect);
+    }
+    if let State::Completed { outcome, .. } = &record.state
+        && outcome.kind == FinalKind::Redirected
+    {
+        let redirect = Some(outcome.status);
+        record.attempts.set_fate(Fate::Unknown, |attempt| {
+            attempt.fate == Fate::Succeeded && attempt.said_done.or(attempt.status) == redirect
+        });
+    }
+}
+
+/// Derives the latest attempt from the state of a record that was stored without a list of attempts.
+pub(crate) fn latest_attempt(record: &Record) -> Option<Attempt> {
+    let unreported = Attempt::unreported(record.fence, record.attempt, record.changed_at);
+    let ended = |fate, status| Attempt { fate, status, call: Call::Ended, ..unreported };
+    Some(match record.state {
+        State::InProgress { .. } | State::Completed { .. } => return None,
+        State::Held { lost_lease: true, .. } => unreported,
+        State::Held { last_status, .. } | State::Retryable { last_status, unknown: true, .. } => {
+            ended(Fate::of_failure(FailKind::Ambiguous, last_status), last_status)
+        }
+        State::Retryable { last_status: None, not_before: StoreTime(0), .. }
+            if record.closed > 0 && record.closed == record.sent =>
+        {
+            Attempt { cleared_by: Some(ClearedBy::Service), ..unreported }
+        }
+        State::Retryable { last_status: status @ Some(503), .. }
+            if !record.terms.on_ambiguous.holds() =>
+        {
+            ended(Fate::of_failure(FailKind::Unavailable, status), status)
+        }
+        State::Retryable { last_status, .. } => ended(Fate::NoEffect, last_status),
+    })
+}

@@ -1,0 +1,42 @@
+//! Before a claim under `on_store_loss: reject`, makes sure that the store has not lost data.
+
+use crate::Driver;
+use crate::driver::stamps::Inspection;
+use crate::driver::transaction::Transaction;
+
+impl Driver {
+    /// Checks the store for lost data, if a claim must not run after a loss. A store can be emptied at any
+    /// time, so the last regular inspection is not enough.
+    pub(super) async fn look_for_data_loss(&self, transactions: &mut [Transaction<'_>]) {
+        let mut parts = Vec::new();
+        for transaction in &*transactions {
+            if transaction.namespace_that_heeds_losses().is_some() {
+                parts.push(self.part(&transaction.name));
+            }
+        }
+        if parts.is_empty() {
+            return;
+        }
+        // Always check partition 0 of the store: the write times that gateways remember come from it. The keys
+        // are sorted, so their partitions are too.
+        parts.insert(0, 0);
+        parts.dedup();
+        let stamps = Box::pin(self.inspect_stamps(&parts, Inspection::BeforeClaim)).await;
+        let loss = self.last_loss();
+        for transaction in transactions {
+            let Some(namespace) = transaction.namespace_that_heeds_losses() else { continue };
+            let own_part = self.part(&transaction.name);
+            if let Err(error) = &stamps[parts.partition_point(|part| *part < own_part)] {
+                transaction.fail(error.clone());
+            }
+            transaction.has_loss = loss.as_ref().is_some_and(|loss| loss.affects(namespace));
+        }
+    }
+}
+
+impl<'o> Transaction<'o> {
+    /// The key's namespace, if the rule of one of its claims suspends requests after the store has lost data.
+    fn namespace_that_heeds_losses(&self) -> Option<&'o str> {
+        self.claims().find(|claim| claim.heeds_loss).map(|claim| claim.subject.namespace.as_str())
+    }
+}

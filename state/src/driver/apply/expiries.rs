@@ -1,0 +1,31 @@
+//! Saves a note for the audit log before a claim replaces a key that has expired undecided.
+
+use crate::driver::transaction::Transaction;
+use crate::{Driver, Write};
+
+impl Driver {
+    /// A record that has expired with an unknown outcome must not be replaced before its expiry is saved for the
+    /// audit log. If that write fails, the operations on these keys fail. The batch's other keys go on.
+    pub(super) async fn note_expired_keys(
+        &self,
+        asking: &mut Vec<&mut Transaction<'_>>,
+        writes: &mut Vec<Write>,
+    ) {
+        let mut expiries = Vec::new();
+        for transaction in &*asking {
+            expiries.extend(transaction.replaced_expiry().cloned());
+        }
+        if expiries.is_empty() {
+            return;
+        }
+        let Err(error) = Box::pin(self.bookkeeping.before_expired_keys_go(&expiries)).await else {
+            return;
+        };
+        for transaction in
+            asking.extract_if(.., |transaction| transaction.replaced_expiry().is_some())
+        {
+            writes.retain(|write| write.name != transaction.name);
+            transaction.fail(error.clone());
+        }
+    }
+}
