@@ -1,11 +1,12 @@
-//! The warnings that an operator gets before deciding a key.
+//! The warnings (*doubts*) that an operator gets before deciding a key whose outcome is unknown: by a *release*, which
+//! lets its retry run, or a *resolve*, which records its result. Deleting a key can raise them too.
 //!
 //! A decision can cost money in two ways. After a release, the customer may pay twice. After a resolve,
 //! the customer may hear "paid" for a request that never ran. [`doubts`] lists the facts that point to
 //! either. The dashboard's key page, the command line, bulk decisions, file uploads and approvals all call it.
 //!
-//! Warnings must be rare, or nobody reads them. So a declined key raises none. Nor does another client's order
-//! with the same number, unless a line of a payment provider's export could refer to that order.
+//! Warnings must be rare, or nobody reads them. So a declined key raises none. Nor does another client's key with the
+//! same label, such as an order number, unless a line of a provider's export (the *evidence*) could refer to that key.
 
 use serde::{Deserialize, Serialize};
 
@@ -67,7 +68,7 @@ pub struct Evidence {
     /// Whether the line of the payment provider's export is about an operation other than paying, such as a refund.
     #[serde(default)]
     pub is_other_operation: bool,
-    /// How many other payments of the order the provider's export shows from before this request.
+    /// How many other payments with the label the provider's export shows from before this request.
     #[serde(default)]
     pub earlier_payments: usize,
 }
@@ -145,9 +146,9 @@ pub enum Doubt {
     ServiceSaidDone,
     /// The record is a paid order. If the record is deleted, any key can pay the order again.
     OrderPaid,
-    /// The same order has succeeded with another key.
+    /// Another key with the same label has succeeded.
     OtherKeySucceeded(OtherKey),
-    /// The same order has another key, which may have had an effect or may still run.
+    /// Another key with the same label may have had an effect, or may still run.
     OtherKeyOpen(OtherKey),
     /// The line of the payment provider's export on which the decision is based could refer to another key.
     LineFitsOtherKey(OtherKey),
@@ -193,7 +194,7 @@ pub fn doubts(case: &Case<'_>, now: StoreTime) -> Vec<Doubt> {
 /// The warnings against the decision in `case` if the upstream itself has reported the key's outcome.
 ///
 /// The server asks by the upstream's idempotency key, so the answer "done" is about this very request. An
-/// answer also ends the upstream's work on it. But the upstream does not know if another key paid the order.
+/// answer also ends the upstream's work on it. But the upstream does not know if the label's other keys paid.
 #[must_use]
 pub fn doubts_after_answer(case: &Case<'_>, now: StoreTime) -> Vec<Doubt> {
     if matches!(case.decision, Decision::Resolve(kind) if kind.may_be_receipt()) {
@@ -206,7 +207,7 @@ pub fn doubts_after_answer(case: &Case<'_>, now: StoreTime) -> Vec<Doubt> {
     doubts
 }
 
-/// Whether one of the `others` has paid the order of the key with this `record`, or is paying it now.
+/// Whether one of the `others` with the label of this `record` has paid, or is paying now.
 #[must_use]
 pub fn has_other_key_paid(record: &Record, others: &OtherKeys) -> bool {
     let case = Case { record, decision: Decision::Release, evidence: None, others };
@@ -247,7 +248,7 @@ pub fn against_rerun(record: &Record, others: &OtherKeys) -> Option<Doubt> {
     runs_instead.or_else(|| cannot_check(&case))
 }
 
-/// Whether one of the `others` has paid this key's order, may have paid it, or cannot be checked.
+/// Whether one of the `others` with this key's label has paid, may have paid, or cannot be checked.
 #[must_use]
 pub fn is_order_taken(record: &Record, others: &OtherKeys) -> bool {
     let case = Case { record, decision: Decision::Release, evidence: None, others };
@@ -271,7 +272,7 @@ fn against_delete(case: &Case<'_>) -> Vec<Doubt> {
 }
 
 /// The warnings against releasing a key whose next retry would run anyway. If an unknown outcome once blocked
-/// the key, that retry first checks the order's other keys, and a release or a delete would bypass that check.
+/// the key, that retry first checks the label's other keys, and a release or a delete would bypass that check.
 fn against_needless_release(case: &Case<'_>) -> Vec<Doubt> {
     if !case.record.looks_at_other_keys() {
         return Vec::new();
@@ -281,8 +282,8 @@ fn against_needless_release(case: &Case<'_>) -> Vec<Doubt> {
     news.filter_map(|other| of_same_order(case, other)).collect()
 }
 
-/// The warning against re-executing the key in `case` because the key `other` has paid, or may pay, the same
-/// order. `None` if `other` was declined, or belongs to another order.
+/// The warning against re-executing the key in `case` because the key `other` with its label has paid, or may pay.
+/// `None` if `other` was declined, or is for a different payment.
 fn of_same_order(case: &Case<'_>, other: &OtherKey) -> Option<Doubt> {
     let doubt = match other.standing {
         Standing::Succeeded => Doubt::OtherKeySucceeded,
@@ -323,7 +324,7 @@ fn against_success(case: &Case<'_>) -> Vec<Doubt> {
     }
     let mut doubts = Vec::new();
     for other in &case.others.keys {
-        // Skip keys whose requests had no effect: they cannot have paid the order.
+        // Skip keys whose requests had no effect: they cannot have paid.
         if matches!(other.standing, Standing::Declined | Standing::WaitsForRetry) {
             continue;
         }
@@ -348,9 +349,9 @@ fn against_success(case: &Case<'_>) -> Vec<Doubt> {
     doubts
 }
 
-/// Whether the key `other` pays the same order as the key that is being decided. One order can be paid under
+/// Whether `other` is, by its label, for the same payment as the key that is being decided. A customer can pay under
 /// two rules, by card and by wallet, so keys of other rules count unless the operator limits the payment
-/// provider's export to one rule. Even then they count for a release, which would pay the order again, unless
+/// provider's export to one rule. Even then they count for a release, which would pay again, unless
 /// the request is a refund or the like.
 fn is_same_order(case: &Case<'_>, other: &OtherKey) -> bool {
     let waives_other_rules = case.evidence.is_some_and(|evidence| {
@@ -395,7 +396,7 @@ fn line_fits(case: &Case<'_>, other: &OtherKey) -> bool {
     is_named && !is_earlier_instalment
 }
 
-/// Whether the payment provider's export shows an earlier payment for each instalment of the order that is
+/// Whether the payment provider's export shows an earlier payment for each instalment with the label that is
 /// known to have succeeded.
 fn shows_earlier_instalments(case: &Case<'_>, evidence: &Evidence) -> bool {
     let series = case.others.keys.iter().filter(|other| is_same_series(other));

@@ -303,7 +303,7 @@ impl Record {
         counted.filter_map(Attempt::listens_until).max().filter(|until| *until > now)
     }
 
-    /// Whether the key's next retry runs without anybody's decision, unless the order's other keys forbid it.
+    /// Whether the key's next retry runs without anybody's decision, unless other keys of its label or order forbid it.
     #[must_use]
     pub fn lets_retry_run(&self, now: StoreTime) -> bool {
         let State::Retryable { unknown, released, .. } = self.state else { return false };

@@ -6,7 +6,7 @@
 //! | writer | is updated | durability |
 //! |---|---|---|
 //! | [`Labels`] | before a claim is granted | durable; how the request ended is buffered |
-//! | [`LabelGroups`] | by `Labels`, when a key succeeds and its order has another key | buffered |
+//! | [`LabelGroups`] | by `Labels`, when a key succeeds and its label has another key | buffered |
 //! | [`ExpiryNotes`] | before a record with an unknown outcome is removed | durable |
 //! | [`Duplicates`] | before the reply that shows a duplicate | durable |
 //! | [`Strangers`] | when an unauthenticated sender's record or pointer is written | buffered |
@@ -34,7 +34,7 @@ use crate::{Addition, Name, StoreError, Version};
 pub struct Bookkeeping {
     /// The keys that have been used with each label.
     pub labels: Arc<Labels>,
-    /// Detects orders that were paid under two keys.
+    /// Detects that two keys with the same label have both paid.
     pub orders: LabelGroups,
     /// The keys that have expired with an unknown outcome, for the audit log.
     pub expiries: ExpiryNotes,
@@ -108,12 +108,12 @@ impl Bookkeeping {
         self.strangers.note_placeholder(claim, name, version, moved_to, now);
     }
 
-    /// Caches the list of keys used for an order, which the store has just created together with a record.
+    /// Caches a label's history (its list of keys), which the store has just created together with a record.
     pub(crate) fn after_history_is_added(&self, history: Addition) {
         self.labels.remember_created(history.name, history.value);
     }
 
-    /// Writes the updates to orders' key lists that must be durable before the reply. Returns one result for each.
+    /// Writes the updates to labels' histories that must be durable before the reply. Returns one result for each.
     pub(crate) async fn note_labels_now(
         &self,
         notes: &[LabelNote],
@@ -122,7 +122,7 @@ impl Bookkeeping {
         self.labels.write_now(notes, seen).await
     }
 
-    /// Buffers an update to the list of keys used for an order, until the next flush.
+    /// Buffers an update to a label's history, until the next flush.
     pub(crate) fn note_label_later(&self, note: LabelNote) {
         self.labels.write_later(note);
     }
@@ -136,7 +136,7 @@ impl Bookkeeping {
         }
     }
 
-    /// Schedules the check for an order paid twice, because an unconfirmed write may still have stored a success.
+    /// Schedules the label's check for a double payment, because an unconfirmed write may still have stored a success.
     pub(crate) fn after_write_is_unconfirmed(&self, news: &KeyNews) {
         if let Some(success) = news.label.as_ref().and_then(LabelNote::success_of_order) {
             self.labels.compare_later(success);

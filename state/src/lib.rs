@@ -11,7 +11,7 @@
 //! | `formats` | How records and stamps (the store's id and last write time) are stored. | the driver |
 //! | `allowances` | Limits the side data that senders without authentication cause. | the driver |
 //! | `incidents` | What can go wrong with a request, and the record of [`duplicates`]. | the driver |
-//! | [`labels`] | Keeps the keys that have had each label, and compares the keys of one order. | the driver |
+//! | [`labels`] | Keeps the keys that have had each label, and compares the keys of one label. | the driver |
 //! | [`expiries`] | Queues keys that have expired with an unknown outcome for the audit log. | the driver |
 //! | [`strangers`] | Evicts the keys of unauthenticated senders, oldest first. | the driver |
 //! | [`search`] | The index from the search terms of completed keys to their identities. | the driver |

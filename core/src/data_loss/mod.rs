@@ -29,11 +29,11 @@ pub const LARGE_JUMP_US: u64 = 60 * 60 * 1_000_000;
 /// hours. That gives operators time to correct it.
 pub const STEADY_US: u64 = 6 * 60 * 60 * 1_000_000;
 
-/// How many recent intervals between the store's timestamp writes are kept to detect data loss. Together they
-/// span more time than passes between an idle gateway's calls.
+/// How many recent intervals between writes of the stamp are kept. Together they span more time than passes between an
+/// idle gateway's calls.
 const RECENT_GAPS: usize = 16;
 
-/// How many older, long intervals between the store's timestamp writes are kept, so that a gateway that was
+/// How many older, long intervals between writes of the stamp are kept, so that a gateway that was
 /// disconnected can still prove a data loss.
 const LONG_GAPS: usize = 8;
 const LONG_GAP_US: u64 = 5 * INTERVAL_US;
@@ -41,8 +41,7 @@ const LONG_GAP_US: u64 = 5 * INTERVAL_US;
 /// How many namespaces a recorded data loss can name. A deployment has a few.
 const NAMESPACES_MAX: usize = 256;
 
-/// What a server or a gateway remembers of a store's stamp ([`StoreStamp`]) to detect data loss: the
-/// store's id and the time in the entry.
+/// What a server or a gateway remembers of a [`StoreStamp`] to detect data loss: its id and its time.
 pub type SeenStamp = state_v1::Sighting;
 
 /// For the address of each node of a store: the node's count of the keys that it has deleted to free memory.
@@ -51,7 +50,7 @@ pub type Evictions = BTreeMap<String, u64>;
 /// How many nodes' counts are kept. A failover can bring any number of addresses.
 const NODES_MAX: usize = 64;
 
-/// A stamp that reveals data loss, with the store's id and the time of its last write.
+/// The *stamp*: an entry with the store's id and a time, which servers keep updating to detect data loss.
 /// Times are µs of the store's clock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoreStamp {
@@ -61,7 +60,7 @@ pub struct StoreStamp {
     pub born_us: u64,
     /// When a server last wrote a stamp to the store. This value never decreases.
     pub at_us: u64,
-    /// Intervals between consecutive timestamp writes to the store. If a server or gateway saw a timestamp inside
+    /// Intervals between consecutive writes of the stamp. If a server or gateway saw a stamp with a time inside
     /// an interval, the store has lost that write. This proves data loss even after later writes.
     gaps: Vec<(u64, u64)>,
     /// The store's latest data loss.
@@ -74,7 +73,7 @@ pub struct StoreStamp {
     /// Admin tokens created before this time are distrusted, because the store may have lost their revocation.
     #[serde(default)]
     pub doubts_tokens_before_us: u64,
-    /// The store's clock at the last timestamp write. Only set if the clock has gone back to before `at_us`.
+    /// The store's clock when the stamp was last written. Only set if the clock has gone back to before `at_us`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     clock_us: Option<u64>,
     /// How much longer the store's clock must be steady after a large jump before servers trust it. A server that
@@ -176,7 +175,7 @@ impl StoreStamp {
         self.clock_doubt_left_us.map(|left_us| left_us.min(STEADY_US))
     }
 
-    /// Whether it is time to write the next timestamp that detects data loss, even if the clock has gone back.
+    /// Whether it is time to write the stamp again, even if the clock has gone back.
     #[must_use]
     pub const fn is_due(&self, now: StoreTime) -> bool {
         now.0.abs_diff(self.at_us) >= INTERVAL_US
@@ -195,7 +194,7 @@ impl StoreStamp {
         self.gaps.extend(long.take(LONG_GAPS));
     }
 
-    /// Returns a data loss if the store has no trace of a timestamp that was `seen` in it earlier. `self` must have
+    /// Returns a data loss if the store has no trace of a stamp that was `seen` in it earlier. `self` must have
     /// been read from the store after `seen`.
     #[must_use]
     pub fn lacks(&self, seen: &SeenStamp) -> Option<Loss> {
@@ -331,7 +330,7 @@ impl Loss {
         }
     }
 
-    /// Merges the unacknowledged data losses that the stamps in `stamps` record.
+    /// Merges the unacknowledged data losses in `stamps`.
     pub fn open_in<'a>(stamps: impl IntoIterator<Item = &'a StoreStamp>) -> Option<Self> {
         stamps.into_iter().filter_map(StoreStamp::open_loss).cloned().reduce(Self::and)
     }

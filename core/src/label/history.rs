@@ -171,7 +171,7 @@ impl LabelHistory {
         self.overflow(note) || is_new_success
     }
 
-    /// Whether an order may be paid twice: the key in `note` may have succeeded, and so may another key with the
+    /// Whether there may be a double payment: the key in `note` may have succeeded, and so may another key with the
     /// same label, client and rule.
     #[must_use]
     pub fn may_have_second_success(&self, note: &LabelledKey) -> bool {
@@ -182,7 +182,7 @@ impl LabelHistory {
                 && key.standing != Standing::Declined
         };
         // Ignore a key that did not fit into its label's list of keys: a label with that many keys does not
-        // identify one order.
+        // identify one payment.
         matches!(note.standing, Standing::Succeeded | Standing::Unknown)
             && self.keys.iter().any(|key| key.identity == note.identity)
             && self.keys.iter().any(is_rival)

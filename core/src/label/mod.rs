@@ -25,7 +25,7 @@ pub const KEYS_MAX: usize = 16;
 const MARGIN_US: u64 = 86_400_000_000;
 
 impl Standing {
-    /// Whether the key with this `record` has taken effect, judged before another key of its order runs again.
+    /// Whether the key with this `record` has taken effect, judged before another key with its label runs again.
     ///
     /// No operator reviews this check. So a stored error response that may have had an effect counts as unknown.
     #[must_use]

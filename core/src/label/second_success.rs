@@ -1,4 +1,4 @@
-//! Finds the keys that have paid an order which another key had paid before.
+//! Finds double payments: keys that have succeeded after another key with the same label, such as an order number.
 
 use super::{LabelledKey, Standing};
 use crate::key::identity::Identity;
@@ -10,14 +10,14 @@ use crate::transition::duplicates::Finding;
 /// A key's entry in the index of keys by label, with its record unless that has expired.
 type Key<'a> = (LabelledKey, Option<&'a Record>);
 
-/// A successful payment of an order that was already paid.
+/// A successful payment with a label under which another key had already paid.
 #[derive(Clone, Copy, Debug)]
 pub struct SecondSuccess<'a> {
-    /// The key that has paid the order again.
+    /// The key that has paid again.
     pub identity: Identity,
-    /// The record of the key that has paid the order again.
+    /// The record of the key that has paid again.
     pub record: &'a Record,
-    /// The entry for the list of suspected duplicates. All servers compute the same entry, whichever of the order's
+    /// The entry for the list of suspected duplicates. All servers compute the same entry, whichever of the label's
     /// payments they have stored.
     pub finding: Finding,
 }
@@ -35,7 +35,7 @@ pub fn second_successes<'a>(
         .filter(|(key, _)| key.rule == rule || key.is_order)
         .filter(|key| counts_as_payment(key))
         .collect();
-    // If the service confirms a key's payment for an order that is already paid, that key is flagged as a suspected
+    // If the service confirms a key's payment after another with its label, that key is flagged as a suspected
     // duplicate at once. Sort it last, so that this function flags the same key, which repairs a lost write.
     let is_suspected_by_done = |record: &Record| record.is_said_done() && is_suspected(record);
     successes.sort_by_key(|(key, record)| {
@@ -55,7 +55,7 @@ pub fn second_successes<'a>(
     found
 }
 
-/// Whether the successful key `success` may duplicate the operation of one of the order's `earlier` payments.
+/// Whether the successful key `success` may duplicate the operation of one of the label's `earlier` payments.
 fn repeats_one_of(success: &Key<'_>, earlier: &[&Key<'_>]) -> bool {
     fn request<'k>((note, record): &'k Key<'_>) -> &'k str {
         record.map_or(&note.request, |record| &record.subject.request)

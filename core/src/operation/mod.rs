@@ -1,4 +1,5 @@
-//! Operations on a record, and their replies.
+//! What a gateway or an operator can ask a server to do with a key's stored record, and the replies. A gateway *claims*
+//! the key for the right to run a request, renews that right, and reports the result.
 
 mod deprecated;
 mod detour;

@@ -22,7 +22,7 @@ pub enum OperatorEvent {
     Release {
         /// Release even while an execution is running. The request may then run twice.
         force: bool,
-        /// Whether the retry may run even though other keys may have paid the same order before this release.
+        /// Whether the retry may run even though other keys with the same label may have paid before this release.
         accepts_other_keys: bool,
     },
     /// Stores the operator's outcome as the key's result.
@@ -59,7 +59,7 @@ pub enum OperatorEvent {
         status: u16,
         /// Whether the service's response means paid, pending or unclear.
         kind: FinalKind,
-        /// Whether another key has paid the same order.
+        /// Whether another key with the same label has paid.
         is_order_paid_twice: bool,
     },
     /// The service says that a pending payment has failed, so its order can be paid again. `derived_key` identifies

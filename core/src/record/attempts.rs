@@ -81,9 +81,9 @@ pub struct Attempt {
 pub struct Attempts {
     list: Vec<Attempt>,
     /// Whether the key's retries were ever blocked. If so, each further attempt first checks whether another key
-    /// has paid the order.
+    /// with its label has paid.
     pub was_held: bool,
-    /// When an operator released the key although other keys may have paid its order. Only what those keys do after
+    /// When an operator released the key although other keys with its label may have paid. Only what they do after
     /// this time can block the key's retry.
     pub other_keys_accepted_at: StoreTime,
 }

@@ -1,4 +1,5 @@
-//! What a record keeps of the requests that passed in observe mode. [`crate::transition::observed`] reads it.
+//! The *journal*: a record's list of its latest requests in observe mode, where a rule blocks nothing and only reports.
+//! From it, [`crate::transition::observed`] derives what has happened, and what enforcing would have answered.
 
 use super::{ExecutionId, Record, Sealed};
 use crate::operation::{Claim, Fail};

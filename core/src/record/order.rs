@@ -1,4 +1,4 @@
-//! What is stored for an order, under a rule with `once_per`.
+//! What is stored for an order under a rule with `once_per`, which lets it be paid once, even with several keys.
 //!
 //! The order is the record, so one compare-and-swap decides whether a request may pay it. Each key that has run
 //! for the order is a *try*, with a whole [`Record`] of its own. The stored record is the current try, and

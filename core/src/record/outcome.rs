@@ -95,7 +95,7 @@ pub struct Sealed {
     /// For an error or a redirect: whether the gateway has seen no sign that the service did any work first. Only
     /// the [deletion of stored errors](crate::transition::stored_error) needs this. Older gateways did not check.
     pub shows_no_work: bool,
-    /// Whether an operator has recorded this failure while another key of the order had paid, or may have.
+    /// Whether an operator has recorded this failure while another key with the label had paid, or may have.
     /// Older servers drop this field.
     pub yields_to_other_key: bool,
     /// If the service has refused a webhook that may be forged: the keyed digest of its body. Only that body gets the

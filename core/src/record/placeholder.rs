@@ -1,5 +1,5 @@
-//! Placeholders, such as pointers to a record. Each occupies a key's storage name, so that no request runs
-//! under that storage name.
+//! A *placeholder* is what the store has under a key's name instead of a record, such as a pointer to where the record
+//! is. It keeps a gateway that looks under that name from taking the key for new, and running its request.
 
 use crate::key::identity::Identity;
 use crate::record::Record;
@@ -16,11 +16,10 @@ pub enum Stored {
     Mark(Placeholder),
 }
 
-/// A placeholder, such as a pointer to the key's record, that reserves one of the key's storage names until
-/// the placeholder expires.
+/// Reserves one of a key's storage names for a time, for example as a pointer to the key's record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Placeholder {
-    /// When this placeholder, which the store holds instead of a key's record, expires.
+    /// When this placeholder expires.
     pub until: StoreTime,
     /// Why the store has this placeholder instead of a record.
     pub kind: PlaceholderKind,

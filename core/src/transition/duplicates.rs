@@ -24,8 +24,8 @@ pub enum Cause {
     LateResponse,
     /// The service answered "done" after the key had run again, was deleted, or was resolved as failed.
     LateDone,
-    /// Another key has paid the same order. If the service has confirmed this key's payment with "done", it is
-    /// enough that the other key is running.
+    /// Another key with the same label or order has paid. If the service has confirmed this key's payment with "done",
+    /// it is enough that the other key is running.
     OrderPaidTwice,
     /// The service's answer contradicts the key's result, or the service's earlier "not done". Not counted as a
     /// duplicate, because nothing ran twice.
@@ -183,7 +183,7 @@ impl Finding {
         }
     }
 
-    /// The entry in the list of duplicates for an attempt that has paid an order that another key has paid too. It
+    /// The entry in the list of duplicates for an attempt that has paid, as has another key of its label or order. It
     /// has the time of the attempt's claim, taken from `fence`, so every server computes the same entry.
     #[must_use]
     pub fn of_second_payment(fence: Fence, now: StoreTime) -> Self {

@@ -1,4 +1,5 @@
-//! What an operator's release, resolve, delete or keep does to a record, and what a service's answer does.
+//! What a decision about a stuck key does to its record. An operator can let a retry run (release), record the result
+//! (resolve), delete the key, or delay its expiry (keep). The upstream service can say whether the request took effect.
 //!
 //! Operators have Release, Resolve, Forget and Keep. A server that [asks the service](crate::questions)
 //! is an operator too, and also has Close, `NoteDone` and `StopAsking`.
@@ -7,8 +8,8 @@
 //!
 //! * **Done** is a Resolve. If it names a success, `NoteDone` first writes that into the record, whatever has happened
 //!   to the key. That blocks a released key again, or counts a suspected duplicate.
-//! * **Not done** is a Close. If the closed attempt then reports an error as its outcome, that is rejected. Its success
-//!   still counts.
+//! * **Not done** is a Close: the service promises that no attempt so far takes effect, so a retry may run. If the
+//!   closed attempt then reports an error as its outcome, that is rejected. Its success still counts.
 //!
 //! `StopAsking` leaves the key to a person, also for later attempts. Like Keep, it changes neither state nor revision.
 //! What operators call *delete* is Forget.

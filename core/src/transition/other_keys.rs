@@ -1,4 +1,4 @@
-//! What the other keys with the same label mean for a key that an operator has released.
+//! Whether a once blocked key may run again, as another key with its label (say, an order number) may have paid.
 
 /// Whether a key that was held for an operator may run, given the other keys with its label. See
 /// [`crate::label::recheck`].

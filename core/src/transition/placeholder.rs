@@ -1,4 +1,5 @@
-//! What an operation does if the store has a [`Placeholder`] under the key's name, and no record.
+//! What an operation does if the store has no record under the key's name, but a [`Placeholder`]: a pointer to where
+//! the record is, or an older version's note that the request has run in observe mode.
 
 use super::{Env, Step, apply, claim};
 use crate::operation::{Detour, Event, FilterEvent, Reply};

@@ -1,4 +1,4 @@
-//! Renew, Complete and Fail: what an execution reports.
+//! Applies a gateway's report on a request: it still runs (Renew), has a final response (Complete), or has none (Fail).
 //!
 //! A report is first recorded on its attempt, even if it comes after a timeout or a lost lease. Then a success
 //! completes the key, whichever attempt has it. A failure changes the key's state only for the latest attempt:

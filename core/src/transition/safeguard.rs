@@ -13,7 +13,7 @@
 //! * A retry does not run before the upstream's **`Retry-After`**.
 //! * **`Idempotency-Outcome: declined`** makes a failure a plain decline.
 //! * A record that an **older server** has written gets its attempts back.
-//! * A **"done"** counts as a duplicate if another key has paid the order.
+//! * A **"done"** counts as a duplicate if another key with the label paid.
 //! * A **forged event** does not keep the real event out.
 //! * A request that ran in **observe mode** counts as an attempt. The service
 //!   is not asked about it.
@@ -63,7 +63,7 @@ pub enum Safeguard {
     ClosedAttemptsAreFree,
     /// While a gateway waits for a response after the timeout, a retry is a duplicate of a running request.
     OpenCallBlocksRetries,
-    /// A key that was held for an operator runs again only after a check that no other key has paid its order.
+    /// A key that was held for an operator runs again only after a check that no other key with its label has paid.
     OtherKeysCount,
     /// A key begins an attempt to pay an order only while the order's other keys have surely not paid.
     OneTryAtATime,

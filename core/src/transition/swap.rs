@@ -1,4 +1,5 @@
-//! When a server may send the reply of a transition, and which lease that reply grants.
+//! A server decides on a guess of a key's record, and then tries a compare-and-swap. This file says when the server may
+//! send its reply, and for how long that reply lets the gateway own the key (the *lease*).
 //!
 //! The server and the model checker both call this code.
 

@@ -1,5 +1,5 @@
-//! How an execution answers its client. Answering takes the stream's id out of the execution, so no
-//! client is answered twice.
+//! Answers the client of an execution, which is the filter's work on one request. Answering takes the HTTP stream's id
+//! out of the execution, so no client is answered twice.
 
 use latchkey_core::config::Rule;
 use latchkey_core::http::hint::Hint;

@@ -1,4 +1,4 @@
-//! A lower bound of the store's clock.
+//! A lower bound of the store's clock, so that the filter can give each operation a deadline (`void_after`) on it.
 //!
 //! Each reply has the store's time. Later the clock shows at least that, plus the time since the
 //! reply arrived. `void_after` is based on this bound: when a call has timed out here, its

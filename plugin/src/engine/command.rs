@@ -1,4 +1,4 @@
-//! What an engine asks the filter to do.
+//! The engine, the state machine for a worker's requests, does no I/O. The filter runs these commands for it.
 
 use latchkey_core::http::classify::Meaning;
 use latchkey_core::http::hint::Hint;

@@ -1,4 +1,5 @@
-//! One execution: its stage, its claim and its memory.
+//! An *execution* is the filter's work on one request: claim its key at the server, send the request upstream, and
+//! report the result. This file has its stage, its claim and its memory.
 //!
 //! Other files of the engine add what an execution does at each stage.
 

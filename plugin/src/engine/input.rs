@@ -1,4 +1,4 @@
-//! What the filter tells an engine.
+//! The events that the filter passes from Envoy to the engine, the state machine for a worker's requests.
 
 use latchkey_core::http::classify::challenge::has_receipt;
 use latchkey_core::http::classify::{

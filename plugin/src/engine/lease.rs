@@ -1,4 +1,4 @@
-//! How long an execution's claim stays valid, and when to renew it. Times are on the gateway's monotonic clock.
+//! The *lease*: how long a running request owns its key, and when to renew. Times are on the gateway's monotonic clock.
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Lease {

@@ -1,4 +1,4 @@
-//! Which operation an execution sends to the server next, and what the operation contains.
+//! Builds a request's next message to the server: claim its key, renew or withdraw that, or report the result.
 
 use latchkey_core::fingerprint::Secret;
 use latchkey_core::operation::{Claim, Fail, FailKind, FilterEvent, Ticket, Timing};

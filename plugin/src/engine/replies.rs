@@ -1,4 +1,4 @@
-//! What the server's reply does to an execution.
+//! Acts on the server's reply about a request's key: sends the request upstream, lets it wait, or answers its client.
 
 use latchkey_core::config::Rule;
 use latchkey_core::fingerprint::{Candidate, Secret};

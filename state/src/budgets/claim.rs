@@ -1,4 +1,4 @@
-//! A claim that has a retry budget, kept while the store applies it.
+//! A copy of a gateway's claim (its request to run), kept to apply it again once the retry budget allows that.
 
 use latchkey_core::budget::{AccountId, Budget, Limits, Scope};
 use latchkey_core::key::identity::Identity;

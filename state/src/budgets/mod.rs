@@ -1,4 +1,4 @@
-//! Retry budgets in front of a store.
+//! Enforces retry budgets, which limit how many retries reach the upstream in a window of time.
 //!
 //! A claim under a budget goes to the driver first. If it is a re-execution, the reply is `NeedsRetryToken`. The server
 //! withdraws a retry token from the client's and the rule's accounts, and sends the claim again without its budget. If

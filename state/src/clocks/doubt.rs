@@ -1,8 +1,8 @@
 //! Whether the store's clock can be trusted to expire the audit log, and keys with an unknown outcome.
 //!
 //! After a [large jump](LARGE_JUMP_US), a server distrusts the clock until it has been [steady](STEADY_US). The
-//! server measures both with its own monotonic clock. It saves the remaining time in the store's stamp
-//! entry, so that the distrust survives a restart.
+//! server measures both with its own monotonic clock. It saves the remaining time in the store's stamp, an entry that
+//! servers rewrite every second, so that the distrust (*doubt*) survives a restart.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 

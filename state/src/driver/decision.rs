@@ -1,4 +1,4 @@
-//! Lets `core` decide the operations of a batch on one key. Nothing here asks the store.
+//! Lets `core` compute one key's new record and replies from a batch's operations on it. Nothing here asks the store.
 
 use latchkey_core::key::identity::Identity;
 use latchkey_core::operation::{Event, FilterEvent, Operation, Reply, Verdict};
@@ -126,7 +126,7 @@ impl Question<'_> {
 
         // Skip a `one_at_a_time` session: it has no label, and is gone before anybody searches for it.
         if let Some(record) = record.as_ref().filter(|record| !record.subject.is_session) {
-            // A lease renewal does not update the order's list of keys. A repeated claim or outcome report does,
+            // A lease renewal does not update the label's list of keys. A repeated claim or outcome report does,
             // even if the record is unchanged: the original may have failed to update that list.
             if has_changed && progress_before != Some(Progress::of(record))
                 || grants_claim(&replies)
@@ -178,7 +178,7 @@ impl Question<'_> {
     }
 }
 
-/// The fields of a record whose change must update the list of keys used for its order.
+/// The fields of a record whose change must update its label's list of keys.
 #[derive(PartialEq, Eq)]
 struct Progress {
     fence: Fence,

@@ -1,4 +1,4 @@
-//! Finds a loss of data that is too short for the stamp, the timestamp that servers regularly write to the store.
+//! Finds lost writes that are newer than the *stamp*, the time that servers regularly store to detect a loss of data.
 //!
 //! The stamp is written at 10:00:00. The key `order-1` is claimed half a second later, and then the store
 //! fails over to a replica that has the stamp, but not the claim. Only the missing record shows that loss.
@@ -19,8 +19,8 @@ struct Asked {
 }
 
 impl Driver {
-    /// For each of `parts` of the store: the time of a lost write that is newer than the part's stamp
-    /// timestamp, if there is one. Checks the latest `writes_max` writes of each part.
+    /// For each of `parts` of the store: the time of a lost write that is newer than the part's stamp, if there is one.
+    /// Checks the latest `writes_max` writes of each part.
     pub(super) async fn lost_writes(
         &self,
         parts: &[usize],

@@ -132,7 +132,7 @@ impl Driver {
     }
 
     /// A ping is normally a read. But a Postgres that waits for its standby still answers reads. So while the regular
-    /// timestamp writes fail, a ping takes the write path, and fails like a write.
+    /// writes of the stamp fail, a ping takes the write path, and fails like a write.
     fn ping_question(&self, mut name: Name) -> Write {
         if !self.stamps.is_failing() {
             return Write::read(name, None);

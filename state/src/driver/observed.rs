@@ -169,7 +169,7 @@ impl Driver {
         Noted { news, record, payments_before }
     }
 
-    /// Updates the search index and the order's list of keys for the written record. Also indexes the keys and ids
+    /// Updates the search index and the label's list of keys for the written record. Also indexes the keys and ids
     /// of `requests`.
     fn keep_books<'s>(
         &self,

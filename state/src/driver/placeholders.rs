@@ -150,8 +150,7 @@ impl Driver {
         results
     }
 
-    /// The write that replaces the stored value `found` with the new value `placeholder`. If `placeholder` is `None`, the write
-    /// only compares versions.
+    /// The write that replaces the stored value `found` with `placeholder`. With `None`, it only compares versions.
     fn plan_placeholder(
         &self,
         found: Found,

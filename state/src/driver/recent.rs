@@ -1,5 +1,5 @@
-//! This server's most recent claims and outcomes. They reveal [a loss of data](super::lost_writes) that is too short
-//! for the store's timestamp to show, and after any loss, [which requests ran again](super::repeated).
+//! This server's most recent claims and outcomes. They reveal [a loss of data](super::lost_writes) since the last
+//! *stamp* (the time that servers store every second), and after any loss, [which requests ran again](super::repeated).
 
 use std::collections::VecDeque;
 
@@ -41,8 +41,7 @@ pub(super) struct Written {
     pub(super) is_final: bool,
 }
 
-/// A write that is newer than the stamp in its part of the store. That timestamp cannot reveal
-/// the loss of this write.
+/// A write that is newer than the stamp in its part of the store, so the stamp cannot reveal its loss.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Unstamped {
     pub(super) at: StoreTime,

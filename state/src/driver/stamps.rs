@@ -126,7 +126,7 @@ impl Driver {
         result
     }
 
-    /// Records an outage if the regular timestamp write to `part` keeps failing. Pings only read, so they miss that.
+    /// Records an outage if writes of the stamp to `part` keep failing. Pings only read, so they miss that.
     fn note_failed_stamp(&self, part: usize) {
         let advanced_at = self.stamps.known().advanced_at.get(&part).copied();
         if advanced_at.is_some_and(|at| self.clocks.ours.now().since(at) <= FAILING_WRITES_US) {
@@ -275,7 +275,7 @@ impl Driver {
         comparisons
     }
 
-    /// Adds the data losses that `comparison` shows to the store's stamp, the [`StoreStamp`] in `text`.
+    /// Adds the data losses that `comparison` shows to the [`StoreStamp`] in `text`.
     /// Returns what to write, and the updated entry.
     fn compare_stamp(
         &self,
@@ -325,7 +325,7 @@ impl Driver {
 }
 
 impl Comparison<'_> {
-    /// Records data losses in `stamp`, the store's stamp. Finds all losses first, because they are found
+    /// Records data losses in `stamp`. Finds all losses first, because they are found
     /// by comparing with `stamp`, which recording changes.
     fn record_losses(&self, stamp: &mut StoreStamp, now: StoreTime) {
         let mut seen_by_server = Vec::new();

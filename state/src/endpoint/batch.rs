@@ -1,4 +1,4 @@
-//! From a request's bytes to operations, and from results to a reply's bytes.
+//! Decodes a gateway's call, a protobuf batch of operations on keys, and encodes their results as the reply.
 
 use axum::body::Bytes;
 use latchkey_core::data_loss::SeenStamp;

@@ -1,4 +1,4 @@
-//! Lets all servers together count each call with reports once.
+//! Deduplicates the calls in which gateways report statistics, so that all servers together count each call once.
 //!
 //! A gateway repeats a call whose reply was lost, perhaps to another server. So before a server counts a call, it
 //! adds a receipt with the call's id to the store. If another receipt is there, another copy has counted. Calls wait

@@ -157,7 +157,7 @@ impl Duplicate {
         let mut digest =
             Sha256::new().chain_update(&self.identity).chain_update(self.fence.to_be_bytes());
         // Store this duplicate under a separate name: one attempt can be both a second run of its key and a second
-        // payment of its order.
+        // payment with its label or order.
         if self.cause == Cause::OrderPaidTwice {
             digest.update(b"order");
         }

@@ -1,4 +1,4 @@
-//! What can go wrong with a request. The driver finds incidents, and statistics count them.
+//! *Incidents*, such as an unknown outcome or a suspected duplicate. The driver finds them, and statistics count them.
 
 pub mod duplicates;
 

@@ -1,4 +1,4 @@
-//! Compares the keys of one order: those that one client has used with the same label, such as an order number.
+//! Finds double payments by comparing the keys that one client has used with the same label, such as an order number.
 //!
 //! The label's history lists these keys, and their records give each key's current state.
 
@@ -18,10 +18,10 @@ use crate::labels::{Labels, SeenHistories};
 use crate::tables::side_data::SideData;
 use crate::{Collection, Name, StoreError, SwapResult, Swapped, Write};
 
-/// Detects orders that were paid under two keys.
+/// Detects that two keys with the same label have both paid.
 ///
 /// **Durability: buffered in memory.** A server adds a second payment to the list of duplicates within 1 s.
-/// After a crash in that time the payment is missing there, unless another payment of the order follows.
+/// After a crash in that time the payment is missing there, unless another payment with the label follows.
 #[derive(Debug)]
 pub struct LabelGroups {
     side_data: SideData,
@@ -34,13 +34,13 @@ impl LabelGroups {
         Self { side_data, labels, paid_twice: AtomicU64::new(0) }
     }
 
-    /// How many second payments of an order this server has added to the list of duplicates.
+    /// How many second payments with one label this server has added to the list of duplicates.
     #[must_use]
     pub fn paid_twice(&self) -> u64 {
         self.paid_twice.load(Ordering::Relaxed)
     }
 
-    /// The other keys that were used for the same order as the key `own`. `subject` describes the request of `own`.
+    /// The other keys that were used with the same label as the key `own`. `subject` describes the request of `own`.
     pub(crate) async fn other_keys(
         &self,
         own: Identity,
@@ -68,7 +68,7 @@ impl LabelGroups {
         let identities: Vec<_> = notes.iter().map(|(identity, _)| *identity).collect();
         let mut keys = Vec::new();
         for ((identity, note), record) in notes.into_iter().zip(self.records(&identities).await?) {
-            // The record is more recent than the label's history, unless the key has since been used for another order.
+            // The record is more recent than the label's history, unless the key has since got another label.
             let record = record.filter(|record| record.subject.has_label_of(subject));
             let key = match &record {
                 Some(record) => LabelPeer {
@@ -107,7 +107,7 @@ impl LabelGroups {
         Ok(found)
     }
 
-    /// Adds to the list of duplicates the orders that were found paid twice since the last call.
+    /// Adds to the list of duplicates the double payments that were found since the last call.
     pub(crate) async fn flush(&self, duplicates: &Duplicates) -> Result<(), StoreError> {
         let mut result = Ok(());
         for identity in self.labels.take_successes_to_compare() {

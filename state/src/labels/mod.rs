@@ -68,7 +68,7 @@ impl LabelNote {
         [&self.history].into_iter().chain(&self.aliases)
     }
 
-    /// The key, if its request has succeeded and its label, such as an order number, is unique to one order.
+    /// The key, if its request has succeeded and its label, such as an order number, is unique to one payment.
     pub(crate) fn success_of_order(&self) -> Option<Identity> {
         let is_success = self.key.standing == Standing::Succeeded && !self.label_repeats;
         Identity::from_hex(&self.key.identity).filter(|_| is_success)
@@ -102,7 +102,7 @@ pub struct Labels {
     unwritten: Mutex<WriteBuffer<Vec<LabelNote>, UNWRITTEN_MAX>>,
     /// A cache of the label histories that this server has created, so that their first update needs no read.
     created: Mutex<HashMap<Name, Value>>,
-    /// The succeeded keys to check for a double payment, because another key of their order may have succeeded too.
+    /// The succeeded keys to check for a double payment, because another key with their label may have succeeded too.
     to_compare: Mutex<WriteBuffer<BTreeSet<Identity>, UNWRITTEN_MAX>>,
 }
 
@@ -204,12 +204,12 @@ impl Labels {
             .collect()
     }
 
-    /// Takes the succeeded keys whose orders must be checked for a second payment.
+    /// Takes the succeeded keys whose labels must be checked for a second payment.
     pub(crate) fn take_successes_to_compare(&self) -> BTreeSet<Identity> {
         self.to_compare.lock().take()
     }
 
-    /// Buffers a succeeded key, to check later whether its order was paid twice. A full buffer drops the key.
+    /// Buffers a succeeded key, to check its label for a second payment later. A full buffer drops the key.
     pub(crate) fn compare_later(&self, identity: Identity) {
         if let Some(successes) = self.to_compare.lock().admit() {
             successes.insert(identity);
@@ -335,8 +335,8 @@ impl Labels {
     ) {
         let mut entries = Vec::new();
         for (name, notes) in &*left {
-            // Leave a label with several updates to `extend_histories`: they can overflow its key history, or show an
-            // order paid twice.
+            // Leave a label with several updates to `extend_histories`: they can overflow its key history, or show a
+            // double payment.
             let is_known = known.contains_key(name) || self.created().contains_key(name);
             if let ([note], false) = (notes.as_slice(), is_known)
                 && let Some((history, end)) = new_history(&note.key)

@@ -1,4 +1,4 @@
-//! Caches the key histories of labels during one batch, so that the batch reads none of them twice.
+//! Caches which keys each label, such as an order number, has had, so that one batch reads no such *history* twice.
 
 use std::collections::{BTreeMap, HashMap};
 

@@ -1,4 +1,4 @@
-//! Counts what a gateway reports about its clients' results and about misses.
+//! Counts what a gateway reports: what its clients got, such as a replay, and *misses*, requests that no rule guarded.
 
 use std::collections::BTreeMap;
 

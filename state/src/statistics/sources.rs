@@ -1,4 +1,4 @@
-//! Where a minute's requests came from: the paths that missed a rule, and the workers that reported.
+//! Per-minute statistics on the paths of requests that no rule guarded (*misses*), and on the workers that reported.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,5 @@
-//! Deletes the keys that leave an eviction queue, and takes them out of their labels' histories.
+//! Deletes the keys of unauthenticated senders (*strangers*) that leave an eviction queue, so that forged webhooks
+//! cannot fill the store. Also takes them out of the index of keys by label.
 
 use latchkey_core::key::identity::Identity;
 use latchkey_core::label;

@@ -1,4 +1,4 @@
-//! Evicts unauthenticated senders' keys that the upstream has not confirmed with a success
+//! Evicts the keys of unauthenticated senders (*strangers*) that the upstream has not confirmed with a success
 //! ([leftovers](latchkey_core::retention::strangers)), so that each rule stays within its limit.
 //!
 //! A server remembers each such key that it writes, and appends these keys to a [`queue`] in the store every

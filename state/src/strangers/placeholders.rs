@@ -1,5 +1,5 @@
-//! Deletes key pointers that leave their eviction queue, unless their keys still need them. A pointer is
-//! a store entry that points to a key's record.
+//! Requests of unauthenticated senders (*strangers*) can store *placeholders*: pointers to a key's record. This file
+//! deletes those that leave their eviction queue, unless their keys still need them.
 
 use std::collections::BTreeMap;
 

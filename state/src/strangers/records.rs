@@ -1,4 +1,4 @@
-//! Reads and writes the records and key pointers that are in an eviction queue.
+//! Reads and writes the records of unauthenticated senders (*strangers*), and pointers to them, for their eviction.
 
 use std::collections::{BTreeMap, BTreeSet};
 

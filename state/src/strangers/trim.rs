@@ -1,4 +1,5 @@
-//! Takes the oldest and the expired items out of an eviction queue, and deletes their records or key pointers.
+//! Limits what unauthenticated senders (*strangers*) leave in the store. Takes the oldest and the expired items out of
+//! an eviction queue, and deletes their records or placeholders (pointers to records).
 //!
 //! Every delete compares the item's version, so several servers can trim one queue at once. Items leave
 //! the queue only after these deletes, so the next trim finishes a trim that has failed.

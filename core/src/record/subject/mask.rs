@@ -1,4 +1,4 @@
-//! Keeps a credential out of the store if it serves as a client's name or as an idempotency key.
+//! *Masks* a credential that serves as a client's name or as an idempotency key: the store gets only its keyed digest.
 //!
 //! A record's identity is made of the client's name and its key, and must never change. A server computes it itself,
 //! so that no gateway can write into another namespace. So a gateway sends both the credential and its keyed digest.

@@ -11,7 +11,7 @@ use crate::transition::{
     Env, OtherKeysVerdict, Safeguard, Step, duplicates, lease_left_us, verdict,
 };
 
-/// How long a client waits while another key may be paying its order, in µs.
+/// How long a client waits while another key with its label may be paying, in µs.
 const OTHER_KEY_PAUSE_US: u64 = 2_000_000;
 
 /// How the attempt before a claim has ended.
@@ -95,7 +95,7 @@ pub(super) fn next(mut record: Record, claim: &Claim, last: LastAttempt, env: &E
         OtherKeysVerdict::Run
     };
     if other_keys == OtherKeysVerdict::Hold {
-        // Leave the key to an operator. The service cannot know of the order's other key, so asking it would not help.
+        // Leave the key to an operator. The service cannot know of the label's other key, so asking it would not help.
         record.terms.on_ambiguous = OnAmbiguous::Hold;
     }
     if other_keys == OtherKeysVerdict::Hold || record.known_success().is_some() {

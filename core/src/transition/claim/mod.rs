@@ -1,4 +1,4 @@
-//! Claim: may this request run?
+//! Decides a *claim*, by which a gateway asks whether a request may run. If not, the client gets a replay or an error.
 //!
 //! [`decide`] answers that for the request that has the key. [`attempt`] grants the claim, [`other_request`]
 //! handles a different request, and [`moved`] handles a key that has moved to another name in the store.

@@ -1,4 +1,5 @@
-//! What an enforced operation finds in a record that requests in observe mode have written.
+//! After a rule switches from only observing requests to enforcing, retries find records that observe mode wrote, which
+//! have no response to replay. This file adapts those records, and the replies that come from them.
 
 use super::deprecated::fingerprints::complete_record;
 use crate::operation::{Claim, Event, FilterEvent, Reply, Verdict};

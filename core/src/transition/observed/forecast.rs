@@ -1,4 +1,5 @@
-//! What enforcing would have answered. This plays observe-mode requests through [`apply`], as enforcing gateways would.
+//! In observe mode, a rule lets every request pass. To show operators what enforcing would have answered (the
+//! *forecast*), this plays those requests through [`apply`], as enforcing gateways would.
 
 use std::collections::{BTreeMap, BTreeSet};
 

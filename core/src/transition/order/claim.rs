@@ -1,4 +1,4 @@
-//! Claim: may this request pay its order?
+//! Whether a request may pay its order under `once_per`, which allows one successful payment among all its keys.
 //!
 //! | the order's other keys | the request |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! Everything that can happen to an [order](crate::record::order).
+//! Everything that can happen to an [order](crate::record::order), which a rule with `once_per` lets be paid only once.
 //!
 //! An order has one record, called a *try*, for each key that has tried to pay it. Each event belongs to one
 //! try, and the transitions for keys decide it there. This module adds one rule: **a try begins an attempt only

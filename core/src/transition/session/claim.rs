@@ -1,4 +1,4 @@
-//! Whether a session's next request runs.
+//! Whether a login session's next request runs under `one_at_a_time`, where its requests must not overlap.
 
 use super::{earlier, is_running};
 use crate::operation::{Claim, Reply, Verdict};

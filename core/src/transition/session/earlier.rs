@@ -1,4 +1,5 @@
-//! What a session remembers of its earlier requests. Each request rewrites the record, so all of it is bounded.
+//! What a login session under `one_at_a_time` remembers of its earlier requests, such as responses to replay after a
+//! double click. Each request rewrites the record, so all of it is bounded.
 
 use crate::record::attempts::Fate;
 use crate::record::session::{Answered, Ended, Unseen};

@@ -1,4 +1,4 @@
-//! What the end of a request does to its session.
+//! What the end of a request does to its login session, whose requests take turns under `one_at_a_time`.
 //!
 //! Only the running request's report changes the state. A late answer to an earlier request, whose end nobody had
 //! seen, changes only what the session remembers of that request.

@@ -1,4 +1,4 @@
-//! Saves a note for the audit log before a claim replaces a key that has expired undecided.
+//! Saves a note for the audit log before a new request replaces a key that expired while its outcome was still unknown.
 
 use crate::driver::transaction::Transaction;
 use crate::{Driver, Write};

@@ -1,4 +1,4 @@
-//! Applies a batch of operations. Every payment comes through here.
+//! Applies a batch of operations on keys, such as claims and results, to the store. Every payment comes through here.
 
 mod data_loss;
 mod expiries;

@@ -1,4 +1,5 @@
-//! What the transaction on one key reads and writes about its label, which is the user's own name for the operation.
+//! What one key's transaction (its compare-and-swap loop) reads and writes about the keys that share its label, such as
+//! an order number. A label is the user's own name for the operation.
 
 use latchkey_core::key::identity::Identity;
 use latchkey_core::label::recheck::{self, LabelPeer};

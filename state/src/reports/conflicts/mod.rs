@@ -71,7 +71,7 @@ impl Conflicts {
             self.keys.add(&who.identity.0, now, |it| it.merge(&blocked, now));
         }
         if conflicts + mismatches > 0 {
-            // Omit the label of a request that reused the key: it would name an order that never ran.
+            // Omit the label of a request that reused the key: it would name an operation that never ran.
             let label = if mismatches > 0 { String::new() } else { who.label.clone() };
             let [namespace, rule, client] = who.names().map(str::to_owned);
             let last_at_us = now.0;

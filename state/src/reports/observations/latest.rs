@@ -1,4 +1,5 @@
-//! A bounded list of the last day's findings of observe mode, to which all servers add.
+//! A bounded list, to which all servers add, of the last day's *findings*: requests, such as duplicates, that a rule in
+//! observe mode has noticed but let pass.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

@@ -1,4 +1,4 @@
-//! The latest findings of observe mode, for operators.
+//! Lists for operators the latest requests that a rule in observe mode let pass, and what enforcing would have done.
 
 use latchkey_core::hex;
 use latchkey_core::key::identity::framed_digest;

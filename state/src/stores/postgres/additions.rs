@@ -1,4 +1,5 @@
-//! [Extra entries](crate::Store::swap_and_add) that are created with a compare-and-swap, and pipelined behind it.
+//! *Additions*: [extra entries](crate::Store::swap_and_add) that are created only if a compare-and-swap succeeds. They
+//! are pipelined behind it.
 //!
 //! The procedure `swap` writes to one collection and commits, and the user of an existing database may not be allowed
 //! to change it. So a second transaction creates the entries. It is sent without waiting for the first one's answer,
