@@ -1,4 +1,5 @@
-//! A block of the audit log's chain, as it is stored.
+//! A stored block of the hash chain that makes the audit log tamper-evident: a signed list of entries' digests, with
+//! the digest of the block before.
 //!
 //! The manual, the command line and the server's log call a block a link.
 

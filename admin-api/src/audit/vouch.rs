@@ -1,4 +1,5 @@
-//! Signs entries that exist already: after a rotation of the secret, or because a person has accepted them.
+//! Adds signed blocks to the audit log's hash chain for entries that exist already: after a rotation of the secret, or
+//! because a person has accepted entries that a verification found unsigned.
 
 use std::collections::HashSet;
 

@@ -1,7 +1,8 @@
 //! Authorises work that continues after its author's request has ended.
 //!
-//! Settlements, proposals and links to reports outlast the request that made them. Each stores its
-//! author's [`Proof`], and works only while that still gives the right. So they end with a token.
+//! Settlements (bulk changes of keys), changes that wait for approval, and links to reports outlast their request.
+//! Each stores its author's [`Proof`]: how they signed in, such as a token's id. It works only while that proof
+//! still gives the right. So they end with a token.
 //! They do not end with a session: you can sign out while your settlement runs.
 
 use std::io;

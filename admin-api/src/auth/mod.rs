@@ -42,7 +42,7 @@ const FRESH: Duration = Duration::from_secs(2);
 /// How long the sign-in link that the server prints is valid. Standard output often ends up in a journal.
 const SIGN_IN_LINK_LIFE: Duration = Duration::from_secs(600);
 
-/// How the actor signed in.
+/// How the actor (the authenticated caller) signed in. It is stored, so that their rights can be checked again later.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Proof {
     /// With the token that has this id.

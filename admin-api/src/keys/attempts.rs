@@ -1,4 +1,4 @@
-//! Describes a key's attempts for its timeline.
+//! Describes a key's attempts (its requests to the upstream) for the timeline that operators see.
 
 use latchkey_api::keys::{Happening, What};
 use latchkey_core::hex;
@@ -7,7 +7,7 @@ use latchkey_core::record::attempts::{Attempt, Call, ClearedBy, Fate};
 use latchkey_core::record::{CompletedBy, ExecutionId, Fence, OnAmbiguous, Record, State};
 use latchkey_core::time::StoreTime;
 
-/// The timeline in the record itself. A fence is the time of its claim, or a little later.
+/// The timeline in the record itself. A fence identifies an attempt. It is the time of its claim, or a little later.
 pub(super) fn happenings(record: &Record, now: StoreTime) -> Vec<Happening> {
     let mut all = Vec::new();
     for past in record.history.iter().filter(|past| past.execution != record.execution) {

@@ -1,4 +1,5 @@
-//! One key, with its timeline, its doubts and its proposal.
+//! The handler that shows one key: its timeline, its doubts (warnings against an operator's decision), and its proposal
+//! (a change that waits for a second operator).
 
 use std::sync::Arc;
 

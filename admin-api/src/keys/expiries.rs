@@ -1,4 +1,5 @@
-//! Writes the audit entries of keys that have expired undecided. Every server does that, also one without an admin API.
+//! Writes audit entries for keys that expired before anybody decided whether their request had an effect. Every server
+//! does that, also one without an admin API.
 
 use latchkey_api::audit::{Action, AuditEntry, Phase};
 use latchkey_api::keys::retention::ExpiredKey;

@@ -1,4 +1,4 @@
-//! Finding a key by any of its names.
+//! The handler for operators' searches. It finds a key by any of its names, such as an order number or a request id.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! Puts what [`latchkey_core::standing`] says about a record into the one word that people see.
+//! Chooses a key's headline: the one word, such as "Succeeded" or "Unknown", that tells people whether it was paid. It
+//! follows from what [`latchkey_core::standing`] says about the key's record.
 
 use latchkey_api::keys::Headline;
 use latchkey_core::label::Standing;

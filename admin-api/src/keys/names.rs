@@ -1,4 +1,4 @@
-//! Reads the names of keys that operators send.
+//! Parses how operators refer to a key: by its `Idempotency-Key` value, or by its identity (its digest in the store).
 
 use latchkey_api::problem::Code;
 use latchkey_core::key::identity::Identity;

@@ -1,4 +1,4 @@
-//! The keys without a final result. Concurrent requests share one read.
+//! Reads and caches the keys without a final result, for lists and counts. Concurrent requests share one read.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

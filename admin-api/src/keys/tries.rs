@@ -1,4 +1,5 @@
-//! The tries of an order: how operators see them, and which of them a name belongs to.
+//! The tries of an order: how operators see them, and which of them a key belongs to. Under `once_per`, one record
+//! stands for an order, and each key sent for it is a try: a declined card and the card that then pays are two tries.
 
 use latchkey_api::keys::orders::OrderTry;
 use latchkey_core::key::identity::Identity;

@@ -1,4 +1,4 @@
-//! What the store has lost, and its acknowledgement.
+//! The handlers that show whether the store has lost data, and that let an operator acknowledge the loss.
 
 use std::sync::Arc;
 

@@ -1,8 +1,9 @@
 //! Posts a notification to `notify_url` when an operator must act.
 //!
-//! Each finding of the status becomes a message. A run reads what is open now (`situation`), compares that with what the last message of each kind
-//! covered (`sent`), and posts a `message` if something is new. Nothing is queued: after a failed call,
-//! the same things are still new a minute later, unless somebody has dealt with them.
+//! Each problem (finding) on the status page becomes a message. A run reads what is open now (`situation`),
+//! compares that with what the last message of each kind covered (`sent`), and posts a `message` if something is new.
+//! Nothing is queued: after a failed call, the same things are still new a minute later, unless somebody has dealt
+//! with them.
 
 mod message;
 mod sent;

@@ -1,4 +1,4 @@
-//! Tracks the health of the service URLs that answer questions.
+//! Tracks the health of the service URLs at which the server asks whether a request took effect.
 //!
 //! One wrong secret makes every question fail while payments work. Each key would only show that after 30 minutes.
 //! So a server notes how its calls end, and shares that once a second in a row that all servers read.

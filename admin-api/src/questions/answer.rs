@@ -1,4 +1,5 @@
-//! Reads a service's response to a question.
+//! Parses the upstream service's response to the question "did this key's request take effect?". The question names the
+//! attempt by its fence, a number that rises with each attempt of a key.
 //!
 //! Only an explicit answer about this very key and fence counts. A 404 can come from a proxy, or from a
 //! service that has not committed the payment yet, so it never means "not done".

@@ -1,4 +1,4 @@
-//! How many questions this server has sent, for its metrics.
+//! Counts, for metrics, how often this server has asked services whether a request took effect, by rule and answer.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! What is stored about the questions for a key: which server asks, when the next one is due, and the answers.
+//! Servers ask the upstream service whether a request with an unknown outcome took effect. This file stores, for each
+//! key, which server asks, when the next question is due, and the answers.
 //!
 //! A server [begins](begin) a question by compare and swap before it calls the service, so several servers
 //! ask once. If that server dies, the key is due again after [`QUESTION_US`].

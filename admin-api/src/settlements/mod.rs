@@ -1,4 +1,5 @@
-//! The handlers that preview, start, stop and delete settlements, which decide stuck keys from a provider's file.
+//! The handlers that preview, start, stop and delete settlements. In a settlement, an operator uploads a payment
+//! provider's export (CSV or spreadsheet) to decide many stuck keys, whose outcome is unknown.
 //!
 //! A preview stores nothing. It returns a digest of each change, and a start makes only the changes
 //! with these digests. So any server can take either request.

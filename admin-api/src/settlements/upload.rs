@@ -1,4 +1,5 @@
-//! Limits the concurrency and the memory of upload parsing.
+//! Limits the concurrency and the memory for parsing the payment providers' exports that operators upload. A lane is a
+//! semaphore permit to process one file, with a budget of memory and processor time.
 //!
 //! Payments need the same server, which the chart limits to 512 MiB. So a file is read in
 //! [a process of its own](super::file::reader), and only in a lane. Every file begins in one of the small

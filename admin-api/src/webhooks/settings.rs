@@ -1,4 +1,4 @@
-//! The settings for outgoing calls: questions and notifications.
+//! The settings for outgoing calls: questions to services ("did this request take effect?"), and notifications.
 
 use latchkey_core::questions::AskedRules;
 

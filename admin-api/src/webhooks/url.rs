@@ -1,4 +1,4 @@
-//! The addresses that the server calls.
+//! Validates the URLs of outgoing webhooks, and keeps the secrets in them out of logs and errors.
 
 use axum::http::Uri;
 use data_encoding::BASE64;

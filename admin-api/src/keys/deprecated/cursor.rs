@@ -1,4 +1,4 @@
-//! `cursor` and `next` of the list of keys.
+//! Pagination of `GET /keys` with `cursor` and `next`, for scripts that were written for 0.1.0.
 //!
 //! A cursor is a key's place in the default order, not a number of keys. So a script that resolves
 //! the keys of one page misses none on the next.

@@ -1,5 +1,5 @@
-//! Finds the keys that versions without the index have completed, those whose names a crash has lost, and
-//! the keys and orders that versions up to 0.5.0 have observed.
+//! A fallback for operators' searches, which finds what the search index lacks: keys that versions up to 0.2.0 have
+//! completed, keys whose index entries a crash has lost, and keys and orders that versions up to 0.5.0 have observed.
 
 use std::collections::{BTreeMap, BTreeSet};
 

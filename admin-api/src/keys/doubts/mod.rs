@@ -1,4 +1,5 @@
-//! Loads the inputs for [`latchkey_core::doubt`], and turns its doubts into warnings for operators.
+//! Warns operators of doubts: facts that speak against a decision about a key, such as a request that may still run.
+//! This file loads the inputs for [`latchkey_core::doubt`], and turns its results into warnings.
 //!
 //! This folder only reads. `operations` decides whether an operator may override a doubt.
 
@@ -27,7 +28,7 @@ pub(crate) fn after_answer(admin: &Admin, case: &Case<'_>) -> Vec<Doubt> {
     as_facts(&doubt::doubts_after_answer(case, admin.driver.moment().now), case.record)
 }
 
-/// What the other keys of its order say now against a new run of this stored error.
+/// What the other keys with its label say now against a new run of this stored error.
 pub(crate) async fn against_rerun(
     admin: &Admin,
     scope: &Scope,

@@ -1,7 +1,9 @@
-//! Finds the keys that have a name in common with a stuck key.
+//! Before a stuck key is decided, finds other keys that may have made the same payment: those with the same label (a
+//! business reference, such as an order number), or with the same `Idempotency-Key` value.
 //!
-//! The label's history is exact, and names every key that lived at the same time as the stuck one. The
-//! index adds what no history has: keys of older servers, keys in other namespaces, and older successes.
+//! A label's history (its stored list of keys) is exact, and names every key that lived at the same time as the stuck
+//! one. The search index adds what no history has: keys of older servers, keys in other namespaces, and older
+//! successes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -224,7 +226,7 @@ impl Gatherer<'_> {
                 is_in_history = true;
                 continue;
             }
-            // The record is more recent than the note, unless the key has since been used for another order.
+            // The record is more recent than the note, unless the key has since been used with another label.
             match self.records.get(&identity) {
                 Some(Some(other)) if self.has_same_label(other) => {
                     self.add_record(NamedBy::Label, identity, other);

@@ -1,4 +1,5 @@
-//! What an operator asks for: a release, a result, a deletion, more time, or to reopen an order.
+//! The types for an operator's change to a key: release it (let a retry run), record its result, delete it, delay its
+//! expiry, or reopen an order so that it can be paid again.
 
 use latchkey_api::audit::Action;
 use latchkey_api::keys::operations::SeenKey;

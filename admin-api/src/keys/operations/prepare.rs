@@ -1,4 +1,5 @@
-//! Checks a change before it runs: the operator's rights, the doubts, and whether it needs a second person.
+//! Checks an operator's change to a key before it runs: the operator's rights, the doubts (facts that speak against the
+//! change), and whether a second person must approve it.
 //!
 //! It also reads the key's names from the record, and prepares the encrypted response.
 
@@ -365,7 +366,7 @@ async fn prepare_reopening(
     Ok(change)
 }
 
-/// Another key has paid the order, or may have. The operator has seen that, or no doubt has objected to it.
+/// Another key with the label has paid, or may have. The operator has seen that, or no doubt has objected to it.
 fn note_taken_order(event: &mut OperatorEvent) {
     if let OperatorEvent::Release { accepts_other_keys, .. } = event {
         *accepts_other_keys = true;

@@ -1,4 +1,5 @@
-//! Pointers to the proposals for keys that no list is sure to read: completed ones, and those that wait for a retry.
+//! An index of proposals: changes that wait for a second operator's approval. It covers the keys that no list is sure
+//! to read: completed ones, and those that wait for a retry.
 //!
 //! The store cannot list proposals. So the proposal for such a key gets a listed pointer in the same
 //! collection. A pointer gives no right: only the proposal says whether a change waits.

@@ -1,4 +1,4 @@
-//! Finds the keys whose proposal waits, by following the pointers of `proposal_pointers`.
+//! Finds the keys with a change that waits for a second operator's approval, through the index in `proposal_pointers`.
 
 use std::collections::HashMap;
 

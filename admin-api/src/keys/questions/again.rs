@@ -1,4 +1,5 @@
-//! An operator wants the service to be asked at once, for example after its endpoint was repaired.
+//! The handler that has the server ask the upstream service at once whether a key's request took effect. An operator
+//! calls it, for example after the service's endpoint was repaired.
 //!
 //! That only makes a question due. Its answer meets the same checks as any other, and goes into the audit log if
 //! it changes the key.

@@ -1,4 +1,5 @@
-//! Applies a service's answer as an operator would: with the same checks, doubts, proposals and audit log.
+//! Applies the upstream service's answer to "did this request take effect?": records the result, or lets a retry run.
+//! It acts as an operator would, with the same checks, warnings ("doubts"), approvals and audit log.
 
 use std::sync::Arc;
 

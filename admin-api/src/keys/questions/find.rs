@@ -1,4 +1,4 @@
-//! Which keys a server asks about.
+//! Finds the keys with an unknown outcome for which it is time to ask the service whether the request took effect.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! A rate-limited queue of questions for one service URL.
+//! A rate-limited queue of questions ("did this key's request take effect?") for one service URL.
 //!
 //! Each address has its own limits, so a slow service holds up no other.
 

@@ -1,7 +1,7 @@
 //! Writes into a key's record that the service has called its request a success.
 //!
 //! This comes before the key is resolved, because resolving can fail or wait for a second person. Until then,
-//! the record raises a doubt against a release.
+//! the record raises a warning (a doubt) against letting a retry run.
 
 use latchkey_core::doubt::has_other_key_paid;
 use latchkey_core::operation::{Event, Operation, OperatorEvent, Seen};
@@ -31,7 +31,7 @@ pub(super) async fn note(
     if apply(admin, attempt, status, kind, false).await? {
         return Ok(Some(DECIDED_OTHERWISE));
     }
-    // Two keys of one order can get their answers at once. Each writes before it looks, so one sees the other.
+    // Two keys with one label can get their answers at once. Each writes before it looks, so one sees the other.
     let keys = [(attempt.identity, attempt.record)];
     let others = other_keys(admin, &Scope::ALL, &keys, Search::LabelHistories).await;
     let is_paid_twice =

@@ -1,4 +1,4 @@
-//! The entries as a CSV file.
+//! Exports the list of requests that may have run twice as a CSV file.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

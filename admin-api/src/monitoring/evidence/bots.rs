@@ -1,4 +1,5 @@
-//! Whether a rule's errors have cost no customer a payment, as when the service limits a bot.
+//! Prevents false alarms: finds whether a rule's errors have cost no customer a payment, as when the service
+//! rate-limits a bot.
 
 use std::ops::Range;
 

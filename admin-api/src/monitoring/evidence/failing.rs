@@ -1,4 +1,4 @@
-//! Whether each rule and each client that used to succeed, and still calls, still succeeds.
+//! Detects failing payments for the status page: rules and clients that used to succeed, still call, and now fail.
 //!
 //! A client that has succeeded speaks for itself. Other callers may be scanners, so their failures count only if the
 //! rule's successes have given way to them.

@@ -1,4 +1,5 @@
-//! The evidence behind "All clear": what each rule's and each client's requests got in the last day.
+//! The evidence behind the status "All clear": statistics of what each rule's and each client's requests got in the
+//! last day. A miss is a request that passed the gateway without idempotency protection.
 //!
 //! | file | answers |
 //! |---|---|

@@ -1,7 +1,7 @@
-//! Whether good requests have given way to bad ones: the bad ones have grown when, and by about as much as, the good
-//! ones have fallen.
+//! A statistical test for the status page: whether bad requests (failed or unguarded) have replaced good ones. The bad
+//! ones must have grown when, and by about as much as, the good ones have fallen.
 //!
-//! That tells customers in trouble from strangers. A scanner adds requests, and takes none away. The end of a working
+//! That tells customers in trouble from bots. A scanner adds requests, and takes none away. The end of a working
 //! day takes requests away, and adds none.
 
 use std::ops::Range;

@@ -1,4 +1,4 @@
-//! Whether a gateway has fallen silent with its traffic.
+//! Detects gateways that had traffic and have stopped reporting, and whether that traffic is now missing.
 //!
 //! Gateways do not sign off, and one that reaches no server cannot report its errors. So only the other gateways can
 //! show that all is well, by taking its requests.

@@ -1,4 +1,4 @@
-//! What the callers of one namespace got, over time.
+//! Time series of one namespace's request results, by rule and client. The status page looks for anomalies in them.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

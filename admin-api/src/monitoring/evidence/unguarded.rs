@@ -1,4 +1,5 @@
-//! Whether a rule's guarded requests, or those of one of its clients, have given way to misses.
+//! Detects traffic that has slipped out of a rule, as after a change of path: the guarded requests of the rule, or of
+//! one of its clients, have been replaced by misses, which pass without idempotency protection.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! The texts of the status: which facts need a person, and what that person should do.
+//! The texts of the status that operators see. A finding is a problem that needs a person, and says what to do. A note
+//! has the same type, `Finding`, but only informs.
 //!
 //! Each kind of trouble is one line, however many keys, rules or outages it has. So no kind can push
 //! another off the first screen.

@@ -1,4 +1,4 @@
-//! The one answer to "must I act?". This file reads the facts, and `findings` judges them.
+//! The deployment's status, which tells operators whether to act. This file reads the facts; `findings` judges them.
 //!
 //! "All clear" is made of evidence: this server can write to the store, payments succeed and are guarded, no gateway
 //! has fallen silent, no key waits for a person, and the store is known to keep what it has.

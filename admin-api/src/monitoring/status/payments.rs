@@ -1,4 +1,4 @@
-//! The texts for payments that fail, that pass unguarded, or that are missing with their gateway.
+//! The status page's texts for payments that fail, pass unguarded, or are missing since their gateway fell silent.
 
 use latchkey_api::overview::status::{Finding, FindingKind, clock};
 use latchkey_api::results::{RequestResult, remedy};

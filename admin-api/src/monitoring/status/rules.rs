@@ -1,4 +1,4 @@
-//! One row for each rule, and the misses behind it.
+//! The status page's table: one row for each rule, and its misses (requests that passed unguarded), with their reasons.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,4 +1,5 @@
-//! A file's limits for sheets, lines and columns, and the format in which its reader sends the cells to the server.
+//! An uploaded table's limits for sheets, lines and columns, and the format in which the reader (the child process that
+//! parses the upload) sends the cells to the server.
 //!
 //! The reader writes one record for each sheet, line and cell, and keeps none of them. The server
 //! does not trust these records: it counts them against the same limits as the reader did.

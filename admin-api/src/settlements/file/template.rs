@@ -1,4 +1,4 @@
-//! Texts with a file's columns in braces, such as `order-{order}`.
+//! Templates such as `order-{order}`, which build a key's name or a response from a line of an uploaded table.
 
 use super::{Line, Table, number};
 

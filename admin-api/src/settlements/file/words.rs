@@ -1,4 +1,4 @@
-//! The words in a cell, and cells in messages.
+//! Splits and normalises the cells of an uploaded table, to compare them with keys' names, and clips them for messages.
 
 /// How much of a cell a message or a row repeats, in characters.
 const SHOWN_MAX: usize = 120;

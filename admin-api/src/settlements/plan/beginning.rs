@@ -1,4 +1,4 @@
-//! Infers from a file's lines when a failed payment began.
+//! Infers from a provider's export when a failed payment began, so that an old failure decides no newer request.
 //!
 //! An authorisation from March expires in April, and its line has April's date. So a line's time is only that of
 //! its payment's beginning if the file says so, or if the line is one with which payments begin.
@@ -32,7 +32,7 @@ const REFUSALS: [&str; 11] = [
 const LATER_STEP_PARTS: [&str; 9] =
     ["expir", "cancel", "void", "captur", "settle", "abgelaufen", "storniert", "annul", "verlopen"];
 
-/// What the lines of an order show about the payment of one failed line.
+/// What the lines about one key show about the payment of one failed line.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Beginning {
     /// The payment did not begin before this time.

@@ -1,4 +1,4 @@
-//! One line in a stuck key's history.
+//! One parsed line of a payment provider's export, among the lines about one stuck key: its result, time and ids.
 
 use latchkey_core::doubt::TimeRange;
 use latchkey_core::time::StoreTime;

@@ -1,4 +1,5 @@
-//! The evidence for a decision: the line that asks for it, and what the operator states about the file.
+//! Builds the evidence by which `core` checks whether a payment provider's export may decide a key: facts of the line,
+//! such as its time, and what the operator states about the file, such as when it was exported.
 
 use latchkey_api::settlements::{MatchBy, SettleChoices};
 use latchkey_core::doubt::{self, Case, Decision, Evidence, NamedBy, OtherKeys, TimeRange};

@@ -1,4 +1,4 @@
-//! Guesses which columns of a file have the key, the result, the type, the amount and the payment's id.
+//! Guesses which columns of a provider's export have the key, the result, the type, the amount and the payment's id.
 //!
 //! What the values mean is never guessed.
 

@@ -1,4 +1,4 @@
-//! What the lines about one stuck key say together.
+//! Decides whether a stuck key was paid, from its history: all lines about that key in a payment provider's export.
 //!
 //! Providers write a line for each attempt, and some for each step of an attempt. So `Failed` and then
 //! `Paid` is a paid order. At most one line of a history changes the key, and the others explain why not.
@@ -25,7 +25,7 @@ use crate::settlements::file::words::clipped;
 /// All responses of a file together, in bytes.
 const RESPONSES_BYTES_MAX: usize = 32 << 20;
 
-/// For how many of an order's failed lines the beginning is looked up. Each takes a pass over its lines.
+/// For how many of a key's failed lines the beginning is looked up. Each takes a pass over its lines.
 const FAILURES_MAX: usize = 16;
 
 /// Decides the histories of one file.

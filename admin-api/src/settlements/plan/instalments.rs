@@ -1,4 +1,4 @@
-//! Tells the lines of earlier instalments from those that can be about the stuck request.
+//! In a payment provider's export, tells the lines of earlier instalments from those that can be about a stuck request.
 //!
 //! A line's time is not enough for that: an earlier payment can be `Settled` days after it began.
 

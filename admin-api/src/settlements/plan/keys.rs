@@ -1,4 +1,4 @@
-//! The open keys that a file can be about.
+//! Loads the keys without a final result, to match them with the lines of a payment provider's export.
 
 use latchkey_api::keys::KeyState;
 use latchkey_api::keys::operations::SeenKey;

@@ -1,4 +1,4 @@
-//! Which key each line names, and which keys a line may mean without naming them exactly.
+//! Which key each line of a payment provider's export names, and which keys it may mean without naming them exactly.
 //!
 //! Take the lines `ab-77,Failed` and `AB-77,Paid`. Only the first one names the key `ab-77`, but a
 //! release would charge twice. So a line that may mean a stuck key blocks every change of that key.

@@ -1,4 +1,4 @@
-//! What a line says: whether it is about a payment at all, and with which result.
+//! Classifies a line of a payment provider's export: whether it is about a payment at all, and with which result.
 
 use latchkey_api::settlements::{ALL_LINES, SettleChoices};
 

@@ -1,4 +1,5 @@
-//! Decides what each line of a file does to which key. In doubt, it does nothing.
+//! Plans what each line of a payment provider's export does to which stuck key: record it as paid, or let its retry
+//! run. An unclear line does nothing.
 //!
 //! `matching` finds each line's key, and `history` reads the lines of one key together. The changes of
 //! a new plan are only candidates until `doubts` has checked them.

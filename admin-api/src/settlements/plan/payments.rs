@@ -1,4 +1,4 @@
-//! Which lines of an order are steps of one payment, and which are different payments.
+//! Which lines about one key in a provider's export are steps of one payment, and which are different payments.
 //!
 //! Some providers keep a payment's id for all its steps. Others give each step its own id, and refer to the step
 //! before. So another id alone does not prove another payment.
@@ -14,7 +14,7 @@ const STEPS_MAX: usize = 16;
 /// Parts of values that are about a later step of a payment that was authorised before.
 const CAPTURE_PARTS: [&str; 2] = ["captur", "settle"];
 
-/// What several paid lines of one order are.
+/// What several paid lines about one key are.
 pub(super) enum PaidLines<'a> {
     OnePayment,
     TwoPayments(&'a Entry<'a>, &'a Entry<'a>),

@@ -1,4 +1,4 @@
-//! What one line of a file does to which key.
+//! The decision for one line of a payment provider's export: which key it names, what happens to that key, and why.
 
 use latchkey_core::doubt::Evidence;
 

@@ -1,4 +1,4 @@
-//! What happens to a line, and how many lines each verdict has.
+//! The verdicts for the lines of a payment provider's export, such as `resolved` or `ignored`, and their counts.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Detects lines with shifted columns, for example after an unquoted comma in a name.
+//! Detects lines of an uploaded table with shifted columns, for example after an unquoted comma in a name.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

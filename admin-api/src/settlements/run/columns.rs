@@ -1,4 +1,4 @@
-//! Which cells of a file the store keeps.
+//! Which cells the store keeps of a file that an operator uploads to decide stuck keys (a settlement).
 //!
 //! A provider's export has names, addresses and more that a settlement does not need. So the store
 //! keeps only the columns that the choices name. The other columns stay in their places, but empty.

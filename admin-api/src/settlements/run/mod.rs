@@ -1,4 +1,4 @@
-//! Keeps confirmed settlements in the store, and carries them out.
+//! Stores settlements (bulk decisions of stuck keys) that an operator has confirmed, and runs them in the background.
 //!
 //! This folder takes its decisions from a finished plan. It never matches a line with a key.
 

@@ -1,4 +1,5 @@
-//! A settlement's lines in the store, in parts that are changed one after the other.
+//! Stores the lines of a settlement (a background job that decides many stuck keys, usually from a payment provider's
+//! export) in batches, called parts, that are changed one after the other.
 //!
 //! They are encrypted like responses. A file can have clients' keys, and the store's administrators
 //! must not be able to record responses by writing a part.

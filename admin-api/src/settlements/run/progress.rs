@@ -1,4 +1,5 @@
-//! How far each settlement is, and which server runs it. Only these entries are listed.
+//! Stores how far each settlement (a background job that decides many stuck keys) is, and which server runs it. The
+//! store lists only these entries, and not a settlement's lines.
 
 use latchkey_api::problem::Code;
 use latchkey_api::settlements::{Settlement, SettlementState};

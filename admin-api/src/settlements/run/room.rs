@@ -1,4 +1,4 @@
-//! Storage quotas for settlements, and their eviction and deletion.
+//! Storage quotas for settlements (bulk decisions of stuck keys, with their results), and their eviction and deletion.
 //!
 //! Each namespace has its own share, and a new settlement deletes only older ones of that share. If
 //! other shares have used up the total quota, the new one is rejected. Selections have a share of their

@@ -1,4 +1,4 @@
-//! Changes the keys of running settlements, one part at a time.
+//! The background worker for settlements (bulk decisions of stuck keys). It changes one batch, or part, at a time.
 //!
 //! The lease only saves work. If a part runs twice, its keys are no longer as the preview saw them,
 //! so the second run changes nothing.
@@ -221,7 +221,7 @@ async fn is_taken_over(admin: &Admin, taken: &Progress) -> bool {
     current.is_ok_and(|(current, _)| current.runner != taken.runner)
 }
 
-/// One search for the other keys of all selected keys in `part`. For a file, its plan has searched.
+/// Finds, in one batch, the keys that share a label with the selected keys in `part`. A file's plan has done that.
 async fn search_others(admin: &Admin, actor: &Actor, part: &Part) -> HashMap<Identity, OtherKeys> {
     let mut keys = Vec::new();
     for step in part.steps() {

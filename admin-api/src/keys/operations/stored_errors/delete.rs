@@ -1,4 +1,5 @@
-//! Deletes the keys of a preview that still qualify. Rights, approvals and the audit log work as for one key.
+//! Deletes keys that replay a stored error, so that their next retry runs. It takes the keys of an operator's preview
+//! that still qualify. Rights, approvals and the audit log work as for one key.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -135,7 +136,7 @@ async fn prepare_key(
     deadline: Instant,
 ) -> ApiResult<Change> {
     let what = What::Forget { grounds: Grounds::StoredError { location: key.location } };
-    // The key's verdict has already looked at the other keys of its order.
+    // The key's verdict has already looked at the other keys with its label.
     let others = Some(OtherKeys::default());
     prepare_with(admin, by, key.target, &what, others, deadline).await
 }

@@ -1,4 +1,5 @@
-//! Reads what `core` needs to know about selected keys, and asks it whether they may run again.
+//! An operator has selected keys that replay a stored error. This file reads what `core` needs to know about them, and
+//! asks it whether their requests may run again.
 
 use futures_util::StreamExt as _;
 use latchkey_api::keys::operations::SeenKey;

@@ -1,4 +1,5 @@
-//! When a line was written, and when the file was exported.
+//! Reads when each line of a payment provider's export was written, and when the file was exported. An old line must
+//! not decide a newer request.
 //!
 //! Nothing here is guessed in the line's favour. Whatever a cell leaves open, such as the zone or the
 //! order of day and month, widens the range in which its time can lie.

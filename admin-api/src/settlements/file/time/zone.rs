@@ -1,4 +1,4 @@
-//! Time zones, as files name them.
+//! Parses the time zones in payment providers' exports. A name such as `CST` can mean several zones.
 
 use jiff::Timestamp;
 use jiff::civil::DateTime;
