@@ -1,4 +1,4 @@
-//! Tells a decline's response from a receipt, without knowing which is which.
+//! Compares a shop's recorded responses, to tell a declined payment from a receipt without knowing which is which.
 //!
 //! Two receipts differ too, in their numbers and products. So only the parts that usually hold a result count.
 

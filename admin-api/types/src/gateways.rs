@@ -1,4 +1,4 @@
-//! Gateways.
+//! API types for the gateways (Envoys with our filter) that have called a server: their workers, rules and totals.
 
 use std::collections::BTreeSet;
 

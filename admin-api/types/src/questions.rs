@@ -1,4 +1,5 @@
-//! What a service has answered when a server asked it about a key.
+//! API types for questions: if a request's outcome is unknown, a server can ask the upstream service whether it took
+//! effect. Operators read the answers, and can have the server ask again.
 
 use serde::{Deserialize, Serialize};
 use strum::{EnumIter, IntoStaticStr};

@@ -1,6 +1,6 @@
 //! Server-sent events.
 //!
-//! Each event has the present state, and makes the open page load what it shows (`logic::live`).
+//! Each event has the present state, and makes the open page load what it shows (`logic::live_updates`).
 //! Pages work without a stream, but load on a schedule.
 //!
 //! Browsers open only six connections to a server. So the tab that was shown last has the only stream,

@@ -1,4 +1,4 @@
-//! The names of actions, and why you can't do one.
+//! The texts of the buttons that change keys, and the reasons why an operator can't use such a button.
 
 use latchkey_api::Open;
 use latchkey_api::access::{Me, Role};

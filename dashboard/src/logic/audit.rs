@@ -1,4 +1,5 @@
-//! The audit log as people read it: an intent and its outcome are one act.
+//! The audit log has an entry before an action (its intent) and one after it (its outcome). This merges each pair into
+//! one row for the page: an `Act`.
 
 use latchkey_api::audit::{AuditEntry, AuditQuery, Phase};
 

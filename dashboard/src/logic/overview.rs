@@ -1,4 +1,5 @@
-//! What the overview shows besides the server's status.
+//! Chooses what the overview page shows: which of the server's findings (problems that need a person) and notes
+//! (information only) get a line, and what appears besides them.
 
 use latchkey_api::budgets::BudgetView;
 use latchkey_api::overview::Overview;

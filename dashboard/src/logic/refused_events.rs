@@ -1,4 +1,4 @@
-//! Why events were refused, and what to do.
+//! Texts that tell an operator why gateways have rejected webhook events, and what to do.
 
 use latchkey_api::refused_events::RefusedEvent;
 

@@ -1,4 +1,4 @@
-//! The view logic and texts of the page that settles keys from a file.
+//! The view logic and texts of the page that settles (decides) many stuck keys from a payment provider's export.
 
 use latchkey_api::Open;
 use latchkey_api::settlements::{

@@ -1,4 +1,5 @@
-//! Identifies one attempt of an operation: a request from the gateway, or an event from a queue.
+//! Identifies one attempt of an operation: a request from the gateway, or an event from a queue. The gateway gives each
+//! attempt a higher fence (a fencing token), so that the service can reject an older attempt that arrives late.
 
 use uuid::Uuid;
 

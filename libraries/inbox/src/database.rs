@@ -1,4 +1,4 @@
-//! What differs between databases.
+//! SQL that differs between Postgres and SQLite, and the schema of the inbox: a service's table of keys and results.
 
 /// Postgres or SQLite.
 pub trait Database: sqlx::Database {

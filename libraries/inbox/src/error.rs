@@ -1,4 +1,5 @@
-//! The inbox's error type.
+//! Why the inbox, which runs a service's operation once per key, has no result for an attempt. A fence is a number that
+//! rises with each attempt. An attempt is closed once the service has told Latchkey that it will never run.
 
 /// Any error, so that `?` works on all of them in an effect.
 pub type BoxError = Box<dyn std::error::Error + Send + Sync>;

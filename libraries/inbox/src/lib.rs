@@ -1,6 +1,8 @@
 //! Runs each request or event once, although it arrives several times.
 //!
 //! The effect and its key are in one transaction of your own database. See `docs/services.md`.
+//!
+//! Each attempt from the gateway has a higher fence (a fencing token). An attempt below the stored fence does not run.
 
 mod attempt;
 mod database;

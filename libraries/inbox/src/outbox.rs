@@ -1,4 +1,4 @@
-//! Events that wait to be sent.
+//! A transactional outbox: a service stores events in the transaction of its work, and sends them later, with retries.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 

@@ -1,4 +1,7 @@
 //! Answers Latchkey when it asks whether an attempt with an unknown outcome took effect.
+//!
+//! Before it answers "not done", the inbox closes the attempt, so that the attempt cannot commit later. It does so by
+//! raising the key's stored fence: a number that rises with each attempt, and below which no attempt runs.
 
 mod protocol;
 #[cfg(feature = "axum")]

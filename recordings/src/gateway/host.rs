@@ -1,4 +1,5 @@
-//! Stands where Envoy stands: it hands messages to the filter, and notes what the filter does. It decides nothing.
+//! A fake Envoy for playing a browser's recorded requests in memory. It hands messages to the real filter, and notes
+//! what the filter does. It decides nothing.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;

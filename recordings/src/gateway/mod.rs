@@ -1,4 +1,5 @@
-//! The filter and a server in memory, in the recording's time. The service repeats the recorded responses.
+//! Runs the real filter and a server in memory, so that `latchkey check --requests` can try rules on a browser's
+//! recorded requests. The clock follows the recording, and a fake service repeats the recorded responses.
 
 mod host;
 mod rules;

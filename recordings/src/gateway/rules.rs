@@ -1,4 +1,4 @@
-//! The rules to play, and what Envoy would add to a request before the filter sees it.
+//! The rules to try on a browser's recorded requests, and what Envoy would add to a request before the filter sees it.
 
 use latchkey_core::config::{ClientName, Config, ConfigErrors, Rule, RuleMode};
 use latchkey_core::http::classify::{ATTEMPTS_HEADER, DETAILS_HEADER, SERVICE_TIME_HEADER};

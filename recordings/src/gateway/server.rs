@@ -1,4 +1,5 @@
-//! The server's driver and retry budgets, on a store in memory.
+//! Answers the filter's calls while a browser's recorded requests are played. It runs the real server's retry budgets
+//! and its driver, which applies operations to keys, on a store in memory.
 
 use std::sync::Arc;
 

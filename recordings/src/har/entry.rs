@@ -1,4 +1,4 @@
-//! Turns an entry into the request and the response that a gateway would have seen.
+//! Turns an entry of a HAR file (a browser's network log) into the request and response that a gateway would have seen.
 //!
 //! The exporters differ. Their sources are `Log.ts` in Chromium's developer tools, `har-builder.js` in Firefox,
 //! `HARBuilder.js` in Safari, `harTracer.ts` in Playwright, and `savehar.py` in mitmproxy.

@@ -1,4 +1,5 @@
-//! A request's key, order and session, as the filter reads them. A secret one gets a number in place of its value.
+//! Reads a recorded request's key, order and session as the filter does, for the output of `latchkey check --requests`.
+//! A secret value is shown as a number instead.
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};

@@ -1,4 +1,5 @@
-//! Why the filter has let a request pass, and how much it looks like the payment that its rule was written for.
+//! Explains for `latchkey check --requests` why the filter has let a recorded request pass unguarded (a miss), and how
+//! much that request looks like the payment that the rule was written for.
 
 use latchkey_core::config::{NO_RULE, Rule};
 use latchkey_core::http::condition::Choice;

@@ -1,4 +1,5 @@
-//! Plays a recording, and notes for each request what the verdict needs.
+//! Plays a browser's recording of a purchase through the filter. Each relevant request becomes a `Step`, with the facts
+//! by which `latchkey check --requests` judges the rules.
 
 mod labels;
 mod misses;

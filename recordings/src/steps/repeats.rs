@@ -1,4 +1,5 @@
-//! What the same request would get a second time. Each trial has its own gateway, so that it changes no later step.
+//! Simulates a double click and a retry after a lost response, to see what a recorded request would get a second time.
+//! Each trial has its own gateway in memory, so that it does not affect the recording's later requests.
 
 use latchkey_core::http::page::is_navigation;
 use latchkey_core::time::SECOND_US;

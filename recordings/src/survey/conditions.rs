@@ -1,4 +1,5 @@
-//! Writes a part of a response as a rule's condition on it, without ids and secrets.
+//! Turns a header or field of a recorded response into a JSON condition that users can paste into a rule, for example
+//! to recognise a declined card. Ids and secrets are left out.
 
 use serde_json::{Value, json};
 

@@ -1,4 +1,5 @@
-//! Helps to write a rule: the calls that could pay, and what their requests share and their responses do not.
+//! `latchkey check --requests` without rules helps a user to write a rule. It lists the calls in a browser's recording
+//! that could pay, what their requests share, and how their responses differ.
 
 mod conditions;
 mod text;

@@ -1,4 +1,4 @@
-//! A survey for people.
+//! Prints the result of `latchkey check --requests` without rules: the recorded calls that could pay, and next steps.
 
 use std::fmt;
 

@@ -1,4 +1,5 @@
-//! Finds what is wrong in the steps of a recording.
+//! Finds mistakes in a user's rules, such as an unguarded payment or a decline that counts as paid. It reads the steps:
+//! what the filter did to each request of a purchase that a browser has recorded.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! The kinds of findings about a recording.
+//! The errors and warnings that `latchkey check --requests` reports about rules and a recorded purchase, with fixes.
 
 use serde::Serialize;
 use strum::{EnumIter, IntoStaticStr};

@@ -1,4 +1,4 @@
-//! Says whether rules pass a recording.
+//! The result of `latchkey check --requests`: whether a user's rules protect a purchase that a browser has recorded.
 
 mod judge;
 mod kinds;

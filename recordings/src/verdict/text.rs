@@ -1,4 +1,4 @@
-//! A verdict for people: the requests in their order, then the findings.
+//! Prints the result of `latchkey check --requests`: the recorded requests in their order, then errors and warnings.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,4 +1,5 @@
-//! The names of what operators do. Proposals and the audit log both use them.
+//! The names of what operators do. The audit log uses them, and so do proposals: changes that wait for a second
+//! operator's approval.
 
 use serde::{Deserialize, Serialize};
 use strum::{EnumIter, IntoStaticStr};

@@ -1,4 +1,5 @@
-//! Doubts: warnings that a decision about a key may be unsafe.
+//! API types for doubts: warnings that an operator's decision about a key may be unsafe, such as allowing a retry while
+//! the service may still be working.
 
 use serde::{Deserialize, Serialize};
 use strum::{EnumIter, IntoStaticStr};

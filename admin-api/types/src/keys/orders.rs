@@ -1,4 +1,5 @@
-//! Orders, which a rule with `once_per` stores in the place of keys, and their tries.
+//! API types for orders. A rule with `once_per` stores one record per customer's order instead of one per key, so the
+//! order is paid at most once. Each key that is sent for the order is a try.
 
 use serde::{Deserialize, Serialize};
 

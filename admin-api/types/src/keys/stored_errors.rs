@@ -1,4 +1,5 @@
-//! Stored errors that clients keep getting, and the change that lets their requests run again.
+//! API types for error responses that are stored as a key's result, so that each retry gets them again. After fixing
+//! the cause, an operator can delete such keys to let their requests run again: a rerun.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,5 @@
-//! What shows that each rule protects: its requests of the last 15 minutes, and those that have missed it.
+//! Rows of the overview that show whether each rule protects its traffic: its requests of the last 15 minutes, and its
+//! misses, which are requests that almost matched the rule and passed unguarded.
 
 use serde::{Deserialize, Serialize};
 

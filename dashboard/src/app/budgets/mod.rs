@@ -1,4 +1,4 @@
-//! Retry budgets: what is used, what is left, and what was rejected.
+//! The page of retry budgets, which limit the retries that reach a service: what is used, left and rejected.
 
 mod raise;
 

@@ -1,4 +1,4 @@
-//! The active links to clients' reports.
+//! The table of active links that share a client's error report with its developer. Operators revoke links here.
 
 use latchkey_api::client_reports::{ReportLinkInfo, ReportLinkList};
 use leptos::prelude::*;

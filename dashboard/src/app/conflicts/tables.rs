@@ -1,4 +1,5 @@
-//! Errors by client and code, and the keys that had conflicts.
+//! The tables of the "Rejections" page: errors by client and code, and the keys that were sent again while still
+//! running (conflicts) or with a different request (reuses).
 
 use latchkey_api::results::ErrorRow;
 use latchkey_api::statistics::{ConflictList, KeyConflicts};

@@ -1,4 +1,4 @@
-//! The button that has the server ask the service about keys at once.
+//! The "Ask again" button: the server asks the upstream service right now whether these keys' requests took effect.
 
 use latchkey_api::questions::{ASK_AGAIN_MAX, AskAgain, AskedKeys};
 use leptos::prelude::*;

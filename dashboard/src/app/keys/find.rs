@@ -1,4 +1,4 @@
-//! Finding a key by any of its names.
+//! The search dialog. It finds a key by any of its names, such as the client's key or an order number.
 
 use latchkey_api::keys::list::{FindKeys, FoundKeys};
 use latchkey_api::text::in_reading_order;

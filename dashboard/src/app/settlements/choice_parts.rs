@@ -1,4 +1,5 @@
-//! The parts that several groups of fields in step 2 share.
+//! Form helpers for step 2 of "Settle from file", where an operator explains the columns of a payment provider's
+//! export: the options of a column dropdown, and the warning for a missing choice.
 
 use latchkey_api::settlements::MissingChoice;
 use leptos::prelude::*;

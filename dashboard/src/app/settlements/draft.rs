@@ -1,4 +1,5 @@
-//! The file that you are about to settle, and the requests about it.
+//! The state of the form that decides stuck keys from a payment provider's export: the chosen file, the operator's
+//! choices, and the API requests that preview and start the changes.
 
 use latchkey_api::settlements::{
     FILE_BYTES_MAX, PreviewSettlement, SettleChoices, Settlement, SettlementPreview,

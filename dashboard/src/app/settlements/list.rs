@@ -1,4 +1,5 @@
-//! The settlements on the server, with their progress.
+//! Lists the server's settlements with their progress. A settlement is a background job that changes many stuck keys,
+//! from a payment provider's export or from an operator's selection.
 
 use latchkey_api::PREFIX;
 use latchkey_api::settlements::{Settlement, SettlementList, SettlementState};

@@ -1,4 +1,5 @@
-//! The fields that say how recent the file is. An old "failed" must not release a later attempt.
+//! The fields in which an operator says how recent a payment provider's export is. An old line that says "failed" must
+//! not unblock a key whose later attempt may have paid.
 
 use latchkey_api::settlements::MissingChoice;
 use leptos::prelude::*;

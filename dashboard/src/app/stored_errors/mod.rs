@@ -1,4 +1,4 @@
-//! The stored errors that clients keep getting.
+//! The page of error responses that are stored as a key's result, so that clients get them again on each retry.
 
 mod rerun;
 

@@ -1,4 +1,5 @@
-//! The dialog that lets stored errors run again: first a preview, then the change.
+//! The dialog that deletes keys whose stored result is an error, so that their next retry runs instead of getting that
+//! error again. It shows a preview first, and then makes the change.
 
 use latchkey_api::keys::stored_errors::{
     ReplayedError, Rerun, RerunPreview, RerunResult, StoredErrors, WARNING,

@@ -1,4 +1,4 @@
-//! What each client got, for the rule and the window in the address.
+//! The table of each client's request outcomes, for the rule and the time window in the URL.
 
 use latchkey_api::statistics::{By, Outcomes, Statistics, StatisticsQuery, Whole};
 use leptos::prelude::*;

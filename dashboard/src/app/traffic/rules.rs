@@ -1,4 +1,4 @@
-//! The choice of window and rule, and the numbers of each rule.
+//! The buttons that choose a time window and a rule on the "Requests" page, and the table of requests by rule.
 
 use latchkey_api::overview::rules::RuleRow;
 use latchkey_api::statistics::Outcomes;

@@ -1,4 +1,4 @@
-//! How many retries did not run again.
+//! The card that says how many retries Latchkey has kept from running again, with a bar for each hour.
 
 use leptos::prelude::*;
 

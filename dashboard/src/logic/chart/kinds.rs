@@ -1,4 +1,4 @@
-//! All charts.
+//! Defines each chart of the dashboard: its series, and how their values come from the request statistics.
 
 use latchkey_api::results::RequestResult;
 use latchkey_api::statistics::{Outcomes, Sums};

@@ -1,4 +1,4 @@
-//! Commands to copy, which do the same as the page.
+//! Builds `latchkey` and curl commands for operators to copy. They list, show or change keys as the page does.
 
 use latchkey_api::PREFIX;
 use latchkey_api::keys::actions::KeyAction;

@@ -1,4 +1,5 @@
-//! The doubts in the dialog of one key, and which of them you have ticked.
+//! Tracks which doubts an operator has ticked in the dialog that changes one key. A doubt is the server's warning that
+//! the change may be unsafe, for example because the service may still be working.
 //!
 //! The API overrides doubts by their kind, but a person overrides each fact. So a decision is only sent
 //! when every doubt against it is ticked.

@@ -1,4 +1,4 @@
-//! What pages say about a key: its headline, and below that the cause or the next step.
+//! What pages say about a key: the word that answers "Was it paid?" (its headline), then the cause or the next step.
 
 use latchkey_api::Open;
 use latchkey_api::keys::orders::OrderTry;

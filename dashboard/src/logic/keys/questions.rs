@@ -1,4 +1,4 @@
-//! What pages say about keys whose rule asks the service.
+//! Chooses the colour for a service's answer to Latchkey's question whether a request took effect.
 
 use latchkey_api::questions::{Answer, AnsweredQuestion};
 

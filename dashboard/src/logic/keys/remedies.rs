@@ -1,7 +1,7 @@
-//! What to do about each doubt.
+//! Suggests what an operator can do about each doubt: the server's warning that a decision about a key may be unsafe.
 //!
-//! "Did it go through?" can mislead: the true answer "No" leads to a release, which pays twice if another key has
-//! paid the order. So each doubt offers the action that is safe.
+//! The page's "Did it go through?" can mislead: the true answer "No" lets a retry run, which pays twice if another key
+//! with the same label (such as an order number) has paid. So each doubt offers the action that is safe.
 
 use latchkey_api::keys::KeyState;
 use latchkey_api::keys::doubts::{Doubt, DoubtKind};

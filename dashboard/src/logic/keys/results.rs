@@ -1,4 +1,5 @@
-//! The results of a change, with one line for equal results.
+//! Groups the results of an operator's change to many keys, so that equal results share one line. Keys that were
+//! skipped because of a doubt (the server's safety warning) come first.
 
 use latchkey_api::keys::doubts::DoubtKind;
 use latchkey_api::keys::operations::{Operated, OperationOutcome};

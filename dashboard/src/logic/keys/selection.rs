@@ -1,6 +1,6 @@
-//! The selected keys, each as it was on the screen.
+//! The keys that an operator has ticked in the list, each as it was on the screen.
 //!
-//! The server changes a key only if it still has the fence and revision that you saw.
+//! The server changes a key only if it still has the version (fence and revision) that you saw.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! Questions and answers as JSON.
+//! The JSON of Latchkey's signed question to a service, "Did this request take effect?", and of the service's answer. A
+//! question names attempts by their fence, a number that rises with each attempt of a key.
 
 use std::collections::BTreeMap;
 use std::time::SystemTime;

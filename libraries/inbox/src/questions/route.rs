@@ -1,4 +1,4 @@
-//! The route for questions in axum.
+//! The axum route at which a service answers when Latchkey asks whether a request took effect.
 
 use axum::body::{Bytes, to_bytes};
 use axum::response::IntoResponse;

@@ -1,4 +1,4 @@
-//! For how long to keep stuck keys.
+//! The fields of the "Keep longer" dialog, in which an operator postpones the expiry of stuck keys.
 
 use latchkey_api::keys::KeySummary;
 use latchkey_api::keys::retention::KEEP_DAYS_MAX;

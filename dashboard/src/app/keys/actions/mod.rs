@@ -1,8 +1,8 @@
-//! The dialog that releases, resolves and deletes keys, or keeps them longer.
+//! The dialog that releases keys (lets a retry run), resolves them (records a result), deletes or keeps them longer.
 //!
-//! It shows what will happen to each key, and sends the fence and revision that were on the screen:
-//! the server skips keys that have changed since. Nothing happens without a reason, or against a doubt
-//! that you have not ticked.
+//! It shows what will happen to each key, and sends the version (fence and revision) that was on the screen: the server
+//! skips keys that have changed since. Nothing happens without a reason, or against a doubt (a safety warning) that you
+//! have not ticked.
 
 mod ended;
 mod keep;

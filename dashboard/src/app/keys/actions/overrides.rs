@@ -1,4 +1,5 @@
-//! The doubts against a decision about one key. You override each with a tick.
+//! Checkboxes in the dialog that changes one key. Each shows a doubt: the server's warning that the change may be
+//! unsafe. The operator must tick each doubt to override it.
 
 use latchkey_api::keys::doubts::Doubt;
 use leptos::prelude::*;

@@ -1,4 +1,4 @@
-//! What an action will do to the keys.
+//! Shows what a release, resolve or delete will do to the selected keys, before the operator confirms the dialog.
 
 use latchkey_api::Named as _;
 use latchkey_api::keys::actions::{Effect, KeyAction, STILL_LISTENING};

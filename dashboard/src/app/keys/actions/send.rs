@@ -1,4 +1,5 @@
-//! Sends what you entered: one key with the doubts that you override, or a selection.
+//! Submits the dialog that changes keys to the admin API: either one key with the safety warnings (doubts) that the
+//! operator overrides, or a selection of keys.
 //!
 //! Each is a single request, so closing the tab never leaves a selection half done.
 

@@ -1,4 +1,4 @@
-//! The progress of a large selection, which the server changes in the background.
+//! The dialog's progress bar for a change to many selected keys, which the server makes in the background.
 
 use latchkey_api::PREFIX;
 use latchkey_api::settlements::{Settlement, SettlementList, SettlementState};

@@ -1,4 +1,4 @@
-//! The result that an operator records.
+//! Form fields for resolving a key by hand: the HTTP status, and optionally the response that retries will get.
 
 use latchkey_api::keys::HeaderLine;
 use latchkey_api::keys::actions::KeyAction;

@@ -1,4 +1,4 @@
-//! The button that saves the keys that match, on all pages.
+//! The "Export as CSV" button of the list of keys. It saves the keys that match the filters, from all pages.
 
 use latchkey_api::keys::list::KeyPage;
 use leptos::prelude::*;

@@ -1,4 +1,4 @@
-//! The filters. Each choice shows how many keys it has.
+//! The form that filters the list of keys. Each choice shows how many keys it has.
 
 use latchkey_api::Named as _;
 use latchkey_api::keys::list::{Group, Groups, KeyQuery};

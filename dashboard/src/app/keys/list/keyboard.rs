@@ -1,4 +1,4 @@
-//! Keyboard shortcuts of this page. None of them changes a key without a dialog.
+//! Keyboard shortcuts of the list of keys. No shortcut changes a key without a dialog.
 
 use latchkey_api::keys::actions::KeyAction;
 use leptos::prelude::*;

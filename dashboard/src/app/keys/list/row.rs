@@ -1,4 +1,4 @@
-//! One row.
+//! Draws one row of the list of keys, with its checkbox and its link to the key's page.
 
 use latchkey_api::Open;
 use latchkey_api::keys::list::KeyQuery;

@@ -1,4 +1,4 @@
-//! The rows of the table. Each one updates separately.
+//! The reactive state behind the list of keys. Each row has its own signal, so it updates separately.
 
 use latchkey_api::keys::KeySummary;
 use leptos::prelude::*;

@@ -1,4 +1,5 @@
-//! How to check a key, and what you can do.
+//! The part of a key's page where an operator decides: how to check whether the request took effect, and the buttons
+//! that record its result, let a retry run, or delete the key.
 
 use latchkey_api::access::LinkTemplate;
 use latchkey_api::keys::MISSING_CONDITION;

@@ -1,4 +1,4 @@
-//! Details that you rarely need.
+//! The rarely needed details on a key's page, such as its client, gateway, attempts and expiry.
 
 use latchkey_api::keys::{KeyDetail, KeyState};
 use leptos::prelude::*;

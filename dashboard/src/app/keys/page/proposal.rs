@@ -1,4 +1,4 @@
-//! A change that waits for a second operator.
+//! The notice on a key's page about a proposal: one operator's change that waits for a second operator's approval.
 
 use latchkey_api::keys::KeyDetail;
 use latchkey_api::keys::operations::Proposal;

@@ -1,4 +1,5 @@
-//! The tries of an order.
+//! The table of tries on an order's page. Under `once_per`, all keys for one customer's order share a record, and each
+//! key is a try: for example a declined card, and then the card that pays.
 
 use latchkey_api::keys::orders::{self, OrderTry};
 use leptos::prelude::*;
