@@ -1,4 +1,5 @@
-//! The API keys in a printed configuration. The example's are public, so they stay on this machine.
+//! Chooses the clients' API keys for the Envoy configuration that `envoy-config` or `up` generates.
+//! The example's keys are public, so only a gateway on loopback may use them.
 
 use std::net::SocketAddr;
 use std::path::Path;

@@ -1,4 +1,5 @@
-//! The flags that set fields of a rule, for the commands that write a rule.
+//! The flags with which `latchkey up` and `envoy-config` set fields of the filter's rule without a JSON file.
+//! For example, `--once-per` says where a request names the customer's order, which may then be paid only once.
 
 use clap::Args;
 use latchkey_envoy_files::OrderFlags;

@@ -1,4 +1,4 @@
-//! `--upstream`, and the CAs that Envoy trusts for an `https://` upstream.
+//! Parses `--upstream` of `latchkey up` and `envoy-config`, and finds the CAs that Envoy trusts for an `https://` one.
 
 use std::path::{Path, PathBuf};
 use std::str::FromStr;

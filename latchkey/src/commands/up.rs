@@ -1,4 +1,4 @@
-//! `latchkey up`. Its arguments and its work are in [`crate::up`].
+//! `latchkey up`: runs the server and Envoy on this machine. Its arguments and its work are in [`crate::up`].
 
 use std::process::ExitCode;
 

@@ -1,4 +1,4 @@
-//! Settings of earlier versions that still work. `--help` leaves them out, and `docs/from-0.1.0.md` lists them.
+//! Server settings of 0.1.0 that still work. `--help` leaves them out, and `docs/from-0.1.0.md` lists them.
 
 use latchkey_state::StoreUrl;
 

@@ -1,4 +1,4 @@
-//! Maps old module names in the `log` filter to the current ones, so that existing filters keep working.
+//! Maps module names of 0.2.0 to 0.6.0 in the `log` filter to the current ones, so that existing filters keep working.
 
 /// Modules as 0.2.0 named them, and their names in 0.3.0. The first match counts.
 const MODULES_OF_0_2: [(&str, &str); 5] = [

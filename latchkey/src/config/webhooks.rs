@@ -1,4 +1,5 @@
-//! The settings of questions and notifications. Their errors never quote a URL, which can contain a secret.
+//! The settings of the server's outgoing calls: notifications, and *questions*, which ask a service whether a request
+//! took effect. Their errors never quote a URL, which can contain a secret.
 
 use std::path::Path;
 

@@ -1,4 +1,5 @@
-//! The items of `latchkey check --production`. The last four are questions, because no program can see them.
+//! The readiness checklist of `latchkey check --production`: each item's requirement and remedy.
+//! The last four items are questions to the user, because no program can verify them.
 
 use clap::ValueEnum;
 use serde::Serialize;

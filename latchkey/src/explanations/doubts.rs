@@ -1,4 +1,5 @@
-//! The facts that speak against an operator's decision.
+//! What `latchkey explain` says about each *doubt*: a fact that speaks against an operator's decision about a key.
+//! For example, the operator wants to let a retry run, but the first attempt may still be running.
 
 use latchkey_api::keys::doubts::DoubtKind;
 

@@ -1,4 +1,4 @@
-//! The explanations whose texts stand in other files. The program has these files in it.
+//! Extracts the texts of `latchkey explain` for Prometheus alerts and the filter's fields from two embedded files.
 
 use serde_json::Value;
 

@@ -1,4 +1,5 @@
-//! The findings and notes of the status.
+//! What `latchkey explain` says about each message of `latchkey status`. A *finding* is a problem on which an operator
+//! must act, and a *note* only informs.
 
 use latchkey_api::overview::status::FindingKind;
 

@@ -45,7 +45,7 @@ struct Last {
 /// What a store that answers may still reject.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Writes {
-    /// A change of its stamp.
+    /// An update of an existing entry. The task `data_loss` tests that when it writes the `StoreStamp`.
     Changes,
     /// A new entry. Replays and running requests need none.
     NewEntries,

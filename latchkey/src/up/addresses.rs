@@ -1,4 +1,4 @@
-//! Finds free ports, and the service.
+//! Finds free ports for the gateway and server that `latchkey up` starts, and resolves the upstream service's address.
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream, ToSocketAddrs as _};
 use std::time::Duration;

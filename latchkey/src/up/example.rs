@@ -1,4 +1,4 @@
-//! The request that `latchkey up` invites you to send.
+//! Builds the `curl` command that `latchkey up` prints for you to try, so that it matches one of the filter's rules.
 
 use latchkey_core::config::{Config, Host, Match, Part, PathMatch, Rule};
 use latchkey_core::http::condition::Choice;

@@ -1,4 +1,4 @@
-//! The addresses, secrets and files of the gateway.
+//! Prepares the local gateway of `latchkey up`: chooses addresses, and writes Envoy's files and the secrets.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! Runs `latchkey serve` for the gateway.
+//! Starts `latchkey serve` as a child process of `latchkey up`, with the local gateway's addresses and secrets.
 
 use std::process::Stdio;
 

@@ -1,4 +1,4 @@
-//! `latchkey me`.
+//! `latchkey me`: shows the name, role and rights of your token for the admin API.
 
 use latchkey_api::Named as _;
 use latchkey_api::access::Me;

@@ -1,4 +1,4 @@
-//! `latchkey session`.
+//! `latchkey session`: lists who is signed in to the dashboard, and signs them out.
 
 use clap::Subcommand;
 use latchkey_api::Named as _;

@@ -1,4 +1,6 @@
-//! Plays the races between payments and questions, and judges what the service does.
+//! The checks of `latchkey ask-test`: race payments against questions ("did it take effect?"), and judge the service.
+//! Each attempt at a payment has a rising number, its *fence*. The answer `not_done` *closes* the attempt: from then
+//! on, the service must refuse that key's attempts up to and including that fence.
 //!
 //! A refusal alone proves nothing, because the service may refuse the sample for any other reason. So a refusal
 //! counts only if the same request then pays with a higher fence, as a client's retry would.

@@ -1,4 +1,5 @@
-//! `latchkey ask-test`: its arguments, and the consent to real payments.
+//! `latchkey ask-test`: tests the endpoint at which a user's service tells Latchkey whether a request took effect.
+//! This file has the arguments, and asks for consent to the test's real payments.
 //!
 //! `sample` makes requests, and `service` sends them. `checks` plays the races, `findings` has the words for
 //! what they show, and `report` prints that.

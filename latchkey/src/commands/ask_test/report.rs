@@ -1,4 +1,4 @@
-//! Prints the findings and the payments.
+//! Prints the result of `latchkey ask-test`: each check's verdict on the user's service, and the payments to refund.
 
 use std::fmt::Write as _;
 

@@ -1,4 +1,5 @@
-//! Sends payments and questions to the service, and remembers each payment.
+//! The HTTP client of `latchkey ask-test`. It sends the user's service payments, and *questions* about whether a
+//! payment took effect. It remembers each payment for the report.
 
 use std::cell::RefCell;
 use std::fmt;

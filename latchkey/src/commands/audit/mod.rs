@@ -1,4 +1,4 @@
-//! `latchkey audit`.
+//! `latchkey audit`: the flags and subcommands for the log of who changed which key or token.
 
 mod accept;
 mod list;

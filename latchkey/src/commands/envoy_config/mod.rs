@@ -1,4 +1,4 @@
-//! `latchkey envoy-config`, and the files that its output needs.
+//! `latchkey envoy-config`: prints an Envoy configuration with Latchkey in it, and writes the files that it needs.
 
 mod files;
 mod into;

@@ -1,4 +1,4 @@
-//! Gives a configuration a filter that is new enough for it.
+//! Lets `latchkey envoy-config` pair a configuration with a build of the Wasm filter that is new enough for it.
 //!
 //! A filter rejects a field that it does not know, and then Envoy does not start. It is worse if it
 //! accepts the file: before 0.4.0, filters relied on Envoy to normalise paths, and new files do not ask

@@ -1,4 +1,5 @@
-//! `init` must never leave stored keys behind, because their retries would run again.
+//! Stops `latchkey init` before it switches to a store that lacks the existing keys, whose retries would run again.
+//! It recognises a copy of the old store by its `StoreStamp`: the store's id, and the time of the last write.
 
 use std::path::PathBuf;
 use std::sync::Arc;

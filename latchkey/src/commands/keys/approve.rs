@@ -1,4 +1,4 @@
-//! `latchkey keys approve`.
+//! `latchkey keys approve`: a second operator confirms and applies the change that another has proposed for a key.
 
 use clap::Args;
 use latchkey_api::keys::operations::{Proposal, Selected};

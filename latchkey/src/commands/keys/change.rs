@@ -1,4 +1,5 @@
-//! What `keys release`, `resolve`, `delete` and `approve` share.
+//! The steps that `latchkey keys release`, `resolve`, `delete` and `approve` share to change keys in the admin API.
+//! A *doubt* is the server's warning against a change, for example because the request may still be running.
 //!
 //! The keys are shown first, with what will happen. After you confirm, the server changes each of them
 //! if it is still as it was shown.

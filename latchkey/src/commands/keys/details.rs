@@ -1,4 +1,5 @@
-//! Prints a key's details.
+//! Formats all that is known about one key, for `latchkey keys show` and for the preview before a change.
+//! Under `once_per`, that is a customer's order with its *tries*, such as a declined card and the card that then paid.
 
 use latchkey_api::keys::MISSING_CONDITION;
 use latchkey_api::keys::operations::Proposal;

@@ -1,4 +1,4 @@
-//! The keys that you name or select.
+//! Looks up the keys that a `latchkey keys` command works on: by name, or by filters such as `--rule`.
 
 use std::collections::HashSet;
 

@@ -1,4 +1,4 @@
-//! `latchkey keys list`.
+//! `latchkey keys list`: lists the keys that have no final result yet, with filters and pages.
 
 use clap::Args;
 use latchkey_api::keys::KeyState;

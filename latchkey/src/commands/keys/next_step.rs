@@ -1,4 +1,5 @@
-//! What a person should do about a key. With the headline, that replaces the key's state at a terminal.
+//! The advice that `latchkey keys` prints for a key: what the operator should do next. At a terminal, this advice and
+//! the *headline* (whether it was paid, such as Succeeded or Unknown) replace the key's state.
 
 use latchkey_api::keys::{Headline, KeyState, KeySummary};
 

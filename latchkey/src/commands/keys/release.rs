@@ -1,4 +1,4 @@
-//! `latchkey keys release`.
+//! `latchkey keys release`: unblocks a key whose request did not take effect, so that the client's next retry runs.
 
 use clap::Args;
 use latchkey_api::keys::actions::KeyAction;

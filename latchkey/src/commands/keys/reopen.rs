@@ -1,4 +1,5 @@
-//! `latchkey keys reopen`.
+//! `latchkey keys reopen`: lets an order be paid again whose payment failed after its response, as with 3-D Secure.
+//! Under `once_per`, an order succeeds only once. This marks one *try* (a payment with its retries) as declined.
 
 use clap::Args;
 use latchkey_api::keys::actions::KeyAction;

@@ -1,4 +1,4 @@
-//! `latchkey keys resolve`.
+//! `latchkey keys resolve`: records by hand the result of a request whose outcome is unknown. Retries then do not run.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! `latchkey keys show`.
+//! `latchkey keys show`: finds one key, and prints its state and timeline.
 
 use clap::Args;
 

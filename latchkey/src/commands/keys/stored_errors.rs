@@ -1,4 +1,5 @@
-//! `latchkey keys errors` and `latchkey keys rerun`.
+//! `latchkey keys errors` lists the stored errors and redirects that retries keep getting, as after a bad deploy.
+//! `latchkey keys rerun` deletes their keys, so that the retries reach the service again.
 
 use clap::Args;
 use latchkey_api::keys::stored_errors::{

@@ -1,4 +1,4 @@
-//! `latchkey budgets`.
+//! `latchkey budgets`: shows the retry budgets, which limit how many retries reach a service, or raises them.
 
 use clap::Args;
 use latchkey_api::budgets::{BudgetList, BudgetQuery, BudgetRaise, BudgetView, RaiseBudget};

@@ -1,4 +1,4 @@
-//! `latchkey conflicts`.
+//! `latchkey conflicts`: shows the requests that gateways have rejected, by client, reason and key.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;

@@ -1,4 +1,4 @@
-//! `latchkey gateways`.
+//! `latchkey gateways`: lists the Envoy workers that have called this server, and whether their rules are enforced.
 
 use latchkey_api::gateways::{GatewayList, GatewayRule};
 use latchkey_core::time::SECOND_US;

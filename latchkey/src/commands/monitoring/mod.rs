@@ -1,4 +1,4 @@
-//! The commands that show what happens.
+//! The commands with which operators monitor traffic, errors and gateways through the admin API.
 
 pub(crate) mod budgets;
 pub(crate) mod client_reports;

@@ -1,4 +1,4 @@
-//! `latchkey observations`.
+//! `latchkey observations`: shows what rules in observe mode, a dry run, would have done to the last day's requests.
 
 use latchkey_api::observations::{ObservationList, ObservedAs};
 

@@ -1,4 +1,4 @@
-//! The arguments of `latchkey keys settle`.
+//! The arguments of `latchkey keys settle`, which decides keys with unknown outcomes from a payment provider's export.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,5 @@
-//! `latchkey keys settle`: shows the server's preview, starts the settlement, and waits for it.
+//! `latchkey keys settle`: uploads a payment provider's export, to decide many keys whose outcome is unknown.
+//! It shows the server's preview, starts that job (a *settlement*) on the server, and waits for it.
 
 mod arguments;
 mod preview;

@@ -1,4 +1,5 @@
-//! A settlement's preview in a terminal.
+//! Formats the preview of `latchkey keys settle`: how the server has read a payment provider's export, and what each
+//! line would do to its key.
 
 use std::path::Path;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Files for auditors: their range of days, and how they are printed.
+//! The CSV exports of `latchkey audit` and `duplicates`, for auditors: the flags for a range of days, and the printing.
 
 use std::sync::atomic::Ordering;
 

@@ -1,4 +1,4 @@
-//! Lets commands use a running `latchkey up`, if nothing names another server or store.
+//! Lets commands use a running `latchkey up`, the local all-in-one gateway, if nothing names another server or store.
 //!
 //! A server at the default address and a store in the default directory come first, because commands
 //! without flags have always used them.

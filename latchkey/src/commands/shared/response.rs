@@ -1,4 +1,4 @@
-//! The flags with which you supply a response: `--body-file` and `--header`.
+//! Reads `--body-file` and `--header`, with which you supply the response that retries get, as in `keys resolve`.
 
 use std::fs::File;
 use std::io::Read as _;

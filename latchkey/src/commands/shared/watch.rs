@@ -1,4 +1,4 @@
-//! `--watch`.
+//! `--watch`: repeats a command such as `latchkey stats` or `keys list` every two seconds.
 
 use std::io::IsTerminal as _;
 use std::time::Duration;

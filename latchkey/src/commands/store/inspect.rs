@@ -1,4 +1,4 @@
-//! `store check` and `store size`.
+//! `latchkey store check` scans the store for damage and lost data. `store size` shows what takes its space.
 
 use std::collections::BTreeMap;
 

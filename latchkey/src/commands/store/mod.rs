@@ -119,7 +119,7 @@ pub(crate) async fn run(command: &StoreCommand) -> Result<(), Failure> {
     }
 }
 
-/// A mark does not count: it is only another name of a key or an order.
+/// A placeholder does not count: it is only another name of a key or an order.
 fn is_key(entry: &Entry) -> bool {
     entry.collection == Collection::Records && !is_placeholder(&entry.value.bytes)
 }

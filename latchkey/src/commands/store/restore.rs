@@ -1,4 +1,5 @@
-//! `store restore`: merges a backup into the store, without undoing newer changes.
+//! `latchkey store restore`: merges a backup into the store, without undoing newer changes. Each of the two has a
+//! *stamp*, with its id and the time of its last write. The stamps show which period is still lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -202,10 +203,10 @@ fn record(entry: &Entry) -> Option<Record> {
     (entry.collection == Collection::Records).then(|| decode_record(&entry.value.bytes).ok())?
 }
 
-/// The order that 0.5.0 has observed, if `entry` is its mark. The `present` record says whose order that is.
+/// The order that 0.5.0 has observed, if `entry` is its placeholder. The `present` record says whose order that is.
 fn observed_order(entry: &Entry, present: &Record) -> Option<Record> {
     let Ok(Stored::Mark(placeholder)) = decode_stored(&entry.value.bytes) else { return None };
-    // A try that was observed may be this very mark.
+    // A try that was observed may be this very placeholder.
     let is_missing = present.is_order() && !present.tries().any(Record::is_observed);
     let subject =
         Subject { key: String::new(), request_id: String::new(), ..present.subject.clone() };

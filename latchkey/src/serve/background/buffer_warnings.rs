@@ -1,4 +1,5 @@
-//! Logs what the server's buffers have dropped. A full buffer drops with each request, so the log gets sums.
+//! Logs how much the server's write buffers for reports and searches have dropped. A full buffer drops with each
+//! request, so the log gets sums.
 
 use std::collections::BTreeMap;
 

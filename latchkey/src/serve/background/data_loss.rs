@@ -1,4 +1,5 @@
-//! Writes the store's stamp, and reports if the stamp proves that the store has lost data.
+//! Detects that the store has lost data, as after a failover, and reports that in the log and the metrics.
+//! Each run writes the time into one entry, the *stamp*. A stamp that has vanished or gone back proves a loss.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -1,4 +1,5 @@
-//! Writes the numbers of first executions to the retry budgets. Lost numbers make budgets smaller for a while.
+//! Adds this server's counts of first attempts to the retry budgets in the store, which allow retries in proportion
+//! to first attempts. Lost counts make budgets smaller for a while.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! Asks services about keys whose outcome is unknown.
+//! Asks upstream services whether a request took effect, for keys whose outcome is unknown, as after a timeout.
 //!
 //! A run finds the keys that are due. The questions go out between two runs.
 

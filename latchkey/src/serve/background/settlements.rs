@@ -1,4 +1,5 @@
-//! Runs the next part of a running settlement.
+//! Runs the next part of a *settlement*: an operator's bulk job that decides many keys whose outcome is unknown,
+//! usually from a payment provider's export.
 //!
 //! A settlement that starts on this server wakes the task. Its period is for settlements that other servers have left.
 

@@ -1,4 +1,4 @@
-//! What Envoy's configuration and the server say.
+//! Gathers what `latchkey check --production` judges: Envoy's configuration, and what the running servers report.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! The result of one item.
+//! The result of one item on the checklist of `latchkey check --production`: it passes, fails, or cannot be verified.
 
 /// `Ok` has the evidence, as a sentence.
 pub(super) type Judgement<T = String> = Result<T, Flaw>;

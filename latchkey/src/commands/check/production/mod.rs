@@ -1,4 +1,5 @@
-//! `latchkey check --production`. An item passes only on evidence.
+//! `latchkey check --production`: goes through a readiness checklist on the running system, and prints the results.
+//! An item passes only if the configuration or the servers show that it holds.
 
 mod facts;
 mod judgement;

@@ -1,4 +1,4 @@
-//! The items that Envoy's configuration decides.
+//! Judges the checklist items of `latchkey check --production` that need only Envoy's configuration.
 
 use latchkey_core::config::{Rule, RuleMode};
 use latchkey_core::record::OnAmbiguous;
@@ -10,7 +10,7 @@ use super::judgement::{Flaw, Judgement, fails_if, unknown_if};
 use crate::explanations::checklist::Item;
 use crate::text::span;
 
-/// A finding of `latchkey check` fails its item. A note says only that the check could not tell.
+/// An error or warning of `latchkey check` fails its item. A note says only that the check could not tell.
 pub(super) fn findings(item: Item, facts: &Facts<'_>) -> Judgement<()> {
     let Some(finding) =
         facts.findings.all().iter().find(|finding| item_of(finding.lint) == Some(item))

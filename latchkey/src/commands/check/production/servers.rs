@@ -1,4 +1,4 @@
-//! The items about the servers, their store, and the people behind them.
+//! Judges the checklist items of `latchkey check --production` about the servers, their store, and who is on call.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};

@@ -1,4 +1,4 @@
-//! The items that compare the rules with the last hour's requests.
+//! Judges the checklist items of `latchkey check --production` that compare the rules with the last hour's requests.
 
 use latchkey_api::overview::status::FindingKind;
 use latchkey_api::results::RequestResult;

@@ -1,4 +1,4 @@
-//! Gives the endpoint the gateways' tokens whenever their file changes.
+//! Reloads the tokens with which gateways authenticate to this server, whenever their file changes.
 
 use std::path::PathBuf;
 

@@ -1,5 +1,5 @@
-//! Deletes the listed keys that have expired, and unlists keys that only wait for a retry. Then writes an audit entry
-//! for each key that has expired undecided.
+//! Sweeps the store's list of unfinished keys: deletes expired keys, and moves keys that only wait for a retry to a
+//! separate index. Then writes an audit entry for each key that expired while its outcome was unknown and undecided.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Throttles the sweeps of keys, so that they do not delay the gateways' batches.
+//! Throttles the deletion of expired keys, so that it does not delay the gateways' batches of store operations.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! Deletes the unlisted keys that have expired while they waited for a retry, and pointers that are no longer needed.
+//! Deletes keys that expired while they waited for a retry. The task `sweep_open_keys` has moved them from the list of
+//! unfinished keys to an index of pointers. This task walks that index, and also deletes its stale pointers.
 
 use std::sync::Arc;
 
