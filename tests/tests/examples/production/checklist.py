@@ -9,7 +9,7 @@ from uuid import uuid4
 
 from machine import POSTGRES, REDIS, ROOT, Call, GatedServer, Machine, expect, redis, until
 
-OWN_ENVOY = ROOT / "tests/pages/fixtures/own-envoy"
+OWN_ENVOY = ROOT / "tests/pages/fixtures/shop"
 INTO = "envoy-config --into envoy.yaml --write"
 
 
