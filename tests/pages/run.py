@@ -1,4 +1,4 @@
-"""Runs the commands of a page of the manual, and compares what they print with the page."""
+"""Runs the commands of pages of the manual, and compares what they print with the pages."""
 
 import argparse
 import re
@@ -34,13 +34,13 @@ def until_right(find_mistake):
 
 
 class Reader:
-    """Does what a page says."""
+    """Does what some pages say, in one shell."""
 
-    def __init__(self, path, folder, shows_output):
-        self.path = path
+    def __init__(self, paths: list[Path], folder: Path, shows_output: bool) -> None:
+        self.path = paths[0]
         self.folder = folder
         self.shows_output = shows_output
-        self.shell = Shell(folder, sandbox.set_up(folder, path.read_text()))
+        self.shell = Shell(folder, sandbox.set_up(folder, "".join(path.read_text() for path in paths)))
         self.values = Values()
         self.jobs = {}
         self.mistakes = 0
@@ -53,6 +53,16 @@ class Reader:
                 self.mistakes += 1
         elif mistake:
             raise PageError(line, f"{mistake}\nThe command printed:\n{printed}")
+
+    def follow_page(self, path: Path) -> None:
+        self.path = path
+        steps, earlier_mistakes = read_steps(path), self.mistakes
+        for step in steps:
+            try:
+                self.follow(step)
+            except StuckError as error:
+                raise PageError(step.line, str(error)) from error
+        print(f"{path}: {len(steps)} steps, {self.mistakes - earlier_mistakes} mistakes")
 
     def follow(self, step):
         match step:
@@ -139,31 +149,22 @@ class Reader:
             raise PageError(line, f"`{name}` does not stop.")
 
 
-def follow_page(path, folder, shows_output):
-    steps = read_steps(path)
-    reader = Reader(path, folder, shows_output)
-    for step in steps:
-        try:
-            reader.follow(step)
-        except StuckError as error:
-            raise PageError(step.line, str(error)) from error
-    print(f"{path}: {len(steps)} steps, {reader.mistakes} mistakes")
-    return 1 if reader.mistakes else 0
-
-
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("page", type=Path)
+    parser.add_argument("pages", type=Path, nargs="+", help="each page goes on where the one before has ended")
     parser.add_argument("--show", action="store_true", help="print all output, and go on after a mistake")
     parser.add_argument("--inside", type=Path, help=argparse.SUPPRESS)
     arguments = parser.parse_args()
     if arguments.inside is None:
         return sandbox.run_inside(sys.argv[1:])
+    reader = Reader(arguments.pages, arguments.inside, arguments.show)
     try:
-        return follow_page(arguments.page, arguments.inside, arguments.show)
+        for page in arguments.pages:
+            reader.follow_page(page)
     except PageError as error:
-        print(f"{arguments.page}:{error.line}: {error}", file=sys.stderr)
+        print(f"{reader.path}:{error.line}: {error}", file=sys.stderr)
         return 1
+    return 1 if reader.mistakes else 0
 
 
 if __name__ == "__main__":
