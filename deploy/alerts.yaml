@@ -604,9 +604,9 @@ groups:
         LatchkeyStateFailures or LatchkeyGatewayCutOff. All their requests with keys fail. Give them
         a token that the servers have, or the same version as the others. If no gateway fails,
         another program calls the state endpoint: check who can reach it.
-      runbook: docs/server.md#the-token
+      runbook: docs/server-details.md#the-token
       runbook_url: >-
-        {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/server.md#the-token
+        {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/server-details.md#the-token
         {{- else }}{{ $externalURL }}{{ tableLink "ALERTS{alertname='LatchkeyBatchesRefused'}" }}{{ end }}
   # Any increase: servers only meet unknown records while versions are mixed. The record stays without
   # further retries, so the alert stays for 4 days.
@@ -854,9 +854,9 @@ groups:
         the service, and repair it. Do not disable the budget while the service is down: the
         retries would keep it down. If the service is healthy, wait until the budget has let all
         waiting retries through. Raise `ratio` if the service can handle more.
-      runbook: docs/rules.md#retry-budgets
+      runbook: docs/rule-details.md#retry-budgets
       runbook_url: >-
-        {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/rules.md#retry-budgets
+        {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/rule-details.md#retry-budgets
         {{- else }}{{ $externalURL }}{{ tableLink "ALERTS{alertname='LatchkeyRetriesOverBudget'}" }}{{ end }}
   # 1 in 5, and 0.1 a second, so that a few at night do not count. Conflicts come from clients that
   # retry before they get the response. They are rare if the timeouts fit.
@@ -882,9 +882,9 @@ groups:
         timeout. If the service is slow, repair it. Otherwise find the client on the dashboard's
         Rejections page, or with `latchkey stats --by client`. If requests are always slow, set
         `on_conflict: wait`: clients then get the response instead of 409.
-      runbook: docs/rules.md#duplicates-that-wait
+      runbook: docs/rule-details.md#duplicates-that-wait
       runbook_url: >-
-        {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/rules.md#duplicates-that-wait
+        {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/rule-details.md#duplicates-that-wait
         {{- else }}{{ $externalURL }}{{ tableLink "ALERTS{alertname='LatchkeyConflictRateHigh'}" }}{{ end }}
   # Workers call every 10 s even without requests. Servers count them for a minute.
   - alert: LatchkeyGatewaysSilent
@@ -1006,7 +1006,7 @@ groups:
         certificate, replace its file. Envoy's `/certs` lists those of a gateway. For a token, change
         `expires` in its line of `token_file`, and rotate it later. If no gateway uses the token, remove
         the line. Servers need no restart.
-      runbook: docs/server.md#the-token
+      runbook: docs/server-details.md#the-token
       runbook_url: >-
-        {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/server.md#the-token
+        {{ with query "latchkey:docs{url!=''}" }}{{ first . | label "url" }}/server-details.md#the-token
         {{- else }}{{ $externalURL }}{{ tableLink "ALERTS{alertname='LatchkeyExpiryImminent'}" }}{{ end }}

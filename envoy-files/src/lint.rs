@@ -80,8 +80,7 @@ lints! {
          like a new client, so a retry with it runs again."
         => "Name clients by something stable: `client.jwt_claim`, or a header that your authentication \
          filter sets. If only your service can check the credential, [put it into the \
-         fingerprint](identify.md#your-service-checks-logins). Do so also for a permanent credential: \
-         versions up to 0.5.0 store and show a client's name as plain text.";
+         fingerprint](identify.md#your-service-checks-logins).";
     ClientsAnonymous = ("clients-anonymous", Warning):
         "All clients without a name share their keys. A client that guesses or reuses another's key \
          gets the other's response."
@@ -154,12 +153,12 @@ lints! {
     SuccessRunsAgain = ("success-runs-again", Warning):
         "If a response with this status can follow a charge, the next attempt charges again. Many shops \
          answer 200 both for a declined card and for an error after the payment."
-        => "Name the failure by [a condition](rules.md#conditions). Or list only `succeeded`, which leaves \
+        => "Name the failure by [a condition](rule-details.md#conditions). Or list only `succeeded`, which leaves \
          other 2xx and 3xx unknown.";
     BareWord = ("bare-word", Note):
         "The word does not say where the value is. If you meant another place, the rule finds no value."
-        => "Write [the part](rules.md#parts) with its place. `header:NAME` finds the same keys and orders \
-         as a bare `NAME`, but needs a filter after 0.5.0.";
+        => "Write [the part](rule-details.md#parts) with its place. `header:NAME` finds the same keys and orders \
+         as a bare `NAME`.";
     BudgetMinimumLowered = ("budget-minimum-lowered", Warning):
         "A rule's retry budget allows 10 retries a second by default. If you write the budget without `min_per_s`, it \
          allows only 1, and one client can use that up."
@@ -615,7 +614,7 @@ lints! {
     OrdersReopened = ("orders-reopened", Error):
         "The gateway no longer finds these orders, so a new key pays a paid order again."
         => "Keep the old values in `previous` or `previous_namespace`. The finding prints the entry. See \
-         [Change a rule](changes.md#orders).";
+         [Changes to orders](rule-details.md#changes-to-orders).";
     OrdersUnguarded = ("orders-unguarded", Warning):
         "Stored keys do not run again. But without `once_per`, a new key pays an order that is already \
          paid or still running."

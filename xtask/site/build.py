@@ -16,6 +16,8 @@ from pathlib import Path
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
 DOCS = ROOT / "docs"
+# mdBook builds only the pages in its menu. So this script adds these, and `site.css` hides their entries.
+OUTSIDE_THE_MENU = [DOCS / "architecture.md", *sorted(DOCS.glob("from-*.md"))]
 
 # The server sends the files in this folder as plain text.
 COPIES = "repository"
@@ -43,10 +45,14 @@ class Sources:
         for page in sorted(DOCS.glob("*.md")):
             self.write_page(page.name, page.read_text(), DOCS)
         self.address(ROOT / "CHANGELOG.md")
+        self.address(ROOT / "CONTRIBUTING.md")
         with (self.folder / "SUMMARY.md").open("a") as summary:
             summary.write("\n# From the repository\n\n")
             for source, name in sorted(self.extra_pages.items()):
                 summary.write(f"* [{source.relative_to(ROOT)}]({name})\n")
+            for page in OUTSIDE_THE_MENU:
+                title = page.read_text().splitlines()[0].removeprefix("# ")
+                summary.write(f"* [{title}]({page.name})\n")
 
     def write_page(self, name: str, text: str, links_start_at: Path) -> None:
         def with_address(found: re.Match[str]) -> str:

@@ -96,7 +96,7 @@ Latchkey's commands
         server and command line next to today's on each store, and upgrades a fleet under load.
 
   cargo xtask platforms [--istio FOLDER] [--record] [NAME...]
-        Follows docs/platforms.md under the real Envoy Gateway, which it builds, and a real API server.
+        Follows docs/envoy-gateway.md under the real Envoy Gateway, which it builds, and a real API server.
         --istio   also under Istio, whose programs are in this folder: see tests/platforms/README.md
         --record  saves the dumps and manifests that `cargo xtask test` uses
 

@@ -1,5 +1,4 @@
-//! The JSON body with which the server asks the upstream service whether a request took effect. `docs/asking.md`
-//! describes it for those who answer.
+//! The body of a question. `docs/questions.md` describes it for those who answer.
 
 use latchkey_core::doubt::last_claim;
 use latchkey_core::questions::UnknownOutcome;

@@ -36,7 +36,7 @@ pub struct GatewayList {
     pub rules: Vec<GatewayRule>,
 }
 
-/// A rule in one mode. During a rollout, a rule can be listed with both modes. Filters up to 0.5.0 name no rules.
+/// A rule in one mode. During a rollout, a rule can be listed with both modes. Outdated filters name no rules.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct GatewayRule {

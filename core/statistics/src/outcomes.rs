@@ -16,7 +16,7 @@ pub struct Outcomes {
     pub failed: u64,
     /// Requests that did not run again: they got a replay, or an error that stops a duplicate.
     pub duplicates_stopped: u64,
-    /// Requests whose client hung up, that got a redirect of unknown meaning, or that ran behind a filter up to 0.6.0.
+    /// Requests whose client hung up, that got a redirect of unknown meaning, or that ran behind an outdated filter.
     pub unclear: u64,
 }
 

@@ -12,28 +12,28 @@ const NOT_EXPANDED: [&str; 3] = ["rules", "previous", "fingerprint.previous"];
 /// The guide that explains a field, by the field's path.
 const GUIDES: [(&str, &str); 23] = [
     ("one_at_a_time", "[carts in sessions](sessions.md)"),
-    ("match.when", "[conditions](rules.md#conditions)"),
+    ("match.when", "[conditions](rule-details.md#conditions)"),
     ("client", "[Identify clients](identify.md)"),
-    ("client.realm", "[Several issuers](identify.md#several-issuers)"),
+    ("client.realm", "[Several issuers](keys.md#several-issuers)"),
     ("execute", "[Detached or attached](modes.md)"),
     ("execute.listen_ms", "[Late answers](timeouts.md#late-answers)"),
-    ("execute.timeout_ms", "[Choose timeouts](timeouts.md)"),
+    ("execute.timeout_ms", "[Timeouts](timeouts.md)"),
     ("fingerprint", "[What makes a request the same](keys.md#what-makes-a-request-the-same)"),
     ("key.upstream", "[Prepare your service](services.md)"),
-    ("label_repeats", "[Doubts](stuck-keys.md#doubts)"),
-    ("match", "[Write a rule](rules.md)"),
+    ("label_repeats", "[Doubts](doubts.md#doubts)"),
+    ("match", "[Which requests match](rule-details.md#which-requests-match)"),
     ("mode", "[Observe, then enforce](observe.md)"),
-    ("on_ambiguous", "[Unknown outcomes](stuck-keys.md#unknown-outcomes)"),
-    ("on_conflict", "[Duplicates that wait](rules.md#duplicates-that-wait)"),
-    ("outcomes", "[What an outcome is](requests.md#what-an-outcome-is)"),
+    ("on_ambiguous", "[Unknown outcomes](doubts.md#unknown-outcomes)"),
+    ("on_conflict", "[Duplicates that wait](rule-details.md#duplicates-that-wait)"),
+    ("outcomes", "[What an outcome is](outcomes.md#what-an-outcome-is)"),
     ("previous", "[Change a rule](changes.md)"),
     ("profile", "[the fields that each profile sets](#profiles)"),
-    ("retry.budget", "[Retry budgets](rules.md#retry-budgets)"),
+    ("retry.budget", "[Retry budgets](rule-details.md#retry-budgets)"),
     ("rules", "[Fields of a rule](#fields-of-a-rule)"),
-    ("secrets", "[Change a rule](changes.md#rotating-secrets-and-fingerprints)"),
+    ("secrets", "[Rotating secrets](rule-details.md#rotating-secrets-and-fingerprints)"),
     ("source", "[Webhooks and events](events.md)"),
     ("state.timeout_ms", "[Two regions](regions.md)"),
-    ("stranger_keys_max", "[Forged events](events.md#forged-events)"),
+    ("stranger_keys_max", "[Forged events](event-details.md#forged-events)"),
 ];
 
 /// A field, and what the schema says about it.
@@ -78,9 +78,22 @@ fn kind(target: &Value) -> &'static str {
     }
 }
 
+/// The kinds of value that a field takes, such as "String or list".
+fn kinds(root: &Value, schema: &Value) -> String {
+    let Some(choices) = schema["anyOf"].as_array() else {
+        return kind(resolved(root, schema)).to_owned();
+    };
+    let mut names = Vec::new();
+    for choice in choices.iter().filter(|choice| choice["type"] != "null") {
+        let name = kinds(root, choice);
+        names.push(if names.is_empty() { name } else { name.to_lowercase() });
+    }
+    names.join(" or ")
+}
+
 fn section(root: &Value, field: &Field<'_>, heading: &str) -> String {
     let (target, default) = (resolved(root, field.schema), &field.schema["default"]);
-    let mut facts = format!("{}.", kind(target));
+    let mut facts = format!("{}.", kinds(root, field.schema));
     if field.is_required {
         facts += " Required.";
     } else if !default.is_null() && !default.is_object() {

@@ -4,7 +4,7 @@
 //!
 //! Results go to standard output and messages to standard error. With `--json` standard output has
 //! the API's own JSON. Control characters in what clients wrote are escaped. The exit codes are in
-//! [`shared::failure`] and in `docs/cli.md`.
+//! [`shared::failure`] and in `docs/commands.md`.
 
 pub(crate) mod access;
 pub(crate) mod ask_test;

@@ -69,11 +69,11 @@ impl Item {
             Self::UnknownOutcomes => (
                 "A request whose outcome is unknown is held, and does not run again.",
                 "Remove `on_ambiguous` from the rule. Accept `reexecute` only if your service removes duplicates, and \
-            `ask` only after [`latchkey ask-test`](ask-test.md) has passed.",
+            `ask` only after [`latchkey ask-test`](asking.md#2-test-your-answers) has passed.",
             ),
             Self::DurableStore => (
                 "The keys are in Postgres or Redis, which writes each key to disk and evicts none.",
-                "[Use Postgres or Redis](stores.md), with `latchkey init --store URL`. Accept SQLite if you have only one \
+                "[Use such a store](server.md), with `latchkey init --store URL`. Accept SQLite if you have only one \
             machine, and Redis once you have seen `appendfsync always`. Know [what a failover can \
             lose](guarantees.md#failovers).",
             ),
@@ -83,8 +83,8 @@ impl Item {
             ),
             Self::TwoServers => (
                 "Two servers run, and Envoy can use both. Without a server, new payments get 503.",
-                "[Start a second server](stores.md#run-two-servers), and name both: `latchkey envoy-config --into FILE \
-            --state HOST:PORT --state HOST:PORT --write`. Then restart Envoy. All servers need the same `server.env`.",
+                "[Start a second server](server.md#4-start-two-servers), and name both: `latchkey envoy-config --into FILE \
+            --state HOST:PORT --state HOST:PORT --write`.",
             ),
             Self::Room => (
                 "A fifth of the store's space is free, and it has room for all keys of one `ttl_s` at the last hour's \
@@ -105,7 +105,7 @@ impl Item {
             Self::Access => (
                 "Gateways need a token or a certificate, and use TLS between machines. Whoever gets in can make a payment \
             run again.",
-                "Let `latchkey init` give the server a token, and [turn on TLS](server.md#tls). \
+                "Let `latchkey init` give the server a token, and [turn on TLS](server-details.md#tls). \
             [Security](security.md#before-production) has further steps.",
             ),
             Self::Changes => (
@@ -129,7 +129,8 @@ impl Item {
             Self::OnCall => (
                 "An operator can sign in, and decide a stuck key.",
                 "Run `latchkey token create --role operator --name NAME` for whoever is on call. They must be able to \
-            search your provider's records, and can practise on [the tutorial's stuck key](tutorial.md).",
+            search your provider's records, and can [make a stuck key for \
+            practice](stuck-keys.md#make-a-stuck-key-for-practice).",
             ),
             Self::Enforced => (
                 "Each rule enforces. An observing rule stops nothing.",
@@ -143,7 +144,7 @@ impl Item {
             ),
             Self::Proxies => (
                 "Are you sure that no proxy behind the gateway repeats a POST?",
-                "[Turn such retries off](services.md#behind-another-proxy). Latchkey cannot see them.",
+                "[Turn such retries off](service-details.md#behind-another-proxy). Latchkey cannot see them.",
             ),
             Self::Drain => (
                 "Do you drain a gateway before you stop it?",

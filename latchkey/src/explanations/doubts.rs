@@ -42,13 +42,13 @@ pub(super) const fn doubt(kind: DoubtKind) -> [&'static str; 3] {
         DoubtKind::OldEvidence => [
             "The line, its payment or its file may be older than the last attempt.",
             "Settling from that file.",
-            "Export the file again, and give the [time of the export](settling.md#times).",
+            "Export the file again, and give the [time of the export](settlement-rules.md#times).",
         ],
         DoubtKind::CannotCheck => [
             "The store did not return the other keys, or the client has more than 16 with this label. For a file that \
             does not name the client, the keys of all clients count.",
             "A release, and resolving as paid.",
-            "Try again. If labels repeat on purpose, [say so](stuck-keys.md#labels-that-repeat).",
+            "Try again. If labels repeat on purpose, [say so](doubts.md#labels-that-repeat).",
         ],
     }
 }

@@ -24,13 +24,13 @@ pub(super) const fn gateway_error(kind: Kind) -> (&'static str, &'static str) {
         Kind::OutcomeUnknown => (
             "409, 502, 504",
             "The request, or another one for the same order, may have run. The 502 or 504 is retryable under [`ask` \
-            and `reexecute`](stuck-keys.md#unknown-outcomes). The 409 means that a person must decide.",
+            and `reexecute`](doubts.md#unknown-outcomes). The 409 means that a person must decide.",
         ),
         Kind::ReplayUnavailable => (
             "409",
             "The request ran, but Latchkey has no response to replay. It was too large, `no-store`, or from observe \
             mode, or the key was resolved without a response. Or it [cannot get a JSON-RPC retry's \
-            `id`](rpc.md#a-retry-with-a-new-id).",
+            `id`](protocols.md#a-retry-with-a-new-id).",
         ),
         Kind::OrderMissing => (
             "400",
@@ -48,7 +48,7 @@ pub(super) const fn gateway_error(kind: Kind) -> (&'static str, &'static str) {
             run, and a new key does not help.",
         ),
         Kind::ClientUnknown => {
-            ("400", "Authentication [named no valid client](identify.md#if-the-name-is-missing).")
+            ("400", "Authentication [named no valid client](keys.md#if-the-name-is-missing).")
         }
         Kind::RetryLater => (
             "503",
@@ -60,7 +60,7 @@ pub(super) const fn gateway_error(kind: Kind) -> (&'static str, &'static str) {
         ),
         Kind::OverBudget => (
             "503, 429",
-            "A [retry budget](rules.md#retry-budgets) is spent: the rule's (503), or the client's (429).",
+            "A [retry budget](rule-details.md#retry-budgets) is spent: the rule's (503), or the client's (429).",
         ),
         Kind::StateUnavailable => {
             ("503", "The Latchkey server or its store is down, or the gateway's token is wrong.")
@@ -72,14 +72,14 @@ pub(super) const fn gateway_error(kind: Kind) -> (&'static str, &'static str) {
         ),
         Kind::TooManyHeld => (
             "503",
-            "The event is new, and its rule has [as many held events as it may keep](events.md#forged-events).",
+            "The event is new, and its rule has [as many held events as it may keep](event-details.md#forged-events).",
         ),
         Kind::PayloadTooLarge => ("413", "The body exceeds the rule's limit."),
         Kind::HeaderInvalid => ("400", "The method, host or path is not UTF-8."),
         Kind::NotGuardable => (
             "400",
             "gRPC calls and protocol upgrades, such as WebSockets, cannot be replayed. Under \
-            [`match.when`](rules.md#guard-one-operation-on-a-shared-path), it also means invalid JSON, or a batch \
+            [`match.when`](rule-details.md#guard-one-operation-on-a-shared-path), it also means invalid JSON, or a batch \
             with a guarded operation.",
         ),
         Kind::RuleChanged => (

@@ -34,7 +34,7 @@ pub(super) const fn finding(kind: FindingKind) -> (&'static str, &'static str) {
             "Let the rule guard these requests, if they are payments. The finding also ends when they do.",
         ),
         FindingKind::StoreAtRisk => (
-            "Redis may evict keys, or Latchkey [may not read its policy](stores.md#managed-services). Or this server \
+            "Redis may evict keys, or Latchkey [may not read its policy](store-details.md#managed-services). Or this server \
             has failed three times in a row to open a new connection to the store.",
             "Change the store's setting that the finding names, or check its password and certificate.",
         ),
@@ -49,14 +49,14 @@ pub(super) const fn finding(kind: FindingKind) -> (&'static str, &'static str) {
         ),
         FindingKind::Proposals => (
             "A change waits for a second person.",
-            "[Approve or decline the change](access.md#a-second-person).",
+            "[Approve or decline the change](access-details.md#a-second-person).",
         ),
         FindingKind::RefusedEvents => (
             "[Events did not reach your service](events.md#refused-events).",
             "Mend the cause, and let the sender deliver them again. The finding ends when they leave that list.",
         ),
         FindingKind::StoredErrors => (
-            "Many clients have got [one stored error](stuck-keys.md#stored-errors) that is no decline.",
+            "Many clients have got [one stored error](stored-errors.md) that is no decline.",
             "If these requests did nothing, let them run again. Otherwise the finding ends after an hour.",
         ),
         FindingKind::MissingAddress => (
@@ -88,12 +88,12 @@ pub(super) const fn finding(kind: FindingKind) -> (&'static str, &'static str) {
         ),
         FindingKind::UnseenSessions => (
             "A note: nobody has seen the end of a session's request.",
-            "Nothing. [The session frees itself](sessions.md#if-nobody-sees-the-end).",
+            "Nothing. [The session frees itself](order-details.md#if-nobody-sees-the-end).",
         ),
         FindingKind::Conflicts => (
             "A note: a tenth of the requests in the last 15 minutes got 409 while their key was running. Latchkey has \
             stopped these duplicates.",
-            "If clients time out early, [let duplicates wait](rules.md#duplicates-that-wait).",
+            "If clients time out early, [let duplicates wait](rule-details.md#duplicates-that-wait).",
         ),
         FindingKind::Other => (
             "A newer server has a finding that this version does not know.",

@@ -71,18 +71,11 @@ pub(crate) fn topics() -> Vec<Topic> {
         topic("Errors of the admin API", "api.md", Code::all().map(admin_error).collect()),
         topic("Findings of the status", "status.md", status_findings()),
         topic("Reasons for a missed request", "status.md", Reason::ALL.map(miss).into()),
-        topic("Doubts about a decision", "stuck-keys.md", DoubtKind::all().map(doubt).collect()),
+        topic("Doubts about a decision", "doubts.md", DoubtKind::all().map(doubt).collect()),
         topic("Alerts", "metrics.md", files::alerts()),
         topic("Findings of check", "check.md", Lint::ALL.iter().map(lint).collect()),
         topic("Findings about a recording", "check.md", recording_findings()),
-        topic("Items of check --production", "checklist.md", checklist_items()),
-        topic(
-            "Results of a decision",
-            "api.md",
-            OperationOutcome::all()
-                .map(|outcome| Entry::new(outcome.name(), decisions::result(outcome)))
-                .collect(),
-        ),
+        topic("Items of check --production", "production.md", checklist_items()),
         topic("Fields of the rules", "filter.md", files::fields()),
         topic("Settings of the server", "settings.md", settings()),
     ]

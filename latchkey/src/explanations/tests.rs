@@ -78,7 +78,7 @@ fn the_manual_has_the_same_texts() {
         [format!("`{}`", kind.name()), fact, against, remedy]
     });
     assert_table(
-        "stuck-keys.md",
+        "doubts.md",
         "doubts",
         ["kind", "the fact", "speaks against", "what to do"],
         doubts,
@@ -96,7 +96,7 @@ fn the_manual_has_the_same_texts() {
         rows(recording_findings()),
     );
     assert_table(
-        "checklist.md",
+        "production.md",
         "checklist_items",
         ["id", "what must hold", "otherwise"],
         rows(checklist_items()),

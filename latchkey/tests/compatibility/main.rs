@@ -43,8 +43,8 @@ fn facts(files: &[String; 4]) -> Facts {
 }
 
 fn assert_nothing_is_lost(releases: &[Release]) {
-    let contents = read("docs/SUMMARY.md");
-    let pages = contents.split(['(', ')']).filter(|link| link.starts_with("from-"));
+    let guide = read("docs/upgrading.md");
+    let pages = guide.split(['(', ')', '#']).filter(|link| link.starts_with("from-"));
     let upgrade_steps: String = pages.map(|page| read(format!("docs/{page}"))).collect();
     let lost = releases::lost(releases, &facts(&today()), &upgrade_steps);
     let report: String = lost.into_iter().map(|fact| fact + "\n").collect();

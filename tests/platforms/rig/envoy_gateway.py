@@ -35,7 +35,7 @@ def add_gateway_api(cluster):
 
 
 class EnvoyGateway(Site):
-    form, heading, namespace = "envoy-gateway", "Envoy Gateway", NAMESPACE
+    form, page, namespace = "envoy-gateway", "envoy-gateway.md", NAMESPACE
     # Envoy Gateway adds 10000 to the ports below 1024.
     port, admin_port = 10080, 19000
 

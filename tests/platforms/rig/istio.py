@@ -91,7 +91,7 @@ class Mesh:
 
 
 class Istio(Site):
-    heading, admin_port = "Istio", ADMIN_PORT
+    page, admin_port = "istio.md", ADMIN_PORT
 
     def __init__(self, mesh):
         super().__init__(mesh.cluster)

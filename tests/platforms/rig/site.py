@@ -14,12 +14,10 @@ RULES = json.loads(re.search(r"```json\n(.*?)```", MANUAL, re.DOTALL)[1])
 SERVER_PORT = 7070
 
 
-def commands(heading):
-    """The first block of commands after this heading. A comment in it says what to wait for, and so ends a step."""
-    block = re.search(r"```sh\n(.*?)```", MANUAL.split(f"\n## {heading}\n")[1], re.DOTALL)[1]
-    functions = "".join(re.findall(r"^\w+\(\) \{\n.*?^\}\n", block, re.DOTALL | re.MULTILINE))
-    block = block.replace(functions, "")
-    return functions, re.split(r"^#.*\n", block, flags=re.MULTILINE)
+def commands(page, heading):
+    """The blocks of commands under this heading of a guide."""
+    section = (REPOSITORY / "docs" / page).read_text().split(f"\n## {heading}\n")[1].split("\n## ")[0]
+    return re.findall(r"```sh\n(.*?)```", section, re.DOTALL)
 
 
 def start_server(cluster, with_proxy=None):
@@ -73,7 +71,7 @@ class Site:
         (self.folder / "bin").mkdir(parents=True)
         (self.folder / "bin/latchkey").symlink_to(program("PROGRAM"))
         (self.folder / "bin/kubectl").symlink_to(program("KUBERNETES") / "kubectl")
-        self.functions, self.steps = commands(self.heading)
+        self.functions, *self.steps = commands(self.page, "4. Add the filter")
         self.is_installed = False
         self.choose()
 
@@ -101,7 +99,7 @@ class Site:
 
     def copy_secrets(self):
         if not self.cluster.kubectl("get", f"--namespace={self.namespace}", "secret", "latchkey-filter", "--ignore-not-found"):
-            self.shell(commands("Before you start")[1][0])
+            self.shell(commands(self.page, "3. Copy the secrets")[0])
 
     def prepare(self):
         self.copy_secrets()

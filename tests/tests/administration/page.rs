@@ -7,7 +7,8 @@ use latchkey_tests::tools::{fetched, fetched_or_skip};
 
 use crate::site::{Paid, REJECTS, SQLITE, Site, on, with_postgres};
 
-const STORES: &str = include_str!("../../../docs/stores.md");
+const SERVER: &str = include_str!("../../../docs/server.md");
+const STORES: &str = include_str!("../../../docs/store-details.md");
 const BACKUPS: &str = include_str!("../../../docs/backups.md");
 const DATA: &str = include_str!("../../../docs/data.md");
 
@@ -60,7 +61,8 @@ async fn recovers(site: &Site<'_>, paid: &[Paid], empty: impl AsyncFnOnce()) -> 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_command_works_as_it_stands() {
-    let Some(redis_cli) = fetched_or_skip("redis-cli", "the commands of docs/stores.md") else {
+    let Some(redis_cli) = fetched_or_skip("redis-cli", "the commands of docs/store-details.md")
+    else {
         return;
     };
     let valkey = RedisServer::start_program(&fetched(&["valkey"]).unwrap(), &[]).await;
@@ -89,7 +91,7 @@ async fn every_command_works_as_it_stands() {
 
         // The harness uses the default database. The page's own test uses the one of the recipe.
         let client = with_postgres(&postgres) + r#"psql() { command psql "${@/ON DATABASE latchkey/ON DATABASE postgres}" -d postgres; }"#;
-        follow(site, &client, STORES, "Postgres")?;
+        follow(site, &client, SERVER, "2. Create a database")?;
         moves(site, &mut url, &postgres.url("latchkey", "sslmode=disable")).await?;
         postgres.run("REASSIGN OWNED BY latchkey TO postgres").await;
         follow(site, &client, STORES, "Tables of another owner")?;

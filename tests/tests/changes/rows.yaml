@@ -1,4 +1,4 @@
-# Each group is a line of the table in docs/changes.md. rows.rs explains the fields, and version.rs has the usual rule.
+# Each group is a line of the table in docs/rule-details.md. rows.rs explains the fields, and version.rs has the usual rule.
 
 - change: A rule's `name`, or which rule matches, with the same `client`, `key` and `fingerprint`
   keys: kept
@@ -43,7 +43,7 @@
     on_ambiguous to reexecute: { new: *reexecute }
     on_ambiguous to hold: { old: *reexecute }
 
-- change: Secrets or `fingerprint`, [in steps](changes.md#rotating-secrets-and-fingerprints). `key.header`, with the old one in `key.also`.
+- change: Secrets or `fingerprint`, [in steps](rule-details.md#rotating-secrets-and-fingerprints). `key.header`, with the old one in `key.also`.
   keys: kept
   rows:
     secret added: { new: &added { file: { secrets: [&one { id: "1", env: LATCHKEY_SECRET }, &two { id: "2", env: SECRET_2 }] } } }
@@ -78,7 +78,7 @@
 
 - change: Back to the file that stored the keys
   keys: kept
-  advice: For newer keys, see [Go back](#go-back).
+  advice: For newer keys, see [Go back](changes.md#go-back).
   rows:
     back from no rule: { via: &no_rule { name: orders, match: { path_prefix: /orders } } }
     back from observe: { via: &observe { file: { mode: observe } } }
@@ -220,7 +220,7 @@
 - change: "`client.header` to one that is never set, or `namespace` to one that the token does not allow"
   keys: rejected
   check: [keys-forgotten]
-  advice: Change authentication or [the token](server.md#the-token) first. The fix alone does not help.
+  advice: Change authentication or [the token](server-details.md#the-token) first. The fix alone does not help.
   rows:
     client never set: { new: { client: { header: x-never } }, error: client-unknown }
     namespace without a token: { both: { file: { state: { token_env: DEMO_TOKEN } } }, new: { file: { namespace: prod, state: { timeout_ms: 100 } } }, error: state-unavailable }

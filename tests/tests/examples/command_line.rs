@@ -22,7 +22,7 @@ latchkey token revoke "$(python3 -c 'import json; print(json.load(open("report.j
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_operator_decides_keys_in_a_terminal() {
-    let page = include_str!("../../../docs/stuck-keys.md");
+    let page = include_str!("../../../docs/doubts.md");
     let lines = format!("{DECISIONS}{}", commands(page, "Decide many keys").unwrap()[0]);
     play(
         |_| Ok(()),

@@ -204,6 +204,15 @@ fn the_addresses_that_releases_print_still_lead_somewhere() {
 }
 
 #[test]
+fn no_redirect_replaces_a_page() -> anyhow::Result<()> {
+    for (file, _) in pages()? {
+        let name = file.file_name().unwrap_or_default().to_string_lossy();
+        assert_eq!(redirect(&name), None, "docs/upgrading.md lists {name} as moved");
+    }
+    Ok(())
+}
+
+#[test]
 fn missing_downloads_images_pages_and_headings_are_found() {
     let readme = Path::new(ROOT).join("README.md");
     for dead in [

@@ -43,22 +43,29 @@ fn without_output(text: &str, line: usize) -> String {
     lines.join("\n")
 }
 
-/// Runs a copy of `page`. It must fail at each excused command, and pass once their outputs are blank.
-fn follow_with_exceptions(source: &Path, page: &str, exceptions: &str) -> anyhow::Result<()> {
+/// Runs copies of the pages in `walk`. They must fail at each excused command, and pass once those outputs
+/// are blank.
+fn follow_with_exceptions(source: &Path, walk: &str, exceptions: &str) -> anyhow::Result<()> {
     let folder = tempfile::tempdir()?;
-    // The runner recognises the README by its name.
-    let name = page.trim_start_matches("docs/");
-    let copy = folder.path().join(name);
-    fs::copy(source.join(page), &copy)?;
-    for line in excused_lines(exceptions, page)? {
-        let error = follow_in(source, &copy).err();
-        let error =
-            error.with_context(|| format!("remove the exception for line {line}: it works"))?;
-        let fails_there = format!("{error:#}").contains(&format!("{name}:{line}: "));
-        ensure!(fails_there, "the exception is for line {line}, but: {error:#}");
-        fs::write(&copy, without_output(&fs::read_to_string(&copy)?, line))?;
+    let mut copies = Vec::new();
+    for page in walk.split(' ') {
+        // The runner recognises the README by its name.
+        let copy = folder.path().join(page.trim_start_matches("docs/"));
+        fs::copy(source.join(page), &copy)?;
+        copies.push(copy);
     }
-    ensure!(follow_in(source, &copy)?, "this machine cannot run it");
+    for (page, copy) in walk.split(' ').zip(&copies) {
+        let name = page.trim_start_matches("docs/");
+        for line in excused_lines(exceptions, page)? {
+            let error = follow_in(source, &copies).err();
+            let error = error
+                .with_context(|| format!("remove the exception for {page}:{line}: it works"))?;
+            let fails_there = format!("{error:#}").contains(&format!("{name}:{line}: "));
+            ensure!(fails_there, "the exception is for {page}:{line}, but: {error:#}");
+            fs::write(copy, without_output(&fs::read_to_string(copy)?, line))?;
+        }
+    }
+    ensure!(follow_in(source, &copies)?, "this machine cannot run it");
     Ok(())
 }
 
@@ -82,7 +89,10 @@ fn the_manual_of_the_last_release_works_with_todays_program() -> anyhow::Result<
     let file = folder("LATCHKEY_RELEASE_RECORDING")?.join("manual-exceptions.txt");
     let exceptions = fs::read_to_string(file).unwrap_or_default();
     for exception in exceptions.lines() {
-        let has_page = pages.iter().any(|page| exception.starts_with(&format!("{page}:")));
+        let has_page = pages
+            .iter()
+            .flat_map(|walk| walk.split(' '))
+            .any(|page| exception.starts_with(&format!("{page}:")));
         ensure!(has_page, "the release tests no such page: {exception}");
     }
 

@@ -1,5 +1,6 @@
 //! The commands on the manual's pages work, and print what the pages show. `tests/pages/` runs them.
 
+use std::collections::BTreeSet;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
@@ -8,6 +9,8 @@ use latchkey_tests::manual::{ROOT, pages};
 use latchkey_tests::tools::{self, Tools, can_run, fetched, output, program};
 
 const SUMMARY: &str = include_str!("../../../docs/SUMMARY.md");
+const UPGRADING: &str = include_str!("../../../docs/upgrading.md");
+const CONTRIBUTING: &str = include_str!("../../../CONTRIBUTING.md");
 
 const NAMESPACES: [&str; 8] =
     ["unshare", "--user", "--map-root-user", "--net", "--mount", "--pid", "--fork", "true"];
@@ -15,14 +18,15 @@ const NAMESPACES: [&str; 8] =
 /// Programs that a page may use. They are only fetched for such a page.
 const FETCHED: [&str; 3] = ["jq", "redis-cli", "sqlite3"];
 
-/// Defines a test for each page, and the list of these pages.
+/// Defines a test for each entry, and the list of the entries. An entry with several pages is a walk: each
+/// page goes on where the one before has ended. Keep an entry on one line, because `last_release` reads it.
 macro_rules! tested_pages {
-    ($($test:ident: $page:literal,)*) => {
-        const TESTED: &[&str] = &[$($page),*];
+    ($($test:ident: $walk:literal,)*) => {
+        const TESTED: &[&str] = &[$($walk),*];
         $(
             #[test]
             fn $test() -> anyhow::Result<()> {
-                follow(&Path::new(ROOT).join($page)).map(drop)
+                follow_in(Path::new(ROOT), &files_of($walk)).map(drop)
             }
         )*
     };
@@ -30,60 +34,63 @@ macro_rules! tested_pages {
 
 tested_pages! {
     readme: "README.md",
+    go_live: "docs/envoy.md docs/recording.md docs/server.md docs/observe.md docs/clients.md docs/checklist.md",
     access: "docs/access.md",
+    access_details: "docs/access-details.md",
     api: "docs/api.md",
-    ask_test: "docs/ask-test.md",
     asking: "docs/asking.md",
     backups: "docs/backups.md",
     changes: "docs/changes.md",
     check: "docs/check.md",
-    checklist: "docs/checklist.md",
-    cli: "docs/cli.md",
-    clients: "docs/clients.md",
     data: "docs/data.md",
     deploying: "docs/deploying.md",
+    doubts: "docs/doubts.md",
     duplicates: "docs/duplicates.md",
-    envoy: "docs/envoy.md",
+    envoy_files: "docs/envoy-files.md",
+    envoy_gateway: "docs/envoy-gateway.md",
     events: "docs/events.md",
     filter: "docs/filter.md",
     identify: "docs/identify.md",
     install: "docs/install.md",
-    introduction: "docs/introduction.md",
+    istio: "docs/istio.md",
+    kubernetes: "docs/kubernetes.md",
     notifications: "docs/notifications.md",
-    observe: "docs/observe.md",
     orders: "docs/orders.md",
     platforms: "docs/platforms.md",
-    recording: "docs/recording.md",
     regions: "docs/regions.md",
     removing: "docs/removing.md",
     rollbacks: "docs/rollbacks.md",
     rpc: "docs/rpc.md",
     rules: "docs/rules.md",
     security: "docs/security.md",
-    server: "docs/server.md",
+    server_details: "docs/server-details.md",
     services: "docs/services.md",
+    sessions: "docs/sessions.md",
     settling: "docs/settling.md",
-    status: "docs/status.md",
-    stores: "docs/stores.md",
+    store_details: "docs/store-details.md",
+    stored_errors: "docs/stored-errors.md",
     stuck_keys: "docs/stuck-keys.md",
-    timeouts: "docs/timeouts.md",
     troubleshooting: "docs/troubleshooting.md",
     tutorial: "docs/tutorial.md",
     upgrading: "docs/upgrading.md",
 }
 
-/// Runs the page's commands. Returns false if this machine cannot.
-fn follow(page: &Path) -> anyhow::Result<bool> {
-    follow_in(Path::new(ROOT), page)
+fn files_of(walk: &str) -> Vec<PathBuf> {
+    walk.split(' ').map(|page| Path::new(ROOT).join(page)).collect()
 }
 
-/// The same with the runner, the fixtures and the examples of the checkout in `root`.
-pub(crate) fn follow_in(root: &Path, page: &Path) -> anyhow::Result<bool> {
+/// Runs the page's commands. Returns false if this machine cannot.
+fn follow(page: &Path) -> anyhow::Result<bool> {
+    follow_in(Path::new(ROOT), &[page.to_owned()])
+}
+
+/// The same for a walk, with the runner, the fixtures and the examples of the checkout in `root`.
+pub(crate) fn follow_in(root: &Path, walk: &[PathBuf]) -> anyhow::Result<bool> {
     if !can_run(&NAMESPACES, "the commands of a page") {
         return Ok(false);
     }
-    let (text, tools, links) =
-        (std::fs::read_to_string(page)?, Tools::find()?, tempfile::tempdir()?);
+    let text = walk.iter().map(std::fs::read_to_string).collect::<Result<String, _>>()?;
+    let (tools, links) = (Tools::find()?, tempfile::tempdir()?);
     let mut programs =
         vec![("latchkey", tools.latchkey), ("envoy", tools.envoy), ("payments", tools.payments)];
     for name in FETCHED.into_iter().filter(|name| text.contains(name)) {
@@ -103,14 +110,14 @@ pub(crate) fn follow_in(root: &Path, page: &Path) -> anyhow::Result<bool> {
     path.extend(std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()));
 
     let mut runner = program(Path::new("python3"));
-    runner.arg(root.join("tests/pages/run.py")).arg(page);
+    runner.arg(root.join("tests/pages/run.py")).args(walk);
     output(runner.env("PATH", std::env::join_paths(path)?))?;
     Ok(true)
 }
 
-/// The file names that some lines of `SUMMARY.md` link to.
-fn listed(summary: &str) -> Vec<&str> {
-    summary.split("](").skip(1).filter_map(|rest| rest.split(')').next()).collect()
+/// The file names that a page links to.
+fn listed(page: &str) -> Vec<&str> {
+    page.split("](").skip(1).filter_map(|rest| rest.split(')').next()).collect()
 }
 
 fn in_docs(name: &str) -> PathBuf {
@@ -118,12 +125,19 @@ fn in_docs(name: &str) -> PathBuf {
 }
 
 #[test]
-fn every_page_is_in_the_contents_once() -> anyhow::Result<()> {
-    let contents: Vec<_> = listed(SUMMARY).into_iter().map(in_docs).collect();
+fn every_page_is_in_the_contents_once_or_has_its_link_outside_the_menu() -> anyhow::Result<()> {
+    let mut outside: BTreeSet<_> =
+        listed(UPGRADING).into_iter().filter(|link| link.starts_with("from-")).collect();
+    assert!(listed(CONTRIBUTING).contains(&"docs/architecture.md"));
+    outside.insert("architecture.md");
+    let contents: Vec<_> = listed(SUMMARY).into_iter().chain(outside).map(in_docs).collect();
     let mut wrong: Vec<_> = pages()?.into_iter().map(|(file, _)| file).collect();
     wrong.retain(|file| file.starts_with(in_docs("")) && !file.ends_with("SUMMARY.md"));
     wrong.retain(|file| contents.iter().filter(|it| *it == file).count() != 1);
-    assert!(wrong.is_empty(), "docs/SUMMARY.md must list these once: {wrong:#?}");
+    assert!(
+        wrong.is_empty(),
+        "list these once in docs/SUMMARY.md, but an upgrade page only in docs/upgrading.md: {wrong:#?}"
+    );
     Ok(())
 }
 
@@ -132,7 +146,7 @@ fn every_page_with_commands_has_a_test() -> anyhow::Result<()> {
     let mut untested = Vec::new();
     for (file, text) in pages()? {
         let is_marked = text.contains("```console") || text.contains("\n<!-- test:");
-        let has_test = TESTED.iter().any(|page| Path::new(ROOT).join(page) == file);
+        let has_test = TESTED.iter().any(|walk| files_of(walk).contains(&file));
         let has_script = file.starts_with(in_docs("")) && text.contains("```sh");
         if (is_marked || has_script) && !has_test {
             untested.push(file);

@@ -1,4 +1,4 @@
-//! A user follows "Docker Compose" in `docs/install.md`.
+//! A user follows "Docker Compose" in `docs/server-details.md`.
 //!
 //! Their commands run as they are, in a network of their own. `docker.py` stands in for a container
 //! engine, which test machines do not have.
@@ -12,7 +12,7 @@ use latchkey_tests::tools::{Tools, fetched, program, redis_server};
 
 use crate::{RELEASE, can_run, exposure, for_this_machine, output};
 
-const PAGE: &str = include_str!("../../../docs/install.md");
+const PAGE: &str = include_str!("../../../docs/server-details.md");
 
 /// A user with all rights in a network of their own, whose processes end with the first one.
 pub(crate) const ALONE: [&str; 8] =

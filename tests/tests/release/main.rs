@@ -89,14 +89,22 @@ fn files_for_users_name_this_version() {
     let files = [
         include_str!("../../../deploy/compose/compose.yaml"),
         include_str!("../../../deploy/helm/latchkey/Chart.yaml"),
-        include_str!("../../../docs/install.md"),
+        include_str!("../../../docs/server-details.md"),
+        include_str!("../../../docs/envoy-gateway.md"),
+        include_str!("../../../docs/istio.md"),
+        include_str!("../../../docs/upgrading.md"),
         include_str!("../../../docs/platforms.md"),
     ];
     let names_one = |line: &&str| {
         let start = ["version: ", "appVersion: "].iter().any(|it| line.starts_with(it));
-        start || ["/filter:", "/latchkey:"].iter().any(|it| line.contains(it))
+        let names = ["/filter:", "/latchkey:", "latchkey_plugin-"];
+        start || names.iter().any(|it| line.contains(it))
     };
     for line in files.iter().flat_map(|text| text.lines()).filter(names_one) {
+        assert!(line.contains(VERSION), "write {VERSION} here: {line}");
+    }
+    let kubernetes = include_str!("../../../docs/kubernetes.md");
+    for line in kubernetes.lines().filter(|line| line.contains(".tgz")) {
         assert!(line.contains(VERSION), "write {VERSION} here: {line}");
     }
     let changelog = include_str!("../../../CHANGELOG.md");

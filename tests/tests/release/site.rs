@@ -54,12 +54,12 @@ async fn search_finds_the_right_page() -> Result<()> {
         ("troubleshoot", "troubleshooting.html"),
         ("JWT", "identify.html"),
         ("timeout", "timeouts.html"),
-        ("prefix_rewrite", "envoy.html"),
+        ("prefix_rewrite", "envoy-files.html"),
         ("reconcile", "settling.html"),
         ("deduplicate", "events.html"),
         ("four-eyes", "access.html"),
-        ("high availability", "stores.html"),
-        ("mTLS", "server.html"),
+        ("high availability", "server.html"),
+        ("mTLS", "server-details.html"),
         ("GDPR", "data.html"),
         ("erase", "data.html"),
     ] {
@@ -89,6 +89,21 @@ async fn every_link_of_the_site_and_of_the_alerts_leads_to_its_heading() -> Resu
     assert!(!runbooks.is_empty());
     let dead = site.page.evaluate(&format!("({DEAD_LINKS})({})", json!(runbooks))).await?;
     assert_eq!(dead, json!([]));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_menu_hides_only_the_upgrade_pages_and_the_architecture() -> Result<()> {
+    let site = Site::open().await?;
+    let entries = "[...document.querySelectorAll('#mdbook-sidebar a[href$=\".html\"]')]
+        .map(link => [link.pathname.split('/').pop(), getComputedStyle(link.closest('li')).display])";
+    let entries: Vec<(String, String)> =
+        serde_json::from_value(site.page.evaluate(entries).await?)?;
+    assert!(entries.iter().any(|(page, _)| page == "from-0.6.0.html"), "{entries:?}");
+    for (page, display) in entries {
+        let is_outside = page.starts_with("from-") || page == "architecture.html";
+        assert_eq!(display == "none", is_outside, "{page}");
+    }
     Ok(())
 }
 

@@ -57,7 +57,7 @@ pub struct AuditEntry {
     /// The key's label, or the name of the settlement's file. Never the key itself.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub label: Option<String>,
-    /// Whose key it is. Entries of version 0.3.0 and earlier lack it.
+    /// Whose key it is. Old entries can lack it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<AuditedKey>,
     /// The version of the key that the operator saw.

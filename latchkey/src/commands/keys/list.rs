@@ -28,7 +28,7 @@ pub struct ListArguments {
     #[arg(long)]
     pub stuck: bool,
 
-    /// Only stuck keys with a change that waits for a second operator
+    /// Only keys with a change that waits for a second operator, also running and completed ones
     #[arg(long)]
     pub needs_approval: bool,
 

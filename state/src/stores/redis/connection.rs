@@ -188,7 +188,7 @@ pub(super) fn forbidden(error: &str) -> Option<StoreError> {
         ["no permissions", "unknown command", "unknown redis command", "user executing the script"];
     signs.iter().any(|sign| error.to_lowercase().contains(sign)).then(|| {
         StoreError::Unfit(format!(
-            "Redis: {error}. Allow the commands and keys that docs/stores.md lists"
+            "Redis: {error}. Allow the commands and keys that docs/store-details.md lists"
         ))
     })
 }

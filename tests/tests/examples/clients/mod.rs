@@ -38,7 +38,7 @@ fn patient(setup: &mut Setup) {
 fn the_page_shows_only_rust_that_runs() {
     let program = include_str!("../../../../docs/examples/pay.rs");
     let (_, block) =
-        include_str!("../../../../docs/clients.md").split_once("```rust\n").expect("a block");
+        include_str!("../../../../docs/outcomes.md").split_once("```rust\n").expect("a block");
     let (code, rest) = block.split_once("```").expect("the block's end");
     assert!(program.contains(code), "{code}");
     assert!(!rest.contains("```"), "a second block, which nothing runs: {rest}");

@@ -111,7 +111,10 @@ checks! {
 
 #[test]
 fn the_page_names_the_versions_that_run_and_has_only_blocks_that_compile() {
-    let page = include_str!("../../../../docs/services.md");
+    let page = concat!(
+        include_str!("../../../../docs/services.md"),
+        include_str!("../../../../docs/service-details.md")
+    );
     let pins = concat!(
         include_str!("../../../../xtask/pins/services.pip.txt"),
         include_str!("../../../../xtask/pins/services.npm/package.json"),

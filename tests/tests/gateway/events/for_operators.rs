@@ -206,7 +206,7 @@ async fn a_github_event_without_its_webhook_is_replayed_only_if_its_id_alone_nam
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_manuals_lines_for_another_sender_run_each_event_once() -> anyhow::Result<()> {
-    let (_, section) = include_str!("../../../../docs/events.md")
+    let (_, section) = include_str!("../../../../docs/event-details.md")
         .split_once("## Other senders")
         .context("no section")?;
     let lines =

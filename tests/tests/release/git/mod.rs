@@ -65,7 +65,7 @@ fn new_program(folder: &Path) -> Result<PathBuf> {
             .map(str::to_owned)
             .collect())
     };
-    let all = [blocks("docs/clients.md")?, blocks("docs/services.md")?].concat();
+    let all = [blocks("docs/outcomes.md")?, blocks("docs/services.md")?].concat();
     for (name, code) in ["client.rs", "service.rs", "steps.rs"].iter().zip(all) {
         fs::write(
             folder.join(name),
@@ -73,7 +73,7 @@ fn new_program(folder: &Path) -> Result<PathBuf> {
         )?;
     }
     fs::write(folder.join("shop.rs"), include_str!("shop.rs"))?;
-    let add = commands(&read("docs/install.md")?, "Libraries for Rust")?.concat();
+    let add = commands(&read("docs/server-details.md")?, "Libraries for Rust")?.concat();
     output(shell(&add, folder).env("REPOSITORY", &*REPOSITORY))?;
     let metadata = output(&mut shell(
         "cargo metadata --format-version 1 --filter-platform host-tuple",

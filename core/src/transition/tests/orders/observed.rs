@@ -446,7 +446,7 @@ fn a_retry_that_an_old_filter_reports_in_observe_mode_is_matched_by_its_fingerpr
 
 #[test]
 fn the_reasons_for_an_uncertain_observe_mode_forecast_are_named_as_in_the_docs() {
-    let manual = include_str!("../../../../../docs/observe.md");
+    let manual = include_str!("../../../../../docs/observations.md");
     for reason in [CannotTell::HungUp, CannotTell::RetryBudget, CannotTell::ReportLost] {
         assert!(manual.contains(&format!("| `{}` |", reason.name())), "{reason:?}");
     }
