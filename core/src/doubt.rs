@@ -216,7 +216,7 @@ pub fn has_other_key_paid(record: &Record, others: &OtherKeys) -> bool {
     others
         .keys
         .iter()
-        .any(|other| has_paid(other) && !other.is_other_step && is_same_order(&case, other))
+        .any(|other| has_paid(other) && !other.is_other_step && is_same_payment(&case, other))
 }
 
 /// The warning, if any, against re-executing a key with a [stored error](crate::transition::stored_error).
@@ -230,7 +230,7 @@ pub fn has_other_key_paid(record: &Record, others: &OtherKeys) -> bool {
 pub fn against_rerun(record: &Record, others: &OtherKeys) -> Option<Doubt> {
     let case = Case { record, decision: Decision::Release, evidence: None, others };
     let mut runs_instead = None;
-    for other in others.keys.iter().filter(|other| is_same_order(&case, other)) {
+    for other in others.keys.iter().filter(|other| is_same_payment(&case, other)) {
         match other.standing {
             Standing::Succeeded => return Some(Doubt::OtherKeySucceeded(other.clone())),
             Standing::Running | Standing::Unknown | Standing::WaitsForRetry => {
@@ -256,7 +256,7 @@ pub fn is_order_taken(record: &Record, others: &OtherKeys) -> bool {
         matches!(other.standing, Standing::Succeeded | Standing::Running | Standing::Unknown)
     };
     cannot_check(&case).is_some()
-        || others.keys.iter().any(|other| may_have_paid(other) && is_same_order(&case, other))
+        || others.keys.iter().any(|other| may_have_paid(other) && is_same_payment(&case, other))
 }
 
 /// The warnings for an operator who wants to delete a completed key. Empty if the stored outcome may be a
@@ -266,7 +266,7 @@ fn against_delete(case: &Case<'_>) -> Vec<Doubt> {
         return Vec::new();
     }
     let mut doubts = Vec::from_iter(case.record.is_said_done().then_some(Doubt::ServiceSaidDone));
-    doubts.extend(case.others.keys.iter().filter_map(|other| of_same_order(case, other)));
+    doubts.extend(case.others.keys.iter().filter_map(|other| of_same_payment(case, other)));
     doubts.extend(cannot_check(case));
     doubts
 }
@@ -279,18 +279,18 @@ fn against_needless_release(case: &Case<'_>) -> Vec<Doubt> {
     }
     let accepted_at = case.record.attempts.other_keys_accepted_at;
     let news = case.others.keys.iter().filter(|other| other.at > accepted_at);
-    news.filter_map(|other| of_same_order(case, other)).collect()
+    news.filter_map(|other| of_same_payment(case, other)).collect()
 }
 
 /// The warning against re-executing the key in `case` because the key `other` with its label has paid, or may pay.
 /// `None` if `other` was declined, or is for a different payment.
-fn of_same_order(case: &Case<'_>, other: &OtherKey) -> Option<Doubt> {
+fn of_same_payment(case: &Case<'_>, other: &OtherKey) -> Option<Doubt> {
     let doubt = match other.standing {
         Standing::Succeeded => Doubt::OtherKeySucceeded,
         Standing::Running | Standing::Unknown | Standing::WaitsForRetry => Doubt::OtherKeyOpen,
         Standing::Declined => return None,
     };
-    is_same_order(case, other).then(|| doubt(other.clone()))
+    is_same_payment(case, other).then(|| doubt(other.clone()))
 }
 
 /// The warnings for an operator who wants to treat the record's request as if it had no effect.
@@ -305,8 +305,8 @@ fn against_release(case: &Case<'_>, now: StoreTime) -> Vec<Doubt> {
     let mut doubts = against_failure(case.record, now);
     for other in &case.others.keys {
         let is_own_decline = other.standing == Standing::Declined && is_same_series(other);
-        if is_same_order(case, other) {
-            doubts.extend(of_same_order(case, other));
+        if is_same_payment(case, other) {
+            doubts.extend(of_same_payment(case, other));
         } else if line_fits(case, other) && !is_own_decline {
             doubts.push(Doubt::LineFitsOtherKey(other.clone()));
         }
@@ -332,7 +332,7 @@ fn against_success(case: &Case<'_>) -> Vec<Doubt> {
         // with the same label.
         let looks_at_label =
             case.evidence.is_none_or(|evidence| evidence.names_key_by == NamedBy::Label);
-        if looks_at_label && is_same_order(case, other) {
+        if looks_at_label && is_same_payment(case, other) {
             doubts.push(if other.standing == Standing::Succeeded {
                 Doubt::OtherKeySucceeded(other.clone())
             } else {
@@ -353,7 +353,7 @@ fn against_success(case: &Case<'_>) -> Vec<Doubt> {
 /// two rules, by card and by wallet, so keys of other rules count unless the operator limits the payment
 /// provider's export to one rule. Even then they count for a release, which would pay again, unless
 /// the request is a refund or the like.
-fn is_same_order(case: &Case<'_>, other: &OtherKey) -> bool {
+fn is_same_payment(case: &Case<'_>, other: &OtherKey) -> bool {
     let waives_other_rules = case.evidence.is_some_and(|evidence| {
         evidence.is_limited_to_rule
             && (case.decision != Decision::Release || evidence.is_other_operation)

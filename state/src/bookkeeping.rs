@@ -138,7 +138,7 @@ impl Bookkeeping {
 
     /// Schedules the label's check for a double payment, because an unconfirmed write may still have stored a success.
     pub(crate) fn after_write_is_unconfirmed(&self, news: &KeyNews) {
-        if let Some(success) = news.label.as_ref().and_then(LabelNote::success_of_order) {
+        if let Some(success) = news.label.as_ref().and_then(LabelNote::success_to_compare) {
             self.labels.compare_later(success);
         }
     }

@@ -3,7 +3,7 @@
 //! A fingerprint is SHA-256 over a version byte and the length-framed parts of a request, then HMAC
 //! with the deployment's secret. So people who can read the store cannot confirm a guess at a short
 //! body. Large bodies count by their BLAKE3 digest. A rule can compare JSON by its value
-//! ([`json`]).
+//! (`json`).
 //!
 //! Mistakes can only cause a false "reused key", never a replay to a different request.
 //!

@@ -80,7 +80,7 @@ fn identity(list: &Value, index: usize) -> Value {
     let is_telling = |field: &&str| {
         let own = &list[index][field];
         let mut all = list.as_array().into_iter().flatten();
-        // A name that `--into` has given to a route goes with Latchkey.
+        // Removing Latchkey also removes the names that it gave to routes.
         !own.is_null()
             && !own.as_str().is_some_and(|it| it.starts_with(GIVEN_ROUTE_NAME))
             && all.position(|it| it[field] == *own) == Some(index)

@@ -73,7 +73,7 @@ impl Item {
             ),
             Self::DurableStore => (
                 "The keys are in Postgres or Redis, which writes each key to disk and evicts none.",
-                "[Use such a store](server.md), with `latchkey init --store URL`. Accept SQLite if you have only one \
+                "[Use Postgres or Redis](server.md), with `latchkey init --store URL`. Accept SQLite if you have only one \
             machine, and Redis once you have seen `appendfsync always`. Know [what a failover can \
             lose](guarantees.md#failovers).",
             ),
@@ -84,7 +84,7 @@ impl Item {
             Self::TwoServers => (
                 "Two servers run, and Envoy can use both. Without a server, new payments get 503.",
                 "[Start a second server](server.md#4-start-two-servers), and name both: `latchkey envoy-config --into FILE \
-            --state HOST:PORT --state HOST:PORT --write`.",
+            --state HOST:PORT --state HOST:PORT --write`. Then restart Envoy. All servers need the same `server.env`.",
             ),
             Self::Room => (
                 "A fifth of the store's space is free, and it has room for all keys of one `ttl_s` at the last hour's \

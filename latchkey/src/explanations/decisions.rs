@@ -37,7 +37,7 @@ pub(super) const fn result(outcome: OperationOutcome) -> (&'static str, &'static
         ),
         Is::NotFound => (
             "The key does not exist, or has expired.",
-            "Search for its order with `latchkey keys find`.",
+            "Try its order's number with `latchkey keys show`.",
         ),
         Is::NeedsApproval => (
             "The rule asks for a second person. Nothing was changed yet.",

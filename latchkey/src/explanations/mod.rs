@@ -76,6 +76,13 @@ pub(crate) fn topics() -> Vec<Topic> {
         topic("Findings of check", "check.md", Lint::ALL.iter().map(lint).collect()),
         topic("Findings about a recording", "check.md", recording_findings()),
         topic("Items of check --production", "production.md", checklist_items()),
+        topic(
+            "Results of a decision",
+            "api.md",
+            OperationOutcome::all()
+                .map(|outcome| Entry::new(outcome.name(), decisions::result(outcome)))
+                .collect(),
+        ),
         topic("Fields of the rules", "filter.md", files::fields()),
         topic("Settings of the server", "settings.md", settings()),
     ]

@@ -5,7 +5,7 @@
 //! store recovers.
 //!
 //! The first signal stops new connections, and the server answers accepted requests for up to
-//! [`DRAIN`]. A second signal ends this early.
+//! `DRAIN`. A second signal ends this early.
 
 mod background;
 mod error;

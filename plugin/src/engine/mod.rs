@@ -13,7 +13,7 @@
 //!     past deadline: answered 503, abandoning --acknowledged--> gone
 //! ```
 //!
-//! After a timeout, an execution can go on [`listening`] for the upstream's answer.
+//! After a timeout, an execution can go on `listening` for the upstream's answer.
 //!
 //! A call to the server costs Envoy as much as a request, so operations are batched (**group commit**). The next batch
 //! fills while a call is in flight.

@@ -6,7 +6,7 @@
 //! shows what goes wrong without each of these rules:
 //!
 //! * Replies follow [`latchkey_core::transition::swap`].
-//! * Records are cached only for the execution that owns them, or if they have no lease ([`owned`]).
+//! * Records are cached only for the execution that owns them, or if they have no lease (`owned`).
 //! * Only the store's clock decides that an operation has missed its deadline.
 //! * Leases are judged by the clock in the store's answer. Estimates fill in timestamps ([`crate::clocks`]).
 //! * Every write expires [`WRITE_LIVES_US`](latchkey_core::network::WRITE_LIVES_US) after the time by which

@@ -197,7 +197,7 @@ pub struct ListedDuplicate {
 /// The lists of suspected duplicates and of retries that ran after their stuck key was released.
 ///
 /// **Durability: stored.** A server writes an entry after the key's record, and before it replies. If that write
-/// fails, the payment goes on, and the entry waits in memory for [`Self::flush`].
+/// fails, the payment goes on, and the entry waits in memory for `Self::flush`.
 ///
 /// Retry budgets limit how fast the lists grow. What unauthenticated senders can cause also has a daily limit on
 /// each server.
@@ -213,7 +213,7 @@ impl Duplicates {
         Self { side_data, unwritten: Mutex::default(), of_strangers: Allowances::default() }
     }
 
-    /// Stores the suspected duplicates that are not stored yet. After a failure, [`Self::flush`] writes them.
+    /// Stores the suspected duplicates that are not stored yet. After a failure, `Self::flush` writes them.
     pub async fn note(&self, duplicates: Vec<Duplicate>) {
         let duplicates: Vec<_> =
             duplicates.into_iter().filter_map(|duplicate| self.within_limit(duplicate)).collect();

@@ -69,7 +69,7 @@ impl LabelNote {
     }
 
     /// The key, if its request has succeeded and its label, such as an order number, is unique to one payment.
-    pub(crate) fn success_of_order(&self) -> Option<Identity> {
+    pub(crate) fn success_to_compare(&self) -> Option<Identity> {
         let is_success = self.key.standing == Standing::Succeeded && !self.label_repeats;
         Identity::from_hex(&self.key.identity).filter(|_| is_success)
     }

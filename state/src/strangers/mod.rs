@@ -1,12 +1,12 @@
 //! Evicts the keys of unauthenticated senders (*strangers*) that the upstream has not confirmed with a success
 //! ([leftovers](latchkey_core::retention::strangers)), so that each rule stays within its limit.
 //!
-//! A server remembers each such key that it writes, and appends these keys to a [`queue`] in the store every
+//! A server remembers each such key that it writes, and appends these keys to a `queue` in the store every
 //! second. All servers share the queues, and a restart keeps them. If a queue is too long, any server
 //! evicts the keys of its oldest items. An item has the version of its record, so a key that has changed
 //! since, for example because the real webhook event succeeded, is never evicted for that item.
 //!
-//! Webhook events that are blocked by an unknown outcome are never evicted. While their queue is [`full`], the
+//! Webhook events that are blocked by an unknown outcome are never evicted. While their queue is `full`, the
 //! server refuses the rule's new events.
 //!
 //! An evicted key also leaves the index of keys by label.

@@ -1,7 +1,7 @@
 //! Fits a replay to the request that gets it, where a rule lets that request differ from the first one.
 //!
-//! A stored response has a note that identifies the first request: a webhook's digests ([`event`]),
-//! or JSON-RPC ids ([`json_rpc`]). A later request is compared with that note. There is no note if
+//! A stored response has a note that identifies the first request: a webhook's digests (`event`),
+//! or JSON-RPC ids (`json_rpc`). A later request is compared with that note. There is no note if
 //! an older version or an operator stored the response, or if the service reported it when asked.
 
 mod event;

@@ -46,7 +46,7 @@ fn start_tasks(context: &Context, prefix: &str) -> (JoinSet<()>, TaskStatuses) {
 
 #[test]
 fn each_task_has_its_own_name_and_a_row_in_the_readme() {
-    let table = include_str!("README.md");
+    let table = include_str!("../../../README.md");
     let mut names = BTreeSet::new();
     for row in TASKS {
         assert!(names.insert(row.name), "two tasks are named {}", row.name);

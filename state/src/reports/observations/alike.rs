@@ -27,6 +27,7 @@ pub(super) async fn note(
         observations.iter().filter(|observation| observation.ran && !observation.failed)
     {
         let has_key = !observation.fingerprint.is_empty();
+        // The digest of client and content is in `name`, unless the key takes that field.
         let content = if has_key { &observation.other_name } else { &observation.name };
         let share = Share { namespace, rule: &observation.rule, lifetime_us: ALIKE_US };
         let limit = observation.strangers.map(|strangers| Strangers::from(strangers).keys_max);
