@@ -254,7 +254,7 @@ pub(super) fn switched_modes(guard: &Guard<'_>, new: &Config) -> Vec<String> {
     let loss = |rule: &Rule| {
         old_rules.iter().find(|old| old.name == rule.name && old.heeds_loss && !rule.heeds_loss)?;
         Some(format!(
-            "The rule `{}` no longer stops payments after the store has lost keys. To keep that, add --on-store-loss reject.",
+            "The rule `{}` no longer stops payments after the store has lost keys. To keep that, set its `on_store_loss` to `reject`.",
             rule.name
         ))
     };

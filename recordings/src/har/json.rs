@@ -1,4 +1,5 @@
-//! JSON as exporters write it: any member may be missing, null, or of another type than the format says.
+//! Lenient types for reading HAR files, which are browsers' network logs. Any member may be missing, null, or of another
+//! type than the specification says.
 
 use std::fmt;
 use std::marker::PhantomData;

@@ -31,7 +31,7 @@ pub struct ApproveArguments {
     #[command(flatten)]
     pub overrides: Overrides,
 
-    /// Why, and where.
+    /// The reason for the audit log, and the server.
     #[command(flatten)]
     pub change: ChangeArguments,
 }

@@ -13,7 +13,7 @@ use crate::text;
 /// The arguments of `keys ask`.
 #[derive(Args, Debug)]
 pub struct AskArguments {
-    /// Which.
+    /// The keys to change.
     #[command(flatten)]
     pub which: Which,
 

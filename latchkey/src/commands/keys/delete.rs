@@ -28,7 +28,7 @@ pub struct DeleteArguments {
     #[command(flatten)]
     pub overrides: Overrides,
 
-    /// Why, and where.
+    /// The reason for the audit log, and the server.
     #[command(flatten)]
     pub change: ChangeArguments,
 }

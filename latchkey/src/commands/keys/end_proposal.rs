@@ -28,7 +28,7 @@ pub struct EndProposalArguments {
     #[arg(long, value_name = "ID")]
     pub proposal: Option<String>,
 
-    /// Why, and where.
+    /// The reason for the audit log, and the server.
     #[command(flatten)]
     pub change: ChangeArguments,
 }

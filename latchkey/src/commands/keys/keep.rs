@@ -17,7 +17,7 @@ use crate::output::print_aside;
 /// The arguments of `keys keep`.
 #[derive(Args, Debug)]
 pub struct KeepArguments {
-    /// Which.
+    /// The keys to change.
     #[command(flatten)]
     pub which: Which,
 
@@ -26,7 +26,7 @@ pub struct KeepArguments {
     #[arg(value_parser = clap::value_parser!(u32).range(1..=i64::from(KEEP_DAYS_MAX)))]
     pub days: u32,
 
-    /// Why, and where.
+    /// The reason for the audit log, and the server.
     #[command(flatten)]
     pub change: ChangeArguments,
 }

@@ -11,7 +11,7 @@ use crate::commands::shared::failure::Failure;
 /// The arguments of `keys release`.
 #[derive(Args, Debug)]
 pub struct ReleaseArguments {
-    /// Which.
+    /// The keys to change.
     #[command(flatten)]
     pub which: Which,
 
@@ -23,7 +23,7 @@ pub struct ReleaseArguments {
     #[command(flatten)]
     pub overrides: Overrides,
 
-    /// Why, and where.
+    /// The reason for the audit log, and the server.
     #[command(flatten)]
     pub change: ChangeArguments,
 }

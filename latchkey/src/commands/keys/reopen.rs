@@ -38,7 +38,7 @@ pub struct ReopenArguments {
     /// Reopen a try that has succeeded, although TRY is not its upstream key: `order_paid`
     #[arg(long, value_name = "DOUBT", value_delimiter = ',', value_parser = named::<DoubtKind>())]
     pub despite: Vec<DoubtKind>,
-    /// Why, and where.
+    /// The reason for the audit log, and the server.
     #[command(flatten)]
     pub change: ChangeArguments,
 }

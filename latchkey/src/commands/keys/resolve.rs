@@ -16,7 +16,7 @@ use crate::commands::shared::response::{header_line, read_body_file};
 /// The arguments of `keys resolve`.
 #[derive(Args, Debug)]
 pub struct ResolveArguments {
-    /// Which.
+    /// The keys to change.
     #[command(flatten)]
     pub which: Which,
 
@@ -40,7 +40,7 @@ pub struct ResolveArguments {
     #[command(flatten)]
     pub overrides: Overrides,
 
-    /// Why, and where.
+    /// The reason for the audit log, and the server.
     #[command(flatten)]
     pub change: ChangeArguments,
 }

@@ -47,7 +47,7 @@ pub struct RerunArguments {
     #[arg(long)]
     pub dry_run: bool,
 
-    /// Why, and where.
+    /// The reason for the audit log, and the server.
     #[command(flatten)]
     pub change: ChangeArguments,
 }

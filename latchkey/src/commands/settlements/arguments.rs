@@ -148,7 +148,7 @@ pub struct SettleArguments {
     #[arg(long, value_name = "ID", value_parser = id)]
     pub delete: Option<String>,
 
-    /// Why, and where.
+    /// The reason for the audit log, and the server.
     #[command(flatten)]
     pub change: ChangeArguments,
 }

@@ -78,7 +78,7 @@ async fn a_clients_retry_that_envoy_also_retried_counts_once_whichever_gateway_r
                 Observation { resent: true, ago_us: u64::from(age_s) * 1_000_000, ..run(1, false) };
             let (_, mut request) =
                 observe::deprecated::runs(&resent, &namespace, execution, now).remove(0);
-            request.cannot_tell = Some(CannotTell::EnvoyRetried);
+            (request.cannot_tell, request.is_resent) = (Some(CannotTell::EnvoyRetried), true);
             let reported = Reported {
                 namespace,
                 observations: vec![(resent, Some(request))],

@@ -7,7 +7,17 @@ import subprocess
 import sys
 from uuid import uuid4
 
-from machine import POSTGRES, REDIS, ROOT, Call, GatedServer, Machine, expect, redis, until
+from machine import (
+    POSTGRES,
+    REDIS,
+    ROOT,
+    Call,
+    GatedServer,
+    Machine,
+    expect,
+    redis,
+    until,
+)
 
 OWN_ENVOY = ROOT / "tests/pages/fixtures/shop"
 INTO = "envoy-config --into envoy.yaml --write"
@@ -29,10 +39,10 @@ class Shop(Machine):
     def init(self, store):
         self.variables["LATCHKEY_ADMIN_TOKEN"] = self.run(f"init --store {store}").stdout.strip()
 
-    def restart_envoy(self):
+    def restart_envoy(self, **secrets):
         self.kill("envoy")
         envoy = [os.environ["LATCHKEY_ENVOY"], "-c", "envoy.yaml", "--concurrency", "1", "--use-dynamic-base-id"]
-        self.start("envoy", envoy, "starting workers", **self.secrets())
+        self.start("envoy", envoy, "starting workers", **self.secrets() | secrets)
         until("a payment works", lambda: self.pay() == 201, pause_s=0.3)
 
     def restart_servers(self):
@@ -131,6 +141,10 @@ def on_postgres():
         shop.expect_failing("on-call")
         expect({shop.pay(has_key=False) for _ in range(10)}, {400})
         shop.expect_failing("client-keys", flags="--accept room,on-call")
+        expect(shop.pay("1002"), 201)
+        shop.restart_envoy(LATCHKEY_SECRET="the-secret-of-another-fleet")
+        expect(shop.pay("1002"), 503)
+        until("the secret is in doubt", lambda: shop.open_items("", True).get("changes") == "unknown")
 
 
 def on_other_stores():

@@ -141,6 +141,8 @@ async fn a_days_duplicates_are_found_without_a_false_alarm() {
         let requests = a_day(&day).await?;
         let expected = json!({
             "requests": requests,
+            "succeeded": requests - 6,
+            "failed": 2 + 2 + 2,
             "prevented": 20 + 2 + 2 + 1,
             "allowed": 1,
             "blocked": 1,
@@ -191,7 +193,7 @@ async fn a_retry_that_overtakes_a_hang_up_would_certainly_have_been_stopped() {
         tokio::try_join!(first, retry)?;
         // Only the first request's result is unknown. The retry would have found the key in progress.
         let expected = json!({
-            "requests": 2, "prevented": 1, "stopped": 1, "cannot_tell": 1,
+            "requests": 2, "succeeded": 1, "failed": 1, "prevented": 1, "stopped": 1, "cannot_tell": 1,
             "allowed": 0, "blocked": 0, "alike": 0, "key_reused": 0, "rejected": 0, "resent": 0,
             "orders_paid_twice": 0,
         });
@@ -315,7 +317,7 @@ async fn orders_that_were_paid_twice_are_listed_and_stay_paid_once_the_rule_enfo
         })
         .await?;
         let expected = json!({
-            "requests": 12, "orders_paid_twice": 2, "rejected": 3,
+            "requests": 12, "succeeded": 10, "declined": 2, "orders_paid_twice": 2, "rejected": 3,
             "prevented": 0, "allowed": 0, "blocked": 0, "alike": 0, "key_reused": 0, "resent": 0,
             "cannot_tell": 0, "stopped": 3 + 2,
         });

@@ -95,7 +95,16 @@ pub(super) fn run(arguments: &CheckArguments, network: Network) -> Result<Output
             let running = Running::ask(&server);
             let note = match &running {
                 Ok(running) => running.status.must_act.then(|| {
-                    "The status has findings right now. Run `latchkey status`.".to_owned()
+                    let findings: Vec<_> = running
+                        .status
+                        .findings
+                        .iter()
+                        .map(|finding| text::shown(&finding.text))
+                        .collect();
+                    format!(
+                        "Besides this list, `latchkey status` needs you now:\n  {}",
+                        findings.join("\n  ")
+                    )
                 }),
                 Err(failure) => Some(format!("The server could not be asked: {failure}")),
             };

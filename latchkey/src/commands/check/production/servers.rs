@@ -5,6 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use latchkey_api::overview::setup::ServerSetup;
 use latchkey_api::overview::status::FindingKind;
+use latchkey_api::results::RequestResult;
 use latchkey_core::hex;
 use latchkey_core::time::MINUTE_US;
 use latchkey_envoy_files::{Endpoint, Filter};
@@ -153,6 +154,14 @@ pub(super) fn changes(facts: &Facts<'_>) -> Judgement {
             "A gateway has run another configuration in the last minute.",
         )?;
     }
+    unknown_if(
+        facts
+            .running()?
+            .hour
+            .iter()
+            .any(|whole| whole.sums.count_of(RequestResult::RuleChanged) > 0),
+        "In the last hour, a gateway could not read a stored key. It may have another secret or rule than before.",
+    )?;
     Ok("The gateways run this configuration.".to_owned())
 }
 
