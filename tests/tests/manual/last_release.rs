@@ -43,8 +43,15 @@ fn without_output(text: &str, line: usize) -> String {
     lines.join("\n")
 }
 
+/// Allows further lines before the output of the one-line command in `line`. Later lines move down by one.
+fn with_first_lines(text: &str, line: usize) -> String {
+    let mut lines: Vec<_> = text.lines().collect();
+    lines.insert(line, "...");
+    lines.join("\n")
+}
+
 /// Runs copies of the pages in `walk`. They must fail at each excused command, and pass once those outputs
-/// are blank.
+/// are excused.
 fn follow_with_exceptions(source: &Path, walk: &str, exceptions: &str) -> anyhow::Result<()> {
     let folder = tempfile::tempdir()?;
     let mut copies = Vec::new();
@@ -56,13 +63,18 @@ fn follow_with_exceptions(source: &Path, walk: &str, exceptions: &str) -> anyhow
     }
     for (page, copy) in walk.split(' ').zip(&copies) {
         let name = page.trim_start_matches("docs/");
+        let mut added = 0;
         for line in excused_lines(exceptions, page)? {
+            let in_copy = line + added;
             let error = follow_in(source, &copies).err();
             let error = error
                 .with_context(|| format!("remove the exception for {page}:{line}: it works"))?;
-            let fails_there = format!("{error:#}").contains(&format!("{name}:{line}: "));
+            let fails_there = format!("{error:#}").contains(&format!("{name}:{in_copy}: "));
             ensure!(fails_there, "the exception is for {page}:{line}, but: {error:#}");
-            fs::write(copy, without_output(&fs::read_to_string(copy)?, line))?;
+            let only_adds = exceptions.contains(&format!("{page}:{line}: New first lines"));
+            let excuse = if only_adds { with_first_lines } else { without_output };
+            fs::write(copy, excuse(&fs::read_to_string(copy)?, in_copy))?;
+            added += usize::from(only_adds);
         }
     }
     ensure!(follow_in(source, &copies)?, "this machine cannot run it");
