@@ -162,7 +162,10 @@ async fn existing(url: &StoreUrl) -> Result<Option<Arc<dyn Inventory>>, StoreErr
 }
 
 fn how_to_move(old: &StoreUrl, target: &Target, is_in_use: bool) -> String {
-    let first = if is_in_use { " empty the new store," } else { "" };
+    if is_in_use {
+        return "The new store has data too, so do not empty it. If you need the old store's keys, add them with \
+                `latchkey store backup` and `latchkey store restore --merge`".to_owned();
+    }
     let from = if old.file().is_some() { format!("'sqlite:{old}'") } else { "OLD_URL".to_owned() };
     let to = if target.url.has_password() {
         "NEW_URL_WITH_PASSWORD_FILE".to_owned()
@@ -170,7 +173,7 @@ fn how_to_move(old: &StoreUrl, target: &Target, is_in_use: bool) -> String {
         format!("'{}'", target.text)
     };
     format!(
-        "To move the keys, stop all servers,{first} and run:\n  latchkey store copy --move {from} {to}\nThen run `latchkey init` again"
+        "To move the keys, stop all servers, and run:\n  latchkey store copy --move {from} {to}\nThen run `latchkey init` again"
     )
 }
 

@@ -112,7 +112,7 @@ def wrong_stores():
         machine.serve()
         (machine.folder / "server.toml").write_text('store = "sqlite:stale.sqlite"')
         machine.run(SERVE, 1, "an old copy")
-        machine.run("init --store sqlite:stale.sqlite", 1, "empty the new store")
+        machine.run("init --store sqlite:stale.sqlite", 1, "do not empty it")
         machine.kill("server")
 
         for settings in 'store = "sqlite:new.sqlite"', 'store = "sqlite:used.sqlite"', "store_must_exist = false":
