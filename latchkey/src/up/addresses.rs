@@ -1,25 +1,38 @@
 //! Finds free ports for the gateway and server that `latchkey up` starts, and resolves the upstream service's address.
 
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream, ToSocketAddrs as _};
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr, TcpStream, ToSocketAddrs as _};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow};
 use latchkey_admin_api::LOCAL_NAME;
 use latchkey_envoy_files::Endpoint;
+use tokio::net::TcpSocket;
 
 use super::child::log;
 
 /// Holds `port` on loopback, or any port if that is in use. Envoy would share it with another Envoy.
-pub(super) fn free(port: u16) -> Result<TcpListener> {
-    let bind = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port));
+pub(super) fn free(port: u16) -> Result<TcpSocket> {
+    let bind = |port| hold((Ipv4Addr::LOCALHOST, port).into());
     bind(port).or_else(|_| bind(0)).context("cannot listen on 127.0.0.1")
 }
 
 /// Holds the address that `flag` names, or else a [`free`] one.
-pub(super) fn chosen(flag: &str, address: Option<SocketAddr>, port: u16) -> Result<TcpListener> {
+pub(super) fn chosen(flag: &str, address: Option<SocketAddr>, port: u16) -> Result<TcpSocket> {
     let Some(address) = address else { return free(port) };
-    TcpListener::bind(address)
+    hold(address)
         .map_err(|error| anyhow!("cannot listen on {address}: {error}. Pass another {flag}"))
+}
+
+/// Binds without listening, because scripts take an open port as the sign that the gateway is ready.
+fn hold(address: SocketAddr) -> io::Result<TcpSocket> {
+    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+    // The option would let another `up` hold the port too. But the closed connections of the last run need it.
+    if socket.bind(address).is_err() {
+        socket.set_reuseaddr(true)?;
+        socket.bind(address)?;
+    }
+    Ok(socket)
 }
 
 /// Where this machine reaches a listener.
@@ -55,4 +68,32 @@ pub(super) fn service(Endpoint { host, port }: &Endpoint) -> Result<SocketAddr> 
 pub(super) fn dashboard_url(address: SocketAddr) -> String {
     format!("http://{}", reachable(address))
         .replace("http://127.0.0.1:", &format!("http://{LOCAL_NAME}:"))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::TcpListener;
+
+    use super::*;
+
+    #[test]
+    fn a_held_port_is_taken_and_does_not_look_ready() {
+        let held = free(0).unwrap();
+        let address = held.local_addr().unwrap();
+        assert!(hold(address).is_err());
+        assert!(TcpStream::connect(address).is_err());
+    }
+
+    #[test]
+    fn a_listener_keeps_its_port_and_its_connections_do_not() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap();
+        let _connection = (TcpStream::connect(address).unwrap(), listener.accept().unwrap());
+        assert!(hold(address).is_err());
+        // Unlike closing, this also ends the copy in a child that another test is just starting.
+        TcpStream::from(std::os::fd::OwnedFd::from(listener))
+            .shutdown(std::net::Shutdown::Both)
+            .ok();
+        assert!(hold(address).is_ok());
+    }
 }
