@@ -25,6 +25,11 @@ def accepts_connections(port):
         return client.connect_ex(("127.0.0.1", port)) == 0
 
 
+def at_terminal(command):
+    is_read_by_person = re.fullmatch(r"latchkey [^|<>]*", command)
+    return f'python3 "$PAGES/terminal.py" {command}' if is_read_by_person else command
+
+
 def until_right(find_mistake):
     """Calls `find_mistake` until it returns None. After the deadline, returns its last mistake."""
     deadline = time.monotonic() + WAIT_S
@@ -110,7 +115,7 @@ class Reader:
 
         def find_mistake():
             nonlocal code, printed
-            code, printed = self.shell.run(self.values.fill_in(command.text))
+            code, printed = self.shell.run(at_terminal(self.values.fill_in(command.text)))
             if code != 0 and "fails" not in options:
                 return f"The command exits with {code}."
             return self.values.difference(command.output, printed)
