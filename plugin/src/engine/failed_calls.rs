@@ -143,7 +143,7 @@ pub(super) fn read_answer(answer: CallResult) -> Result<RawReply, CallError> {
     let failure = if is_not_applied { CallFailure::NotApplied } else { failure_by_origin };
     match status {
         Some(200) => match read_reply(&body) {
-            // Each server since 0.6.0 sets this field. A worker's first call is empty, so an older server gets no claim.
+            // Each server since 0.6.0 sets this field. If an older one has granted a claim, nothing is sent for it.
             Ok(reply) if reply.now_us > 0 && !reply.asks_for_deliveries => error(
                 CallFailure::NotApplied,
                 "the server is too old for this filter. Upgrade all servers to 0.6.0 or later",
