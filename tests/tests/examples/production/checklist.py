@@ -1,75 +1,11 @@
 """Goes live with a user's Envoy file, and breaks each item of `check --production`. Usage: checklist.py FUNCTION"""
 
 import json
-import os
 import re
-import subprocess
 import sys
-from uuid import uuid4
 
-from machine import (
-    POSTGRES,
-    REDIS,
-    ROOT,
-    Call,
-    GatedServer,
-    Machine,
-    expect,
-    redis,
-    until,
-)
-
-OWN_ENVOY = ROOT / "tests/pages/fixtures/shop"
-INTO = "envoy-config --into envoy.yaml --write"
-
-
-class Shop(Machine):
-    def __init__(self):
-        super().__init__(GatedServer(lambda _: (201, {"paid": True})))
-        self.port, self.first, self.second = (self.reserve_port() for _ in range(3))
-        own = (OWN_ENVOY / "envoy.yaml").read_text()
-        ports = {"10000": self.port, "8080": self.server.server_port}
-        self.file = self.folder / "envoy.yaml"
-        self.file.write_text(re.sub("10000|8080", lambda port: str(ports[port[0]]), own))
-        self.login = subprocess.check_output([sys.executable, OWN_ENVOY / "login.py"], cwd=self.folder, text=True).strip()
-        rule = "--path /v1/payments --exact --client-jwt-claim sub --once-per body:order --on-store-loss reject"
-        servers = f"--state 127.0.0.1:{self.first} --state 127.0.0.1:{self.second}"
-        self.run(f"{INTO} {rule} {servers} --observe", says="The rule `payments` guards POST and PATCH to `/v1/payments`.")
-
-    def init(self, store):
-        self.variables["LATCHKEY_ADMIN_TOKEN"] = self.run(f"init --store {store}").stdout.strip()
-
-    def restart_envoy(self, **secrets):
-        self.kill("envoy")
-        envoy = [os.environ["LATCHKEY_ENVOY"], "-c", "envoy.yaml", "--concurrency", "1", "--use-dynamic-base-id"]
-        self.start("envoy", envoy, "starting workers", **self.secrets() | secrets)
-        until("a payment works", lambda: self.pay() == 201, pause_s=0.3)
-
-    def restart_servers(self):
-        for name, port in ("second", self.second), ("first", self.first):
-            self.kill(name)
-            self.serve(name, port)
-
-    def pay(self, order=None, has_key=True):
-        order = order or uuid4().hex
-        headers = {"authorization": f"Bearer {self.login}"} | ({"idempotency-key": order} if has_key else {})
-        try:
-            return Call(self.port, "POST /v1/payments", {"order": order}, headers).response().status
-        except ConnectionError:
-            return None
-
-    def open_items(self, flags, scrapes):
-        if scrapes:
-            Call(self.metrics_port, "GET /metrics").response()
-        done = self.run(f"check --production --json {flags}", None)
-        items = [item for item in json.loads(done.stdout)["items"] if item["result"] in ("fail", "unknown")]
-        print(*(f"{item['id']}: {item['what']}" for item in items))
-        expect((done.returncode, all(item["remedy"] for item in items)), (int(bool(items)), True))
-        return {item["id"]: item["result"] for item in items}
-
-    def expect_failing(self, *ids, flags="--accept room", scrapes=True):
-        """Gateways report every few seconds."""
-        until(f"exactly {ids} fail", lambda: self.open_items(flags, scrapes) == dict.fromkeys(ids, "fail"))
+from machine import POSTGRES, REDIS, expect, redis, until
+from shop import INTO, Shop
 
 
 def go_live(shop):
@@ -92,9 +28,11 @@ def go_live(shop):
 
 def break_rules(shop):
     good = shop.file.read_text()
+    client = re.search(r'"client": \{[^{}]*(\{[^{}]*\}[^{}]*)*\}', good)[0]
     for item, old, new in [
         ("routes", "FAIL_RELOAD", "FAIL_OPEN"),
         ("clients", '"client": {', '"open_to_strangers": false, "client": { "missing": "anonymous",'),
+        ("clients", client, '"open_to_strangers": false, "client": { "fixed": "shop" }'),
         ("orders", '"once_per": "body:order"', '"ttl_s": 86400'),
         ("retention", '"once_per"', '"ttl_s": 20, "once_per"'),
         ("unknown-outcomes", '"once_per"', '"on_ambiguous": "reexecute", "once_per"'),

@@ -36,6 +36,7 @@ fn item_of(lint: Lint) -> Option<Item> {
         | Lint::ClientsAnonymous
         | Lint::ClientsAreOne
         | Lint::ClientNamesShared
+        | Lint::OrderNumbersGuessable
         | Lint::AuthenticationAfter
         | Lint::AuthenticationMissing
         | Lint::ClientForgeable
