@@ -10,6 +10,7 @@ use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
 use crate::config::Config;
+use crate::stamp_file::StampFile;
 use crate::text::time;
 use latchkey_admin_api::token_texts;
 
@@ -57,8 +58,15 @@ pub async fn open(url: &StoreUrl, wait: Duration) -> Result<Arc<Driver>, OpenErr
     patiently(url, wait, attempt).await
 }
 
-/// Opens the store of a server, if it is whole. Also returns whether it has tokens.
-pub(crate) async fn open_to_serve(config: &Config) -> Result<(Arc<Driver>, bool), OpenError> {
+/// The store of a server.
+pub(crate) struct ServedStore {
+    pub(crate) driver: Arc<Driver>,
+    pub(crate) has_tokens: bool,
+    pub(crate) stamp_file: Option<Arc<StampFile>>,
+}
+
+/// Opens the store of a server, if it is whole.
+pub(crate) async fn open_to_serve(config: &Config) -> Result<ServedStore, OpenError> {
     let (url, location) = (&config.store, &*config.store.to_string());
     let forbid_new = || {
         let why = "it is new or empty, and `store_must_exist` is set. Check the setting `store` and \
@@ -66,7 +74,11 @@ pub(crate) async fn open_to_serve(config: &Config) -> Result<(Arc<Driver>, bool)
         if config.store_must_exist { Err(StoreError::Unfit(why.to_owned())) } else { Ok(()) }
     };
     if let Some(prepared) = config.prepared.as_ref().filter(|prepared| !prepared.is_at(url)) {
-        return Err(OpenError::Unfit { location: location.to_owned(), why: prepared.advice() });
+        let why = format!(
+            "if --store, --data-dir or their variables have chosen it, leave them out. {}",
+            prepared.advice()
+        );
+        return Err(OpenError::Unfit { location: location.to_owned(), why });
     }
     let attempt = || async {
         if url.file().is_some_and(|path| !path.exists()) {
@@ -95,12 +107,25 @@ pub(crate) async fn open_to_serve(config: &Config) -> Result<(Arc<Driver>, bool)
             warn!(store = location, "{NEW_STORE_WARNING}");
         }
         let driver = drive(store).await?;
-        // A store that is full can still replay. The server tries again.
-        let _later = driver.watch().await;
+        let stamp_file = check_for_loss(&driver, config).await;
         let has_tokens = !token_texts(&driver).await?.is_empty();
-        Ok((driver, has_tokens))
+        Ok(ServedStore { driver, has_tokens, stamp_file })
     };
     patiently(url, config.store_wait, attempt).await
+}
+
+/// Checks for lost data before the first request. A store that is full can still replay, so a failure stops no start.
+/// Background tasks repeat each step, and report its errors.
+async fn check_for_loss(driver: &Driver, config: &Config) -> Option<Arc<StampFile>> {
+    let Some(path) = &config.stamp_file else {
+        let _later = driver.watch().await;
+        return None;
+    };
+    let file = StampFile::open(path).await;
+    let _later = file.exchange(driver).await;
+    let _later = driver.watch().await;
+    let _later = file.exchange(driver).await;
+    Some(Arc::new(file))
 }
 
 /// Looks for damage, and gives `progress` the seconds so far.

@@ -58,6 +58,8 @@ pub struct Config {
     pub store_must_exist: bool,
     /// The store that `latchkey init` has prepared. The server starts on no other.
     pub prepared: Option<Prepared>,
+    /// Where the server saves the time of the prepared store's last write.
+    pub stamp_file: Option<PathBuf>,
     /// The tokens of filters.
     pub tokens: Tokens,
     /// The file that they are from.
@@ -152,6 +154,9 @@ pub fn resolve(
         store_wait: settings.get(table::STORE_WAIT_S).parse(value::seconds(0..=3600))?,
         store_must_exist: settings.get(table::STORE_MUST_EXIST).parse(value::boolean)?
             || prepared.is_some(),
+        stamp_file: prepared
+            .as_ref()
+            .map(|prepared| prepared.stamp_file(data_dir(&settings, variables).ok())),
         prepared,
         tokens,
         token_file: file.is_set().then(|| file.parse(value::path)).transpose()?,
@@ -167,13 +172,15 @@ pub fn resolve(
 }
 
 /// A flag or a second settings file must not lead a server past the store that `latchkey init` has prepared next to
-/// it. Whoever means another store there sets `store_must_exist`, to either value.
+/// it. Whoever means another store there sets `store_must_exist` to false.
 fn prepared_store(
     settings: &Settings,
     file: Option<&Path>,
     variables: &Variables,
 ) -> Option<Prepared> {
-    if settings.prepared.is_some() || settings.get(table::STORE_MUST_EXIST).is_set() {
+    let must_exist = settings.get(table::STORE_MUST_EXIST);
+    let means_another = must_exist.is_set() && must_exist.parse(value::boolean) == Ok(false);
+    if settings.prepared.is_some() || means_another {
         return settings.prepared.clone();
     }
     Prepared::nearby(file.or(variables.get("LATCHKEY_CONFIG").map(Path::new)))
@@ -189,6 +196,18 @@ pub fn resolve_store(
     variables: &Variables,
 ) -> Result<StoreUrl, ConfigError> {
     store(&Settings::read(config, flags, variables)?, variables)
+}
+
+/// The [`Config::stamp_file`] of a server with these settings.
+pub(crate) fn resolve_stamp_file(
+    config: Option<&Path>,
+    flags: &Flags,
+    variables: &Variables,
+) -> Result<Option<PathBuf>, ConfigError> {
+    let settings = Settings::read(config, flags, variables)?;
+    let url = store(&settings, variables)?;
+    let prepared = prepared_store(&settings, config, variables).filter(|it| it.is_at(&url));
+    Ok(prepared.map(|prepared| prepared.stamp_file(data_dir(&settings, variables).ok())))
 }
 
 /// The gateways' secrets of a server with these settings.
@@ -287,17 +306,17 @@ fn unless_in_file<'a>(
     settings: &'a Settings,
     variables: &'a Variables,
 ) -> Result<Option<&'a String>, ConfigError> {
-    match variables.get(name) {
-        value if !file.is_set() => Ok(value.or(settings.from_init.get(name))),
-        Some(value)
-            if !file.parse(|path| {
-                Ok(std::fs::read_to_string(path).is_ok_and(|text| has_secrets(&text, value)))
-            })? =>
-        {
-            Err(file.error(format!("{name} is set too. Remove one of them.")))
-        }
-        Some(_) | None => Ok(None),
+    let value = variables.get(name);
+    if !file.is_set() {
+        return Ok(value.or(settings.from_init.get(name)));
     }
+    if let Some(value) = value {
+        let in_file = std::fs::read_to_string(file.parse(value::path)?);
+        if !in_file.is_ok_and(|text| has_secrets(&text, value)) {
+            return Err(file.error(format!("{name} is set too. Remove one of them.")));
+        }
+    }
+    Ok(None)
 }
 
 /// Whether `all` has each of the `wanted` secrets or tokens. White space separates them.

@@ -6,12 +6,15 @@
 //! | `server.store` | The store's place and id. |
 //! | `server.env` | The server's secrets, as variables. |
 //! | `settings-path` in the data directory | The path of `server.toml`, for commands in other folders. |
+//! | `last-write-…` in the data directory | The store's last stamp. The server writes this file. |
 
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+use latchkey_core::hex;
 use latchkey_state::StoreUrl;
+use sha2::{Digest as _, Sha256};
 
 use super::{ConfigError, Flags, Variables, default_data_dir, table};
 use crate::environment;
@@ -62,6 +65,14 @@ impl Prepared {
 
     pub(crate) fn has_id(&self, id: u64) -> bool {
         self.id == format!("{id:016x}")
+    }
+
+    /// A trial with a copy of the store has the same id, and must not share the file. So the name depends on the settings.
+    pub(super) fn stamp_file(&self, data_dir: Option<PathBuf>) -> PathBuf {
+        let file = self.file.canonicalize().unwrap_or_else(|_| self.file.clone());
+        let settings = hex::encode(&Sha256::digest(file.as_os_str().as_encoded_bytes())[..4]);
+        let folder = data_dir.unwrap_or_else(|| file.with_file_name(""));
+        folder.join(format!("last-write-{}-{settings}", self.id))
     }
 
     pub(crate) fn advice(&self) -> String {

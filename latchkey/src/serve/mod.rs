@@ -37,7 +37,8 @@ use tracing::{error, info, warn};
 use crate::config::{AdminConfig, Config, TlsFiles, process_variables};
 use crate::logs;
 use crate::output::print;
-use crate::store::open_to_serve;
+use crate::stamp_file::StampFile;
+use crate::store::{ServedStore, open_to_serve};
 use background::TaskStatuses;
 use health::StoreHealth;
 use listeners::certificate::{Certificate, CertificateSource};
@@ -51,6 +52,9 @@ pub use error::ServeError;
 /// How long the server finishes accepted requests after a signal. A batch takes less, and Kubernetes
 /// (30 s) and systemd (90 s) wait longer.
 const DRAIN: Duration = Duration::from_secs(10);
+
+/// How long the server tries to save its last stamp.
+const LAST_STAMP: Duration = Duration::from_secs(3);
 
 /// How long the runtime waits for its threads at the end.
 const THREADS_END: Duration = Duration::from_secs(1);
@@ -111,12 +115,13 @@ async fn run(
         config.metrics_listen.map(|at| Socket::bind(ListenerKind::Metrics, at)).transpose()?;
     let admin = config.admin.as_ref();
     let admin_socket = admin.map(|it| Socket::bind(ListenerKind::Admin, it.listen)).transpose()?;
-    let (opened, has_tokens) = tokio::select! {
+    let opened = tokio::select! {
         opened = open_to_serve(config) => opened?,
         () = signals.next() => return Ok(()),
     };
+    let has_tokens = opened.has_tokens;
     if config.store.file().is_some() {
-        file_store.get_or_init(|| opened.clone());
+        file_store.get_or_init(|| opened.driver.clone());
     }
     if let Some(admin) = admin.filter(|it| !it.listen.ip().is_loopback() && !has_tokens) {
         return Err(ServeError::AdminOpen { address: admin.listen });
@@ -203,12 +208,13 @@ struct Server {
     tasks: JoinSet<()>,
     task_statuses: TaskStatuses,
     setup: Arc<Mutex<ServerSetup>>,
+    stamp_file: Option<Arc<StampFile>>,
 }
 
 impl Server {
     /// Starts the background tasks.
     fn start(
-        driver: Arc<Driver>,
+        ServedStore { driver, stamp_file, .. }: ServedStore,
         config: &Config,
         certificate: Option<Certificate>,
         certificate_sources: Vec<CertificateSource>,
@@ -231,6 +237,7 @@ impl Server {
             audit_retention: config.audit_retention,
             secrets: config.secrets.clone(),
             token_file: config.token_file.clone(),
+            stamp_file,
             setup: Arc::new(Mutex::new(exposure::describe(config))),
             certificate_sources,
         };
@@ -245,6 +252,7 @@ impl Server {
             tasks,
             task_statuses,
             setup: context.setup,
+            stamp_file: context.stamp_file,
         }
     }
 
@@ -304,6 +312,10 @@ impl Server {
         };
         // Without the store, the statistics and reports of the last seconds are lost.
         let _ = tokio::time::timeout(FLUSH_INTERVAL, self.endpoint.flush(true)).await;
+        if let Some(file) = &self.stamp_file {
+            // Without the store, the file keeps the stamp that it has.
+            let _ = tokio::time::timeout(LAST_STAMP, file.close(&self.driver)).await;
+        }
         if drained {
             info!("stopped");
         } else {

@@ -42,7 +42,9 @@ pub(super) async fn examine(
     let is_prepared = prepared.is_some_and(|prepared| prepared.is_at(&target.url));
     let is_copy =
         prepared.zip(stamp.as_ref()).is_some_and(|(prepared, stamp)| prepared.has_id(stamp.id));
-    let advice = |old: &StoreUrl| how_to_move(old, target, is_in_use);
+    let advice = |old: &StoreUrl| {
+        if is_in_use { how_to_merge(old, settings) } else { how_to_move(old, target) }
+    };
     if let Some(old) = former_store(settings, variables)?
         .into_iter()
         .chain(prepared.filter(|_| is_copy).and_then(address_of))
@@ -51,7 +53,7 @@ pub(super) async fn examine(
         match Former::of(&old, stamp.as_ref()).await {
             Ok(Former::Copied) => {}
             Ok(Former::Empty) | Err(_) if is_copy => print_aside(&format!(
-                "Your keys were in {old}, which is gone or cannot be read. This store has those until {}. If the old one \
+                "Your keys were in {old}, which is gone, has no keys, or cannot be read. This copy is from {}. If the old one \
                  has been used since then, stop: retries of these payments would run again.\n",
                 time(stamp.as_ref().map_or(0, StoreStamp::written_at_us))
             )),
@@ -102,9 +104,8 @@ enum Former {
 impl Former {
     async fn of(url: &StoreUrl, target: Option<&StoreStamp>) -> Result<Self, StoreError> {
         let Some(store) = existing(url).await? else { return Ok(Self::Empty) };
-        let is_copied = |stamp: &StoreStamp| {
-            target.is_some_and(|copy| copy.id == stamp.id && copy.at_us >= stamp.at_us)
-        };
+        let is_copied =
+            |stamp: &StoreStamp| target.is_some_and(|copy| copy.lacks(&stamp.as_seen()).is_none());
         Ok(match moved(&*store).await? {
             Some((_, stamp)) if is_copied(&stamp) => Self::Copied,
             Some((place, _)) => Self::MovedTo(place),
@@ -161,11 +162,21 @@ async fn existing(url: &StoreUrl) -> Result<Option<Arc<dyn Inventory>>, StoreErr
     }
 }
 
-fn how_to_move(old: &StoreUrl, target: &Target, is_in_use: bool) -> String {
-    if is_in_use {
-        return "The new store has data too, so do not empty it. If you need the old store's keys, add them with \
-                `latchkey store backup` and `latchkey store restore --merge`".to_owned();
+fn how_to_merge(old: &StoreUrl, settings: &Settings) -> String {
+    let mut steps = Vec::new();
+    if settings.store().is_some() {
+        steps.push("make sure that the settings do not name the old store".to_owned());
     }
+    steps.extend(old.file().map(|_| format!("rename {old}")));
+    steps.extend(settings.prepared.iter().map(|it| format!("delete {}", it.file.display())));
+    format!(
+        "The new store has data too, so do not empty it. Stop the old store's servers. If you need its keys, add them with \
+         `latchkey store backup` and `latchkey store restore --merge`. Then {}, and run `latchkey init` again",
+        steps.join(", ")
+    )
+}
+
+fn how_to_move(old: &StoreUrl, target: &Target) -> String {
     let from = if old.file().is_some() { format!("'sqlite:{old}'") } else { "OLD_URL".to_owned() };
     let to = if target.url.has_password() {
         "NEW_URL_WITH_PASSWORD_FILE".to_owned()

@@ -4,6 +4,7 @@
 use latchkey_admin_api::acknowledge_loss;
 use serde_json::json;
 
+use super::saved_stamp::SavedStamp;
 use super::{opened, report};
 use crate::commands::shared::failure::Failure;
 use crate::commands::shared::open_store::{Absent, StoreArguments};
@@ -15,6 +16,13 @@ pub(super) async fn acknowledge(reason: &str, arguments: &StoreArguments) -> Res
     let (driver, location) = open_store::open(arguments, Absent::Tell).await?;
     let log = open_store::audit_log_to_append(&driver, arguments).await?;
     let failed = |error| opened::failure(&location, &error);
+    let saved = SavedStamp::read(arguments).await?;
+    let stamps = driver.stamps().await.map_err(failed)?;
+    if let Some(loss) = stamps.first().and_then(|stamp| saved.unrecorded_loss(stamp)) {
+        let recorded = driver
+            .change_stamps(|stamp, moment| stamp.record_unwitnessed(loss.clone(), moment.now));
+        recorded.await.map_err(failed)?;
+    }
     let seen = data_loss::status(&driver).await.map_err(failed)?.loss;
     let mut text = format!("{location} has no loss to acknowledge.\n");
     if let Some(seen) = &seen {

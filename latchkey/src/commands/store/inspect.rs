@@ -9,6 +9,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::opened::Opened;
+use super::saved_stamp::SavedStamp;
 use super::{count_keys, is_key, report};
 use crate::commands::shared::failure::Failure;
 use crate::commands::shared::open_store::{Absent, StoreArguments, locate};
@@ -17,6 +18,7 @@ use crate::data_loss;
 use crate::text::time;
 
 pub(super) async fn check(arguments: &StoreArguments) -> Result<(), Failure> {
+    let saved = SavedStamp::read(arguments).await?;
     let opened = Opened::to_read(locate(arguments, Absent::Tell)?).await?;
     opened.verify(true).await?;
     let stamp = opened.ask(latchkey_state::transfer::whole_stamp(&*opened.store)).await?;
@@ -34,7 +36,9 @@ pub(super) async fn check(arguments: &StoreArguments) -> Result<(), Failure> {
         Ok(())
     };
     opened.read("Checking", look).await?;
-    let loss = stamp.as_ref().and_then(|it| it.open_loss()).map(data_loss::view);
+    let loss =
+        stamp.as_ref().and_then(|it| saved.unrecorded_loss(it).or_else(|| it.open_loss().cloned()));
+    let loss = loss.as_ref().map(data_loss::view);
     let id = stamp.as_ref().map(|it| format!("{:016x}", it.id));
     let doubts_tokens = stamp.as_ref().is_some_and(|it| it.doubts_tokens_before_us > 0);
     let (created, written) = stamp.map(|it| (it.born_us, it.written_at_us())).unzip();

@@ -5,6 +5,7 @@ mod copy;
 mod inspect;
 mod opened;
 mod restore;
+mod saved_stamp;
 
 use std::path::PathBuf;
 

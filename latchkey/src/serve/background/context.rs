@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 
 use crate::serve::health::StoreHealth;
 use crate::serve::listeners::certificate::CertificateSource;
+use crate::stamp_file::StampFile;
 
 /// Each task takes what it needs from this when the server starts.
 pub(crate) struct Context {
@@ -26,6 +27,8 @@ pub(crate) struct Context {
     pub(crate) setup: Arc<Mutex<ServerSetup>>,
     /// The file with the gateways' tokens.
     pub(crate) token_file: Option<PathBuf>,
+    /// `None` unless `latchkey init` has prepared the store.
+    pub(crate) stamp_file: Option<Arc<StampFile>>,
     /// Empty without TLS.
     pub(crate) certificate_sources: Vec<CertificateSource>,
 }

@@ -51,6 +51,7 @@ pub(super) const TASKS: &[Row] = &[
     row::<time_limit::FollowTimeLimit>("time_limit", Every(PING_INTERVAL), State),
     row::<write_probe::WriteProbe>("write_probe", Every(seconds(2)), Admin),
     row::<data_loss::WatchDataLoss>("data_loss", Every(PING_INTERVAL), Admin),
+    row::<files::save_stamp::SaveStamp>("save_stamp", Every(PING_INTERVAL), Admin),
     // Files that operators replace.
     row::<files::token_file::FollowTokenFile>("token_file", Every(seconds(2)), Admin),
     row::<files::certificates::FollowCertificates>("certificates", Every(seconds(2)), Admin),

@@ -32,6 +32,7 @@ fn context(driver: &Arc<Driver>) -> Context {
         audit_retention: Duration::from_secs(3600),
         secrets: GatewaySecrets::None,
         token_file: None,
+        stamp_file: None,
         certificate_sources: Vec::new(),
     }
 }
@@ -62,7 +63,7 @@ async fn a_server_runs_only_the_tasks_that_it_needs() {
     let names: Vec<_> = statuses.current().iter().map(|status| status.name).collect();
     assert_eq!(running.len(), names.len());
     assert!(names.contains(&"ping"), "{names:?}");
-    for unneeded in ["token_file", "certificates", "sign_tokens", "settlements"] {
+    for unneeded in ["save_stamp", "token_file", "certificates", "sign_tokens", "settlements"] {
         assert!(!names.contains(&unneeded), "{unneeded}");
     }
 }

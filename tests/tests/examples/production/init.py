@@ -109,6 +109,7 @@ def wrong_stores():
             machine.run(f"{SERVE} {flags}", 1, "`latchkey init` has prepared")
 
         machine.run("store copy sqlite:first.sqlite sqlite:stale.sqlite", says="stays usable")
+        machine.run(f"{SERVE} --store sqlite:stale.sqlite --store-must-exist", 1, "an old copy")
         machine.serve()
         (machine.folder / "server.toml").write_text('store = "sqlite:stale.sqlite"')
         machine.run(SERVE, 1, "an old copy")

@@ -43,3 +43,21 @@ async fn init_names_each_obstacle_and_changes_nothing() -> anyhow::Result<()> {
 async fn after_init_no_server_or_command_takes_another_store() -> anyhow::Result<()> {
     run("init.py", "wrong_stores").await
 }
+
+#[tokio::test]
+async fn an_old_copy_is_noticed_although_all_servers_and_gateways_were_stopped()
+-> anyhow::Result<()> {
+    run("old_copies.py", "restored").await
+}
+
+#[tokio::test]
+async fn restarts_trials_acknowledged_restores_and_a_broken_stamp_file_raise_no_alarm()
+-> anyhow::Result<()> {
+    run("old_copies.py", "whole").await
+}
+
+#[tokio::test]
+async fn init_refuses_a_copy_that_has_gone_its_own_way_and_its_advice_works() -> anyhow::Result<()>
+{
+    run("old_copies.py", "diverged").await
+}

@@ -1,6 +1,7 @@
-//! The tasks for settings in files that operators replace while the server runs.
+//! The tasks for local files: the settings that operators replace while the server runs, and the store's last stamp.
 
 pub(super) mod certificates;
+pub(super) mod save_stamp;
 pub(super) mod token_file;
 mod watched;
 
