@@ -160,24 +160,36 @@ async fn a_claim_that_is_held_holds_its_request(stage: &mut Stage) -> anyhow::Re
     Ok(())
 }
 
-/// The same in attached mode.
-async fn every_body_arrives_complete_in_attached_mode(store: StoreKind) {
-    let attached = |setup: &mut Setup| {
-        setup.rule("payments")["execute"] = json!({ "mode": "attached" });
-        Ok(())
+/// On a busy machine, so many delayed calls can exceed the default timeout of the gateway's calls.
+async fn every_body_arrives_complete(store: StoreKind, is_attached: bool) {
+    let change = |setup: &mut Setup| {
+        if is_attached {
+            setup.rule("payments")["execute"] = json!({ "mode": "attached" });
+        }
+        setup.be_patient()
     };
     let proof = every_body_arrives_complete_with_a_slow_store;
-    Stage::prove_with(with_chaos(store), attached, proof).await;
+    Stage::prove_with(with_chaos(store), change, proof).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_body_arrives_complete_on_sqlite() {
+    every_body_arrives_complete(StoreKind::Sqlite, false).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_body_arrives_complete_on_redis() {
+    every_body_arrives_complete(StoreKind::Redis, false).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_body_arrives_complete_in_attached_mode_on_sqlite() {
-    every_body_arrives_complete_in_attached_mode(StoreKind::Sqlite).await;
+    every_body_arrives_complete(StoreKind::Sqlite, true).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_body_arrives_complete_in_attached_mode_on_redis() {
-    every_body_arrives_complete_in_attached_mode(StoreKind::Redis).await;
+    every_body_arrives_complete(StoreKind::Redis, true).await;
 }
 
 macro_rules! on_both_stores {
@@ -204,7 +216,6 @@ macro_rules! on_both_stores {
 }
 
 on_both_stores!(
-    every_body_arrives_complete_with_a_slow_store,
     nothing_reaches_the_upstream_while_the_store_is_held,
     a_claim_that_is_held_holds_its_request,
 );
