@@ -1,7 +1,7 @@
 //! Keeps the store's last stamp (its id, and the time of its last write) in a local file.
 //!
 //! Servers and gateways notice an older store because they remember a newer stamp. But people stop all of them to
-//! restore a dump. This file outlasts that, and a server that starts reports it as a gateway would.
+//! restore a dump. The file outlasts the stop, and a starting server reports the saved stamp as a gateway would.
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};

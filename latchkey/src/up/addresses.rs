@@ -27,7 +27,7 @@ pub(super) fn chosen(flag: &str, address: Option<SocketAddr>, port: u16) -> Resu
 /// Binds without listening, because scripts take an open port as the sign that the gateway is ready.
 fn hold(address: SocketAddr) -> io::Result<TcpSocket> {
     let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
-    // The option would let another `up` hold the port too. But the closed connections of the last run need it.
+    // SO_REUSEADDR lets another `up` hold the port too. So set it only if needed, as for connections in TIME_WAIT.
     if socket.bind(address).is_err() {
         socket.set_reuseaddr(true)?;
         socket.bind(address)?;

@@ -42,7 +42,7 @@ def crash_later(machine, name):
 def expect_no_second_payment(store, make_copy, end_server, use_copy):
     with Shop() as shop:
         shop.run(f"{INTO} --enforce --state 127.0.0.1:{shop.first}")
-        shop.variables["LATCHKEY_ADMIN_TOKEN"] = shop.run("init", LATCHKEY_STORE=store).stdout.strip()
+        shop.init(store)
         shop.serve("first", shop.first)
         shop.restart_envoy("1001")
         until("the payment is stored", lambda: not json.loads(shop.run("keys list --json").stdout)["keys"])
