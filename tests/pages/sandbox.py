@@ -38,6 +38,8 @@ def set_up(folder: Path, page_text):
     with socket.socket() as any_socket:
         fcntl.ioctl(any_socket, SET_INTERFACE_FLAGS, struct.pack("16sH22x", b"lo", INTERFACE_UP))
 
+    # Stores must not wait for a disk that other tests keep busy.
+    mount("-t", "tmpfs", "tmpfs", folder)
     hosts = ["localhost", socket.gethostname(), *sorted(set(OWN_HOST.findall(page_text)))]
     (folder / "hosts").write_text("".join(f"127.0.0.1 {host}\n" for host in hosts))
     mount("--bind", folder / "hosts", "/etc/hosts")

@@ -93,7 +93,10 @@ def install(model, service):
     for config in service.get("configs", []):
         place(root, config["target"]).write_text(model["configs"][config["source"]]["content"])
     for volume in service.get("volumes", []):
-        place(root, volume["target"]).mkdir()
+        folder = place(root, volume["target"])
+        folder.mkdir()
+        # Redis syncs each write. On a disk that other tests keep busy, that can outlast the gateway's timeout.
+        subprocess.run(["mount", "-t", "tmpfs", "none", folder], check=True)
     hosts = " ".join(["127.0.0.1 localhost", *model["services"]])
     place(root, "/etc/hosts").write_text(hosts + "\n")
 

@@ -6,6 +6,7 @@
 mod lanes;
 mod plan;
 mod selection;
+mod temporary;
 pub(crate) mod timed;
 mod times;
 
