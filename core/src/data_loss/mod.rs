@@ -209,6 +209,13 @@ impl StoreStamp {
         Some(Loss::new(seen.store, cause, from_us, seen.at_us))
     }
 
+    /// The loss that `seen` proves, unless it is recorded already. With `only_namespace`, the loss affects no other.
+    #[must_use]
+    pub fn unrecorded_loss(&self, seen: &SeenStamp, only_namespace: Option<&str>) -> Option<Loss> {
+        let only = only_namespace.map(|namespace| BTreeSet::from([namespace.to_owned()]));
+        Some(Loss { only, ..self.lacks(seen)? }).filter(|loss| !self.knows(loss))
+    }
+
     /// Whether the data loss `found` is a part of the loss that is already recorded.
     #[must_use]
     pub fn knows(&self, found: &Loss) -> bool {

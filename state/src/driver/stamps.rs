@@ -3,7 +3,7 @@
 //!
 //! A gateway that may access only some namespaces can report a loss only for these namespaces.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use latchkey_core::data_loss::{Cause, Evictions, Loss, SeenStamp, StoreStamp};
 use latchkey_core::time::StoreTime;
@@ -45,15 +45,8 @@ struct GatewayReport {
 }
 
 impl GatewayReport {
-    /// The data loss, if the store's id and write time in `stamp` contradict those that the gateway saw earlier.
-    fn loss(&self, stamp: &StoreStamp) -> Option<Loss> {
-        let loss = stamp.lacks(&self.seen)?;
-        let only = self.only_namespace.clone().map(|namespace| BTreeSet::from([namespace]));
-        Some(Loss { only, ..loss })
-    }
-
-    fn is_news_for(&self, stamp: &StoreStamp) -> bool {
-        self.loss(stamp).is_some_and(|loss| !stamp.knows(&loss))
+    fn unrecorded_loss(&self, stamp: &StoreStamp) -> Option<Loss> {
+        stamp.unrecorded_loss(&self.seen, self.only_namespace.as_deref())
     }
 }
 
@@ -151,7 +144,8 @@ impl Driver {
         let stamp = last.get(&0);
         if let Some(seen) = seen {
             let report = GatewayReport { seen, only_namespace };
-            let needs_inspection = stamp.is_none_or(|stamp| report.is_news_for(stamp));
+            let needs_inspection =
+                stamp.is_none_or(|stamp| report.unrecorded_loss(stamp).is_some());
             if needs_inspection {
                 if reports.len() < REPORTS_MAX && !reports.contains(&report) {
                     reports.push(report);
@@ -337,7 +331,7 @@ impl Comparison<'_> {
             }
         }
         let seen_by_gateways: Vec<_> =
-            self.reports.iter().filter_map(|report| report.loss(stamp)).collect();
+            self.reports.iter().filter_map(|report| report.unrecorded_loss(stamp)).collect();
         for loss in seen_by_server {
             stamp.record(loss, now);
         }

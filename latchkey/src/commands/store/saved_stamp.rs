@@ -28,6 +28,6 @@ impl SavedStamp {
 
     /// The loss that the server would record at its start.
     pub(super) fn unrecorded_loss(&self, stamp: &StoreStamp) -> Option<Loss> {
-        stamp.lacks(&self.0?).filter(|loss| !stamp.knows(loss))
+        stamp.unrecorded_loss(&self.0?, None)
     }
 }
