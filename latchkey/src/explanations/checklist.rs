@@ -78,8 +78,10 @@ impl Item {
             lose](guarantees.md#failovers).",
             ),
             Self::StoreMustExist => (
-                "No server starts on an empty store, where every retry would run again.",
-                "Run `latchkey init --store URL` for each server, or set `store_must_exist`. Then restart the server.",
+                "No server starts on an empty store, or overlooks an old dump. Retries of the missing keys would run again.",
+                "Run `latchkey init --store URL` for each server, and restart it with `--config` and the file that `init` wrote. \
+            With the Helm chart, set `store_must_exist`, and accept this item once your plan for a restore keeps a \
+            gateway running.",
             ),
             Self::TwoServers => (
                 "Two servers run, and Envoy can use both. Without a server, new payments get 503.",

@@ -40,6 +40,8 @@ pub struct ServerSetup {
     pub store: String,
     /// Whether it refuses a new store.
     pub store_must_exist: bool,
+    /// Whether it remembers the store's last write across a restart.
+    pub remembers_store: bool,
     /// Whether it serves gateways that have neither a token nor a certificate.
     pub admits_anybody: bool,
     /// Whether other machines can reach it without TLS.

@@ -96,6 +96,10 @@ def on_other_stores():
 
         until("an order is paid", lambda: shop.pay("1001") == 201)
         shop.kill("first")
+        shop.serve("first", shop.first, "--store-must-exist", **shop.secrets())
+        until("an old dump is in doubt", lambda: "would notice an old dump" in shop.run("check --production", 1).stdout)
+        expect(shop.open_items("", True)["store-must-exist"], "unknown")
+        shop.kill("first")
         advice = shop.run(f"init --store {REDIS}", 1, "Your keys are in").stderr
         redis("CONFIG SET appendonly no maxmemory 500mb")
         shop.run(re.search("latchkey (store copy --move .*)", advice)[1].replace("'", ""))

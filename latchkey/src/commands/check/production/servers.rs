@@ -45,6 +45,10 @@ pub(super) fn store_must_exist(facts: &Facts<'_>) -> Judgement {
             format!("{} would start on an empty store.", name(server)),
         )?;
     }
+    unknown_if(
+        !facts.servers()?.iter().any(|server| server.remembers_store),
+        "No server remembers the store across a restart, so only a running gateway would notice an old dump.",
+    )?;
     Ok("No server starts on an empty store.".to_owned())
 }
 
