@@ -404,6 +404,13 @@ lints! {
          `previous`. If a name always means the same client, give each filter chain the same \
          `metadata.filter_metadata.latchkey.clients`, such as `shared`. In Istio, see [Who your \
          clients are](platforms.md#who-your-clients-are).";
+    ClientsMayCollide = ("clients-may-collide", Note):
+        "Two clients with the same name may get each other's responses, or 503. A new realm or namespace does not \
+         separate them while the rule also has its previous one. And if two lists of API keys differ for one name, \
+         that name may be two clients."
+        => "Remove `previous` or `previous_namespace` once [the old keys have expired](changes.md). In lists of API \
+         keys, give each client a name of its own. A new name hides the client's stored keys, so wait until it \
+         retries nothing.";
     ClientMayBeGateway = ("client-may-be-gateway", Warning):
         "In a sidecar, the certificate names the workload that calls. If that is a gateway, all its users are \
          one client, and can get each other's responses."

@@ -388,10 +388,20 @@ const CASES: &[Case] = &[
         *it.route(0, "typed_per_filter_config") = off("envoy.filters.http.api_key_auth");
     }),
     ("client-forgeable", |it| it.filters(0)[0] = jwt("/elsewhere", &json!({ "provider_name": "a" }))),
-    ("clients-collide", |it| {
-        let mut other = it.chain(0, "").clone();
-        other["filters"][0]["typed_config"]["http_filters"][0]["typed_config"]["credentials"] = json!([{ "key": "other", "client": "acme" }]);
-        it.listener(0)["filter_chains"].as_array_mut().unwrap().push(other);
+    ("clients-collide", add_chain_with_another_acme),
+    ("clients-may-collide", |it| {
+        add_chain_with_another_acme(it);
+        it.rule(|rule| {
+            rule["previous"] = json!([{ "client": rule["client"] }]);
+            rule["client"]["realm"] = json!("partners");
+        });
+    }),
+    ("clients-may-collide", |it| {
+        add_chain_with_another_acme(it);
+        it.configure(|config| {
+            config["previous_namespace"] = config["namespace"].clone();
+            config["namespace"] = json!("partners");
+        });
     }),
     ("client-unproven", |it| it.filters(0)[0] = filter("ask", "ext_authz.v3.ExtAuthz")),
     ("jwt-payload-missing", |it| it.rule(|rule| rule["client"] = json!({ "jwt_claim": "sub" }))),
@@ -689,6 +699,13 @@ fn every_lint_has_a_change() {
         .collect();
     let missing = Lint::ALL.iter().filter(|it| !apart.contains(it) && !made.contains(&it.id()));
     assert_eq!(missing.collect::<Vec<_>>(), [&Lint::ConfigurationDiffers; 0]);
+}
+
+fn add_chain_with_another_acme(it: &mut Bootstrap) {
+    let mut other = it.chain(0, "").clone();
+    other["filters"][0]["typed_config"]["http_filters"][0]["typed_config"]["credentials"] =
+        json!([{ "key": "other", "client": "acme" }]);
+    it.listener(0)["filter_chains"].as_array_mut().unwrap().push(other);
 }
 
 fn session(it: &mut Bootstrap, part: &str) {

@@ -109,6 +109,23 @@ fn a_realm_or_a_declaration_lets_two_issuers_in() {
 }
 
 #[test]
+fn a_common_api_key_does_not_prove_that_the_other_names_mean_the_same_clients() {
+    let with_monitor = |key: &str, client: &str| {
+        let mut filter = api_keys(key, client);
+        let credentials = filter["typed_config"]["credentials"].as_array_mut().unwrap();
+        credentials.push(json!({ "key": "m", "client": "monitor" }));
+        filter
+    };
+    for (key, client, is_in_doubt) in
+        [("b", "alice", true), ("a", "alice", false), ("b", "bob", false)]
+    {
+        let old = two_listeners(with_monitor("a", "alice"), with_monitor(key, client));
+        let found = fitted(&old, &with_rules(BY_HEADER)).ids();
+        assert_eq!(found.contains(&"clients-may-collide"), is_in_doubt, "{key} of {client}");
+    }
+}
+
+#[test]
 fn two_issuers_in_one_filter_are_one_error() {
     let mut old = behind(issuer("login"));
     let config = &mut old.filters(0)[0]["typed_config"];

@@ -1,9 +1,9 @@
 //! `latchkey check`: finds rules that store their keys together, but take client names from different *sources*, such
 //! as two JWT issuers or CAs. `alice` of one source would get the stored responses of `alice` of the other.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use latchkey_core::config::{ClientName, Rule, RuleMode};
+use latchkey_core::config::{ClientName, ClientRule, Rule, RuleMode};
 
 use super::{CERTIFICATE_HEADER, jwt_proves, proxy_that_sets};
 use crate::checks::{Case, Findings, Lint};
@@ -25,15 +25,33 @@ struct Source {
     label: String,
     /// What identifies the source: issuers, CAs, services or API keys. Sources that share a value count as one source.
     marks: BTreeSet<String>,
-    /// All names, if the file lists them.
-    names: Option<BTreeSet<String>>,
+    /// All names with their API keys, if the file lists them.
+    names: Option<BTreeMap<String, BTreeSet<String>>>,
+}
+
+/// Clients can share keys only within one space.
+#[derive(PartialEq)]
+struct Space {
+    state_cluster: String,
+    namespace: String,
+    realm: Option<String>,
+}
+
+/// Why two clients with the same name can get each other's responses.
+enum Collision<'a> {
+    /// Two sources store their keys in one space.
+    SameSpace,
+    /// Two sources have their own spaces, but `previous` still leads into a common one.
+    PreviousSpace,
+    /// Two lists of API keys overlap, but have different keys for this name.
+    OtherApiKeys(&'a str),
 }
 
 /// The clients of a rule in a filter chain.
 #[derive(PartialEq)]
 struct Clients {
-    /// The state cluster, the namespace and the realm. Clients can share keys only if all three are equal.
-    space: (String, String, Option<String>),
+    space: Space,
+    previous_spaces: Vec<Space>,
     name: ClientName,
     source: Source,
     declared: Option<String>,
@@ -55,17 +73,31 @@ impl Sources {
                 continue;
             }
             let Some(source) = source(case, rule, &routes) else { continue };
-            let (cluster, realm) = (config.state.cluster.clone(), rule.client.realm.clone());
+            let space = |namespace: &str, client: &ClientRule| Space {
+                state_cluster: config.state.cluster.clone(),
+                namespace: namespace.to_owned(),
+                realm: client.realm.clone(),
+            };
             let clients = Clients {
-                space: (cluster, config.namespace.clone(), realm),
+                space: space(&config.namespace, &rule.client),
+                previous_spaces: rule
+                    .previous
+                    .iter()
+                    .map(|old| space(&old.namespace, &old.client))
+                    .collect(),
                 name: rule.client.name.clone(),
                 source,
                 declared: manager.chain.text(SAME_CLIENTS).map(str::to_owned),
                 place: case.place(&manager.node.path_of("http_filters")),
                 observes: rule.mode == RuleMode::Observe,
             };
-            if let Some(other) = self.0.iter().find(|earlier| earlier.collide(&clients)) {
-                report(other, &clients, found);
+            let collisions =
+                self.0.iter().filter_map(|earlier| Some((earlier, earlier.collision(&clients)?)));
+            // A doubt must not hide a certain collision.
+            let worst =
+                collisions.min_by_key(|(_, collision)| !matches!(collision, Collision::SameSpace));
+            if let Some((earlier, collision)) = worst {
+                report(earlier, &clients, &collision, found);
             }
             if !self.0.contains(&clients) {
                 self.0.push(clients);
@@ -75,19 +107,35 @@ impl Sources {
 }
 
 impl Clients {
-    fn collide(&self, other: &Self) -> bool {
-        let names = self.source.names.as_ref().zip(other.source.names.as_ref());
+    fn spaces(&self) -> impl Iterator<Item = &Space> {
+        [&self.space].into_iter().chain(&self.previous_spaces)
+    }
+
+    fn collision(&self, other: &Self) -> Option<Collision<'_>> {
+        let is_same_space = self.space == other.space;
+        let shares_space = self.spaces().any(|own| other.spaces().any(|space| space == own));
         // `crate::rules` already reports rules of one filter that read the client's name from different places.
-        let is_reported = self.place == other.place && self.name != other.name;
-        self.space == other.space
-            && !is_reported
-            && (self.declared.is_none() || self.declared != other.declared)
-            && self.source.marks.is_disjoint(&other.source.marks)
-            && names.is_none_or(|(own, others)| !own.is_disjoint(others))
+        let is_reported = is_same_space && self.place == other.place && self.name != other.name;
+        let is_declared = self.declared.is_some() && self.declared == other.declared;
+        if !shares_space || is_reported || is_declared {
+            return None;
+        }
+        let is_same_source = !self.source.marks.is_disjoint(&other.source.marks);
+        if let (Some(own), Some(others)) = (&self.source.names, &other.source.names) {
+            let (name, _) = own.iter().find(|(name, keys)| {
+                others.get(*name).is_some_and(|other_keys| other_keys.is_disjoint(keys))
+            })?;
+            if is_same_source && is_same_space {
+                return Some(Collision::OtherApiKeys(name));
+            }
+        } else if is_same_source {
+            return None;
+        }
+        Some(if is_same_space { Collision::SameSpace } else { Collision::PreviousSpace })
     }
 }
 
-fn report(first: &Clients, second: &Clients, found: &mut Findings) {
+fn report(first: &Clients, second: &Clients, collision: &Collision<'_>, found: &mut Findings) {
     let listener = first.place.listener.as_deref().unwrap_or_default();
     let (there, how) = if first.place == second.place {
         ("another rule".to_owned(), "")
@@ -98,15 +146,38 @@ fn report(first: &Clients, second: &Clients, found: &mut Findings) {
         let how = ". `--into` with `--listener` and `--config` gives a listener its own rules";
         (format!("the listener `{listener}`"), how)
     };
-    let what = format!(
-        "clients get their names from {} here, and from {} in {there}. Two with the same name would \
-         get each other's responses",
+    let sources = format!(
+        "clients get their names from {} here, and from {} in {there}",
         second.source.label, first.source.label
     );
-    let instead = format!("a `client.realm` for the newer of them{how}. {DECLARE}");
+    let (lint, risk, instead) = match collision {
+        Collision::SameSpace => (
+            Lint::ClientsCollide,
+            "Two with the same name would get each other's responses".to_owned(),
+            format!(
+                "a `client.realm` for the newer of them, with its old `client` in `previous` if it \
+                 has stored keys{how}. {DECLARE}"
+            ),
+        ),
+        Collision::PreviousSpace => (
+            Lint::ClientsMayCollide,
+            "Under the previous settings, two with the same name can still share keys".to_owned(),
+            "no `previous` or `previous_namespace`, once the old keys have expired".to_owned(),
+        ),
+        // A realm would split the clients that are in both lists, and their retries would run again.
+        Collision::OtherApiKeys(name) => (
+            Lint::ClientsMayCollide,
+            format!("`{name}` has other API keys in each, and may be two clients"),
+            format!(
+                "a new name for one of them. Wait until that client retries nothing, because a new \
+                 name hides its stored keys. {DECLARE}"
+            ),
+        ),
+    };
+    let what = format!("{sources}. {risk}");
     let mut finding = Findings::default();
     let target = if first.observes || second.observes { &mut finding } else { &mut *found };
-    target.add(Lint::ClientsCollide, second.place.clone(), what, instead);
+    target.add(lint, second.place.clone(), what, instead);
     found.add_after_switch(finding);
 }
 
@@ -207,18 +278,20 @@ fn of_filter(case: &Case<'_>, filter: &Filter<'_>, header: &str) -> Option<Sourc
     match filter.kind {
         "ApiKeyAuth" if is("forwarding.header") => {
             let credentials = config.items("credentials");
-            let all = |field: &str| -> BTreeSet<String> {
-                credentials
-                    .iter()
-                    .filter_map(|credential| credential.text(field))
-                    .map(str::to_owned)
-                    .collect()
-            };
+            let mut names = BTreeMap::<String, BTreeSet<String>>::new();
+            for credential in &credentials {
+                if let Some(client) = credential.text("client") {
+                    names
+                        .entry(client.to_owned())
+                        .or_default()
+                        .extend(credential.text("key").map(str::to_owned));
+                }
+            }
             let label = format!("the API keys of `{}`", filter.name());
             (!credentials.is_empty()).then(|| Source {
                 label,
-                marks: all("key"),
-                names: Some(all("client")),
+                marks: names.values().flatten().cloned().collect(),
+                names: Some(names),
             })
         }
         "BasicAuth" if is("forward_username_header") => {

@@ -41,6 +41,7 @@ fn item_of(lint: Lint) -> Option<Item> {
         | Lint::AuthenticationMissing
         | Lint::ClientForgeable
         | Lint::ClientsCollide
+        | Lint::ClientsMayCollide
         | Lint::ClientMayBeGateway
         | Lint::ApiKeyPublic
         | Lint::ClientUnproven
