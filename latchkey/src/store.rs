@@ -1,5 +1,6 @@
 //! Opens the store, for the server and for commands.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -21,7 +22,7 @@ pub(crate) const NEW_STORE_WARNING: &str = "store opened, and it is new. If you 
 /// The pause between attempts.
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// How often a long check says that it still runs.
+/// How often long work says that it still runs.
 const PROGRESS: Duration = Duration::from_secs(5);
 
 /// The store cannot be opened.
@@ -137,14 +138,13 @@ pub(crate) async fn verify(
     with_progress(store.verify(thorough), progress).await
 }
 
-async fn with_progress(
-    mut verifying: impl Future<Output = Result<(), StoreError>> + Unpin,
-    progress: impl Fn(u64),
-) -> Result<(), StoreError> {
+/// Gives `progress` the seconds so far, until `work` ends.
+pub(crate) async fn with_progress<T>(work: impl Future<Output = T>, progress: impl Fn(u64)) -> T {
+    let mut work = pin!(work);
     let started = Instant::now();
     loop {
-        match timeout(PROGRESS, &mut verifying).await {
-            Ok(verified) => return verified,
+        match timeout(PROGRESS, &mut work).await {
+            Ok(result) => return result,
             Err(_) => progress(started.elapsed().as_secs()),
         }
     }

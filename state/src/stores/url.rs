@@ -47,6 +47,8 @@ pub struct Certificates {
 /// The options that every store on a network has.
 pub(super) const COMMON: [&str; 5] = ["user_file", "password_file", "ca", "cert", "key"];
 
+const COMMAND_TIMEOUT_MS: u32 = 30_000;
+
 /// The URL options whose value is a file path, besides those in `COMMON`.
 const OTHER_PATHS: [&str; 4] = ["sslrootcert", "sslcert", "sslkey", "host"];
 
@@ -87,11 +89,14 @@ impl StoreUrl {
         self.options.get(name).map(String::as_str)
     }
 
-    /// This URL with a timeout of 30 s, for commands that no gateway waits for.
+    /// This URL with a timeout of at least 30 s, for commands that no gateway waits for.
     #[must_use]
     pub fn patient(mut self) -> Self {
-        if self.file().is_none() {
-            self.options.insert("timeout_ms".to_owned(), "30000".to_owned());
+        // An invalid timeout stays, so that the store reports it.
+        let is_shorter =
+            |text: &str| text.parse().is_ok_and(|ms| (1..COMMAND_TIMEOUT_MS).contains(&ms));
+        if self.file().is_none() && self.option("timeout_ms").is_none_or(is_shorter) {
+            self.options.insert("timeout_ms".to_owned(), COMMAND_TIMEOUT_MS.to_string());
         }
         self
     }

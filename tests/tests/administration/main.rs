@@ -9,5 +9,6 @@ mod page;
 mod released;
 mod signs;
 mod site;
+mod slow_store;
 mod trust;
 mod upkeep;

@@ -13,6 +13,7 @@ use super::files;
 use super::settings::Settings;
 use super::target::Target;
 use crate::commands::shared::failure::Failure;
+use crate::commands::shared::open_store::wait_for_store;
 use crate::config::{Flags, Prepared, SQLITE_FILE, Variables, parse_store, resolve_store, table};
 use crate::output::print_aside;
 use crate::store::lists_any;
@@ -158,7 +159,7 @@ async fn existing(url: &StoreUrl) -> Result<Option<Arc<dyn Inventory>>, StoreErr
     if url.file().is_some_and(|file| !file.exists()) {
         Ok(None)
     } else {
-        connect(url).await.map(Some)
+        wait_for_store(connect(&url.clone().patient())).await.map(Some)
     }
 }
 

@@ -8,6 +8,7 @@ use latchkey_state::open::open;
 use latchkey_state::{Driver, StoreError, StoreUrl};
 
 use crate::commands::shared::failure::Failure;
+use crate::commands::shared::open_store::wait_for_store;
 use crate::config::parse_store;
 
 /// The options of a URL that name a file.
@@ -50,7 +51,8 @@ impl Target {
         let Some(Ok(url)) = url.map(|text| parse_store(text).map(StoreUrl::absolute)) else {
             return false;
         };
-        url.to_string() == self.url.to_string() && open(&url).await.is_ok()
+        url.to_string() == self.url.to_string()
+            && wait_for_store(open(&url.patient())).await.is_ok()
     }
 
     /// The files in the URL that only their owner or group may read.
@@ -63,7 +65,7 @@ impl Target {
     /// lost data (`watch`) writes.
     pub(super) async fn create(&self) -> Result<(Arc<Driver>, u64), Failure> {
         let stamped = async {
-            let driver = open(&self.url).await?;
+            let driver = wait_for_store(open(&self.url.clone().patient())).await?;
             if driver.stamps().await?.is_empty() {
                 driver.watch().await?;
             }

@@ -12,6 +12,7 @@ use super::failure::Failure;
 use super::find_up;
 use crate::config::{Flags, Variables, process_variables, resolve_secrets, resolve_store};
 use crate::output::print_aside;
+use crate::store::{self, OpenError};
 
 /// The store, with the same settings as for `serve`.
 #[derive(Args, Clone, Debug)]
@@ -79,10 +80,25 @@ pub(crate) async fn open(
     arguments: &StoreArguments,
     absent: Absent,
 ) -> Result<(Arc<Driver>, String), Failure> {
-    let url = locate(arguments, absent)?;
-    let opened = crate::store::open(&url, Duration::ZERO).await;
-    let driver = opened.map_err(|error| Failure::Unreachable(error.to_string()))?;
+    let url = locate(arguments, absent)?.patient();
+    let opened = wait_for_store(store::open(&url, Duration::ZERO)).await;
+    // The server's advice, `store_wait_s`, does not help a command.
+    let driver = opened.map_err(|error| {
+        Failure::Unreachable(match error {
+            OpenError::Unavailable { location, why } => {
+                format!("cannot open {location}: {why}. Start the store, and try again.")
+            }
+            OpenError::Unfit { .. } => error.to_string(),
+        })
+    })?;
     Ok((driver, url.to_string()))
+}
+
+/// Shows progress while a store opens.
+pub(crate) async fn wait_for_store<T>(opening: impl Future<Output = T>) -> T {
+    let progress =
+        |seconds: u64| print_aside(&format!("Still waiting for the store ({seconds} s).\n"));
+    store::with_progress(opening, progress).await
 }
 
 /// The URL of the store of `arguments`.

@@ -14,6 +14,7 @@ use latchkey_state::transfer::{Pages, moved, raise_counts, whole_stamp};
 use latchkey_state::{Collection, Entry, Inventory, StoreError, StoreUrl, Version};
 
 use crate::commands::shared::failure::Failure;
+use crate::commands::shared::open_store::wait_for_store;
 use crate::output::print_aside;
 
 const PROGRESS: Duration = Duration::from_secs(2);
@@ -27,7 +28,10 @@ impl Opened {
     /// Creates the store if it is missing.
     pub(super) async fn at(url: StoreUrl) -> Result<Self, Failure> {
         let url = url.patient();
-        Ok(Self { store: connect(&url).await.map_err(|error| failure(&url, &error))?, url })
+        Ok(Self {
+            store: wait_for_store(connect(&url)).await.map_err(|error| failure(&url, &error))?,
+            url,
+        })
     }
 
     /// Does not change a SQLite file, which may be a backup.
