@@ -6,7 +6,6 @@
 mod lanes;
 mod plan;
 mod selection;
-mod temporary;
 pub(crate) mod timed;
 mod times;
 

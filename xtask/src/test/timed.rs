@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, WaitOptions, getpid, nice, set_child_subreaper, wait};
 
-use super::temporary;
 use super::times::ProgramTime;
 use crate::{Outcome, fail};
 
@@ -30,8 +29,7 @@ pub(crate) fn run(arguments: &[String]) -> Outcome<ExitCode> {
         let _only_less_polite = nice(19);
     }
     let started = Instant::now();
-    let folder = temporary::folder_for(&name(program)).map(|folder| ("TMPDIR", folder));
-    let child = Command::new(program).args(arguments).envs(folder).spawn();
+    let child = Command::new(program).args(arguments).spawn();
     let child = Pid::from_child(&child.map_err(|error| fail!("cannot start {program}: {error}"))?);
     let status = loop {
         match wait(WaitOptions::empty()).map_err(|error| fail!("lost {program}: {error}"))? {
