@@ -9,7 +9,7 @@ use futures_util::{SinkExt as _, StreamExt as _};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::net::TcpStream;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot};
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 use tokio_tungstenite::{WebSocketStream, client_async_with_config};
@@ -20,7 +20,7 @@ use crate::wait::within;
 /// The largest message: the screenshot of a long page.
 const MESSAGE_BYTES_MAX: usize = 256 << 20;
 
-/// A connection. It stays open while it has sessions.
+/// A connection. It stays open while it has sessions, unless it is closed.
 #[derive(Clone)]
 pub(super) struct Connection {
     shared: Arc<Shared>,
@@ -37,6 +37,7 @@ pub(super) struct Session {
 #[derive(Default)]
 struct Shared {
     next: AtomicU64,
+    closing: Notify,
     state: Mutex<State>,
 }
 
@@ -66,6 +67,10 @@ impl Connection {
         Ok(Self { shared, sender })
     }
 
+    pub(super) fn close(&self) {
+        self.shared.closing.notify_one();
+    }
+
     pub(super) fn session(&self, id: Option<String>) -> Session {
         Session { connection: self.clone(), id }
     }
@@ -79,6 +84,7 @@ async fn carry(
 ) {
     loop {
         tokio::select! {
+            () = shared.closing.notified() => break,
             outgoing = receiver.recv() => {
                 let Some(outgoing) = outgoing else { break };
                 if socket.send(Message::text(outgoing)).await.is_err() {

@@ -107,6 +107,19 @@ impl Page {
         self.seen(Element::Named(selector, text)).await
     }
 
+    /// Waits until the first match of a selector has `part` in its text.
+    ///
+    /// # Errors
+    /// When it does not in time.
+    pub async fn sees_text(&self, selector: &str, part: &str) -> anyhow::Result<()> {
+        let look = format!(
+            "document.querySelector({})?.innerText.includes({})",
+            json!(selector),
+            json!(part)
+        );
+        self.until(&format!("`{selector}` says {part:?}"), &look).await.map(drop)
+    }
+
     async fn seen(&self, element: Element<'_>) -> anyhow::Result<()> {
         let look = format!("!!({})", element.expression());
         self.until(&format!("{element} can be seen"), &look).await.map(drop)

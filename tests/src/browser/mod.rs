@@ -1,10 +1,11 @@
 //! Controls Chromium with real mouse and key events, and reads a page's content, console and requests.
 //!
-//! It uses the protocol of the developer tools. Each test has one browser, and each page has its
-//! own cookies and storage.
+//! It uses the protocol of the developer tools. Each test borrows a browser from a pool, and each page
+//! has its own cookies and storage.
 //!
 //! `chromiumoxide` would compile bindings for the whole protocol, of which the tests use a small part.
 
+mod chromium;
 mod connection;
 mod element;
 mod events;
@@ -12,86 +13,64 @@ mod input;
 mod looks;
 mod page;
 
-use std::path::{Path, PathBuf};
-
 use anyhow::Context as _;
-use rustix::process::{Pid, Signal, kill_process_group};
 use serde_json::json;
 
 pub use events::{Complaint, Response};
 pub use looks::Scheme;
 pub use page::Page;
 
-use crate::processes::{Process, Watchdog};
-use crate::tools::{chromium, program};
 use crate::wait::until;
+use chromium::Chromium;
 use connection::Connection;
 
-/// Where Chromium writes the address of its developer tools, in its folder.
-const ADDRESS_FILE: &str = "DevToolsActivePort";
-
-/// Chromium's flags. Its sandbox does not work for root in a container, and it only loads the
-/// tests' pages. It calls no other host, and needs no display and little shared memory.
-const FLAGS: [&str; 16] = [
-    "--headless=new",
-    "--remote-debugging-port=0",
-    "--no-sandbox",
-    "--disable-gpu",
-    "--disable-dev-shm-usage",
-    "--no-first-run",
-    "--no-default-browser-check",
-    "--disable-background-networking",
-    "--disable-component-update",
-    "--disable-domain-reliability",
-    "--disable-extensions",
-    "--disable-sync",
-    "--disable-search-engine-choice-screen",
-    // Tests have authorities of their own.
-    "--ignore-certificate-errors",
-    // A page that is behind another is throttled, and tests have several.
-    "--disable-renderer-backgrounding",
-    "--disable-background-timer-throttling",
-];
-
-/// A running Chromium, ended when dropped.
+/// A test's Chromium. Dropping it closes all its pages.
 pub struct Browser {
+    /// Not part of the pool, because it ends with the test's runtime.
     connection: Connection,
-    // Dropped before the watchdog, which removes its folder.
-    process: Process,
-    _watchdog: Watchdog,
+    /// `None` only while it is dropped.
+    chromium: Option<Chromium>,
 }
 
 // === impl Browser ===
 
 impl Browser {
-    /// Starts one.
+    /// Takes a Chromium that no other test uses.
     ///
     /// # Errors
-    /// When Chromium is missing, or does not start.
+    /// When Chromium is missing, does not start, or keeps the pages of its last test.
     pub async fn start() -> anyhow::Result<Self> {
-        let folder = tempfile::Builder::new().prefix("latchkey-chromium-").tempdir()?.keep();
-        let watchdog = Watchdog::start(&folder, false)?;
-        let mut command = program(&chromium()?);
-        command.args(FLAGS).arg(format!("--user-data-dir={}", folder.display()));
-        command.arg("about:blank").current_dir(&folder);
-        let mut process = Process::start("chromium", &mut command, &folder, &watchdog)?;
-        let address = address(&mut process, &folder.join(ADDRESS_FILE)).await?;
-        let connection = Connection::open(&address)
+        let chromium = Chromium::take().await?;
+        let Chromium { address, process, .. } = &chromium;
+        let connection = Connection::open(address)
             .await
             .with_context(|| format!("no developer tools at {address}:\n{}", process.log_end()))?;
-        Ok(Self { connection, process, _watchdog: watchdog })
+        let session = connection.session(None);
+        until("Chromium has closed the last test's pages", async || {
+            let open = session.call("Target.getBrowserContexts", json!({})).await?;
+            Ok((open["browserContextIds"] == json!([])).then_some(()))
+        })
+        .await
+        .with_context(|| process.log_end())?;
+        Ok(Self { connection, chromium: Some(chromium) })
     }
 
-    /// An empty page with fresh cookies and storage.
+    /// An empty page with fresh cookies and storage. It saves no downloads.
     ///
     /// # Errors
     /// When Chromium cannot open one.
     pub async fn page(&self) -> anyhow::Result<Page> {
-        let made =
-            self.connection.session(None).call("Target.createBrowserContext", json!({})).await;
-        let made =
-            made.with_context(|| format!("no context in Chromium:\n{}", self.process.log_end()))?;
-        self.page_in(&made["browserContextId"]).await
+        let browser = self.connection.session(None);
+        // Chromium closes the context's pages when the connection closes.
+        let made = browser
+            .call("Target.createBrowserContext", json!({ "disposeOnDetach": true }))
+            .await
+            .with_context(|| format!("no context in Chromium:\n{}", self.log_end()))?;
+        let context = &made["browserContextId"];
+        // All contexts would share the user's folder for downloads.
+        let downloads = json!({ "behavior": "deny", "browserContextId": context });
+        browser.call("Browser.setDownloadBehavior", downloads).await?;
+        self.page_in(context).await
     }
 
     /// Another tab with the cookies, the storage and the connections of `page`.
@@ -113,48 +92,19 @@ impl Browser {
             let session = attached["sessionId"].as_str().context("no session")?.to_owned();
             Page::new(self.connection.session(Some(session))).await
         };
-        made.await.with_context(|| format!("no page in Chromium:\n{}", self.process.log_end()))
+        made.await.with_context(|| format!("no page in Chromium:\n{}", self.log_end()))
     }
 
-    /// Its process id.
-    #[must_use]
-    pub fn pid(&self) -> u32 {
-        self.process.pid()
+    fn log_end(&self) -> String {
+        self.chromium.as_ref().map(|chromium| chromium.process.log_end()).unwrap_or_default()
     }
 }
 
 impl Drop for Browser {
     fn drop(&mut self) {
-        // Kills the whole group. Otherwise its children write to the folder while the watchdog removes it.
-        let group = i32::try_from(self.process.pid()).ok().and_then(Pid::from_raw);
-        if let Some(group) = group {
-            // An error means that it has already ended.
-            let _ = kill_process_group(group, Signal::KILL);
+        self.connection.close();
+        if let Some(chromium) = self.chromium.take() {
+            chromium.give_back();
         }
-    }
-}
-
-async fn address(process: &mut Process, file: &Path) -> anyhow::Result<String> {
-    let file: PathBuf = file.to_path_buf();
-    let mut ended = None;
-    let waited = until("Chromium says where its developer tools are", async || {
-        if let Err(error) = process.check_alive() {
-            ended = Some(error);
-            return Ok(Some(String::new()));
-        }
-        let text = tokio::fs::read_to_string(&file).await?;
-        // It may be read before all of it is written.
-        let mut lines = text.lines();
-        Ok(match (lines.next(), lines.next()) {
-            (Some(port), Some(path)) if !path.is_empty() => {
-                Some(format!("ws://127.0.0.1:{port}{path}"))
-            }
-            _ => None,
-        })
-    })
-    .await;
-    match ended {
-        Some(error) => Err(error),
-        None => waited.with_context(|| process.log_end()),
     }
 }

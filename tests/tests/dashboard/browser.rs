@@ -1,12 +1,15 @@
 //! Tests the browser on a page with deliberate mistakes.
 
+use anyhow::ensure;
 use axum::Router;
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_SECURITY_POLICY;
 use axum::response::Html;
 use axum::routing::get;
 use latchkey_tests::browser::{Browser, Scheme};
+use latchkey_tests::wait::{until, within};
 use serde_json::json;
+use tokio::io::AsyncReadExt as _;
 
 /// The text that grows comes last, so that it cannot move a button in the middle of a click.
 const PAGE: &str = "<!doctype html><title>A page</title>
@@ -70,14 +73,21 @@ async fn it_clicks_types_and_reads_the_console() {
     page.evaluate("console.error('oh', 7)").await.unwrap();
     page.evaluate("setTimeout(() => { throw new Error('thrown') })").await.unwrap();
     page.evaluate("fetch('/missing').then(answer => answer.status)").await.unwrap();
-    page.evaluate("new Promise(done => setTimeout(done, 50))").await.unwrap();
-    let complaints = page.complaints();
-    let says = |source: &str, text: &str| {
-        complaints.iter().any(|it| it.source == source && it.text.contains(text))
-    };
-    assert!(says("security", "script-src") && says("security", "127.0.0.1:1"), "{complaints:#?}");
-    assert!(says("console", "oh 7") && says("exception", "thrown"), "{complaints:#?}");
-    assert!(page.responses().iter().any(|it| it.status == 404 && it.url.ends_with("/missing")));
+    until("the page has reported all its mistakes", async || {
+        let complaints = page.complaints();
+        let says = |source: &str, text: &str| {
+            complaints.iter().any(|it| it.source == source && it.text.contains(text))
+        };
+        ensure!(
+            says("security", "script-src") && says("security", "127.0.0.1:1"),
+            "{complaints:#?}"
+        );
+        ensure!(says("console", "oh 7") && says("exception", "thrown"), "{complaints:#?}");
+        ensure!(page.responses().iter().any(|it| it.status == 404 && it.url.ends_with("/missing")));
+        Ok(Some(()))
+    })
+    .await
+    .unwrap();
     assert!(page.requests().iter().any(|it| it.ends_with("/script")));
 }
 
@@ -128,4 +138,31 @@ async fn a_click_finds_a_button_that_moves() {
     let clicked = "document.querySelector('#said').textContent.includes('true Second')";
     page.until("it was clicked", clicked).await.unwrap();
     assert!(!page.text("#said").await.unwrap().contains("First"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_panic_closes_the_pages_and_the_next_test_inherits_nothing() -> anyhow::Result<()> {
+    // Without the page's policy, scripts may call another port.
+    let url = format!("http://{}/script", serve().await);
+    let browser = Browser::start().await?;
+    let page = browser.page().await?;
+    page.goto(&url).await?;
+    page.evaluate("document.cookie = 'a=1'; localStorage.setItem('a', '1')").await?;
+    // This request gets no response, so it lasts as long as its page.
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
+    page.evaluate(&format!("void fetch('http://{}/')", listener.local_addr()?)).await?;
+    let (mut request, _) = within("the request", async { Ok(listener.accept().await?) }).await?;
+
+    let test = std::thread::spawn(move || {
+        let _browser = browser;
+        panic!("a deliberate failure");
+    });
+    ensure!(test.join().is_err());
+
+    within("closing the page", async { Ok(request.read_to_end(&mut Vec::new()).await?) }).await?;
+    let browser = Browser::start().await?;
+    let next = browser.page().await?;
+    next.goto(&url).await?;
+    ensure!(next.evaluate("document.cookie + localStorage.getItem('a')").await? == "null");
+    Ok(())
 }

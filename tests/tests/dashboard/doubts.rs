@@ -25,10 +25,7 @@ async fn pay_again(
     check_status(&act.send(&pay_without_key("/payments", order).key(other_key)).await?, 201)?;
     let token = visit.token(act, "viewer")?;
     let path = format!("/keys/{}", visit.identity(act, &token, order).await?);
-    let other_identity = until("the other key is found", async || {
-        Ok(visit.identity(act, &token, other_key).await.ok())
-    })
-    .await?;
+    let other_identity = visit.identity(act, &token, other_key).await?;
     until("the held key knows of the payment", async || {
         let doubts = &visit.api(act, &token, &path, None).await?["doubts"]["release"];
         let is_it = |doubt: &Value| {

@@ -30,17 +30,23 @@ async fn a_completed_order_is_found_by_its_own_number_with_the_keyboard() {
         let anna = visit.sign_in(act, "operator", "/traffic").await?;
         let saved = "2 retries in the last hour got their first response instead of running again.";
         anna.sees_named("#saved .notice-title", saved).await?;
+        // The server writes the search index apart from the statistics.
+        let upstream_key = act.executed("Büro-7012", 1).await?.remove(0).key.context("no key")?;
+        for text in [upstream_key.as_str(), "büro-7012"] {
+            let search = json!({ "text": text });
+            until("the search finds the order", async || {
+                let found = visit.api(act, &anna.token, "/keys/find", Some(&search)).await?;
+                ensure!(found["keys"][0]["label"] == "Büro-7012", "{found}");
+                Ok(Some(()))
+            })
+            .await?;
+        }
         anna.press("/").await?;
         anna.sees("dialog[open] input[name=find]").await?;
         anna.write("büro-7012").await?;
         anna.press("Enter").await?;
         anna.sees_named("#heading", "Büro-7012").await?;
         anna.until("the tab has the label", "document.title.startsWith('Büro-7012')").await?;
-        let upstream_key = act.executed("Büro-7012", 1).await?.remove(0).key.context("no key")?;
-        let found = visit
-            .api(act, &anna.token, "/keys/find", Some(&json!({ "text": upstream_key })))
-            .await?;
-        ensure!(found["keys"][0]["label"] == "Büro-7012", "{found}");
         Ok(())
     })
     .await;
@@ -161,13 +167,16 @@ async fn each_broken_client_gets_a_link_that_tells_its_own_mistake() {
             "{text}"
         );
         is_readable(&developer, "client-link").await?;
-        let other = visit.api(act, &anna.token, "/report?client=globex", None).await?;
-        ensure!(
-            other["rejected"]
-                == json!([{ "reason": "idempotency-outcome-unknown", "requests": 1 }]),
-            "{other}"
-        );
-        Ok(())
+        until("the other client's rejection is counted", async || {
+            let other = visit.api(act, &anna.token, "/report?client=globex", None).await?;
+            ensure!(
+                other["rejected"]
+                    == json!([{ "reason": "idempotency-outcome-unknown", "requests": 1 }]),
+                "{other}"
+            );
+            Ok(Some(()))
+        })
+        .await
     })
     .await;
 }

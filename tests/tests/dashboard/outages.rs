@@ -12,9 +12,7 @@ async fn is_stale(seat: &Seat, says: &str) -> anyhow::Result<()> {
     seat.sees(".greyed #keys tbody tr").await?;
     seat.until("it says since when", "document.querySelector('.live').innerText.includes('as of')")
         .await?;
-    let live = seat.text(".status .live").await?;
-    ensure!(live.contains(says), "{live}");
-    Ok(())
+    seat.sees_text(".status .live", says).await
 }
 
 /// Waits until the page is live again, and shows new data.

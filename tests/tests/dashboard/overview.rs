@@ -55,8 +55,8 @@ async fn all_that_needs_a_person_is_on_the_first_screen_after_two_outages() {
             lines.retain(|line| WORST_FIRST.contains(&line.as_str()));
             ensure!(lines == WORST_FIRST, "at {width} px: {lines:?}");
         }
-        let past = ben.text(".past-outages").await?;
-        ensure!(past.contains("refunds was down") && past.contains("invoices was down"), "{past}");
+        ben.sees_text(".past-outages", "refunds was down").await?;
+        ben.sees_text(".past-outages", "invoices was down").await?;
         let parts = [ben.count("a.figure").await?, ben.count("figure.chart").await?];
         ensure!(parts == [3, 1], "figures and charts: {parts:?}");
         is_readable(&ben, "overview-busy").await?;

@@ -60,15 +60,16 @@ async fn a_key_that_is_asked_about_needs_nobody_unless_its_rule_has_no_address()
         let metrics = wait::until("the gauges count both keys", async || {
             let response = Request::new(Method::GET, "/metrics").send(act.stage.metrics()).await?;
             let text = String::from_utf8_lossy(&response.body).into_owned();
-            Ok(text.contains("latchkey_held_keys{rule=\"direct\"} 1").then_some(text))
+            ensure!(text.contains("latchkey_held_keys{rule=\"direct\"} 1"), "{text}");
+            ensure!(text.contains("latchkey_asking_keys{rule=\"payments\"} 1"), "{text}");
+            Ok(Some(text))
         })
         .await?;
-        ensure!(metrics.contains("latchkey_asking_keys{rule=\"payments\"} 1"), "{metrics}");
         ensure!(!metrics.contains("latchkey_held_keys{rule=\"payments\"}"), "{metrics}");
 
         let anna = visit.sign_in(act, "operator", "/").await?;
         anna.sees_named(".verdict a", "1 stuck key needs a decision").await?;
-        ensure!(anna.text(".verdict").await?.contains("--ask direct=URL"));
+        anna.sees_text(".verdict", "--ask direct=URL").await?;
 
         anna.follow("In flight").await?;
         anna.sees_named("#keys .second-line", "Asking the service").await?;

@@ -93,9 +93,7 @@ async fn signing_in_again_returns_to_the_same_page() {
         anna.sees("form input[name=token]").await?;
         ensure!(anna.count("#keys").await? == 0, "what was shown is still there");
         anna.sign_in_with(&anna.token).await?;
-        anna.sees("[role=alert]").await?;
-        let said = anna.text("[role=alert]").await?;
-        ensure!(said.contains("revoked"), "{said}");
+        anna.sees_text("[role=alert]", "revoked").await?;
 
         let token = visit.token(act, "viewer")?;
         anna.sign_in_with(&token).await?;
@@ -133,7 +131,7 @@ async fn a_second_operator_approves_a_result_and_ends_the_first_ones_access() {
         let ben = visit.sign_in_as_operator(act, "ben", "/in-flight").await?;
         ben.click("#keys a.key-link").await?;
         ben.click("#approve").await?;
-        ensure!(ben.text("dialog[open] pre").await?.contains("4711"));
+        ben.sees_text("dialog[open] pre", "4711").await?;
         ben.submit("checked", "Resolve").await?;
         ben.sees("[data-outcome=resolved]").await?;
         ben.close().await?;

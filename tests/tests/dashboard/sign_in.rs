@@ -88,9 +88,11 @@ async fn users_sign_in_with_sso_by_their_groups() {
         ensure!(refusal.contains("You are in none of the groups"), "{refusal}");
         let me = "fetch('/api/v1/me').then(it => it.status)";
         ensure!(otto.evaluate(me).await? == 401);
-        let log = stage.server.log()?;
-        ensure!(log.contains("otto@bank.example is in no group of admin_oidc_groups"), "{log}");
-        Ok(())
+        until("the server logs the refusal", async || {
+            let log = stage.server.log()?;
+            Ok(log.contains("otto@bank.example is in no group of admin_oidc_groups").then_some(()))
+        })
+        .await
     })
     .await;
 }

@@ -12,6 +12,7 @@ use latchkey_tests::browser::{Browser, Page, Response};
 use latchkey_tests::client::{self, Client, Request};
 use latchkey_tests::scenario::{Act, Narrator, OUTCOME_UNKNOWN, check_problem, check_status, pay};
 use latchkey_tests::stage::{Options, Setup, Stage, StoreKind};
+use latchkey_tests::wait::until;
 use serde_json::{Value, json};
 
 /// A browser at a dashboard.
@@ -185,7 +186,7 @@ impl Visit {
         Ok(answer.json())
     }
 
-    /// Reads a client's key `name` from the API.
+    /// Reads a client's key `name` from the API, as soon as the search index has it.
     pub(super) async fn find(
         &self,
         act: &Act<'_>,
@@ -194,10 +195,13 @@ impl Visit {
         name: &str,
     ) -> anyhow::Result<Value> {
         let body = json!({ "client": client, "text": name });
-        let found = self.api(act, token, "/keys/find", Some(&body)).await?;
-        // Other keys may have `name` as their label.
-        let key = found["keys"].as_array().into_iter().flatten().find(|key| key["key"] == name);
-        key.cloned().with_context(|| format!("{name} of {client}: {found}"))
+        until("the search finds the key", async || {
+            let found = self.api(act, token, "/keys/find", Some(&body)).await?;
+            // Other keys may have `name` as their label.
+            let key = found["keys"].as_array().into_iter().flatten().find(|key| key["key"] == name);
+            key.cloned().with_context(|| format!("{name} of {client}: {found}")).map(Some)
+        })
+        .await
     }
 
     /// The identity of the key `name` of the first client.
