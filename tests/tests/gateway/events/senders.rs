@@ -11,6 +11,7 @@ use axum::extract::State;
 use bytes::Bytes;
 use hyper::http::request::Parts;
 use latchkey_core::config::Source;
+use latchkey_harness::sizes::size;
 use latchkey_tests::client::{Request, Response};
 use latchkey_tests::scenario::{Act, check_status, play};
 use latchkey_tests::scripted::{lead_to, path};
@@ -167,13 +168,14 @@ impl Deliveries<'_> {
             self.act.does(what(case));
             numbers.push(self.begin(case).await.with_context(|| what(case))?);
         }
-        let minute = Instant::now() + Duration::from_secs(60);
+        // The last retry has the timestamps of a minute later, however soon it is sent.
+        let last_retry_at = Instant::now() + Duration::from_secs(size(1, 60));
         std::fs::write(self.folder.join("received.json"), serde_json::to_vec(&self.runs)?)?;
         script("verify", self.folder)?;
-        sleep_until(minute).await;
+        sleep_until(last_retry_at).await;
         for (case, number) in cases.iter().zip(numbers) {
             let checked = self.end(case, number).await;
-            checked.with_context(|| format!("{}, after a minute", what(case)))?;
+            checked.with_context(|| format!("{}, the last retry", what(case)))?;
         }
         ensure!(self.service.received.lock().await.len() == self.runs.len(), "too many runs");
         Ok(())

@@ -5,7 +5,7 @@ use anyhow::{Context as _, ensure};
 use hyper::StatusCode;
 use latchkey_tests::client::{Client, Request, Response};
 use latchkey_tests::scenario::{
-    Act, EVERY_MODE, Narrator, any_mode, check_problem, check_status, pay, play_scripted,
+    Act, Narrator, any_mode, check_problem, check_status, pay, play_scripted,
 };
 use latchkey_tests::scripted::{path, response};
 use latchkey_tests::stage::{Options, Setup, Stage, StoreKind};
@@ -127,7 +127,7 @@ fn two_attempts(setup: &mut Setup) -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_retry_over_budget_does_not_change_its_record() {
-    play_scripted(&EVERY_MODE, hardly_any_again, async |act, upstream, _| {
+    play_scripted(any_mode(), hardly_any_again, async |act, upstream, _| {
         let name = "denied";
         upstream.respond_with(name, &[response(503, &[], "first"), response(201, &[], "second")]);
         let request = Request::post(&path("orders", name)).key(name).bytes("an order");

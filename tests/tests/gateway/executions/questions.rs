@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use futures_util::future::try_join_all;
+use latchkey_harness::sizes::size;
 use latchkey_tests::questions::{
     ASK_PAYMENTS, add_rule, count_held_keys, crash_in_mid_payment, follow_the_guide,
     stage_with_broken_link,
@@ -45,7 +46,7 @@ async fn payments_that_commit_after_the_timeout_and_a_dead_gateway_are_charged_o
         for response in try_join_all(requests.iter().map(|it| it.send(gateway))).await? {
             check_status(&response, 504)?;
         }
-        let commit_at = Instant::now() + Duration::from_secs(6);
+        let commit_at = Instant::now() + Duration::from_secs(size(1, 6));
         until("the service has all payments", async || {
             Ok((stage.all_executions().await?.len() == ORDERS).then_some(()))
         })

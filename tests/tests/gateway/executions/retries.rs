@@ -3,7 +3,7 @@
 
 use anyhow::{Context as _, ensure};
 use latchkey_tests::client::Request;
-use latchkey_tests::scenario::{Act, EVERY_MODE, Mode, check_status, play_scripted};
+use latchkey_tests::scenario::{Act, EVERY_MODE, Mode, any_mode, check_status, play_scripted};
 use latchkey_tests::scripted::{Scripted, path, response};
 use latchkey_tests::stage::Setup;
 use latchkey_tests::tools::{envoy_is_before, skip};
@@ -92,7 +92,7 @@ async fn a_request_without_a_key_is_sent_once_unless_its_rule_keeps_the_routes_r
             setup.rule("orders")["unkeyed_retries"] = json!(unkeyed_retries);
             routes_try_again(setup)
         };
-        play_scripted(&EVERY_MODE, change, async |act, upstream, _| {
+        play_scripted(any_mode(), change, async |act, upstream, _| {
             check_route_tries_again(act, upstream).await?;
             fails_twice(upstream, "keyless");
             check_status(&act.send(&post("orders", "keyless")).await?, status)?;

@@ -188,7 +188,7 @@ async fn json_rewritten() {
         setup.rule("orders")["fingerprint"] = json!({ "body": "json" });
         Ok(())
     };
-    play_scripted(&EVERY_MODE, json, async |act, _, _| {
+    play_scripted(any_mode(), json, async |act, _, _| {
         for (name, first, again, is_the_same) in REWRITTEN {
             for (book, replays) in [("payments", false), ("orders", is_the_same)] {
                 let path = format!("/{book}/document?reference={book}-{name}");

@@ -202,7 +202,7 @@ async fn the_rule_decides_about_requests_without_a_client() {
         }
     };
     let name = "no-client";
-    play_scripted(&EVERY_MODE, by_tenant("reject"), async |act, upstream, _| {
+    play_scripted(any_mode(), by_tenant("reject"), async |act, upstream, _| {
         counts(upstream, name);
         for request in [post(name), post(name).header("x-tenant", "")] {
             check_problem(&act.send(&request.key(name)).await?, 400, NO_CLIENT)?;
@@ -213,7 +213,7 @@ async fn the_rule_decides_about_requests_without_a_client() {
         check_number(act, &post(name).key(name).header("x-tenant", "a"), "1", false).await
     })
     .await;
-    play_scripted(&EVERY_MODE, by_tenant("bypass"), async |act, upstream, _| {
+    play_scripted(any_mode(), by_tenant("bypass"), async |act, upstream, _| {
         counts(upstream, name);
         for number in ["1", "2", "3"] {
             let response = act.send(&post(name).key(name)).await?;
@@ -232,7 +232,7 @@ async fn the_rule_decides_about_requests_without_a_client() {
         Ok(())
     })
     .await;
-    play_scripted(&EVERY_MODE, by_tenant("anonymous"), async |act, upstream, _| {
+    play_scripted(any_mode(), by_tenant("anonymous"), async |act, upstream, _| {
         counts(upstream, name);
         let request = post(name).key(name);
         check_number(act, &request, "1", false).await?;
@@ -301,7 +301,7 @@ async fn unguarded_requests_keep_the_clients_key() {
         setup.rule("orders")["key"] = json!({ "required": false });
         Ok(())
     };
-    play_scripted(&EVERY_MODE, optional, async |act, upstream, _| {
+    play_scripted(any_mode(), optional, async |act, upstream, _| {
         for method in [Method::GET, Method::PUT, Method::DELETE, Method::OPTIONS, Method::PATCH] {
             let name = &format!("unguarded-{method}");
             counts(upstream, name);

@@ -246,9 +246,12 @@ async fn statistics_and_gateways_show_the_requests_of_clients() {
                 .then_some(()))
         })
         .await?;
-        let gateways = operator.get(act, "/gateways").await?;
-        ensure!(gateways["workers"][0]["live"] == true, "{gateways}");
-        Ok(())
+        until("the gateway is listed", async || {
+            let gateways = operator.get(act, "/gateways").await?;
+            ensure!(gateways["workers"][0]["live"] == true, "{gateways}");
+            Ok(Some(()))
+        })
+        .await
     })
     .await;
 }

@@ -70,19 +70,19 @@ async fn errors_that_the_filter_decides_alone_are_counted_logged_and_need_a_pers
                 .any(|line| line.ends_with(&format!("idempotency-key-invalid  {rejected}"))),
             "{errors}"
         );
-        let metrics = Request::new(Method::GET, "/metrics").send(act.stage.metrics()).await?;
-        ensure!(
-            String::from_utf8_lossy(&metrics.body).contains("\nlatchkey_must_act 1\n"),
-            "the gauge is not 1"
-        );
-        let rules = operator.get(&act, "/gateways").await?["rules"].take();
-        ensure!(
-            rules
-                .as_array()
-                .is_some_and(|rules| rules.iter().any(|rule| rule["rule"] == "payments")),
-            "{rules}"
-        );
-        Ok(())
+        until("the gauge is 1", async || {
+            let metrics = Request::new(Method::GET, "/metrics").send(act.stage.metrics()).await?;
+            let text = String::from_utf8_lossy(&metrics.body);
+            Ok(text.contains("\nlatchkey_must_act 1\n").then_some(()))
+        })
+        .await?;
+        until("the gateway's rule is listed", async || {
+            let rules = operator.get(&act, "/gateways").await?["rules"].take();
+            let mut listed = rules.as_array().into_iter().flatten();
+            ensure!(listed.any(|rule| rule["rule"] == "payments"), "{rules}");
+            Ok(Some(()))
+        })
+        .await
     })
     .await;
 }

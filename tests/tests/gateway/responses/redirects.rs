@@ -237,10 +237,7 @@ async fn a_client_that_hangs_up_after_a_redirect_leaves_an_unknown_outcome() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn detached_requests_ignore_the_redirect_policy_of_the_clients_route() {
-    play_scripted(&EVERY_MODE, follows, async |act, upstream, mode| {
-        if mode == Mode::Attached {
-            return Ok(());
-        }
+    play_scripted(&EVERY_MODE[..2], follows, async |act, upstream, _| {
         chain(upstream, "detached", &["/payments/scripted/not-reached"]);
         let first = act.send(&post("detached")).await?;
         check_status(&first, 302)?;

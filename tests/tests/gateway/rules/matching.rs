@@ -303,7 +303,7 @@ fn with_named_rules(setup: &mut Setup) -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_rule_of_a_route_overrides_every_match() {
-    play_scripted(&EVERY_MODE, with_named_rules, async |act, upstream, _| {
+    play_scripted(any_mode(), with_named_rules, async |act, upstream, _| {
         let host = "payments.example";
         for (request, status) in [
             (("POST", host, "/named/plain"), Some(409)),

@@ -154,10 +154,12 @@ async fn a_days_duplicates_are_found_without_a_false_alarm() {
             "cannot_tell": 4,
             "stopped": 20 + 2 + 1 + 1 + 1 + 4,
         });
-        let found = day.findings_with(&expected).await?;
-        let list = found["requests"].as_array().context("no list")?;
-        let duplicate = list.iter().find(|it| it["observed_as"] == "prevented");
-        let duplicate = duplicate.context("no duplicate is listed")?;
+        let duplicate = until("a duplicate is listed", async || {
+            let found = day.findings_with(&expected).await?;
+            let list = found["requests"].as_array().context("no list")?;
+            Ok(list.iter().find(|request| request["observed_as"] == "prevented").cloned())
+        })
+        .await?;
         let ids = [&duplicate["other_request_id"], &duplicate["request_id"]];
         ensure!(ids[0] != ids[1] && ids.iter().all(|id| id.as_str() != Some("")), "{ids:?}");
         let says = format!("{TWICE}.test(document.querySelector('#observed')?.innerText)");
@@ -368,18 +370,18 @@ async fn payments_that_envoy_itself_sent_twice_are_counted() {
         // The client's retry is hedged too, and still counts once.
         day.paid(2, &pay("/payments/in-pairs", "hedged")).await?;
         day.paid(1, &pay_without_key("/orders/in-pairs", "unkeyed")).await?;
-        let found = until("all findings are listed", async || {
+        until("all findings are counted and listed", async || {
             let found = day.findings(6).await?;
-            let is_duplicate = |it: &Value| it["resent"] == false;
-            let has_all =
-                found["requests"].as_array().is_some_and(|it| it.iter().any(is_duplicate));
-            Ok((has_all && found["day"]["allowed"] == 1).then_some(found))
+            for (name, sum) in [("allowed", 1), ("resent", 4), ("prevented", 3)] {
+                ensure!(found["day"][name] == sum, "{found:#}");
+            }
+            let listed = found["requests"].as_array().context("no list")?;
+            let resent = listed.iter().filter(|request| request["resent"] == true).count();
+            ensure!(resent == 3, "{found:#}");
+            ensure!(listed.iter().any(|request| request["resent"] == false), "{found:#}");
+            Ok(Some(()))
         })
-        .await?;
-        ensure!(found["day"]["resent"] == 4 && found["day"]["prevented"] == 3, "{found:#}");
-        let listed = found["requests"].as_array().context("no list")?;
-        ensure!(listed.iter().filter(|it| it["resent"] == true).count() == 3, "{found:#}");
-        Ok(())
+        .await
     })
     .await;
 }

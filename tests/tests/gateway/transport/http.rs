@@ -7,7 +7,7 @@ use bytes::Bytes;
 use hyper::Method;
 use latchkey_tests::client::{Request, raw};
 use latchkey_tests::http1::Message;
-use latchkey_tests::scenario::{Act, EVERY_MODE, Mode, check_status, play_scripted};
+use latchkey_tests::scenario::{Act, EVERY_MODE, Mode, any_mode, check_status, play_scripted};
 use latchkey_tests::scripted::{Scripted, path, response};
 use latchkey_tests::stage::Setup;
 use serde_json::json;
@@ -240,7 +240,7 @@ fn with_tunnels(setup: &mut Setup) -> anyhow::Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn paths_pass_unchanged_and_no_spelling_leads_around_a_rule() {
     let as_printed = |_: &mut Setup| Ok(());
-    play_scripted(&EVERY_MODE, as_printed, async |act, upstream, _| {
+    play_scripted(any_mode(), as_printed, async |act, upstream, _| {
         let without_key = |target: &str| {
             format!(
                 "POST {target} HTTP/1.1\r\nhost: payments.example\r\nx-api-key: acme-demo-key\r\n\
@@ -265,7 +265,7 @@ async fn paths_pass_unchanged_and_no_spelling_leads_around_a_rule() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_websocket_passes_without_a_key_and_is_rejected_with_one() {
-    play_scripted(&EVERY_MODE, with_tunnels, async |act, upstream, _| {
+    play_scripted(any_mode(), with_tunnels, async |act, upstream, _| {
         let name = "socket";
         let switched = "HTTP/1.1 101 Switching Protocols\r\nconnection: Upgrade\r\n\
                         upgrade: websocket\r\n\r\nframes of the socket";
@@ -296,7 +296,7 @@ async fn a_websocket_passes_without_a_key_and_is_rejected_with_one() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_tunnel_passes_with_the_clients_own_key_each_time() {
-    play_scripted(&EVERY_MODE, with_tunnels, async |act, upstream, _| {
+    play_scripted(any_mode(), with_tunnels, async |act, upstream, _| {
         let name = "tunnel.example:443";
         upstream.respond_with(name, &["HTTP/1.1 200 OK\r\n\r\nbytes of the tunnel"]);
         for _ in 0..2 {
@@ -339,7 +339,7 @@ async fn check_no_record(act: &Act<'_>) -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn grpc_is_rejected_and_similar_requests_are_guarded() {
-    play_scripted(&EVERY_MODE, unchanged, async |act, upstream, _| {
+    play_scripted(any_mode(), unchanged, async |act, upstream, _| {
         let frame = Bytes::from_static(b"\0\0\0\0\0");
         for (number, kind) in ["application/grpc", "application/grpc+proto", "application/grpc;a=b"]
             .iter()

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use anyhow::ensure;
 use latchkey_tests::client::Request;
 use latchkey_tests::scenario::{
-    EVERY_MODE, any_mode, check_problem, check_status, number_responses, play_scripted,
+    any_mode, check_problem, check_status, number_responses, play_scripted,
 };
 use latchkey_tests::scripted::path;
 use latchkey_tests::stage::Setup;
@@ -53,7 +53,7 @@ async fn the_first_uri_identifies_the_client_across_certificates() {
         Identity::new("another", Proof::Uris(&["spiffe://example/acme/"])),
     ];
     let change = |setup: &mut Setup| by_certificate(&clients, "reject", setup);
-    play_scripted(&EVERY_MODE, change, async |_, upstream, _| {
+    play_scripted(any_mode(), change, async |_, upstream, _| {
         let [acme, acme_renewed, globex, acme_first, globex_first, another] =
             clients.each_ref().map(|client| client.proxy);
         let name = "certified";

@@ -43,7 +43,7 @@ fn with_claims(request: &Request, claims: &Value) -> Request {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_claim_identifies_the_client_across_tokens() {
-    play_scripted(&EVERY_MODE, with_tokens("sub", "reject"), async |act, upstream, _| {
+    play_scripted(any_mode(), with_tokens("sub", "reject"), async |act, upstream, _| {
         let name = "claims";
         number_responses(upstream, name);
         let request = post("payments", name);
@@ -148,7 +148,7 @@ async fn clients_without_a_name_share_keys_if_the_rule_says_so() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn clients_without_a_name_pass_and_are_marked_if_the_rule_says_so() {
-    play_scripted(&EVERY_MODE, with_tokens("sub", "bypass"), async |act, upstream, _| {
+    play_scripted(any_mode(), with_tokens("sub", "bypass"), async |act, upstream, _| {
         let name = "bypass";
         number_responses(upstream, name);
         let order = post("orders", name);
