@@ -28,6 +28,7 @@ fn recorder(action: &str) -> anyhow::Result<Command> {
     python.args([RECORDER, action]);
     python.arg("--program").arg(&tools.latchkey).arg("--filter").arg(&tools.filter);
     python.arg("--envoy").arg(&tools.envoy);
+    python.arg("--redis").arg(redis_server()?).arg("--postgres").arg(postgres()?);
     python.args(["--effective-rules", env!("CARGO_BIN_EXE_effective-rules")]);
     Ok(python)
 }
@@ -48,7 +49,6 @@ fn record_the_behaviour_and_the_stores() -> anyhow::Result<()> {
     let folder =
         std::env::var_os("LATCHKEY_RECORDING").context("use `cargo xtask record VERSION`")?;
     let mut recorder = recorder("record")?;
-    recorder.arg("--redis").arg(redis_server()?).arg("--postgres").arg(postgres()?);
     succeeds(recorder.arg("--into").arg(folder))
 }
 
@@ -58,7 +58,6 @@ fn the_last_release_and_this_version_work_in_one_fleet() -> anyhow::Result<()> {
     let release =
         std::env::var_os("LATCHKEY_CHAOS_FROM").context("use `cargo xtask last-release`")?;
     let mut recorder = recorder("fleet")?;
-    recorder.arg("--redis").arg(redis_server()?).arg("--postgres").arg(postgres()?);
     ensure!(recorder.arg("--release").arg(release).status()?.success(), "see the lines above");
     Ok(())
 }

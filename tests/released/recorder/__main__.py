@@ -25,14 +25,14 @@ def arguments() -> argparse.ArgumentParser:
     parser.add_argument("--program", type=absolute, required=True, help="latchkey")
     parser.add_argument("--filter", type=absolute, required=True, help="latchkey_plugin.wasm")
     parser.add_argument("--envoy", type=absolute, required=True)
+    parser.add_argument("--redis", type=absolute, help="redis-server")
+    parser.add_argument("--postgres", type=absolute, help="postgres, with Postgres' other programs next to it")
     parser.add_argument("--effective-rules", type=absolute, help="the tests' program of this name")
     parser.add_argument("--source", type=absolute, default=RELEASED.parents[1], help="has alerts and libraries")
     parser.add_argument("--parts", nargs="+", choices=PARTS, default=PARTS, help="what to replay")
     parser.add_argument("--release", type=absolute, help="for `fleet`: has the last release's program and filter")
-    record = parser.add_argument_group("record", "`cargo xtask record` passes these, and removes a failed recording.")
+    record = parser.add_argument_group("record", "`cargo xtask record` passes this, and removes a failed recording.")
     record.add_argument("--into", type=absolute, help="a folder that has the release's version as its name")
-    record.add_argument("--redis", type=absolute, help="redis-server")
-    record.add_argument("--postgres", type=absolute, help="postgres, with Postgres' other programs next to it")
     return parser
 
 
@@ -41,7 +41,10 @@ def main() -> int:
     options = parser.parse_args()
     if "rules" in options.parts and not options.effective_rules:
         parser.error("pass --effective-rules, or --parts without `rules`")
-    today = Today(Programs(options.program, options.filter, options.envoy), options.effective_rules, options.source)
+    if "installations" in options.parts and not (options.redis and options.postgres):
+        parser.error("pass --redis and --postgres, or --parts without `installations`")
+    programs = Programs(options.program, options.filter, options.envoy)
+    today = Today(programs, options.effective_rules, options.source, StorePrograms(options.redis, options.postgres))
     latest, parts = releases.latest(), tuple(options.parts)
     if not latest:
         parser.error(f"{RELEASED} has no recording")
@@ -52,7 +55,7 @@ def main() -> int:
             parser.error("a fleet needs --release, --redis and --postgres")
         old = Programs(options.release / "latchkey", options.release / "latchkey_plugin.wasm", options.envoy)
         exceptions = latest.folder.with_name("fleet-exceptions.txt")
-        report = fleet.judge(old, today.programs, StorePrograms(options.redis, options.postgres), exceptions)
+        report = fleet.judge(old, today.programs, today.stores, exceptions)
     else:
         if not (options.into and options.redis and options.postgres) or set(parts) != set(PARTS):
             parser.error("a recording needs --into, --redis and --postgres, and has all parts")
@@ -61,7 +64,7 @@ def main() -> int:
             parser.error(f"{version} is not a version after {latest.version}")
         report = recording.record(today, Release(version, options.into / "behaviour", latest))
         if not report:
-            dumps.record(today.programs, StorePrograms(options.redis, options.postgres), today.source, options.into)
+            dumps.record(today.programs, today.stores, today.source, options.into)
     for line in report:
         print(line)
     return 1 if report else 0

@@ -75,7 +75,7 @@ def case(name: str, rules: Iterable[str], gateway: str = "main", /, **fields: An
 
 def keys_and_credentials() -> Iterator[Json]:
     for gateway, rules in GATEWAYS.items():
-        origins = {"origins": RELEASE_ONLY} if gateway in ("no-server", "once-per", "shop") else {}
+        origins = {"origins": RELEASE_ONLY} if gateway in ("no-server", "once-per", "shop", "cooldown") else {}
         yield case("valid", rules, gateway, **origins)
         yield case("no-key", rules, gateway, request={"headers": {}, "body": "{}"}, **origins)
         yield case("no-credentials", rules, gateway, request={"credentials": {}}, **origins)
@@ -228,9 +228,32 @@ def masked_credentials() -> Iterator[Json]:
         yield shop_case(f"other-{header}", MASKED, retry={"more_headers": {header: value}})
 
 
+def cooldown_case(name: str, rule: str, **fields: Any) -> Json:
+    return case(name, [rule], "cooldown", origins=RELEASE_ONLY, **fields)
+
+
+def cooldowns() -> Iterator[Json]:
+    other_card = {"body": ACTION.replace("1250", "1251")}
+    other_cookie = {"cookie": "session=other-$ID"}
+    yield cooldown_case("other-session", "cooldown", retry={"more_headers": other_cookie})
+    yield cooldown_case("other-rule", "cooldown", retry={"path": "/cooldown-reject"})
+    yield cooldown_case("other-card-waits", "cooldown", retry=other_card, timing="wait")
+    answers: dict[str, Json] = {str(status): {"status": status} for status in (201, 202, 302, 402, 409, 422, 429, 500, 502)}
+    answers["hang-up"] = {"hang_up": True}
+    answers["refused"] = {"status": 200, "body": '{"result": "card refused by the bank"}'}
+    answers["not-done"] = {"status": 500, "headers": {"idempotency-outcome": "not_done"}}
+    for name, answer in answers.items():
+        yield cooldown_case(f"other-card-after-{name}", "cooldown-reject", answer=answer, retry=other_card)
+    # All guests have this token, so only their cookies tell them apart.
+    guest = {"authorization": "JWT guest"}
+    for name, retry in {"same-guest": guest, "other-guest": guest | other_cookie}.items():
+        yield cooldown_case(name, "cooldown-token", request={"more_headers": guest}, retry={"more_headers": retry})
+    yield cooldown_case("double-click-overlaps", "cooldown", timing="overlap")
+
+
 def cases(effective_rules: Json) -> list[Json]:
     return [
         *keys_and_credentials(), *addresses(), *other_retries(), *sizes(effective_rules), *answers(),
         *rollbacks(), *what_the_service_gets(), *upgrades(), *orders(),
-        *sessions(), *conditions(), *operations(), *masked_credentials(),
+        *sessions(), *conditions(), *operations(), *masked_credentials(), *cooldowns(),
     ]

@@ -95,6 +95,13 @@ SESSIONS: dict[str, Json] = {
     "session-reject": SESSION | {"on_conflict": {"reject": {}}},
     "session-observe": SESSION | {"mode": "observe"},
 }
+COOLDOWN = SESSION | {"cooldown_s": 600, "outcomes": {"declined": [{"body:result": {"contains": "refused"}}]}}
+COOLDOWNS: dict[str, Json] = {
+    "cooldown": COOLDOWN,
+    "cooldown-token": COOLDOWN | {"one_at_a_time": "header:authorization"},
+    "cooldown-reject": COOLDOWN | {"on_conflict": {"reject": {}}},
+    "cooldown-observe": COOLDOWN | {"mode": "observe"},
+}
 OUTCOMES = {
     "succeeded": [{"body:result": "paid"}, {"status": 302, "header:location": {"prefix": "/thanks"}}],
     "pending": [{"body:result": "waiting"}],
@@ -128,6 +135,7 @@ GATEWAYS: dict[str, dict[str, Json]] = {
         "order-observe": {"once_per": "body:order", "orders": "observed", "mode": "observe"},
     },
     "shop": SESSIONS | CONDITIONS | WHEN | MASKED,
+    "cooldown": COOLDOWNS,
     "no-server": {
         "down-reject": {},
         "down-pass": {"key": {"required": False}, "on_state_failure": "pass"},
@@ -181,7 +189,7 @@ def event(headers: Json, body: Any) -> Json:
 def sample(name: str) -> Json:
     if name in EVENTS:
         return {"path": f"/{name}", "credentials": {}, **event(*EVENTS[name][0])}
-    if name in GATEWAYS["shop"]:
+    if name in GATEWAYS["shop"] | COOLDOWNS:
         address = {"path": f"/{name}", "suffix": "?action=pay"}
         return address | {"credentials": API_KEY, "headers": KEY | LOGIN, "body": ACTION}
     headers = {"x-own-id": "$ID"} if name in OWN_KEYED else KEY

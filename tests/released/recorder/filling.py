@@ -52,7 +52,7 @@ class Filling:
     def __init__(self, stage: Stage, store: Store, key_prefix: str) -> None:
         self.stage, self.store = stage, store
         # What the tests need to know: tokens, secrets of links, and figures.
-        self.about: Json = {"key_prefix": key_prefix, "credential": filling_shop.CREDENTIAL}
+        self.about: Json = {"key_prefix": key_prefix, "credential": filling_shop.CREDENTIAL, "has_cooldowns": True}
         # The key of each request that the client's report has to count.
         self.enforced: list[str] = []
         self.shopper = Shopper(stage.service, key_prefix)

@@ -16,7 +16,7 @@ import comparison
 import stores
 from client import Response, send
 from filling import VARIABLES
-from fleet_cases import ANSWER, CASES, COOLDOWN, DECISIONS, LISTS, RULES, Case, Request
+from fleet_cases import ANSWER, CASES, DECISIONS, LISTS, RULES, Case, Request
 from results import Results
 from service import QUESTIONS_PATH, VISIT_HEADER, Visit
 from stage import Programs, Stage, environment, envoy_config
@@ -123,17 +123,6 @@ class Fleet:
         has_own_filter = loaded == [programs.filter.read_bytes()]
         return f"commands.envoy-config.{version}", "envoy-config", [done.returncode, has_own_filter]
 
-    def check_cooldown(self) -> list[str]:
-        """A server that does not know cooldowns must run nothing under such a rule, or in such a session."""
-        programs, rules = self.stages[NEW].programs, self.stages[NEW].folder / "cooldown.json"
-        rules.write_text(json.dumps(COOLDOWN))
-        config = envoy_config(programs.latchkey, rules, "--filter", str(programs.filter))
-        ports = {server: stage.start_gateway("cooldown", config) for server, stage in self.stages.items()}
-        request, case_id = Request("/session", login="secret-$ID"), secrets.token_hex(8)
-        sent = [self.send(port, request, case_id) for port in (ports[OLD], ports[NEW], self.gateways[OLD, OLD], ports[NEW])]
-        results = [(response.status, len(visit.runs)) for response, visit in sent]
-        return [] if results == [(503, 0), (201, 1), (503, 0), (409, 0)] else [f"statuses and runs under a cooldown: {results}"]
-
     def observe(self) -> Iterator[Observation]:
         """The first observation of each subject is that of the release alone."""
         with ThreadPoolExecutor(CLIENTS) as pool:
@@ -174,7 +163,6 @@ def judge(old: Programs, new: Programs, servers: StorePrograms, exceptions_file:
         with Stage(old, **VARIABLES) as old_stage, Stage(new, **VARIABLES) as new_stage:
             fleet = Fleet({OLD: old_stage, NEW: new_stage}, kind(old_stage, servers, []))
             observations = list(fleet.observe())
-            report += fleet.check_cooldown()
         print(f"{kind.__name__}: {len(observations)} results, {len(exceptions)} exceptions", flush=True)
         if differences := compare(observations, exceptions):
             report += [f"On {kind.__name__}, for {exceptions_file}:", *differences]

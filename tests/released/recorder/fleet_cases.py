@@ -4,6 +4,7 @@ from typing import NamedTuple
 
 from corpus_rules import (
     CONDITIONS,
+    COOLDOWNS,
     MASKED,
     SESSIONS,
     WHEN,
@@ -27,10 +28,9 @@ RULE_FIELDS: dict[str, Json] = {
     "events": EVENTS,
     "compared-events": EVENTS | {"fingerprint": {"body": "raw"}},
     "steps": {"match": {"path_prefix": "/steps"}, "label": "body:order"},
-    **SESSIONS, **CONDITIONS, **WHEN, **MASKED,
+    **SESSIONS, **COOLDOWNS, **CONDITIONS, **WHEN, **MASKED,
 }
 RULES = config([rule(name, without_budgets(fields)) for name, fields in RULE_FIELDS.items()])
-COOLDOWN = config([rule("session", SESSIONS["session"] | {"cooldown_s": 600})])
 
 # The service's usual body. It also answers `calls(1)`.
 ANSWER = '[{"id": 1, "result": "paid"}, {"id": 2, "result": "paid"}]'
@@ -81,7 +81,7 @@ for name in ("events", "compared-events"):
     CASES[name] = Case(Request(f"/{name}", '{"id": "evt_$ID"}'), 200)
     CASES[f"{name}-other-signature"] = CASES[name]._replace(changes={"signature": "other"})
 for status in (201, 402, 500, 502):
-    for name in ("session-reject", *MASKED):
+    for name in ("session-reject", "cooldown-reject", *MASKED):
         CASES[f"{name}-{status}"] = Case(Request(f"/{name}", login="secret-$ID"), status)
 for name, login in (("plain", "a:$ID"), ("escaped", "a%3A$ID")):
     for status in (201, 500):

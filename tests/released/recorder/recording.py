@@ -1,6 +1,7 @@
 """Records the behaviour of a new release."""
 
 import corpus
+import installations
 import replay
 import results
 from releases import Release
@@ -23,6 +24,7 @@ def write_differences(release: Release, observed: Results) -> None:
 def record(today: Today, release: Release) -> list[str]:
     """Returns a report if the recording must not be kept."""
     corpus.freeze(release, today.programs.latchkey, today.effective_rules)
+    installations.freeze(today.programs, today.stores, release)
     first = replay.observe(today, release)
     write_differences(release, first)
     if report := replay.judge(release, first):

@@ -8,13 +8,15 @@ import alerts
 import commands
 import comparison
 import gateways
+import installations
 import rules
 import signatures
 from releases import Release
 from results import Results
 from stage import Programs
+from stores import StorePrograms
 
-PARTS = ("requests", "commands", "rules", "alerts", "libraries")
+PARTS = ("requests", "commands", "installations", "rules", "alerts", "libraries")
 
 
 class Today(NamedTuple):
@@ -23,6 +25,7 @@ class Today(NamedTuple):
     programs: Programs
     effective_rules: Path
     source: Path
+    stores: StorePrograms
 
 
 def part_of(name: str) -> str:
@@ -34,6 +37,7 @@ def observe(today: Today, latest: Release, parts: tuple[str, ...] = PARTS) -> Re
     observers = {
         "requests": lambda: gateways.run(today.programs, latest),
         "commands": lambda: commands.run(today.programs, latest),
+        "installations": lambda: installations.run(today.programs, today.stores, latest),
         "rules": lambda: rules.run(today.effective_rules, latest),
         "alerts": lambda: alerts.run(today.source),
         "libraries": lambda: signatures.run(today.source),

@@ -48,6 +48,10 @@ class Store(ABC):
     @abstractmethod
     def dump(self) -> str: ...
 
+    @abstractmethod
+    def replace_with(self, dump: str) -> None:
+        """Deletes all data, and loads a dump, which can be empty."""
+
 
 class Sqlite(Store):
     file = "sqlite.sql"
@@ -81,6 +85,12 @@ class Sqlite(Store):
             before = [pragma(it) for it in ("page_size", "auto_vacuum")]
             after = [pragma(it) for it in ("application_id", "user_version", "journal_mode")]
             return "".join(line + "\n" for line in [*before, *file.iterdump(), *after])
+
+    def replace_with(self, dump: str) -> None:
+        for path in self.path.parent.glob(f"{self.path.name}*"):
+            path.unlink()
+        with contextlib.closing(sqlite3.connect(self.path)) as file:
+            file.executescript(dump)
 
 
 def read_reply(replies: BinaryIO) -> Any:
@@ -143,6 +153,14 @@ class Redis(Store):
         commands = [command for key in sorted(self.ask(b"KEYS", b"*")) for command in self.commands_for(key)]
         return "".join("\t".join(map(word, command)) + "\n" for command in commands)
 
+    def replace_with(self, dump: str) -> None:
+        self.ask(b"FLUSHALL")
+        for line in dump.splitlines():
+            words = [bytes.fromhex(text[2:-1]) if text.startswith("X'") else text.encode() for text in line.split("\t")]
+            # What is loaded must not depend on today's date.
+            if words[0] != b"PEXPIREAT":
+                self.ask(*words)
+
 
 class Postgres(Store):
     file = "postgres.sql"
@@ -181,6 +199,14 @@ class Postgres(Store):
         lines = subprocess.check_output(command, text=True).splitlines(keepends=True)
         # Lines with a backslash are for psql, and the tests load a dump without it.
         return "".join(line for line in lines if line.strip() and not line.startswith(("--", "\\")))
+
+    def replace_with(self, dump: str) -> None:
+        # Postgres 15 does not know this setting of newer dumps.
+        script = "DROP SCHEMA IF EXISTS latchkey CASCADE;\n" + dump.replace("SET transaction_timeout = 0;", "")
+        command = [self.program("psql"), "-Xq", "--set", "ON_ERROR_STOP=1", "--dbname", self.url]
+        done = subprocess.run(command, input=script, capture_output=True, text=True, check=False)
+        if done.returncode != 0:
+            raise RuntimeError(f"Postgres does not load the dump:\n{done.stderr}")
 
 
 KINDS: tuple[type[Store], ...] = (Sqlite, Redis, Postgres)

@@ -52,6 +52,7 @@ fn rule(rule: &Rule) -> Value {
     });
     json!({
         "client": { "missing": rule.client.missing },
+        "cooldown_s": rule.cooldown_s,
         "execute": { "timeout_ms": timeout_ms, "listen_ms": listen_ms },
         "fingerprint": fingerprint,
         "held_ttl_s": rule.terms.held_ttl_us / US_PER_S,

@@ -13,6 +13,20 @@ use crate::site::Site;
 const SESSIONS: [(&str, Expected); 2] =
     [("ended", Runs), ("unseen", Refused("idempotency-request-in-progress"))];
 
+const MAY_HAVE_PAID: Expected = Refused("idempotency-may-have-paid");
+
+/// Since 0.7.0: the path and the name of each session under a rule with `cooldown_s`.
+const COOLDOWNS: [(&str, &str, Expected); 8] = [
+    ("/cooldown", "cooldown-paid", MAY_HAVE_PAID),
+    ("/cooldown", "cooldown-failed", MAY_HAVE_PAID),
+    ("/cooldown", "cooldown-unseen", MAY_HAVE_PAID),
+    ("/cooldown", "cooldown-declined", Runs),
+    ("/brief", "cooldown-over", Runs),
+    ("/guests", "first-guest", MAY_HAVE_PAID),
+    ("/guests", "second-guest", MAY_HAVE_PAID),
+    ("/guests", "new-guest", Runs),
+];
+
 /// The `result` in each key's response of 200, and the headline that the rule's conditions have given it.
 const KEYS: [(&str, &str); 4] = [
     ("paid", "succeeded"),
@@ -34,6 +48,11 @@ impl Past {
         for (name, expected) in SESSIONS {
             expected.check(&self.shop(site, "/cart", name).await?).context(name)?;
         }
+        if self.dump.about["has_cooldowns"] == true {
+            for (path, name, expected) in COOLDOWNS {
+                expected.check(&self.shop(site, path, name).await?).context(name)?;
+            }
+        }
         for (name, headline) in KEYS {
             let key = self.latchkey(site, &format!("keys show shop-{name}"))?;
             let is_masked =
@@ -49,10 +68,12 @@ impl Past {
 
     async fn shop(&self, site: &Site<'_>, path: &str, name: &str) -> anyhow::Result<Response> {
         let secret = format!("{}-{name}", self.text("credential"));
+        let token =
+            if path == "/guests" { "JWT guest".to_owned() } else { format!("Bearer {secret}") };
         let request = Request::post(path)
             .client(Client::Globex)
             .key(&format!("shop-{name}"))
-            .header("authorization", format!("Bearer {secret}"))
+            .header("authorization", token)
             .header("cookie", format!("session={secret}"));
         send_until_answered(site, request.bytes(r#"{"action": "pay"}"#)).await
     }
