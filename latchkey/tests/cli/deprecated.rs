@@ -21,7 +21,9 @@ fn namespace_client_and_key_name_exactly_one_key() {
     eventually("the key is old enough", || {
         // The server limits changes per second.
         std::thread::sleep(std::time::Duration::from_millis(500));
-        (world.run(&forget).code == 0).then_some(())
+        let output = world.run(&forget);
+        assert!(output.code == 0 || output.out.starts_with("too_soon: "), "{output:?}");
+        (output.code == 0).then_some(())
     });
     world.run(&named("show", "-order-1", &[])).code(1);
     let rest = [&["--status", "201"][..], &WHY].concat();

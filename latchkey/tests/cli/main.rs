@@ -267,13 +267,13 @@ fn stats_shows_request_outcomes() {
     let world = World::start();
     world.hold("order-17");
     world.complete("order-18");
-    // Sums reach the store once a second.
-    let whole = eventually("the store has the sums", || {
+    // Sums reach the store once a second, and the completion is counted last.
+    let whole = eventually("the store has the completion", || {
         let told = world.json(&["stats", "--minutes", "5"]);
         let mut all = told["wholes"].as_array().into_iter().flatten();
-        all.find(|it| it["rule"] == "payments" && it["first_executions"] == 2).cloned()
+        all.find(|whole| whole["rule"] == "payments" && whole["completions"] == 1).cloned()
     });
-    assert_eq!(whole["completions"], 1, "{whole}");
+    assert_eq!(whole["first_executions"], 2, "{whole}");
     let told = world.run(&["stats", "--by", "client"]).ok().out;
     for wanted in ["payments", "\\u{1b}[2J", "Needs decision              1"] {
         assert!(told.contains(wanted), "{wanted}: {told}");

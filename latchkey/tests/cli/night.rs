@@ -18,10 +18,9 @@ fn an_outage_its_rejections_and_the_clients_report_are_shown() {
     eventually("all is counted", || {
         world.run(&["stats"]).ok().out.contains("1 retry in the last hour got its").then_some(())
     });
-    eventually("the keys are read", || {
-        world.run(&["outages"]).ok().out.contains("12 keys need a decision").then_some(())
+    let outages = eventually("the keys are read", || {
+        Some(world.run(&["outages"]).ok().out).filter(|out| out.contains("12 keys need a decision"))
     });
-    let outages = world.run(&["outages"]).ok().out;
     assert!(
         outages.contains("The service failed 12 requests") && !outages.contains('\u{1b}'),
         "{outages}"

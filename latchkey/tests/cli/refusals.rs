@@ -1,7 +1,7 @@
 //! Commands that fail: their exit codes and their advice.
 
 use std::io::{Read as _, Write as _};
-use std::net::{TcpListener, TcpStream};
+use std::net::{Shutdown, TcpListener, TcpStream};
 
 use latchkey_harness::latchkey::Server;
 use serde_json::json;
@@ -143,6 +143,9 @@ fn proxy(server: &Server, response: String) -> String {
             let request = String::from_utf8(request[..length].to_vec()).unwrap();
             if request.starts_with("POST ") {
                 stream.write_all(response.as_bytes()).unwrap();
+                // The body may arrive after the head. Closing with unread bytes would reset the connection.
+                let _closed = stream.shutdown(Shutdown::Write);
+                let _drained = std::io::copy(&mut stream, &mut std::io::sink());
                 return;
             }
             let mut server = TcpStream::connect(admin).unwrap();

@@ -1,6 +1,6 @@
 //! Malicious and oversized uploads, and what the server reads from a file.
 
-use std::thread;
+use std::thread::{self, ScopedJoinHandle};
 use std::time::Duration;
 
 use latchkey_harness::latchkey::Output;
@@ -14,22 +14,11 @@ use super::world::World;
 
 const ORDINARY: &[u8] = b"order,status\n1,paid\n";
 
-fn try_preview(world: &World, token: &str, name: &str, file: &[u8]) -> Output {
+fn preview(world: &World, token: &str, name: &str, file: &[u8]) -> Output {
     let path = world.home.path(name);
     std::fs::write(&path, file).unwrap();
     let settle = ["keys", "settle", path.to_str().unwrap(), "--column", "status"];
     world.run_as(token, &[&settle[..], &["--dry-run", "--json"]].concat(), "")
-}
-
-/// On a busy machine, the server can give up on a file for now, and the command exits with 3.
-fn preview(world: &World, token: &str, name: &str, file: &[u8]) -> Output {
-    for _ in 0..10 {
-        let output = try_preview(world, token, name, file);
-        if output.code != 3 {
-            return output;
-        }
-    }
-    try_preview(world, token, name, file)
 }
 
 /// The values of the column `status`, and how many lines have each.
@@ -118,6 +107,19 @@ fn process_file(pid: u32, name: &str) -> String {
     std::fs::read_to_string(format!("/proc/{pid}/{name}")).unwrap_or_default()
 }
 
+/// Pays until all `operators` have finished, and checks the memory of the server and its readers.
+fn pay_within_512_mib(world: &World, key_prefix: &str, operators: &[ScopedJoinHandle<'_, ()>]) {
+    let mut payments = 0;
+    while !operators.iter().all(ScopedJoinHandle::is_finished) {
+        payments += 1;
+        world.complete(&format!("{key_prefix}-{payments}"));
+        let readers_kib: u64 = Reader::all_of(world).iter().map(Reader::memory_kib).sum();
+        let total_kib = world.server.memory_kib() + readers_kib;
+        assert!(total_kib < 512 << 10, "{total_kib} KiB");
+        thread::sleep(Duration::from_millis(20));
+    }
+}
+
 #[test]
 fn costly_files_are_refused_within_512_mib_while_payments_go_on() {
     let world = World::start();
@@ -131,29 +133,35 @@ fn costly_files_are_refused_within_512_mib_while_payments_go_on() {
         (spaces_in_many_cells(30), "split it"),
         (spaces_in_many_cells(300), "when it is unpacked"),
     ];
+    let world = &world;
+    thread::scope(|scope| {
+        let operator = scope.spawn(|| {
+            for (file, cause) in &files {
+                let refused = preview(world, &world.operator, "export", file).code(2);
+                assert!(refused.err.contains(cause), "{cause}: {refused:?}");
+            }
+        });
+        pay_within_512_mib(world, "alone", &[operator]);
+    });
+
+    // Files that arrive together queue for the only large lane. The server sheds those that wait too long.
     let tokens = ["ben", "carla", "dan", "eve"].map(|name| world.home.token(name, "operator"));
     thread::scope(|scope| {
-        let world = &world;
         let mut operators = Vec::new();
         for (number, (token, files)) in tokens.iter().zip(files.chunks(2)).enumerate() {
             operators.push(scope.spawn(move || {
                 for (file, cause) in files {
-                    let refused = preview(world, token, &format!("export-{number}"), file).code(2);
-                    assert!(refused.err.contains(cause), "{cause}: {refused:?}");
+                    let refused = preview(world, token, &format!("export-{number}"), file);
+                    let has_cause = refused.code == 2 && refused.err.contains(cause);
+                    let is_shed =
+                        refused.code == 3 && refused.err.contains("busy with other files");
+                    assert!(has_cause || is_shed, "{cause}: {refused:?}");
                 }
             }));
         }
-        let mut payments = 0;
-        while !operators.iter().all(thread::ScopedJoinHandle::is_finished) {
-            payments += 1;
-            world.complete(&format!("order-{payments}"));
-            let readers_kib: u64 = Reader::all_of(world).iter().map(Reader::memory_kib).sum();
-            let total_kib = world.server.memory_kib() + readers_kib;
-            assert!(total_kib < 512 << 10, "{total_kib} KiB");
-            thread::sleep(Duration::from_millis(20));
-        }
+        pay_within_512_mib(world, "together", &operators);
     });
-    assert_eq!(statuses(&world, ORDINARY), json!([["paid", 1]]));
+    assert_eq!(statuses(world, ORDINARY), json!([["paid", 1]]));
 }
 
 #[test]
@@ -185,7 +193,7 @@ fn a_slow_file_blocks_no_other_operator_and_is_refused() {
 fn a_reader_that_is_killed_gives_no_preview_of_half_a_file() {
     let world = World::start();
     thread::scope(|scope| {
-        let slow = scope.spawn(|| try_preview(&world, &world.operator, "slow", &slow_file()));
+        let slow = scope.spawn(|| preview(&world, &world.operator, "slow", &slow_file()));
         Reader::large(&world).signal(Signal::KILL);
         let failed = slow.join().unwrap().code(3);
         assert!(failed.err.contains("The process that reads the file has failed"), "{failed:?}");

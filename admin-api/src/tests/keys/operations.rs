@@ -350,7 +350,7 @@ async fn results_name_their_keys_and_the_audit_log_has_only_labels() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_bulk_change_is_one_entry_of_a_grouped_page() {
     let world = World::start().await;
     let mut keys = Vec::new();

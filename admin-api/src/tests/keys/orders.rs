@@ -170,7 +170,7 @@ async fn successes_whose_labels_repeat_are_not_listed() {
     assert!(listed(&world).await.is_empty());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn many_other_clients_with_the_same_order_number_make_no_difference() {
     let world = World::start().await;
     for number in 0..3 * KEYS_MAX {

@@ -71,7 +71,7 @@ async fn rerun(world: &World, errors: &Value) -> Value {
     send(world, errors, &preview(world, errors).await["keys"]).await
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn after_a_bad_deploy_one_action_lets_200_retries_run_once_each() {
     let before_restart = World::start().await;
     let names: Vec<_> = (0..200).map(|number| format!("order-{number}")).collect();
@@ -276,7 +276,7 @@ async fn the_approval_of_one_key_notices_that_another_key_has_paid_since_the_pro
     assert_eq!(delete(&anna, "paid-since", &[paid]).await["outcome"], "forgotten");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_preview_that_is_cut_says_where_the_next_one_begins() {
     let world = World::start().await;
     for number in 0..1_003 {

@@ -146,9 +146,10 @@ async fn slow_readers_get_the_latest_state_and_others_do_not_wait_for_them() {
     let world = World::start().await;
     let mut slow = Listener::start(&world, None).await;
     let mut quick = Listener::start(&world, None).await;
-    for held in 0..3 {
-        assert_eq!(quick.next().await.unwrap().1.open.held, held);
+    assert_eq!(quick.next().await.unwrap().1.open.held, 0);
+    for held in 1..=2 {
         world.hold(&format!("key-{held}")).await;
+        assert_eq!(quick.next().await.unwrap().1.open.held, held);
     }
     assert_eq!(slow.next().await.unwrap().1.open.held, 2);
 }

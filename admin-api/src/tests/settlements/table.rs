@@ -59,7 +59,7 @@ async fn each_line_stands_next_to_its_key_and_stuck_keys_without_a_line_follow()
     assert!(last.starts_with(",,,,not_in_file,'=A4\\u{202e} is stuck."), "{result}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_long_table_begins_with_its_problems_and_counts_the_rows_that_it_leaves_out() {
     let world = held(0..=600).await;
     let lines: String = (0..600).map(|number| format!("{number},paid\n")).collect();

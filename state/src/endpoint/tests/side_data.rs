@@ -30,7 +30,7 @@ async fn metrics_count_claims_and_unknown_outcomes_even_if_stored_statistics_are
     assert_eq!(read(&bench.driver, Width::Minute, 0, u64::MAX).await.unwrap(), []);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn per_client_statistics_that_overflow_the_write_buffer_are_counted_as_dropped() {
     let bench = Bench::new().await;
     let claim_of_client = |client: usize| {
