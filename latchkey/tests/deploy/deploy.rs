@@ -7,7 +7,9 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::Command;
 
-use latchkey_harness::tools::{fetched_or_skip, output};
+use latchkey_harness::tools::{
+    Tools, can_run, fetched, fetched_or_skip, output, postgres, redis_server,
+};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -16,6 +18,7 @@ use promql::{Metric, Metrics, check};
 const ALERTS: &str = include_str!("../../../deploy/alerts.yaml");
 const DASHBOARD: &str = include_str!("../../../deploy/grafana.json");
 const PAGE: &str = include_str!("../../../docs/metrics.md");
+const SCENES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/alerts/scenes.json");
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -147,12 +150,47 @@ fn every_alert_says_what_happened_and_where_to_read_on() {
     }
 }
 
+fn judge_alerts(promtool: &Path, scenes: &str) {
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/alerts/run.py");
+    output(Command::new("python3").arg(script).env("PROMTOOL", promtool).env("SCENES", scenes))
+        .unwrap();
+}
+
 #[test]
 fn alerts_fire_for_their_faults_and_only_then() {
     if let Some(promtool) = fetched_or_skip("promtool", "the alerts on recorded faults") {
-        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/alerts/run.py");
-        output(Command::new("python3").arg(script).env("PROMTOOL", promtool)).unwrap();
+        judge_alerts(&promtool, SCENES);
     }
+}
+
+#[test]
+#[ignore = "causes each fault with the real programs, which takes minutes"]
+fn alerts_hold_on_freshly_recorded_scenes() {
+    const WHAT: &str = "the alerts on fresh scenes";
+    const FRESH: &str = concat!(env!("CARGO_TARGET_TMPDIR"), "/alert-scenes.json");
+    const PRINT_LIBRARY: [&str; 6] = ["faketime", "-m", "-f", "+0", "printenv", "LD_PRELOAD"];
+
+    let Some(promtool) = fetched_or_skip("promtool", WHAT) else { return };
+    let needs: [&[&str]; 3] =
+        [&["unshare", "-rmn", "true"], &["openssl", "version"], &PRINT_LIBRARY];
+    if !needs.iter().all(|command| can_run(command, WHAT)) {
+        return;
+    }
+    let faketime = output(Command::new(PRINT_LIBRARY[0]).args(&PRINT_LIBRARY[1..])).unwrap();
+    let tools = Tools::find().unwrap();
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/alerts/record.py");
+    let mut recorder = Command::new("unshare");
+    recorder
+        .args(["-rmn", "python3", script, FRESH])
+        .args([tools.latchkey, tools.envoy, faketime.trim().into()])
+        .args([redis_server().unwrap(), fetched(&["redis-cli"]).unwrap(), postgres().unwrap()])
+        // These modules include PyYAML.
+        .env("PYTHONPATH", fetched(&["kubernetes"]).unwrap());
+    output(&mut recorder).unwrap();
+    if std::env::var_os("LATCHKEY_UPDATE").is_some() {
+        std::fs::copy(FRESH, SCENES).unwrap();
+    }
+    judge_alerts(&promtool, FRESH);
 }
 
 #[test]

@@ -21,6 +21,8 @@ class Case:
     says: dict = field(default_factory=dict)
     # The alerts in `says` fire once for each of these values of their label `rule` instead.
     rules: tuple = ()
+    # For these alerts of `fires`, this minute of the fault counts as the repair.
+    until: dict = field(default_factory=dict)
 
 
 def rarely(scene, idle="idle", minutes=30):
@@ -29,13 +31,15 @@ def rarely(scene, idle="idle", minutes=30):
 
 DAY = 24 * 60
 TWO = "healthy + healthy"
-LOST = {"ProtectionLost": (20, 20)}
+# The minutes count from the finding. tests/simulation/monitoring judges how soon the status has a finding.
+ACT = {"MustAct": (2, 1)}
+LOST = {**ACT, "ProtectionLost": (20, 20)}
 REJECTED = {"StateFailures": (5, 3), "AllClaimsFail": (15, 2)}
 DOWN = "StateFailures AllClaimsFail GatewayCutOff ServersAbsent"
-STORE_DOWN = {**REJECTED, "StoreDown": (2, 1)}
+STORE_DOWN = {**ACT, **REJECTED, "StoreDown": (2, 1)}
 FAILING = "BatchesUnavailable GatewayCutOff"
 FULL = {"StoreUnwritable": (2, 1), "StoreNearlyFull": (16, 1)}
-LOSS = {"StoreLostData": (1, 1)}
+LOSS = {**ACT, "StoreLostData": (1, 1)}
 NEAR, IMMINENT = {"ExpiryNear": (6, 16)}, {"ExpiryNear": (6, 16), "ExpiryImminent": (6, 16)}
 # Envoy accepts an update in the first minute, and in that of the repair.
 LISTENER = rarely("listener_updated", "listener", DAY)
@@ -48,12 +52,14 @@ def failover(store):
 CASES = {
     "a rule stops matching": Case([("path_changed", 100)], LOST, weekend="ProtectionLost"),
     "one of several rules stops matching": Case([("one_path_changed", 60)], LOST, weekend="ProtectionLost"),
-    "a rule stops matching, and then requests stop": Case([("path_changed", 30), ("idle", 70)], LOST),
+    "a rule stops matching, and then requests stop": Case([("path_changed", 30), ("idle", 70)], LOST, until={"MustAct": 30}),
     "a small rule stops matching": Case(
-        [("refunds_path_changed", 100)], {"RuleUnused": (36, 2)}, healthy="refunds", weekend="RuleUnused"),
-    "the keys of a small rule stop coming": Case([("refunds_keys_missing", 50)], {"RuleUnused": (36, 2)}, healthy="refunds"),
+        [("refunds_path_changed", 100)], {**ACT, "RuleUnused": (36, 2)}, healthy="refunds", weekend="RuleUnused"),
+    "the keys of a small rule stop coming": Case(
+        [("refunds_keys_missing", 50)], {**ACT, "RuleUnused": (36, 2)}, healthy="refunds"),
     "keys stop coming": Case([("keys_missing", 100)], LOST),
-    "requests bypass": Case([("client_missing", 30), ("idle", 60)], {"RequestsBypassed": (17, 11)}),
+    "requests bypass": Case(
+        [("client_missing", 30), ("idle", 60)], {**ACT, "RequestsBypassed": (17, 11)}, until={"MustAct": 30}),
     "requests pass while the server is down": Case(
         [("server_down_passing", 60)], {"RequestsBypassed": (17, 11)}, DOWN),
     "one gateway of four lacks the filter": Case(
@@ -61,19 +67,19 @@ CASES = {
         healthy=f"{TWO} + healthy + healthy/gateway", weekend="FilterMissing"),
     "no gateway has the filter": Case(
         [("no_filter", 60)],
-        {"FilterMissing": (6, 1), "GatewaysSilent": (4, 1), "GatewayMetricsAbsent": (6, 1)}, "GatewaysFewer"),
+        {**ACT, "FilterMissing": (6, 1), "GatewaysSilent": (4, 1), "GatewayMetricsAbsent": (6, 1)}, "GatewaysFewer"),
     # A claim can still fit, and its outcome not. That key then needs a decision.
     "the disk is full": Case(
-        [("disk_full", 30)], {**REJECTED, **FULL, "BatchesUnavailable": (12, 6)}, "GatewayCutOff KeysHeld",
+        [("disk_full", 30)], {**ACT, **REJECTED, **FULL, "BatchesUnavailable": (12, 6)}, "GatewayCutOff KeysHeld",
         weekend="AllClaimsFail StoreUnwritable"),
     "the disk is full, with two payments an hour": Case(
-        [(rarely("disk_full_one_payment", "disk_full_idle"), 100)], {**FULL, "AllClaimsFail": (35, 2)},
+        [(rarely("disk_full_one_payment", "disk_full_idle"), 100)], {**ACT, **FULL, "AllClaimsFail": (35, 2)},
         "BatchesUnavailable", healthy=rarely("one_payment")),
-    "the disk is full, without requests": Case([("disk_full_idle", 20)], FULL, healthy="idle"),
+    "the disk is full, without requests": Case([("disk_full_idle", 20)], {**ACT, **FULL}, healthy="idle"),
     "the disk is full, and most small writes still fit": Case(
         [(rarely("disk_full_idle", "disk_full_gap", 20), 60)], FULL, healthy="idle"),
-    "writes fail, without requests": Case([("writes_fail_idle", 10)], {"StoreUnwritable": (2, 1)}, healthy="idle"),
-    "the memory of Redis is full, without requests": Case([("memory_full_idle", 20)], FULL, healthy="idle"),
+    "writes fail, without requests": Case([("writes_fail_idle", 10)], {**ACT, "StoreUnwritable": (2, 1)}, healthy="idle"),
+    "the memory of Redis is full, without requests": Case([("memory_full_idle", 20)], {**ACT, **FULL}, healthy="idle"),
     "the disk of Redis is full": Case([("redis_disk_full", 20)], STORE_DOWN, FAILING),
     "the disk is nearly full": Case([("disk_nearly_full", 20)], {"StoreNearlyFull": (16, 1)}, healthy="idle"),
     # 2 MiB a minute fill half of this disk in 21 hours, and 90% in 38.
@@ -84,10 +90,11 @@ CASES = {
     "the store hangs": Case([("store_hangs", 20)], STORE_DOWN, FAILING),
     "the store is a replica": Case([("store_is_replica", 20)], STORE_DOWN, FAILING),
     "one server cannot write to the store": Case(
-        [("healthy + writes_fail_idle/server", 20)], {"ServerNotReady": (6, 1)}, healthy="healthy + idle/server"),
+        [("healthy + writes_fail_idle/server", 20)], {**ACT, "ServerNotReady": (6, 1)}, healthy="healthy + idle/server"),
     "one server cannot reach the store": Case(
-        [("healthy + store_down/server", 60)], {"ServerNotReady": (6, 1)}, "BatchesUnavailable",
+        [("healthy + store_down/server", 60)], {**ACT, "ServerNotReady": (6, 1)}, "BatchesUnavailable",
         healthy="healthy + healthy/server"),
+    # MustAct is silent, because no server exports its gauge.
     "all servers are down": Case(
         [("server_down", 60)], {**REJECTED, "ServersAbsent": (3, 1), "GatewayCutOff": (10, 6)}, weekend="ServersAbsent"),
     "one of two servers is down": Case(
@@ -95,14 +102,15 @@ CASES = {
     "one of two gateways is down": Case(
         [("healthy", 60)], {"GatewaysFewer": (11, 1)}, healthy="two_gateways", weekend="GatewaysFewer"),
     "a gateway dies while a payment runs": Case(
-        [("gateway_died", 20)], {"GatewaysFewer": (11, 1), "KeysHeld": (6, 1)}, healthy="two_gateways"),
+        [("gateway_died", 20)], {**ACT, "GatewaysFewer": (11, 1), "KeysHeld": (6, 1)}, healthy="two_gateways"),
     "gateways are not scraped": Case(
         [("healthy/server", 60)], {"GatewayMetricsAbsent": (6, 1)}, weekend="GatewayMetricsAbsent"),
     "the store's clock jumps": Case(
         [("clock_jump", 1), ("healthy", 60)], {"StoreClockJumped": (2, None)}, weekend="StoreClockJumped"),
     "the store's clock jumps back": Case([("clock_jump_back", 1), ("healthy", 5)], {"StoreClockJumped": (2, None)}),
     "keys are held while the servers are down": Case(
-        [("keys_held", 20), ("idle/gateway", 30), ("keys_held", 20)], {"KeysHeld": (6, 1)}, "ServersAbsent"),
+        [("keys_held", 20), ("idle/gateway", 30), ("keys_held", 20)], {"MustAct": (2, None), "KeysHeld": (6, 1)},
+        "ServersAbsent", until={"MustAct": 20}),
     "the store is replaced": Case([("store_replaced", 30)], LOSS),
     "the store loses the record of a running request": Case(
         [("record_lost", 1), ("store_replaced", 20)], {**LOSS, "RecordsRestored": (1, 10)}),
@@ -116,22 +124,24 @@ CASES = {
     "a server has many connections": Case([("many_connections", 20)], {"ConnectionsNearLimit": (11, 1)}),
     "the server stalls in each minute": Case([("unstored", 20)], {"AnswersUnstored": (11, 6)}),
     "the token is wrong": Case(
-        [("wrong_token", 60)], {**REJECTED, "BatchesRefused": (12, 6), "GatewaysSilent": (4, 1)},
+        [("wrong_token", 60)], {**ACT, **REJECTED, "BatchesRefused": (12, 6), "GatewaysSilent": (4, 1)},
         "GatewayCutOff GatewaysFewer"),
     "the service fails": Case(
-        [("service_fails", 30)], {"ManyKeysHeld": (3, 16), "KeysHeld": (6, 1)},
+        [("service_fails", 30)], {**ACT, "ManyKeysHeld": (3, 16), "KeysHeld": (6, 1)},
         says={"KeysHeld": "are payments (15), refunds (5). Their"}, rules=("payments", "refunds")),
     "questions get no valid answer": Case(
-        [("questions_unanswered", 20)], {"QuestionsUnanswered": (1, 1)}, healthy="asking",
+        [("questions_unanswered", 20)], {**ACT, "QuestionsUnanswered": (1, 1)}, healthy="asking",
         says={"QuestionsUnanswered": "of the rule asking has"}),
     "a key is out of attempts": Case(
-        [("out_of_attempts", 20)], {"KeysOutOfAttempts": (6, 1)}, weekend="KeysOutOfAttempts"),
+        [("out_of_attempts", 20)], {**ACT, "KeysOutOfAttempts": (6, 1)}, weekend="KeysOutOfAttempts"),
     "a held key expires": Case(
         [("held_key_expires", 1), ("healthy", 20)], {"ExpiredUnresolved": (6, None)}, weekend="ExpiredUnresolved"),
     "an event is refused": Case(
-        [("event_refused", 20)], {"EventsRefused": (1, None)}, weekend="EventsRefused",
+        [("event_refused", 20)], {**ACT, "EventsRefused": (1, None)}, weekend="EventsRefused",
         says={"EventsRefused": "are events ("}),
-    "retries are over budget": Case([("over_budget", 30)], {"RetriesOverBudget": (19, 5)}),
+    "retries are over budget": Case([("over_budget", 30)], {**ACT, "RetriesOverBudget": (19, 5)}),
+    "retries are over budget for a short time": Case([("over_budget", 5)], ACT),
+    # Gateways that differ become a finding after 15 minutes, which is longer than the recorder waits.
     "a gateway has another secret": Case([("secret_changed", 30)], {"RuleChanged": (16, 6)}, healthy="two_gateways"),
     "a gateway is at its limit": Case([("overloaded", 20)], {"GatewayOverloaded": (6, 6)}, healthy="two_gateways"),
     "a listener is invalid": Case(
@@ -143,8 +153,8 @@ CASES = {
         {"ListenerRejected": (2, 1)}, healthy=LISTENER),
     "Envoy starts with an invalid listener": Case(
         [("-", 1), ("listener_rejected_at_start", 1), ("no_listener", 30)],
-        {"ListenerRejected": (2, 1), "FilterMissing": (7, 1)}, "GatewayMetricsAbsent GatewaysFewer GatewaysSilent",
-        healthy=LISTENER),
+        {"MustAct": (4, 1), "ListenerRejected": (2, 1), "FilterMissing": (7, 1)},
+        "GatewayMetricsAbsent GatewaysFewer GatewaysSilent", healthy=LISTENER),
     "the certificate has 10 days left": Case(
         [("certificate_10_days", 10)], NEAR, healthy="tls", says={"ExpiryNear": "`tls_cert_file` of job-0 expires in 9d"}),
     # It expires on the first day of the weekend.
@@ -157,8 +167,8 @@ CASES = {
     "a gateway's certificate expires": Case(
         [("gateway_certificate_1_day", 10), ("gateway_certificate_expired", 10)], IMMINENT, healthy="tls",
         weekend="ExpiryImminent"),
-    "requests run twice": Case([("duplicate", 10)], {"SuspectedDuplicates": (2, 31)}),
-    "clients reuse keys": Case([("keys_reused", 10)], {"MismatchesJumped": (4, 10)}),
+    "requests run twice": Case([("duplicate", 10)], {**ACT, "SuspectedDuplicates": (2, 31)}),
+    "clients reuse keys": Case([("keys_reused", 10)], {**ACT, "MismatchesJumped": (4, 10)}),
     "clients retry too early": Case([("early_retries", 60)], {"ConflictRateHigh": (26, 15)}),
     # No alert may fire for these.
     "a wave of requests without keys": Case([("many_logins", 90)]),
@@ -177,7 +187,7 @@ CASES = {
     "an operator releases 10 keys, and they run again": Case([("released", 1), ("healthy", 10)]),
     "the store crashes, and starts with its data": Case([("store_crashes", 1)]),
     "a short peak, a short stall, and a short change of secrets": Case(
-        [("overloaded", 1), ("unstored", 1), ("secret_changed", 5), ("over_budget", 5)], healthy="two_gateways"),
+        [("overloaded", 1), ("unstored", 1), ("secret_changed", 5)], healthy="two_gateways"),
     "a rollout": Case(
         [(f"{TWO} + healthy", 15), ("- + healthy + healthy", 5), ("healthy + - + healthy", 5)], healthy=TWO),
     "a restart of everything": Case([("-", 1)]),

@@ -1,13 +1,16 @@
 """A server, a gateway and a service on loopback, and the means to record their metrics."""
 
 import contextlib
+import fcntl
 import http.client
 import http.server
+import itertools
 import json
 import os
 import re
 import socket
 import ssl
+import struct
 import subprocess
 import tempfile
 import threading
@@ -18,8 +21,15 @@ from pathlib import Path
 
 import yaml
 
-Tools = namedtuple("Tools", "latchkey envoy faketime")
-METRICS = re.compile(r"latchkey_(?!store_duration)|envoy_server_(live|days)|envoy_listener_manager_lds_update")
+Tools = namedtuple("Tools", "latchkey envoy faketime redis redis_cli postgres")
+METRICS = re.compile(r"latchkey_(?!store_duration|background_task)|envoy_server_(live|days)|envoy_listener_manager_lds_update")
+MUST_ACT = "latchkey_must_act"
+# A server caches that gauge for 10 s. Gateways report their requests within half of that time.
+STATUS_CACHE_S = 10.5
+# The status compares spans of 10 s, so each span gets the same number of repetitions.
+REPEAT_S = 2.5
+# The recorder has its own network, and outgoing connections take higher ports.
+PORTS = itertools.count(12000)
 RULES = {
     "payments": {},
     "refunds": {},
@@ -38,7 +48,9 @@ class Service(http.server.BaseHTTPRequestHandler):
 
     def do_POST(self):
         body = self.rfile.read(int(self.headers.get("content-length", 0)))
-        time.sleep(1.5 if body == b"slow" else 0)
+        if body == b"slow":
+            self.server.has_slow_request.set()
+            time.sleep(1.5)
         if body == b"fail once" and self.headers["idempotency-key"] not in self.seen:
             self.seen.add(self.headers["idempotency-key"])
             body = b"fail"
@@ -53,9 +65,14 @@ class Service(http.server.BaseHTTPRequestHandler):
         pass
 
 
+def enable_loopback():
+    set_flags, up = 0x8914, 1
+    with socket.socket() as control:
+        fcntl.ioctl(control, set_flags, struct.pack("16sH22x", b"lo", up))
+
+
 def free_port():
-    with socket.create_server(("127.0.0.1", 0)) as probe:
-        return probe.getsockname()[1]
+    return next(PORTS)
 
 
 def call(port, path, body=None, headers={}, tls=None, timeout=15):
@@ -69,7 +86,7 @@ def call(port, path, body=None, headers={}, tls=None, timeout=15):
         return response.status, response.read().decode()
 
 
-def wait(what, condition, seconds=90):
+def wait(what, condition, seconds=180):
     deadline = time.monotonic() + seconds
     while time.monotonic() < deadline:
         with contextlib.suppress(OSError, subprocess.CalledProcessError):
@@ -115,6 +132,7 @@ class Lab(contextlib.ExitStack):
         self.run("mount", "-t", "tmpfs", "-o", "size=100g", "tmpfs", "disk")
         self.callback(self.run, "umount", "--lazy", "disk")
         self.service = self.enter_context(http.server.ThreadingHTTPServer(("127.0.0.1", 0), Service))
+        self.service.has_slow_request = threading.Event()
         threading.Thread(target=self.service.serve_forever, daemon=True).start()
         self.callback(self.service.shutdown)
 
@@ -136,6 +154,8 @@ class Lab(contextlib.ExitStack):
 
     def start(self, store="sqlite:disk/keys.db"):
         self.start_server(store), self.start_gateway()
+        # A server without a gateway has a finding.
+        self.server.wait_for(MUST_ACT, lambda value: value == 0)
 
     def start_server(self, store="sqlite:disk/keys.db", **env):
         port, self.admin = free_port(), free_port()
@@ -184,11 +204,11 @@ class Lab(contextlib.ExitStack):
         port = port or free_port()
         (self.folder / f"disk/{port}").mkdir(exist_ok=True)
         redis = Program(self, [
-            "redis-server", *map(str, options), "--bind", "127.0.0.1", "--port", str(port), "--dir", f"disk/{port}",
+            self.tools.redis, *map(str, options), "--bind", "127.0.0.1", "--port", str(port), "--dir", f"disk/{port}",
             "--appendonly", "yes", "--appendfsync", "always", "--repl-diskless-sync-delay", "0",
         ], port)
         redis.url = f"redis://127.0.0.1:{port}"
-        redis.cli = lambda *words: self.run("redis-cli", "-h", "127.0.0.1", "-p", port, *words)
+        redis.cli = lambda *words: self.run(self.tools.redis_cli, "-h", "127.0.0.1", "-p", port, *words)
         wait("Redis", lambda: redis.cli("PING") == "PONG")
         return redis
 
@@ -217,15 +237,18 @@ class Lab(contextlib.ExitStack):
                 self.pay(1, body="slow", key=key)
 
         thread = threading.Thread(target=pay)
-        thread.start(), time.sleep(0.4)
+        self.service.has_slow_request.clear()
+        thread.start()
+        assert self.service.has_slow_request.wait(15), "the payment did not reach the service"
         yield
         thread.join()
 
     @contextlib.contextmanager
-    def scene(self, name):
+    def scene(self, name, refresh_status=True):
         """Stores each series as its value after the block, or as [before, after] if it changed.
 
-        A timestamp is stored as its distance from the end of the block.
+        A timestamp is stored as its distance from the end of the block. With `refresh_status`,
+        MUST_ACT comes from a later scrape, because its cached value is from before the block.
         """
         programs = {"server": self.server, "gateway": self.gateway}
         before = {role: it.scrape() if it else {} for role, it in programs.items()}
@@ -239,10 +262,28 @@ class Lab(contextlib.ExitStack):
                     values[series] = value and (value - int(time.time()) or -1)
                 else:
                     values[series] = value if first.get(series, 0) == value else [first.get(series, 0), value]
+        if refresh_status and self.scenes[f"{name}/server"]:
+            time.sleep(STATUS_CACHE_S)
+            self.scenes[f"{name}/server"][MUST_ACT] = self.server.scrape()[MUST_ACT]
         print(name, flush=True)
 
     def record(self, name, action=lambda: None):
         with self.scene(name):
+            action()
+
+    def repeat(self, action, times=1):
+        for _ in range(times):
+            time.sleep(REPEAT_S - time.time() % REPEAT_S)
+            action()
+
+    def record_finding(self, name, action=lambda: None):
+        """For a fault that the status reports only if it lasts. Repeats the action until then, and records it."""
+        def has_finding():
+            self.repeat(action)
+            return self.server.scrape()[MUST_ACT]
+
+        wait(f"a finding for {name}", has_finding)
+        with self.scene(name, refresh_status=False):
             action()
 
 

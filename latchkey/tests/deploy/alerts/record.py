@@ -1,23 +1,27 @@
-"""Causes faults with the real programs, and writes their metrics to scenes.json.
+"""Causes faults with the real programs, and writes their metrics to a file such as scenes.json.
 
-    unshare -rm python3 record.py LATCHKEY ENVOY LIBFAKETIME [GROUP]...
+Record again for each release, when you add a scene, and when a metric changes:
 
-Run it when you add a scene, or when a metric changes. A group is a function of scenes.py. All of them
-take about six minutes. It needs Linux, PyYAML, `openssl`, Redis 7, Postgres, `ulimit -Hn` of 18,000,
-and the path of libfaketimeMT.so.1 (Debian: libfaketime). `unshare` lets it mount its own disks.
+    LATCHKEY_UPDATE=1 cargo xtask test --test deploy alerts_hold_on_freshly_recorded_scenes -- --ignored
+
+That takes up to ten minutes. It needs Linux, `openssl`, `faketime`, and `ulimit -Hn` of 18,000.
+To replace only the scenes of some groups, which are functions of scenes.py, run this with PyYAML:
+
+    unshare -rmn python3 record.py FILE LATCHKEY ENVOY LIBFAKETIME_MT REDIS REDIS_CLI POSTGRES [GROUP]...
+
+`unshare` gives the recorder its own disks and ports.
 """
 
 import json
 import os
 import sys
+import traceback
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 sys.dont_write_bytecode = True
-from lab import Lab, Tools
+from lab import Lab, Tools, enable_loopback
 from scenes import GROUPS
-
-OUTPUT = Path(__file__).resolve().with_name("scenes.json")
 
 
 def read():
@@ -44,16 +48,18 @@ def record(group):
         return lab.scenes
 
 
-if len(sys.argv) < 4 or not set(sys.argv[4:]) <= set(GROUPS):
+if len(sys.argv) < 8 or not set(sys.argv[8:]) <= set(GROUPS):
     sys.exit(f"{__doc__}\nGroups: {', '.join(GROUPS)}")
-tools, groups = Tools(*map(os.path.abspath, sys.argv[1:4])), sys.argv[4:]
+OUTPUT = Path(sys.argv[1])
+tools, groups = Tools(*map(os.path.abspath, sys.argv[2:8])), sys.argv[8:]
+enable_loopback()
 scenes, failures = read() if groups else {}, []
 # Most of the time is waiting. With more groups at once, calls to the state can time out.
-with ThreadPoolExecutor(3) as pool:
+with ThreadPoolExecutor(12) as pool:
     for group, result in [(it, pool.submit(record, it)) for it in groups or GROUPS]:
         if result.exception():
-            failures.append(f"{group} failed: {result.exception()!r}")
+            failures.append(f"{group} failed: {''.join(traceback.format_exception(result.exception()))}")
         else:
             scenes.update(result.result())
-write({**read(), **scenes} if failures else scenes)
+write(scenes)
 sys.exit("\n".join(failures) or 0)

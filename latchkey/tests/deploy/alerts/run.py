@@ -13,7 +13,7 @@ from urllib.parse import quote
 sys.dont_write_bytecode = True
 import faults
 from cases import CASES, DAY
-from series import stretch
+from series import SCENES, stretch
 
 ROOT = Path(__file__).resolve().parents[4]
 ALERTS = (ROOT / "deploy/alerts.yaml").read_text()
@@ -93,7 +93,8 @@ def on_cases(names, is_days):
         for name in names:
             labels = f'{store}, alertname="Latchkey{name}"'
             if name in case.fires:
-                queries = mistakes(case.fires[name], labels, begin, end - after, end, interval)
+                repair = begin + case.until[name] if name in case.until else end - after
+                queries = mistakes(case.fires[name], labels, begin, repair, end, interval)
             else:
                 last = begin - 1 if name in case.also.split() else end
                 queries = [("must not fire", firing(labels, 0, last), last)]
@@ -160,7 +161,7 @@ def servers_that_ask():
 
 
 def status_of_two_servers():
-    """The gauge has every cause of the status, so the tests of the status have the faults."""
+    """Servers of one store can disagree about the status."""
     clear, labels = "0x80", 'alertname="LatchkeyMustAct"'
     for title, first, second, pages in [
         ("both are clear", clear, clear, False),
@@ -238,8 +239,11 @@ def evaluate(files):
 
 problems = list(evaluate([*hours_and_days(), *gateways_in_another_namespace(), *servers_that_ask(), *status_of_two_servers(), *texts(), *links()]))
 problems += faults.check((ROOT / "docs/guarantees.md").read_text(), CASES)
+recorded = {series.partition("{")[0] for names in SCENES["series"] for series in names}
 for name in RULES:
-    if name != "MustAct" and all(name not in it.fires for it in CASES.values()):
+    for metric in sorted(set(re.findall(r"\b(?:latchkey|envoy)_\w+", RULES[name])) - recorded):
+        problems.append(f"Latchkey{name} reads {metric}, which no scene has. Record the scenes again: see record.py.")
+    if all(name not in it.fires for it in CASES.values()):
         problems.append(f"Latchkey{name} has no case. Record its fault in scenes.py, and add it to cases.py.")
 for title, case in CASES.items():
     for name in {*case.fires, *f"{case.also} {case.weekend} {case.slow}".split()} - set(RULES):

@@ -1,4 +1,7 @@
-"""Each scene is one minute of a fault, or of normal work. Each group starts with its own empty store."""
+"""Each scene is one minute of a fault, or of normal work. Each group starts with its own empty store.
+
+The status remembers a fault, so a scene that must be clear cannot follow a finding in its group.
+"""
 
 import contextlib
 import datetime
@@ -13,7 +16,7 @@ import threading
 import time
 from pathlib import Path
 
-from lab import Program, free_port, port_of, wait
+from lab import MUST_ACT, Program, free_port, port_of, wait
 
 GROUPS = {}
 DAY = 86400
@@ -34,16 +37,6 @@ def traffic(lab):
         pay(1)
     with scene("many_logins"):
         pay(20), ordinary(20)
-    with scene("path_changed"):
-        pay(20, "/v1/payments"), ordinary()
-    with scene("one_path_changed"):
-        pay(12), pay(8, "/v1/payments"), ordinary()
-    with scene("keys_missing"):
-        pay(20, key=""), ordinary()
-    with scene("client_missing"):
-        pay(20, client=""), ordinary()
-    with scene("keys_reused"):
-        pay(1, key="reused"), pay(20, key="reused", body="other"), ordinary()
     with scene("early_retries"):
         with lab.running("early"):
             pay(10, body="slow", key="early")
@@ -54,19 +47,6 @@ def traffic(lab):
         time.sleep(2)
         assert pay(1, body="slow", key="gone") == [200]
         lab.traffic()
-    with scene("refunds"):
-        pay(1, "/refunds"), lab.traffic()
-    with scene("refunds_path_changed"):
-        pay(1, "/v1/refunds"), lab.traffic()
-    with scene("refunds_keys_missing"):
-        pay(1, "/refunds", key=""), lab.traffic()
-    lab.record("refunds_pause", lab.traffic)
-    with scene("refunds_pause_one_more_login"):
-        pay(1, "/login", key=""), lab.traffic()
-    with scene("refunds_pause_many_logins"):
-        pay(20), ordinary(20)
-    with scene("over_budget"):
-        pay(1, "/budgeted", "busy", "again"), time.sleep(2.5), pay(5, "/budgeted", "busy", "again"), lab.traffic()
     with scene("event_refused"):
         pay(1, "/events", key=""), lab.traffic(), time.sleep(12)
     lab.server.kill()
@@ -77,13 +57,87 @@ def traffic(lab):
         pay(20, "/passing"), ordinary()
 
 
+def with_refund(lab, path="/refunds", key=None):
+    lab.pay(1, path, key=key), lab.traffic()
+
+
+@group
+def refunds(lab):
+    lab.start()
+    lab.record("refunds", lambda: with_refund(lab))
+    lab.record("refunds_pause", lab.traffic)
+    with_refund(lab)
+    with lab.scene("refunds_pause_one_more_login"):
+        lab.pay(1, "/login", key=""), lab.traffic()
+    with_refund(lab)
+    with lab.scene("refunds_pause_many_logins"):
+        lab.pay(20), lab.ordinary(20)
+
+
+def lose_protection(lab, name, usual, changed):
+    """The status compares missed requests with the guarded requests before them."""
+    lab.start(), lab.repeat(usual, 24)
+    assert lab.server.scrape()[MUST_ACT] == 0, "the usual traffic has caused a finding"
+    lab.record_finding(name, changed)
+
+
+@group
+def path_changed(lab):
+    lose_protection(lab, "path_changed", lab.traffic, lambda: (lab.pay(20, "/v1/payments"), lab.ordinary()))
+
+
+@group
+def one_path_changed(lab):
+    lose_protection(lab, "one_path_changed", lab.traffic, lambda: (lab.pay(12), lab.pay(8, "/v1/payments"), lab.ordinary()))
+
+
+@group
+def keys_missing(lab):
+    lose_protection(lab, "keys_missing", lab.traffic, lambda: (lab.pay(20, key=""), lab.ordinary()))
+
+
+@group
+def client_missing(lab):
+    lose_protection(lab, "client_missing", lab.traffic, lambda: (lab.pay(20, client=""), lab.ordinary()))
+
+
+@group
+def refunds_path_changed(lab):
+    lose_protection(lab, "refunds_path_changed", lambda: with_refund(lab), lambda: with_refund(lab, "/v1/refunds"))
+
+
+@group
+def refunds_keys_missing(lab):
+    lose_protection(lab, "refunds_keys_missing", lambda: with_refund(lab), lambda: with_refund(lab, key=""))
+
+
+@group
+def keys_reused(lab):
+    lab.start(), lab.traffic()
+    with lab.scene("keys_reused"):
+        lab.pay(1, key="reused"), lab.pay(20, key="reused", body="other"), lab.ordinary()
+
+
+@group
+def budgets(lab):
+    # Without a success, the status would take the client for a bot.
+    lab.start(), lab.pay(1, "/budgeted")
+    with lab.scene("over_budget"):
+        lab.pay(1, "/budgeted", "busy", "again"), time.sleep(2.5), lab.pay(5, "/budgeted", "busy", "again"), lab.traffic()
+
+
+@group
+def duplicates(lab):
+    lab.start()
+    with lab.scene("duplicate"):
+        lab.pay(1, "/repeating", "fail", "twice"), time.sleep(2.5), lab.pay(1, "/repeating", "fail", "twice")
+        lab.traffic()
+
+
 @group
 def outcomes(lab):
     pay, scene = lab.pay, lab.scene
     lab.start()
-    with scene("duplicate"):
-        pay(1, "/repeating", "fail", "twice"), time.sleep(2.5), pay(1, "/repeating", "fail", "twice")
-        lab.traffic()
     token = lab.run(
         lab.tools.latchkey, "token", "create", "--store", "sqlite:disk/keys.db", "--name", "anna", "--role", "operator"
     )
@@ -183,7 +237,7 @@ def listeners(lab):
         update("{", "failure"), lab.traffic()
     lab.gateway.kill(), update(invalid)
     lab.record("listener_rejected_at_start", lambda: lab.start_gateway(config, port_of(listener)))
-    lab.record("no_listener")
+    lab.record_finding("no_listener")
 
 
 @group
@@ -194,6 +248,17 @@ def servers(lab):
             lab.server.process.send_signal(signal.SIGSTOP)
         lab.server.process.send_signal(signal.SIGCONT)
         time.sleep(3), lab.traffic()
+
+    resource.setrlimit(resource.RLIMIT_NOFILE, [resource.getrlimit(resource.RLIMIT_NOFILE)[1]] * 2)
+    with contextlib.ExitStack() as connections:
+        for _ in range(13200):
+            connection = connections.enter_context(socket.create_connection(("127.0.0.1", lab.state), 15))
+            # So that its port is free again at once.
+            connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+            # The server keeps only a few connections that have made no call.
+            connection.sendall(b"POST /state/v2/batch HTTP/1.1\r\nhost: 127.0.0.1\r\ncontent-length: 0\r\n\r\n")
+            connection.recv(4096)
+        lab.record("many_connections", lab.traffic)
 
     def change_record(key, change):
         lab.pay(1, body="large", key=key)
@@ -206,17 +271,6 @@ def servers(lab):
 
     lab.record("forged", lambda: change_record("forged", lambda it: it[:2000] + bytes(8) + it[2008:]))
     lab.record("unreadable", lambda: change_record("unreadable", lambda it: b"\xff" * len(it)))
-
-    resource.setrlimit(resource.RLIMIT_NOFILE, [resource.getrlimit(resource.RLIMIT_NOFILE)[1]] * 2)
-    with contextlib.ExitStack() as connections:
-        for _ in range(13200):
-            connection = connections.enter_context(socket.create_connection(("127.0.0.1", lab.state), 15))
-            # So that its port is free again at once.
-            connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
-            # The server keeps only a few connections that have made no call.
-            connection.sendall(b"POST /state/v2/batch HTTP/1.1\r\nhost: 127.0.0.1\r\ncontent-length: 0\r\n\r\n")
-            connection.recv(4096)
-        lab.record("many_connections", lab.traffic)
     lab.server.kill()
 
     lab.start_server(LATCHKEY_TOKEN="another-token-than-that-of-the-gateway")
@@ -259,9 +313,11 @@ def disks(lab):
         """SQLite reuses and frees a little space now and then, so this repeats the scene until it fits."""
         def fits():
             lab.fill_disk()
-            with lab.scene(name):
+            with lab.scene(name, refresh_status=False):
                 statuses = lab.pay(payments)
                 lab.server.wait_for("latchkey_store_unwritable", lambda it: it == is_unwritable)
+            if lab.scenes[f"{name}/server"][MUST_ACT] != is_unwritable:
+                return False
             gauge = lab.scenes[f"{name}/server"]["latchkey_store_unwritable"]
             return 200 not in statuses and gauge in [is_unwritable, [1 - is_unwritable, is_unwritable]]
 
@@ -287,9 +343,14 @@ def redis(lab):
     dead_master.bind(("127.0.0.1", 0))
     store.cli("REPLICAOF", *dead_master.getsockname()), time.sleep(11)
     lab.record("store_is_replica", lab.traffic)
-    store.cli("REPLICAOF", "NO", "ONE"), time.sleep(11)
 
-    store.process.send_signal(signal.SIGSTOP), time.sleep(5)
+
+@group
+def redis_hangs(lab):
+    store = lab.start_redis("--maxmemory", "1gb")
+    lab.start(store.url), lab.traffic()
+    store.process.send_signal(signal.SIGSTOP)
+    lab.server.wait_for("latchkey_store_up", lambda value: value == 0), lab.server.wait_for(MUST_ACT)
     lab.record("store_hangs", lab.traffic)
     store.process.send_signal(signal.SIGCONT), time.sleep(5)
 
@@ -335,7 +396,7 @@ def sentinel(lab):
         f"bind 127.0.0.1\nport {port}\nsentinel monitor keys 127.0.0.1 {master.port} 1\n"
         "sentinel down-after-milliseconds keys 2000\n"
     )
-    Program(lab, ["redis-server", "sentinel.conf", "--sentinel"])
+    Program(lab, [lab.tools.redis, "sentinel.conf", "--sentinel"])
     fail_over(lab, "sentinel", f"redis+sentinel://127.0.0.1:{port}/keys", lambda: stop_replication(replica), master.kill)
 
 
@@ -379,7 +440,7 @@ def proxy(lab):
 
 @group
 def postgres(lab):
-    tools, ports = Path(shutil.which("postgres")).resolve().parent, {"old": free_port(), "new": free_port()}
+    tools, ports = Path(lab.tools.postgres).resolve().parent, {"old": free_port(), "new": free_port()}
 
     def run(program, *arguments):
         # Postgres does not run as root.

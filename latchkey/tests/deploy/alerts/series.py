@@ -2,13 +2,14 @@
 
 import functools
 import json
+import os
 import re
 from pathlib import Path
 
 from cases import DAY
 
 HERE = Path(__file__).resolve().parent
-SCENES = json.loads((HERE / "scenes.json").read_text())
+SCENES = json.loads(Path(os.environ.get("SCENES", HERE / "scenes.json")).read_text())
 COUNTERS = re.findall(r"^\| `(\w+)\S* \| counter", (HERE.parents[3] / "docs/metrics.md").read_text(), re.M)
 
 
