@@ -17,10 +17,10 @@ pub(crate) fn run(arguments: &[String]) -> Outcome<ExitCode> {
         "postgres" => Some((POSTGRES_PROGRAM, postgres()?)),
         _ => None,
     };
+    // First, so that you hear what this machine lacks before the build.
+    let envoy = envoy()?;
     eprintln!("xtask: building the demo, 6 to 12 minutes on two cores for the first time");
-    let envoy = std::thread::spawn(envoy);
-    let built = everything(Profile::Demo);
-    let (envoy, built) = (envoy.join().map_err(|_| fail!("could not fetch Envoy"))??, built?);
+    let built = everything(Profile::Demo)?;
     if arguments.iter().any(|it| it == "--no-run") {
         return Ok(ExitCode::SUCCESS);
     }

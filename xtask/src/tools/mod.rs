@@ -51,12 +51,14 @@ const TOOLS: &[(&str, Fetch)] = &[
     ("chromium", chromium),
     ("clients", || packages("clients")),
     ("compose", compose),
+    ("control-plane", control_plane),
     ("envoy", envoy),
     ("go", go),
     ("grafana-sdk", grafana_sdk),
     ("grpc", || node_modules("grpc")),
     ("gunicorn", || python::modules("gunicorn")),
     ("helm", helm),
+    ("helm-3", || conda::program("helm-3", "bin/helm")),
     ("java", java),
     ("jq", || any_version("jq")),
     ("kubernetes", kubernetes),
@@ -210,8 +212,13 @@ fn mdbook() -> Outcome<PathBuf> {
     found.map_or_else(|| conda::program("mdbook", "bin/mdbook"), Ok)
 }
 
+/// No source has one build for all distributions, so even CI takes the machine's own.
 fn promtool() -> Outcome<PathBuf> {
-    on_path("promtool").map_or_else(|| debian::program("promtool"), Ok)
+    match in_path_folders("promtool").into_iter().find(|file| file.is_file()) {
+        Some(found) => Ok(found),
+        // Debian 12 has it in the server's package.
+        None => debian::program("promtool", &["promtool", "prometheus"]),
+    }
 }
 
 /// Each line of a linter's versions has other rules, so only the pinned line agrees with CI.
@@ -270,10 +277,13 @@ fn is_usable(program: &Path) -> bool {
     program.is_file() && !(is_ci() && HAS_DOWNLOADS)
 }
 
-fn all_on_path(name: &str) -> Vec<PathBuf> {
+fn in_path_folders(name: &str) -> Vec<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
-    let files = std::env::split_paths(&path).map(|folder| folder.join(name));
-    files.filter(|file| is_usable(file)).collect()
+    std::env::split_paths(&path).map(|folder| folder.join(name)).collect()
+}
+
+fn all_on_path(name: &str) -> Vec<PathBuf> {
+    in_path_folders(name).into_iter().filter(|file| is_usable(file)).collect()
 }
 
 fn on_path(name: &str) -> Option<PathBuf> {

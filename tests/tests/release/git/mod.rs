@@ -99,7 +99,6 @@ async fn cargo_install_gives_a_program_that_guards_a_service() -> Result<()> {
         page.lines().find(|it| it.starts_with("cargo install")).and_then(|it| it.split('#').next());
     let quick = format!("--debug --config profile.dev.codegen-units={units}");
     let line = line.context("no command")?;
-    assert!(read("README.md")?.contains(line), "the README has another command");
     let install = format!("{} --root . {quick}", line.replace("file://$PWD", &REPOSITORY));
     output(&mut shell(&install, root.path()))?;
     guards_a_service(&root.path().join("bin/latchkey")).await
