@@ -13,6 +13,7 @@ concurrency:
   cancel-in-progress: true
 
 jobs:
+  # The lanes together are the gate and the rest.
   lane:
     name: ${{ matrix.lane }}
     strategy:
@@ -26,4 +27,19 @@ jobs:
         with:
           persist-credentials: false
       - run: .ci/prepare tests
+      - uses: actions/cache@0057852bfaa89a56745cba8c7296529d2fc39830 # v4.3.0
+        with:
+          path: ~/.cache/latchkey
+          key: ${{ matrix.lane }}-${{ hashFiles('Cargo.lock', 'Cargo.toml', 'rust-toolchain.toml', 'xtask/pins/**', 'latchkey/src/up/envoy.pip.txt') }}
       - run: .ci/run ${{ matrix.lane }}
+
+  # The README may promise a Mac once this job has passed.
+  mac:
+    runs-on: macos-15
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
+        with:
+          persist-credentials: false
+      - run: rustup toolchain install --no-self-update
+      - run: cargo xtask demo --check

@@ -21,7 +21,8 @@ pub(crate) const FILTER: Module = Module {
     triple: "wasm32-wasip1",
     profile: "wasm",
     file: "latchkey_plugin.wasm",
-    // Next to an `rlib`, Cargo would drop the profile's LTO in silence (its issue 4611).
+    // Not in the manifest. Next to an `rlib`, Cargo would drop the profile's LTO in silence (its issue 4611), and
+    // leave the hash out of the library's name, so that the profiles `dev` and `test` overwrite each other.
     command: &["rustc", "--lib", "--crate-type", "cdylib"],
 };
 
@@ -79,25 +80,22 @@ impl Module {
     ) -> Result<Command, String> {
         self.add_target()?;
         let mut command = build(workspace, self.command, flags);
-        command.args([
-            "--package",
-            self.package,
-            "--target",
-            self.triple,
-            "--profile",
-            self.profile,
-        ]);
-        command.arg("--target-dir").arg(target);
+        command.args(self.selection()).arg("--target-dir").arg(target);
         command.env_remove("RUSTFLAGS").env_remove("CARGO_ENCODED_RUSTFLAGS");
         Ok(command)
     }
 
-    /// Where that command writes it.
+    /// The arguments that choose this module in any command of Cargo.
+    pub(crate) const fn selection(&self) -> [&str; 6] {
+        ["--package", self.package, "--target", self.triple, "--profile", self.profile]
+    }
+
+    /// Where the build writes it.
     pub(crate) fn file(&self, target: &Path) -> PathBuf {
         target.join(self.triple).join(self.profile).join(self.file)
     }
 
-    fn add_target(&self) -> Result<(), String> {
+    pub(crate) fn add_target(&self) -> Result<(), String> {
         let Self { name, triple, .. } = self;
         let mut rustc = Command::new(env::var_os("RUSTC").unwrap_or_else(|| "rustc".into()));
         let folder = rustc.args(["--print", "target-libdir", "--target", triple]).output();

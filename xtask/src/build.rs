@@ -129,7 +129,8 @@ impl Built {
             let _missing = fs::remove_file(binaries.join(file));
             fs::hard_link(self.binaries.join(file), binaries.join(file))
         };
-        let programs = ["latchkey", "latchkey-bench", "latchkey-demo", "latchkey-dist", "payments"];
+        let programs =
+            ["latchkey", "latchkey-bench", "latchkey-demo", "latchkey-dist", "payments", "xtask"];
         let mut files = programs.into_iter().chain([FILTER_FILE]);
         let linked = fs::create_dir_all(&binaries).and_then(|()| files.try_for_each(link));
         linked.map_err(|error| fail!("cannot write to {}: {error}", binaries.display()))?;

@@ -1,25 +1,33 @@
 //! `cargo xtask check`: what can be checked in a few minutes, without Envoy, a store or a browser.
 
-use std::ffi::OsStr;
 use std::process::{Command, ExitCode};
 use std::time::Instant;
 
-use crate::command::{Led, cargo, target, workspace};
-use crate::test::{UNOPTIMISED, count, everyday_skips, limit_parallelism};
+use crate::command::{Led, cargo};
+use crate::test::{UNIT, run_everyday};
 use crate::{Failure, Outcome, fail, scripts, wasm};
 
 /// The packages that `--core` tests.
-const CORE_PACKAGES: [&str; 3] = ["latchkey-core", "latchkey-plugin", "latchkey-simulation"];
+const CORE_PACKAGES: [&str; 3] =
+    ["--package=latchkey-core", "--package=latchkey-plugin", "--package=latchkey-simulation"];
+
+/// The only everyday program that needs Envoy.
+const SMOKE: &str = "smoke";
 
 pub(crate) fn run(arguments: &[String]) -> Outcome<ExitCode> {
     match arguments {
-        [] => everything(),
+        [] => lints()?.end_with_tests(&["--workspace"], |program| program != SMOKE),
         [flag] if flag == "--core" => core_and_filter(),
-        [flag] if flag == "--scripts" => match scripts::lint()?.as_slice() {
-            [] => Ok(ExitCode::SUCCESS),
-            failed => Err(fail!("failed: {}. The findings are above", failed.join(", "))),
-        },
-        _ => Err(fail!("unknown arguments {arguments:?}. `check` only has --core and --scripts")),
+        [flag] if flag == "--lints" => verdict(&lints()?.failed),
+        [flag] if flag == "--scripts" => verdict(&scripts::lint()?),
+        _ => Err(fail!("unknown arguments {arguments:?}. Use --core, --lints or --scripts")),
+    }
+}
+
+fn verdict(failed: &[&str]) -> Outcome<ExitCode> {
+    match failed {
+        [] => Ok(ExitCode::SUCCESS),
+        _ => Err(fail!("failed: {}. The findings are above", failed.join(", "))),
     }
 }
 
@@ -47,10 +55,14 @@ impl Steps {
         Ok(())
     }
 
-    fn clippy(&mut self, what: &str, arguments: &[&OsStr]) -> Outcome<()> {
+    fn clippy(&mut self, what: &str, arguments: &[&str]) -> Outcome<()> {
         self.announce(&format!("Clippy on {what}"));
-        let is_clean =
-            passes(cargo()?.arg("clippy").args(arguments).args(["--", "-D", "warnings"]))?;
+        let is_clean = passes(
+            cargo()?
+                .args(["clippy", "--keep-going"])
+                .args(arguments)
+                .args(["--", "-D", "warnings"]),
+        )?;
         if !is_clean && !self.failed.contains(&"Clippy") {
             self.failed.push("Clippy");
         }
@@ -59,17 +71,33 @@ impl Steps {
 
     /// The filter's shell and the dashboard's pages only compile as WebAssembly, so each has its own run.
     fn clippy_on(&mut self, module: &wasm::Module) -> Outcome<()> {
-        // The same package and target as in the build, whose options follow the word `build`.
-        let build = module.command(&workspace()?, &target()?, &[]).map_err(Failure)?;
-        self.clippy(module.name, &build.get_args().skip(1).collect::<Vec<_>>())
+        module.add_target().map_err(Failure)?;
+        self.clippy(module.name, &module.selection())
     }
 
-    /// Runs a `cargo test` without the long tests, and closes with the sums of all steps.
-    fn end_with_tests(self, mut tests: Command) -> Outcome<ExitCode> {
+    fn documentation(&mut self) -> Outcome<()> {
+        self.announce("the crates' documentation");
+        let mut doc = cargo()?;
+        // With `--examples`, the libraries get the features of the tests, in which Clippy has already checked them.
+        doc.args([
+            "doc",
+            "--workspace",
+            "--no-deps",
+            "--keep-going",
+            "--lib",
+            "--bins",
+            "--examples",
+        ]);
+        if !passes(doc.env("RUSTDOCFLAGS", "-D warnings"))? {
+            self.failed.push("rustdoc");
+        }
+        Ok(())
+    }
+
+    /// Runs the everyday tests of some programs, and closes with the sums of all steps.
+    fn end_with_tests(self, packages: &[&str], is_wanted: fn(&str) -> bool) -> Outcome<ExitCode> {
         self.announce("tests");
-        tests.args([UNOPTIMISED, "--no-fail-fast", "--", "--format", "terse"]);
-        limit_parallelism(tests.args(everyday_skips()));
-        let mut sums = count(&mut tests, |line| println!("{line}"))?;
+        let mut sums = run_everyday(packages, is_wanted)?;
         self.announce("done");
         for step in &self.failed {
             println!("failed: {step}");
@@ -79,20 +107,18 @@ impl Steps {
     }
 }
 
-fn everything() -> Outcome<ExitCode> {
+fn lints() -> Outcome<Steps> {
     let mut steps = Steps::start();
     steps.format()?;
     steps.announce("scripts and workflows");
     steps.failed.extend(scripts::lint()?);
-    steps.clippy("the workspace", &["--workspace", "--all-targets"].map(OsStr::new))?;
+    steps.clippy("the workspace", &["--workspace", "--all-targets"])?;
     // `--all-targets` leaves out the programs with `test = false`.
-    steps.clippy("all test programs", &["--workspace", "--test", "*"].map(OsStr::new))?;
+    steps.clippy("all test programs", &["--workspace", "--test", "*"])?;
     steps.clippy_on(&wasm::FILTER)?;
     steps.clippy_on(&wasm::DASHBOARD)?;
-
-    let mut tests = cargo()?;
-    tests.args(["test", "--workspace", "--tests"]);
-    steps.end_with_tests(tests)
+    steps.documentation()?;
+    Ok(steps)
 }
 
 /// Builds neither the server nor the optimised filter, which take most of the time.
@@ -100,13 +126,9 @@ fn core_and_filter() -> Outcome<ExitCode> {
     let mut steps = Steps::start();
     steps.format()?;
     steps.clippy_on(&wasm::FILTER)?;
-
-    let mut tests = cargo()?;
-    tests.args(["test", "--lib", "--test", "simulation"]);
-    tests.args(CORE_PACKAGES.iter().flat_map(|package| ["--package", package]));
-    steps.end_with_tests(tests)
+    steps.end_with_tests(&CORE_PACKAGES, |program| [UNIT, "simulation"].contains(&program))
 }
 
 fn passes(command: &mut Command) -> Outcome<bool> {
-    Ok(Led::start(command)?.wait()?.success())
+    Ok(Led::start(wasm::with_huge_pages(command))?.wait()?.success())
 }

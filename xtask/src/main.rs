@@ -36,20 +36,22 @@ Latchkey's commands
         --no-run  only downloads and builds
         --store   where keys are remembered: sqlite (default), or a server that it starts
 
-  cargo xtask check [--core|--scripts]
-        Takes a few minutes: format, Clippy, the linters for Python and shell, and the tests that need
-        no Envoy, store or browser. Leaves the exhaustive searches to `test --all`, and closes with the sums.
+  cargo xtask check [--core|--lints|--scripts]
+        Format, Clippy, rustdoc, the linters for Python and shell, and the everyday tests that need no Envoy.
+        Closes with the sums.
         --core     after a change in `core` or `plugin`: only their lints, their tests and the simulation
+        --lints    everything but the tests
         --scripts  only ruff, mypy, shellcheck and actionlint
 
-  cargo xtask test [--all|--rest|--lane LANE|--full-size] [--no-run]
+  cargo xtask test [--all|--rest|--full-size] [--tier TIER] [--lane LANE] [--no-run]
         The test for every day: unit tests, the driver, the admin API, the command line, some seeds of
         the simulation, and payments through real Envoy. Downloads only Envoy, and closes with the sums.
         A test that this machine cannot run counts as skipped, and as failed if CI is set.
-        --all        also the other tests, with Redis, Postgres, Chromium and more versions of Envoy
-        --rest       only those other tests
-        --lane       only a part of those other tests: stores, gateway, chaos or manual
-        --full-size  for a release: as --all, with larger sizes, every execution mode, and `cargo install`
+        --all        the tiers gate and rest, with Redis, Postgres, Chromium and more versions of Envoy
+        --rest       as --all, without the tests for every day
+        --full-size  for a release: all three tiers, with larger sizes and every execution mode
+        --tier       only this tier of xtask/tiers.txt: gate, rest or release
+        --lane       only this lane: everyday, stores, gateway, chaos or manual
         --no-run     only downloads and builds
   cargo xtask test [--full-size] [--test PROGRAM] [NAME] [ARGUMENTS FOR cargo test]
         Chooses among all tests, and downloads only what the chosen tests need.

@@ -30,11 +30,16 @@ impl Machine {
     }
 
     fn tool_with_ci(&self, ci: &str, arguments: &[&str]) -> Result<String, String> {
+        self.xtask(ci, &[&["tool"], arguments].concat())
+    }
+
+    fn xtask(&self, ci: &str, arguments: &[&str]) -> Result<String, String> {
         let mut xtask = Command::new(self.0.join("debug/xtask"));
+        xtask.env("CARGO", self.0.join("cargo")).env_remove("LATCHKEY_ENVOY");
         xtask.env("CI", ci);
         xtask.env("PATH", format!("{}:{}", self.0.display(), std::env::var("PATH").unwrap()));
         xtask.env("PIP_NO_INDEX", "1").env("PIP_FIND_LINKS", &self.0);
-        let output = xtask.arg("tool").args(arguments).output().unwrap();
+        let output = xtask.args(arguments).output().unwrap();
         let text = |bytes| String::from_utf8(bytes).unwrap().trim().to_owned();
         if output.status.success() { Ok(text(output.stdout)) } else { Err(text(output.stderr)) }
     }
@@ -59,4 +64,20 @@ fn the_path_comes_first_except_in_ci_and_a_download_needs_its_pinned_hash() {
 
     let refused = machine.tool(&["envoy", "1.2.3"]).unwrap_err();
     assert!(refused.contains("Envoy 1.2.3 has no pinned hash"), "{refused}");
+
+    machine.install("promtool", "");
+    let promtool = machine.0.join("promtool").display().to_string();
+    assert_eq!(machine.tool_with_ci("true", &["promtool"]), Ok(promtool), "it has no pin");
+
+    a_missing_pip_is_named_before_the_build(&machine);
+}
+
+fn a_missing_pip_is_named_before_the_build(machine: &Machine) {
+    machine.install("python3", "test \"$1\" = --version");
+    machine.install("cargo", "touch \"$0-has-run\"");
+    for command in ["demo", "test"] {
+        let refused = machine.xtask("", &[command]).unwrap_err();
+        assert!(refused.contains("sudo apt install python3-pip"), "{refused}");
+        assert!(!machine.0.join("cargo-has-run").exists(), "`{command}` has begun to build");
+    }
 }

@@ -41,13 +41,28 @@ async fn check_second_tab_is_stopped(shop: &str) -> anyhow::Result<()> {
     page.until("the second tab is stopped", is_stopped).await.map(drop)
 }
 
+/// The test of the README's page goes on from `latchkey up`.
+fn check_use_it_starts_the_demos_program() -> anyhow::Result<()> {
+    // CI builds outside the clone.
+    let clone = tempfile::tempdir()?;
+    let target = Path::new(env!("CARGO_TARGET_TMPDIR")).parent().context("no target folder")?;
+    std::os::unix::fs::symlink(target, clone.path().join("target"))?;
+    let script = commands(README, "Use it")?.concat();
+    let (preparation, _) = script.split_once("latchkey up").context("no `latchkey up`")?;
+    let mut find = program(Path::new("sh"));
+    find.current_dir(&clone).args(["-ec", &format!("{preparation}command -v latchkey")]);
+    let found = Path::new(output(&mut find)?.trim()).canonicalize()?;
+    assert_eq!(found, target.join("debug/latchkey").canonicalize()?);
+    Ok(())
+}
+
 #[test]
 fn the_first_screen_leads_to_a_replay() -> anyhow::Result<()> {
     let screen: String = README.split_inclusive('\n').take(SCREEN_LINES).collect();
     let commands = commands(&screen, "Try it")?.concat();
     let commands = commands.lines().filter_map(|it| it.split('#').next()).map(str::trim);
-    let (in_ci, others): (Vec<_>, Vec<_>) =
-        commands.partition(|it| CI.lines().any(|line| line.split(" |").next() == Some(*it)));
+    let (in_ci, others): (Vec<_>, Vec<_>) = commands
+        .partition(|it| CI.lines().any(|line| line.trim().strip_prefix("step ") == Some(*it)));
     assert_eq!((in_ci, others.len()), (vec!["cargo xtask test"], 1));
 
     let folder = tempfile::tempdir()?.keep();
@@ -68,5 +83,6 @@ fn the_first_screen_leads_to_a_replay() -> anyhow::Result<()> {
     assert_eq!(replayed, [false, true]);
     let (_, shop) = shown.split_once("Press Pay twice at ").context("no shop")?;
     check_second_tab_is_stopped(shop.lines().next().unwrap_or_default())?;
+    check_use_it_starts_the_demos_program()?;
     demo.terminate(DEADLINE).map(drop)
 }

@@ -22,9 +22,12 @@ fn kubernetes_accepts_what_the_chart_makes() -> anyhow::Result<()> {
 }
 
 #[test]
-#[ignore = "needs kubernetes-server, kubernetes-client, etcd, and kubernetes-helm 3 and 4 from \
-            conda-forge: see chart_cluster.py"]
+#[ignore = "starts Kubernetes: `.ci/run release manual` runs it"]
 fn a_real_api_server_installs_scales_and_upgrades_the_chart() -> anyhow::Result<()> {
-    output(&mut script("chart_cluster.py"))?;
+    let mut path = vec![fetched(&["control-plane"])?, fetched(&["helm"])?.with_file_name("")];
+    path.extend(std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()));
+    let mut cluster = script("chart_cluster.py");
+    cluster.env("PATH", std::env::join_paths(path)?).env("LATCHKEY_HELM3", fetched(&["helm-3"])?);
+    output(&mut cluster)?;
     Ok(())
 }

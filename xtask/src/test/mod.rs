@@ -3,24 +3,25 @@
 //! `cargo-nextest` runs each test in its own process, so tests could not share the in-process pool of Envoys in
 //! `tests/src/stage/pool.rs`.
 
-mod lanes;
 mod plan;
 mod selection;
+mod tiers;
 pub(crate) mod timed;
 mod times;
 
 use std::io::{BufRead as _, BufReader};
+use std::path::Path;
 use std::process::{Command, ExitCode, Stdio};
 use std::thread::available_parallelism;
 use std::time::Instant;
 
 use crate::build::{Profile, everything};
-use crate::command::{Led, cargo};
+use crate::command::{Led, cargo, target};
 use crate::sums::Sums;
 use crate::tools::{axe, chromium, envoy, postgres, redis};
 use crate::{Outcome, fail};
-pub(crate) use plan::{UNOPTIMISED, everyday_skips};
 use selection::{Selection, Suite};
+pub(crate) use tiers::UNIT;
 pub(crate) use times::Times;
 
 /// Most tests wait for leases and timeouts, so two run on each processor, up to this many.
@@ -36,22 +37,15 @@ const FULL_SIZE_VARIABLE: &str = "LATCHKEY_FULL_SIZE";
 pub(crate) fn run(arguments: &[String], variables: &[(&str, String)]) -> Outcome<ExitCode> {
     let (full_size, arguments): (Vec<_>, Vec<_>) =
         arguments.iter().map(String::as_str).partition(|it| *it == FULL_SIZE_FLAG);
-    let xtask = std::env::current_exe().map_err(|error| fail!("cannot find myself: {error}"))?;
-    // Once a build has replaced this program, Linux adds " (deleted)" to its name.
-    let xtask = xtask.with_file_name("xtask");
     let selection = Selection::of(&arguments, !full_size.is_empty())?;
-    let built = std::thread::scope(|scope| {
-        let fetching = scope.spawn(|| prefetch(&selection));
-        let built = everything(Profile::Test)?.set_aside()?;
-        fetching.join().map_err(|_| fail!("a thread has panicked"))??;
-        Outcome::Ok(built)
-    })?;
+    let mut rows = tiers::rows()?;
+    prefetch(&selection)?;
+    let built = everything(Profile::Test)?.set_aside()?;
+    let xtask = built.binaries.join("xtask");
 
-    let default_profile = plan::profile_for(&arguments);
+    let default_profile = plan::profile_for(&arguments, &rows);
     let command = |arguments: &[&str]| {
-        let mut command = cargo()?;
-        let runner = format!("target.'cfg(all())'.runner = [{xtask:?}, {:?}]", timed::COMMAND);
-        command.args(["test", "--workspace", "--no-fail-fast", "--config", &runner]);
+        let mut command = cargo_test(&xtask, &["--workspace"])?;
         let is_profile =
             |word: &&str| word.starts_with("--profile") || ["--release", "-r"].contains(word);
         if !arguments.iter().any(is_profile) {
@@ -62,13 +56,16 @@ pub(crate) fn run(arguments: &[String], variables: &[(&str, String)]) -> Outcome
         if !full_size.is_empty() {
             command.env(FULL_SIZE_VARIABLE, "1");
         }
-        limit_parallelism(command.envs(variables.iter().cloned()));
+        command.envs(variables.iter().cloned());
         Ok(command)
     };
     let only_builds = arguments.contains(&"--no-run");
     let mut sums = Sums::default();
     match &selection {
-        Selection::Suite(suite) => sums = plan::run(*suite, only_builds, &command)?,
+        Selection::Suite(suite) => {
+            rows.retain(|row| suite.has(row));
+            sums = plan::run(&rows, only_builds, &command)?;
+        }
         Selection::Chosen(runs) => {
             for arguments in runs {
                 sums.merge(count(&mut command(arguments)?, print)?);
@@ -85,12 +82,32 @@ pub(crate) fn run(arguments: &[String], variables: &[(&str, String)]) -> Outcome
     Ok(sums.report())
 }
 
-/// A test asks `cargo xtask tool` for what it needs. A suite downloads its main tools while it builds.
+/// Runs the everyday tests of some programs in these `packages`, and builds nothing else.
+pub(crate) fn run_everyday(packages: &[&str], is_wanted: fn(&str) -> bool) -> Outcome<Sums> {
+    let mut rows = tiers::rows()?;
+    rows.retain(|row| Suite::everyday().has(row) && is_wanted(row.program));
+    let xtask = target()?.join("debug/xtask");
+    plan::run(&rows, false, &|arguments| cargo_test(&xtask, &[packages, arguments].concat()))
+}
+
+/// A `cargo test` that starts its programs through [`timed`].
+fn cargo_test(xtask: &Path, arguments: &[&str]) -> Outcome<Command> {
+    let runner = format!("target.'cfg(all())'.runner = [{xtask:?}, {:?}]", timed::COMMAND);
+    let mut command = cargo()?;
+    command.args(["test", "--no-fail-fast", "--config", &runner]).args(arguments);
+    if std::env::var_os(THREADS).is_none() {
+        command.env(THREADS, threads(2));
+    }
+    Ok(command)
+}
+
+/// A test asks `cargo xtask tool` for what it needs. A suite gets its main tools first, so that you hear of a
+/// missing one before the build.
 fn prefetch(selection: &Selection<'_>) -> Outcome<()> {
     match selection {
         Selection::Chosen(_) => Ok(()),
-        Selection::Suite(Suite::Everyday) => envoy().map(drop),
-        Selection::Suite(Suite::Lane(_) | Suite::Rest | Suite::All | Suite::FullSize) => {
+        Selection::Suite(suite) if suite.is_everyday() => envoy().map(drop),
+        Selection::Suite(_) => {
             [envoy, redis, postgres, chromium, axe].iter().try_for_each(|fetch| fetch().map(drop))
         }
     }
@@ -101,7 +118,7 @@ fn print(line: &str) {
 }
 
 /// Runs `cargo test`, and passes on each line of its output.
-pub(crate) fn count(command: &mut Command, mut show: impl FnMut(&str)) -> Outcome<Sums> {
+fn count(command: &mut Command, mut show: impl FnMut(&str)) -> Outcome<Sums> {
     let unreadable = |error| fail!("cannot read what the tests print: {error}");
     let (output, writer) = std::io::pipe().map_err(unreadable)?;
     let tests = Led::start(command.stdout(writer.try_clone().map_err(unreadable)?).stderr(writer))?;
@@ -122,12 +139,6 @@ pub(crate) fn count(command: &mut Command, mut show: impl FnMut(&str)) -> Outcom
         sums.failed = 1;
     }
     Ok(sums)
-}
-
-pub(crate) fn limit_parallelism(command: &mut Command) {
-    if std::env::var_os(THREADS).is_none() {
-        command.env(THREADS, threads(2));
-    }
 }
 
 fn threads(for_each_processor: usize) -> String {

@@ -1,6 +1,6 @@
 //! Which tests the arguments of `cargo xtask test` ask for.
 
-use super::lanes::Lane;
+use super::tiers::{EVERYDAY, LANES, Row, Schedule, TIERS};
 use crate::{Outcome, fail};
 
 /// Flags with which Cargo chooses test programs.
@@ -9,52 +9,53 @@ const TARGET_FLAGS: [&str; 5] = ["--bin", "--bins", "--doc", "--lib", "--test"];
 /// Unlike `--tests`, this includes the programs with `test = false`.
 const EVERY_PROGRAM: [&str; 4] = ["--lib", "--bins", "--test", "*"];
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Suite {
-    Everyday,
-    /// [`Self::All`] without [`Self::Everyday`].
-    Rest,
-    /// A part of [`Self::Rest`].
-    Lane(Lane),
-    All,
-    FullSize,
+/// The tests that are in one of these tiers and in one of these lanes.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Suite<'a> {
+    tiers: Vec<&'a str>,
+    lanes: Vec<&'a str>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Selection<'a> {
-    Suite(Suite),
+    Suite(Suite<'a>),
     /// The arguments for each run of `cargo test`.
     Chosen(Vec<Vec<&'a str>>),
 }
 
 impl<'a> Selection<'a> {
     pub(super) fn of(arguments: &[&'a str], is_full_size: bool) -> Outcome<Self> {
-        let words = arguments.iter().flat_map(|argument| argument.split('='));
-        let words: Vec<_> = words.filter(|word| *word != "--no-run").collect();
-        if !words.contains(&"--lane") {
-            return Ok(Self::without_lane(arguments, is_full_size));
+        let mut suite = Suite { tiers: vec!["gate", "rest"], lanes: LANES.into() };
+        if is_full_size {
+            suite.tiers = TIERS.into();
+        } else if arguments.iter().all(|word| *word == "--no-run") {
+            suite = Suite::everyday();
         }
-        match Lane::ALL.into_iter().find(|lane| words == ["--lane", lane.name()]) {
-            Some(lane) if !is_full_size => Ok(Self::Suite(Suite::Lane(lane))),
-            Some(_) | None => Err(fail!(
-                "use --lane {}, alone or with --no-run",
-                Lane::ALL.map(Lane::name).join("|")
-            )),
+        let mut names_a_part = false;
+        let mut names_tests = false;
+        let mut words = arguments.iter().flat_map(|argument| argument.split('='));
+        while let Some(word) = words.next() {
+            names_a_part |= ["--tier", "--lane"].contains(&word);
+            match word {
+                "--all" | "--no-run" => {}
+                "--rest" => suite.lanes.retain(|lane| *lane != EVERYDAY),
+                "--tier" => suite.tiers = vec![one_of(&TIERS, word, words.next())?],
+                "--lane" => suite.lanes = vec![one_of(&LANES, word, words.next())?],
+                _ => names_tests = true,
+            }
+        }
+        match (names_tests, names_a_part) {
+            (false, _) => Ok(Self::Suite(suite)),
+            (true, false) => Ok(Self::chosen(arguments)),
+            (true, true) => {
+                Err(fail!("choose tests by name, or with --tier and --lane, but not both"))
+            }
         }
     }
 
-    fn without_lane(arguments: &[&'a str], is_full_size: bool) -> Self {
-        let has = |flag| arguments.contains(&flag);
+    fn chosen(arguments: &[&'a str]) -> Self {
         let mut for_cargo = arguments.to_vec();
         for_cargo.retain(|word| !["--all", "--rest"].contains(word));
-        if for_cargo.iter().all(|word| *word == "--no-run") {
-            return Self::Suite(match (is_full_size, has("--all"), has("--rest")) {
-                (true, _, _) => Suite::FullSize,
-                (_, true, _) => Suite::All,
-                (_, _, true) => Suite::Rest,
-                (false, false, false) => Suite::Everyday,
-            });
-        }
         if let Some(at) =
             for_cargo.iter().position(|word| ["--tests", "--all-targets"].contains(word))
         {
@@ -66,69 +67,94 @@ impl<'a> Selection<'a> {
         }
         let mut runs = vec![[&EVERY_PROGRAM[..], &for_cargo].concat()];
         // Cargo refuses `--doc` next to other targets, and with `--no-run`.
-        if !has("--no-run") {
+        if !arguments.contains(&"--no-run") {
             runs.push([&["--doc"][..], &for_cargo].concat());
         }
         Self::Chosen(runs)
     }
 }
 
-impl Suite {
-    pub(super) const fn has_everyday(self) -> bool {
-        matches!(self, Self::Everyday | Self::All | Self::FullSize)
+fn one_of<'a>(known: &[&str], flag: &str, value: Option<&'a str>) -> Outcome<&'a str> {
+    value
+        .filter(|value| known.contains(value))
+        .ok_or_else(|| fail!("use {flag} {}", known.join("|")))
+}
+
+impl Suite<'_> {
+    pub(super) fn everyday() -> Self {
+        Self { tiers: vec!["gate"], lanes: vec![EVERYDAY] }
     }
 
-    pub(super) fn lanes(self) -> Vec<Lane> {
-        match self {
-            Self::Everyday => Vec::new(),
-            Self::Lane(lane) => vec![lane],
-            Self::Rest | Self::All | Self::FullSize => Lane::ALL.into(),
-        }
+    pub(super) fn is_everyday(&self) -> bool {
+        self.lanes == [EVERYDAY]
+    }
+
+    pub(super) fn has(&self, row: &Row) -> bool {
+        row.schedule != Schedule::OnDemand
+            && self.tiers.contains(&row.tier)
+            && self.lanes.contains(&row.lane)
     }
 
     /// What the suite does not run, and how to run that.
-    pub(super) const fn left_out(self) -> &'static str {
-        match self {
-            Self::Everyday => {
-                "Left out: Redis and Postgres, the server's listeners, the browser, most cases through Envoy, chaos, the manual,\n\
-                 packaging, the replay of releases, large inputs, fuzzing, the exhaustive model, and the rest of the simulation.\n\
-                 Run everything with `cargo xtask test --all`, or some tests with `cargo xtask test NAME`."
-            }
-            Self::Rest => "Left out: the tests for every day. Run them with `cargo xtask test`.",
-            Self::Lane(_) => {
-                "Left out: the other lanes. Run everything with `cargo xtask test --all`."
-            }
-            Self::All => {
-                "Left out: full sizes, second setups, `cargo install` and reproducible packing. Before a release, run `cargo xtask test --full-size`."
-            }
-            Self::FullSize => "Left out: the last release. Try it with `cargo xtask last-release`.",
+    pub(super) fn left_out(&self) -> &'static str {
+        if self.is_everyday() {
+            "Left out: Redis and Postgres, the server's listeners, the browser, most cases through Envoy, chaos, the manual,\n\
+             packaging, the replay of releases, large inputs, fuzzing, the exhaustive model, and the rest of the simulation.\n\
+             Add them with `cargo xtask test --all`, or run some tests with `cargo xtask test NAME`."
+        } else {
+            "Left out: the other rows of xtask/tiers.txt. CONTRIBUTING.md says when to run them."
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{Lane, Selection, Suite};
+    use super::Selection;
+    use crate::test::tiers::{LANES, Schedule, rows};
 
     fn select(line: &str) -> Selection<'_> {
-        Selection::of(&line.split_whitespace().collect::<Vec<_>>(), false).unwrap()
+        let words: Vec<_> = line.split_whitespace().filter(|word| *word != "--full-size").collect();
+        Selection::of(&words, line.contains("--full-size")).unwrap()
     }
 
-    #[test]
-    fn flags_alone_choose_a_suite() {
-        assert_eq!(select(""), Selection::Suite(Suite::Everyday));
-        assert_eq!(select("--all --no-run"), Selection::Suite(Suite::All));
-        assert_eq!(select("--rest"), Selection::Suite(Suite::Rest));
-        assert_eq!(Selection::of(&[], true).unwrap(), Selection::Suite(Suite::FullSize));
-    }
-
-    #[test]
-    fn a_lane_needs_a_known_name_and_no_other_choice() {
-        for line in ["--lane chaos", "--no-run --lane=chaos"] {
-            assert_eq!(select(line), Selection::Suite(Suite::Lane(Lane::Chaos)));
+    /// The table's lines that these commands run, each as often as it runs.
+    fn lines_run_by(commands: &[impl AsRef<str>]) -> Vec<usize> {
+        let mut lines = Vec::new();
+        for command in commands {
+            let Selection::Suite(suite) = select(command.as_ref()) else { panic!("no suite") };
+            lines.extend(rows().unwrap().iter().filter(|row| suite.has(row)).map(|row| row.line));
         }
-        for invalid in [&["--lane"][..], &["--lane", "store"], &["--lane", "chaos", "--all"]] {
-            assert!(Selection::of(invalid, false).unwrap_err().0.contains("stores|gateway"));
+        lines.sort_unstable();
+        lines
+    }
+
+    #[test]
+    fn the_tiers_together_run_each_row_once() {
+        let scheduled =
+            rows().unwrap().into_iter().filter(|row| row.schedule != Schedule::OnDemand);
+        let all: Vec<_> = scheduled.map(|row| row.line).collect();
+        assert_eq!(lines_run_by(&["", "--rest --tier gate", "--tier rest", "--tier=release"]), all);
+        assert_eq!(lines_run_by(&["--full-size"]), all);
+        assert_eq!(lines_run_by(&LANES.map(|lane| format!("--full-size --lane {lane}"))), all);
+    }
+
+    #[test]
+    fn the_lanes_together_run_the_gate_and_the_rest_once() {
+        let both = lines_run_by(&["--tier gate", "--tier rest"]);
+        assert_eq!(lines_run_by(&LANES.map(|lane| format!("--lane {lane}"))), both);
+        assert_eq!(lines_run_by(&["--all --no-run"]), both);
+        assert_eq!(lines_run_by(&["--no-run", "--rest"]), both);
+    }
+
+    #[test]
+    fn a_lane_or_a_tier_needs_a_known_name_and_no_name_of_a_test() {
+        for (invalid, advice) in [
+            (&["--lane"][..], "stores|gateway"),
+            (&["--lane", "store"], "stores|gateway"),
+            (&["--tier", "chaos"], "gate|rest|release"),
+            (&["orders", "--lane", "chaos"], "not both"),
+        ] {
+            assert!(Selection::of(invalid, false).unwrap_err().0.contains(advice), "{invalid:?}");
         }
     }
 

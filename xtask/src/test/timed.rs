@@ -1,12 +1,14 @@
-//! `xtask timed PROGRAM ARGUMENTS`: Cargo starts each test program through this, which then prints its times.
+//! `xtask timed PROGRAM ARGUMENTS`: Cargo starts each test program through this, which picks the tests of a suite
+//! and prints the program's times.
 
-use std::path::Path;
 use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, WaitOptions, getpid, nice, set_child_subreaper, wait};
+use rustix::process::{Pid, WaitOptions, nice, wait};
 
+use super::tiers::{self, UNIT};
 use super::times::ProgramTime;
+use crate::command::output;
 use crate::{Outcome, fail};
 
 /// The name of this command. It is not in the help, because only Cargo calls it.
@@ -15,6 +17,9 @@ pub(crate) const COMMAND: &str = "timed";
 /// With this variable, the program gets only the CPU time that others leave.
 pub(super) const LOW_PRIORITY: &str = "LATCHKEY_LOW_PRIORITY";
 
+/// `--rows PROGRAM LINE...` takes the place of a program's arguments, and runs the tests of these lines of the table.
+pub(super) const ROWS_FLAG: &str = "--rows";
+
 /// How long the processes that a program leaves get to end. Their watchdogs end them at once.
 const LEFTOVERS_END_WITHIN: Duration = Duration::from_secs(3);
 
@@ -22,9 +27,35 @@ const LEFTOVERS_END_WITHIN: Duration = Duration::from_secs(3);
 const TICKS_PER_S: f64 = 100.0;
 
 pub(crate) fn run(arguments: &[String]) -> Outcome<ExitCode> {
-    let (program, arguments) = arguments.split_first().ok_or_else(|| fail!("name a program"))?;
+    match arguments {
+        [file, flag, program, lines @ ..] if flag == ROWS_FLAG => {
+            let mut tests = tests_in_rows(file, program, lines)?;
+            if tests.is_empty() {
+                return Ok(ExitCode::SUCCESS);
+            }
+            tests.extend(["--exact", "--include-ignored"].map(str::to_owned));
+            run_timed(file, &tests)
+        }
+        [file, arguments @ ..] => run_timed(file, arguments),
+        [] => Err(fail!("name a program")),
+    }
+}
+
+fn tests_in_rows(file: &str, program: &str, chosen_lines: &[String]) -> Outcome<Vec<String>> {
+    let list = output(Command::new(file).args(["--list", "--format=terse"]))
+        .ok_or_else(|| fail!("{file} does not list its tests"))?;
+    let tests: Vec<_> = list.lines().filter_map(|line| line.strip_suffix(": test")).collect();
+    let scope = if program == UNIT { format!("{}::", target_name(file)) } else { String::new() };
+    let lines = tiers::lines_of(&tiers::rows()?, program, &scope, &tests)?;
+    let chosen =
+        tests.into_iter().zip(lines).filter(|(_, line)| chosen_lines.contains(&line.to_string()));
+    Ok(chosen.map(|(test, _)| test.to_owned()).collect())
+}
+
+fn run_timed(program: &str, arguments: &[String]) -> Outcome<ExitCode> {
     // A process counts only for the parent that waits for it. Shared Envoys outlive the program, and come to us.
-    let _only_counts_less = set_child_subreaper(Some(getpid()));
+    #[cfg(target_os = "linux")]
+    let _only_counts_less = rustix::process::set_child_subreaper(Some(rustix::process::getpid()));
     if std::env::var_os(LOW_PRIORITY).is_some() {
         let _only_less_polite = nice(19);
     }
@@ -63,9 +94,13 @@ fn wait_for_leftovers() {
 
 /// For example `latchkey-state/driver`.
 fn name(program: &str) -> String {
-    let file = Path::new(program).file_name().unwrap_or_default().to_string_lossy();
-    let name = file.rsplit_once('-').map_or(&*file, |(name, _hash)| name);
-    format!("{}/{name}", std::env::var("CARGO_PKG_NAME").unwrap_or_default())
+    format!("{}/{}", std::env::var("CARGO_PKG_NAME").unwrap_or_default(), target_name(program))
+}
+
+/// For example `driver` for `target/debug/deps/driver-824d`.
+fn target_name(program: &str) -> &str {
+    let file = program.rsplit('/').next().unwrap_or(program);
+    file.rsplit_once('-').map_or(file, |(name, _hash)| name)
 }
 
 /// How many tests have run at once.
