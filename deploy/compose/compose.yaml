@@ -7,7 +7,7 @@ services:
     build:
       dockerfile_inline: |
         FROM envoyproxy/envoy:v1.40.0
-        COPY --chmod=755 latchkey-0.7.0-linux-* /usr/bin/latchkey
+        COPY --chmod=755 latchkey-0.8.0-linux-* /usr/bin/latchkey
     user: envoy
     entrypoint: [ sh, -c ]
     command: # CHANGE: --upstream is your service.
@@ -30,7 +30,7 @@ services:
 
   latchkey: # It starts when a token for its dashboard exists. docs/install.md says how to create one.
     # `docker load` gives the packed image this name.
-    image: registry.invalid/latchkey:0.7.0
+    image: registry.invalid/latchkey:0.8.0
     pull_policy: never
     environment:
       LATCHKEY_LISTEN: 0.0.0.0:7070
