@@ -160,6 +160,8 @@ mod tests {
             assert!(!uploads.has_room(1, &limits));
             let moves = uploads.move_on(PATIENCE_US, &limits, |_, _| true);
             assert!(uploads.has_room(4, &limits) && !uploads.has_room(5, &limits));
+            let streams: Vec<_> = moves.iter().map(|(stream, _)| *stream).collect();
+            assert_eq!(streams, [0, 1, 2, 3], "the oldest uploads make room");
             assert!(moves.iter().all(|(_, step)| matches!(step, Move::Resume) == is_too_long));
         }
     }
