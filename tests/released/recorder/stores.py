@@ -170,18 +170,17 @@ class Postgres(Store):
         return str(self.programs.postgres.resolve().with_name(name))
 
     def start(self) -> None:
-        user = NOBODY if os.geteuid() == 0 else None
+        # Postgres refuses root, and another user could not start a download below `/root`.
+        # In this namespace root has another name, and keeps its files.
+        as_user = ["unshare", f"--map-user={NOBODY}", f"--map-group={NOBODY}"] if os.geteuid() == 0 else []
         data = self.stage.folder / "postgres"
         data.mkdir()
-        if user:
-            self.stage.folder.chmod(0o755)
-            os.chown(data, user, user)
         create = [self.program("initdb"), "-D", str(data), "--username=postgres", "--auth=trust", "--no-sync"]
         create += ["--encoding=UTF8", "--locale=C"]
-        subprocess.run(create, cwd=data, user=user, group=user, stdout=subprocess.DEVNULL, check=True)
+        subprocess.run([*as_user, *create], cwd=data, stdout=subprocess.DEVNULL, check=True)
         self.port = self.stage.reserve_port()
         serve = [self.program("postgres"), "-D", str(data), "-h", "127.0.0.1", "-p", str(self.port), "-k", ""]
-        self.stage.start("postgres", [*serve, "-c", "fsync=off"], user)
+        self.stage.start("postgres", [*as_user, *serve, "-c", "fsync=off"])
         # A killed Postgres would leave its shared memory behind.
         self.stage.callback(self.stage.processes["postgres"].wait)
         self.stage.callback(self.stage.processes["postgres"].send_signal, signal.SIGQUIT)
