@@ -12,6 +12,7 @@ open_cache() {
     echo "Building in the cache $CARGO_TARGET_DIR. You can delete it between runs."
     # Cargo compares only times, so it could take what an interrupted run has built from another commit.
     remove_our_files
+    remove_downloads_of_other_installers
   else
     echo "Building without the cache: another run uses $cache, or it is not writable."
     cache=
@@ -19,7 +20,15 @@ open_cache() {
 }
 
 close_cache() {
-  [[ -z $cache ]] || remove_our_files
+  [[ -z $cache ]] || remove_our_files || echo "The next run removes our own files from the cache."
+}
+
+# A mistake in the code that installs a download must fail here as it does for a newcomer.
+remove_downloads_of_other_installers() {
+  local installers
+  installers=$(find xtask/src/tools -type f -exec sha256sum {} + | LC_ALL=C sort)
+  [[ $installers == "$(cat "$cache/ci.installers" 2>/dev/null)" ]] || rm -rf "$CARGO_TARGET_DIR/tools"
+  echo "$installers" >"$cache/ci.installers"
 }
 
 remove_our_files() {

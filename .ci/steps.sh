@@ -14,7 +14,8 @@ step() {
   local log=$logs/${#results[@]}.log started=$SECONDS status=0 failures=0 result=ok
   local sums='^([0-9]+) passed, ([0-9]+) failed(, ([0-9]+) skipped)?$'
   printf '\n== %s (after %s s)\n' "$*" "$SECONDS"
-  "$@" 2>&1 | tee "$log" || status=$?
+  # A process that a step leaves behind must not keep the lock of the cache, which is the descriptor 9.
+  "$@" 2>&1 9>&- | tee --ignore-interrupts "$log" || status=$?
   if [[ $(tail -n 1 "$log") =~ $sums ]]; then
     passed=$((passed + BASH_REMATCH[1]))
     failures=$((BASH_REMATCH[2] + ${BASH_REMATCH[4]:-0}))

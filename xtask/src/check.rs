@@ -11,6 +11,10 @@ use crate::{Failure, Outcome, fail, scripts, wasm};
 const CORE_PACKAGES: [&str; 3] =
     ["--package=latchkey-core", "--package=latchkey-plugin", "--package=latchkey-simulation"];
 
+/// `--bins` would add the programs that are named like their libraries, whose pages collide.
+const DOCUMENTED_PROGRAMS: [&str; 6] =
+    ["effective-rules", "latchkey-bench", "latchkey-demo", "latchkey-dist", "payments", "xtask"];
+
 /// The only everyday program that needs Envoy.
 const SMOKE: &str = "smoke";
 
@@ -76,18 +80,11 @@ impl Steps {
     }
 
     fn documentation(&mut self) -> Outcome<()> {
-        self.announce("the crates' documentation");
+        self.announce("rustdoc, which first needs minutes to build the filter and the dashboard");
         let mut doc = cargo()?;
         // With `--examples`, the libraries get the features of the tests, in which Clippy has already checked them.
-        doc.args([
-            "doc",
-            "--workspace",
-            "--no-deps",
-            "--keep-going",
-            "--lib",
-            "--bins",
-            "--examples",
-        ]);
+        doc.args(["doc", "--workspace", "--no-deps", "--keep-going", "--lib", "--examples"]);
+        doc.args(DOCUMENTED_PROGRAMS.into_iter().flat_map(|program| ["--bin", program]));
         if !passes(doc.env("RUSTDOCFLAGS", "-D warnings"))? {
             self.failed.push("rustdoc");
         }

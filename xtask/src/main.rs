@@ -111,7 +111,7 @@ Latchkey's commands
         Without a name, lists the tools. xtask/pins has the source and the hash of each download.
 
 Environment
-  CI                     if set, tools on the path are ignored, and their pinned downloads are used
+  CI                     if set, a tool with a pinned download is never taken from the path
   LATCHKEY_BUILD_REGISTRY
                          the registry that the packages of `dist` name, such as registry.example.com/team
   LATCHKEY_BUILD_VERSION the version that the server and the filter report, for builds without git

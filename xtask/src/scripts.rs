@@ -78,9 +78,7 @@ fn find(root: &Path, folder: &Path, found: &mut Vec<(PathBuf, Language)>) -> std
         let entry = entry?;
         let (path, kind) = (folder.join(entry.file_name()), entry.file_type()?);
         if kind.is_dir() {
-            let is_foreign = FOREIGN_FOLDERS.iter().any(|name| entry.file_name() == *name)
-                || FOREIGN_MARKS.iter().any(|mark| entry.path().join(mark).exists());
-            if !is_foreign {
+            if !is_foreign(&entry.path()) {
                 find(root, &path, found)?;
             }
         } else if kind.is_file() && !UNLINTED.lines().any(|line| Path::new(line) == path) {
@@ -91,6 +89,11 @@ fn find(root: &Path, folder: &Path, found: &mut Vec<(PathBuf, Language)>) -> std
         }
     }
     Ok(())
+}
+
+pub(crate) fn is_foreign(folder: &Path) -> bool {
+    FOREIGN_FOLDERS.iter().any(|name| folder.ends_with(name))
+        || FOREIGN_MARKS.iter().any(|mark| folder.join(mark).exists())
 }
 
 /// The extension decides, or else the interpreter in the first line.

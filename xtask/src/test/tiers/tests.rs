@@ -6,6 +6,7 @@ use std::path::Path;
 
 use super::{DOC, LANES, Schedule, UNIT, lines_of, parse, rows};
 use crate::command::{cargo, output, workspace};
+use crate::scripts::is_foreign;
 
 /// A row with `*` has each test of its program that no other row has.
 #[test]
@@ -23,12 +24,23 @@ fn each_test_of_each_program_is_in_a_tier() {
     }
     for row in rows {
         assert!(programs.contains(row.program), "no such program: {row:?}");
+        assert!(row.program != DOC || row.prefix.is_empty(), "`doc` only runs whole: {row:?}");
+        if row.program == UNIT && !row.prefix.is_empty() {
+            let name = row.prefix.split("::").next().unwrap();
+            assert!(metadata.contains(&format!(r#""name":"{name}""#)), "no such crate: {row:?}");
+        }
+    }
+    for kind in ["example", "bench"] {
+        for rest in metadata.split(&format!(r#"{{"kind":["{kind}"]"#)).skip(1) {
+            let (target, _) = rest.split_once('}').unwrap();
+            assert!(target.contains(r#""test":false"#), "no tier runs the tests of {target}");
+        }
     }
 }
 
 /// Adds the names of the functions with `#[ignore]`.
 fn find_ignored(path: &Path, found: &mut Vec<String>) {
-    if path.is_dir() && !path.ends_with("target") && !path.ends_with(".git") {
+    if path.is_dir() && !is_foreign(path) {
         fs::read_dir(path).unwrap().for_each(|entry| find_ignored(&entry.unwrap().path(), found));
     } else if path.extension().is_some_and(|extension| extension == "rs") {
         let text = fs::read_to_string(path).unwrap();
