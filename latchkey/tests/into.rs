@@ -427,6 +427,28 @@ fn a_link_in_the_filters_place_stays_and_a_pipe_gets_a_warning() {
 }
 
 #[test]
+fn a_script_that_names_an_earlier_releases_filter_gets_a_filter_unless_that_file_exists() {
+    const EARLIER: &str = "latchkey_plugin-0.7.0.wasm";
+    for (flags, output) in [("--files .", "envoy.yaml"), (&format!("{ADD} --write"), "output")] {
+        let run_in = |folder: &Folder| {
+            let output = File::create(folder.path(output)).unwrap();
+            let run = run(folder.command(&format!("{flags} --filter {EARLIER}")).stdout(output));
+            assert_eq!(run.code, Some(0), "{}", run.stderr);
+            assert_eq!(loaded_filter(folder), EARLIER);
+            run.stderr
+        };
+        let empty = Folder::new();
+        assert!(run_in(&empty).contains("despite its name"));
+
+        let going_back = Folder::new();
+        let older = [fs::read(empty.path(EARLIER)).unwrap(), b"older".to_vec()].concat();
+        fs::write(going_back.path(EARLIER), &older).unwrap();
+        assert!(!run_in(&going_back).contains("despite its name"));
+        assert!(fs::read(going_back.path(EARLIER)).unwrap() == older, "the file was replaced");
+    }
+}
+
+#[test]
 fn a_configuration_can_go_back_to_the_last_versions_filter() {
     let folder = Folder::new();
     folder.succeed(&format!("{ADD} --write --filter {VERSIONED_FILTER}"));

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use super::pairing::{advice, is_taken};
+use super::pairing::{advice, is_name_of_a_release, is_own_name, is_taken};
 use crate::embedded::FILTER;
 use crate::environment;
 
@@ -31,6 +31,12 @@ pub(super) fn write(
     if let Some(filter) = filter {
         let file = folder.join(filter);
         notes.push(write_filter(&file).map_err(|error| cannot_write(&file, &error))?);
+        if is_name_of_a_release(filter) && !is_own_name(filter) && !is_taken(&file) {
+            let version = env!("CARGO_PKG_VERSION");
+            notes.push(format!(
+                "despite its name, {filter} has the filter of {version}. Upgrade your servers first"
+            ));
+        }
     }
     // Variables that are set already stay out of the file.
     let mut names = variables.to_vec();

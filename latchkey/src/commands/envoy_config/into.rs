@@ -402,7 +402,9 @@ fn write_files(
     }
     let is_wanted = |name: &str| arguments.files.is_some() || is_new(files, name);
     let filter = new.filter.as_str();
-    let needs_filter = replacement.is_some() || (pairing::is_own_name(filter) && is_wanted(filter));
+    let is_ours = pairing::is_own_name(filter)
+        || arguments.filter.as_deref().is_some_and(pairing::is_name_of_a_release);
+    let needs_filter = replacement.is_some() || (is_ours && is_wanted(filter));
     let mut names = variables(Some(&new.rules)).map_err(|error| error.to_string())?;
     names.retain(|name| is_wanted(name));
 

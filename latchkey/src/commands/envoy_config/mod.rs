@@ -208,8 +208,8 @@ fn print(arguments: EnvoyConfigArguments, rules: &Document) -> Output {
         .as_ref()
         .and_then(|folder| pairing::replacement(folder, &filter, rules, pairing::Pairing::New));
     let filter = replacement.as_ref().map_or(filter, |new| new.filter.clone());
-    let written_filter =
-        (replacement.is_some() || pairing::is_own_name(&filter)).then(|| filter.clone());
+    let is_ours = pairing::is_own_name(&filter) || pairing::is_name_of_a_release(&filter);
+    let written_filter = (replacement.is_some() || is_ours).then(|| filter.clone());
     let api_keys = if arguments.no_authentication || !prints_api_keys(rules) {
         Ok(Vec::new())
     } else if has_only_senders(rules) {

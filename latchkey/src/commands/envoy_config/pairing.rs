@@ -120,6 +120,16 @@ pub(super) fn is_own_name(filter: &str) -> bool {
     filter == FILTER_FILE || versioned_names().iter().any(|name| name == filter)
 }
 
+/// Whether a release writes its filter under the name `filter`. A script that passes this name to `--filter`
+/// expects the file from later versions too.
+pub(super) fn is_name_of_a_release(filter: &str) -> bool {
+    let version =
+        filter.strip_prefix("latchkey_plugin-").and_then(|rest| rest.strip_suffix(".wasm"));
+    version.is_some_and(|version| {
+        version.split('.').map(|number| number.parse::<u32>().is_ok()).eq([true; 3])
+    })
+}
+
 /// How to give an existing configuration this version's filter.
 pub(super) fn advice() -> String {
     let [by_version, _] = versioned_names();
