@@ -44,7 +44,7 @@ pub(crate) const ATTEMPTS_MAX: u32 = 10_000;
 /// The longest `Retry-After`: an hour.
 pub(crate) const RETRY_AFTER_MAX_S: u32 = 60 * 60;
 /// The longest that a duplicate waits for a running request: five minutes, Envoy's default idle timeout for streams.
-pub(crate) const WAIT_MAX_MS: u32 = 5 * 60 * 1_000;
+pub const WAIT_MAX_MS: u32 = 5 * 60 * 1_000;
 
 /// The lowest HTTP status that a configuration may list. A 1xx is only an interim response.
 pub(crate) const STATUS_MIN: u16 = 200;

@@ -30,7 +30,7 @@ pub use rule::{
 };
 pub use senders::{Sender, Source};
 
-pub use crate::bounds::{EXECUTE_TIMEOUT_DEFAULT_MS, EXECUTE_TIMEOUT_MAX_MS};
+pub use crate::bounds::{EXECUTE_TIMEOUT_DEFAULT_MS, EXECUTE_TIMEOUT_MAX_MS, WAIT_MAX_MS};
 pub use crate::http::part::Part;
 pub use crate::http::syntax::plain_host;
 

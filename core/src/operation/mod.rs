@@ -392,6 +392,8 @@ pub enum Verdict<O = Sealed> {
     Asking {
         /// The upstream's last status, if it gave one.
         last_status: Option<u16>,
+        /// Whether a gateway also listens for a late answer. Only the server needs this, so gateways get `false`.
+        has_open_call: bool,
     },
     /// The key belongs to another request.
     Mismatch,
@@ -435,7 +437,9 @@ impl<O> Verdict<O> {
             Self::RetryLater { after_us } => Verdict::RetryLater { after_us },
             Self::Exhausted { last_status } => Verdict::Exhausted { last_status },
             Self::Held { last_status } => Verdict::Held { last_status },
-            Self::Asking { last_status } => Verdict::Asking { last_status },
+            Self::Asking { last_status, has_open_call } => {
+                Verdict::Asking { last_status, has_open_call }
+            }
             Self::Mismatch => Verdict::Mismatch,
             Self::RuleChanged => Verdict::RuleChanged,
             Self::Observed { status } => Verdict::Observed { status },

@@ -152,9 +152,13 @@ impl Reply {
     /// The record keeps its stored settings, so the server asks the service once the rule has a URL for that.
     pub fn hold_instead_of_asking(&mut self) {
         if let Self::NotClaimed(verdict) | Self::Fenced(verdict) = self
-            && let Verdict::Asking { last_status } = *verdict
+            && let Verdict::Asking { last_status, has_open_call } = *verdict
         {
-            *verdict = Verdict::Held { last_status };
+            *verdict = if has_open_call {
+                Verdict::InProgress { age_us: 0, lease_left_us: 0 }
+            } else {
+                Verdict::Held { last_status }
+            };
         }
         // Change a granted claim's `on_ambiguous` too: the gateway uses it for its first response to an unknown
         // outcome.

@@ -23,7 +23,7 @@
 //!
 //! | operation | absent | in progress, live | lost | completed | retryable | held |
 //! |---|---|---|---|---|---|---|
-//! | Claim | Claimed | own: Claimed again; else `InProgress` | own: Claimed, lease restarted; reexecute: Claimed; hold: Held | Completed | own: Spent; unknown, and now under hold: Held; a call is still open: `InProgress`; too early: `RetryLater`; too often: Exhausted; else Claimed | own: Spent; else Held |
+//! | Claim | Claimed | own: Claimed again; else `InProgress` | own: Claimed, lease restarted; reexecute: Claimed; hold: Held | Completed | own: Spent; unknown, and now under hold: Held; a call is still open: `InProgress`; too early: `RetryLater`; too often: Exhausted; else Claimed | own: Spent; a call is still open: `InProgress`; else Held |
 //! | Renew | restored | own: extended; else Fenced | as live | Fenced | Fenced | own, by lost lease: in progress; else Fenced |
 //! | Complete, a success | restored | completed | as live | replaces a failure; own: Reported; else Fenced | completed | completed |
 //! | Complete, a failure | restored | own: completed, or held after a known success; else Fenced | as live | own: Reported; else Fenced | own, unless closed: completed; else Fenced | own: completed; else Fenced |
@@ -66,9 +66,9 @@ pub use placeholder::apply_to_placeholder;
 pub use safeguard::Safeguard;
 
 use crate::key::identity::Identity;
-use crate::operation::{Detour, Event, FilterEvent, Reply, Verdict};
+use crate::operation::{Detour, Event, FilterEvent, Reply, Timing, Verdict};
 use crate::record::counter::{Counter, Counts};
-use crate::record::key_standing::KeyStanding;
+use crate::record::key_standing::{KeyStanding, Standing};
 use crate::record::{FinalKind, OnAmbiguous, Record, State, SubjectKind};
 use crate::time::StoreTime;
 
@@ -163,7 +163,7 @@ fn apply_to_key(record: Option<Record>, event: &Event, env: &Env) -> Step {
 }
 
 /// What the client of `event` learns about its key after `step`. `None` unless the step has a record, and its reply
-/// refuses the claim or the report.
+/// refuses the claim or the report. A reported timeout also gets "running" if retries now wait for its late answer.
 #[must_use]
 pub fn standing_after(event: &Event, step: &Step) -> Option<KeyStanding> {
     let record = step.record.as_ref().filter(|record| !record.subject.is_session)?;
@@ -176,6 +176,15 @@ pub fn standing_after(event: &Event, step: &Step) -> Option<KeyStanding> {
         (Reply::NotClaimed(_) | Reply::Fenced(_) | Reply::NeedsRetryToken(_), _) => {
             Some(KeyStanding::of(record))
         }
+        (Reply::Reported, Event::Filter { event: FilterEvent::Fail(fail), .. }) => {
+            let own = record.tries().find(|tried| tried.execution == fail.execution)?;
+            let is_timeout = matches!(fail.timing, Timing::TimedOut { .. });
+            // After an operator's release, a retry would not wait, but run next to the open call.
+            let retries_wait = matches!(own.own_state(), State::Held { .. })
+                && own.open_call_until(own.changed_at).is_some();
+            (is_timeout && retries_wait)
+                .then_some(KeyStanding { standing: Standing::Running, status: None })
+        }
         _ => None,
     }
 }
@@ -183,6 +192,12 @@ pub fn standing_after(event: &Event, step: &Step) -> Option<KeyStanding> {
 /// What a request gets from this record if it does not own the key, such as a replay or "in progress". Changes nothing.
 #[must_use]
 pub fn verdict(record: &Record, env: &Env) -> Verdict {
+    // While a gateway listens for a late answer, a retry is a duplicate of a running request.
+    let open_call = || {
+        let until = record.open_call_until(env.now)?;
+        let age_us = env.now.since(StoreTime(record.fence.0));
+        Some(Verdict::InProgress { age_us, lease_left_us: until.since(env.now) })
+    };
     match &record.state {
         State::InProgress { claimed_at, .. } => Verdict::InProgress {
             age_us: env.now.since(*claimed_at),
@@ -195,17 +210,15 @@ pub fn verdict(record: &Record, env: &Env) -> Verdict {
             }
             Some(_) | None => Verdict::Completed(outcome.clone()),
         },
-        State::Retryable { not_before, .. } => match record.open_call_until(env.now) {
-            Some(until) => Verdict::InProgress {
-                age_us: env.now.since(StoreTime(record.fence.0)),
-                lease_left_us: until.since(env.now),
-            },
-            None => Verdict::RetryLater { after_us: not_before.since(env.now) },
-        },
-        State::Held { last_status, .. } if record.is_being_asked_about(env.now, env.resumed_at) => {
-            Verdict::Asking { last_status: *last_status }
+        State::Retryable { not_before, .. } => {
+            open_call().unwrap_or(Verdict::RetryLater { after_us: not_before.since(env.now) })
         }
-        State::Held { last_status, .. } => Verdict::Held { last_status: *last_status },
+        State::Held { last_status, .. } if record.is_being_asked_about(env.now, env.resumed_at) => {
+            Verdict::Asking { last_status: *last_status, has_open_call: open_call().is_some() }
+        }
+        State::Held { last_status, .. } => {
+            open_call().unwrap_or(Verdict::Held { last_status: *last_status })
+        }
     }
 }
 

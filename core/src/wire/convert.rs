@@ -670,7 +670,7 @@ fn encode_verdict(verdict: Verdict) -> wire::Verdict {
             last_status: status(last_status),
             is_asking: false,
         }),
-        Verdict::Asking { last_status } => wire::verdict::Kind::Held(wire::Held {
+        Verdict::Asking { last_status, .. } => wire::verdict::Kind::Held(wire::Held {
             last_status: status(last_status),
             is_asking: true,
         }),
@@ -698,7 +698,7 @@ fn decode_verdict(verdict: wire::Verdict) -> Decoded<Verdict> {
             Verdict::Exhausted { last_status: optional_status(it.last_status)? }
         }
         wire::verdict::Kind::Held(it) if it.is_asking => {
-            Verdict::Asking { last_status: optional_status(it.last_status)? }
+            Verdict::Asking { last_status: optional_status(it.last_status)?, has_open_call: false }
         }
         wire::verdict::Kind::Held(it) => {
             Verdict::Held { last_status: optional_status(it.last_status)? }

@@ -715,6 +715,7 @@ pub struct Tombstone {
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Result {
     /// With `refused` or `fenced`: the key's standing, such as running or succeeded. Older servers do not send it.
+    /// With `reported`, after a timeout: running, if the key's retries now wait for the late answer.
     #[prost(enumeration = "Standing", tag = "14")]
     pub standing: i32,
     /// The status of the key's result, or else of its last attempt. 0 if there is none.

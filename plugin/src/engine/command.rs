@@ -1,5 +1,7 @@
 //! The engine, the state machine for a worker's requests, does no I/O. The filter runs these commands for it.
 
+use std::rc::Rc;
+
 use latchkey_core::http::classify::Meaning;
 use latchkey_core::http::hint::Hint;
 use latchkey_core::request::key_echo::KeyEcho;
@@ -24,8 +26,8 @@ pub enum Command {
     CallUpstream {
         /// The execution's id, which comes back with the upstream's response.
         execution: u64,
-        /// The request to send, with its cluster and timeout.
-        call: Call,
+        /// The request to send, with its cluster and timeout. The engine keeps it for repeats.
+        call: Rc<Call>,
     },
     /// Send a local reply to the client of an HTTP stream.
     Answer {
@@ -86,7 +88,7 @@ pub enum Command {
 }
 
 /// A call to the upstream.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Call {
     /// The name of the Envoy cluster to call.
     pub cluster: String,

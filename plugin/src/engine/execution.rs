@@ -126,7 +126,7 @@ pub(super) enum Stage {
         /// Whether this execution is the leader, which polls the server for all waiters in its queue.
         leads: bool,
     },
-    /// The upstream has the request.
+    /// The upstream has the request, or the engine is about to repeat a call that did not reach it.
     Executing,
     /// The outcome is known, and the server has to store it.
     Reporting {
@@ -211,7 +211,7 @@ pub(super) enum Listening {
     AfterTimeout { until_us: u64 },
     /// The upstream has responded after the timeout. That response is reported once the server has
     /// acknowledged the timeout.
-    Answered(Box<Report>),
+    Answered { report: Box<Report>, until_us: u64 },
     /// The execution is reporting a response that came after the timeout.
     ReportingLate,
 }
@@ -322,7 +322,7 @@ impl Execution {
             Stage::Reporting { report, answer, .. } => {
                 let mut bytes = report.bytes();
                 // Also count a late upstream response that has arrived while the timeout is still being reported.
-                if let Listening::Answered(late_report) = &self.listening {
+                if let Listening::Answered { report: late_report, .. } = &self.listening {
                     bytes = bytes.saturating_add(late_report.bytes());
                 }
                 if let Some(FreshResponse::FromFilter { answer, .. }) = answer {

@@ -11,17 +11,19 @@
 //! An execution that only listens has no client and no lease. It does not count towards
 //! `executions_max` or its client's share, so it never takes the place of a new request.
 //!
-//! The late answer reaches the server as a second Complete or Fail.
+//! The late answer reaches the server as a second Complete or Fail. The client gets it with a retry.
 
 use std::collections::BTreeSet;
 
 use latchkey_core::config::{Execute, Rule};
 use latchkey_core::operation::Timing;
+use latchkey_core::record::OnAmbiguous;
 
-use super::execution::{Execution, Listening, OperationState, Report, Stage};
+use super::execution::{Execution, FreshResponse, Listening, OperationState, Report, Stage};
 use super::lease::Lease;
 use super::{CallResult, Command, Engine};
 use crate::metric::Metric;
+use crate::responses::{self, HttpResponse};
 
 /// Counts the upstream calls that may stay open for a late response, which `limits.listening_max` limits.
 #[derive(Debug, Default)]
@@ -56,14 +58,16 @@ impl Listening {
     /// timeout, or came after it.
     pub(super) const fn timing(&self, now_us: u64) -> Timing {
         match self {
-            Self::AfterTimeout { until_us } if *until_us > now_us => {
+            Self::AfterTimeout { until_us } | Self::Answered { until_us, .. }
+                if *until_us > now_us =>
+            {
                 Timing::TimedOut { listens_us: until_us.saturating_sub(now_us) }
             }
             Self::ReportingLate => Timing::Late,
             Self::No
             | Self::BeforeTimeout { .. }
             | Self::AfterTimeout { .. }
-            | Self::Answered(_) => Timing::InTime,
+            | Self::Answered { .. } => Timing::InTime,
         }
     }
 
@@ -96,7 +100,7 @@ impl Engine {
         self.allowance.elsewhere = calls;
     }
 
-    /// The rule's timeout has passed. The client and the server get the same as if Envoy had timed out the call.
+    /// The rule's timeout has passed. The outcome is unknown, as if Envoy had timed out the call.
     pub(super) fn time_out(&mut self, id: u64, now_us: u64, out: &mut Vec<Command>) {
         let timeout =
             CallResult::Ended { status: Some(504), headers: Vec::new(), body: Vec::new() };
@@ -119,7 +123,7 @@ impl Engine {
                 self.upstream_answered(id, answer, true, now_us, out);
             }
             Listening::AfterTimeout { .. } => self.answered_late(id, answer, now_us, out),
-            Listening::Answered(_) | Listening::ReportingLate => {}
+            Listening::Answered { .. } | Listening::ReportingLate => {}
         }
     }
 
@@ -145,8 +149,8 @@ impl Engine {
             execution.report_late(report);
             execution.recount(&mut self.memory);
             self.enqueue(id, None, now_us);
-        } else {
-            execution.listening = Listening::Answered(Box::new(report));
+        } else if let Listening::AfterTimeout { until_us } = execution.listening {
+            execution.listening = Listening::Answered { report: Box::new(report), until_us };
             execution.recount(&mut self.memory);
         }
     }
@@ -165,7 +169,7 @@ impl Engine {
                 self.allowance.only_listening = self.allowance.only_listening.saturating_add(1);
                 true
             }
-            Listening::Answered(report) => {
+            Listening::Answered { report, .. } => {
                 // The next tick sends the report of the late response.
                 execution.report_late(*report);
                 execution.recount(&mut self.memory);
@@ -180,6 +184,24 @@ impl Execution {
     /// Whether the execution reports a response that came after the rule's timeout.
     pub(super) const fn is_late(&self) -> bool {
         matches!(self.listening, Listening::ReportingLate)
+    }
+
+    /// Lets the client's 504 invite a retry, once the server has recorded the open call and so makes retries wait.
+    pub(super) fn invite_retry(&mut self, rule: &Rule) {
+        // The other policies invite a retry anyway.
+        let holds =
+            self.ticket().is_some_and(|ticket| ticket.terms.on_ambiguous == OnAmbiguous::Hold);
+        // Under `on_state_failure: pass`, the retry would pay again if it met an outage of the server.
+        if holds
+            && !rule.passes_without_state()
+            && let Stage::Reporting {
+                answer: Some(FreshResponse::FromFilter { answer, .. }), ..
+            } = &mut self.stage
+        {
+            *answer =
+                HttpResponse::problem(&responses::unknown_while_listening(rule), &rule.responses)
+                    .about(self.key_standing, &rule.responses);
+        }
     }
 
     fn report_late(&mut self, report: Report) {

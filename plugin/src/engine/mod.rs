@@ -101,6 +101,7 @@ pub struct Engine {
     waits: Waits,
     memory: Ledger,
     allowance: Allowance,
+    kept_calls: send::KeptCalls,
     paused_ends: Vec<streaming::PausedEnd>,
     next_id: u64,
     last_call_us: Option<u64>,
@@ -133,6 +134,7 @@ impl Engine {
             waits: Waits::default(),
             memory: Ledger::default(),
             allowance: Allowance::default(),
+            kept_calls: send::KeptCalls::default(),
             paused_ends: Vec::new(),
             next_id: 0,
             last_call_us: None,
@@ -214,7 +216,7 @@ impl Engine {
                     self.state_answered(batch, answer, now_us, &mut out);
                 }
                 Input::UpstreamAnswered { execution, answer } => {
-                    self.call_ended(execution, answer, now_us, &mut out);
+                    self.repeat_or_report(execution, answer, now_us, &mut out);
                 }
                 Input::Responded { execution, answer, whole, is_paused } => {
                     if !is_paused {
@@ -240,6 +242,7 @@ impl Engine {
             }
         }
         self.streams_gone(&gone_streams, now_us);
+        self.trim_kept_calls(now_us, &mut out);
         self.flush(now_us, &mut out);
         self.release_ends(now_us, &mut out);
         out

@@ -51,6 +51,12 @@ impl Engine {
         if need != Need::Renew && matches!(reply, Reply::NotClaimed(_) | Reply::Fenced(_)) {
             execution.key_standing = key;
         }
+        if reply == Reply::Reported
+            && key.is_some_and(|key| key.standing == Standing::Running)
+            && let Some(rule) = self.config.rules.get(execution.rule)
+        {
+            execution.invite_retry(rule);
+        }
         if !matches!(reply, Reply::NeedsRetryToken(_)) {
             execution.needs_retry_token = false;
         }
@@ -91,10 +97,10 @@ impl Engine {
                 self.wait(id, Verdict::InProgress { age_us, lease_left_us }, now_us, out);
                 self.seen_undecided(id, Awaited::Execution, now_us);
             }
-            Reply::NotClaimed(Verdict::Asking { last_status })
+            Reply::NotClaimed(Verdict::Asking { last_status, has_open_call })
                 if execution.may_wait() && rule.on_conflict.wait_ms > 0 =>
             {
-                self.wait(id, Verdict::Asking { last_status }, now_us, out);
+                self.wait(id, Verdict::Asking { last_status, has_open_call }, now_us, out);
                 self.seen_undecided(id, Awaited::Answer, now_us);
             }
             // The client already has its response and the claim was refused, so there is nothing to withdraw.

@@ -59,6 +59,7 @@ impl Engine {
         now_us: u64,
         out: &mut Vec<Command>,
     ) {
+        self.kept_calls.remove(id);
         let answer_by_us = now_us.saturating_add(self.patience_us());
         let Some(arrival) = self.arrival(id, &answer, is_whole, now_us) else { return };
         let Some(execution) = self.executions.get_mut(&id) else { return };
@@ -426,7 +427,7 @@ fn from_filter(answer: HttpResponse) -> FreshResponse {
 }
 
 /// How a rule's calls reach the upstream.
-fn route(rule: &Rule) -> Route {
+pub(super) fn route(rule: &Rule) -> Route {
     match &rule.execute {
         Execute::Detached { to: ExecuteTo::Direct, .. } => Route::Direct,
         Execute::Detached { to: ExecuteTo::Cluster(_), .. } | Execute::Attached => Route::Internal,

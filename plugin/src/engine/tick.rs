@@ -20,6 +20,8 @@ struct Due {
 impl Engine {
     pub(super) fn tick(&mut self, now_us: u64, out: &mut Vec<Command>) {
         self.end_waits(now_us, out);
+        // This comes before the timeouts: a request that only waits for its repeat has no unknown outcome.
+        self.repeat_paused_calls(now_us, out);
         let due = self.check_deadlines(now_us, out);
         self.sort_slow_lanes(now_us);
         for Ready { execution, group } in due.operations {

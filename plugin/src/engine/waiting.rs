@@ -12,7 +12,8 @@
 //! All waiters share the running request's failure, so that a burst of them does not use up the key's attempts.
 //!
 //! Under `on_ambiguous: ask`, an unknown outcome is not such a failure. The duplicates wait until the
-//! service has said whether the request ran. Then all get its response, or the leader runs the request.
+//! service has said whether the request ran. Then all get its response, or the leader runs the request. Likewise,
+//! they wait through a timeout while the gateway listens for the late answer.
 //!
 //! A duplicate only waits if it has the running request's fingerprint. Either the server has checked that, or the
 //! fingerprint equals that of a waiter which the server has checked.
@@ -35,7 +36,7 @@ use latchkey_core::time::StoreTime;
 use latchkey_core::wire::state_v1::{WaitResult, Waited};
 use latchkey_core::wire::{Message as _, encode_operation};
 
-use super::execution::{Execution, FreshResponse, OperationState, Report, Stage};
+use super::execution::{Execution, FreshResponse, Listening, OperationState, Report, Stage};
 use super::{Command, Engine};
 use crate::metric::Metric;
 use crate::request::Guarded;
@@ -246,9 +247,10 @@ impl Engine {
             {
                 let awaited = self.waits.by_key.get(&execution.line()).map(|wait| wait.awaited);
                 let (verdict, standing) = match awaited {
-                    Some(Awaited::Answer) => {
-                        (Verdict::Asking { last_status: None }, Standing::Unknown)
-                    }
+                    Some(Awaited::Answer) => (
+                        Verdict::Asking { last_status: None, has_open_call: false },
+                        Standing::Unknown,
+                    ),
                     Some(Awaited::Execution) | None => {
                         (Verdict::InProgress { age_us: 0, lease_left_us: 0 }, Standing::Running)
                     }
@@ -438,6 +440,8 @@ impl Execution {
     /// The duplicates then poll the server for their response.
     fn answer_for_waiters(&self, rule: &Rule) -> Option<(HttpResponse, Metric)> {
         let Stage::Reporting { report, answer, .. } = &self.stage else { return None };
+        // A timeout is no result while its call stays open. The server says what a late answer means for the key.
+        let Listening::No = self.listening else { return None };
         let asks =
             self.ticket().is_some_and(|ticket| ticket.terms.on_ambiguous == OnAmbiguous::Ask);
         match (report, answer) {

@@ -19,6 +19,16 @@ impl Timings {
         }
     }
 
+    /// Starts timing the upstream's work. For a repeated call, that step goes on.
+    pub(super) fn called(&self, host: &dyn Host, stream: u32) {
+        if let Ok(mut streams) = self.0.try_borrow_mut()
+            && let Some([_, upstream, store]) = streams.get_mut(&stream)
+        {
+            upstream.get_or_insert_with(|| host.now_us());
+            *store = None;
+        }
+    }
+
     /// Starts timing a request's next step: the upstream's work, or storing the outcome.
     pub(super) fn next(&self, host: &dyn Host, stream: u32) {
         if let Ok(mut streams) = self.0.try_borrow_mut()

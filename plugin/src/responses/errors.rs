@@ -134,6 +134,17 @@ pub fn unknown_until_asked(timed_out: bool, rule: &Rule) -> Problem {
     .retry_after(while_asking(rule))
 }
 
+/// The error for a timeout when the gateway goes on listening for the service's answer.
+#[must_use]
+pub fn unknown_while_listening(rule: &Rule) -> Problem {
+    let seconds = rule.on_conflict.retry_after_s;
+    let detail = "The service has not answered in time, and may still process the request. Retry with the same key \
+                  to get the result. Do not use a new key.";
+    Problem::new(Kind::OutcomeUnknown, 504, detail)
+        .retryable()
+        .retry_after(RetryAfter::spread(seconds, seconds))
+}
+
 /// The error for an unknown outcome under `one_at_a_time`, where a request has a login session instead of a key.
 #[must_use]
 pub fn unknown_in_session(timed_out: bool) -> Problem {

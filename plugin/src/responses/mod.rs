@@ -7,7 +7,7 @@ mod storing;
 
 pub use errors::{
     overloaded, state_unavailable, too_many_held, unknown, unknown_in_session, unknown_until_asked,
-    unreachable,
+    unknown_while_listening, unreachable,
 };
 pub(crate) use facts::ResponseFacts;
 pub use fitting::Reader;

@@ -417,8 +417,10 @@ fn while_the_service_is_asked_for_an_outcome_retries_get_a_reworded_in_progress_
         rule.responses.errors = errors;
         let running = Verdict::InProgress { age_us: 1, lease_left_us: 1 };
         let (running, _) = HttpResponse::verdict(running, &rule);
-        let (asking, metric) =
-            HttpResponse::verdict(Verdict::Asking { last_status: Some(503) }, &rule);
+        let (asking, metric) = HttpResponse::verdict(
+            Verdict::Asking { last_status: Some(503), has_open_call: false },
+            &rule,
+        );
         assert_eq!(metric, Metric::Asking);
         assert_eq!(text(&asking, "x-should-retry").as_deref(), Some("true"));
         assert!(String::from_utf8_lossy(&asking.body).contains("We are asking the service"));
@@ -437,7 +439,8 @@ fn while_the_service_is_asked_for_an_outcome_retries_get_a_reworded_in_progress_
 fn retry_after_is_at_least_two_seconds_while_the_service_is_asked_for_the_outcome() {
     let mut rule = rule();
     rule.on_conflict.retry_after_s = 1;
-    let (asking, _) = HttpResponse::verdict(Verdict::Asking { last_status: None }, &rule);
+    let (asking, _) =
+        HttpResponse::verdict(Verdict::Asking { last_status: None, has_open_call: false }, &rule);
     assert_eq!(asking.retry_after, Some(RetryAfter::spread(2, 2)));
     assert_eq!(unknown_until_asked(true, &rule).retry_after, asking.retry_after);
 }

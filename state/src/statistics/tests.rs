@@ -172,7 +172,10 @@ fn each_reply_to_an_operation_counts_under_at_most_one_statistic() {
         (refused(Verdict::Mismatch), Some(Statistic::Mismatches)),
         (refused(Verdict::RetryLater { after_us: 1 }), Some(Statistic::RetryLater)),
         (refused(Verdict::Held { last_status: None }), Some(Statistic::Held)),
-        (refused(Verdict::Asking { last_status: None }), Some(Statistic::Asking)),
+        (
+            refused(Verdict::Asking { last_status: None, has_open_call: false }),
+            Some(Statistic::Asking),
+        ),
         (refused(Verdict::Exhausted { last_status: None }), Some(Statistic::Exhausted)),
         (refused(over), Some(Statistic::OverBudget)),
         (refused(Verdict::Spent), None),

@@ -231,7 +231,7 @@ pub(in crate::config) struct Rule {
     #[serde(default)]
     pub(in crate::config) retry: Retry,
     /// Whether a route's `retry_policy` still applies to requests that pass this rule unguarded, such as
-    /// those without a key. Envoy never retries a guarded request.
+    /// those without a key. `envoy-config` writes `keep` if your policies repeat only unsent requests.
     #[serde(default)]
     pub(in crate::config) unkeyed_retries: UnkeyedRetries,
 }
@@ -522,7 +522,7 @@ pub(in crate::config) struct Execute {
     pub(in crate::config) direct: Option<bool>,
     /// How long your service has for its whole response, up to an hour. The default is 30,000 ms. After the
     /// timeout, the outcome is unknown, unless a late answer comes. Keep the listener's
-    /// `stream_idle_timeout` above this time.
+    /// `stream_idle_timeout` above this time. If you omit it, `envoy-config` writes the rule's timeout plus 5 s.
     ///
     /// ```json
     /// "execute": { "timeout_ms": 60000 }

@@ -181,6 +181,22 @@ pub fn origin(route: Route, response: &UpstreamResponse<'_>) -> Origin {
     }
 }
 
+/// Whether the call provably did not reach the service, and another host may take it: the connection has failed, or
+/// the host has refused the stream. Envoy's own refusals, such as a circuit breaker's overflow, must not be repeated.
+#[must_use]
+pub fn is_refused_by_host(route: Route, response: &UpstreamResponse<'_>) -> bool {
+    let reset_reason = match (route, response.details) {
+        (Route::Internal, Some(details)) => {
+            details.strip_prefix(b"upstream_reset_before_response_started{")
+        }
+        (Route::Internal, None) | (Route::Direct, _) => {
+            response.body.strip_prefix(RESET).and_then(|text| text.strip_prefix(b"reset reason: "))
+        }
+    };
+    origin(route, response) == Origin::NeverSent
+        && reset_reason.is_some_and(|reason| !reason.starts_with(b"overflow"))
+}
+
 /// Whether `body` is Envoy's error text for a connection reset, after which the request may have been sent.
 fn is_reset(body: &[u8]) -> bool {
     body.starts_with(RESET) && local_text(503, body) == Origin::Unknown

@@ -2,10 +2,12 @@
 
 use super::fixture::*;
 use crate::operation::{
-    Fail, FailKind, FilterEvent, OperatorReply, Reply, Ticket, Timing, Verdict,
+    Event, Fail, FailKind, FilterEvent, OperatorReply, Reply, Ticket, Timing, Verdict,
 };
 use crate::record::attempts::{Attempt, Call, ClearedBy};
 use crate::record::{FinalKind, OnAmbiguous, Redirect, Sealed, State};
+use crate::time::StoreTime;
+use crate::transition::{apply, standing_after};
 use crate::wire::{decode_record, encode_record};
 
 const LISTENS: u64 = 300 * SECOND;
@@ -262,4 +264,43 @@ fn a_failure_after_an_operators_resolve_is_recorded_and_the_key_stays_completed(
     store.resolve(true);
     store.fail(&ticket, FailKind::NotDone);
     assert!(store.changed && store.state() == "completed");
+}
+
+#[test]
+fn a_retry_of_a_held_key_is_in_progress_for_as_long_as_a_gateway_listens() {
+    // A server that does not ask the service treats `ask` as `hold`.
+    for on_ambiguous in [HOLD, OnAmbiguous::Ask] {
+        let (mut store, _) = timed_out(on_ambiguous);
+        let mut retry_after = |us| {
+            store.pass(us);
+            let mut reply = store.claim(claim(2, on_ambiguous));
+            assert_eq!((store.state(), store.changed), ("held", false));
+            reply.hold_instead_of_asking();
+            reply
+        };
+        assert!(matches!(
+            retry_after(LISTENS - SECOND),
+            Reply::NotClaimed(Verdict::InProgress { .. })
+        ));
+        assert_eq!(retry_after(SECOND), Reply::NotClaimed(Verdict::Held { last_status: None }));
+    }
+}
+
+#[test]
+fn the_reply_to_a_timeout_says_that_retries_wait_only_for_an_open_call_of_an_unreleased_key() {
+    let open = Timing::TimedOut { listens_us: LISTENS };
+    for (timing, is_released, retries_wait) in
+        [(open, false, true), (open, true, false), (Timing::HungUp, false, false)]
+    {
+        let (mut store, ticket) = live(HOLD);
+        if is_released {
+            assert_eq!(store.release(true), OperatorReply::Released);
+        }
+        let fail = Fail { timing, ..failure(&ticket, FailKind::Ambiguous) };
+        let event =
+            Event::Filter { void_after: StoreTime(u64::MAX), event: FilterEvent::Fail(fail) };
+        let step = apply(Some(store.the_record().clone()), &event, &store.env);
+        assert_eq!(step.reply, Reply::Reported);
+        assert_eq!(standing_after(&event, &step).is_some(), retries_wait, "{timing:?}");
+    }
 }

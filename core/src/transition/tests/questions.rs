@@ -23,7 +23,8 @@ use crate::wire::{
 };
 
 const LISTENS: u64 = 300 * SECOND;
-const ASKING: Reply = Reply::NotClaimed(Verdict::Asking { last_status: None });
+const ASKING: Reply =
+    Reply::NotClaimed(Verdict::Asking { last_status: None, has_open_call: false });
 const HELD: Reply = Reply::NotClaimed(Verdict::Held { last_status: None });
 
 fn failed(status: Option<u16>, timing: Timing) -> (Store, Ticket) {
@@ -410,7 +411,7 @@ fn an_older_server_reads_the_ask_policy_as_hold_and_drops_the_services_reports_o
 
 #[test]
 fn an_older_filter_sees_a_key_as_held_for_an_operator_while_the_service_is_asked_about_it() {
-    let reply = Reply::NotClaimed(Verdict::Asking { last_status: Some(503) });
+    let reply = Reply::NotClaimed(Verdict::Asking { last_status: Some(503), has_open_call: false });
     let message = encode_reply(reply.clone());
     assert_eq!(decode_result(message.clone()), Ok(OperationResult::Reply(reply)));
 

@@ -108,8 +108,10 @@ fn the_upstreams_outcome_header_overrides_its_status_and_is_hidden_from_the_clie
 
 #[test]
 fn a_request_that_never_reached_the_upstream_gets_503_and_is_reported_as_never_sent() {
+    let overflow =
+        "upstream connect error or disconnect/reset before headers. reset reason: overflow";
     for never in
-        [CallResult::NotDispatched, connection_refused(), local(503, "no healthy upstream")]
+        [CallResult::NotDispatched, local(503, overflow), local(503, "no healthy upstream")]
     {
         let (kind, status, answer, counts) = failure("hold", never);
         assert_eq!((kind, status), (FailKind::NeverSent, None));

@@ -133,7 +133,9 @@ impl Fixture {
                     assert!([TIMEOUT, 2 * TIMEOUT].contains(&(u64::from(timeout_ms) * MS)));
                     self.calls.push_back(StateCall::read(batch, &body));
                 }
-                Command::CallUpstream { execution, call } => self.sent.push_back((execution, call)),
+                Command::CallUpstream { execution, call } => {
+                    self.sent.push_back((execution, Call::clone(&call)))
+                }
                 Command::Answer { stream, answer, .. } => self.answers.push((stream, answer)),
                 Command::AnswerAll { streams, answer } => {
                     let each = streams.into_iter().map(|stream| (stream, answer.clone()));

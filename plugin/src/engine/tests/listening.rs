@@ -1,10 +1,12 @@
 //! After the rule's timeout, the engine keeps waiting for the upstream's response.
 
-use latchkey_core::operation::{FailKind, FilterEvent, Timing, Verdict};
+use latchkey_core::operation::{Claimed, FailKind, FilterEvent, Reply, Timing, Verdict};
+use latchkey_core::record::key_standing::{KeyStanding, Standing};
+use latchkey_core::wire::{encode_reply, state_v1 as wire, with_key_standing};
 use serde_json::{Value, json};
 
-use super::fixture::{Fixture, MS, StateCall, answered};
-use super::replies::{Running, fenced, reported};
+use super::fixture::{Fixture, LEASE, MS, PATIENCE, StateCall, answered};
+use super::replies::{Running, fenced, gone, grant, refused, reported};
 use crate::engine::CallResult;
 use crate::metric::Metric;
 
@@ -37,7 +39,7 @@ fn is_late_completion(call: &StateCall) -> bool {
 }
 
 #[test]
-fn the_client_gets_the_usual_timeout_error_while_the_call_stays_open_for_a_late_response() {
+fn the_client_gets_the_usual_timeout_error_unless_the_server_says_that_retries_wait() {
     let mut it = listening(|_| {});
     let (running, report) = timing_out(&mut it, "k1");
     assert_eq!(running.call.timeout_ms, TIMEOUT_MS + LISTEN_MS);
@@ -135,4 +137,98 @@ fn calls_that_wait_for_a_late_response_have_their_own_limit_and_block_no_new_req
     let completion = it.call();
     it.reply(&completion, vec![reported()]);
     assert_eq!(it.running("k4").call.timeout_ms, TIMEOUT_MS + LISTEN_MS);
+}
+
+fn retries_wait(reply: wire::Result) -> wire::Result {
+    with_key_standing(reply, Some(KeyStanding { standing: Standing::Running, status: None }))
+}
+
+fn invites_retry(fixture: &Fixture, stream: u32) -> bool {
+    let response = fixture.response(stream);
+    let has = |name: &str, value: &str| response.headers.contains(&(name.to_owned(), value.into()));
+    assert!(response.status == 504 && has("idempotency-key-standing", "unknown"), "{response:?}");
+    assert_eq!(has("x-should-retry", "true"), response.retry_after.is_some());
+    has("x-should-retry", "true")
+}
+
+#[test]
+fn a_timeout_invites_a_retry_only_if_the_server_has_the_open_call_and_no_retry_can_pass_unguarded()
+{
+    for (on_state_failure, reply, invites) in [
+        ("reject", Some(retries_wait(reported())), true),
+        ("reject", Some(retries_wait(gone())), false),
+        ("reject", None, false),
+        ("pass", Some(retries_wait(reported())), false),
+    ] {
+        let mut fixture = listening(|config| {
+            config["rules"][0]["key"] = json!({"required": false});
+            config["rules"][0]["on_state_failure"] = json!(on_state_failure);
+        });
+        let (running, report) = timing_out(&mut fixture, "k1");
+        match reply {
+            Some(reply) => fixture.reply(&report, vec![reply]),
+            None => fixture.pass(PATIENCE),
+        }
+        assert_eq!(invites_retry(&fixture, running.stream), invites, "{on_state_failure}");
+    }
+}
+
+#[test]
+fn a_timeout_is_reported_as_an_open_call_also_if_the_late_answer_overtakes_that_report() {
+    let mut fixture = listening(|_| {});
+    let (running, lost) = timing_out(&mut fixture, "k1");
+    fixture.upstream(running.execution, answered(201, b"paid"));
+    fixture.reply(&lost, vec![encode_reply(Reply::Void)]);
+    fixture.pass(200 * MS);
+    assert!(matches!(fixture.call().fail().timing, Timing::TimedOut { .. }));
+}
+
+#[test]
+fn a_duplicate_waits_through_the_timeout_and_asks_the_server_as_soon_as_the_late_answer_is_stored()
+{
+    let in_progress = || vec![refused(Verdict::InProgress { age_us: 0, lease_left_us: 1 })];
+    let mut fixture = listening(|config| config["rules"][0]["on_conflict"] = json!({"wait": {}}));
+    let running = fixture.running("k1");
+    fixture.pass(u64::from(TIMEOUT_MS - 10) * MS);
+    let duplicate = fixture.submit("k1");
+    let claim = fixture.call();
+    fixture.reply(&claim, in_progress());
+    fixture.pass(10 * MS);
+    let report = fixture.call();
+    fixture.reply(&report, vec![retries_wait(reported())]);
+    let poll = fixture.call();
+    fixture.reply(&poll, in_progress());
+    assert!(invites_retry(&fixture, running.stream) && fixture.waits(duplicate));
+
+    fixture.upstream(running.execution, answered(201, b"paid"));
+    let completion = fixture.call();
+    fixture.reply(&completion, vec![reported()]);
+    assert!(fixture.call().claim().waited && fixture.waits(duplicate));
+}
+
+/// An older server does not send `may_meet_open_call`, and a newer one can be wrong about a gateway that it has lost.
+#[test]
+fn a_granted_retry_is_not_sent_while_this_worker_has_an_open_call_for_its_key() {
+    for (key, sent, may_meet_open_call, is_sent) in [
+        ("k1", 2, false, false),
+        ("k1", 1, true, false),
+        // An operator has released the key in spite of the open call.
+        ("k1", 1, false, true),
+        ("k2", 2, true, true),
+    ] {
+        for start in [timed_out, Fixture::running] {
+            let mut fixture = listening(|_| {});
+            start(&mut fixture, "k1");
+            let retry = fixture.submit(key);
+            let claim = fixture.call();
+            let granted =
+                Claimed { attempt: 2, sent, may_meet_open_call, ..grant(&claim, 0, LEASE) };
+            fixture.reply(&claim, vec![encode_reply(Reply::Claimed(granted))]);
+            assert_eq!(fixture.nothing_sent(), !is_sent, "{key}, {sent}, {may_meet_open_call}");
+            if !is_sent {
+                assert_eq!(fixture.response(retry).status, 409);
+                assert_eq!(fixture.call().fail().kind, FailKind::NeverSent);
+            }
+        }
+    }
 }

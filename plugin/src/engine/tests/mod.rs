@@ -15,6 +15,7 @@ mod listening;
 mod not_claimed;
 mod properties;
 mod questions;
+mod repeats;
 mod replies;
 mod reports;
 mod waiting;

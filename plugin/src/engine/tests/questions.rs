@@ -12,7 +12,7 @@ use crate::engine::{CallResult, Input};
 use crate::metric::Metric;
 use crate::responses::HttpResponse;
 
-const ASKING: Verdict = Verdict::Asking { last_status: Some(503) };
+const ASKING: Verdict = Verdict::Asking { last_status: Some(503), has_open_call: false };
 
 fn asking_with(change: impl FnOnce(&mut Value)) -> Fixture {
     Fixture::greeted_with(|config| {

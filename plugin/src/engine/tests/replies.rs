@@ -48,8 +48,12 @@ pub(super) fn claimed(call: &StateCall, lease_left_us: u64) -> wire::Result {
 
 /// Grants the claim at index `at` of the batch.
 pub(super) fn claimed_at(call: &StateCall, at: usize, lease_left_us: u64) -> wire::Result {
+    encode_reply(Reply::Claimed(grant(call, at, lease_left_us)))
+}
+
+pub(super) fn grant(call: &StateCall, at: usize, lease_left_us: u64) -> Claimed {
     let FilterEvent::Claim(claim) = event(&call.operations[at]) else { panic!("a claim") };
-    encode_reply(Reply::Claimed(Claimed {
+    Claimed {
         earlier_may_have_succeeded: false,
         may_meet_open_call: false,
         earlier_may_have_acted: false,
@@ -60,7 +64,7 @@ pub(super) fn claimed_at(call: &StateCall, at: usize, lease_left_us: u64) -> wir
         lease_left_us,
         candidate: claim.candidates[0].clone(),
         terms: claim.terms,
-    }))
+    }
 }
 
 /// The server's reply that the key `k1` already has the stored `outcome`.

@@ -293,7 +293,9 @@ impl Running {
                 self.call_state(Pending::State { batch }, &body, timeout_ms)
             }
             Command::CallUpstream { execution, call } => {
-                self.next_step(execution);
+                if let Some(stream) = self.engine.stream_of(execution) {
+                    self.shared.timings.called(self.host.as_ref(), stream);
+                }
                 let token = self.call_upstream(&call);
                 self.expect(token, Pending::Upstream { execution })
             }
@@ -335,12 +337,6 @@ impl Running {
                 self.host.warn(&format!("latchkey: {message}"));
                 None
             }
-        }
-    }
-
-    fn next_step(&self, execution: u64) {
-        if let Some(stream) = self.engine.stream_of(execution) {
-            self.shared.timings.next(self.host.as_ref(), stream);
         }
     }
 
@@ -500,7 +496,9 @@ impl Running {
         let status = status.filter(|_| body.len() == body_size);
         if let Pending::Upstream { execution } = pending {
             age::note_arrival(&mut headers, self.host.unix_s());
-            self.next_step(execution);
+            if let Some(stream) = self.engine.stream_of(execution) {
+                self.shared.timings.next(self.host.as_ref(), stream);
+            }
         } else {
             self.state_streams.http_call_ended(self.host.as_ref(), token, &headers);
             // Open a gRPC stream only while requests are in flight. Heartbeats are too rare to be

@@ -53,7 +53,7 @@ async fn clients_must_retry_later_while_the_service_is_asked_about_an_unknown_ou
     let bench = server(&[ADDRESS], &[]).await;
     let claimed = hold_key(&bench).await;
     assert_eq!(claimed.terms.on_ambiguous, OnAmbiguous::Ask);
-    let asking = Verdict::Asking { last_status: Some(503) };
+    let asking = Verdict::Asking { last_status: Some(503), has_open_call: false };
     assert_eq!(reply_to(&bench, asking_claim(2)).await, Reply::NotClaimed(asking.clone()));
     assert_eq!(reply_to(&bench, unknown_outcome(9, Fence(1))).await, Reply::Fenced(asking));
     assert_eq!(bench.endpoint.meters().operations(OperationKind::Claim, ResultKind::Asking), 1);
@@ -86,7 +86,10 @@ async fn the_service_is_asked_about_an_earlier_unknown_outcome_once_its_url_is_c
     asked_rules.add(ADDRESS, false).unwrap();
     let bench = Bench { endpoint: bench.endpoint.with_asked_rules(asked_rules), ..bench };
     let reply = reply_to(&bench, asking_claim(2)).await;
-    assert_eq!(reply, Reply::NotClaimed(Verdict::Asking { last_status: Some(503) }));
+    assert_eq!(
+        reply,
+        Reply::NotClaimed(Verdict::Asking { last_status: Some(503), has_open_call: false })
+    );
 }
 
 #[tokio::test]

@@ -124,7 +124,7 @@ fn the_service_is_asked_whether_an_order_was_paid_after_an_ambiguous_response() 
     store.answer(&ticket, 409);
     assert_eq!(
         store.refuses(order_claim(2, "b", 2, ASK)),
-        Verdict::Asking { last_status: Some(409) }
+        Verdict::Asking { last_status: Some(409), has_open_call: false }
     );
     assert_eq!(store.close(), OperatorReply::Released);
     store.runs(order_claim(3, "b", 2, ASK));

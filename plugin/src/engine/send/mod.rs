@@ -1,10 +1,15 @@
 //! Sends a request to the upstream once its claim is granted. No other code of the engine does that.
 
+mod repeats;
+
+use std::rc::Rc;
+
 use latchkey_core::config::{Execute, Rule};
 use latchkey_core::operation::Ticket;
 use latchkey_core::request::headers::{NOT_ENCODED, SENT_ONCE, ours, with_derived_key};
 use latchkey_core::request::key_echo::KeyEcho;
 
+pub(super) use self::repeats::KeptCalls;
 use super::execution::{Execution, Listening, Request, Stage};
 use super::{Call, Command, Engine, Forward};
 use crate::metric::Metric;
@@ -18,7 +23,7 @@ impl Engine {
         if !execution.may_send(now_us) {
             return;
         }
-        // Move the request out of the execution's state, so that it cannot be sent twice.
+        // Move the request out of the execution's state, so that only `repeats` can send it again.
         let stage = std::mem::replace(&mut execution.stage, Stage::Executing);
         let (Stage::Claiming { request, .. } | Stage::Waiting { request, .. }) = stage else {
             execution.stage = stage;
@@ -32,6 +37,11 @@ impl Engine {
                 let is_first = execution.ticket().is_some_and(|ticket| ticket.attempt == 1);
                 let metric = if is_first { Metric::FirstExecutions } else { Metric::Reexecutions };
                 out.push(Command::Count(metric));
+                if let Command::CallUpstream { call, .. } = &command
+                    && let Execute::Detached { timeout_ms, .. } = rule.execute
+                {
+                    self.kept_calls.keep(id, call, timeout_ms, now_us);
+                }
                 out.push(command);
             }
             // Withdraw the claim: the client has hung up, so Envoy's router has no request to send.
@@ -84,7 +94,7 @@ impl Execution {
                 let listen_ms = if let Listening::No = self.listening { 0 } else { *listen_ms };
                 let timeout_ms = timeout_ms.saturating_add(listen_ms);
                 let call = Call { cluster: request.cluster, headers, body, timeout_ms };
-                Some(Command::CallUpstream { execution: id, call })
+                Some(Command::CallUpstream { execution: id, call: Rc::new(call) })
             }
             (Send::Attached { remove }, Execute::Attached) => {
                 let forward = Forward {

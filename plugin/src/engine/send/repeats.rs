@@ -1,0 +1,126 @@
+//! Calls the upstream again after a call that provably did not reach it, as during a rolling deploy.
+//!
+//! Envoy's own retries stay off, because a cluster's policy can make them repeat a request that was sent. So the
+//! engine keeps each request that it sends. All its calls are one attempt, with one claim, fence and upstream key.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use latchkey_core::http::classify::is_refused_by_host;
+
+use crate::engine::report::route;
+use crate::engine::{Call, CallResult, Command, Engine};
+use crate::request::size_of;
+
+/// The pause before each repeat, in µs. A repeat that follows at once gets the next host of a round robin, before
+/// other requests take that turn. The one pause gives a restarting service time to listen again.
+const PAUSES_US: [u64; 4] = [0, 0, 100_000, 0];
+
+/// The requests that the engine can still repeat, by execution. No limit on other requests counts their memory.
+#[derive(Debug, Default)]
+pub(in crate::engine) struct KeptCalls {
+    by_execution: BTreeMap<u64, KeptCall>,
+    bytes: u64,
+}
+
+#[derive(Debug)]
+struct KeptCall {
+    call: Rc<Call>,
+    bytes: u64,
+    repeats: usize,
+    /// No repeat starts after half of the rule's timeout. A later one could time out while it still connects, and
+    /// so turn "not sent" into an unknown outcome.
+    last_start_us: u64,
+    /// When the first call would have timed out. A repeat gets only the rest of that time.
+    deadline_us: u64,
+    /// Set while no call is open, because the next repeat has to wait.
+    paused_until_us: Option<u64>,
+}
+
+impl KeptCalls {
+    /// Keeps the first `call` of execution `id`, which goes out at `now_us`.
+    pub(super) fn keep(&mut self, id: u64, call: &Rc<Call>, rule_timeout_ms: u32, now_us: u64) {
+        let after = |ms: u32| now_us.saturating_add(u64::from(ms).saturating_mul(1_000));
+        let kept = KeptCall {
+            call: Rc::clone(call),
+            bytes: size_of(&call.headers).saturating_add(call.body.len()) as u64,
+            repeats: 0,
+            last_start_us: after(rule_timeout_ms / 2),
+            deadline_us: after(call.timeout_ms),
+            paused_until_us: None,
+        };
+        self.bytes = self.bytes.saturating_add(kept.bytes);
+        self.by_execution.insert(id, kept);
+    }
+
+    pub(in crate::engine) fn remove(&mut self, id: u64) {
+        if let Some(kept) = self.by_execution.remove(&id) {
+            self.bytes = self.bytes.saturating_sub(kept.bytes);
+        }
+    }
+}
+
+impl Engine {
+    /// A call of execution `id` has ended with `answer`. Repeats the call if that is safe, and otherwise reports it.
+    pub(in crate::engine) fn repeat_or_report(
+        &mut self,
+        id: u64,
+        answer: CallResult,
+        now_us: u64,
+        out: &mut Vec<Command>,
+    ) {
+        // The status spares a success the reading of its headers.
+        if matches!(answer, CallResult::Ended { status: Some(500..), .. })
+            && let Some(execution) = self.executions.get(&id)
+            && let Some(rule) = self.config.rules.get(execution.rule)
+            && is_refused_by_host(route(rule), &answer.classified())
+            && let Some(kept) = self.kept_calls.by_execution.get_mut(&id)
+            && let Some(pause_us) = PAUSES_US.get(kept.repeats)
+        {
+            kept.paused_until_us = Some(now_us.saturating_add(*pause_us));
+            self.repeat_if_due(id, now_us, out);
+        } else {
+            self.call_ended(id, answer, now_us, out);
+        }
+    }
+
+    /// Repeats the calls whose pause has ended.
+    pub(in crate::engine) fn repeat_paused_calls(&mut self, now_us: u64, out: &mut Vec<Command>) {
+        let all = self.kept_calls.by_execution.iter();
+        let paused: Vec<u64> =
+            all.filter(|(_, kept)| kept.paused_until_us.is_some()).map(|(id, _)| *id).collect();
+        for id in paused {
+            self.repeat_if_due(id, now_us, out);
+        }
+    }
+
+    fn repeat_if_due(&mut self, id: u64, now_us: u64, out: &mut Vec<Command>) {
+        let has_claim = self.has_claim(id, now_us);
+        let Some(kept) = self.kept_calls.by_execution.get_mut(&id) else { return };
+        let Some(paused_until_us) = kept.paused_until_us else { return };
+        if !has_claim || now_us >= kept.last_start_us {
+            self.call_ended(id, CallResult::NotDispatched, now_us, out);
+        } else if now_us >= paused_until_us {
+            kept.paused_until_us = None;
+            kept.repeats = kept.repeats.saturating_add(1);
+            let left_ms = kept.deadline_us.saturating_sub(now_us).div_ceil(1_000);
+            Rc::make_mut(&mut kept.call).timeout_ms = u32::try_from(left_ms).unwrap_or(u32::MAX);
+            out.push(Command::CallUpstream { execution: id, call: Rc::clone(&kept.call) });
+        }
+    }
+
+    /// Drops kept requests until they fit into half of the free memory. The other half is for bodies that streams
+    /// copy before the engine runs again. The oldest request goes first, since it has most likely reached its host.
+    pub(in crate::engine) fn trim_kept_calls(&mut self, now_us: u64, out: &mut Vec<Command>) {
+        let free_bytes = self.config.limits.bytes_max.saturating_sub(self.memory.total().bytes);
+        while self.kept_calls.bytes > free_bytes / 2
+            && let Some((&id, oldest)) = self.kept_calls.by_execution.first_key_value()
+        {
+            let is_paused = oldest.paused_until_us.is_some();
+            self.kept_calls.remove(id);
+            if is_paused {
+                self.call_ended(id, CallResult::NotDispatched, now_us, out);
+            }
+        }
+    }
+}
