@@ -203,10 +203,9 @@ fn a_refusal_prints_and_changes_nothing() {
 }
 
 #[test]
-fn a_rule_without_an_order_gets_a_suggestion_and_takes_it_later() {
+fn a_rule_without_an_order_takes_one_later() {
     let folder = Folder::new();
-    assert!(folder.succeed(&format!("{ADD} --write")).stderr.contains("--once-per body:order.id"));
-    assert!(!folder.succeed(&format!("{ADD} --label order")).stderr.contains("--once-per"));
+    folder.succeed(&format!("{ADD} --write"));
 
     let changed = folder.succeed("--into envoy.yaml --once-per body:order.id --write");
     for finding in ["warning[order-numbers-guessable]", "note[orders-not-covered]"] {

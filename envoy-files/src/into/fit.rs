@@ -8,7 +8,7 @@ use crate::lint::{Lint, Severity};
 use crate::network::Network;
 use crate::read::Gateway;
 use crate::source::Source;
-use crate::{change, checks, coverage, removal};
+use crate::{change, checks, coverage, differences, removal};
 
 const STOP_GUARDING: &str = ". If you mean to stop guarding them, add `--stop-guarding`";
 
@@ -105,6 +105,7 @@ fn fit_with(
                 .to_owned(),
         );
     }
+    reasons.extend(differences::between(&gateway, &Gateway::new(&new.file().name, &new.yaml)));
     let (text, resources) = (new.file().text.clone(), new.files[1..].to_vec());
     Ok((Fitted { text, resources, reasons, rules, filter, findings }, new))
 }

@@ -1,10 +1,8 @@
-//! `docs/check.md` explains each finding.
+//! `docs/check.md` explains each finding, and `docs/modes.md` each difference.
 
 use std::fmt::Write as _;
 
-use latchkey_envoy_files::Lint;
-
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/check.md");
+use latchkey_envoy_files::{DIFFERENCES, Difference, Lint};
 
 #[test]
 fn the_manual_has_every_finding_with_its_fix() {
@@ -16,13 +14,29 @@ fn the_manual_has_every_finding_with_its_fix() {
         writeln!(sections, "\n### `{id}`\n\n*{severity}* · {why}\n\n**Fix:** {fix}").unwrap();
     }
     sections.push('\n');
-    let text = std::fs::read_to_string(PAGE).unwrap();
-    let (start, end) = ("<!-- generated from lints! -->\n", "<!-- end -->");
-    let (before, rest) = text.split_once(start).unwrap();
+    assert_generated("check.md", "lints!", &sections);
+}
+
+#[test]
+fn the_manual_has_the_table_of_differences() {
+    let mut table = "\n| row | what changes | why | files |\n|---|---|---|---|\n".to_owned();
+    for Difference { id, what, why, files, .. } in DIFFERENCES {
+        writeln!(table, "| {id} | {what} | {why} | {files} |").unwrap();
+    }
+    table.push('\n');
+    assert_generated("modes.md", "differences.rs", &table);
+}
+
+fn assert_generated(page: &str, source: &str, generated: &str) {
+    let file = format!("{}/../docs/{page}", env!("CARGO_MANIFEST_DIR"));
+    let text = std::fs::read_to_string(&file).unwrap();
+    let start = format!("<!-- generated from {source} -->\n");
+    let end = "<!-- end -->";
+    let (before, rest) = text.split_once(&start).unwrap();
     let (written, after) = rest.split_once(end).unwrap();
     if std::env::var_os("LATCHKEY_UPDATE").is_some() {
-        std::fs::write(PAGE, [before, start, &sections, end, after].concat()).unwrap();
+        std::fs::write(file, [before, &start, generated, end, after].concat()).unwrap();
     } else {
-        assert!(written == sections, "Run this test with LATCHKEY_UPDATE=1 to update check.md");
+        assert!(written == generated, "Run this test with LATCHKEY_UPDATE=1 to update {page}");
     }
 }

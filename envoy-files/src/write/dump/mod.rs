@@ -74,7 +74,7 @@ pub(super) fn read(question: &Question<'_>) -> Result<Plan, InputError> {
             shared_routes::choose(question, &scope, &mut site)?;
         }
         let preview = preview::judge(question, &scope, &yaml.value, &site, &rules)?;
-        Ok::<_, InputError>((way.note, rules, preview))
+        Ok::<_, InputError>((way.notes, rules, preview))
     };
     let is_safe = |tried: &Result<(_, _, Preview), _>| {
         tried.as_ref().is_ok_and(|it| it.2.refusals.all().is_empty())
@@ -83,12 +83,12 @@ pub(super) fn read(question: &Question<'_>) -> Result<Plan, InputError> {
     if !is_safe(&tried) {
         tried = Some(try_way(other)).filter(is_safe).unwrap_or(tried);
     }
-    let (note, rules, Preview { refusals, warnings }) = tried?;
+    let (mut notes, rules, Preview { refusals, warnings, differences }) = tried?;
     if !refusals.all().is_empty() {
         let notes = vec!["printed nothing, because payments would not be safe".to_owned()];
         return Ok(Plan { site, rules, refusals, warnings, notes });
     }
-    let mut notes = Vec::from_iter(note);
+    notes.extend(differences.filter(|_| question.stage != Some(Stage::Prepare)));
     finish(question, &scope, &rules, &mut site, &mut notes)?;
     Ok(Plan { site, rules, refusals, warnings, notes })
 }

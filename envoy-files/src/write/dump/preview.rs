@@ -7,11 +7,12 @@ use serde_json::{Value, json};
 use super::mode::providers;
 use super::question::Question;
 use super::scope::{Scope, is_ours};
+use crate::differences;
 use crate::finding::{Finding, Findings};
 use crate::input::{Document, InputError};
 use crate::lint::{Lint, Severity};
 use crate::node::Node;
-use crate::read::{Filter, Manager};
+use crate::read::{Filter, Gateway, Manager};
 use crate::write::authentication::client_headers;
 use crate::write::choices::EXECUTE_CLUSTER;
 use crate::write::parts;
@@ -49,6 +50,8 @@ pub(super) struct Preview {
     /// Why the manifests would not be safe.
     pub(super) refusals: Findings,
     pub(super) warnings: Findings,
+    /// The note on what the filter will change.
+    pub(super) differences: Option<String>,
 }
 
 /// Judges the manifests for `rules` in the Envoy of `dump`.
@@ -69,7 +72,7 @@ pub(super) fn judge(
     }
     let copy = Document { name: question.dump.name.clone(), text: copy.to_string() };
     let is_trusted = question.trusts_client_header || tokens_set_headers(scope, &config);
-    let Preview { mut refusals, mut warnings } = Preview::default();
+    let Preview { mut refusals, mut warnings, .. } = Preview::default();
     for Finding { lint, place, what, instead, .. } in crate::check(None, Some(&copy))?.all() {
         // A sidecar's stage 1 gives the cluster an address.
         let is_mended = MENDED.contains(lint) || *lint == Lint::DirectWithoutAddress && is_sidecar;
@@ -90,7 +93,8 @@ pub(super) fn judge(
             warnings.add(*lint, place, what, instead);
         }
     }
-    Ok(Preview { refusals, warnings })
+    let differences = differences::between(scope.gateway, &Gateway::new(&copy.name, &copy.yaml()?));
+    Ok(Preview { refusals, warnings, differences })
 }
 
 /// Whether each guarded route verifies a token, and sets the rule's headers from its claims.

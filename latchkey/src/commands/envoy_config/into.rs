@@ -8,8 +8,7 @@ use clap::Args;
 use latchkey_core::config::{DEFAULT_RULE, NO_RULE};
 use latchkey_core::request::misses::is_words;
 use latchkey_envoy_files::{
-    Document, Fitted, IntoError, IntoRequest, OrderFlags, Output, human, read_resources,
-    suggest_order, variables,
+    Document, Fitted, IntoError, IntoRequest, OrderFlags, Output, human, read_resources, variables,
 };
 use serde_json::{Value, json};
 use similar::TextDiff;
@@ -202,11 +201,6 @@ pub(super) fn run(file: &Path, arguments: &EnvoyConfigArguments) -> Result<Outpu
     let files = users_files(&new.text, &new.resources);
     ensure_printable(&files, flags)?;
     let mut notes = new.reasons.clone();
-    notes.extend(suggest_order(
-        &new.rules,
-        arguments.config.is_none(),
-        Some("--path PATH --exact"),
-    ));
     // These come first, because Envoy cannot start from the new configuration without them.
     notes.extend(write_files(&files, arguments, &new, replacement)?);
     let mut output = finish(&files, flags, notes, "start `latchkey serve`, and restart Envoy")?;

@@ -150,7 +150,8 @@ fn print_with_suggestion(arguments: EnvoyConfigArguments) -> Output {
         Ok(rules) => rules,
         Err(error) => return unusable(&error.to_string()),
     };
-    let suggestion = suggest_order(&rules, arguments.config.is_none(), None);
+    let suggestion = suggest_order(&rules, arguments.config.is_none(), None)
+        .filter(|_| arguments.platform.is_none());
     let mut output = print(arguments, &rules);
     if !output.stdout.is_empty() {
         output.stderr += &as_lines(suggestion.as_slice());

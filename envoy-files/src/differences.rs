@@ -1,0 +1,256 @@
+//! The table of what Latchkey changes for guarded requests, compared with the same Envoy without it.
+//!
+//! `envoy-config` prints the rows that concern a file, and `docs/modes.md` has all of them. The twin test in
+//! `tests/tests/gateway/twin/` fails on a difference for which the command has printed no row.
+
+use latchkey_core::config::{Config, Execute, OnStateFailure, Rule};
+use latchkey_core::record::OnAmbiguous;
+
+use crate::node::Node;
+use crate::read::{Case, Gateway, Inner, Route, http_options};
+use crate::rules::execute_cluster;
+
+/// A difference that we accept.
+#[derive(Debug)]
+pub struct Difference {
+    /// Its name in the manual and in the twin test.
+    pub id: &'static str,
+    /// What changes. The commands print only this line.
+    pub what: &'static str,
+    /// The reason, and the details, as Markdown.
+    pub why: &'static str,
+    /// Which files it concerns.
+    pub files: &'static str,
+    concerns: fn(&Guarded<'_>) -> bool,
+}
+
+/// All accepted differences, with the costliest first.
+pub const DIFFERENCES: &[Difference] = &[
+    Difference {
+        id: "held",
+        what: "After a 5xx or a lost response, retries get 409.",
+        why: "The payment may have run, so its key [waits for a decision](stuck-keys.md).",
+        files: "`hold` or `ask`",
+        concerns: |guarded| guarded.holds(),
+    },
+    Difference {
+        id: "shedding",
+        what: "If your service sends 503 only before any work, give the rule \
+               `\"outcomes\": { \"not_done\": [503] }`. Never behind a sidecar or another proxy.",
+        why: "Otherwise each request that your service sheds becomes a stuck key. A proxy also \
+              answers 503 for a lost response, and the retry would pay again.",
+        files: "the same, unless `outcomes` name 503",
+        concerns: |guarded| guarded.holds() && guarded.rule.statuses.word(503).is_none(),
+    },
+    Difference {
+        id: "store",
+        what: "Without Latchkey's store, requests get 503.",
+        why: "Nobody can tell whether a request has already run.",
+        files: "`on_state_failure: reject`",
+        concerns: |guarded| guarded.rule.on_state_failure == OnStateFailure::Reject,
+    },
+    Difference {
+        id: "attached",
+        what: "Failed connections are not retried.",
+        why: "The filter makes no call of its own, and cannot limit Envoy to safe retries.",
+        files: "attached, with a retry policy",
+        concerns: |guarded| !guarded.is_detached() && guarded.has("retry_policy"),
+    },
+    Difference {
+        id: "retries",
+        what: "Envoy's retries and hedging are off.",
+        why: "Each could pay again. For requests without a key, \
+              [`unkeyed_retries`](filter.md#unkeyed_retries) decides.",
+        files: "a retry policy",
+        concerns: |guarded| guarded.has("retry_policy"),
+    },
+    Difference {
+        id: "repeats",
+        what: "Latchkey repeats unsent requests, but may pick the same host.",
+        why: "Each call is a new request to Envoy, so `previous_hosts`, `retry_priority`, \
+              `num_retries` and backoff do not apply. Under load, `LEAST_REQUEST` even prefers a \
+              dead host. Add outlier detection or health checks.",
+        files: "detached, with a retry policy",
+        concerns: |guarded| guarded.is_detached() && guarded.has("retry_policy"),
+    },
+    Difference {
+        id: "hashing",
+        what: "Hashed requests fail until Envoy removes their dead host.",
+        why: "Each repeat has the same hash.",
+        files: "`hash_policy`, with a retry policy",
+        concerns: |guarded| guarded.has("hash_policy") && guarded.has("retry_policy"),
+    },
+    Difference {
+        id: "timeout",
+        what: "The rule's timeout replaces the route's.",
+        why: "A call that Envoy ends has an unknown outcome. So only [the rule](timeouts.md) \
+              answers 504, also with `timeout: 0s`, and Envoy logs and counts no timeout then. A \
+              slow call keeps its place in your circuit breakers for longer.",
+        files: "detached",
+        concerns: |guarded| guarded.is_detached(),
+    },
+    Difference {
+        id: "ejection",
+        what: "Timeouts no longer eject a frozen host.",
+        why: "The manifests turn off the timeouts of the control plane's routes. Use readiness \
+              probes or health checks.",
+        files: "`--for`, detached, with outlier detection",
+        concerns: |guarded| {
+            guarded.is_dump && guarded.is_detached() && guarded.has("outlier_detection")
+        },
+    },
+    Difference {
+        id: "bodies",
+        what: "Bodies are buffered, and limited in size.",
+        why: "The filter compares and stores them. A request over `request_body_max_bytes`, by \
+              default 1 MiB, gets 413. Unless [attached](#attached), a stream arrives only at its \
+              end, and a response over 32 MiB has an unknown outcome.",
+        files: "all",
+        concerns: |_| true,
+    },
+    Difference {
+        id: "messages",
+        what: "Some headers and errors differ. Your service stops compressing.",
+        why: "Every retry must be able to read the stored response. Envoy's compression still \
+              works. [Latchkey's errors](problems.md) replace the router's, and say whether to \
+              retry. See [the headers](headers.md#headers-that-differ).",
+        files: "all",
+        concerns: |_| true,
+    },
+    Difference {
+        id: "counters",
+        what: "Envoy counts failed connections as 503s.",
+        why: "Clusters and routes count Latchkey's calls, and not what clients get. So a repeat is \
+              no retry, `x-envoy-attempt-count` stays 1, and a call can count as `internal`.",
+        files: "detached",
+        concerns: |guarded| guarded.is_detached(),
+    },
+    Difference {
+        id: "log-line",
+        what: "The access log has host and flags on a second line.",
+        why: "A call can end after the client's line is written. Its own line has the method \
+              `LATCHKEY` and the request's id. A replay's line names a cluster, but has no call.",
+        files: "detached, with a log that `--into` copies",
+        concerns: |guarded| guarded.logs_calls,
+    },
+    Difference {
+        id: "log-gaps",
+        what: "The access log cannot name the host or the flags.",
+        why: "Only the internal listener knows them. It gets no copy of a control plane's log, a \
+              gRPC log, or a log with its format in another file. Under a control plane, the log \
+              can also name the wrong weighted cluster.",
+        files: "detached, with another log",
+        concerns: |guarded| {
+            guarded.is_detached() && guarded.has("access_log") && !guarded.logs_calls
+        },
+    },
+    Difference {
+        id: "traces",
+        what: "A trace that Envoy starts is split in two.",
+        why: "The filter's call has no parent span, unless you add \
+              [these settings](../deploy/trace.yaml).",
+        files: "detached, with tracing",
+        concerns: |guarded| guarded.is_detached() && guarded.has("tracing.provider"),
+    },
+    Difference {
+        id: "cookies",
+        what: "New clients share the cookies that Envoy generates for hashing.",
+        why: "Envoy makes them from the connection's addresses. After `--into` there are 64 \
+              values, and under a control plane only one.",
+        files: "detached, with `cookie.ttl`",
+        concerns: |guarded| {
+            let mut hashes = guarded.settings.iter().flat_map(|node| node.items("hash_policy"));
+            guarded.is_detached() && hashes.any(|hash| hash.at("cookie.ttl").is_some())
+        },
+    },
+    Difference {
+        id: "connections",
+        what: "Upstream connections no longer follow the client's connection or protocol.",
+        why: "A call outlives the client's connection. Clients share connections, and \
+              `use_downstream_protocol_config` means HTTP/1.1. If your service authenticates \
+              connections, use attached mode.",
+        files: "detached, with a pool or a protocol for each client",
+        concerns: |guarded| {
+            let follows = |node: &Node<'_>| {
+                node.is_true("connection_pool_per_downstream_connection")
+                    || node.get("use_downstream_protocol_config").is_some()
+                    || node.text("protocol_selection") == Some("USE_DOWNSTREAM_PROTOCOL")
+            };
+            guarded.is_detached() && guarded.settings.iter().any(follows)
+        },
+    },
+];
+
+/// A rule, and what we know of the Envoy around it.
+struct Guarded<'a> {
+    rule: &'a Rule,
+    /// The connection manager, virtual hosts, route actions, clusters and HTTP options that its requests pass.
+    settings: Vec<Node<'a>>,
+    /// Whether its internal listener has an access log.
+    logs_calls: bool,
+    is_dump: bool,
+}
+
+impl<'a> Guarded<'a> {
+    fn new(case: &Case<'a>, rule: &'a Rule) -> Self {
+        let routes = case.routes(rule);
+        let mut settings = vec![case.guard.manager.node.clone()];
+        settings.extend(routes.iter().map(|route| route.host.clone()));
+        settings.extend(routes.iter().filter_map(|route| route.node.get("route")));
+        for name in routes.iter().flat_map(Route::clusters) {
+            let cluster = case.gateway.cluster(name);
+            settings.extend(cluster.cloned().into_iter().chain(cluster.and_then(http_options)));
+        }
+        let inner = execute_cluster(rule).map(|(cluster, _)| case.gateway.inner(cluster));
+        let logs_calls = matches!(inner, Some(Inner::Managers(managers))
+            if managers.iter().any(|manager| manager.node.get("access_log").is_some()));
+        Self { rule, settings, logs_calls, is_dump: case.gateway.is_dump }
+    }
+
+    fn has(&self, field: &str) -> bool {
+        self.settings.iter().any(|node| node.at(field).is_some())
+    }
+
+    fn holds(&self) -> bool {
+        self.rule.terms.on_ambiguous != OnAmbiguous::Reexecute && !self.rule.key.is_session
+    }
+
+    fn is_detached(&self) -> bool {
+        self.rule.execute != Execute::Attached
+    }
+
+    fn ids(&self) -> Vec<&'static str> {
+        DIFFERENCES.iter().filter(|row| (row.concerns)(self)).map(|row| row.id).collect()
+    }
+}
+
+/// A note with the rows that concern `new`, and did not yet concern `old`.
+pub(crate) fn between(old: &Gateway<'_>, new: &Gateway<'_>) -> Option<String> {
+    let known = ids_in(old);
+    let mut ids = ids_in(new);
+    ids.retain(|id| !known.contains(id));
+    note(&ids)
+}
+
+/// A note with the rows that concern these rules in any Envoy.
+pub(crate) fn of_rules(config: &Config) -> Option<String> {
+    let ids =
+        |rule| Guarded { rule, settings: Vec::new(), logs_calls: false, is_dump: false }.ids();
+    note(&config.rules.iter().flat_map(ids).collect::<Vec<_>>())
+}
+
+fn ids_in(gateway: &Gateway<'_>) -> Vec<&'static str> {
+    let mut ids = Vec::new();
+    for guard in &gateway.guards() {
+        let Some(config) = &guard.config() else { continue };
+        let case = Case { gateway, guard, config };
+        ids.extend(config.rules.iter().flat_map(|rule| Guarded::new(&case, rule).ids()));
+    }
+    ids
+}
+
+fn note(ids: &[&str]) -> Option<String> {
+    let mut lines = vec!["What enforcing changes (docs/modes.md#what-latchkey-changes):"];
+    lines.extend(DIFFERENCES.iter().filter(|row| ids.contains(&row.id)).map(|row| row.what));
+    (!ids.is_empty()).then(|| lines.join("\n  - "))
+}
