@@ -185,7 +185,7 @@ static_resources:
         "@type": type.googleapis.com/envoy.extensions.upstreams.http.v3.HttpProtocolOptions
         # CHANGE: less than your service's keep-alive timeout. If the service closes a connection
         # just as Envoy sends a payment on it, the outcome is unknown.
-        common_http_protocol_options: { idle_timeout: 4s }
+        common_http_protocol_options: { idle_timeout: 1s }
         explicit_http_config: { http_protocol_options: {} }
         # Envoy marks the filter's direct requests as internal, also for clients from the internet. This
         # removes the mark from all requests to the service.
@@ -216,6 +216,8 @@ static_resources:
     health_checks:
     - http_health_check: { path: /readyz }
       timeout: 1s
+      # Give each health check a jitter. Otherwise the first one times out while Envoy compiles the filter.
+      initial_jitter: 0.01s
       interval: 1s
       no_traffic_interval: 1s
       healthy_threshold: 1

@@ -371,6 +371,10 @@ lints! {
     InnerRouteDoesMore = ("inner-route-does-more", Warning):
         "Guarded requests reach your service in another form than unguarded or observed ones."
         => "Give both routes the same clusters, rewrites and headers.";
+    FileOutdated = ("file-outdated", Note):
+        "The file is safe as it is. But it is from an earlier release, or you have changed it since, and \
+         `--into` would now improve it."
+        => "Run `latchkey envoy-config --into FILE --write`, and restart Envoy. `--diff` shows the changes first.";
     InnerNeedsFirstListener = ("inner-needs-first-listener", Error):
         "The internal listener has neither the client's connection nor the metadata of its request. \
          Envoy skips an empty value, so a header that a client has forged reaches your service."
@@ -475,6 +479,10 @@ lints! {
     RouteRetriesUnsent = ("route-retries-unsent", Note):
         "Envoy retries only what did not reach the service. Nothing runs twice."
         => "You do not need to change anything.";
+    UnkeyedRetries = ("unkeyed-retries", Note):
+        "The rule has `\"unkeyed_retries\": \"keep\"`, and Envoy can repeat a request that the service has got. \
+         A request without a key can then pay twice."
+        => "Retry only on `connect-failure,refused-stream,reset-before-request`, or set `\"unkeyed_retries\": \"strip\"`.";
     RouteHedges = ("route-hedges", Error):
         "Envoy could run a request several times at once under one claim."
         => "Add the header_mutation filter of `deploy/execute-listener.yaml` to the internal listener. \

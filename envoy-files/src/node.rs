@@ -100,6 +100,11 @@ impl<'a> Node<'a> {
         self.at(fields).map(|it| it.list()).unwrap_or_default()
     }
 
+    /// Like [`Self::items`], for a list that may stay unreadable, because no guarantee depends on it.
+    pub(crate) fn items_if_list(&self, fields: &str) -> Vec<Self> {
+        self.at(fields).filter(|list| list.value.is_array()).iter().flat_map(Self::list).collect()
+    }
+
     /// The items of this list.
     pub(crate) fn list(&self) -> Vec<Self> {
         let items = self.read(Expected::List, self.value.as_array()).into_iter().flatten();

@@ -8,7 +8,7 @@ use crate::read::{Manager, is_generated};
 use crate::rules::{client_wait_ms, execute_cluster};
 
 /// Envoy's default (`RouteAction.timeout`).
-const ROUTE_TIMEOUT_DEFAULT_MS: u64 = 15_000;
+pub(crate) const ROUTE_TIMEOUT_DEFAULT_MS: u64 = 15_000;
 
 /// Envoy's default (`HttpConnectionManager.stream_idle_timeout`).
 const STREAM_IDLE_TIMEOUT_DEFAULT_MS: u64 = 300_000;

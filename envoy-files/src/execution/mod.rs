@@ -10,6 +10,7 @@ mod headers;
 
 pub(crate) use commands::{Command, Source, commands, commands_within, replace_commands};
 pub(crate) use fields::{
-    Level, Role, first_effect, first_listener_conditions, hashes_by_address, messages,
+    HEDGE, Level, Role, first_effect, first_listener_conditions, has_retry_policy,
+    hashes_by_address, messages,
 };
 pub(crate) use headers::{Edit, HeaderChange, Side, header_changes, is_forwarded, levels};

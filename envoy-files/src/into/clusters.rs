@@ -1,5 +1,5 @@
-//! `envoy-config --into`: gives HTTP/1 upstream clusters an idle timeout, and removes `x-envoy-internal` in the
-//! clusters that the filter calls directly.
+//! `envoy-config --into`: gives HTTP/1 upstream clusters an idle timeout, delays the first health checks, and removes
+//! `x-envoy-internal` in the clusters that the filter calls directly.
 
 use serde_json::{Value, json};
 
@@ -8,12 +8,17 @@ use super::reach::Reach;
 use crate::edit::{Change, path_of_name};
 use crate::node::Node;
 use crate::read::{Gateway, NOT_INTERNAL, Route, http_options, protocol};
+use crate::removal;
+use crate::source::Source;
 
 const OPTIONS: &str = "envoy.extensions.upstreams.http.v3.HttpProtocolOptions";
 const IDLE_TIMEOUT: &str = "common_http_protocol_options.idle_timeout";
 
-/// Below the keep-alive timeout of Node.js and Apache, which is 5 s.
-const IDLE: &str = "4s";
+/// Below the keep-alive timeout of gunicorn, which is 2 s.
+const IDLE: &str = "1s";
+
+/// What releases up to 0.7.0 wrote.
+const EARLIER_IDLE: &str = "4s";
 
 /// Envoy ignores these fields of a cluster once it has [`OPTIONS`].
 const OLDER_OPTIONS: [&str; 5] = [
@@ -26,16 +31,8 @@ const OLDER_OPTIONS: [&str; 5] = [
 
 pub(super) fn plan(target: &Target<'_>, reach: &Reach<'_>, is_direct: bool, plan: &mut Plan) {
     let cluster = |name| target.gateway.cluster(name);
-    for service in reach.routes.iter().flat_map(Route::clusters).filter_map(cluster) {
+    for service in reach.routes.iter().flat_map(|route| target.clusters(route)) {
         close_idle_connections(service, plan);
-        let follows_client =
-            http_options(service).and_then(|it| it.get("use_downstream_protocol_config"));
-        if let Some(setting) = follows_client {
-            plan.explain(format!(
-                "Detached requests use HTTP/1.1, although `use_downstream_protocol_config` in {} follows the client.",
-                target.line(setting.path())
-            ));
-        }
     }
     if is_direct {
         for service in reach.all().flat_map(Route::clusters).filter_map(cluster) {
@@ -65,6 +62,48 @@ fn close_idle_connections(cluster: &Node<'_>, plan: &mut Plan) {
          payment is sent, its outcome would be unknown.",
         cluster.text("name").unwrap_or_default()
     ));
+}
+
+/// Shortens the idle timeouts that an earlier release wrote. The user's own are those that a removal leaves.
+pub(super) fn update_idle_timeouts(gateway: &Gateway<'_>, source: &Source, plan: &mut Plan) {
+    let earlier = |cluster: &Node<'_>| {
+        let timeout = http_options(cluster).unwrap_or_else(|| cluster.clone()).at(IDLE_TIMEOUT)?;
+        (timeout.value() == EARLIER_IDLE).then(|| timeout.path().to_owned())
+    };
+    if gateway.clusters().iter().find_map(earlier).is_none() {
+        return;
+    }
+    let Ok(removed) = removal::remove(source, None) else { return };
+    let own = Gateway::new(&source.file().name, &removed.source.yaml);
+    for cluster in gateway.clusters() {
+        let name = cluster.text("name").unwrap_or_default();
+        let is_ours = own.cluster(name).is_some_and(|own| earlier(own).is_none());
+        if let Some(path) = earlier(cluster).filter(|_| is_ours) {
+            plan.change(Change::set(path, IDLE));
+            plan.explain(format!("The cluster `{name}` now closes idle connections after {IDLE}."));
+            plan.gains.insert("an idle timeout below gunicorn's keep-alive timeout");
+        }
+    }
+}
+
+/// Envoy starts the first health checks before it compiles the filter, and they time out meanwhile. With any jitter
+/// they wait for a timer, and timers run only after the compilation.
+pub(super) fn delay_health_checks(gateway: &Gateway<'_>, plan: &mut Plan) {
+    const JITTER: &str = "initial_jitter";
+    for check in
+        gateway.clusters().iter().flat_map(|cluster| cluster.items_if_list("health_checks"))
+    {
+        let fields = Node::root(check.value());
+        if check.value().is_object()
+            && (fields.get(JITTER).is_none() || fields.milliseconds(JITTER) == Some(0))
+        {
+            plan.change(Change::set(check.path_of(JITTER), "0.01s"));
+            plan.explain(format!(
+                "Health checks now have an `{JITTER}`. Otherwise the first ones time out while Envoy compiles the filter."
+            ));
+            plan.gains.insert("health checks that do not time out while Envoy starts");
+        }
+    }
 }
 
 /// Envoy marks each direct call as internal, also that of a client from the internet.

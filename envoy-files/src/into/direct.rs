@@ -1,9 +1,12 @@
 //! `envoy-config --into`: decides whether the filter can call a route's cluster itself (*direct*) without changing what
 //! the upstream gets. Otherwise the call needs an internal listener with a copy of the route.
 
-use super::filters;
+use latchkey_core::config::Rule;
+
 use super::plan::Target;
 use super::reach::Reach;
+use super::request::IntoRequest;
+use super::{filters, rules};
 use crate::execution::{Side, first_effect, header_changes, levels};
 use crate::node::Node;
 use crate::read::{Filter, Route, http_options};
@@ -91,6 +94,14 @@ pub(super) fn hindrance(target: &Target<'_>, reach: &Reach<'_>) -> Option<String
     ))
 }
 
+/// Whether the user has asked for direct calls. In Envoy's file, `direct` without `mode` may be an earlier run's choice.
+pub(super) fn is_chosen(target: &Target<'_>, rule: &Rule, request: &IntoRequest) -> bool {
+    let at = target.config.rules.iter().position(|other| other.name == rule.name);
+    let execute = &rules::json(&target.rules)["rules"][at.unwrap_or_default()]["execute"];
+    let is_from_config = request.rules.is_some() && !request.is_from_flags;
+    execute["direct"] == true && (is_from_config || execute["mode"] == "detached")
+}
+
 /// Whether a filter names the cluster, in its settings or in a script.
 fn calls(filter: &Filter<'_>, cluster: &str) -> bool {
     let settings = filter.node.value().to_string().replace('\\', "").replace('\'', "\"");
@@ -99,7 +110,7 @@ fn calls(filter: &Filter<'_>, cluster: &str) -> bool {
         .any(|it| settings.contains(&format!("{it}\"{cluster}\"")))
 }
 
-fn skipped(target: &Target<'_>, setting: &Node<'_>) -> String {
+pub(super) fn skipped(target: &Target<'_>, setting: &Node<'_>) -> String {
     let name = setting.path().rsplit('.').next().unwrap_or_default();
     format!("a direct call would skip `{name}` in {}", target.line(setting.path()))
 }

@@ -8,7 +8,7 @@ use super::inner::{self, Listener};
 use super::plan::{Plan, Target};
 use super::reach::Reach;
 use super::request::{IntoError, IntoRequest};
-use super::{filters, manager, obstacles};
+use super::{filters, listeners, manager, obstacles};
 use crate::execution::first_listener_conditions;
 use crate::finding::{Finding, Findings};
 use crate::input::Document;
@@ -50,6 +50,23 @@ pub(crate) fn check<'a>(
         );
         add(&plan.refusals, is_after_switch, found);
     }
+    // Errors come first, and `--into` would refuse most of them.
+    if !guards.is_empty()
+        && !gateway.is_dump
+        && found.all().iter().all(|finding| finding.lint.severity() != Severity::Error)
+    {
+        gains(&source.clone(), found);
+    }
+}
+
+/// Notes what another run of `--into` would improve.
+fn gains(source: &Source, found: &mut Findings) {
+    let gateway = Gateway::new(&source.file().name, &source.yaml);
+    let Ok(plan) = listeners::plan(&gateway, source, &IntoRequest::default(), None) else { return };
+    if plan.refusals.all().is_empty() && !plan.gains.is_empty() {
+        let what = format!("this file would gain {}", Vec::from_iter(plan.gains).join(", and "));
+        found.add(Lint::FileOutdated, gateway.place("", None), what, RUN_AGAIN);
+    }
 }
 
 /// Adds the refusals for which no other check has an error at the same place.
@@ -79,9 +96,19 @@ fn existing(target: &Target<'_>, plan: &mut Plan) -> Option<()> {
             reaches.push(reach);
         }
     }
-    let mut wanted = Listener::generate(target, name?, &reaches.iter().collect::<Vec<_>>()).ok()?;
+    let reaches: Vec<_> = reaches.iter().collect();
+    let mut wanted = Listener::generate(target, name?, &reaches).ok()?;
     wanted.obstacles.drain(..).for_each(|it| it.refuse(target, plan));
-    outdated(target, &wanted, plan)
+    let path = outdated(target, &wanted)?;
+    // A listener that only lacks the monitoring is safe, and gets a note.
+    outdated(target, &Listener::build(target, name?, &reaches, false).ok()?)?;
+    let what = format!(
+        "the listener `{}` no longer follows the routes of {}",
+        wanted.name,
+        target.listener()
+    );
+    plan.refuse(Lint::InnerRouteDiffers, target.gateway.place(&path, None), &what, RUN_AGAIN);
+    Some(())
 }
 
 /// Finds a filter after which Envoy may choose another route than the one that Latchkey reads.
@@ -110,8 +137,8 @@ fn stale_route(target: &Target<'_>, plan: &mut Plan) -> Option<()> {
     Some(())
 }
 
-/// Compares the generated parts with those that the user's routes would give now.
-fn outdated(target: &Target<'_>, wanted: &Listener, plan: &mut Plan) -> Option<()> {
+/// The path at which the generated parts differ from those that the user's routes would give now.
+fn outdated(target: &Target<'_>, wanted: &Listener) -> Option<String> {
     let Inner::Managers(managers) = target.gateway.inner(&wanted.name) else { return None };
     let actual = managers.first().filter(|it| inner::is_generated(&it.listener))?;
     let routes = &wanted.value["filter_chains"][0]["filters"][0]["typed_config"]["route_config"];
@@ -121,17 +148,10 @@ fn outdated(target: &Target<'_>, wanted: &Listener, plan: &mut Plan) -> Option<(
         let differs = actual.map(|it| it.node.value()) != wanted.as_ref();
         differs.then(|| target.manager.node.path_of("http_filters"))
     };
-    let path = of_routes
+    of_routes
         .or_else(|| wanted.changes.first().map(|it| it.path.clone()))
         .or_else(|| carrier(CARRIER_BEFORE, &wanted.carriers.before))
-        .or_else(|| carrier(CARRIER_AFTER, &wanted.carriers.after))?;
-    let what = format!(
-        "the listener `{}` no longer follows the routes of {}",
-        wanted.name,
-        target.listener()
-    );
-    plan.refuse(Lint::InnerRouteDiffers, target.gateway.place(&path, None), &what, RUN_AGAIN);
-    Some(())
+        .or_else(|| carrier(CARRIER_AFTER, &wanted.carriers.after))
 }
 
 /// The path of the first difference.

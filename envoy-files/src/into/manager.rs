@@ -73,6 +73,14 @@ pub(super) fn plan(
     for (at, rule) in all.iter().enumerate() {
         let (mode, reach) = (&modes[at], &reaches[at]);
         let mut execute = execute(mode, &name, &written["rules"][at]["execute"]);
+        if is_direct(rule) && inner::blind_setting(target, reach).is_some() {
+            if *mode == Mode::Direct {
+                // Record the user's choice for later runs.
+                execute["mode"] = "detached".into();
+            } else {
+                plan.gains.insert(inner::GAIN);
+            }
+        }
         if *mode == Mode::Attached || !reach.routes.is_empty() {
             plan.explain(reason(target, rule, mode, &name));
         }
@@ -199,7 +207,10 @@ fn choose(target: &Target<'_>, rule: &Rule, reach: &Reach<'_>, request: &IntoReq
     let cut = dynamic.map(|name| {
         format!("Envoy would cut a direct call when CDS replaces the cluster `{name}`")
     });
-    direct::hindrance(target, reach).or(cut).map_or(Mode::Direct, Mode::Inner)
+    let blind =
+        inner::blind_setting(target, reach).filter(|_| !direct::is_chosen(target, rule, request));
+    let blind = blind.map(|setting| direct::skipped(target, &setting));
+    direct::hindrance(target, reach).or(cut).or(blind).map_or(Mode::Direct, Mode::Inner)
 }
 
 /// The manager's internal listener, if a rule needs one. Managers with the same routes share one, so

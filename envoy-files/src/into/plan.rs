@@ -1,6 +1,8 @@
 //! `envoy-config --into`: a `Plan` collects the edits with their explanations, or the reasons to refuse. A `Target` is
 //! an HTTP connection manager that gets the Latchkey filter, or already has it.
 
+use std::collections::BTreeSet;
+
 use latchkey_core::config::Config;
 use serde_json::Value;
 
@@ -8,7 +10,8 @@ use crate::edit::{Action, Change};
 use crate::finding::{Findings, Place};
 use crate::input::Document;
 use crate::lint::Lint;
-use crate::read::{Gateway, Guard, Manager};
+use crate::node::Node;
+use crate::read::{Gateway, Guard, Manager, Route};
 
 /// A generated internal listener.
 pub(super) struct InternalListener {
@@ -23,6 +26,8 @@ pub(super) struct InternalListener {
 pub(super) struct Plan {
     pub(super) changes: Vec<Change>,
     pub(super) reasons: Vec<String>,
+    /// What the changes improve in a file that already has Latchkey, each as a noun. `latchkey check` lists them.
+    pub(super) gains: BTreeSet<&'static str>,
     pub(super) refusals: Findings,
     /// The configuration and the WebAssembly file of the first Latchkey filter.
     pub(super) first_filter: Option<(Document, String)>,
@@ -51,7 +56,20 @@ pub(super) struct Target<'a> {
     pub(super) config: Config,
 }
 
-impl Target<'_> {
+impl<'a> Target<'a> {
+    /// A route's clusters that are in the file, with the members of aggregate and composite ones.
+    pub(super) fn clusters(&self, route: &Route<'_>) -> Vec<&'a Node<'a>> {
+        let mut all = Vec::new();
+        for cluster in route.clusters().iter().filter_map(|name| self.gateway.cluster(name)) {
+            all.push(cluster);
+            for member in cluster.items_if_list("cluster_type.typed_config.clusters") {
+                let name = member.value().as_str().or(member.value()["name"].as_str());
+                all.extend(name.and_then(|name| self.gateway.cluster(name)));
+            }
+        }
+        all
+    }
+
     pub(super) fn place(&self, path: &str) -> Place {
         self.gateway.place(path, Some(self.manager.listener_name()))
     }

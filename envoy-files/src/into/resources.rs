@@ -17,6 +17,7 @@ use crate::write::parts;
 
 const LISTENERS: &str = "static_resources.listeners";
 const CLUSTERS: &str = "static_resources.clusters";
+const FAMILY: &str = "dns_lookup_family";
 const EXTENSIONS: &str = "bootstrap_extensions";
 
 /// Where `latchkey serve` listens for gateways by default.
@@ -99,7 +100,11 @@ fn name_node(bootstrap: &Node<'_>, plan: &mut Plan) {
 /// Replaces the item of a list that has the same name, or appends it.
 fn put(bootstrap: &Node<'_>, list: &str, item: &Value, comment: &str, plan: &mut Plan) {
     let all = bootstrap.items(list);
-    plan.change(match all.iter().find(|it| it.text("name") == item["name"].as_str()) {
+    let old = all.iter().find(|old| old.text("name") == item["name"].as_str());
+    if old.is_some_and(|old| old.value() != item) {
+        plan.gains.insert(inner::GAIN);
+    }
+    plan.change(match old {
         Some(old) => Change::set(old.path(), item.clone()),
         None => Change::append(list, item.clone()).with_comment(comment),
     });
@@ -166,6 +171,11 @@ fn state(
         for field in ["type", "load_assignment"] {
             plan.change(Change::set(old.path_of(field), new[field].clone()));
         }
+    }
+    if let Some(family) =
+        new.get(FAMILY).filter(|_| request.state.is_some() && old.get(FAMILY).is_none())
+    {
+        plan.change(Change::set(old.path_of(FAMILY), family.clone()));
     }
     if let Some(socket) = new.get("transport_socket") {
         plan.change(Change::set(old.path_of("transport_socket"), socket.clone()));

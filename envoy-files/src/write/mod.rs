@@ -148,7 +148,7 @@ pub fn with_servers(
         |field| Some(Change::set(gateway.cluster(&name)?.path_of(field), new.get(field)?.clone()));
     edit::apply(
         &envoy,
-        &["type", "load_assignment", "transport_socket"]
+        &["type", "dns_lookup_family", "load_assignment", "transport_socket"]
             .into_iter()
             .filter_map(change)
             .collect::<Vec<_>>(),

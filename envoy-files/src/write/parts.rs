@@ -59,7 +59,12 @@ pub(crate) fn state_cluster(
     let mut cluster = part("state-health", &json!({}))?;
     cluster["name"] = name.into();
     let servers = || [state].into_iter().chain(more);
-    cluster["type"] = if servers().any(Endpoint::is_name) { "STRICT_DNS" } else { "STATIC" }.into();
+    cluster["type"] = "STATIC".into();
+    if servers().any(Endpoint::is_name) {
+        cluster["type"] = "STRICT_DNS".into();
+        // By default, Envoy tries only the IPv6 address of a name that has both.
+        cluster["dns_lookup_family"] = "V4_PREFERRED".into();
+    }
     cluster["connect_timeout"] = "1s".into();
     let endpoint = |server: &Endpoint| {
         let address =

@@ -98,6 +98,7 @@ fn fills_in_values() {
     code: { local: { filename: "/etc/envoy/latch \"key\".wasm" } } # CHANGE
     "state": { "cluster": "latchkey", "token_env": "LATCHKEY_TOKEN" },
     type: STRICT_DNS
+    dns_lookup_family: V4_PREFERRED
     - endpoint: { address: { socket_address: { address: "latchkey.internal", port_value: 7071 } } }
     "#);
     assert_eq!(ids(&text), ["state-without-tls"]);

@@ -10,7 +10,7 @@ const FILTER_CONFIG: &str = "type.googleapis.com/envoy.config.route.v3.FilterCon
 const NO_STATISTICS: &str = "not-judged";
 
 /// What Envoy's `/config_dump` shows if control planes send these listeners and clusters.
-fn dump(mut it: Bootstrap) -> Bootstrap {
+pub(crate) fn dump(mut it: Bootstrap) -> Bootstrap {
     let resources = it.at("static_resources").take();
     let section = |kind: &str, list: &str, entries: Vec<Value>| json!({ "@type": format!("type.googleapis.com/envoy.admin.v3.{kind}"), list: entries });
     let all = |list: &str, named: &dyn Fn(&Value) -> Value| {

@@ -8,7 +8,8 @@ use crate::bootstrap::{Bootstrap, document, filter, ids, jwt};
 pub(crate) const RULES: &str =
     r#"{ "rules": [{ "paths": ["/v1/payments"], "client": { "jwt_claim": "sub" } }] }"#;
 
-pub(crate) const LINTS: [&str; 2] = ["upgrade-skips-filter", "rule-timeout-below-route"];
+pub(crate) const LINTS: [&str; 3] =
+    ["file-outdated", "upgrade-skips-filter", "rule-timeout-below-route"];
 
 /// A user's Envoy without Latchkey: `jwt_authn`, one route and one cluster.
 pub(crate) fn envoy() -> Bootstrap {

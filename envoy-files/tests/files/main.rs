@@ -13,6 +13,7 @@ mod into;
 mod listening;
 mod manifests;
 mod manual;
+mod monitoring;
 mod near;
 mod networks;
 mod observing;

@@ -6,8 +6,8 @@ use latchkey_core::config::{Execute, Rule};
 use super::RESTORE;
 use crate::checks::{Case, Findings, Lint, executing};
 use crate::execution::{
-    Command, Side, commands, commands_within, first_listener_conditions, hashes_by_address,
-    header_changes, levels,
+    Command, HEDGE, Side, commands, commands_within, first_listener_conditions, has_retry_policy,
+    hashes_by_address, header_changes, levels,
 };
 use crate::node::Node;
 use crate::read::{Filter, Manager, Route, http_options};
@@ -54,6 +54,7 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
                 per_try_timeouts(case, inner, &route, timeout_ms.into(), found);
             }
             filters(case, inner, rule, found);
+            hedged_clusters(case, inner, found);
         }
     }
 }
@@ -187,6 +188,22 @@ fn per_try_timeouts(
                 what,
                 instead,
             );
+        }
+    }
+}
+
+/// Finds a cluster that has got a retry policy since `--into` let its route report timeouts.
+fn hedged_clusters(case: &Case<'_>, inner: &Manager<'_>, found: &mut Findings) {
+    for route in case.gateway.all_routes(inner).unwrap_or_default() {
+        let settings = route.per_filter("latchkey_execute");
+        if !settings.is_some_and(|settings| settings.value().to_string().contains(HEDGE)) {
+            continue;
+        }
+        let clusters = route.clusters().into_iter().filter_map(|name| case.gateway.cluster(name));
+        for cluster in clusters.filter(|cluster| has_retry_policy(cluster)) {
+            let what = "with this cluster's `retry_policy`, Envoy can hedge guarded requests";
+            let instead = "run `latchkey envoy-config --into` again, and restart Envoy";
+            found.add(Lint::RouteHedges, case.gateway.place(cluster.path(), None), what, instead);
         }
     }
 }

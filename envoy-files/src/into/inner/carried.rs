@@ -60,6 +60,11 @@ impl Carried {
         self.add("%ROUTE_NAME%".to_owned(), Purpose::Route)
     }
 
+    /// Returns the header with the weighted cluster that the first listener drew.
+    pub(super) fn cluster(&mut self) -> String {
+        self.add("%UPSTREAM_CLUSTER_RAW%".to_owned(), Purpose::Route)
+    }
+
     pub(super) fn address(&mut self) {
         self.add("%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%".to_owned(), Purpose::Address);
     }

@@ -2,6 +2,8 @@
 //! calls skip the user's router, so they go through this listener to get the same rewrites and headers.
 
 mod carried;
+mod logs;
+mod monitoring;
 mod mutations;
 mod responses;
 mod routes;
@@ -10,6 +12,7 @@ use serde_json::{Value, json};
 
 use self::carried::Carried;
 pub(super) use self::carried::Carriers;
+pub(super) use self::monitoring::blind_setting;
 use self::responses::Responses;
 use self::routes::Routes;
 use super::obstacles::{self, Obstacle, SUBSETS};
@@ -38,6 +41,12 @@ const RESPONSE_LIMITS: [(&str, u64); 2] =
 
 /// Envoy allows no larger limit for headers, in KiB.
 const HEADERS_MAX_KB: u64 = 8192;
+
+/// What a file gains from a listener of this version.
+pub(super) const GAIN: &str = "logs, counters and load balancing that work for guarded calls";
+
+/// How many different cookies new sessions can get.
+const COOKIES: usize = 64;
 
 /// A generated listener, and what it needs elsewhere in the file.
 pub(super) struct Listener {
@@ -85,6 +94,16 @@ impl Listener {
         name: &str,
         reaches: &[&Reach<'_>],
     ) -> Result<Self, InputError> {
+        Self::build(target, name, reaches, true)
+    }
+
+    /// Without [`monitoring`], it has the routes that releases up to 0.7.0 wrote.
+    pub(super) fn build(
+        target: &Target<'_>,
+        name: &str,
+        reaches: &[&Reach<'_>],
+        has_monitoring: bool,
+    ) -> Result<Self, InputError> {
         let certain: Vec<Route<'_>> = reaches.iter().flat_map(|it| it.routes.clone()).collect();
         let fallbacks = reaches.iter().flat_map(|it| it.fallbacks.clone());
         // An odd spelling of a path is no reason to refuse the file. Such a request gets an error.
@@ -97,17 +116,24 @@ impl Listener {
         let responses = Responses::of(&copied, &certain);
 
         let mut carried = Carried::default();
-        let mut routes = Routes::new(target, &responses, &mut carried);
-        let route_config = routes.copy(name, &copied, &blocked);
+        let mut routes = Routes::new(target, &responses, &mut carried, has_monitoring);
+        let mut route_config = routes.copy(name, &copied, &blocked);
         let Routes { changes, mut obstacles, .. } = routes;
         let clusters: Vec<&Node<'_>> = copied
             .iter()
             .flat_map(Route::clusters)
             .filter_map(|it| target.gateway.cluster(it))
             .collect();
-        carry_for_clusters(target, &copied, &clusters, &mut carried);
+        let hash_policies = hash_policies(&copied, &clusters);
+        if hash_policies.iter().any(hashes_by_address) {
+            carried.address();
+        }
+        carry_subsets(target, &clusters, &mut carried);
         if target.manager.node.get("internal_address_config").is_some() {
             carried.header("x-envoy-internal");
+        }
+        if has_monitoring && !target.manager.node.items_if_list("access_log").is_empty() {
+            monitoring::follow_draws(&mut route_config, &mut carried);
         }
 
         let mut value = parts::execute_listener()?;
@@ -123,6 +149,9 @@ impl Listener {
         let mut cluster = parts::execute_cluster(name)?;
         cluster["metadata"] = generated();
         follow_limits(&clusters, &mut cluster);
+        if hash_policies.iter().any(|policy| policy.at("cookie.ttl").is_some()) {
+            vary_addresses(&mut cluster);
+        }
 
         let carriers = Carriers::new(&carried, &responses);
         let reasons = carried.reason().into_iter().chain(responses.reason()).collect();
@@ -141,19 +170,25 @@ fn generated() -> Value {
     json!({ "filter_metadata": { "latchkey": { "generated": true } } })
 }
 
-/// Carries what load balancers read.
-fn carry_for_clusters(
-    target: &Target<'_>,
-    routes: &[Route<'_>],
-    clusters: &[&Node<'_>],
-    carried: &mut Carried,
-) {
-    let of_routes = routes.iter().flat_map(|it| it.node.items("route.hash_policy"));
-    let of_clusters =
-        clusters.iter().filter_map(|it| http_options(it)).flat_map(|it| it.items("hash_policy"));
-    if of_routes.chain(of_clusters).any(|it| hashes_by_address(&it)) {
-        carried.address();
+fn hash_policies<'a>(routes: &[Route<'a>], clusters: &[&Node<'a>]) -> Vec<Node<'a>> {
+    let of_routes = routes.iter().flat_map(|route| route.node.items("route.hash_policy"));
+    let options = clusters.iter().filter_map(|cluster| http_options(cluster));
+    of_routes.chain(options.flat_map(|options| options.items("hash_policy"))).collect()
+}
+
+/// Envoy makes a new session's cookie from the addresses of the connection. With one address for the internal
+/// listener, all new sessions would get the same cookie, and so the same host.
+fn vary_addresses(cluster: &mut Value) {
+    let endpoints = &mut cluster["load_assignment"]["endpoints"][0]["lb_endpoints"];
+    let mut all = vec![endpoints[0].take(); COOKIES];
+    for (id, endpoint) in all.iter_mut().enumerate() {
+        endpoint["endpoint"]["address"]["envoy_internal_address"]["endpoint_id"] =
+            format!("cookie_{id}").into();
     }
+    *endpoints = all.into();
+}
+
+fn carry_subsets(target: &Target<'_>, clusters: &[&Node<'_>], carried: &mut Carried) {
     if filters::may_change(target.manager, SUBSETS) {
         for cluster in clusters {
             let policies = cluster.items("load_balancing_policy.policies");
@@ -177,6 +212,10 @@ fn follow_manager(target: &Target<'_>, manager: &mut Value) {
         if let Some(setting) = outer.get(field) {
             manager[field] = setting.value().clone();
         }
+    }
+    let logs = logs::copies(target.manager);
+    if !logs.is_empty() {
+        manager["access_log"] = logs.into_iter().map(|(_, copy)| copy).collect();
     }
     if let Some(kb) = outer.number("max_request_headers_kb") {
         raise(&mut manager["max_request_headers_kb"], kb.saturating_mul(2).min(HEADERS_MAX_KB));

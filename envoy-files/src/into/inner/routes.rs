@@ -5,6 +5,7 @@ use latchkey_core::request::headers::{RETRY_CONTROLS, SENT_ONCE};
 use serde_json::{Map, Value, json};
 
 use super::carried::Carried;
+use super::monitoring;
 use super::responses::Responses;
 use crate::edit::{Action, Change};
 use crate::execution::{Edit, HeaderChange, Level, Role, Side, header_changes, is_forwarded};
@@ -38,6 +39,7 @@ pub(super) struct Routes<'r, 'a> {
     target: &'r Target<'a>,
     responses: &'r Responses,
     carried: &'r mut Carried,
+    has_monitoring: bool,
     /// The filters of the router and of clusters, which run in the internal listener too.
     upstream_filters: Vec<&'a str>,
     /// The names that the user's routes get.
@@ -50,6 +52,7 @@ impl<'r, 'a> Routes<'r, 'a> {
         target: &'r Target<'a>,
         responses: &'r Responses,
         carried: &'r mut Carried,
+        has_monitoring: bool,
     ) -> Self {
         let router = target.manager.filters.last().and_then(|it| it.config());
         let mut filters = router.map(|it| it.items("upstream_http_filters")).unwrap_or_default();
@@ -60,6 +63,7 @@ impl<'r, 'a> Routes<'r, 'a> {
             target,
             responses,
             carried,
+            has_monitoring,
             upstream_filters,
             changes: Vec::new(),
             obstacles: Vec::new(),
@@ -87,6 +91,10 @@ impl<'r, 'a> Routes<'r, 'a> {
             if is_used(host) {
                 let mut copy = self.message(Level::Host, host);
                 copy["routes"] = self.routes(&config, host, copied, blocked).into();
+                if let Some(counters) = host.get("virtual_clusters").filter(|_| self.has_monitoring)
+                {
+                    copy["virtual_clusters"] = counters.value().clone();
+                }
                 copies.push(copy);
             } else if keeps_others {
                 copies.push(json!({ "name": host.text("name"), "domains": host.texts("domains") }));
@@ -123,6 +131,9 @@ impl<'r, 'a> Routes<'r, 'a> {
             };
             follows_gap |= has_gap;
             copy["match"] = self.conditions(&route);
+            if self.has_monitoring && has(copied, &route) {
+                monitoring::report_timeouts(self.target, &route, &mut copy);
+            }
             copies.push(copy);
         }
         // The filter guards `/public/../v1/payments`. The first listener has authorised it as `/public`,

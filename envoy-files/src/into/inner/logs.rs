@@ -1,0 +1,171 @@
+//! `envoy-config --into`: gives the internal listener a copy of each access log that reports on the upstream.
+//!
+//! Only that listener knows the host and the flags of a call. It cannot hand them to the client's line, because a call
+//! to a frozen host ends after that line is written. So each call gets a line of its own, in the user's format. That
+//! line has no method, path, status or size, so that nobody counts it as a second payment.
+
+use serde_json::{Value, json};
+
+use crate::execution::{Command, Source, commands_within, replace_commands};
+use crate::node::{Node, lower_camel};
+use crate::read::Manager;
+
+/// What Envoy writes if a log has no format.
+const DEFAULT_FORMAT: &str = "[%START_TIME%] \"%REQ(:METHOD)% %REQ(X-ENVOY-ORIGINAL-PATH?:PATH)% %PROTOCOL%\" \
+    %RESPONSE_CODE% %RESPONSE_FLAGS% %BYTES_RECEIVED% %BYTES_SENT% %DURATION% \
+    %RESP(X-ENVOY-UPSTREAM-SERVICE-TIME)% \"%REQ(X-FORWARDED-FOR)%\" \"%REQ(USER-AGENT)%\" \
+    \"%REQ(X-REQUEST-ID)%\" \"%REQ(:AUTHORITY)%\" \"%UPSTREAM_HOST%\"\n";
+
+/// The fields that only the line of a call has.
+const ADDED: [(&str, &str); 2] =
+    [("latchkey_call", "%REQ(X-REQUEST-ID)%"), ("latchkey_call_code", "%RESPONSE_CODE%")];
+
+/// A command without a value. Envoy writes `-`, `null` or nothing, as the log's settings say.
+const EMPTY: &str = "%FILTER_STATE(none)%";
+
+/// Where loggers have a format of text or JSON.
+const FORMATS: [&str; 7] = [
+    "log_format.text_format_source.inline_string",
+    "log_format.text_format",
+    "log_format.json_format",
+    "format",
+    "json_format",
+    "typed_json_format",
+    "record",
+];
+
+/// Each log of the manager that needs a copy, with that copy.
+pub(super) fn copies<'a>(manager: &Manager<'a>) -> Vec<(Node<'a>, Value)> {
+    let logs = manager.node.items_if_list("access_log").into_iter();
+    logs.filter_map(|log| copy(log.value()).map(|copy| (log, copy))).collect()
+}
+
+/// `None` also for a log whose lines we cannot mark: one of the gRPC service, or with its format in another file.
+fn copy(log: &Value) -> Option<Value> {
+    let mut copy = log.clone();
+    let log = Node::root(log);
+    let kind = log.get("typed_config")?.kind()?;
+    let config = log.typed_config()?;
+    let settings = field(&mut copy, config.path())?;
+    let format = FORMATS.into_iter().find(|path| config.at(path).is_some());
+    let has_default_format =
+        matches!(kind, "FileAccessLog" | "StdoutAccessLog" | "StderrAccessLog")
+            && format.is_none()
+            && config.get("log_format").is_none();
+    if has_default_format {
+        *field(settings, FORMATS[0])? = DEFAULT_FORMAT.into();
+    }
+    let filter = log.get("filter").map(|filter| filter.value().to_string()).unwrap_or_default();
+    if !commands_within(settings).iter().any(needs_router)
+        && !filter.to_lowercase().contains("flag")
+    {
+        return None;
+    }
+    if kind == "OpenTelemetryAccessLogConfig" {
+        mask(settings, false);
+        let attributes = field(settings, "attributes.values")?;
+        let added =
+            ADDED.map(|(key, value)| json!({ "key": key, "value": { "string_value": value } }));
+        *attributes = attributes.as_array().into_iter().flatten().cloned().chain(added).collect();
+    } else {
+        let format = field(settings, if has_default_format { FORMATS[0] } else { format? })?;
+        let is_json = format.is_object();
+        mask(format, is_json);
+        add_fields(format)?;
+    }
+    Some(copy)
+}
+
+/// A nested field in either spelling. A missing field is created.
+fn field<'v>(mut value: &'v mut Value, path: &str) -> Option<&'v mut Value> {
+    for name in path.split('.') {
+        if value.is_null() {
+            *value = json!({});
+        }
+        let camel = lower_camel(name);
+        let name = if value.get(&camel).is_some() { &camel } else { name };
+        value = value.as_object_mut()?.entry(name).or_insert(Value::Null);
+    }
+    Some(value)
+}
+
+/// Whether the client's line lacks this value if the filter calls the service.
+fn needs_router(command: &Command<'_>) -> bool {
+    match command.name {
+        // The client's route gives the cluster.
+        "UPSTREAM_CLUSTER" | "UPSTREAM_CLUSTER_RAW" => false,
+        "COMMON_DURATION" | "REQUEST_TX_DURATION" | "VIRTUAL_CLUSTER_NAME" => true,
+        _ => {
+            matches!(command.source(), Source::Execution | Source::Both)
+                && mentions(command, &["upstream", "_flags", ".flags", "_duration"])
+        }
+    }
+}
+
+fn mentions(command: &Command<'_>, words: &[&str]) -> bool {
+    let text = command.text.to_ascii_lowercase();
+    words.iter().any(|word| text.contains(word))
+}
+
+/// What the line of a call has in place of a command. Numbers stay numbers, for the log's parser.
+fn replacement(command: &Command<'_>) -> Option<&'static str> {
+    let is_about_call = match command.source() {
+        Source::Process => true,
+        Source::Request => !mentions(command, &["path"]),
+        Source::Execution => !mentions(command, &["grpc_status"]),
+        Source::Both => mentions(command, &["xds.cluster"]),
+        Source::FirstListener => mentions(
+            command,
+            &[
+                "%start_time",
+                "%emit_time",
+                "%duration",
+                "%protocol",
+                "%route_name",
+                "%trace_id",
+                "%stream_id",
+            ],
+        ),
+    };
+    if mentions(command, &[":method"]) {
+        Some("LATCHKEY")
+    } else if needs_router(command) {
+        None
+    } else if mentions(
+        command,
+        &["%response_code%", ":status", "bytes_", "_duration%", "local_port%", "remote_port%"],
+    ) {
+        Some("0")
+    } else {
+        (!is_about_call).then_some(EMPTY)
+    }
+}
+
+fn mask(format: &mut Value, is_json: bool) {
+    match format {
+        Value::String(text) => {
+            let masked = replace_commands(text, |command| replacement(&command).map(str::to_owned));
+            *format =
+                if is_json && masked == "0" && *text != masked { 0.into() } else { masked.into() };
+        }
+        Value::Array(items) => items.iter_mut().for_each(|item| mask(item, is_json)),
+        Value::Object(fields) => fields.values_mut().for_each(|field| mask(field, is_json)),
+        Value::Null | Value::Bool(_) | Value::Number(_) => {}
+    }
+}
+
+fn add_fields(format: &mut Value) -> Option<()> {
+    for (name, command) in ADDED {
+        let Value::String(text) = format else {
+            *field(format, name)? = command.into();
+            continue;
+        };
+        let line = text.trim_end();
+        // Some text formats spell out JSON.
+        match line.strip_suffix('}').filter(|_| line.contains("\":")).map(str::len) {
+            Some(end) => text.insert_str(end, &format!(",\"{name}\":\"{command}\"")),
+            None => text.insert_str(text.trim_end().len(), &format!(" {name}={command}")),
+        }
+    }
+    Some(())
+}

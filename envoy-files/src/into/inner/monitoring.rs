@@ -1,0 +1,102 @@
+//! `envoy-config --into`: keeps what Envoy learns from its router: which hosts time out, the counters of routes, and
+//! the facts for access logs. A payment is safe without these, but a direct call loses them.
+
+use serde_json::{Value, json};
+
+use super::carried::Carried;
+use super::logs;
+use super::mutations::overwrite;
+use crate::checks::ROUTE_TIMEOUT_DEFAULT_MS;
+use crate::execution::{HEDGE, has_retry_policy};
+use crate::into::plan::Target;
+use crate::into::reach::Reach;
+use crate::node::Node;
+use crate::read::Route;
+
+/// The first setting that a direct call on these routes would leave blind.
+pub(in crate::into) fn blind_setting<'a>(
+    target: &Target<'a>,
+    reach: &Reach<'a>,
+) -> Option<Node<'a>> {
+    let log = logs::copies(target.manager).into_iter().next().map(|(log, _)| log);
+    reach.routes.iter().find_map(|route| {
+        let outliers = outlier_detection(target, route).filter(|_| timeout_ms(route).is_some());
+        outliers
+            .or_else(|| route.node.get("stat_prefix"))
+            .or_else(|| route.host.items_if_list("virtual_clusters").into_iter().next())
+            .or_else(|| log.clone())
+    })
+}
+
+/// The outlier detection to which the route can report timeouts. That takes hedging, so we must know that no cluster
+/// of the route has a retry policy.
+fn outlier_detection<'a>(target: &Target<'a>, route: &Route<'_>) -> Option<Node<'a>> {
+    let clusters = target.clusters(route);
+    let weighted = route.node.items("route.weighted_clusters.clusters");
+    let is_safe = weighted.iter().all(|cluster| cluster.get("cluster_header").is_none())
+        && route.clusters().iter().all(|name| target.gateway.cluster(name).is_some())
+        && !clusters.iter().copied().any(has_retry_policy);
+    clusters.iter().find_map(|cluster| cluster.get("outlier_detection")).filter(|_| is_safe)
+}
+
+/// The time after which the user's route counts a host as failed.
+fn timeout_ms(route: &Route<'_>) -> Option<u64> {
+    // A placeholder here is no reason to refuse the file.
+    let read = |node: Node<'_>, field| Node::root(node.value()).milliseconds(field);
+    let whole = read(route.node.get("route")?, "timeout").unwrap_or(ROUTE_TIMEOUT_DEFAULT_MS);
+    let per_try =
+        route.inherited("retry_policy").and_then(|policy| read(policy, "per_try_timeout"));
+    per_try.into_iter().chain([whole]).filter(|ms| *ms != 0).min()
+}
+
+/// Lets the `copy` of a route report a timeout to outlier detection, and still wait for the answer.
+///
+/// With hedging, a per-try timeout ends no request, and without a retry policy Envoy sends no second one. On all
+/// other routes, the listener turns this timeout off.
+pub(super) fn report_timeouts(target: &Target<'_>, route: &Route<'_>, copy: &mut Value) {
+    let Some(timeout_ms) = outlier_detection(target, route).and(timeout_ms(route)) else { return };
+    copy["typed_per_filter_config"]["latchkey_execute"] = json!({
+        "@type": "type.googleapis.com/envoy.extensions.filters.http.header_mutation.v3.HeaderMutationPerRoute",
+        "mutations": { "request_mutations": [
+            overwrite(HEDGE, "true"),
+            overwrite("x-envoy-upstream-rq-per-try-timeout-ms", &timeout_ms.to_string()),
+        ] },
+    });
+}
+
+/// Makes the copied routes call the weighted cluster that the first listener has drawn, and names in its log.
+pub(super) fn follow_draws(route_config: &mut Value, carried: &mut Carried) {
+    let hosts =
+        route_config.get_mut("virtual_hosts").and_then(Value::as_array_mut).into_iter().flatten();
+    for routes in hosts.filter_map(|host| host.get_mut("routes")?.as_array_mut()) {
+        for route in std::mem::take(routes) {
+            routes.extend(routes_by_cluster(&route, carried).unwrap_or_default());
+            routes.push(route);
+        }
+    }
+}
+
+fn routes_by_cluster(copy: &Value, carried: &mut Carried) -> Option<Vec<Value>> {
+    let clusters = copy["route"]["weighted_clusters"]["clusters"].as_array()?;
+    let mut names: Vec<&str> =
+        clusters.iter().map(|cluster| cluster["name"].as_str()).collect::<Option<_>>()?;
+    names.sort_unstable();
+    names.dedup();
+    let mut routes = Vec::new();
+    for name in names.iter().filter(|_| names.len() > 1) {
+        // Subsets of one cluster share its name.
+        let mut drawn = clusters.clone();
+        drawn.retain(|cluster| cluster["name"] == *name);
+        // The runtime can raise a weight of 0, but Envoy rejects a route without weight.
+        if drawn.iter().all(|cluster| Node::root(cluster).number("weight").unwrap_or(0) == 0) {
+            drawn[0]["weight"] = 1.into();
+        }
+        let mut route = copy.clone();
+        route["route"]["weighted_clusters"] = json!({ "clusters": drawn });
+        let mut conditions = copy["match"]["headers"].as_array().cloned().unwrap_or_default();
+        conditions.push(json!({ "name": carried.cluster(), "string_match": { "exact": name } }));
+        route["match"].as_object_mut()?.insert("headers".to_owned(), conditions.into());
+        routes.push(route);
+    }
+    Some(routes)
+}
