@@ -59,9 +59,12 @@ pub const RETRY_CONTROLS: [&str; 6] = [
 /// proxy removes it. So a rule has to choose [`UpstreamKey::Operation`].
 pub const REPEATED_BY_GO: [&str; 2] = [ours::KEY, "x-idempotency-key"];
 
-/// Makes Envoy's router send a request once. It overrides the route's policy, and hedged tries
-/// count as retries.
+/// Makes Envoy's router send a request once. It overrides the policies of routes and clusters.
 pub const SENT_ONCE: (&str, &str) = ("x-envoy-max-retries", "0");
+
+/// Turns off the per-try timeout, after which Envoy hedges. [`SENT_ONCE`] is not enough: Envoy ignores it for a request
+/// that a policy's `retriable_request_headers` exclude, and still hedges that request (`RetryStateImpl`).
+pub const NO_PER_TRY_TIMEOUT: (&str, &str) = ("x-envoy-upstream-rq-per-try-timeout-ms", "0");
 
 /// Asks for an uncompressed response, whose replay every client can read. Without this header, any encoding is allowed.
 pub const NOT_ENCODED: (&str, &str) = ("accept-encoding", "identity");

@@ -6,7 +6,9 @@ use std::rc::Rc;
 
 use latchkey_core::config::{Execute, Rule};
 use latchkey_core::operation::Ticket;
-use latchkey_core::request::headers::{NOT_ENCODED, SENT_ONCE, ours, with_derived_key};
+use latchkey_core::request::headers::{
+    NO_PER_TRY_TIMEOUT, NOT_ENCODED, SENT_ONCE, ours, with_derived_key,
+};
 use latchkey_core::request::key_echo::KeyEcho;
 
 pub(super) use self::repeats::KeptCalls;
@@ -97,6 +99,8 @@ impl Execution {
                 Some(Command::CallUpstream { execution: id, call: Rc::new(call) })
             }
             (Send::Attached { remove }, Execute::Attached) => {
+                our_headers
+                    .push((NO_PER_TRY_TIMEOUT.0.to_owned(), NO_PER_TRY_TIMEOUT.1.to_owned()));
                 let forward = Forward {
                     remove,
                     set: our_headers,

@@ -29,7 +29,8 @@ fn sent_on(it: &mut Fixture) -> (u32, u64) {
             "idempotency-fence",
             "idempotency-key",
             "accept-encoding",
-            "x-envoy-max-retries"
+            "x-envoy-max-retries",
+            "x-envoy-upstream-rq-per-try-timeout-ms"
         ]
     );
     (stream, execution)

@@ -23,7 +23,7 @@ use latchkey_core::http::rpc::{self, LAST_FRAME_MAX_BYTES};
 use latchkey_core::request::age;
 use latchkey_core::request::find_key::Arrived;
 use latchkey_core::request::headers::{
-    EXPOSE, is_ours_in_responses, is_spoofed, may_be_reserved, ours,
+    EXPOSE, NO_PER_TRY_TIMEOUT, is_ours_in_responses, is_spoofed, may_be_reserved, ours,
 };
 use latchkey_core::request::key_echo::KeyEcho;
 use latchkey_core::request::misses::{self, Missed, Reached};
@@ -146,6 +146,11 @@ impl Stream {
             self.state = StreamState::Submitted;
             // Disable retries again: the router removed its `x-envoy-` headers when it sent the first hop.
             send_once(self.host.as_ref());
+            self.host.set_header(
+                Map::RequestHeaders,
+                NO_PER_TRY_TIMEOUT.0,
+                NO_PER_TRY_TIMEOUT.1.as_bytes(),
+            );
             return Turn::Continue;
         }
         let headers = Headers(self.host.map(Map::RequestHeaders));
