@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::edit::{self, Change};
 use crate::input::{Document, InputError};
-use crate::rules::has_shared_client;
+use crate::rules::{has_shared_client, with_waits};
 
 /// How many rules a suggestion names.
 const NAMES_MAX: usize = 3;
@@ -98,7 +98,8 @@ impl OrderFlags {
             let reason = format!("the flags do not fit the rule `{}`: {errors}", rule.name);
             return Err(InputError::whole(&rules.name, reason));
         }
-        Ok(Document { name: rules.name.clone(), text })
+        let rules = Document { name: rules.name.clone(), text };
+        if self.timeout_ms.is_some() { with_waits(&config, &rules) } else { Ok(rules) }
     }
 
     fn fields(&self) -> Vec<(&'static str, Value)> {

@@ -31,6 +31,7 @@ pub(crate) use self::identity::{
 pub(crate) use self::listening::listening_max_that_fits;
 pub(crate) use self::order::is_authentication;
 pub(crate) use self::paths::Widening;
+pub(crate) use self::repeats::Retries;
 pub(crate) use self::replies::{OWN_REPLIES, mappers_for_our_replies};
 pub(crate) use self::timeouts::ROUTE_TIMEOUT_DEFAULT_MS;
 use crate::finding::{Findings, Place};

@@ -13,10 +13,11 @@ use super::request::IntoRequest;
 use super::{
     clusters, cors, direct, filter, filters, header, jwt, limits, obstacles, replies, rules,
 };
+use crate::checks::Retries;
 use crate::edit::Change;
-use crate::input::InputError;
+use crate::input::{Document, InputError};
 use crate::read::{Guard, Route};
-use crate::rules::{execute_cluster, is_direct};
+use crate::rules::{execute_cluster, is_direct, with_waits};
 
 /// How a rule executes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -104,7 +105,7 @@ pub(super) fn plan(
         ));
     }
 
-    let rules = rules::changed(&target.rules, &changes)?;
+    let rules = final_rules(target, changes, plan)?;
     let config = rules.config()?;
     limits::plan(target, &config, &reaches, plan);
     replies::plan(target, plan);
@@ -122,6 +123,31 @@ pub(super) fn plan(
         }
     }
     Ok(())
+}
+
+/// The rules after `changes`, with the retries that they leave to us.
+fn final_rules(
+    target: &Target<'_>,
+    mut changes: Vec<Change>,
+    plan: &mut Plan,
+) -> Result<Document, InputError> {
+    let written = rules::json(&target.rules);
+    for (at, rule) in target.config.rules.iter().enumerate() {
+        let routes = Reach::of(target, rule).routes;
+        let retries = Retries::at_stake(target.gateway, &routes, rule, &written["rules"][at]);
+        if let Retries::Unsent = retries {
+            changes.push(Change::set(format!("rules[{at}].unkeyed_retries"), "keep"));
+            plan.gains.insert("safe retries for requests without a key");
+        } else if let Some(choice) = retries.choice_for(rule) {
+            plan.explain(choice);
+        }
+    }
+    let changed = rules::changed(&target.rules, &changes)?;
+    let rules = with_waits(&target.config, &changed)?;
+    if rules.text != changed.text {
+        plan.gains.insert("retries that wait as long as the timeout");
+    }
+    Ok(rules)
 }
 
 /// Whether the user has built something around the filter that we would not.
@@ -165,7 +191,7 @@ fn keep(
     ));
     plan.has_other_filters = true;
     header::plan(target, request, plan);
-    let rules = rules::changed(&target.rules, &changes)?;
+    let rules = final_rules(target, changes, plan)?;
     match target.guard {
         Some(guard) => filter::update(guard, &rules, request, plan),
         None => filter::place(target, &rules, request, false, &inner::Carriers::default(), plan),

@@ -9,6 +9,7 @@ mod parts;
 mod proxies;
 mod questions;
 mod sessions;
+mod waits;
 
 use latchkey_core::config::{
     ClientName, ClientRule, Config, Execute, ExecuteTo, Host, KeyScope, Match, MissingClient,
@@ -22,6 +23,7 @@ use crate::finding::{Findings, Place};
 use crate::lint::Lint;
 pub(crate) use logins::{OWN_LOGINS, leaves_logins_to_service};
 pub(crate) use orders::has_shared_client;
+pub(crate) use waits::{new_wait_ms, with_waits};
 
 /// How the names of headers with credentials end, without `-` and `_`. Clients renew credentials.
 /// The filter hides more names, but a new warning would fail `--strict` for files that passed.

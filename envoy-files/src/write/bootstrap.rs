@@ -14,6 +14,7 @@ use super::template;
 use super::tls::{StateTls, UpstreamTls};
 use crate::endpoint::{Endpoint, is_local};
 use crate::input::{Document, InputError};
+use crate::rules::with_waits;
 
 /// The values to fill in.
 #[derive(Clone, Debug)]
@@ -100,6 +101,7 @@ pub(super) fn render(
     let Values { listen, upstream, upstream_tls, state, state_tls, filter, api_keys } = values;
     let default = default_rules(None)?;
     let document = file.unwrap_or(&default);
+    let document = &with_waits(&document.config()?, document)?;
     let mut config = document.config()?;
     config.state.token_env.get_or_insert_with(|| TOKEN.to_owned());
     // The server wants a certificate or a token from other machines.

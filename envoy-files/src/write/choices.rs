@@ -1,7 +1,8 @@
 //! `latchkey envoy-config`: fills in the settings that the user's rules omit and that depend on Envoy: how the filter
-//! calls the upstream, the timeout, and where the JWT payload is.
+//! calls the upstream, the timeouts, the retries without a key, and where the JWT payload is.
 
 pub(super) use crate::read::EXECUTE_CLUSTER;
+use crate::rules::new_wait_ms;
 use latchkey_core::config::Config;
 use serde_json::{Value, json};
 
@@ -14,6 +15,8 @@ pub(super) struct Choice {
     pub(super) timeout_ms: Option<u64>,
     /// Where Envoy keeps the payload of a verified token.
     pub(super) jwt_payload: Option<String>,
+    /// Whether requests without a key have safe retries to keep.
+    pub(super) keeps_retries: bool,
 }
 
 /// The filter's configuration in `text`, with a choice for each rule. What the user wrote stays.
@@ -30,6 +33,12 @@ pub(super) fn with_choices(text: &str, config: &Config, choices: &[Choice]) -> S
         }
         if choice.timeout_ms.is_some() && written_rule.pointer("/execute/timeout_ms").is_none() {
             written_rule["execute"]["timeout_ms"] = json!(choice.timeout_ms);
+        }
+        if let Some(wait_ms) = new_wait_ms(rule, written_rule) {
+            written_rule["on_conflict"]["wait"]["timeout_ms"] = json!(wait_ms);
+        }
+        if choice.keeps_retries {
+            written_rule["unkeyed_retries"] = json!("keep");
         }
         if choice.jwt_payload.is_some() && written_rule.pointer("/client/jwt_payload").is_none() {
             written_rule["client"]["jwt_payload"] = json!(choice.jwt_payload);

@@ -164,7 +164,7 @@ const CASES: &[Case] = &[
     ("setting-without-effect", |it| it.rule(|rule| rule["unkeyed_retries"] = json!("keep"))),
     ("setting-without-effect", |it| it.configure(|config| {
         config["limits"] = json!({ "waiters_max": 0 });
-        config["rules"][0]["on_conflict"] = json!({ "wait": {} });
+        config["rules"][0]["on_conflict"] = json!({ "wait": { "timeout_ms": 35_000 } });
     })),
     ("key-optional-by-default", |it| it.rule(|rule| {
         rule["profile"] = json!("stripe");
@@ -461,6 +461,11 @@ const CASES: &[Case] = &[
     ("route-retries-unsent", |it| {
         may_send_twice(it);
         *it.route(1, "route.retry_policy.retry_on") = json!("connect-failure,refused-stream");
+    }),
+    ("unkeyed-retries", |file| {
+        file.rule(|rule| rule["key"]["required"] = json!(false));
+        file.rule(|rule| rule["unkeyed_retries"] = json!("keep"));
+        *file.manager(0, "route_config.virtual_hosts.0.retry_policy.retry_on") = json!("5xx");
     }),
     ("route-hedges", |it| {
         may_send_twice(it);

@@ -2,6 +2,7 @@
 //! out too early, and filters that change a response twice.
 
 use latchkey_core::config::{Execute, Rule};
+use latchkey_core::request::headers::NO_PER_TRY_TIMEOUT;
 
 use super::RESTORE;
 use crate::checks::{Case, Findings, Lint, executing};
@@ -23,9 +24,6 @@ const CONNECTION: [&str; 7] = [
     "downstreamSslConnection",
     "requestedServerName",
 ];
-
-/// This request header turns off the `per_try_timeout` of every route.
-const NO_PER_TRY_TIMEOUT: (&str, &str) = ("x-envoy-upstream-rq-per-try-timeout-ms", "0");
 
 const BEFORE: &str = "a `header_mutation` filter before Latchkey that removes a header and then sets it to \
                       this value, and a route that uses the header. `latchkey envoy-config --into` generates both";

@@ -10,6 +10,7 @@ use latchkey_core::config::{ClientName, EXECUTE_TIMEOUT_MAX_MS, Execute, Rule};
 
 use super::question::Question;
 use super::scope::Scope;
+use crate::checks::Retries;
 use crate::execution::first_effect;
 use crate::node::Node;
 use crate::read::{ANY_METHOD, Manager, NOT_INTERNAL, Overlap, Route, http_options, jwt, overlap};
@@ -28,19 +29,26 @@ pub(super) struct Way {
     /// One for each rule.
     pub(super) choices: Vec<Choice>,
     /// For the user, unless all rules have chosen for themselves.
-    pub(super) note: Option<String>,
+    pub(super) notes: Vec<String>,
 }
 
 /// The way to try first, and the one to try if that is not safe.
 pub(super) fn ways(question: &Question<'_>, scope: &Scope<'_>, running: &Running) -> [Way; 2] {
     let rules = &question.config.rules;
+    let written: serde_json::Value = serde_json::from_str(&question.rules.text).unwrap_or_default();
+    let mut retries = Vec::new();
+    for (at, rule) in rules.iter().enumerate() {
+        let routes: Vec<_> = scope.routes(rule).into_iter().map(|(_, route)| route).collect();
+        retries.push(Retries::at_stake(scope.gateway, &routes, rule, &written["rules"][at]));
+    }
     let way = |wants_direct: bool, why_direct: &str| {
-        let choose = |rule: &Rule| Choice {
+        let choose = |(rule, retries): (&Rule, &Retries<'_>)| Choice {
+            keeps_retries: matches!(retries, Retries::Unsent),
             is_direct: wants_direct && can_call_directly(question.platform, scope, rule),
             timeout_ms: longer_timeout_ms(scope, rule),
             jwt_payload: jwt_payload(scope, rule),
         };
-        let choices: Vec<Choice> = rules.iter().map(choose).collect();
+        let choices: Vec<Choice> = rules.iter().zip(&retries).map(choose).collect();
         let chosen = rules.iter().zip(&choices).filter(|(rule, _)| rule.has_default_execute);
         let has_direct = chosen.map(|(_, choice)| choice.is_direct).max();
         let note = has_direct.map(|is_direct| {
@@ -50,7 +58,9 @@ pub(super) fn ways(question: &Question<'_>, scope: &Scope<'_>, running: &Running
                 THROUGH_LISTENER.to_owned()
             }
         });
-        Way { choices, note }
+        let open =
+            rules.iter().zip(&retries).filter_map(|(rule, retries)| retries.choice_for(rule));
+        Way { choices, notes: note.into_iter().chain(open).collect() }
     };
     if running.calls_directly {
         [way(true, "the running filter does so"), way(false, "")]

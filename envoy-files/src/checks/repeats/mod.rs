@@ -1,25 +1,30 @@
 //! `latchkey check`: finds retry, hedge, mirror and internal redirect policies by which Envoy could send a request
 //! upstream twice, although Latchkey has allowed it to run once.
 
-use latchkey_core::config::{Execute, ExecuteTo, RuleMode};
-use latchkey_core::request::headers::SENT_ONCE;
+mod unkeyed;
 
+use latchkey_core::config::{Execute, ExecuteTo, RuleMode};
+use latchkey_core::request::headers::{NO_PER_TRY_TIMEOUT, SENT_ONCE};
+
+pub(crate) use self::unkeyed::Retries;
 use super::{Case, Findings, Lint, Place, executing};
+use crate::execution::{Edit, HeaderChange, Side, header_changes, levels};
 use crate::node::Node;
-use crate::read::{Manager, Route, http_options, is_set};
+use crate::read::{Manager, Route, http_options};
 
 /// The `retry_on` conditions under which the upstream has not seen the request, so that a retry is safe.
 const UNSENT: [&str; 3] = ["connect-failure", "refused-stream", "reset-before-request"];
 
 /// An internal listener must set `x-envoy-max-retries` again, because the first router consumes the filter's header.
 const SEND_ONCE: &str = "the header_mutation filter that `latchkey envoy-config` prints, which \
-                         sets `x-envoy-max-retries: 0`";
+                         sets `x-envoy-max-retries: 0`. No route may change that header";
 
 const WITHOUT: &str = "a separate route for guarded requests, without this policy";
 
 type PlaceOf<'a> = &'a dyn Fn(&str) -> Place;
 
 pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
+    unkeyed::check(case, found);
     for rule in &case.config.rules {
         for manager in executing(case, rule) {
             let place = |path: &str| case.place_in(manager, path);
@@ -29,11 +34,13 @@ pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
                 mirroring(mirrors, &place, found);
                 redirects(route, &place, found);
                 clusters(case, route, found);
-                if !is_sent_once(&rule.execute, manager, route) {
+                if !router_gets(SENT_ONCE, &rule.execute, manager, route) {
                     retries_and_hedges(route, &place, found);
                     each_cluster(case, route, |options, place| {
                         retries(options.get("retry_policy"), place, found);
                     });
+                } else if !router_gets(NO_PER_TRY_TIMEOUT, &rule.execute, manager, route) {
+                    unlimited_hedges(case, route, &place, found);
                 }
             }
         }
@@ -82,17 +89,39 @@ fn repeats_sent_requests(policy: &Node<'_>) -> bool {
     conditions(policy).iter().any(|condition| !UNSENT.contains(condition))
 }
 
-/// Whether requests have the header that turns off retries and hedging.
-fn is_sent_once(execute: &Execute, manager: &Manager<'_>, route: &Route<'_>) -> bool {
-    match execute {
-        // The filter sets the header, and these requests pass only one router.
-        Execute::Attached | Execute::Detached { to: ExecuteTo::Direct, .. } => true,
-        Execute::Detached { to: ExecuteTo::Cluster(_), .. } => {
-            let levels = [&route.config, &route.host, &route.node];
-            let mut added = levels.iter().flat_map(|level| level.items("request_headers_to_add"));
-            manager.sets("request_mutations", SENT_ONCE)
-                || added.any(|header| is_set(&header, SENT_ONCE))
-        }
+fn request_changes<'a>(route: &Route<'a>) -> impl Iterator<Item = HeaderChange<'a>> {
+    levels(route).into_iter().flat_map(|level| header_changes(&level, Side::Request))
+}
+
+/// Whether the router gets this `header`, which turns off retries or hedging.
+fn router_gets(
+    header: (&str, &str),
+    execute: &Execute,
+    manager: &Manager<'_>,
+    route: &Route<'_>,
+) -> bool {
+    // A route changes headers after all filters, so it has the last word.
+    let changes: Vec<_> = request_changes(route).filter(|change| change.name == header.0).collect();
+    if !changes.is_empty() {
+        return changes
+            .iter()
+            .all(|change| change.edit == Edit::Overwrite && change.value == header.1);
+    }
+    // In attached mode, the filter sets the header.
+    *execute == Execute::Attached || manager.sets("request_mutations", header)
+}
+
+/// Finds hedging for which Envoy ignores [`SENT_ONCE`].
+fn unlimited_hedges(case: &Case<'_>, route: &Route<'_>, place: PlaceOf<'_>, found: &mut Findings) {
+    let Some(hedging) = route.inherited("hedge_policy") else { return };
+    let excludes = |policy: Option<Node<'_>>| {
+        policy.is_some_and(|policy| policy.get("retriable_request_headers").is_some())
+    };
+    let mut may_exclude = excludes(route.inherited("retry_policy"));
+    each_cluster(case, route, |options, _| may_exclude |= excludes(options.get("retry_policy")));
+    if may_exclude {
+        let what = "Envoy hedges guarded requests that `retriable_request_headers` exclude";
+        found.add(Lint::RouteHedges, place(hedging.path()), what, WITHOUT);
     }
 }
 
@@ -130,8 +159,22 @@ fn mirroring(policies: Option<Node<'_>>, place: PlaceOf<'_>, found: &mut Finding
     }
 }
 
+/// A header such as `x-envoy-retry-on` that the route adds.
+fn added_retry_condition<'a>(route: &Route<'a>) -> Option<Node<'a>> {
+    let mut added = request_changes(route).filter(|change| change.edit != Edit::Remove);
+    added
+        .find(|change| {
+            change.name.starts_with("x-envoy-retry-") || change.name.starts_with("x-envoy-hedge-")
+        })
+        .map(|change| change.node)
+}
+
 fn retries_and_hedges(route: &Route<'_>, place: PlaceOf<'_>, found: &mut Findings) {
     retries(route.inherited("retry_policy"), place, found);
+    if let Some(header) = added_retry_condition(route) {
+        let what = "the route adds a header that makes Envoy retry";
+        found.add(Lint::RouteRetries, place(header.path()), what, WITHOUT);
+    }
     if let Some(policy) = route.inherited("hedge_policy") {
         let what = "Envoy hedges guarded requests";
         found.add(Lint::RouteHedges, place(policy.path()), what, SEND_ONCE);
