@@ -170,7 +170,9 @@ impl World {
         let may_hang_up =
             self.plan.manner != Manner::Attached || self.plan.faults != Faults::default();
         let hangs_up = may_hang_up && self.has_faults() && self.chance(15);
-        let timeout_us = if hangs_up { self.random.u64(..5 * SECOND) } else { TIMEOUT_US };
+        // Some clients outlast the rule's timeout, as SDKs do.
+        let patience_us = if tab.is_multiple_of(3) { 2 * TIMEOUT_US } else { TIMEOUT_US };
+        let timeout_us = if hangs_up { self.random.u64(..5 * SECOND) } else { patience_us };
         self.after(timeout_us, Event::Client(ClientEvent::Timeout { tab, gateway, stream }));
     }
 
@@ -197,6 +199,9 @@ impl World {
             Some(hint) => hint == "true",
             None => matches!(response.status, 429 | 502 | 503 | 504),
         };
+        let is_unknown =
+            problem_code(response).is_some_and(|code| code == "idempotency-outcome-unknown");
+        self.judge_advice(self.ledger.tabs[tab].key, is_unknown && !is_retried);
         if is_retried {
             let seconds = text("retry-after").map_or(0, |seconds| seconds.parse().unwrap());
             return self.retry(tab, seconds * SECOND);

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use crate::ledger::{Attempt, Booking};
-use crate::plan::{Duplicates, EPOCH_US, SECOND};
+use crate::plan::{Duplicates, EPOCH_US, EXECUTE_TIMEOUT_US, SECOND};
 use crate::world::World;
 
 /// A claim that began this long before a payment may not know of it.
@@ -22,6 +22,10 @@ pub(crate) enum Promise {
     FreeOrderCanBePaid,
     /// A gateway never has two open calls for one key.
     OneOpenCall,
+    /// One claim has at most five calls, with one upstream key, and only the last one reaches the service.
+    OnlyUnsentCallsRepeat,
+    /// While its gateway listens for a late answer and reaches the servers, no client is told to give up.
+    SlowPaymentIsAwaited,
     NoAttemptAfterSuccess,
     /// A released key does not run after another key has paid its order.
     NoReleasedKeyAfterPayment,
@@ -83,6 +87,9 @@ pub(crate) struct Judgement {
     pub(crate) exceptions: BTreeMap<Exception, usize>,
     pub(crate) charges: usize,
     pub(crate) listed_duplicates: usize,
+    /// The calls that gateways have repeated, and the responses that clients got while a gateway listened.
+    pub(crate) repeats: usize,
+    pub(crate) responses_while_listening: usize,
     /// The replays in a run with deliveries, and the successes that forgers have got.
     pub(crate) replays: usize,
     pub(crate) confirmations: usize,
@@ -105,6 +112,40 @@ impl World {
         match exception {
             Some(exception) => *self.judgement.exceptions.entry(exception).or_default() += 1,
             None => self.broken(promise, key, what),
+        }
+    }
+
+    /// A gateway is about to call the service for the claim with this `fence`.
+    pub(crate) fn judge_repeat(&mut self, key: usize, fence: u64, upstream_key: &str) {
+        let earlier: Vec<_> =
+            self.ledger.attempts_of(key).filter(|call| call.fence == fence).collect();
+        if earlier.is_empty() {
+            return;
+        }
+        self.judgement.repeats += 1;
+        let is_same_key = self.ledger.keys[key].upstream_key == upstream_key;
+        if earlier.len() > 4 || !is_same_key || earlier.iter().any(|call| !call.is_refused) {
+            self.broken(
+                Promise::OnlyUnsentCallsRepeat,
+                key,
+                format!("its claim had {} calls before", earlier.len()),
+            );
+        }
+    }
+
+    /// A client of `key` has got a response, which may say "unknown, do not retry".
+    pub(crate) fn judge_advice(&mut self, key: usize, gives_up: bool) {
+        let Some(call) = self.ledger.attempts_of(key).last() else { return };
+        let gateway = &self.gateways[call.gateway];
+        let is_listening = call.is_running()
+            && gateway.is_open(call.call)
+            && self.now_us >= call.began_us + EXECUTE_TIMEOUT_US;
+        let has_had_trouble = gateway.troubled_at_us.last().is_some_and(|at| *at >= call.began_us);
+        if is_listening && !has_had_trouble && self.plan.faults.servers == 0 {
+            self.judgement.responses_while_listening += 1;
+            if gives_up {
+                self.broken(Promise::SlowPaymentIsAwaited, key, "its client was told to give up");
+            }
         }
     }
 

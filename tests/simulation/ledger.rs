@@ -81,6 +81,8 @@ pub(crate) struct Attempt {
     pub(crate) began_us: u64,
     pub(crate) ended_us: u64,
     pub(crate) booking: Booking,
+    /// Whether its connection was refused, so that the service has not got it.
+    pub(crate) is_refused: bool,
     /// Whether a proxy has answered in place of the service.
     pub(crate) is_given_up: bool,
     /// Whether its payment is or was pending.

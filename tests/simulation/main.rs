@@ -32,9 +32,11 @@ use std::ops::Range;
 use std::panic::catch_unwind;
 
 use fastrand::Rng;
+use latchkey_core::record::OnAmbiguous;
+use latchkey_fuzz::envoy::Manner;
 
-use judge::Judgement;
-use plan::{Faults, Plan};
+use judge::{Judgement, Promise};
+use plan::{Duplicates, Faults, Plan};
 use story::Story;
 use world::World;
 
@@ -144,4 +146,43 @@ fn without_faults_no_exception_is_needed_and_nothing_is_listed() {
         assert_eq!((exceptions.len(), listed_duplicates), (0, 0), "seed {seed}");
         assert!(charges > 0, "seed {seed}");
     }
+}
+
+/// A rule that holds and listens, in front of a slow service with gone hosts.
+fn deploy(seed: u64, manner: Manner, false_proofs: bool) -> Run {
+    Run::of(seed, |plan| {
+        let faults = Faults { service: 90, gone_hosts: 50, false_proofs, ..Faults::default() };
+        *plan = Plan {
+            policy: OnAmbiguous::Hold,
+            duplicates: Duplicates::Run,
+            listen_ms: None,
+            manner,
+            faults,
+            ..*plan
+        };
+    })
+}
+
+#[test]
+fn gateways_repeat_refused_calls_and_clients_wait_for_late_answers() {
+    // The second seed has orders.
+    for (seed, manner) in [(0, Manner::Direct), (3, Manner::Cluster)] {
+        let run = deploy(seed, manner, false);
+        assert_eq!(run.failure(), None);
+        assert!(
+            run.judgement.repeats > 0 && run.judgement.responses_while_listening > 0,
+            "seed {seed}"
+        );
+    }
+}
+
+#[test]
+fn a_repeat_after_a_call_that_was_sent_fails_the_ledger() {
+    let fails = |seed| {
+        let breaches = deploy(seed, Manner::Direct, true).judgement.breaches;
+        [Promise::OnlyUnsentCallsRepeat, Promise::ChargedOnce]
+            .iter()
+            .all(|promise| breaches.iter().any(|breach| breach.promise == *promise))
+    };
+    assert!((0..20).any(fails));
 }

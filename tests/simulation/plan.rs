@@ -43,6 +43,10 @@ pub(crate) struct Faults {
     pub(crate) network: u8,
     /// The percentage of requests with which the service has trouble.
     pub(crate) service: u8,
+    /// The percentage of calls whose connection a host refuses.
+    pub(crate) gone_hosts: u8,
+    /// Whether Envoy calls a broken connection a refused one, so that gateways repeat what was sent. No seed has this.
+    pub(crate) false_proofs: bool,
     /// Whether a proxy answers all payments with 503 for a while.
     pub(crate) maintenance: bool,
     /// Until when no question gets an answer, while the operator is away.
@@ -121,6 +125,8 @@ impl Plan {
             faults: Faults {
                 network: one_of(random, [0, 0, 10, 35]),
                 service: one_of(random, [30, 60, 90]),
+                gone_hosts: if seed % 4 == 2 { 60 } else { 0 },
+                false_proofs: false,
                 maintenance: random.u8(..5) == 0,
                 silence_us: if policy == OnAmbiguous::Ask && seed % 7 == 3 {
                     LONG_SILENCE_US
@@ -139,16 +145,8 @@ impl Plan {
     }
 
     /// The same rule with the most trouble, so that rare orders of events come within a few seeds.
-    pub(crate) const fn on_a_bad_day(self) -> Self {
-        let faults = Faults {
-            network: 0,
-            service: 90,
-            maintenance: false,
-            silence_us: 0,
-            gateways: 0,
-            after_sending: 15,
-            servers: 0,
-        };
+    pub(crate) fn on_a_bad_day(self) -> Self {
+        let faults = Faults { service: 90, after_sending: 15, ..Faults::default() };
         Self { faults, attempts_max: 2, declines: 50, second_tabs: 40, twins: 100, ..self }
     }
 

@@ -60,6 +60,15 @@ impl World {
         if self.has_faults() && self.chance(self.plan.faults.after_sending) {
             self.plan_gateway_fault(gateway, 50 * MS);
         }
+        if self.plan.faults.gone_hosts > 0
+            && self.has_faults()
+            && self.chance(self.plan.faults.gone_hosts)
+        {
+            self.ledger.attempts[attempt].booking = Booking::Nothing;
+            let refusal = ServiceEvent::Respond { attempt, response: Upstream::unreachable() };
+            let connect_max_us = one_of(&mut self.random, [MS, MS, 10 * SECOND]);
+            return self.within(connect_max_us, Event::Service(refusal));
+        }
         let has_trouble = self.has_faults() && self.chance(self.plan.faults.service);
         let is_slow = has_trouble && self.chance(50);
         let fails = has_trouble && (!is_slow || self.chance(40));
@@ -119,6 +128,7 @@ impl World {
             let key = &mut self.ledger.keys[key];
             key.closed_up_to = key.closed_up_to.max(*closed);
         }
+        self.judge_repeat(key, fence, &upstream_key);
         self.ledger.keys[key].upstream_key = upstream_key;
         let number = self.ledger.attempts_of(key).count() + 1;
         self.ledger.attempts.push(Attempt {
@@ -130,6 +140,7 @@ impl World {
             began_us: self.now_us,
             ended_us: self.now_us,
             booking: Booking::Working,
+            is_refused: false,
             is_given_up: false,
             was_pending: false,
             declined_to_gateway_at_us: None,
@@ -228,6 +239,9 @@ impl World {
         match self.random.u8(..8) {
             0 => Work(Booking::Nothing, says(429, "busy")),
             1 => Work(Booking::Nothing, Upstream::unreachable()),
+            2 if self.plan.faults.false_proofs => {
+                Work(either, Upstream { executed: true, ..Upstream::unreachable() })
+            }
             2 => Work(either, Upstream::terminated()),
             3 if self.plan.event_streams => Work(either, Upstream::broken_stream()),
             3 => Work(either, Upstream::reset()),
@@ -288,6 +302,7 @@ impl World {
         if !self.gateways[gateway].is_open(call) {
             return;
         }
+        self.ledger.attempts[attempt].is_refused = !response.executed;
         let body = String::from_utf8_lossy(&response.body);
         let text = match response.status {
             Some(_) if response.breaks => "a stream that breaks off".to_owned(),
