@@ -102,6 +102,16 @@ pub(super) fn is_chosen(target: &Target<'_>, rule: &Rule, request: &IntoRequest)
     execute["direct"] == true && (is_from_config || execute["mode"] == "detached")
 }
 
+/// For a rule that stays direct only because a change needs a restart.
+pub(super) fn how_to_leave(target: &Target<'_>, rule: &Rule, setting: &Node<'_>) -> String {
+    format!(
+        "The rule `{}` stays direct, although {}. To change that, write `\"cluster\": \"latchkey_execute\"` in \
+         place of its `direct`, run this command again, and restart Envoy.",
+        rule.name,
+        skipped(target, setting)
+    )
+}
+
 /// Whether a filter names the cluster, in its settings or in a script.
 fn calls(filter: &Filter<'_>, cluster: &str) -> bool {
     let settings = filter.node.value().to_string().replace('\\', "").replace('\'', "\"");

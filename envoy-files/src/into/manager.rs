@@ -16,7 +16,7 @@ use super::{
 use crate::checks::Retries;
 use crate::edit::Change;
 use crate::input::{Document, InputError};
-use crate::read::{Guard, Route};
+use crate::read::Route;
 use crate::rules::{execute_cluster, is_direct, with_waits};
 
 /// How a rule executes.
@@ -74,12 +74,14 @@ pub(super) fn plan(
     for (at, rule) in all.iter().enumerate() {
         let (mode, reach) = (&modes[at], &reaches[at]);
         let mut execute = execute(mode, &name, &written["rules"][at]["execute"]);
-        if is_direct(rule) && inner::blind_setting(target, reach).is_some() {
-            if *mode == Mode::Direct {
+        if let Some(setting) = inner::blind_setting(target, reach).filter(|_| is_direct(rule)) {
+            if *mode != Mode::Direct {
+                plan.gains.insert(inner::GAIN);
+            } else if direct::is_chosen(target, rule, request) {
                 // Record the user's choice for later runs.
                 execute["mode"] = "detached".into();
             } else {
-                plan.gains.insert(inner::GAIN);
+                plan.explain(direct::how_to_leave(target, rule, &setting));
             }
         }
         if *mode == Mode::Attached || !reach.routes.is_empty() {
@@ -221,20 +223,14 @@ fn choose(target: &Target<'_>, rule: &Rule, reach: &Reach<'_>, request: &IntoReq
         return Mode::Attached;
     }
     // A change of mode needs a restart, so a filter that calls directly goes on until its rule asks for more.
-    let is_same_and_direct = |it: &Rule| it.name == rule.name && is_direct(it);
-    let was_direct = target
-        .guard
-        .and_then(Guard::config)
-        .is_some_and(|it| it.rules.iter().any(is_same_and_direct));
     let mut clusters = reach.routes.iter().flat_map(Route::clusters);
-    let dynamic = clusters
-        .find(|it| target.gateway.can_replace(it))
-        .filter(|_| !was_direct || execute_cluster(rule).is_some());
+    let dynamic =
+        clusters.find(|it| target.gateway.can_replace(it)).filter(|_| !target.was_direct(rule));
     let cut = dynamic.map(|name| {
         format!("Envoy would cut a direct call when CDS replaces the cluster `{name}`")
     });
-    let blind =
-        inner::blind_setting(target, reach).filter(|_| !direct::is_chosen(target, rule, request));
+    let blind = inner::blind_setting(target, reach)
+        .filter(|_| !direct::is_chosen(target, rule, request) && !target.reloads_direct(rule));
     let blind = blind.map(|setting| direct::skipped(target, &setting));
     direct::hindrance(target, reach).or(cut).or(blind).map_or(Mode::Direct, Mode::Inner)
 }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use latchkey_core::config::Config;
+use latchkey_core::config::{Config, Rule};
 use serde_json::Value;
 
 use crate::edit::{Action, Change};
@@ -12,6 +12,8 @@ use crate::input::Document;
 use crate::lint::Lint;
 use crate::node::Node;
 use crate::read::{Gateway, Guard, Manager, Route};
+use crate::rules::is_direct;
+use crate::yaml::FILES;
 
 /// A generated internal listener.
 pub(super) struct InternalListener {
@@ -68,6 +70,18 @@ impl<'a> Target<'a> {
             }
         }
         all
+    }
+
+    /// Whether the rule calls directly in the file, and still does as it is requested.
+    pub(super) fn was_direct(&self, rule: &Rule) -> bool {
+        let rules =
+            self.guard.and_then(Guard::config).map(|config| config.rules).unwrap_or_default();
+        is_direct(rule) && rules.iter().any(|old| old.name == rule.name && is_direct(old))
+    }
+
+    /// Whether a running Envoy can load this direct rule by LDS. It would not load a new internal listener with it.
+    pub(super) fn reloads_direct(&self, rule: &Rule) -> bool {
+        self.manager.listener.path().starts_with(FILES) && self.was_direct(rule)
     }
 
     pub(super) fn place(&self, path: &str) -> Place {

@@ -1,6 +1,6 @@
 //! After `--into`, Envoy still finds its bad hosts, and its logs and counters still see guarded calls.
 
-use latchkey_envoy_files::{IntoRequest, remove};
+use latchkey_envoy_files::{IntoRequest, into, remove};
 use serde_json::{Value, json};
 
 use crate::bootstrap::{self, Bootstrap, document, http_options};
@@ -66,6 +66,29 @@ fn a_rule_that_asks_for_direct_calls_keeps_them() {
     let new = fitted(&with_log("StdoutAccessLog", json!({})), &with_rules(&direct));
     assert_eq!(new.ids(), [""; 0]);
     assert!(is_direct(new));
+}
+
+#[test]
+fn a_direct_rule_that_envoy_reloads_stays_direct_until_it_names_a_cluster() {
+    let mut old = guarded(&envoy());
+    *old.route(0, "stat_prefix") = json!("pay");
+    old.listener(0)["@type"] = json!("type.googleapis.com/envoy.config.listener.v3.Listener");
+    let run = |old: &Bootstrap, request: IntoRequest| {
+        let mut old = Bootstrap(old.0.clone());
+        let listeners = std::mem::replace(old.at("static_resources.listeners"), json!([]));
+        *old.at("dynamic_resources.lds_config.path_config_source.path") = json!("lds.json");
+        let resources = vec![document("lds.json", &json!({ "resources": listeners }).to_string())];
+        into(&document("envoy.json", &old.0.to_string()), &IntoRequest { resources, ..request })
+            .unwrap()
+    };
+    let enforce = IntoRequest { enforce: true, ..IntoRequest::default() };
+    for request in [IntoRequest::default(), enforce, with_rules(RULES)] {
+        let new = run(&old, request);
+        assert!(!new.text.contains("internal_listener"));
+        assert!(new.reasons.concat().contains("stays direct"));
+    }
+    old.rule(|rule| rule["execute"] = json!({ "cluster": "latchkey_execute" }));
+    assert!(run(&old, IntoRequest::default()).text.contains("internal_listener"));
 }
 
 #[test]

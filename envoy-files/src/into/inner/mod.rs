@@ -132,7 +132,12 @@ impl Listener {
         if target.manager.node.get("internal_address_config").is_some() {
             carried.header("x-envoy-internal");
         }
-        if has_monitoring && !target.manager.node.items_if_list("access_log").is_empty() {
+        // A carried value moves every direct rule to this listener.
+        let may_carry = !target.config.rules.iter().any(|rule| target.reloads_direct(rule));
+        if has_monitoring
+            && may_carry
+            && !target.manager.node.items_if_list("access_log").is_empty()
+        {
             monitoring::follow_draws(&mut route_config, &mut carried);
         }
 
