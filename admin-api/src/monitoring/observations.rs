@@ -48,8 +48,9 @@ pub(crate) async fn list(
     list.orders_paid_twice = orders.into_iter().map(order).collect();
     unclear.retain(|listed| scope.has(&listed.namespace));
     list.cannot_tell = unclear.into_iter().map(unclear_request).collect();
-    let found = |it: &Observed| {
-        (it.orders_paid_twice, it.ran_twice() + it.would_reject() + it.blocked + it.cannot_tell)
+    let found = |day: &Observed| {
+        let unclear = day.cannot_tell.max(day.resent);
+        (day.orders_paid_twice, day.ran_twice() + day.would_reject() + day.blocked + unclear)
     };
     if found(&day) != (0, 0) {
         let (mut clients, hours) = try_join!(

@@ -101,7 +101,7 @@ impl DuplicateEntry {
                 "Observe mode: the order succeeded again"
             }
             Some(DuplicateCause::UnknownOutcome) if self.observed => {
-                "Observe mode: the request ran again"
+                "Observe mode: the client or Envoy retried"
             }
             Some(DuplicateCause::UnknownOutcome) if self.earlier_request_id.is_some() => {
                 "A session succeeded after an unknown outcome"

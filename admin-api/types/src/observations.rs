@@ -50,7 +50,8 @@ pub struct ObservedRequest {
     /// observing cannot tell.
     #[serde(default)]
     pub code: String,
-    /// Whether Envoy's own retries or hedging sent the request more than once.
+    /// Whether this entry is about Envoy's own retry or hedging. The service may then have got the request only
+    /// once, and `observed_as` says only whether the rule would have left that retry on.
     #[serde(default)]
     pub resent: bool,
     /// How often it happened.

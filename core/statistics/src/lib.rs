@@ -241,9 +241,8 @@ statistics! {
         key_reused: ObservedReused = 42,
         /// Requests that the rule would have rejected for another reason, such as a missing key.
         rejected: ObservedRejected = 43,
-        /// Requests that Envoy's own retries or hedging sent more than once. They are a part of `prevented`
-        /// and `allowed`. Envoy does not say whether an earlier attempt reached the service, so a retry
-        /// after a failed connection counts too.
+        /// Requests that Envoy itself retried or hedged. Envoy does not say whether an earlier try reached the
+        /// service. Servers up to 0.7.0 counted each of them in `prevented` or `allowed` too.
         #[serde(default)]
         resent: ObservedResent = 48,
         /// Orders that were paid more than once under a rule with `once_per`. Each order counts once, when

@@ -24,7 +24,7 @@ impl Observed {
         let twice = self.ran_twice();
         let all = requests(self.requests);
         let mut text = match (self.orders_paid_twice, twice) {
-            (0, 0) if self.cannot_tell > 0 => {
+            (0, 0) if self.cannot_tell > 0 || self.resent > 0 => {
                 format!("None of {all} is known to have run twice in the last 24 hours.")
             }
             (0, 0) => format!("None of {all} ran twice in the last 24 hours."),
@@ -37,9 +37,8 @@ impl Observed {
         }
         if self.resent > 0 {
             text += &format!(
-                " Envoy's own retries caused {}. This includes any retry after a failed connection, which \
-                 ran only once, because Envoy does not say why it retried.",
-                self.resent
+                " Envoy itself retried {}, and does not say whether the first try reached your service.",
+                requests(self.resent)
             );
         }
         if self.alike > 0 {
@@ -102,8 +101,9 @@ mod tests {
         );
         let both = Observed { orders_paid_twice: 2, ..day }.summary().unwrap();
         assert!(both.starts_with("2 orders were") && both.contains(" 142 of 9000 "), "{both}");
-        let resent = Observed { resent: 7, ..day }.summary().unwrap();
-        assert!(resent.contains("139 of them. Envoy's own retries caused 7."), "{resent}");
+        assert!(Observed { resent: 7, ..quiet }.summary().unwrap().starts_with(
+            "None of 9 requests is known to have run twice in the last 24 hours. Envoy itself retried 7 requests,"
+        ));
         let more =
             Observed { requests: 9, alike: 1, blocked: 1, key_reused: 1, rejected: 2, ..none };
         assert!(more.summary().unwrap().ends_with(

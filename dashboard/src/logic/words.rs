@@ -50,7 +50,9 @@ pub fn observed_as(request: &ObservedRequest) -> String {
         return request.observed_as.name().to_owned();
     };
     let text = match observed_as {
-        ObservedAs::Prevented if request.resent => "turned off Envoy's own retry".to_owned(),
+        ObservedAs::Prevented if request.resent => {
+            "sent it at most once: Envoy retried it".to_owned()
+        }
         ObservedAs::Allowed if request.resent => "let Envoy retry: it has no key".to_owned(),
         ObservedAs::Prevented => "prevented this duplicate".to_owned(),
         ObservedAs::Allowed => "let this retry run: the first result was unknown".to_owned(),

@@ -6,7 +6,7 @@
 
 use crate::fingerprint::later_derived_key;
 use crate::record::attempts::{Attempt, Call, Fate};
-use crate::record::journal::ObservedRun;
+use crate::record::journal::{CannotTell, ObservedRun};
 use crate::record::session::Ended;
 use crate::record::{
     CompletedBy, ExecutionId, Fence, FinalKind, Record, Sealed, State, Strangers, Terms,
@@ -76,7 +76,14 @@ impl ObservedRun {
     /// Whether the request counts as having run. An error may hide a success, but usually the request did nothing.
     pub(super) fn has_run(&self) -> bool {
         let is_unanswered = self.fate() == Fate::MayRun && self.status().is_none();
-        self.result.as_ref().map_or(is_unanswered, Sealed::may_be_receipt)
+        !self.may_be_unsent() && self.result.as_ref().map_or(is_unanswered, Sealed::may_be_receipt)
+    }
+
+    /// Whether Envoy has retried the request, and could not send its last try. It does not report the earlier tries.
+    pub(super) fn may_be_unsent(&self) -> bool {
+        self.cannot_tell == Some(CannotTell::EnvoyRetried)
+            && !self.is_resent
+            && self.status().is_none()
     }
 
     pub(super) fn status(&self) -> Option<u16> {

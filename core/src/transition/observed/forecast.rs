@@ -58,8 +58,6 @@ pub struct Forecast {
     pub finding: Option<Finding>,
     /// Whether the request has paid an order that was paid already.
     pub pays_again: bool,
-    /// Whether Envoy itself has retried the request, and the service has answered that retry.
-    pub is_resent: bool,
     /// The id of the earlier request that used the same key or order. Empty if there is none.
     pub earlier_request_id: String,
 }
@@ -125,7 +123,6 @@ impl Forecast {
             cannot_tell: None,
             finding,
             pays_again,
-            is_resent: run.is_resent,
             earlier_request_id: same_key
                 .or(before)
                 .map(|tried| tried.subject.request_id.clone())
@@ -153,8 +150,15 @@ pub(super) fn replay(journal: &Journal, env: &Env) -> (Option<Record>, Vec<Forec
             .as_ref()
             .filter(|record| !record.has_expired(run.began_at, env.is_clock_in_doubt));
         let mut forecast = Forecast { cannot_tell, ..Forecast::new(run, answer, before) };
+        let earlier = journal.runs.get(..place).unwrap_or_default();
         if run.claim.subject.is_session {
-            forecast.judge_in_session(run, journal.runs.get(..place).unwrap_or_default());
+            forecast.judge_in_session(run, earlier);
+        } else if earlier.iter().any(ObservedRun::may_be_unsent)
+            && !earlier.iter().any(ObservedRun::has_run)
+            && !journal.base.iter().flat_map(Record::tries).any(Record::may_have_stored_receipt)
+        {
+            // The service was down, so this may be the first request that has reached it.
+            forecast.finding = forecast.finding.filter(|_| cannot_tell.is_none());
         }
         forecasts.push(forecast);
         record = attempt::add(record, run, env);

@@ -19,7 +19,7 @@ const HEADS: [&str; 9] = [
     "Requests",
     "Ran twice",
     "Share",
-    "By Envoy",
+    "Envoy retried",
     "Preventable",
     "Would reject",
     "Would block",

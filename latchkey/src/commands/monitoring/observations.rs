@@ -27,8 +27,9 @@ pub(crate) fn run(server: &ServerArguments) -> Result<(), Failure> {
             "REQUEST ID",
         ]);
         for row in list.requests {
+            let finding = if row.resent { "Envoy retried" } else { row.observed_as.text(label) };
             table.add([
-                row.observed_as.text(label).to_owned(),
+                finding.to_owned(),
                 row.code,
                 row.count.to_string(),
                 row.rule,

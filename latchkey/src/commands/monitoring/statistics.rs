@@ -94,7 +94,7 @@ fn observed(wholes: &[Whole]) {
         "LIKE RETRIES",
         "WOULD REJECT",
         "WOULD BLOCK",
-        "BY ENVOY",
+        "ENVOY RETRIED",
     ];
     // Only rules with `once_per` know orders. For other rules, a 0 would promise too much.
     let has_orders = wholes.iter().any(|it| it.sums.observed.orders_paid_twice > 0);
@@ -126,8 +126,7 @@ fn observed(wholes: &[Whole]) {
     }
     if observing.iter().any(|it| it.sums.observed.resent > 0) {
         print(
-            "BY ENVOY is the part of RAN TWICE that Envoy's own retries caused. It includes any retry after \
-             a failed connection, which ran only once.\n",
+            "ENVOY RETRIED includes retries after a failed connection, which reached your service only once.\n",
         );
     }
 }

@@ -47,7 +47,7 @@ pub struct Listed {
     pub other_request_id: String,
     /// The access log's reason for the rejection, or why observe mode cannot predict the result.
     pub rejected: String,
-    /// Whether Envoy's own retries ran the request twice. This is not a variant of [`What`], because older servers
+    /// Whether only Envoy's own retry is known. This is not a variant of [`What`], because older servers
     /// could then not parse the stored findings of observe mode.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub resent: bool,

@@ -107,19 +107,15 @@ impl Observations {
         };
         let (mut observations, mut all_runs) = (Vec::new(), Vec::new());
         for (observation, run) in reported.observations {
-            let execution = run.as_ref().map_or_else(
-                || ExecutionId(fastrand::u128(1..).to_be_bytes()),
-                |run| run.claim.execution,
-            );
             let runs = if let Some(mut run) = run {
                 run.move_to_store_clock(now, observation.ago_us);
                 vec![(Identity::of(&run.claim.subject), run)]
             } else {
+                let execution = ExecutionId(fastrand::u128(1..).to_be_bytes());
                 observe::deprecated::runs(&observation, namespace, execution, now)
             };
             tally.add_observation(
                 &observation,
-                execution,
                 runs.last().map(|(name, run)| (*name, &run.claim.subject)),
             );
             all_runs.extend(runs);

@@ -44,7 +44,7 @@ pub(super) struct Tally<'a> {
     pub(super) namespace: &'a str,
     pub(super) now: StoreTime,
     pub(super) duplicates: Vec<Duplicate>,
-    /// The statistics already counted for each request. It counts once, even if both Envoy and its client repeated it.
+    /// The statistics already counted for each request. It counts once, even if its forecast changes.
     pub(super) counted: BTreeSet<(ExecutionId, Statistic)>,
 }
 
@@ -54,7 +54,6 @@ impl Tally<'_> {
     pub(super) fn add_observation(
         &mut self,
         observation: &Observation,
-        execution: ExecutionId,
         named: Option<(Identity, &Subject)>,
     ) {
         let subject = observation.subject(self.namespace);
@@ -72,8 +71,8 @@ impl Tally<'_> {
         if observation.resent {
             let what = if observation.may_resend { What::Allowed } else { What::Prevented };
             let listed = Listed { resent: true, ..self.entry(what, observation) };
-            self.add(&observation.name, listed, &[Statistic::ObservedResent, what.statistic()]);
-            self.note_counted_as_duplicate(execution);
+            // Envoy also retries after a failed connection. So this is no known duplicate, but somebody should check it.
+            self.add(&observation.name, listed, &[Statistic::ObservedResent]);
             let (identity, subject) = named.unwrap_or((Identity([0; 32]), &subject));
             let at = StoreTime(self.now.0.saturating_sub(observation.ago_us));
             self.add_duplicate(identity, subject, Cause::UnknownOutcome, at, at);
@@ -113,10 +112,6 @@ impl Tally<'_> {
             self.counted.extend(
                 replaces.iter().flat_map(statistics).map(|counted| (forecast.execution, counted)),
             );
-            if replaces.is_some() && forecast.is_resent {
-                // The request counted as a duplicate when it was reported, because of Envoy's retry.
-                self.note_counted_as_duplicate(forecast.execution);
-            }
             for statistic in statistics(&forecast) {
                 if self.counted.insert((forecast.execution, statistic)) {
                     self.count(&forecast.subject, statistic, 1);
@@ -148,11 +143,6 @@ impl Tally<'_> {
             let (key, listed) = (hex::encode(&identity.0[..12]), ListedOrder::of(&order, self.now));
             self.lists.orders.add(&[], self.now, |list| list.put(key, listed));
         }
-    }
-
-    fn note_counted_as_duplicate(&mut self, execution: ExecutionId) {
-        self.counted
-            .extend([What::Allowed, What::Prevented].map(|what| (execution, what.statistic())));
     }
 
     /// Adds a finding of observe mode to the list for operators, and counts it in these `statistics`.

@@ -89,7 +89,7 @@ async fn a_clients_retry_that_envoy_also_retried_counts_once_whichever_gateway_r
         counts.flush(&driver).await.unwrap();
         let rows = statistics::read(&driver, Width::Minute, 0, u64::MAX).await.unwrap();
         let prevented = rows.iter().filter(|row| row.what == Statistic::ObservedPrevented);
-        assert_eq!(prevented.map(|row| row.n).sum::<u64>(), 2, "{ages_s:?}");
+        assert_eq!(prevented.map(|row| row.n).sum::<u64>(), 1, "{ages_s:?}");
     }
 }
 

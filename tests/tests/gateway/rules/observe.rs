@@ -361,18 +361,20 @@ fn envoy_retries(setup: &mut Setup) -> anyhow::Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn payments_that_envoy_itself_sent_twice_are_counted() {
+async fn envoys_own_retries_are_counted_apart_from_known_duplicates() {
     Stage::prove_with(Options::on(StoreKind::Sqlite), envoy_retries, async |stage| {
         let day = Day::new(stage)?;
         day.paid(1, &pay("/payments", "once")).await?;
-        check_status(&day.send(0, &pay("/payments/down", "down")).await?, 503)?;
+        for _ in 0..2 {
+            check_status(&day.send(0, &pay("/payments/down", "down")).await?, 503)?;
+        }
         day.paid(1, &pay("/payments/flaky?status=500&times=1", "retried")).await?;
         // The client's retry is hedged too, and still counts once.
         day.paid(2, &pay("/payments/in-pairs", "hedged")).await?;
         day.paid(1, &pay_without_key("/orders/in-pairs", "unkeyed")).await?;
         until("all findings are counted and listed", async || {
-            let found = day.findings(6).await?;
-            for (name, sum) in [("allowed", 1), ("resent", 4), ("prevented", 3)] {
+            let found = day.findings(7).await?;
+            for (name, sum) in [("allowed", 0), ("resent", 4), ("prevented", 1)] {
                 ensure!(found["day"][name] == sum, "{found:#}");
             }
             let listed = found["requests"].as_array().context("no list")?;

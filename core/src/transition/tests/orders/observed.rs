@@ -148,6 +148,22 @@ fn observe_mode_counts_an_orders_second_success_as_a_second_payment_with_any_key
 }
 
 #[test]
+fn a_request_that_envoy_retried_without_a_connection_is_not_known_to_have_run() {
+    let retried = Some(CannotTell::EnvoyRetried);
+    let mut store = Store::new();
+    for (number, answer, finding) in [
+        (1, NO_RESPONSE, None),
+        (2, NO_RESPONSE, None),
+        (3, "201", None),
+        (4, "201", Some(Finding::Prevented)),
+    ] {
+        let request = ObservedRun { cannot_tell: retried, ..run(key_claim(number, HOLD), answer) };
+        let forecast = store.observes(request).remove(0).forecast;
+        assert_eq!((forecast.cannot_tell, forecast.finding), (retried, finding), "{number}");
+    }
+}
+
+#[test]
 fn an_observe_mode_forecast_is_uncertain_after_a_hang_up_or_if_the_service_would_be_asked() {
     let hung_up = Some(CannotTell::HungUp);
     for (policy, cannot_tell, expected) in [
