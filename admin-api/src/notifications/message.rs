@@ -2,6 +2,7 @@
 
 use latchkey_api::overview::status::Status;
 use latchkey_api::text::shown;
+use latchkey_core::config::ADVICE_ON_503;
 use serde_json::json;
 
 use super::sent::News;
@@ -49,6 +50,10 @@ pub(super) fn body(
                     Some(json!({ "from": rfc3339(loss.from_us), "until": rfc3339(loss.until_us) }));
             }
         }
+    }
+    let got_503 = |place: &usize| matches!(&situation.items[*place].details, Details::Key(key) if key.is_held_after_503);
+    if situation.kind == Kind::StuckKeys && news.places.iter().any(got_503) {
+        lines.push(format!("At least one key got a 503. {ADVICE_ON_503}"));
     }
     let url = dashboard.map(|dashboard| format!("{dashboard}{page}"));
     lines.extend(url.as_deref().map(|url| link(url, "Open the dashboard")));

@@ -6,7 +6,7 @@ use latchkey_api::keys::retention::{DAY_US, EXPIRY_WARNING_US};
 use latchkey_api::overview::status::{Finding, FindingKind, Status};
 use latchkey_core::hex;
 use latchkey_core::key::identity::Identity;
-use latchkey_core::record::Record;
+use latchkey_core::record::{Record, State};
 use latchkey_core::time::StoreTime;
 use latchkey_state::StoreError;
 use latchkey_state::driver::ReadLimits;
@@ -87,6 +87,8 @@ pub(super) struct NotifiedKey {
     pub(super) label: Option<String>,
     pub(super) expires_at: String,
     pub(super) proposed_by: Option<String>,
+    #[serde(skip)]
+    pub(super) is_held_after_503: bool,
 }
 
 impl Situation {
@@ -119,6 +121,7 @@ impl Situation {
             label: Some(subject.label.clone()).filter(|label| !label.is_empty()),
             expires_at: crate::time_text::rfc3339(record.expires_at().0),
             proposed_by: author.map(str::to_owned),
+            is_held_after_503: matches!(record.state, State::Held { last_status: Some(503), .. }),
         };
         let digest = digest(&format!("{} {} {version}", key.identity, record.fence.0));
         self.items.push(Item { digest, details: Details::Key(key) });

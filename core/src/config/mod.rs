@@ -34,6 +34,11 @@ pub use crate::bounds::{EXECUTE_TIMEOUT_DEFAULT_MS, EXECUTE_TIMEOUT_MAX_MS, WAIT
 pub use crate::http::part::Part;
 pub use crate::http::syntax::plain_host;
 
+/// What commands and the status advise about a service that sheds load.
+pub const ADVICE_ON_503: &str = "If your service itself answers 503 only before any work, give the rule \
+    `\"outcomes\": { \"not_done\": [503] }`, so that retries run. That is not safe behind a sidecar or another \
+    proxy, which also answers 503 for a lost response.";
+
 /// Identifies a configuration's text in a gauge. It is never 0, and small enough for Prometheus to keep it exactly.
 #[must_use]
 pub fn checksum(text: &[u8]) -> u64 {

@@ -1,7 +1,8 @@
 //! The readiness checklist of `latchkey check --production`: each item's requirement and remedy.
-//! The last four items are questions to the user, because no program can verify them.
+//! The last five items are questions to the user, because no program can verify them.
 
 use clap::ValueEnum;
+use latchkey_core::config::ADVICE_ON_503;
 use serde::Serialize;
 
 /// An item of the checklist. Its id is its name in kebab case.
@@ -30,6 +31,7 @@ pub(crate) enum Item {
     Proxies,
     Drain,
     Restarts,
+    Shedding,
 }
 
 impl Item {
@@ -61,7 +63,7 @@ impl Item {
                 "Raise the rule's `ttl_s` above the time for which clients retry, and for which an order can be paid.",
             ),
             Self::Timeout => (
-                "Your service has at least 10 s, and under 5 % of the last hour's requests lost their response. Each \
+                "Your service has at least 10 s, and under 5 % of the last hour's requests ended without a result. Each \
             timeout makes an outcome unknown.",
                 "Allow [more than your slowest payment takes](timeouts.md): `latchkey envoy-config --into FILE \
             --timeout-ms 30000 --write`.",
@@ -155,6 +157,10 @@ impl Item {
             Self::Restarts => (
                 "Does your service finish its requests before it restarts?",
                 "[Restart it gracefully](deploying.md). Otherwise each deploy leaves stuck keys.",
+            ),
+            Self::Shedding => (
+                "Do you accept that a 503 of your service blocks retries, because its outcome is unknown?",
+                ADVICE_ON_503,
             ),
         }
     }

@@ -24,7 +24,8 @@ pub(super) const fn gateway_error(kind: Kind) -> (&'static str, &'static str) {
         Kind::OutcomeUnknown => (
             "409, 502, 504",
             "The request, or another one for the same order, may have run. The 502 or 504 is retryable under [`ask` \
-            and `reexecute`](doubts.md#unknown-outcomes). The 409 means that a person must decide.",
+            and `reexecute`](doubts.md#unknown-outcomes), and the 504 also while the gateway listens for a late \
+            answer. The 409 means that a person must decide.",
         ),
         Kind::ReplayUnavailable => (
             "409",

@@ -10,6 +10,7 @@ use latchkey_api::overview::status::{Finding, FindingKind, Status, clock};
 use latchkey_api::results::RequestResult;
 use latchkey_api::statistics::Sums;
 use latchkey_api::text::{many, quoted};
+use latchkey_core::config::ADVICE_ON_503;
 use latchkey_core::time::HOUR_S;
 use latchkey_state::stores::StoreRisk;
 
@@ -277,8 +278,12 @@ impl Facts {
         let keys = self.open.needs_person;
         let more = if self.open.more { "More than " } else { "" };
         let text = format!("{more}{} {} a decision", many(keys, "stuck key"), need(keys));
-        let remedy = "Find out which requests went through, and resolve or release their keys.";
-        (keys > 0).then(|| line(FindingKind::StuckKeys, text, STUCK, remedy))
+        let mut remedy =
+            "Find out which requests went through, and resolve or release their keys.".to_owned();
+        if self.held_after_503 > 0 {
+            remedy += &format!(" {} got a 503. {ADVICE_ON_503}", many(self.held_after_503, "key"));
+        }
+        (keys > 0).then(|| line(FindingKind::StuckKeys, text, STUCK, &remedy))
     }
 
     fn approvals(&self) -> Option<Finding> {

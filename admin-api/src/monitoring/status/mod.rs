@@ -20,6 +20,7 @@ use latchkey_api::budgets::{BudgetList, BudgetQuery};
 use latchkey_api::data_loss::StoreLoss;
 use latchkey_api::duplicates::Unchecked;
 use latchkey_api::gateways::{Fleet, fleet};
+use latchkey_api::keys::KeyState;
 use latchkey_api::keys::stored_errors::ReplayedError;
 use latchkey_api::observations::ObservationList;
 use latchkey_api::outages::OutageList;
@@ -58,6 +59,8 @@ pub(crate) struct Facts {
     write_failure: Option<String>,
     /// Sessions that stay taken, because nobody has seen the end of their request.
     unseen_sessions: u64,
+    /// Stuck keys whose outcome is unknown because the service has answered 503.
+    held_after_503: u64,
     /// Whether different configurations or versions have run side by side for longer than a rollout takes.
     is_rollout_stuck: bool,
     /// The rule of each retry budget that rejects retries.
@@ -159,6 +162,14 @@ impl Facts {
             unseen_sessions: open
                 .within(&scope)
                 .filter(|key| key.frees_itself_at_us.is_some())
+                .count() as u64,
+            held_after_503: open
+                .within(&scope)
+                .filter(|key| {
+                    key.stuck
+                        && key.state.known() == Some(KeyState::Held)
+                        && key.last_status == Some(503)
+                })
                 .count() as u64,
             is_rollout_stuck: gateways::is_rollout_stuck(&workers),
             rejecting_rules,

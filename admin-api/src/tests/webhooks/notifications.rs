@@ -1,7 +1,7 @@
 //! What people are told, and how often.
 
 use latchkey_core::data_loss::{Cause, Loss};
-use latchkey_core::operation::{Claim, FailKind, FilterEvent, Reply};
+use latchkey_core::operation::{Claim, Fail, FailKind, FilterEvent, Reply};
 use latchkey_core::questions::{AskedRules, PATIENCE_US};
 use latchkey_core::record::OnAmbiguous;
 use latchkey_state::tables::Table;
@@ -92,6 +92,25 @@ async fn a_held_key_is_announced_once_with_links() {
     assert_eq!(message["text"], text);
     assert_eq!(message["data"]["keys"][0]["identity"], identity);
     assert!(fleet.messages_after(10 * MINUTE_US, "stuck_keys").await.is_empty());
+}
+
+#[tokio::test]
+async fn only_a_key_that_is_held_after_a_503_gets_advice_on_not_done() {
+    for status in [Some(503), Some(500), None] {
+        let fleet = Fleet::start().await;
+        let claim = claim("a", OnAmbiguous::Hold, 1);
+        let reply = fleet.world.filter("a", FilterEvent::Claim(claim.clone())).await;
+        let Reply::Claimed(claimed) = reply else { panic!("not claimed: {reply:?}") };
+        let failure = Fail { status, ..fail(&claim.ticket(claimed), FailKind::Ambiguous) };
+        fleet.world.filter("a", FilterEvent::Fail(failure)).await;
+        let message = fleet.messages_after(0, "stuck_keys").await.remove(0);
+        let findings = message["data"]["status"]["findings"].as_array().unwrap();
+        let finding = findings.iter().find(|finding| finding["kind"] == "stuck_keys").unwrap();
+        for text in [&message["text"], &finding["remedy"]] {
+            let has_advice = text.as_str().unwrap().contains(r#""not_done": [503]"#);
+            assert_eq!(has_advice, status == Some(503), "{text}");
+        }
+    }
 }
 
 #[tokio::test]

@@ -115,4 +115,33 @@ def on_other_stores():
         shop.expect_failing("room", flags="--accept durable-store")
 
 
+def with_shedding():
+    with Shop() as shop:
+        def item(name):
+            items = json.loads(shop.run("check --production --json", 1).stdout)["items"]
+            return next(item for item in items if item["id"] == name)
+
+        shop.run(f"{INTO} --enforce")
+        good, advice = shop.file.read_text(), '"not_done": [503]'
+        for choice, result in [
+            ('"outcomes": {"not_done": [503]}', "pass"),
+            ('"outcomes": {"ambiguous": [503]}', "pass"),
+            ('"outcomes": {"not_done": [{"status": 503, "header:x-shed": "1"}]}', "pass"),
+            ('"on_ambiguous": "ask"', "pass"),
+            ('"outcomes": {"not_done": [502]}', "question"),
+        ]:
+            shop.file.write_text(good.replace('"once_per"', f'{choice}, "once_per"'))
+            expect(item("shedding")["result"], result)
+        shop.init(POSTGRES)
+        shop.restart_servers()
+        shop.restart_envoy()
+        shop.server.answer = lambda _: (503, {})
+        for order in "12345":
+            expect([shop.pay(order), shop.pay(order)], [503, 409])
+        until("the errors are counted", lambda: item("timeout")["what"].startswith("5 requests"))
+        report = shop.run("check --production", 1).stdout
+        assert advice in report and "--timeout-ms" not in report, report
+        until("the status has the advice", lambda: advice in shop.run("status", None).stdout)
+
+
 globals()[sys.argv[1]]()

@@ -30,6 +30,11 @@ async fn one_sqlite_server_and_a_fragile_or_full_redis_fail_the_checklist() -> a
 }
 
 #[tokio::test]
+async fn a_service_that_sheds_load_gets_advice_on_503_and_none_on_timeouts() -> anyhow::Result<()> {
+    run("checklist.py", "with_shedding").await
+}
+
+#[tokio::test]
 async fn init_can_be_killed_at_each_write() -> anyhow::Result<()> {
     run("init.py", "killed").await
 }

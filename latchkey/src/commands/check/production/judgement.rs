@@ -5,6 +5,11 @@ pub(super) type Judgement<T = String> = Result<T, Flaw>;
 
 pub(super) enum Flaw {
     Fails(String),
+    /// The item fails, and its usual remedy would not help.
+    FailsWith {
+        what: String,
+        remedy: &'static str,
+    },
     /// Nothing shows whether the item holds.
     Unknown(String),
     NoServer,

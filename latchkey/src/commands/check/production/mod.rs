@@ -148,6 +148,7 @@ fn judge(item: Item, facts: &Facts<'_>) -> Option<Judgement> {
         Item::Alerts => servers::alerts,
         Item::OnCall => servers::on_call,
         Item::Enforced => rules::enforced,
+        Item::Shedding => return rules::shedding(facts).map(Ok),
         Item::Statuses | Item::Proxies | Item::Drain | Item::Restarts => return None,
     };
     Some(rules::findings(item, facts).and_then(|()| own(facts)))
@@ -166,6 +167,9 @@ impl Line {
         let (result, what, remedy) = match judge(id, facts) {
             Some(Ok(what)) => return Self { id, result: ItemResult::Pass, what, remedy: None },
             Some(Err(Flaw::Fails(what))) => (ItemResult::Fail, what, remedy),
+            Some(Err(Flaw::FailsWith { what, remedy })) => {
+                (ItemResult::Fail, what, remedy.to_owned())
+            }
             Some(Err(Flaw::Unknown(what))) => (ItemResult::Unknown, what, remedy),
             Some(Err(Flaw::NoServer)) => (
                 ItemResult::Unknown,
@@ -196,7 +200,7 @@ fn report(lines: &[Line], note: Option<String>, open: usize) -> String {
         report.extend(
             remedy
                 .iter()
-                .filter(|_| *result != ItemResult::Question)
+                .filter(|_| *result != ItemResult::Question || *id == Item::Shedding)
                 .map(|remedy| format!("{:28}{remedy}\n", "")),
         );
     }

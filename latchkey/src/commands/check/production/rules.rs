@@ -118,6 +118,20 @@ pub(super) fn unknown_outcomes(facts: &Facts<'_>) -> Judgement {
     Ok("Unknown outcomes are held.".to_owned())
 }
 
+/// `None` if a rule has not decided about 503. Only the user knows what that status means.
+pub(super) fn shedding(facts: &Facts<'_>) -> Option<String> {
+    let has_decided = |Rule { terms, statuses, .. }: &Rule| {
+        terms.on_ambiguous != OnAmbiguous::Hold
+            || statuses.word(503).is_some()
+            || statuses.conditions.iter().any(|(_, condition)| condition.statuses.contains(&503))
+    };
+    facts
+        .rules()
+        .ok()?
+        .all(has_decided)
+        .then(|| "Each rule says what happens after a 503.".to_owned())
+}
+
 pub(super) fn store_loss(facts: &Facts<'_>) -> Judgement {
     for filter in facts.filters()? {
         for (index, rule) in filter.config().rules.iter().enumerate() {

@@ -42,6 +42,16 @@ pub(super) fn timeout(facts: &Facts<'_>) -> Judgement {
         has_requests |= sums.first_executions + sums.observed.requests > 0;
         // Retries of one stuck key get this error too, so count only as many as there were attempts without a result.
         let lost = sums.count_of(RequestResult::OutcomeUnknown).min(sums.unknown_results);
+        let are_mostly_errors = 2 * sums.unknown > sums.unknown_results;
+        if are_many(lost, &sums) && are_mostly_errors {
+            return Err(Flaw::FailsWith {
+                what: format!(
+                    "{} requests under the rule {} got an error that leaves their outcome unknown in the last hour.",
+                    sums.unknown, rule.name
+                ),
+                remedy: "Your service has answered in time, so look for the cause in its log. For a 503, see the item `shedding`.",
+            });
+        }
         fails_if(
             are_many(lost, &sums),
             format!(
