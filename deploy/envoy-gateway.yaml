@@ -50,11 +50,14 @@ spec:
         clusters:
         - name: latchkey # the state endpoint of `latchkey serve`
           type: STRICT_DNS
+          dns_lookup_family: V4_PREFERRED
           connect_timeout: 1s
           # With several servers, Envoy skips those that are not ready.
           health_checks:
           - http_health_check: { path: /readyz }
             timeout: 1s
+            # Give each health check a jitter. Otherwise the first one times out while Envoy compiles the filter.
+            initial_jitter: 0.01s
             interval: 1s
             no_traffic_interval: 1s
             healthy_threshold: 1
@@ -350,7 +353,7 @@ spec:
 
 # CHANGE: add these fields to the BackendTrafficPolicy of your guarded routes, unless you have chosen other values.
 #   circuitBreaker: { maxConnections: 16384, maxPendingRequests: 16384, maxParallelRequests: 16384 }
-#   timeout: { http: { connectionIdleTimeout: 4s } }
+#   timeout: { http: { connectionIdleTimeout: 1s } }
 ---
 # STAGE 2 switches the filter on.
 apiVersion: gateway.envoyproxy.io/v1alpha1

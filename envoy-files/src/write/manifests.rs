@@ -22,7 +22,7 @@ use super::template::{self, yaml_string};
 use super::tls::StateTls;
 use crate::endpoint::Endpoint;
 use crate::rules::{execute_cluster, is_direct};
-use crate::{Document, Findings, InputError, Lint};
+use crate::{Document, Findings, InputError, Lint, differences};
 
 /// The port of the state endpoint in the chart's Services.
 const CHART_PORT: u16 = 7070;
@@ -95,6 +95,10 @@ struct TemplateValues<'a> {
     surroundings: Surroundings,
 }
 
+const PREFER_SIDECAR: &str = "if your service has a sidecar, use --for istio-sidecar instead. Only the last proxy \
+    knows whether a request has reached the service. Behind a guarded gateway, each payment that arrives while the \
+    service restarts becomes a stuck key";
+
 const SIDECAR_REPLACES: &str = "only one Sidecar applies to a pod. If the pod, its namespace or the mesh has one, \
     copy its `egress` and `outboundTrafficPolicy` into the printed one, or the pod loses these limits";
 
@@ -162,6 +166,12 @@ pub(super) fn print(values: &Manifests, file: Option<&Document>) -> Result<Print
     plan.warnings.all().iter().for_each(|it| findings.push(it.clone()));
     if values.platform != Platform::IstioSidecar {
         check_gateway(&rules, &config, &plan.site, &mut findings);
+    }
+    // A dump does not show whether the service's pods have sidecars.
+    if matches!(values.platform, Platform::IstioGateway | Platform::IstioGatewayApi)
+        && values.stage != Some(Stage::Switch)
+    {
+        notes.push(PREFER_SIDECAR.to_owned());
     }
     if plan.site.mesh.inbound.is_some() && values.stage != Some(Stage::Switch) {
         notes.push(SIDECAR_REPLACES.to_owned());
@@ -288,6 +298,9 @@ fn assume(values: &Manifests, rules: &Document, config: &Config) -> Result<dump:
     let rules = Document { name: rules.name.clone(), text };
     // The choices must not make the rules invalid.
     rules.config()?;
+    if refusals.all().is_empty() && values.stage != Some(Stage::Prepare) {
+        notes.extend(differences::of_rules(config));
+    }
     Ok(dump::Plan { site, rules, refusals, warnings: Findings::default(), notes })
 }
 

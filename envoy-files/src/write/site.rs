@@ -123,7 +123,7 @@ impl Enabled {
 #[derive(Default, Serialize)]
 pub(super) struct Backends {
     pub(super) routes: Vec<Routes>,
-    pub(super) sets_idle_timeout: bool,
+    pub(super) idle_timeout_s: Option<u64>,
     pub(super) sets_circuit_breaker: bool,
 }
 

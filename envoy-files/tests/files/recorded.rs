@@ -84,6 +84,40 @@ fn todays_manifests_are_those_that_the_control_planes_have_run() {
 }
 
 #[test]
+fn only_istios_gateways_are_advised_to_guard_the_sidecar() {
+    for form in FORMS {
+        let notes = stage(form, "before", Stage::Prepare).stderr;
+        let is_advised = notes.contains("use --for istio-sidecar");
+        assert_eq!(is_advised, form.starts_with("istio-gateway"), "{form}: {notes}");
+    }
+}
+
+#[test]
+fn envoy_gateway_keeps_the_idle_timeout_that_a_cluster_has() {
+    let installed = read("envoy-gateway", "installed.json");
+    for (timeout, is_ours) in [("1s", true), ("4s", true), ("9s", false)] {
+        let text =
+            installed.replace(r#""idle_timeout":"1s""#, &format!(r#""idle_timeout":"{timeout}""#));
+        let dump = document("dump.json", &text);
+        let printed = print("envoy-gateway", dump, Some(Stage::Prepare), &Value::Null).stdout;
+        let written = printed.split_once("connectionIdleTimeout: ").map(|(_, rest)| &rest[..2]);
+        assert_eq!(written, is_ours.then_some(timeout));
+    }
+}
+
+#[test]
+fn requests_without_a_key_keep_a_platforms_default_retries_only_if_these_are_safe() {
+    for form in FORMS {
+        let fields = json!({ "key": { "required": false } });
+        let printed = print(form, dump(form, "prepared"), Some(Stage::Switch), &fields);
+        let keep = r#""unkeyed_retries": "keep""#;
+        assert_eq!(printed.stdout.contains(keep), form == "istio-sidecar", "{form}");
+        // Istio's gateways also retry after gRPC's `unavailable`, so the user has to choose.
+        assert_eq!(printed.stderr.contains(keep), form.starts_with("istio-gateway"), "{form}");
+    }
+}
+
+#[test]
 fn the_second_stage_is_refused_until_the_pod_has_the_first() {
     for form in FORMS {
         assert_refused(&stage(form, "before", Stage::Switch), "Finish stage 1");

@@ -22,8 +22,9 @@ use crate::write::surroundings::{Surroundings, first_execute_cluster};
 const WITH_1_8: u64 = 38;
 const WITH_1_9: u64 = 39;
 
-/// The values in our `BackendTrafficPolicy`.
-const IDLE_TIMEOUT_MS: u64 = 4_000;
+/// The values in our `BackendTrafficPolicy`. A cluster keeps the 4 s that 0.7.0 wrote, because a change would replace
+/// the cluster, and cut direct calls.
+const IDLE_TIMEOUTS_S: [u64; 2] = [1, 4];
 const CONNECTIONS_MAX: u64 = 16_384;
 
 pub(super) fn read<'a>(
@@ -177,20 +178,21 @@ fn target(question: &Question<'_>, scope: &Scope<'_>) -> Result<Target, InputErr
 fn backends(scope: &Scope<'_>, names: &BTreeSet<RouteName>) -> Backends {
     let cluster_names = scope.enabled.iter().flatten().flat_map(Route::clusters);
     let clusters: Vec<_> = cluster_names.filter_map(|it| scope.gateway.cluster(it)).collect();
-    let sets_idle_timeout = clusters.iter().all(|cluster| {
-        let field = "common_http_protocol_options.idle_timeout";
-        let timeout = http_options(cluster).and_then(|it| it.milliseconds(field));
-        timeout.is_none_or(|it| it == IDLE_TIMEOUT_MS)
-    });
+    let field = "common_http_protocol_options.idle_timeout";
+    let present_ms: Vec<_> =
+        clusters.iter().filter_map(|cluster| http_options(cluster)?.milliseconds(field)).collect();
+    let idle_timeout_s = IDLE_TIMEOUTS_S
+        .into_iter()
+        .find(|ours| present_ms.iter().all(|present| *present == ours * 1_000));
     let is_free = |it: Node<'_>| {
         let limits = ["max_connections", "max_pending_requests", "max_requests"];
         limits.iter().all(|field| it.number(field).is_none_or(|max| max == CONNECTIONS_MAX))
     };
     let sets_circuit_breaker =
         clusters.iter().flat_map(|it| it.items("circuit_breakers.thresholds")).all(is_free);
-    let is_needed = sets_idle_timeout || sets_circuit_breaker;
+    let is_needed = idle_timeout_s.is_some() || sets_circuit_breaker;
     let routes = Routes::by_namespace(names.iter().filter(|_| is_needed));
-    Backends { routes, sets_idle_timeout, sets_circuit_breaker }
+    Backends { routes, idle_timeout_s, sets_circuit_breaker }
 }
 
 /// Adds what depends on the final `rules`, and returns the first part of stage 1 that has not reached this Envoy.

@@ -36,11 +36,14 @@ spec:
         clusters:
         - name: latchkey # the state endpoint of `latchkey serve`
           type: STRICT_DNS
+          dns_lookup_family: V4_PREFERRED
           connect_timeout: 1s
           # With several servers, Envoy skips those that are not ready.
           health_checks:
           - http_health_check: { path: /readyz }
             timeout: 1s
+            # Give each health check a jitter. Otherwise the first one times out while Envoy compiles the filter.
+            initial_jitter: 0.01s
             interval: 1s
             no_traffic_interval: 1s
             healthy_threshold: 1
@@ -353,4 +356,4 @@ spec:
   # could take the place of all others.
   circuitBreaker: { maxConnections: 16384, maxPendingRequests: 16384, maxParallelRequests: 16384 }
   # If your service closes an idle connection just as Envoy sends a payment on it, the outcome is unknown.
-  timeout: { http: { connectionIdleTimeout: 4s } }
+  timeout: { http: { connectionIdleTimeout: 1s } }
