@@ -13,6 +13,7 @@ use serde_json::Value;
 mod envoy_config;
 mod existing_envoy;
 mod failed_vm;
+mod gone_hosts;
 mod recorded;
 mod requests;
 mod resources;

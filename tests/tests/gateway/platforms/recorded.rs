@@ -131,11 +131,17 @@ fn localise(value: &mut Value, filter: &Value) {
     }
 }
 
-/// Gives a cluster this only endpoint, and keeps its limits and HTTP options.
+/// Gives a cluster this only endpoint, and keeps its load balancer, limits and HTTP options.
 fn redirect(recorded: &mut Value, address: SocketAddr) {
     let mut local = cluster(recorded["name"].as_str().unwrap_or_default(), address);
+    // Envoy Gateway's load balancer ignores a locality without a weight.
+    let endpoints = &mut local["load_assignment"]["endpoints"][0];
+    endpoints["locality"] = json!({ "region": "local" });
+    endpoints["load_balancing_weight"] = json!(1);
     for field in [
         "circuit_breakers",
+        "lb_policy",
+        "load_balancing_policy",
         "per_connection_buffer_limit_bytes",
         "typed_extension_protocol_options",
     ] {
