@@ -3,9 +3,10 @@
 //! `envoy-config` prints the rows that concern a file, and `docs/modes.md` has all of them. The twin test in
 //! `tests/tests/gateway/twin/` fails on a difference for which the command has printed no row.
 
-use latchkey_core::config::{Config, Execute, OnStateFailure, Rule};
+use latchkey_core::config::{ADVICE_ON_503, Config, Execute, OnStateFailure, Rule};
 use latchkey_core::record::OnAmbiguous;
 
+use crate::execution::has_retry_policy;
 use crate::node::Node;
 use crate::read::{Case, Gateway, Inner, Route, http_options};
 use crate::rules::execute_cluster;
@@ -35,10 +36,8 @@ pub const DIFFERENCES: &[Difference] = &[
     },
     Difference {
         id: "shedding",
-        what: "If your service sends 503 only before any work, give the rule \
-               `\"outcomes\": { \"not_done\": [503] }`. Never behind a sidecar or another proxy.",
-        why: "Otherwise each request that your service sheds becomes a stuck key. A proxy also \
-              answers 503 for a lost response, and the retry would pay again.",
+        what: ADVICE_ON_503,
+        why: "Otherwise each request that your service sheds becomes a stuck key.",
         files: "the same, unless `outcomes` name 503",
         concerns: |guarded| guarded.holds() && guarded.rule.statuses.word(503).is_none(),
     },
@@ -51,7 +50,7 @@ pub const DIFFERENCES: &[Difference] = &[
     },
     Difference {
         id: "attached",
-        what: "Failed connections are not retried.",
+        what: "Failed connections are not retried, and `per_try_timeout` is off.",
         why: "The filter makes no call of its own, and cannot limit Envoy to safe retries.",
         files: "attached, with a retry policy",
         concerns: |guarded| !guarded.is_detached() && guarded.has("retry_policy"),
@@ -69,7 +68,8 @@ pub const DIFFERENCES: &[Difference] = &[
         what: "Latchkey repeats unsent requests, but may pick the same host.",
         why: "Each call is a new request to Envoy, so `previous_hosts`, `retry_priority`, \
               `num_retries` and backoff do not apply. Under load, `LEAST_REQUEST` even prefers a \
-              dead host. Add outlier detection or health checks.",
+              dead host, and a quarter of first tries can fail. Use `ROUND_ROBIN` or outlier \
+              detection.",
         files: "detached, with a retry policy",
         concerns: |guarded| guarded.is_detached() && guarded.has("retry_policy"),
     },
@@ -92,12 +92,11 @@ pub const DIFFERENCES: &[Difference] = &[
     Difference {
         id: "ejection",
         what: "Timeouts no longer eject a frozen host.",
-        why: "The manifests turn off the timeouts of the control plane's routes. Use readiness \
-              probes or health checks.",
-        files: "`--for`, detached, with outlier detection",
-        concerns: |guarded| {
-            guarded.is_dump && guarded.is_detached() && guarded.has("outlier_detection")
-        },
+        why: "Only hedging counts a timeout without ending the call, and a retry policy that \
+              Latchkey cannot remove could then pay twice. Use health checks or readiness probes.",
+        files: "detached, with outlier detection: `--for`, `cluster_header`, or a cluster that has \
+                a retry policy or is not in the file",
+        concerns: |guarded| guarded.is_detached() && guarded.loses_ejection,
     },
     Difference {
         id: "bodies",
@@ -188,7 +187,7 @@ struct Guarded<'a> {
     settings: Vec<Node<'a>>,
     /// Whether its internal listener has an access log.
     logs_calls: bool,
-    is_dump: bool,
+    loses_ejection: bool,
 }
 
 impl<'a> Guarded<'a> {
@@ -204,7 +203,8 @@ impl<'a> Guarded<'a> {
         let inner = execute_cluster(rule).map(|(cluster, _)| case.gateway.inner(cluster));
         let logs_calls = matches!(inner, Some(Inner::Managers(managers))
             if managers.iter().any(|manager| manager.node.get("access_log").is_some()));
-        Self { rule, settings, logs_calls, is_dump: case.gateway.is_dump }
+        let loses_ejection = routes.iter().any(|route| loses_ejection(case.gateway, route));
+        Self { rule, settings, logs_calls, loses_ejection }
     }
 
     fn has(&self, field: &str) -> bool {
@@ -224,6 +224,16 @@ impl<'a> Guarded<'a> {
     }
 }
 
+/// Whether a cluster of the route may have outlier detection that learns of no timeout.
+fn loses_ejection(gateway: &Gateway<'_>, route: &Route<'_>) -> bool {
+    let clusters: Option<Vec<_>> =
+        route.clusters().iter().map(|name| gateway.cluster(name)).collect();
+    let Some(clusters) = clusters else { return true };
+    let may_retry = gateway.is_dump || clusters.iter().copied().any(has_retry_policy);
+    let ejects = clusters.iter().any(|cluster| cluster.get("outlier_detection").is_some());
+    (may_retry && ejects) || route.node.at("route.cluster_header").is_some()
+}
+
 /// A note with the rows that concern `new`, and did not yet concern `old`.
 pub(crate) fn between(old: &Gateway<'_>, new: &Gateway<'_>) -> Option<String> {
     let known = ids_in(old);
@@ -234,8 +244,9 @@ pub(crate) fn between(old: &Gateway<'_>, new: &Gateway<'_>) -> Option<String> {
 
 /// A note with the rows that concern these rules in any Envoy.
 pub(crate) fn of_rules(config: &Config) -> Option<String> {
-    let ids =
-        |rule| Guarded { rule, settings: Vec::new(), logs_calls: false, is_dump: false }.ids();
+    let ids = |rule| {
+        Guarded { rule, settings: Vec::new(), logs_calls: false, loses_ejection: false }.ids()
+    };
     note(&config.rules.iter().flat_map(ids).collect::<Vec<_>>())
 }
 

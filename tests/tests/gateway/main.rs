@@ -11,3 +11,4 @@ mod programs;
 mod responses;
 mod rules;
 mod transport;
+mod twin;
