@@ -91,11 +91,11 @@ pub const DIFFERENCES: &[Difference] = &[
     },
     Difference {
         id: "ejection",
-        what: "Timeouts no longer eject a frozen host.",
+        what: "Envoy's outlier detection no longer ejects a frozen host.",
         why: "Only hedging counts a timeout without ending the call, and a retry policy that \
               Latchkey cannot remove could then pay twice. Use health checks or readiness probes.",
         files: "detached, with outlier detection: `--for`, `cluster_header`, or a cluster that has \
-                a retry policy or is not in the file",
+                a retry policy or comes by discovery",
         concerns: |guarded| guarded.is_detached() && guarded.loses_ejection,
     },
     Difference {
@@ -229,7 +229,8 @@ fn loses_ejection(gateway: &Gateway<'_>, route: &Route<'_>) -> bool {
     let clusters: Option<Vec<_>> =
         route.clusters().iter().map(|name| gateway.cluster(name)).collect();
     let Some(clusters) = clusters else { return true };
-    let may_retry = gateway.is_dump || clusters.iter().copied().any(has_retry_policy);
+    let may_retry = route.clusters().iter().any(|name| gateway.can_replace(name))
+        || clusters.iter().copied().any(has_retry_policy);
     let ejects = clusters.iter().any(|cluster| cluster.get("outlier_detection").is_some());
     (may_retry && ejects) || route.node.at("route.cluster_header").is_some()
 }

@@ -35,7 +35,7 @@ BODIES = {
 OUTCOMES = {"succeeded": [{"body:result": "Authorised"}], "declined": [{"body:result": ["Refused", "Cancelled"]}]}
 RULES: dict[str, dict[str, Any]] = {
     "plain": {}, "label": {"label": "x-order"}, "once_per": {"once_per": "x-order"},
-    "1kB": {}, "1kB-condition": {"outcomes": OUTCOMES},
+    "100kB": {}, "1kB": {}, "1kB-condition": {"outcomes": OUTCOMES},
 }
 # Many short members cost most, and the condition's field comes last.
 RECEIPT_OF_1KB = json.dumps({f"member_{number}": "some text 123" for number in range(34)} | {"result": "Authorised"}).encode()
@@ -58,14 +58,14 @@ def configuration(name: str, fields: dict[str, Any]) -> bytes:
     return json.dumps({"namespace": name, "state": {"timeout_ms": 3_000}, "rules": [rule]}).encode()
 
 
-def request(number: int) -> tuple[Pairs, bytes]:
+def request(number: int, body: bytes = BODY) -> tuple[Pairs, bytes]:
     key = b"key-0b1c2d3e-%08d" % number
     return [
         (b":authority", b"127.0.0.1:10000"), (b":path", b"/direct"), (b":method", b"POST"), (b":scheme", b"http"),
-        (b"content-type", b"application/json"), (b"content-length", b"100"), (b"idempotency-key", key),
+        (b"content-type", b"application/json"), (b"content-length", b"%d" % len(body)), (b"idempotency-key", key),
         (b"x-forwarded-proto", b"http"), (b"x-request-id", b"0b1c2d3e-0000-4000-8000-%012d" % number),
         (b"x-client-id", b"acme"), (b"x-order", key),
-    ], BODY
+    ], body
 
 
 def measure(host: Host, name: str) -> Counts:
@@ -77,8 +77,9 @@ def measure(host: Host, name: str) -> Counts:
         host.tick()
         host.turn()
     counts = {}
+    body = BODY.ljust(100_000) if name == "100kB" else BODY
     for at_once in (1, REQUESTS):
-        requests = [request(1_000 * at_once + number) for number in range(REQUESTS)]
+        requests = [request(1_000 * at_once + number, body) for number in range(REQUESTS)]
         for kind, outcome in (("first", b"executed"), ("replay", b"replayed")):
             before = host.counts()
             for start in range(0, REQUESTS, at_once):

@@ -122,6 +122,14 @@ fn no_route_hedges_towards_a_cluster_that_may_have_a_retry_policy() {
     assert!(!fitted(&changed, &IntoRequest::default()).0.to_string().contains("hedge"));
     assert!(dump(changed).ids().contains(&"route-hedges"));
 
+    let mut dynamic = Bootstrap(old.0.clone());
+    let mut clusters = std::mem::replace(dynamic.at("static_resources.clusters"), json!([]));
+    clusters[0]["@type"] = json!("type.googleapis.com/envoy.config.cluster.v3.Cluster");
+    *dynamic.at("dynamic_resources.cds_config.path_config_source.path") = json!("cds.json");
+    let resources = vec![document("cds.json", &json!({ "resources": clusters }).to_string())];
+    let new = crate::into::run(&dynamic, &IntoRequest { resources, ..with_rules(RULES) }).unwrap();
+    assert!(!new.text.contains("hedge") && new.reasons.concat().contains("outlier detection"));
+
     for field in ["name", "cluster_header"] {
         let clusters =
             json!([{ "name": "payments", "weight": 1 }, { field: "other", "weight": 1 }]);

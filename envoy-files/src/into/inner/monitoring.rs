@@ -29,12 +29,13 @@ pub(in crate::into) fn blind_setting<'a>(
 }
 
 /// The outlier detection to which the route can report timeouts. That takes hedging, so we must know that no cluster
-/// of the route has a retry policy.
+/// of the route has a retry policy, or can get one while Envoy runs.
 fn outlier_detection<'a>(target: &Target<'a>, route: &Route<'_>) -> Option<Node<'a>> {
     let clusters = target.clusters(route);
     let weighted = route.node.items("route.weighted_clusters.clusters");
     let is_safe = weighted.iter().all(|cluster| cluster.get("cluster_header").is_none())
         && route.clusters().iter().all(|name| target.gateway.cluster(name).is_some())
+        && !route.clusters().iter().any(|name| target.gateway.can_replace(name))
         && !clusters.iter().copied().any(has_retry_policy);
     clusters.iter().find_map(|cluster| cluster.get("outlier_detection")).filter(|_| is_safe)
 }

@@ -3,9 +3,10 @@
 //! A payment `on-approval` hangs until the test approves it, so no test depends on the service's speed.
 
 use anyhow::{Context as _, bail, ensure};
-use latchkey_tests::client::{Request, Response};
+use latchkey_tests::client::Request;
 use latchkey_tests::scenario::{
-    Act, EVERY_MODE, OUTCOME_UNKNOWN, Variant, check_problem, check_status, pay, play_scripted,
+    Act, EVERY_MODE, OUTCOME_UNKNOWN, Variant, check_problem, check_status, is_in_progress, pay,
+    play_scripted,
 };
 use latchkey_tests::stage::Setup;
 use latchkey_tests::wait::until;
@@ -29,7 +30,9 @@ fn impatient(setup: &mut Setup) -> anyhow::Result<()> {
 /// Sends a payment that hangs at the service, and sees it time out. The gateway must go on listening.
 async fn time_out(act: &Act<'_>, path: &str, name: &str) -> anyhow::Result<Request> {
     let request = pay(path, name);
-    check_problem(&act.send(&request).await?, 504, OUTCOME_UNKNOWN)?;
+    let timeout = act.send(&request).await?;
+    check_problem(&timeout, 504, OUTCOME_UNKNOWN)?;
+    ensure!(timeout.header("x-should-retry") == Some("true"), "{timeout}");
     act.begun(name, 1).await?;
     Ok(request)
 }
@@ -58,10 +61,6 @@ pub(crate) async fn hang_up_on_the_service(
     bail!("none of {PAYMENTS_MAX} payments has reached the service {attempts} times")
 }
 
-fn is_unknown(response: &Response) -> bool {
-    response.problem().as_deref() == Some(OUTCOME_UNKNOWN)
-}
-
 async fn statistic(act: &Act<'_>, name: &str) -> anyhow::Result<u64> {
     act.stage.first_gateway().statistic(&format!("wasmcustom.latchkey_{name}")).await
 }
@@ -85,9 +84,11 @@ async fn a_late_answer_decides_a_held_key_as_if_it_had_come_in_time() {
             ("refused", "?status=429", 201, 2),
         ] {
             let request = time_out(act, &format!("/payments/on-approval{query}"), name).await?;
-            check_problem(&act.send(&request).await?, 409, OUTCOME_UNKNOWN)?;
+            check_problem(&act.send(&request).await?, 409, "idempotency-request-in-progress")?;
             act.stage.approve(name).await?;
-            act.retry_until(&request, |it| it.status == status, is_unknown).await.context(name)?;
+            act.retry_until(&request, |it| it.status == status, is_in_progress)
+                .await
+                .context(name)?;
             act.executed(name, executions).await?;
         }
         ensure!(statistic(act, "late_answers").await? >= 3);
