@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::fixture::{Fixture, LEASE, MS, PATIENCE, StateCall, answered};
 use super::replies::{Running, fenced, gone, grant, refused, reported};
-use crate::engine::CallResult;
+use crate::engine::{CallResult, Input};
 use crate::metric::Metric;
 
 const TIMEOUT_MS: u32 = 1_000;
@@ -64,6 +64,7 @@ fn a_success_after_the_timeout_is_stored_and_no_lease_is_renewed_meanwhile() {
     let mut it = listening(|_| {});
     let running = timed_out(&mut it, "k1");
     assert_eq!((it.engine.executions_in_flight(), it.engine.executions_listening()), (0, 1));
+    assert_eq!(it.engine.long_calls(), 1);
     assert!(!it.engine.is_idle(), "a replaced configuration goes on listening");
     it.pass(8_000 * MS);
     assert!(it.is_quiet());
@@ -206,6 +207,18 @@ fn a_duplicate_waits_through_the_timeout_and_asks_the_server_as_soon_as_the_late
     assert!(fixture.call().claim().waited && fixture.waits(duplicate));
 }
 
+#[test]
+fn a_granted_retry_is_sent_next_to_an_execution_whose_call_has_ended() {
+    let mut fixture = listening(|_| {});
+    let first = fixture.running("k1");
+    fixture.submit("k1");
+    let claim = fixture.call();
+    fixture.upstream(first.execution, answered(429, b""));
+    let granted = Claimed { attempt: 2, sent: 2, ..grant(&claim, 0, LEASE) };
+    fixture.reply(&claim, vec![encode_reply(Reply::Claimed(granted))]);
+    assert_ne!(fixture.sent().0, first.execution);
+}
+
 /// An older server does not send `may_meet_open_call`, and a newer one can be wrong about a gateway that it has lost.
 #[test]
 fn a_granted_retry_is_not_sent_while_this_worker_has_an_open_call_for_its_key() {
@@ -231,4 +244,13 @@ fn a_granted_retry_is_not_sent_while_this_worker_has_an_open_call_for_its_key() 
             }
         }
     }
+}
+
+#[test]
+fn a_worker_that_wakes_when_listening_has_ended_reports_no_open_call() {
+    let mut fixture = listening(|config| config["rules"][0]["execute"]["listen_ms"] = json!(100));
+    fixture.running("k1");
+    fixture.now += u64::from(TIMEOUT_MS + 100) * MS;
+    fixture.feed(Input::Tick);
+    assert_eq!(fixture.call().fail().timing, Timing::HungUp);
 }

@@ -1,6 +1,7 @@
 //! Unit tests of the engine. Each test supplies the server's replies and the upstream's responses.
 
 mod attached;
+mod attempts;
 mod batches;
 mod bounds;
 mod claims;
