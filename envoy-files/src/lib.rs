@@ -12,9 +12,9 @@
 //! | `finding`, `input`, `output` | Findings, reading files, and printing. |
 //! | `edit`, `read`, `rules` | Change a text and keep its layout, understand Envoy's configuration, and check the filter's rules. |
 //! | `source`, `execution`, `network`, `order_flags` | The files of one Envoy, what a detached execution lacks, slow links, and flags such as `--once-per`. |
-//! | `checks`, `differences` | What `latchkey check` finds around each filter, and what Latchkey changes there. |
+//! | `checks` | What `latchkey check` finds around each filter. |
 //! | `change`, `removal` | Compare two configurations, and take Latchkey out of one. |
-//! | `coverage`, `write` | List which routes are guarded, hand the rules to other commands, and print our files from templates. |
+//! | `coverage`, `write` | List which routes are guarded and what that changes, hand the rules to other commands, and print our files from templates. |
 //! | `into` | Plans `--into` and `--remove`. |
 
 #![forbid(unsafe_code)]
@@ -26,7 +26,6 @@ use source::Source;
 mod change;
 mod checks;
 mod coverage;
-mod differences;
 mod edit;
 mod endpoint;
 mod execution;
@@ -47,8 +46,8 @@ mod source;
 mod write;
 mod yaml;
 
+pub use coverage::differences::{DIFFERENCES, Difference};
 pub use coverage::filters::{Filter, NamedRule, with_filters};
-pub use differences::{DIFFERENCES, Difference};
 pub use endpoint::{Endpoint, EndpointError};
 pub use finding::{Finding, Findings, Fix, Place};
 pub use input::{Document, InputError};

@@ -479,6 +479,10 @@ lints! {
     RouteRetriesUnsent = ("route-retries-unsent", Note):
         "Envoy retries only what did not reach the service. Nothing runs twice."
         => "You do not need to change anything.";
+    InnerFilterRunsAgain = ("inner-filter-runs-again", Note):
+        "After a failed connection, Latchkey calls again, and each call passes the internal listener's filters. \
+         It cannot see whether such a filter has already moved money."
+        => "If the filter acts, let it add `Idempotency-Outcome: ambiguous` to a 503. Latchkey then repeats nothing.";
     UnkeyedRetries = ("unkeyed-retries", Note):
         "The rule has `\"unkeyed_retries\": \"keep\"`, and Envoy can repeat a request that the service has got. \
          A request without a key can then pay twice."

@@ -5,6 +5,7 @@
 
 mod budget;
 mod bypass;
+pub(crate) mod differences;
 pub(crate) mod filters;
 mod listener;
 mod listing;

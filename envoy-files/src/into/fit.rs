@@ -2,13 +2,14 @@
 
 use super::listeners;
 use super::request::{Fitted, IntoError, IntoRequest};
+use crate::coverage::differences;
 use crate::finding::{Finding, Findings, Place};
 use crate::input::Document;
 use crate::lint::{Lint, Severity};
 use crate::network::Network;
 use crate::read::Gateway;
 use crate::source::Source;
-use crate::{change, checks, coverage, differences, removal};
+use crate::{change, checks, coverage, removal};
 
 const STOP_GUARDING: &str = ". If you mean to stop guarding them, add `--stop-guarding`";
 

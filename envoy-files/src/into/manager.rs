@@ -194,6 +194,16 @@ fn keep(
     plan.has_other_filters = true;
     header::plan(target, request, plan);
     let rules = final_rules(target, changes, plan)?;
+    let config = rules.config()?;
+    // Envoy must not cut off a wait that we have raised.
+    if config
+        .rules
+        .iter()
+        .zip(&target.config.rules)
+        .any(|(new, old)| new.on_conflict.wait_ms > old.on_conflict.wait_ms)
+    {
+        limits::plan(target, &config, &[], plan);
+    }
     match target.guard {
         Some(guard) => filter::update(guard, &rules, request, plan),
         None => filter::place(target, &rules, request, false, &inner::Carriers::default(), plan),

@@ -20,9 +20,10 @@ use super::state::with_state;
 use super::surroundings::Surroundings;
 use super::template::{self, yaml_string};
 use super::tls::StateTls;
+use crate::coverage::differences;
 use crate::endpoint::Endpoint;
 use crate::rules::{execute_cluster, is_direct};
-use crate::{Document, Findings, InputError, Lint, differences};
+use crate::{Document, Findings, InputError, Lint};
 
 /// The port of the state endpoint in the chart's Services.
 const CHART_PORT: u16 = 7070;

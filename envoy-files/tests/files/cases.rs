@@ -462,6 +462,7 @@ const CASES: &[Case] = &[
         may_send_twice(it);
         *it.route(1, "route.retry_policy.retry_on") = json!("connect-failure,refused-stream");
     }),
+    ("inner-filter-runs-again", |file| file.filters(1).insert(1, filter("ext_proc", "ext_proc.v3.ExternalProcessor"))),
     ("unkeyed-retries", |file| {
         file.rule(|rule| rule["key"]["required"] = json!(false));
         file.rule(|rule| rule["unkeyed_retries"] = json!("keep"));

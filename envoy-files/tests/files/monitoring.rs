@@ -159,6 +159,22 @@ fn the_line_of_a_call_is_no_payment_in_any_format() {
     let spelled = copied_log("FileAccessLog", json!({ "format": spelled }));
     assert_eq!(&serde_json::from_str::<Value>(spelled["format"].as_str().unwrap()).unwrap(), typed);
 
+    let text_of = |format| {
+        copied_log("FileAccessLog", json!({ "format": format }))["format"]
+            .as_str()
+            .unwrap()
+            .to_owned()
+    };
+    let spaced = text_of(
+        r#"{ "h" : "%UPSTREAM_HOST%", "c" : %CONNECTION_ID%, "b" : %REQUEST_HEADERS_BYTES% }"#,
+    );
+    assert!(serde_json::from_str::<Value>(&spaced).is_ok(), "{spaced}");
+    assert_eq!(text_of("%UPSTREAM_HOST%,%DURATION%\n").split(',').nth(1), Some("%DURATION%"));
+    assert_eq!(
+        copied_log("StdoutAccessLog", json!({ "format": "" })),
+        copied_log("StdoutAccessLog", json!({}))
+    );
+
     let telemetry =
         copied_log("OpenTelemetryAccessLogConfig", json!({ "body": { "string_value": line } }));
     assert_eq!(telemetry["body"]["string_value"], format!("{masked}\n"));

@@ -154,3 +154,12 @@ fn a_route_that_undoes_the_filters_headers_is_an_error_in_attached_mode() {
         assert!(file.ids().contains(&finding), "{}", file.route(0, field));
     }
 }
+
+#[test]
+fn a_listener_that_was_set_up_by_hand_gets_the_time_for_a_longer_wait() {
+    let mut file = Bootstrap::new();
+    file.rule(|rule| rule["on_conflict"] = json!({ "wait": {} }));
+    *file.manager(0, "stream_idle_timeout") = json!("33s");
+    assert_eq!(file.ids(), ["file-outdated"]);
+    assert_eq!(wait_ms(&mut fitted(&file, &IntoRequest::default())), Some(35_000));
+}

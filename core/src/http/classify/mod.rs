@@ -175,6 +175,8 @@ pub fn origin(route: Route, response: &UpstreamResponse<'_>) -> Origin {
     match origin {
         // After a redirect, "never sent" is wrong: the upstream that redirected got the request.
         Origin::NeverSent if response.redirected => Origin::Unknown,
+        // A later filter says that it has acted before the router failed.
+        Origin::NeverSent if response.word() == Some(Word::Ambiguous) => Origin::Unknown,
         // The service's sidecar lost its connection during the request.
         Origin::Upstream(503) if is_reset(response.body) => Origin::Unknown,
         Origin::Upstream(_) | Origin::Filter(_) | Origin::NeverSent | Origin::Unknown => origin,

@@ -2,6 +2,7 @@
 //! out too early, and filters that change a response twice.
 
 use latchkey_core::config::{Execute, Rule};
+use latchkey_core::http::classify::OUTCOME_HEADER;
 use latchkey_core::request::headers::NO_PER_TRY_TIMEOUT;
 
 use super::RESTORE;
@@ -229,6 +230,14 @@ fn filters(case: &Case<'_>, inner: &Manager<'_>, rule: &Rule, found: &mut Findin
             );
             let instead = "this filter only in the first listener, before the Latchkey filter";
             found.add(Lint::InnerNeedsFirstListener, place(), what, instead);
+        }
+
+        let may_act = text.contains("httpCall")
+            || ["ExternalProcessor", "Wasm", "DynamicModuleFilter"].contains(&filter.kind);
+        if may_act && !text.to_ascii_lowercase().contains(OUTCOME_HEADER) {
+            let what = format!("`{}` can run five times for one request", filter.name());
+            let instead = "`Idempotency-Outcome: ambiguous` on a 503, if this filter moves money";
+            found.add(Lint::InnerFilterRunsAgain, place(), what, instead);
         }
 
         // The filter's reply passes all filters of the first listener.

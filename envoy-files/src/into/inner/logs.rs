@@ -47,12 +47,14 @@ fn copy(log: &Value) -> Option<Value> {
     let kind = log.get("typed_config")?.kind()?;
     let config = log.typed_config()?;
     let settings = field(&mut copy, config.path())?;
-    let format = FORMATS.into_iter().find(|path| config.at(path).is_some());
+    let format =
+        FORMATS.into_iter().find(|path| config.at(path).is_some_and(|format| format.value() != ""));
     let has_default_format =
         matches!(kind, "FileAccessLog" | "StdoutAccessLog" | "StderrAccessLog")
             && format.is_none()
             && config.get("log_format").is_none();
     if has_default_format {
+        settings.as_object_mut()?.remove("format");
         *field(settings, FORMATS[0])? = DEFAULT_FORMAT.into();
     }
     let filter = log.get("filter").map(|filter| filter.value().to_string()).unwrap_or_default();
@@ -133,7 +135,15 @@ fn replacement(command: &Command<'_>) -> Option<&'static str> {
         None
     } else if mentions(
         command,
-        &["%response_code%", ":status", "bytes_", "_duration%", "local_port%", "remote_port%"],
+        &[
+            "%response_code%",
+            ":status",
+            "bytes",
+            "connection_id%",
+            "_duration%",
+            "local_port%",
+            "remote_port%",
+        ],
     ) {
         Some("0")
     } else {
@@ -161,10 +171,16 @@ fn add_fields(format: &mut Value) -> Option<()> {
             continue;
         };
         let line = text.trim_end();
-        // Some text formats spell out JSON.
-        match line.strip_suffix('}').filter(|_| line.contains("\":")).map(str::len) {
-            Some(end) => text.insert_str(end, &format!(",\"{name}\":\"{command}\"")),
-            None => text.insert_str(text.trim_end().len(), &format!(" {name}={command}")),
+        let end = line.len();
+        // Some text formats spell out JSON, or have columns.
+        if line.ends_with('}') && line.replace(' ', "").contains("\":") {
+            text.insert_str(end - 1, &format!(",\"{name}\":\"{command}\""));
+        } else {
+            let unquoted = line.replace('"', "");
+            let separator = ['\t', ',', ';', '|']
+                .into_iter()
+                .find(|mark| unquoted.contains(&format!("%{mark}%")));
+            text.insert_str(end, &format!("{}{name}={command}", separator.unwrap_or(' ')));
         }
     }
     Some(())

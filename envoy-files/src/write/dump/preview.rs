@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::mode::providers;
 use super::question::Question;
 use super::scope::{Scope, is_ours};
-use crate::differences;
+use crate::coverage::differences;
 use crate::finding::{Finding, Findings};
 use crate::input::{Document, InputError};
 use crate::lint::{Lint, Severity};

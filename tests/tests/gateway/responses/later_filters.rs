@@ -4,7 +4,7 @@ use anyhow::{Context as _, ensure};
 use latchkey_tests::client::Request;
 use latchkey_tests::scenario::{
     EVERY_MODE, OUTCOME_UNKNOWN, Variant, check_number, check_problem, check_status,
-    number_responses, play_scripted,
+    number_responses, pay, play_scripted,
 };
 use latchkey_tests::scripted::{path, response};
 use latchkey_tests::stage::Setup;
@@ -107,6 +107,26 @@ async fn envoys_own_refusals_leave_the_key_free() {
             check_number(act, &request.bytes("another"), 1, false).await.context(header)?;
         }
         Ok(())
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_later_filter_that_says_it_has_acted_runs_once_although_the_connection_fails() {
+    let debits = |setup: &mut Setup| {
+        setup.inner.insert_before(
+            "- name: envoy.filters.http.router",
+            include_str!("later_filters/debit.yaml"),
+        )
+    };
+    play_scripted(&WITH_FILTERS[..1], debits, async |act, upstream, _| {
+        upstream.respond_with("debit", &[response(201, &[], "done")]);
+        act.stage.let_payments_accept(false).await?;
+        let request = pay("/payments", "gone").header("x-debit", &path("none", "debit"));
+        for status in [502, 409] {
+            check_problem(&act.send(&request).await?, status, OUTCOME_UNKNOWN)?;
+        }
+        upstream.received("debit", 1).map(drop)
     })
     .await;
 }

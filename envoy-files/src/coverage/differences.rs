@@ -128,7 +128,7 @@ pub const DIFFERENCES: &[Difference] = &[
         id: "log-line",
         what: "The access log has host and flags on a second line.",
         why: "A call can end after the client's line is written. Its own line has the method \
-              `LATCHKEY` and the request's id. A replay's line names a cluster, but has no call.",
+              `LATCHKEY` and the request's id. Your log's filter judges each line by itself.",
         files: "detached, with a log that `--into` copies",
         concerns: |guarded| guarded.logs_calls,
     },
