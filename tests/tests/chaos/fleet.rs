@@ -26,6 +26,9 @@ const RETRY_PAUSE: Duration = Duration::from_millis(250);
 /// The rules' `execute.timeout_ms`. It is longer than the time between two renewals of a lease.
 const TIMEOUT_MS: u64 = 2_500;
 
+/// The `execute.listen_ms` under `hold`. If a gateway dies while it listens, retries get "in progress" for this long.
+const LISTEN_MS: u64 = 15_000;
+
 /// What the service does: it pays, is slow, answers after the timeout, refuses once, or pays and then fails.
 const BEHAVIOURS: [&str; 9] = [
     "",
@@ -81,6 +84,9 @@ impl Fleet {
         let change = |setup: &mut Setup| {
             for rule in ["payments", "orders", "direct"] {
                 setup.rule(rule)["execute"]["timeout_ms"] = TIMEOUT_MS.into();
+            }
+            for rule in ["payments", "direct"] {
+                setup.rule(rule)["execute"]["listen_ms"] = LISTEN_MS.into();
             }
             if asks {
                 questions::add_rule(setup);
