@@ -6,6 +6,7 @@ use serde_json::Value;
 
 use crate::ledger::{Attempt, Booking};
 use crate::plan::{Duplicates, EPOCH_US, EXECUTE_TIMEOUT_US, SECOND};
+use crate::service::REFUSED;
 use crate::world::World;
 
 /// A claim that began this long before a payment may not know of it.
@@ -338,7 +339,9 @@ impl World {
         let Some(heard) = decline else { return };
         if is_charged {
             let is_repeat = is_unsent && self.ledger.has(key, Booking::Declined);
-            let forgotten = self.forgotten_charge(key).filter(|_| heard.contains("(declined)"));
+            // A decline that the rule's `outcomes` describe counts like a 402.
+            let is_decline = heard.contains("(declined)") || heard.contains(REFUSED);
+            let forgotten = self.forgotten_charge(key).filter(|_| is_decline);
             let exception = forgotten.or(is_repeat.then_some(Exception::RepeatWithoutKey));
             self.broken_unless(
                 exception,

@@ -13,7 +13,7 @@ const SAFEGUARD_SEEDS: u64 = 300;
 
 /// Few seeds need these safeguards. To begin with a seed that has needed one saves most of the search.
 const FIRST_SEEDS: [(Safeguard, u64); 2] =
-    [(Safeguard::SuccessOutranks, 76), (Safeguard::FailureOfLatestOnly, 61)];
+    [(Safeguard::SuccessOutranks, 138), (Safeguard::FailureOfLatestOnly, 61)];
 
 #[test]
 fn payments_are_right_with_further_seeds() {

@@ -16,7 +16,7 @@ const WORK_MAX_US: u64 = 295 * SECOND;
 
 pub(crate) const PENDING: &str = "pending";
 
-const REFUSED: &str = r#"{"result": "Refused"}"#;
+pub(crate) const REFUSED: &str = r#"{"result": "Refused"}"#;
 
 pub(crate) enum ServiceEvent {
     /// The service ends its work on an attempt.

@@ -122,7 +122,7 @@ async fn a_later_filter_that_says_it_has_acted_runs_once_although_the_connection
     play_scripted(&WITH_FILTERS[..1], debits, async |act, upstream, _| {
         upstream.respond_with("debit", &[response(201, &[], "done")]);
         act.stage.let_payments_accept(false).await?;
-        let request = pay("/payments", "gone").header("x-debit", &path("none", "debit"));
+        let request = pay("/payments", "gone").header("x-debit", path("none", "debit"));
         for status in [502, 409] {
             check_problem(&act.send(&request).await?, status, OUTCOME_UNKNOWN)?;
         }
