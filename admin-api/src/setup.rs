@@ -10,12 +10,14 @@ use latchkey_api::access::Role;
 use latchkey_api::overview::setup::{SeenConfiguration, ServerSetup, Setup};
 use latchkey_core::time::{DAY_US, MINUTE_US};
 use latchkey_state::endpoint::{Endpoint, Gateways};
+use latchkey_state::stores::StoreRisk;
 use latchkey_state::tables::{RowChange, Table};
 use latchkey_state::{Collection, Driver, Kept, Name, StoreError};
 
 use crate::Admin;
 use crate::auth::extract::Viewer;
 use crate::http::problem::{ApiError, ApiResult};
+use crate::monitoring::fleet;
 use crate::notifications::was_notified;
 use crate::secrets::random::random;
 use crate::{Signer, parse_token, token_texts};
@@ -30,7 +32,7 @@ const BACKUP: Name = Name([2; 32]);
 const SERVERS_MAX: usize = 64;
 const CONFIGURATIONS_MAX: usize = 32;
 
-/// Renews this server's entry.
+/// Renews this server's entry, and shares its gateways with the other servers.
 ///
 /// # Errors
 /// If the store cannot be written.
@@ -55,7 +57,11 @@ pub async fn note_server(
             (),
         )
     };
-    Table::new(driver.side_data(), COLLECTION).update(SERVERS, renew).await
+    Table::new(driver.side_data(), COLLECTION).update(SERVERS, renew).await?;
+    if server.listen.is_some() {
+        fleet::share(driver, endpoint.gateways()).await?;
+    }
+    Ok(())
 }
 
 fn configurations(gateways: &Gateways, now_us: u64) -> Vec<SeenConfiguration> {
@@ -91,7 +97,9 @@ pub async fn note_backup(driver: &Driver) -> Result<(), StoreError> {
 pub async fn is_same_store(one: &Driver, other: &Driver) -> Result<bool, StoreError> {
     let (name, now) = (Name(random()), one.moment().now);
     times(one).put(name, &now.0, Kept::Until(now.plus(DAY_US))).await?;
-    Ok(times(other).get(name).await?.is_some())
+    let is_seen = times(other).get(name).await?.is_some();
+    times(one).delete(name).await?;
+    Ok(is_seen)
 }
 
 fn times(driver: &Driver) -> Table<u64> {
@@ -113,7 +121,8 @@ pub(crate) async fn show(
     let (servers, backup_at_us, space, was_notified, has_operator) = tokio::try_join!(
         servers.get(SERVERS),
         times.get(BACKUP),
-        driver.space(),
+        // Redis does not tell a user who may not call `INFO`.
+        async { Ok(driver.space().await.unwrap_or_default()) },
         was_notified(driver),
         has_operator(&admin)
     )?;
@@ -121,12 +130,15 @@ pub(crate) async fn show(
     for server in &mut servers {
         server.configurations.retain(|configuration| scope.has(&configuration.namespace));
     }
-    let (used_bytes, free_bytes) = (space.used, space.limit.map(|limit| limit.free));
+    let risks = driver.store_risks();
     Ok(Json(Setup {
         now_us: driver.moment().now.0,
         servers,
-        used_bytes,
-        free_bytes,
+        used_bytes: space.used,
+        free_bytes: space.limit.map(|limit| limit.free),
+        is_nearly_full: space.limit.is_some_and(|limit| limit.free < limit.capacity / 10),
+        is_memory_only: risks.contains(&StoreRisk::MemoryOnly),
+        evicts_keys: risks.iter().any(|risk| matches!(risk, StoreRisk::Evicts(_))),
         backup_at_us,
         was_notified,
         has_operator,

@@ -1,5 +1,6 @@
-//! The gateways that have called this server. Needs no store.
+//! The gateways that have called this server, which needs no store, and what a list of workers says about rollouts.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,13 +9,16 @@ use axum::Json;
 use axum::extract::State;
 use latchkey_api::gateways::{GatewayList, GatewayRule, GatewayWorker};
 use latchkey_state::endpoint::{GATEWAY_LIVE, GatewaySeen};
+use latchkey_state::statistics::WorkerActivity;
 
 use crate::Admin;
 use crate::auth::extract::Viewer;
-use crate::auth::scope::Scope;
 use crate::http::problem::ApiError;
 
 const ROLLOUT_MAX: Duration = Duration::from_secs(15 * 60);
+
+/// A gateway can still get requests for this long after its successor has started.
+const HANDOVER_S: u64 = 20;
 
 /// List the gateways that have called this server in the last day
 #[utoipa::path(
@@ -25,13 +29,10 @@ pub(crate) async fn list(
     State(admin): State<Arc<Admin>>,
     Viewer(actor): Viewer,
 ) -> Json<GatewayList> {
-    Json(describe(seen(&admin, &actor.sees())))
-}
-
-pub(super) fn seen(admin: &Admin, scope: &Scope) -> Vec<GatewaySeen> {
+    let scope = actor.sees();
     let mut workers = admin.endpoint.gateways().list();
     workers.retain(|worker| scope.has(&worker.namespace));
-    workers
+    Json(describe(workers))
 }
 
 pub(super) fn is_live(worker: &GatewaySeen) -> bool {
@@ -80,4 +81,95 @@ pub(super) fn is_rollout_stuck(seen: &[GatewaySeen]) -> bool {
         .collect::<BTreeSet<_>>()
         .len()
         > 1
+}
+
+/// The gateways of these `ended` workers, unless a new one has started in their place.
+///
+/// A live worker with the same name is not enough, because replicas often share a name. And a new name replaces only
+/// one gateway, so that one good pod does not hide the others of its rollout.
+pub(super) fn without_successor<'a, 'b>(
+    ended: impl Iterator<Item = (&'a str, WorkerActivity)>,
+    fleet: impl Iterator<Item = &'b GatewaySeen>,
+    now_s: u64,
+) -> Vec<(&'a str, WorkerActivity)> {
+    let mut first_starts = BTreeMap::<&str, u64>::new();
+    let mut live_starts = BTreeMap::<&str, u64>::new();
+    let mut fleet: Vec<_> = fleet.collect();
+    fleet.sort_by_key(|worker| worker.first_seen);
+    for worker in fleet {
+        let start_s = now_s.saturating_sub(worker.age().as_secs());
+        first_starts.entry(&worker.node).or_insert(start_s);
+        if is_live(worker) {
+            live_starts.insert(&worker.node, start_s);
+        }
+    }
+    let follows = |start_s: u64, calls: &WorkerActivity| {
+        start_s >= calls.first_s && start_s + HANDOVER_S >= calls.last_request_s
+    };
+    let mut gateways = BTreeMap::<&str, WorkerActivity>::new();
+    for (node, calls) in ended {
+        if !live_starts.get(node).is_some_and(|start_s| follows(*start_s, &calls)) {
+            gateways.entry(node).and_modify(|all| all.join(calls)).or_insert(calls);
+        }
+    }
+    // A successor that has ended too needs a successor of its own.
+    first_starts.retain(|node, _| live_starts.contains_key(node) || gateways.contains_key(node));
+    let mut gateways = Vec::from_iter(gateways);
+    gateways.sort_by_key(|(_, calls)| Reverse(calls.last_request_s));
+    gateways.retain(|(node, calls)| {
+        let new =
+            first_starts.iter().find(|(name, start_s)| *name != node && follows(**start_s, calls));
+        let successor = new.map(|(name, _)| *name);
+        successor.and_then(|name| first_starts.remove(name)).is_none()
+    });
+    gateways
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NOW_S: u64 = 1_000;
+
+    /// How many gateways are silent. Each worker has its name, start and end. Only those that have ended had requests.
+    fn silent(workers: &[(&str, u64, u64)]) -> usize {
+        let instant =
+            |at_s: u64| tokio::time::Instant::now().into_std() - Duration::from_secs(NOW_S - at_s);
+        let mut ended = Vec::new();
+        let mut fleet = Vec::new();
+        for &(node, start_s, end_s) in workers {
+            if end_s < NOW_S {
+                ended.push((node, WorkerActivity::from([start_s + 5, end_s, end_s, 100])));
+            }
+            fleet.push(GatewaySeen {
+                node: node.to_owned(),
+                worker: String::new(),
+                filter_version: String::new(),
+                configuration_hash: String::new(),
+                namespace: String::new(),
+                rules: None,
+                reports_results: true,
+                executions_in_flight: 0,
+                last_seen: instant(end_s),
+                first_seen: instant(start_s),
+            });
+        }
+        without_successor(ended.into_iter(), fleet.iter(), NOW_S).len()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_gateway_is_not_silent_if_another_has_started_in_its_place() {
+        for (what, others, expected) in [
+            ("a restart", vec![("a", 700, NOW_S)], 0),
+            ("a new name", vec![("b", 490, NOW_S)], 0),
+            ("two rollouts", vec![("b", 500, 700), ("c", 700, NOW_S)], 0),
+            ("a replica with the same name", vec![("a", 0, NOW_S)], 1),
+            ("an earlier scale-up", vec![("b", 300, NOW_S)], 1),
+            ("another gateway's restart", vec![("b", 0, 600), ("b", 600, NOW_S)], 1),
+            ("one new gateway for two", vec![("b", 0, 500), ("c", 500, NOW_S)], 1),
+            ("a successor that ends too", vec![("b", 500, 700)], 1),
+        ] {
+            assert_eq!(silent(&[vec![("a", 0, 500)], others].concat()), expected, "{what}");
+        }
+    }
 }

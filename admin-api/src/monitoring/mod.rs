@@ -7,6 +7,7 @@ pub(crate) mod client_reports;
 pub(crate) mod data_loss;
 pub(crate) mod duplicates;
 pub(crate) mod evidence;
+pub(crate) mod fleet;
 pub(crate) mod gateways;
 pub(crate) mod live_updates;
 pub(crate) mod observations;

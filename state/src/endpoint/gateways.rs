@@ -85,6 +85,12 @@ impl GatewaySeen {
     pub fn silence(&self) -> Duration {
         now().saturating_duration_since(self.last_seen)
     }
+
+    /// How long ago the worker first called.
+    #[must_use]
+    pub fn age(&self) -> Duration {
+        now().saturating_duration_since(self.first_seen)
+    }
 }
 
 /// The runtime's clock, which the simulation controls.

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use latchkey_core::wire::TEXT_BYTES_MAX;
+use serde::{Deserialize, Serialize};
 
 /// The most filter configurations that are remembered. Workers resend their rules' names every ten seconds.
 const CONFIGURATIONS_MAX: usize = 256;
@@ -12,7 +13,7 @@ const CONFIGURATIONS_MAX: usize = 256;
 const RULES_MAX: usize = 256;
 
 /// The names of a configuration's rules.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RuleModes {
     /// The names of the rules in enforce mode.
     pub enforcing: Vec<String>,

@@ -31,6 +31,9 @@ pub(crate) fn run(server: &ServerArguments) -> Result<(), Failure> {
         if !rules.is_empty() {
             print_aside(&format!("\n{}", modes(rules).lines()));
         }
+        print_aside(
+            "\nThis list has only the gateways that call this server. `latchkey status` covers those of all servers.\n",
+        );
     })
 }
 

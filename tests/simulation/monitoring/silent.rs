@@ -1,0 +1,67 @@
+//! One of two gateways stops. Whether that needs a person depends on what becomes of its payments.
+
+use latchkey_api::overview::status::{FindingKind, Status};
+use serde_json::json;
+
+use super::{Request, Site, configuration, rule};
+
+/// The second gateway has another name for the same rule.
+async fn two_gateways() -> Site {
+    let mut site = Site::open().await;
+    for name in ["payments", "cards"] {
+        site.start_gateway(configuration(&[rule("payments", &json!({ "name": name }))])).await;
+    }
+    site
+}
+
+/// Each of these gateways gets one payment of its client in each second.
+async fn pay(site: &mut Site, seconds: u64, payers: &[(usize, &str)]) {
+    for _ in 0..seconds {
+        for (place, (gateway, client)) in payers.iter().enumerate() {
+            let key = format!("key-{}-{place}", site.clock.now().0);
+            site.send(*gateway, Request::new("/payments", &key, &key).with("x-client", client))
+                .await;
+        }
+        site.pass(1).await;
+    }
+}
+
+async fn is_missed(site: &Site) -> bool {
+    let status: Status = site.get("/status").await;
+    status.findings.iter().any(|finding| finding.kind == FindingKind::Gateways && finding.is_urgent)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_silent_gateway_is_missed_until_another_takes_its_payments() {
+    let mut site = two_gateways().await;
+    pay(&mut site, 60, &[(0, "shop"), (1, "shop")]).await;
+    site.stopped.insert(0);
+    pay(&mut site, 90, &[(1, "shop")]).await;
+    assert!(is_missed(&site).await);
+    pay(&mut site, 100, &[(1, "shop"), (1, "shop")]).await;
+    assert!(!is_missed(&site).await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_silent_gateways_client_is_followed_across_rules() {
+    for (later_client, expected) in [("partner", false), ("somebody else", true)] {
+        let mut site = two_gateways().await;
+        pay(&mut site, 50, &[(0, "partner")]).await;
+        site.stopped.insert(0);
+        pay(&mut site, 100, &[(1, later_client)]).await;
+        assert_eq!(is_missed(&site).await, expected, "{later_client}");
+        site.pass(300).await;
+        assert_eq!(is_missed(&site).await, expected, "{later_client}, at the end of the day");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restarted_gateway_is_not_silent_although_no_request_follows() {
+    let mut site = two_gateways().await;
+    pay(&mut site, 30, &[(0, "partner")]).await;
+    site.stopped.insert(0);
+    site.pass(90).await;
+    assert!(is_missed(&site).await);
+    site.start_gateway(configuration(&[rule("payments", &json!({}))])).await;
+    assert!(!is_missed(&site).await);
+}
