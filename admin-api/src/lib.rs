@@ -42,6 +42,7 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::routing::get;
+use latchkey_api::overview::status::Finding;
 use latchkey_state::Driver;
 use latchkey_state::endpoint::{BodyReader, Endpoint};
 
@@ -148,7 +149,6 @@ pub(crate) struct Admin {
     /// False if only other servers take the gateways' calls.
     serves_gateways: bool,
     statistics: StatisticsReader,
-    outage_points: monitoring::outages::Points,
     past_traffic: monitoring::evidence::PastTraffic,
     live_updates: Events,
     audit_exports: Slots,
@@ -193,7 +193,6 @@ impl AdminPlane {
             question_counts: questions::counts::QuestionCounts::default(),
             addresses: questions::addresses::Addresses::default(),
             serves_gateways: true,
-            outage_points: monitoring::outages::Points::default(),
             past_traffic: monitoring::evidence::PastTraffic::default(),
             live_updates: Events::default(),
             audit_exports: Slots::default(),
@@ -203,7 +202,7 @@ impl AdminPlane {
         }))
     }
 
-    /// For an admin-only server: do not warn about missing gateways.
+    /// For an admin-only server: it knows only the gateways that other servers share.
     #[must_use]
     pub fn without_gateways(mut self) -> Self {
         if let Some(admin) = Arc::get_mut(&mut self.0) {
@@ -262,11 +261,10 @@ impl AdminPlane {
         (!self.0.settings.read_only).then(|| SettlementWorker::new(Arc::clone(&self.0)))
     }
 
-    /// Whether the status of all namespaces has a finding. A status that cannot be read needs a person too.
-    pub async fn must_act(&self) -> bool {
-        monitoring::status::read(&self.0, &Actor::without_token("server", ""))
-            .await
-            .map_or(true, |status| status.must_act)
+    /// The findings of all namespaces. `None` if the status cannot be read.
+    pub async fn findings(&self) -> Option<Vec<Finding>> {
+        let status = monitoring::status::read(&self.0, &Actor::without_token("server", "")).await;
+        Some(status.ok()?.findings)
     }
 
     /// What sends notifications, if the server has an address for them.

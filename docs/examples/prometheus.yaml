@@ -1,6 +1,6 @@
-# Prometheus for Latchkey. Copy deploy/alerts.yaml next to this file, and adapt the lines marked CHANGE.
-# Set `url` at the top of alerts.yaml, so that each alert links to your copy of the manual.
-rule_files: [ alerts.yaml ]
+# Prometheus for Latchkey. Copy deploy/status-alerts.yaml next to this file, and adapt the lines marked CHANGE.
+# Set `url` at the top of that file, so that each alert links to your copy of the manual.
+rule_files: [ status-alerts.yaml ]
 
 scrape_configs:
 # One job for each store, with its servers and its gateways. Copy the job for another store.

@@ -30,7 +30,8 @@ fn the_manual_has_every_endpoint() {
 
 #[test]
 fn the_manual_has_every_alert() {
-    let file: Value = serde_saphyr::from_str(include_str!("../../deploy/alerts.yaml")).unwrap();
+    let file: Value =
+        serde_saphyr::from_str(include_str!("../../deploy/status-alerts.yaml")).unwrap();
     // The first group has only settings.
     let groups = file["groups"].as_array().unwrap().iter().skip(1);
     let rows = groups.flat_map(|it| it["rules"].as_array().unwrap()).map(|it| {
@@ -38,5 +39,5 @@ fn the_manual_has_every_alert() {
         let link = format!("[{summary}]({})", page.trim_start_matches("docs/"));
         [code(&text(&it["alert"])), text(&it["labels"]["severity"]), link]
     });
-    assert_table("metrics.md", "alerts.yaml", ["alert", "severity", "meaning"], rows);
+    assert_table("metrics.md", "status-alerts.yaml", ["alert", "severity", "meaning"], rows);
 }

@@ -10,8 +10,8 @@ use super::situation::{Details, Kind, NotifiedKey, Situation};
 use crate::settings::AdminSettings;
 use crate::time_text::{date_and_time, rfc3339};
 
-/// How many of the new keys a message names.
-const KEYS_MAX: usize = 5;
+/// How many of the new keys or findings a message names.
+const ITEMS_MAX: usize = 5;
 
 /// The most characters of a label or a name in `text`.
 const NAME_MAX: usize = 80;
@@ -24,22 +24,21 @@ pub(super) fn body(
     status: Option<&Status>,
 ) -> Vec<u8> {
     let dashboard = settings.webhooks.dashboard_url.as_deref();
-    let mut headline = headline(situation, news.count);
-    if !settings.environment.is_empty() {
-        headline = format!("[{}] {headline}", escape(&settings.environment));
-    }
-    let mut lines = vec![headline];
+    let mut lines = Vec::from_iter(headline(situation, news.count));
+    let mut findings = Vec::new();
     let mut keys = Vec::new();
     let mut lost = None;
     let mut page = page(situation.kind);
-    for place in news.places.iter().take(KEYS_MAX) {
+    for place in news.places.iter().take(ITEMS_MAX) {
         match &situation.items[*place].details {
             Details::Key(key) => {
                 lines.push(key_line(situation.kind, key, dashboard));
                 keys.push(key);
             }
             Details::Finding(finding) => {
+                lines.push(format!("Latchkey: {}.", escape(&shown(&finding.text))));
                 lines.push(escape(&shown(&finding.remedy)));
+                findings.push(finding);
                 page = &finding.page;
             }
             Details::Duplicate => {}
@@ -51,21 +50,29 @@ pub(super) fn body(
             }
         }
     }
+    if !findings.is_empty() && news.places.len() > ITEMS_MAX {
+        lines.push(format!("The status has {} more of this kind.", news.places.len() - ITEMS_MAX));
+    }
     let got_503 = |place: &usize| matches!(&situation.items[*place].details, Details::Key(key) if key.is_held_after_503);
     if situation.kind == Kind::StuckKeys && news.places.iter().any(got_503) {
         lines.push(format!("At least one key got a 503. {ADVICE_ON_503}"));
     }
     let url = dashboard.map(|dashboard| format!("{dashboard}{page}"));
     lines.extend(url.as_deref().map(|url| link(url, "Open the dashboard")));
+    let mut text = lines.join("\n");
+    if !settings.environment.is_empty() {
+        text = format!("[{}] {text}", escape(&settings.environment));
+    }
     let body = json!({
         "type": situation.kind.name(),
         "timestamp": rfc3339(situation.read_at.0),
-        "text": lines.join("\n"),
+        "text": text,
         "data": {
             "environment": settings.environment,
             "new": news.count,
             "total": situation.total(),
             "keys": keys,
+            "findings": findings,
             "loss": lost,
             "url": url,
             "status": status,
@@ -74,7 +81,8 @@ pub(super) fn body(
     body.to_string().into_bytes()
 }
 
-fn headline(situation: &Situation, new: u64) -> String {
+/// `None` for findings, each of which has its own text.
+fn headline(situation: &Situation, new: u64) -> Option<String> {
     let (one, several) = match situation.kind {
         Kind::StuckKeys => ("key needs a decision", "keys need a decision"),
         Kind::Proposals => ("proposal needs a second person", "proposals need a second person"),
@@ -83,27 +91,18 @@ fn headline(situation: &Situation, new: u64) -> String {
             "stuck keys expire soon, and retries then run again",
         ),
         Kind::SuspectedDuplicates => ("request may have run twice", "requests may have run twice"),
-        Kind::Finding(_) => {
-            let text = situation.items.iter().find_map(|item| {
-                if let Details::Finding(finding) = &item.details {
-                    Some(&*finding.text)
-                } else {
-                    None
-                }
-            });
-            return format!("Latchkey: {}.", escape(&shown(text.unwrap_or_default())));
-        }
+        Kind::Finding(_) => return None,
         Kind::DataLoss => {
-            return "Latchkey: the store has lost data, so retries can run again.".to_owned();
+            return Some("Latchkey: the store has lost data, so retries can run again.".to_owned());
         }
     };
     let what = if new == 1 { one } else { several };
     let total = situation.total();
-    if total > new {
+    Some(if total > new {
         format!("Latchkey: {new} more {what} ({total} in total).")
     } else {
         format!("Latchkey: {new} {what}.")
-    }
+    })
 }
 
 fn key_line(kind: Kind, key: &NotifiedKey, dashboard: Option<&str>) -> String {

@@ -8,6 +8,8 @@
 mod message;
 mod sent;
 mod situation;
+#[cfg(test)]
+mod tests;
 
 pub(crate) use sent::was_notified;
 

@@ -3,7 +3,7 @@
 //! A server takes the minute's turn by compare and swap, posts, and only then notes what the message covered.
 //! So a message is repeated if its call fails or its server dies, and is never lost.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use latchkey_core::hex;
 use latchkey_core::time::{MINUTE_US, StoreTime};
@@ -20,7 +20,7 @@ const PAUSE_US: u64 = MINUTE_US;
 /// A finding is news again once no server has had it for this long. Servers can differ, and trouble can flicker.
 const FINDING_KEPT_US: u64 = 5 * PAUSE_US;
 
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 struct Sent {
     /// When the last call began, in µs since the Unix epoch.
@@ -31,11 +31,13 @@ struct Sent {
     failure: Option<String>,
     /// What was open when the last message was sent.
     covered: Covered,
-    /// When a server last had the finding, to the minute.
+    /// When a server last had a finding of this kind, to the minute.
     found_at_us: u64,
+    /// The same for each covered digest. Servers up to 0.7.0 drop this field.
+    each_found_at_us: BTreeMap<String, u64>,
 }
 
-#[derive(Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 struct Covered {
     digests: BTreeSet<String>,
@@ -93,7 +95,7 @@ async fn announced_by_0_5(
 }
 
 fn decide_turn(
-    sent: Sent,
+    mut sent: Sent,
     situation: &Situation,
     now: StoreTime,
 ) -> (Option<RowChange<Sent>>, TurnResult) {
@@ -106,6 +108,10 @@ fn decide_turn(
             sent.failure.map_or(TurnResult::NothingToSend, TurnResult::WaitsAfterFailure),
         );
     }
+    let stored = sent.clone();
+    if matches!(situation.kind, Kind::Finding(_)) {
+        forget_ended_findings(&mut sent, &situation.digests(), now);
+    }
     let news = news(&sent.covered, situation);
     if news.count > 0 {
         let message_id = message_id(&sent, situation, &news);
@@ -116,22 +122,27 @@ fn decide_turn(
         );
     }
     // A number that has fallen would hide the next rise. And a declined proposal can be made again.
-    let open = Covered::of(situation);
-    let is_finding = matches!(situation.kind, Kind::Finding(_));
-    let unconfirmed_us = now.since(StoreTime(sent.found_at_us));
-    let can_recur =
-        situation.kind == Kind::Proposals || (is_finding && unconfirmed_us >= FINDING_KEPT_US);
-    let must_forget = open.unnamed < sent.covered.unnamed || (can_recur && open != sent.covered);
-    let change = if must_forget {
-        put(Sent { failure: None, covered: open, ..sent })
-    } else if is_finding && !situation.items.is_empty() && unconfirmed_us >= PAUSE_US {
-        put(Sent { failure: None, found_at_us: now.0, ..sent })
-    } else if sent.failure.is_some() {
-        put(Sent { failure: None, ..sent })
-    } else {
-        None
-    };
-    (change, TurnResult::NothingToSend)
+    if situation.unnamed < sent.covered.unnamed || situation.kind == Kind::Proposals {
+        sent.covered = Covered::of(situation);
+    }
+    sent.failure = None;
+    (if sent == stored { None } else { put(sent) }, TurnResult::NothingToSend)
+}
+
+fn forget_ended_findings(sent: &mut Sent, open: &BTreeSet<String>, now: StoreTime) {
+    let mut kept = BTreeMap::new();
+    for digest in &sent.covered.digests {
+        let found_at_us = *sent.each_found_at_us.get(digest).unwrap_or(&sent.found_at_us);
+        let unconfirmed_us = now.0.abs_diff(found_at_us);
+        if open.contains(digest) && unconfirmed_us >= PAUSE_US {
+            kept.insert(digest.clone(), now.0);
+        } else if unconfirmed_us < FINDING_KEPT_US {
+            kept.insert(digest.clone(), found_at_us);
+        }
+    }
+    sent.covered.digests = kept.keys().cloned().collect();
+    sent.found_at_us = kept.values().copied().max().unwrap_or_default();
+    sent.each_found_at_us = kept;
 }
 
 /// Notes the result of the call, unless it took so long that another server has the turn.
@@ -143,13 +154,10 @@ pub(super) async fn end_turn(
 ) -> Result<(), StoreError> {
     let note = |row: Option<Sent>| {
         let sent = row.filter(|sent| sent.called_at_us == turn.began_at_us)?;
+        let mut covered = Covered::of(situation);
+        covered.digests.extend(sent.each_found_at_us.keys().cloned());
         put(match posted {
-            Ok(()) => Sent {
-                delivered_at_us: turn.began_at_us,
-                failure: None,
-                covered: Covered::of(situation),
-                ..sent
-            },
+            Ok(()) => Sent { delivered_at_us: turn.began_at_us, failure: None, covered, ..sent },
             Err(why) => Sent { failure: Some(why.clone()), ..sent },
         })
     };
@@ -165,8 +173,7 @@ pub(crate) async fn was_notified(driver: &Driver) -> Result<Option<bool>, StoreE
 
 impl Covered {
     fn of(situation: &Situation) -> Self {
-        let digests = situation.items.iter().map(|item| item.digest.clone()).collect();
-        Self { digests, unnamed: situation.unnamed }
+        Self { digests: situation.digests(), unnamed: situation.unnamed }
     }
 }
 

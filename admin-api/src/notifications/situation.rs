@@ -1,5 +1,7 @@
 //! Reads the open problems for each kind of notification.
 
+use std::collections::BTreeSet;
+
 use latchkey_api::Named as _;
 use latchkey_api::data_loss::StoreLoss;
 use latchkey_api::keys::retention::{DAY_US, EXPIRY_WARNING_US};
@@ -100,6 +102,21 @@ impl Situation {
         self.items.len() as u64 + self.unnamed
     }
 
+    /// What needs no further message once people have heard of this situation.
+    pub(super) fn digests(&self) -> BTreeSet<String> {
+        let mut digests = BTreeSet::new();
+        for item in &self.items {
+            digests.insert(item.digest.clone());
+            if let Details::Finding(finding) = &item.details {
+                // It is no news that a finding is no longer urgent.
+                digests.insert(finding_digest(finding.kind, &finding.rule, false));
+                // Servers up to 0.7.0 look only for this digest.
+                digests.insert(digest(finding.kind.name()));
+            }
+        }
+        digests
+    }
+
     /// Adds a key, which is new again whenever its fence or `version` changes.
     fn add_key(
         &mut self,
@@ -148,6 +165,7 @@ pub(super) async fn suspected_duplicates(admin: &Admin) -> Result<Situation, Sto
 }
 
 /// One situation for each kind of finding that has none of its own above or below, also if `status` lacks it.
+/// A finding is new for each rule, and again if it becomes urgent.
 pub(super) fn of_findings(status: &Status, read_at: StoreTime) -> Vec<Situation> {
     use FindingKind::{DataLoss, Other, Proposals, StuckKeys, SuspectedDuplicates};
     let has_own = |kind: &FindingKind| {
@@ -155,9 +173,9 @@ pub(super) fn of_findings(status: &Status, read_at: StoreTime) -> Vec<Situation>
     };
     let situation = |kind: FindingKind| {
         let mut situation = Situation::empty(Kind::Finding(kind), read_at);
-        if let Some(finding) = status.findings.iter().find(|finding| finding.kind == kind) {
-            let details = Details::Finding(finding.clone());
-            situation.items.push(Item { digest: digest(kind.name()), details });
+        for finding in status.findings.iter().filter(|finding| finding.kind == kind) {
+            let digest = finding_digest(kind, &finding.rule, finding.is_urgent);
+            situation.items.push(Item { digest, details: Details::Finding(finding.clone()) });
         }
         situation
     };
@@ -200,6 +218,10 @@ pub(super) async fn of_keys(admin: &Admin) -> Result<[Situation; 3], NotifyError
         }
     }
     Ok([stuck, proposed, expiring])
+}
+
+fn finding_digest(kind: FindingKind, rule: &str, is_urgent: bool) -> String {
+    digest(&format!("{} {is_urgent} {rule}", kind.name()))
 }
 
 /// With 48 bits, a new key is taken for one of [`ITEMS_MAX`] others once in 28 billion times.

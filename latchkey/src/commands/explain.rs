@@ -16,7 +16,7 @@ const NAME_CHARACTERS_MAX: usize = 100;
 #[derive(Args, Debug)]
 #[expect(clippy::doc_markdown, reason = "these comments are the flags' help: plain text")]
 pub struct ExplainArguments {
-    /// A name from a message, such as idempotency-key-reused, still_working or LatchkeyMustAct
+    /// A name from a message, such as idempotency-key-reused, still_working or LatchkeyFinding
     #[arg(allow_hyphen_values = true)]
     name: Option<String>,
     /// Print JSON

@@ -1,19 +1,22 @@
-//! Extracts the texts of `latchkey explain` for Prometheus alerts and the filter's fields from two embedded files.
+//! Extracts the texts of `latchkey explain` for Prometheus alerts and the filter's fields from embedded files.
 
 use serde_json::Value;
 
 use super::Entry;
 
-const ALERTS: &str = include_str!("../../../deploy/alerts.yaml");
+const ALERTS: [&str; 2] = [
+    include_str!("../../../deploy/status-alerts.yaml"),
+    include_str!("../../../deploy/alerts.yaml"),
+];
 
 /// A test generates this page from the comments in `core/src/config/raw/`.
 const FIELDS: &str = include_str!("../../../docs/filter.md");
 
 pub(super) fn alerts() -> Vec<Entry> {
-    let file: Value = serde_saphyr::from_str(ALERTS).unwrap_or_default();
-    let rules = file["groups"]
-        .as_array()
-        .into_iter()
+    let files = ALERTS.map(|text| serde_saphyr::from_str::<Value>(text).unwrap_or_default());
+    let rules = files
+        .iter()
+        .filter_map(|file| file["groups"].as_array())
         .flatten()
         .filter_map(|group| group["rules"].as_array())
         .flatten();

@@ -16,6 +16,7 @@ use serde_json::Value;
 use promql::{Metric, Metrics, check};
 
 const ALERTS: &str = include_str!("../../../deploy/alerts.yaml");
+const STATUS_ALERTS: &str = include_str!("../../../deploy/status-alerts.yaml");
 const DASHBOARD: &str = include_str!("../../../deploy/grafana.json");
 const PAGE: &str = include_str!("../../../docs/metrics.md");
 const SCENES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/alerts/scenes.json");
@@ -38,7 +39,11 @@ struct Alert {
 }
 
 fn alerts() -> Vec<Alert> {
-    let file: Value = serde_saphyr::from_str(ALERTS).unwrap();
+    [STATUS_ALERTS, ALERTS].into_iter().flat_map(alerts_in).collect()
+}
+
+fn alerts_in(text: &str) -> Vec<Alert> {
+    let file: Value = serde_saphyr::from_str(text).unwrap();
     let (settings, groups) = file["groups"].as_array().unwrap().split_first().unwrap();
     assert_eq!(settings["name"], "latchkey-settings");
     let fields = |it: &Value| it.as_object().unwrap().keys().cloned().collect::<Vec<_>>().join(" ");
@@ -60,7 +65,7 @@ fn targets(panel: &Value) -> &[Value] {
     panel["targets"].as_array().map_or(&[], Vec::as_slice)
 }
 
-/// Every expression of both files, with its location.
+/// Every expression of these files, with its location.
 fn expressions() -> Vec<(String, String)> {
     let dashboard = dashboard();
     let of_panel = |panel: &Value| {
@@ -90,7 +95,8 @@ fn documented() -> Metrics {
             metrics.insert(name.to_owned(), Metric { kind, labels });
         }
     }
-    // Prometheus writes this one.
+    // Prometheus writes these two.
+    metrics.insert("up".to_owned(), Metric { kind: "gauge", labels: Vec::new() });
     let labels = vec!["alertname", "alertstate", "rule"];
     metrics.insert("ALERTS".to_owned(), Metric { kind: "gauge", labels });
     metrics
@@ -161,6 +167,37 @@ fn alerts_fire_for_their_faults_and_only_then() {
     if let Some(promtool) = fetched_or_skip("promtool", "the alerts on recorded faults") {
         judge_alerts(&promtool, SCENES);
     }
+}
+
+#[test]
+fn a_few_alerts_tell_of_each_finding_and_of_what_the_status_cannot_see() {
+    assert!(alerts_in(STATUS_ALERTS).len() <= 8);
+    if let Some(promtool) = fetched_or_skip("promtool", "the alerts of the status") {
+        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/alerts/status.py");
+        output(Command::new("python3").args(["-B", script]).arg(promtool)).unwrap();
+    }
+}
+
+#[test]
+#[ignore = "waits for each alert in real time, which takes a quarter of an hour"]
+fn prometheus_pages_for_a_second_incident_and_not_for_a_stuck_key() {
+    const WHAT: &str = "the alerts in Prometheus";
+
+    let Some(promtool) = fetched_or_skip("promtool", WHAT) else { return };
+    let prometheus = promtool.with_file_name("prometheus");
+    let needs: [&[&str]; 2] =
+        [&["unshare", "-rmn", "true"], &[prometheus.to_str().unwrap(), "--version"]];
+    if !needs.iter().all(|command| can_run(command, WHAT)) {
+        return;
+    }
+    let tools = Tools::find().unwrap();
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/alerts/live.py");
+    let mut scene = Command::new("unshare");
+    scene
+        .args(["-rmn", "python3", "-B", script])
+        .args([tools.latchkey, tools.envoy, prometheus])
+        .env("PYTHONPATH", fetched(&["kubernetes"]).unwrap());
+    output(&mut scene).unwrap();
 }
 
 #[test]

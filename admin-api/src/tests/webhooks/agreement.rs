@@ -198,6 +198,9 @@ async fn agreed_findings(situation: Situation) -> Vec<FindingKind> {
     let mut told = BTreeSet::new();
     for message in chat.take().into_iter().map(|call| call.json()) {
         assert_eq!(message["data"]["status"], json, "{situation:?}");
+        for finding in message["data"]["findings"].as_array().unwrap() {
+            assert!(message["text"].as_str().unwrap().contains(finding["text"].as_str().unwrap()));
+        }
         told.insert(message["type"].as_str().unwrap().to_owned());
     }
     // A key that is stuck can also be about to expire.
@@ -209,7 +212,7 @@ async fn agreed_findings(situation: Situation) -> Vec<FindingKind> {
     let types = kinds.iter().map(|kind| format!("latchkey.{}", kind.name())).collect();
     assert_eq!(told, types, "{situation:?}");
     assert_eq!(status.must_act, !kinds.is_empty());
-    assert_eq!(world.plane.must_act().await, status.must_act, "the gauge in {situation:?}");
+    assert_eq!(world.plane.findings().await, Some(status.findings), "the gauge in {situation:?}");
     kinds
 }
 

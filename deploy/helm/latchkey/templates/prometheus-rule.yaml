@@ -1,6 +1,7 @@
 {{- $values := .Values.prometheusRule | default dict }}
 {{- if and (include "latchkey.isEnabled" .) $values.enabled }}
-{{- $file := .Files.Get "files/alerts.yaml" | fromYaml }}
+{{- $name := $values.file | default "alerts.yaml" }}
+{{- $file := .Files.Get (print "files/" $name) | fromYaml }}
 {{- $changes := $values.alerts | default dict }}
 {{- $unknown := keys $changes }}
 {{- $groups := list }}
@@ -20,7 +21,7 @@
   {{- if $rules }}{{ $groups = append $groups (set $group "rules" $rules) }}{{ end }}
 {{- end }}
 {{- with $unknown }}
-{{- fail (printf "prometheusRule.alerts has unknown alerts: %s. Use the names in deploy/alerts.yaml." (sortAlpha . | join ", ")) }}
+{{- fail (printf "prometheusRule.alerts has unknown alerts: %s. Use the names in deploy/%s." (sortAlpha . | join ", ") $name) }}
 {{- end }}
 apiVersion: {{ include "latchkey.operatorApi" . }}
 kind: PrometheusRule

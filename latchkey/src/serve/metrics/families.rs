@@ -26,6 +26,10 @@ pub(super) const MUST_ACT: Family = gauge(
     "latchkey_must_act",
     "1 if `latchkey status` has a finding, or cannot be read. A server without the admin API does not have it.",
 );
+pub(super) const FINDING: Family = gauge(
+    "latchkey_finding",
+    "1 for each finding of `latchkey status`. `urgent` is `true` or `false`. A status that cannot be read is `unavailable`.",
+);
 pub(super) const BUILD_INFO: Family =
     gauge("latchkey_build_info", "Always 1. The label has the version.");
 pub(super) const STORE_UP: Family =
@@ -87,6 +91,10 @@ pub(super) const REQUESTS: Family = counter(
     "latchkey_requests_total",
     "Guarded requests that gateways reported to this server, by rule and outcome: `succeeded`, `declined`, `failed`, \
      `duplicates_stopped` or `unclear`.",
+);
+pub(super) const FOUND_RUNNING: Family = counter(
+    "latchkey_found_running_total",
+    "Conflicts, by rule: the part of `latchkey_requests_total` that found its key running, and waited or got 409.",
 );
 pub(super) const MISSED: Family = counter(
     "latchkey_missed_requests_total",

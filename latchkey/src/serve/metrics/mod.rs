@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use latchkey_admin_api::{AdminPlane, token_infos};
 use latchkey_api::Named as _;
 use latchkey_api::overview::setup::ServerSetup;
-use latchkey_api::statistics::Outcomes;
+use latchkey_api::overview::status::{Finding, FindingKind};
 use latchkey_core::record::counter::{Counter, Counts};
 use latchkey_state::endpoint::{BatchResult, Endpoint, OperationKind, ResultKind};
 use latchkey_state::reports::refused_events::Refusals;
@@ -44,7 +44,7 @@ pub(super) struct Metrics {
     tasks: TaskStatuses,
     stuck_keys: StuckKeys,
     admin: Option<AdminPlane>,
-    must_act: Cached<bool>,
+    findings: Cached<Vec<Finding>>,
     setup: Arc<Mutex<ServerSetup>>,
 }
 
@@ -69,7 +69,7 @@ impl Metrics {
             tasks,
             stuck_keys,
             admin: None,
-            must_act: Cached::default(),
+            findings: Cached::default(),
             setup: Arc::default(),
         }
     }
@@ -88,8 +88,8 @@ impl Metrics {
     /// All current values. If the store does not answer, its counts are missing.
     pub(super) async fn text(&self) -> String {
         self.setup.lock().scraped_at_us = Some(self.driver.moment().now.0);
-        let (must_act, counts, stuck_counts, refusals, space, tokens) = tokio::join!(
-            self.must_act(),
+        let (findings, counts, stuck_counts, refusals, space, tokens) = tokio::join!(
+            self.findings(),
             timeout(STORE_TIMEOUT, self.driver.counts()),
             self.stuck_keys.by_rule(),
             timeout(STORE_TIMEOUT, Refusals::read(&self.driver, None)),
@@ -97,8 +97,8 @@ impl Metrics {
             timeout(STORE_TIMEOUT, token_infos(&self.driver)),
         );
         let mut text = Text(String::with_capacity(8 << 10));
-        if let Some(must_act) = must_act {
-            text.value(&families::MUST_ACT, must_act.into());
+        if self.admin.is_some() {
+            of_status(&mut text, findings.as_deref());
         }
         self.of_server(&mut text);
         self.of_callers(&mut text);
@@ -138,10 +138,9 @@ impl Metrics {
         text.0
     }
 
-    /// `None` without an admin plane. If the store is too slow for any status, nothing is known to be all right.
-    async fn must_act(&self) -> Option<bool> {
+    async fn findings(&self) -> Option<Vec<Finding>> {
         let admin = self.admin.clone()?;
-        Some(self.must_act.get(async move { Some(admin.must_act().await) }).await.unwrap_or(true))
+        self.findings.get(async move { admin.findings().await }).await
     }
 
     fn of_server(&self, text: &mut Text) {
@@ -160,16 +159,20 @@ impl Metrics {
         let rules = self.endpoint.statistics().totals();
         text.family(&families::REQUESTS);
         for (rule, totals) in &rules {
-            for (label, requests) in
-                Outcomes::LABELS.into_iter().zip(totals.sums.outcomes().numbers())
-            {
-                let outcome = label.to_lowercase().replace(' ', "_");
-                text.sample(
-                    &families::REQUESTS,
-                    &[("rule", rule), ("outcome", &outcome)],
-                    requests,
-                );
+            let got = totals.sums.outcomes();
+            for (outcome, requests) in [
+                ("succeeded", got.succeeded),
+                ("declined", got.declined),
+                ("failed", got.failed),
+                ("duplicates_stopped", got.duplicates_stopped),
+                ("unclear", got.unclear),
+            ] {
+                text.sample(&families::REQUESTS, &[("rule", rule), ("outcome", outcome)], requests);
             }
+        }
+        text.family(&families::FOUND_RUNNING);
+        for (rule, totals) in &rules {
+            text.sample(&families::FOUND_RUNNING, &[("rule", rule)], totals.sums.found_running);
         }
         text.family(&families::MISSED);
         for (rule, totals) in &rules {
@@ -232,6 +235,24 @@ impl Metrics {
         for dropped in self.endpoint.dropped() {
             text.sample(&families::BUFFER_DROPS, &[("buffer", dropped.buffer)], dropped.count);
         }
+    }
+}
+
+/// Without `findings`, the store is too slow or too damaged for a status, so nothing is known to be all right.
+fn of_status(text: &mut Text, findings: Option<&[Finding]>) {
+    text.value(&families::MUST_ACT, findings.is_none_or(|findings| !findings.is_empty()).into());
+    text.family(&families::FINDING);
+    let mut sample = |kind: FindingKind, rule: &str, is_urgent: bool| {
+        let urgent = if is_urgent { "true" } else { "false" };
+        text.sample(
+            &families::FINDING,
+            &[("kind", kind.name()), ("rule", rule), ("urgent", urgent)],
+            1,
+        );
+    };
+    let Some(findings) = findings else { return sample(FindingKind::Unavailable, "", true) };
+    for finding in findings {
+        sample(finding.kind, &finding.rule, finding.is_urgent);
     }
 }
 

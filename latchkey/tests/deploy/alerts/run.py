@@ -225,12 +225,12 @@ def start_promtool(folder, *arguments):
 def evaluate(files):
     with tempfile.TemporaryDirectory() as folder:
         shutil.copy(ROOT / "docs/examples/prometheus.yaml", folder)
-        shutil.copy(ROOT / "deploy/alerts.yaml", folder)
+        shutil.copy(ROOT / "deploy/status-alerts.yaml", folder)
         for number, (rules, test) in enumerate(files):
             Path(folder, f"{number}.yaml").write_text("groups:\n- name: latchkey\n  rules:\n" + rules)
             Path(folder, f"{number}.json").write_text(json.dumps({"rule_files": [f"{number}.yaml"], **test}))
         names = [f"{number}.json" for number in range(len(files))]
-        commands = [["check", "config", "prometheus.yaml"], ["test", "rules", *names[::2]], ["test", "rules", *names[1::2]]]
+        commands = [["check", "config", "prometheus.yaml"], ["check", "rules", ROOT / "deploy/alerts.yaml"], ["test", "rules", *names[::2]], ["test", "rules", *names[1::2]]]
         for process in [start_promtool(folder, *it) for it in commands]:
             output = process.communicate()[0]
             if process.returncode:
