@@ -1,5 +1,6 @@
 //! The handler for operators' searches. It finds a key by any of its names, such as an order number or a request id.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -15,8 +16,8 @@ use super::deprecated::find::{FindRequest, FindResponse, one};
 use super::deprecated::unindexed;
 use super::names::{TEXT_MAX, read_key};
 use super::open::{WaitingKeys, open_keys};
-use super::tries;
 use super::view::View;
+use super::{reported, tries};
 use crate::Admin;
 use crate::auth::extract::Viewer;
 use crate::auth::scope::Scope;
@@ -35,7 +36,8 @@ const READ_AT_ONCE: usize = 32;
 /// Keys are found by their label, the client's key, an event's ID, the key that the service gets, the
 /// latest attempt's request id, and the identity. For keys without a final result, a part of the label
 /// or key is enough, and so are the first digits of the identity. An order is also found by the keys of its
-/// earlier tries.
+/// earlier tries. A client's name finds its open keys and its latest ones, and the id of a rejected request
+/// finds its key while the client's report has that id.
 #[utoipa::path(
     post, path = "/keys/find", tag = "keys", request_body = FindRequest,
     responses((status = 200, body = FindResponse), ApiError),
@@ -69,9 +71,15 @@ async fn search(admin: &Admin, scope: Scope, query: &FindKeys) -> ApiResult<Foun
     }
     let keys = read_key(text).map(|it| it.as_str().to_owned()).into_iter().chain([text.into()]);
     let wanted = Wanted { query, scope, text, lower: text.to_lowercase(), keys: keys.collect() };
-    let found = search_among(admin, &wanted, WaitingKeys::Some).await?;
+    let mut found = search_among(admin, &wanted, WaitingKeys::Some).await?;
     if found.keys.is_empty() && found.more {
-        return search_among(admin, &wanted, WaitingKeys::All).await;
+        found = search_among(admin, &wanted, WaitingKeys::All).await?;
+    }
+    if found.keys.is_empty() {
+        // This is never exact. Key B was rejected while key A held their order, and B's id must not release A.
+        let identities = reported::of_rejected_request(admin, &wanted.scope, query).await?;
+        let keys = summaries(admin, &wanted, identities).await?;
+        found.keys.extend(keys.into_iter().filter(|key| wanted.allows(key)).take(FOUND_MAX));
     }
     Ok(found)
 }
@@ -91,9 +99,14 @@ async fn search_among(
     let mut more = open.more || indexed.more;
     let mut read = summaries(admin, wanted, identities).await?;
     let is_whole = |key: &KeySummary| wanted.rank(key) == Some(Rank::Whole);
+    let mut client = None;
     if !read.iter().any(is_whole) {
-        let identities =
+        let mut identities =
             unindexed::identities(admin, query, &wanted.scope, &wanted.keys, &within).await?;
+        if let Some(latest) = reported::of_client(admin, &wanted.scope, text).await? {
+            identities.extend(latest);
+            client = Some(text.to_owned());
+        }
         read = summaries(admin, wanted, identities).await?;
     }
     let known: BTreeSet<_> = read.iter().map(|key| &key.identity).collect();
@@ -105,13 +118,15 @@ async fn search_among(
     found.retain(|(rank, _)| !exact || *rank == Rank::Whole);
     more |= found.len() > FOUND_MAX;
     let keys = found.into_iter().take(FOUND_MAX).map(|(_, key)| key.clone()).collect();
-    Ok(FoundKeys { keys, exact, more, now_us: open.now_us })
+    Ok(FoundKeys { keys, exact, client, more, now_us: open.now_us })
 }
 
 /// How well a key fits, the best first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Rank {
     Whole,
+    /// The text names the key's client. The latest change comes first.
+    Client(Reverse<u64>),
     Part,
 }
 
@@ -138,12 +153,15 @@ impl Wanted<'_> {
         summary
     }
 
+    fn allows(&self, found: &KeySummary) -> bool {
+        self.scope.has(&found.namespace)
+            && self.query.client.as_ref().is_none_or(|client| found.client == *client)
+            && self.query.namespace.as_ref().is_none_or(|namespace| found.namespace == *namespace)
+    }
+
     fn rank(&self, found: &KeySummary) -> Option<Rank> {
-        let Self { query, scope, text, lower, keys } = self;
-        if !scope.has(&found.namespace)
-            || query.client.as_ref().is_some_and(|client| found.client != *client)
-            || query.namespace.as_ref().is_some_and(|namespace| found.namespace != *namespace)
-        {
+        let Self { text, lower, keys, .. } = self;
+        if !self.allows(found) {
             return None;
         }
         let label = found.label.to_lowercase();
@@ -154,6 +172,9 @@ impl Wanted<'_> {
             found.observed && text.split_once(':').is_some_and(|(_, order)| order == found.label);
         if is_id || is_identity || is_named_order || label == *lower || keys.contains(&found.key) {
             return Some(Rank::Whole);
+        }
+        if found.client == *text {
+            return Some(Rank::Client(Reverse(found.changed_at_us)));
         }
         let is_part = label.contains(lower) || found.key.to_ascii_lowercase().contains(lower);
         is_part.then_some(Rank::Part)

@@ -69,6 +69,8 @@ const fn waiting_keys(query: &KeyQuery) -> WaitingKeys {
         (Some(true), _) => WaitingKeys::Skipped,
         _ if matches!(query.needs_approval, Some(true)) => WaitingKeys::Skipped,
         _ if matches!(query.asking, Some(true)) => WaitingKeys::Skipped,
+        _ if matches!(query.in_flight, Some(true)) => WaitingKeys::Skipped,
+        (None, None) if query.in_flight.is_some() => WaitingKeys::All,
         (Some(false), None) | (_, Some(KeyState::Retryable)) => WaitingKeys::All,
         (_, Some(_)) => WaitingKeys::Skipped,
         (None, None) => WaitingKeys::Some,
@@ -78,6 +80,7 @@ const fn waiting_keys(query: &KeyQuery) -> WaitingKeys {
 fn matches(key: &KeySummary, query: &KeyQuery, now_us: u64) -> bool {
     let age_s = now_us.saturating_sub(key.created_at_us) / 1_000_000;
     query.state.is_none_or(|state| key.state == state)
+        && query.in_flight.is_none_or(|wanted| (key.state != KeyState::Retryable) == wanted)
         && query.stuck.is_none_or(|stuck| key.stuck == stuck)
         && query.needs_approval.is_none_or(|wanted| key.proposed_by.is_some() == wanted)
         && query.asking.is_none_or(|asking| key.asking == asking)

@@ -18,6 +18,7 @@ pub(crate) mod operations;
 pub(crate) mod questions;
 mod record;
 mod redact;
+mod reported;
 pub(crate) mod responses;
 mod secret;
 mod timeline;

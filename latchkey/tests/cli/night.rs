@@ -29,7 +29,7 @@ fn an_outage_its_rejections_and_the_clients_report_are_shown() {
     assert!(world.run(&["keys", "show", "order-1"]).ok().out.contains("3, the last at"));
     let report = world.run(&["report", CLIENT, "--language", "java"]).ok().out;
     assert!(
-        report.contains("409 Unknown result: 3 requests") && !report.contains('\u{1b}'),
+        report.contains("Unknown result: 3 requests") && !report.contains('\u{1b}'),
         "{report}"
     );
     let link = world.run(&["report", CLIENT, "--link", "--reason", "ticket 1"]).ok().out;
@@ -39,7 +39,7 @@ fn an_outage_its_rejections_and_the_clients_report_are_shown() {
     );
     write!(stream, "GET {path} HTTP/1.1\r\nhost: localhost\r\n\r\n").unwrap();
     let page = answer(stream);
-    assert!(page.text().contains("409 Unknown result"), "{page:?}");
+    assert!(page.text().contains("Unknown result"), "{page:?}");
 }
 
 #[test]

@@ -231,3 +231,23 @@ fn the_help_has_the_servers_settings_in_groups_and_offers_no_empty_list() {
     let help = home.run(&["keys", "list", "--help"], &[]).ok().out;
     assert!(help.contains("exhausted, held]"), "{help}");
 }
+
+#[test]
+fn a_change_that_cannot_be_made_is_refused_before_anybody_is_asked() {
+    let world = World::start();
+    world.hold_after("doubted", 504);
+    world.claim("running");
+    for (command, remedy) in [
+        ("release doubted", "--despite still_working"),
+        ("release doubted --reason checked", "--despite still_working"),
+        ("release --rule payments", "--despite still_working"),
+        ("resolve doubted --status 402", "--despite still_working"),
+        ("release running", "use --force"),
+        ("delete doubted", "Release or resolve it first"),
+    ] {
+        let arguments: Vec<_> = ["keys"].into_iter().chain(command.split(' ')).collect();
+        let shown = world.shown_at_terminal(&arguments);
+        let has_asked = shown.contains("Reason, for") || shown.contains("Continue?");
+        assert!(shown.contains(remedy) && !has_asked, "{command}: {shown}");
+    }
+}

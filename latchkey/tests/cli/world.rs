@@ -68,7 +68,7 @@ impl World {
         let mut python = Command::new("python3");
         python.args([
             "-c",
-            "import pty, sys; pty.spawn(sys.argv[1:])",
+            "import pty, signal, sys; signal.alarm(120); pty.spawn(sys.argv[1:])",
             env!("CARGO_BIN_EXE_latchkey"),
         ]);
         python

@@ -39,13 +39,9 @@ impl Grounds {
         }
     }
 
-    /// With `force`, a person accepts that the service may still be working on this key, and nothing else.
     pub(super) fn weigh(&self, doubts: Vec<Doubt>, force: bool) -> Weighed {
         let overrides = |doubt: &Doubt| match self {
-            Self::OneKey { despite } => {
-                despite.iter().any(|kind| doubt.kind == *kind)
-                    || (force && doubt.kind == DoubtKind::StillWorking)
-            }
+            Self::OneKey { despite } => doubt.is_overridden(despite, force),
             Self::Selection | Self::File(_) | Self::Answer | Self::StoredError { .. } => false,
         };
         let (overridden, standing) = doubts.into_iter().partition(overrides);

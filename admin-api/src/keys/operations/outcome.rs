@@ -64,9 +64,8 @@ pub(super) fn name_the_expiry(operated: &mut Operated) {
     let Some(key) = &operated.key else { return };
     let end = time_text::rfc3339(key.expires_at_us);
     if operated.outcome == OperationOutcome::Resolved {
-        operated.detail = format!(
-            "All retries get this result until {end}. After that, a retry runs as a new request."
-        );
+        operated.detail =
+            format!("No retry runs until {end}. After that, a retry runs as a new request.");
     } else if operated.outcome == OperationOutcome::Kept {
         operated.detail = format!("The key stays until {end}. It still needs a decision.");
     }
@@ -117,10 +116,8 @@ const fn detail(outcome: OperationOutcome, force: bool) -> &'static str {
              too, the operation runs twice."
         }
         OperationOutcome::AlreadyReleased => "The key was already released. Nothing was changed.",
-        OperationOutcome::Resolved => "All retries get this result until the key expires.",
-        OperationOutcome::AlreadyCompleted => {
-            "The key already has a result, which all retries get. Nothing was changed."
-        }
+        OperationOutcome::Resolved => "No retry runs until the key expires.",
+        OperationOutcome::AlreadyCompleted => "The key already has a result. Nothing was changed.",
         OperationOutcome::Forgotten => {
             "The key is new again. The next request with it is sent to the service."
         }

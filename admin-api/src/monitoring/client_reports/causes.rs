@@ -7,8 +7,6 @@ use latchkey_state::statistics::{RequestResult, Statistic};
 pub(super) struct Cause {
     pub(super) statistic: Statistic,
     pub(super) kind: Kind,
-    /// The heading of its column.
-    pub(super) name: &'static str,
     pub(super) cause: &'static str,
     pub(super) fix: &'static str,
 }
@@ -39,14 +37,13 @@ fn reported(kind: Kind) -> Cause {
         )
     };
     let statistic = Statistic::Result(RequestResult::named(kind.slug()));
-    Cause { statistic, kind, name: kind.title(), cause, fix }
+    Cause { statistic, kind, cause, fix }
 }
 
 const COUNTED_BY_SERVER: [Cause; Statistic::REJECTIONS.len()] = [
     Cause {
         statistic: Statistic::Mismatches,
         kind: Kind::KeyReused,
-        name: "422 Key reused",
         cause: "You used one key for different requests.",
         fix: "Make a new key for each operation, such as a UUID, and store it with the order. Send the \
               same bytes in each retry, without a new timestamp.",
@@ -54,7 +51,6 @@ const COUNTED_BY_SERVER: [Cause; Statistic::REJECTIONS.len()] = [
     Cause {
         statistic: Statistic::Conflicts,
         kind: Kind::RequestInProgress,
-        name: "409 Still running",
         cause: "You sent a request again while its first attempt was still running.",
         fix: "Raise your timeout, and let only one worker send an order. After this error, wait for \
               `Retry-After`, then retry with the same key.",
@@ -62,7 +58,6 @@ const COUNTED_BY_SERVER: [Cause; Statistic::REJECTIONS.len()] = [
     Cause {
         statistic: Statistic::Held,
         kind: Kind::OutcomeUnknown,
-        name: "409 Unknown result",
         cause: "You retried a request whose result we do not know yet.",
         fix: "Stop when `x-should-retry` is `false`, and ask us about the order. Keep its key, because \
               a new key can run it twice.",
@@ -70,7 +65,6 @@ const COUNTED_BY_SERVER: [Cause; Statistic::REJECTIONS.len()] = [
     Cause {
         statistic: Statistic::Exhausted,
         kind: Kind::AttemptsExhausted,
-        name: "409 Out of attempts",
         cause: "You retried a request that had used all its attempts.",
         fix: "Wait longer before each retry. Stop when `x-should-retry` is `false`, keep the key, and ask \
               us about the order.",
@@ -78,14 +72,12 @@ const COUNTED_BY_SERVER: [Cause; Statistic::REJECTIONS.len()] = [
     Cause {
         statistic: Statistic::RetryLater,
         kind: Kind::RetryLater,
-        name: "503 Too early",
         cause: "You retried before the time in `Retry-After` was over.",
         fix: "Wait for `Retry-After`, plus a random time that doubles with each retry.",
     },
     Cause {
         statistic: Statistic::OverBudget,
         kind: Kind::OverBudget,
-        name: "429 or 503 Over budget",
         cause: "You sent more retries than our service accepts while it fails.",
         fix: "Wait for `Retry-After`, plus a random time that doubles with each retry. If you give up, \
               keep the key and retry later.",
@@ -93,7 +85,6 @@ const COUNTED_BY_SERVER: [Cause; Statistic::REJECTIONS.len()] = [
     Cause {
         statistic: Statistic::OrderCompleted,
         kind: Kind::OrderCompleted,
-        name: "409 Order completed",
         cause: "You sent a request for an order that another request had completed.",
         fix: "Look up the order. If you meant another order, send its own number. A new key does not help.",
     },

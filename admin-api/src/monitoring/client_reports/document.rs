@@ -56,7 +56,7 @@ impl Document {
     pub(super) fn code(&mut self, language: &str, code: &str) {
         self.markdown += &format!("```{language}\n{code}```\n");
         self.html += &format!(
-            r#"<pre role="region" tabindex="0" aria-label="Example"><code>{}</code></pre>"#,
+            r#"<details><summary>Show the code</summary><pre role="region" tabindex="0" aria-label="Example"><code>{}</code></pre></details>"#,
             escape(code)
         );
     }

@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 use latchkey_api::Named as _;
 use latchkey_api::client_reports::{ClientReport, Language, Rejected, ReportQuery};
 use latchkey_api::keys::retention::DAY_US;
+use latchkey_api::results::label;
 use latchkey_api::statistics::Sums;
 use latchkey_api::text::{count, many};
 use latchkey_state::reports::client_reports::{Example, HISTORY_DAYS, History, IDLE_DAYS};
@@ -67,7 +68,7 @@ fn overall(sums: &Sums, requests: u64, rejected: u64) -> String {
          an earlier attempt, and we rejected {}.",
         many(requests, "request"),
         count(sums.first_executions + sums.re_executions),
-        count(sums.replays),
+        count(sums.true_replays()),
         count(rejected),
     );
     if sums.failed() > 0 {
@@ -78,7 +79,8 @@ fn overall(sums: &Sums, requests: u64, rejected: u64) -> String {
 }
 
 fn explain(text: &mut Document, cause: &Cause, requests: u64, examples: &[Example]) {
-    text.heading(3, &format!("{}: {}", cause.name, many(requests, "request")));
+    let name = label(cause.kind.slug());
+    text.heading(3, &format!("{name}: {}", many(requests, "request")));
     let worst = examples.iter().max_by_key(|it| it.count).filter(|it| it.count > 1).map(|it| {
         let start = format!(" that begins with `{}`", it.key_start);
         let start = if it.key_start.is_empty() { "" } else { &start };
@@ -94,13 +96,15 @@ fn explain(text: &mut Document, cause: &Cause, requests: u64, examples: &[Exampl
     let heads = ["Last (UTC)", "Request", "Your number", "Request ID", "Rejected"];
     let rows: Vec<_> = examples.iter().map(row).collect();
     if !rows.is_empty() {
-        text.table(&format!("Examples of {}", cause.name), &heads, &rows);
+        text.table(&format!("Examples of {name}"), &heads, &rows);
     }
 }
 
 fn by_day(text: &mut Document, history: &History, causes: &[(&Cause, u64)]) {
-    let heads: Vec<_> =
-        ["Day (UTC)"].into_iter().chain(causes.iter().map(|(it, _)| it.name)).collect();
+    let heads: Vec<_> = ["Day (UTC)"]
+        .into_iter()
+        .chain(causes.iter().map(|(cause, _)| label(cause.kind.slug())))
+        .collect();
     let rows = history.days.iter().rev().filter_map(|(day, numbers)| {
         let numbers = causes.iter().map(|(it, _)| numbers.get(&it.statistic.position()).copied());
         let date = date_and_time(day.saturating_mul(DAY_US)).split(' ').next()?.to_owned();

@@ -64,7 +64,7 @@ async fn a_link_shows_one_report_without_an_account_for_a_week() {
     world.hold("held").await;
     again(&world, "held", 1, None).await;
     let page = visit(&world, &format!("{path}&utm_source=mail")).await;
-    assert!(page.status == 200 && page.text.contains("409 Unknown result: 1 request"), "{page:?}");
+    assert!(page.status == 200 && page.text.contains("Unknown result: 1 request"), "{page:?}");
     assert_eq!(visit(&world, &path[..path.len() - 1]).await.status, 404);
     world.clock.advance(7 * DAY_US + SECOND_US);
     assert!(visit(&world, &path).await.text.contains("This link has ended"));

@@ -21,6 +21,16 @@ pub struct Doubt {
     pub other_key: Option<String>,
 }
 
+impl Doubt {
+    /// Whether a change of one key overrides this doubt. With `force`, a person accepts that the service may still be
+    /// working on the key, and nothing else.
+    #[must_use]
+    pub fn is_overridden(&self, despite: &[DoubtKind], force: bool) -> bool {
+        despite.iter().any(|kind| self.kind == *kind)
+            || (force && self.kind == DoubtKind::StillWorking)
+    }
+}
+
 /// The kinds of doubts.
 #[derive(
     Clone,

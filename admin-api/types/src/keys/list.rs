@@ -18,6 +18,9 @@ pub struct KeyQuery {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "openapi", param(inline))]
     pub state: Option<KeyState>,
+    /// Only keys that run or are stuck, or only those that wait for a retry.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub in_flight: Option<bool>,
     /// Only keys that need you, or only the others.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stuck: Option<bool>,
@@ -144,7 +147,7 @@ pub struct Group {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct FindKeys {
-    /// A label, the client's key, the key that the service gets, a request id, or an identity.
+    /// A label, the client's key, the key that the service gets, a request id, an identity, or a client's name.
     #[cfg_attr(
         feature = "openapi",
         schema(min_length = 1, max_length = 1024, pattern = r"^[^\x00-\x1f\x7f-\x9f]+$")
@@ -165,8 +168,11 @@ pub struct FoundKeys {
     /// The keys, at most 50.
     pub keys: Vec<KeySummary>,
     /// Whether the text is a whole name of these keys, or 8 and more digits of their identity. Otherwise
-    /// it is a part of their names.
+    /// it is a part of their names, their client's name, or the id of a request that was rejected.
     pub exact: bool,
+    /// The client that has the text as its name. `keys` then has its open keys and its latest ones.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client: Option<String>,
     /// Whether other keys may match too. Name a client, or type more of the name.
     #[serde(default)]
     pub more: bool,

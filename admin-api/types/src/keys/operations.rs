@@ -50,7 +50,7 @@ pub struct Release {
     pub despite: Vec<DoubtKind>,
 }
 
-/// Records the result. All retries get it from now on.
+/// Records the result. No retry runs from now on.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]

@@ -36,6 +36,41 @@ pub fn error_rows(wholes: &[Whole]) -> Vec<ErrorRow> {
     rows
 }
 
+/// The name that people see for the error `code`. It has no status, because that depends on the rule's profile.
+#[must_use]
+pub fn label(code: &str) -> &'static str {
+    use RequestResult::*;
+    match RequestResult::named(code) {
+        Executed | Replayed | Abandoned | Unkeyed | Bypassed | Unmatched => "",
+        EnvoyError => "Envoy's error",
+        OtherError => "Other error",
+        KeyMissing => "Key missing",
+        KeyInvalid => "Key invalid",
+        KeyReused => "Key reused",
+        RequestInProgress => "Still running",
+        OutcomeUnknown => "Unknown result",
+        ReplayUnavailable => "Response not stored",
+        OrderMissing => "Order missing",
+        OrderCompleted => "Order completed",
+        MayHavePaid => "May have paid",
+        ClientUnknown => "Client unknown",
+        RetryLater => "Too early",
+        AttemptsExhausted => "Out of attempts",
+        OverBudget => "Over budget",
+        StateUnavailable => "Latchkey unavailable",
+        UpstreamUnavailable => "Service unavailable",
+        GatewayOverloaded => "Gateway overloaded",
+        TooManyHeld => "Too many held",
+        PayloadTooLarge => "Body too large",
+        HeaderInvalid => "Header invalid",
+        NotGuardable => "Not guardable",
+        RuleUnknown => "Rule unknown",
+        RuleMissing => "Rule missing",
+        RuleChanged => "Rule changed",
+        BodyUnavailable => "Body unavailable",
+    }
+}
+
 /// The usual cause of the error `code`, and what an operator can do. Empty if `code` is no error.
 #[must_use]
 pub fn remedy(code: &str) -> &'static str {
@@ -46,9 +81,7 @@ pub fn remedy(code: &str) -> &'static str {
         OtherError => {
             "The gateways run a newer filter. Upgrade the servers to see this error's code."
         }
-        KeyMissing => {
-            "The client sends no key. Ask it to send one, or let the rule observe until it does."
-        }
+        KeyMissing => "The client sends no key. Ask it to send one.",
         KeyInvalid => {
             "The key is malformed, or a placeholder such as `undefined`. Send the client its report."
         }

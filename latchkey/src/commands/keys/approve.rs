@@ -60,12 +60,13 @@ pub(super) fn run(
     }
     let action = proposal.key_action();
     let Proposal { seen, force, status, response, .. } = proposal.clone();
-    print_aside(
-        &(details::all(&detail) + &plan(std::slice::from_ref(&detail.summary), action, force)),
-    );
+    let wanted = Wanted { status, response, ..Wanted::new(action, force, overrides) };
+    let shown = std::slice::from_ref(&detail.summary);
+    print_aside(&details::all(&detail));
+    wanted.refuse_early(&client, shown, change)?;
+    print_aside(&plan(shown, action, force));
     let (keys, reason) = (vec![Selected { identity, seen }], terminal::reason(change)?);
     terminal::confirm(change)?;
-    let wanted = Wanted { status, response, ..Wanted::new(action, force, overrides) };
     let results = wanted.send(&client, keys, reason).map_err(unknown)?.results;
     report(&results, change.server.json);
     is_done(action, &results)

@@ -4,11 +4,13 @@
 //! The keys are shown first, with what will happen. After you confirm, the server changes each of them
 //! if it is still as it was shown.
 
+use std::collections::BTreeSet;
+
 use clap::Args;
 use latchkey_api::Named as _;
 use latchkey_api::access::{Me, Role};
 use latchkey_api::keys::actions::{Effect, KeyAction, STILL_LISTENING};
-use latchkey_api::keys::doubts::DoubtKind;
+use latchkey_api::keys::doubts::{DoubtKind, kinds};
 use latchkey_api::keys::operations::{
     BULK_MAX, BulkOperated, BulkRelease, BulkResolve, Forget, Operated, OperationOutcome, Release,
     Resolve, Selected, SuppliedResponse,
@@ -32,6 +34,11 @@ use crate::text::short;
 const AFTER_UNKNOWN: &str =
     "Check with `latchkey keys show` and `latchkey audit` before you try again.";
 
+/// The most keys whose doubts are read before a person is asked. Each takes one call.
+const CHECKED_MAX: usize = 100;
+
+const NEEDS_FORCE: &str = "A request is running. Nothing will be changed. Wait, or use --force.";
+
 /// The doubts that you override.
 #[derive(Args, Clone, Debug, Default)]
 pub struct Overrides {
@@ -53,6 +60,47 @@ pub(super) struct Wanted {
 impl Wanted {
     pub(super) fn new(action: KeyAction, force: bool, overrides: &Overrides) -> Self {
         Self { action, force, status: None, response: None, despite: overrides.despite.clone() }
+    }
+
+    /// Fails before a person is asked, if the server would refuse all `keys`. Scripts get the server's own result.
+    pub(super) fn refuse_early(
+        &self,
+        client: &Client,
+        keys: &[KeySummary],
+        change: &ChangeArguments,
+    ) -> Result<(), Failure> {
+        if (change.yes && change.reason.is_some()) || keys.len() > CHECKED_MAX {
+            return Ok(());
+        }
+        let mut refusals = BTreeSet::new();
+        for key in keys {
+            let Some(why) = self.refusal(client, key)? else { return Ok(()) };
+            refusals.insert(why);
+        }
+        Err(Failure::NotDone(Vec::from_iter(refusals).join(" ")))
+    }
+
+    fn refusal(&self, client: &Client, key: &KeySummary) -> Result<Option<String>, Failure> {
+        match self.action.effect(key.state) {
+            Effect::Impossible(why) => return Ok(Some(format!("{why} Nothing was changed."))),
+            Effect::DoesByForce(_) if !self.force => return Ok(Some(NEEDS_FORCE.to_owned())),
+            Effect::Does(_) | Effect::DoesByForce(_) => {}
+        }
+        let doubts = find::detail(client, &key.identity, None)?.body.doubts;
+        let mut standing = doubts.against(self.status).to_vec();
+        standing.retain(|doubt| !doubt.is_overridden(&self.despite, self.force));
+        if self.response.is_some() {
+            // Only the server knows whether this response means a success.
+            standing
+                .retain(|doubt| doubts.success.contains(doubt) && doubts.failure.contains(doubt));
+        }
+        let names: Vec<_> = kinds(&standing).into_iter().map(DoubtKind::name).collect();
+        Ok((!names.is_empty()).then(|| {
+            format!(
+                "A doubt speaks against this. Nothing was changed. If you are sure, name one key and add --despite {}.",
+                names.join(",")
+            )
+        }))
     }
 
     /// Asks the server to change `keys`.
@@ -114,6 +162,7 @@ pub(super) fn change_keys(
     } else {
         print_aside(&table(&keys, now_us, false).lines());
     }
+    wanted.refuse_early(&client, &keys, change)?;
     print_aside(&format!("{}{result}\n", plan(&keys, action, force)));
     let reason = terminal::reason(change)?;
     terminal::confirm(change)?;
@@ -158,9 +207,7 @@ pub(super) fn plan(keys: &[KeySummary], action: KeyAction, force: bool) -> Strin
         let effect = match action.effect(state) {
             Effect::Does(effect) => effect.to_owned(),
             Effect::DoesByForce(effect) if force => effect.to_owned(),
-            Effect::DoesByForce(_) => {
-                "A request is running. Nothing will be changed. Wait, or use --force.".to_owned()
-            }
+            Effect::DoesByForce(_) => NEEDS_FORCE.to_owned(),
             Effect::Impossible(why) => format!("Nothing will be changed. {why}"),
         };
         plan += &format!("\n{} ({count}): {effect}\n", state.label());

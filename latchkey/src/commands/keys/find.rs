@@ -95,6 +95,10 @@ fn one(
              identity, or the client's whole key with --client.",
             text::shown(name)
         ))),
+        [] if found.client.is_some() => Err(Failure::NotDone(format!(
+            "Key not found: {} is a client without recent keys. See `latchkey report`.",
+            text::shown(name)
+        ))),
         [] => Err(not_found(name)),
         [key] if key.is_earlier_try && whole => Err(Failure::NotDone(format!(
             "This name belongs to an earlier try of the order {}, and only the current try can be changed. \
@@ -110,6 +114,9 @@ fn one(
             let needs_identity = found.exact && clients.len() < several.len();
             print_aside(&key_table::table(several, found.now_us, needs_identity).lines());
             let why = match (several.len(), found.exact) {
+                (_, false) if found.client.is_some() => {
+                    "This is a client's name. Use the name of one of its keys.".to_owned()
+                }
                 (_, false) if found.more => {
                     "More keys than these match. Use a whole name.".to_owned()
                 }
@@ -185,7 +192,7 @@ fn not_found(name: &str) -> Failure {
     Failure::NotDone(format!(
         "Key not found: {}. It never existed, expired or was deleted. For a completed key, use a whole name: \
          its label, key, event id, the upstream key, or the id of the request that ran. \
-         `latchkey report CLIENT` has requests that were rejected.",
+         The id of a rejected request is found while `latchkey report CLIENT` has it: add --client.",
         text::shown(name)
     ))
 }

@@ -13,8 +13,8 @@ use crate::output::{print, print_json};
 /// The arguments of `keys show`.
 #[derive(Args, Debug)]
 pub struct ShowArguments {
-    /// The label or the client's key, or a part of either, the first digits of an identity, the upstream key, or a
-    /// request id; - reads it from standard input
+    /// The label or the client's key, or a part of either, the first digits of an identity, the upstream key, a
+    /// request id, or a client's name; - reads it from standard input
     #[arg(value_name = "KEY", required = true)]
     pub key: Option<String>,
 

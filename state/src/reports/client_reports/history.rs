@@ -22,6 +22,10 @@ const NAMESPACES_MAX: usize = 64;
 /// The most example keys for each reason of rejection.
 const EXAMPLES_MAX: usize = 5;
 
+/// How many of its latest keys a search for a client's name finds. In the search index, one large client would fill
+/// a whole partition.
+const LATEST_MAX: usize = 10;
+
 /// A client's daily request counts, with examples of rejections. The maps use each statistic's
 /// [position](Statistic::position) as its key.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,6 +35,8 @@ pub struct History {
     pub days: BTreeMap<u64, BTreeMap<usize, u64>>,
     /// For each reason of rejection, the recent keys that were rejected most often.
     pub examples: BTreeMap<usize, Vec<Example>>,
+    /// The identities of the latest keys that ran, the oldest first.
+    pub latest: Vec<String>,
 }
 
 /// A key, and the last of its requests that was rejected.
@@ -133,6 +139,9 @@ impl History {
 
     fn add(&mut self, now: StoreTime, what: Statistic, who: &Who) {
         self.count(now, what, 1);
+        if matches!(what, Statistic::FirstExecutions | Statistic::ReExecutions) {
+            self.add_latest(who.identity.to_hex());
+        }
         if Statistic::REJECTIONS.contains(&what) {
             let example = Example {
                 identity: who.identity.to_hex(),
@@ -144,6 +153,14 @@ impl History {
                 last_at_us: now.0,
             };
             self.show(what.position(), example);
+        }
+    }
+
+    fn add_latest(&mut self, identity: String) {
+        self.latest.retain(|known| *known != identity);
+        self.latest.push(identity);
+        if self.latest.len() > LATEST_MAX {
+            self.latest.remove(0);
         }
     }
 
@@ -164,6 +181,9 @@ impl History {
         }
         for (reason, examples) in &later.examples {
             examples.iter().rev().for_each(|it| self.show(*reason, it.clone()));
+        }
+        for identity in &later.latest {
+            self.add_latest(identity.clone());
         }
         let is_kept = |day: u64| day + HISTORY_DAYS > seconds(now) / DAY_S;
         self.days.retain(|day, _| is_kept(*day));

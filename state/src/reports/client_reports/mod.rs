@@ -93,10 +93,20 @@ impl ClientReports {
         client: &str,
         wanted: impl Fn(&str) -> bool,
     ) -> Result<History, StoreError> {
-        Ok(self
-            .clients
-            .read(driver.side_data(), client.as_bytes())
-            .await?
-            .joined(wanted, driver.moment().now))
+        Ok(self.of_clients(driver, &[client.as_bytes()], wanted).await?.pop().unwrap_or_default())
+    }
+
+    /// The same for distinct `clients`, read in one round trip.
+    ///
+    /// # Errors
+    /// If the store cannot be reached.
+    pub async fn of_clients(
+        &self,
+        driver: &Driver,
+        clients: &[&[u8]],
+        wanted: impl Fn(&str) -> bool,
+    ) -> Result<Vec<History>, StoreError> {
+        let all = self.clients.read_all(driver.side_data(), clients).await?;
+        Ok(all.iter().map(|histories| histories.joined(&wanted, driver.moment().now)).collect())
     }
 }
