@@ -112,14 +112,15 @@ pub enum OperatorCommand {
     /// and STATE are not counted by rule.
     ///
     /// MISMATCHES counts reused keys. UPSTREAM ERRORS counts
-    /// errors of your service. Suspected duplicates are requests that may have run twice.
+    /// errors of your service. Suspected duplicates are requests that may have run twice. CONFLICTS got 409, and
+    /// FOUND RUNNING also has the conflicts that waited. Its share is the conflict rate.
     #[command(after_long_help = SERVER_HELP)]
     Stats(statistics::StatsArguments),
 
     /// List what observing rules would have done to the last day's requests
     #[command(after_long_help = SERVER_HELP)]
     Observations(ServerArguments),
-    /// Show rejected requests by client, reason and key
+    /// Show conflicts and rejected requests by client, reason and key
     #[command(after_long_help = SERVER_HELP)]
     Conflicts(WindowArguments),
 

@@ -77,7 +77,8 @@ pub(super) async fn read(
     let now = admin.driver.moment().now;
     let view = |((id, limits), account): ((AccountId, Limits), Account)| {
         let (first_executions, spent) = account.sums(&limits, now);
-        let quota = raises.applied(&id, limits, now).quota(first_executions);
+        // A retry stays in the window for longer than the first attempts, or the raise, that allowed it.
+        let quota = raises.applied(&id, limits, now).quota(first_executions).max(spent);
         BudgetView {
             shed_in_a_minute: shed(&id),
             raise: raises.of(&id, now).map(shown),
@@ -90,7 +91,7 @@ pub(super) async fn read(
             first_executions,
             spent,
             quota,
-            left: quota.saturating_sub(spent),
+            left: quota - spent,
         }
     };
     let budgets = known.into_iter().zip(accounts).map(view).collect();

@@ -212,14 +212,14 @@ fn none() -> Sums {
 
 fn whole(rule: String, client: String, mut sums: Sums) -> Whole {
     let requests = sums.requests();
+    let conflict_rate = sums.conflict_rate();
     sums.replays = sums.true_replays();
-    let rate = |count: u64| if requests == 0 { 0.0 } else { count as f64 / requests as f64 };
     Whole {
         rule,
         client,
         requests,
-        conflict_rate: rate(sums.conflicts),
-        replay_rate: rate(sums.replays),
+        conflict_rate,
+        replay_rate: sums.replays as f64 / requests.max(1) as f64,
         claim_p50_ms: quantile(&sums.claim_ms, 50),
         claim_p99_ms: quantile(&sums.claim_ms, 99),
         sums,

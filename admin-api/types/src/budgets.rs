@@ -65,7 +65,7 @@ pub struct BudgetView {
     pub first_executions: u64,
     /// Retries that ran in the window.
     pub spent: u64,
-    /// Retries that can run in the window.
+    /// Retries that can run in the window, including those that ran.
     pub quota: u64,
     /// Retries that can still run.
     pub left: u64,

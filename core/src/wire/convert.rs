@@ -669,10 +669,12 @@ fn encode_verdict(verdict: Verdict) -> wire::Verdict {
         Verdict::Held { last_status } => wire::verdict::Kind::Held(wire::Held {
             last_status: status(last_status),
             is_asking: false,
+            has_open_call: false,
         }),
-        Verdict::Asking { last_status, .. } => wire::verdict::Kind::Held(wire::Held {
+        Verdict::Asking { last_status, has_open_call } => wire::verdict::Kind::Held(wire::Held {
             last_status: status(last_status),
             is_asking: true,
+            has_open_call,
         }),
         Verdict::Mismatch => wire::verdict::Kind::Mismatch(wire::Mismatch {}),
         Verdict::RuleChanged => wire::verdict::Kind::RuleChanged(true),
@@ -697,8 +699,8 @@ fn decode_verdict(verdict: wire::Verdict) -> Decoded<Verdict> {
         wire::verdict::Kind::Exhausted(it) => {
             Verdict::Exhausted { last_status: optional_status(it.last_status)? }
         }
-        wire::verdict::Kind::Held(it) if it.is_asking => {
-            Verdict::Asking { last_status: optional_status(it.last_status)?, has_open_call: false }
+        wire::verdict::Kind::Held(wire::Held { last_status, is_asking: true, has_open_call }) => {
+            Verdict::Asking { last_status: optional_status(last_status)?, has_open_call }
         }
         wire::verdict::Kind::Held(it) => {
             Verdict::Held { last_status: optional_status(it.last_status)? }

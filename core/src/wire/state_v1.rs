@@ -156,6 +156,9 @@ pub struct ResultCount {
     /// Whether the rule gives this name to all of its callers.
     #[prost(bool, tag = "6")]
     pub is_fixed_client: bool,
+    /// How many of these requests have found their key running. Filters up to 0.7.0 do not say.
+    #[prost(uint64, optional, tag = "7")]
+    pub conflicts: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Waited {
@@ -912,6 +915,9 @@ pub struct Held {
     /// Whether the server is asking the service if the request took effect, so that the client should retry later.
     #[prost(bool, tag = "2")]
     pub is_asking: bool,
+    /// With `is_asking`: whether a gateway still listens for the late answer. Only statistics use it.
+    #[prost(bool, tag = "3")]
+    pub has_open_call: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Mismatch {

@@ -146,7 +146,7 @@ statistics! {
         re_executions: ReExecutions = 1,
         /// Requests that got a stored response.
         replays: Replays = 2,
-        /// Requests that came while another request with the same key was running.
+        /// Requests that got 409, because another request with the same key was running. See `found_running`.
         conflicts: Conflicts = 3,
         /// Requests whose key was already used for a different request.
         mismatches: Mismatches = 4,
@@ -224,6 +224,16 @@ statistics! {
         /// The part of the result `replayed` that got a success.
         #[serde(default, skip_serializing_if = "is_zero")]
         replayed_successes: ReplayedSuccesses = 95,
+        /// All conflicts: requests that found their key, order or session running, whether they waited or got 409.
+        /// Of filters up to 0.7.0, only the 409s count.
+        #[serde(default, skip_serializing_if = "is_zero")]
+        found_running: FoundRunning = 99,
+        /// Retries of keys that have only a status to replay, as after observe mode. Only events get that replay.
+        #[serde(default, skip_serializing_if = "is_zero")]
+        status_only: StatusOnly = 100,
+        /// The part of `upstream_errors` that got a 5xx which the rule calls not done.
+        #[serde(default, skip_serializing_if = "is_zero")]
+        not_done_5xx: NotDone5xx = 101,
     }
     Observed {
         /// All of them.
@@ -286,6 +296,12 @@ impl Statistic {
     pub fn is_rejection(self) -> bool {
         Self::REJECTIONS.contains(&self)
             || matches!(self, Self::Result(result) if result.is_error())
+    }
+
+    /// Whether operators look for the clients behind this statistic, so that their names are kept before others.
+    #[must_use]
+    pub fn needs_client(self) -> bool {
+        self.is_rejection() || self == Self::FoundRunning
     }
 
     /// Parses a name such as `replays` or `claim_ms_le_5`. The first storage format kept counters under such names.

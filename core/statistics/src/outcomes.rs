@@ -14,6 +14,9 @@ pub struct Outcomes {
     pub declined: u64,
     /// Requests that got any other error, from the service or from the gateway.
     pub failed: u64,
+    /// The part of `failed` that may have had an effect, as after a lost response.
+    #[serde(default)]
+    pub unknown: u64,
     /// Requests that did not run again: they got a replay, or an error that stops a duplicate.
     pub duplicates_stopped: u64,
     /// Requests whose client hung up, that got a redirect of unknown meaning, or that ran behind an outdated filter.
@@ -22,13 +25,14 @@ pub struct Outcomes {
 
 impl Outcomes {
     /// The names that people see, in the order of [`Self::numbers`].
-    pub const LABELS: [&str; 5] =
-        ["Succeeded", "Declined", "Failed", "Duplicates stopped", "Unclear"];
+    pub const LABELS: [&str; 6] =
+        ["Succeeded", "Declined", "Failed", "Unknown", "Duplicates stopped", "Other"];
 
-    /// All of its numbers.
+    /// The numbers that people see. A payment that its key's page calls "Unknown" is never shown as "Failed".
     #[must_use]
-    pub const fn numbers(self) -> [u64; 5] {
-        [self.succeeded, self.declined, self.failed, self.duplicates_stopped, self.unclear]
+    pub const fn numbers(self) -> [u64; 6] {
+        let failed = self.failed.saturating_sub(self.unknown);
+        [self.succeeded, self.declined, failed, self.unknown, self.duplicates_stopped, self.unclear]
     }
 
     /// All guarded requests.
@@ -101,10 +105,27 @@ impl Sums {
     }
 
     /// [`Self::replays`] without the retries that got 409, because their key's response was not stored. The server
-    /// cannot see that in an encrypted outcome.
+    /// knows that at once for [`Self::status_only`]. Gateways report the others, and the events that got a replay anyway.
     #[must_use]
     pub fn true_replays(&self) -> u64 {
-        self.replays.saturating_sub(self.count_of(RequestResult::ReplayUnavailable))
+        let unavailable = self.status_only.max(self.count_of(RequestResult::ReplayUnavailable));
+        let confirmed = self.replays.min(self.count_of(RequestResult::Replayed));
+        self.replays.saturating_sub(unavailable).max(confirmed)
+    }
+
+    /// Requests that found their key running. Servers up to 0.7.0 have stored only those that got 409.
+    #[must_use]
+    pub fn all_conflicts(&self) -> u64 {
+        let rejected = self.conflicts.min(self.count_of(RequestResult::RequestInProgress));
+        self.found_running.max(rejected)
+    }
+
+    /// The share of guarded requests that found their key running, 0 to 1.
+    #[must_use]
+    pub fn conflict_rate(&self) -> f64 {
+        let mut sums = self.clone();
+        sums.derive_missing_results();
+        sums.all_conflicts() as f64 / sums.outcomes().total().max(1) as f64
     }
 
     /// Requests that ran, and got an error from the service that is no decline.
@@ -121,6 +142,9 @@ impl Sums {
             succeeded: self.succeeded + self.pending,
             declined: self.declined,
             failed: self.service_errors() + self.errors() - stopped,
+            unknown: self.unknown
+                + self.count_of(RequestResult::OutcomeUnknown)
+                + self.count_of(RequestResult::AttemptsExhausted),
             duplicates_stopped: self.count_of(RequestResult::Replayed) + stopped,
             unclear: 0,
         };

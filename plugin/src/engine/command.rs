@@ -79,6 +79,11 @@ pub enum Command {
         /// The response's meaning.
         meaning: Meaning,
     },
+    /// Remember that a request has found its key running, for the statistics. A repeat changes nothing.
+    NoteConflict {
+        /// The id of the request's HTTP stream.
+        stream: u32,
+    },
     /// Tell the server which response a duplicate got after it waited for its key's outcome.
     ReportWaited(Waited),
     /// Increment one of the filter's counters.

@@ -63,7 +63,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use latchkey_core::config::{Config, Execute, ExecuteTo};
 use latchkey_core::fingerprint::Secret;
 use latchkey_core::network::RoundTrip;
-use latchkey_core::operation::Verdict;
 use latchkey_core::wire::state_v1 as wire;
 
 use crate::metric::{Metric, Unguarded};
@@ -74,7 +73,7 @@ pub use input::{CallResult, Input};
 pub use memory::{Ledger, Usage};
 
 use clock::ClockEstimate;
-use execution::{Execution, InternalRedirect, OperationState, Stage};
+use execution::{Execution, InternalRedirect, Stage};
 use lanes::Batch;
 use listening::Allowance;
 use waiting::Waits;
@@ -278,14 +277,7 @@ impl Engine {
         let execution = Execution::new(stream, request, bytes, cluster, now_us, give_up_us);
         self.executions.insert(id, Box::new(execution));
         if joins_waiters {
-            // The execution waits without sending a claim: the server has just told an identical request to wait.
-            if let Some(execution) = self.executions.get_mut(&id) {
-                execution.operation = OperationState::Idle;
-            }
-            let verdict = Verdict::InProgress { age_us: 0, lease_left_us: 0 };
-            self.wait(id, verdict, now_us, out);
-            self.drop_if_over(id);
-            return;
+            return self.join_waiters(id, now_us, out);
         }
         self.enqueue(id, None, now_us);
     }

@@ -83,6 +83,9 @@ impl Engine {
     ) {
         let Some(execution) = self.executions.get_mut(&id) else { return };
         let Some(rule) = self.config.rules.get(execution.rule) else { return };
+        if let (Reply::NotClaimed(verdict), Stage::Claiming { .. }) = (&reply, &execution.stage) {
+            execution.note_conflict(Awaited::of(verdict), out);
+        }
         match reply {
             Reply::Claimed(claimed) if execution.has_candidate(&claimed.candidate) => {
                 self.claim_granted(id, claimed, sent_us, now_us, out);
@@ -101,7 +104,7 @@ impl Engine {
                 if execution.may_wait() && rule.on_conflict.wait_ms > 0 =>
             {
                 self.wait(id, Verdict::Asking { last_status, has_open_call }, now_us, out);
-                self.seen_undecided(id, Awaited::Answer, now_us);
+                self.seen_undecided(id, Awaited::Answer { has_open_call }, now_us);
             }
             // The client already has its response and the claim was refused, so there is nothing to withdraw.
             Reply::NotClaimed(_) | Reply::Fenced(_)
@@ -164,6 +167,7 @@ impl Engine {
             // Answer "in progress" and withdraw the claim: an earlier attempt is still open on this
             // worker. The server does not know that, because the attempt has lost its lease.
             Stage::Claiming { .. } | Stage::Waiting { .. } if meets_open_call => {
+                execution.note_conflict(Some(Awaited::Execution), out);
                 execution.key_standing =
                     Some(KeyStanding { standing: Standing::Running, status: None });
                 execution.answer_with_verdict(

@@ -81,7 +81,20 @@ pub(super) enum Awaited {
     /// The duplicates wait for the outcome of the request that is running with their key.
     Execution,
     /// The server is asking the service whether an earlier attempt took effect.
-    Answer,
+    Answer { has_open_call: bool },
+}
+
+impl Awaited {
+    /// What a request with this `verdict` can wait for.
+    pub(super) const fn of(verdict: &Verdict) -> Option<Self> {
+        if let Verdict::Asking { has_open_call, .. } = *verdict {
+            Some(Self::Answer { has_open_call })
+        } else if let Verdict::InProgress { .. } = verdict {
+            Some(Self::Execution)
+        } else {
+            None
+        }
+    }
 }
 
 impl Wait {
@@ -105,6 +118,17 @@ impl Engine {
                 && Some(&wait.fingerprint) == fingerprint
                 && now_us.saturating_sub(wait.seen_us) < PAUSE_MIN_US
         })
+    }
+
+    /// Lets a new request wait without a claim of its own. It has found what the other waiters have just found.
+    pub(super) fn join_waiters(&mut self, id: u64, now_us: u64, out: &mut Vec<Command>) {
+        if let Some(execution) = self.executions.get_mut(&id) {
+            execution.operation = OperationState::Idle;
+            let wait = self.waits.by_key.get(&execution.line());
+            execution.note_conflict(wait.map(|wait| wait.awaited), out);
+        }
+        self.wait(id, Verdict::InProgress { age_us: 0, lease_left_us: 0 }, now_us, out);
+        self.drop_if_over(id);
     }
 
     /// Records when the store last told the waiting duplicate `id` that its key has no result yet.
@@ -247,7 +271,7 @@ impl Engine {
             {
                 let awaited = self.waits.by_key.get(&execution.line()).map(|wait| wait.awaited);
                 let (verdict, standing) = match awaited {
-                    Some(Awaited::Answer) => (
+                    Some(Awaited::Answer { .. }) => (
                         Verdict::Asking { last_status: None, has_open_call: false },
                         Standing::Unknown,
                     ),
@@ -397,6 +421,15 @@ fn line_in(mut session: Identity, execution: [u8; 16]) -> Identity {
 impl Execution {
     fn line(&self) -> Identity {
         line_of(self.identity, &self.claim)
+    }
+
+    /// Notes a conflict if this request has `found` its key running. A call that is open after its timeout still runs.
+    pub(super) fn note_conflict(&self, found: Option<Awaited>, out: &mut Vec<Command>) {
+        if let Some(Awaited::Execution | Awaited::Answer { has_open_call: true }) = found
+            && let Some(stream) = self.stream
+        {
+            out.push(Command::NoteConflict { stream });
+        }
     }
 
     /// Reports what a waiting duplicate's client got, for the server's statistics. Only the gateway knows that result.

@@ -60,15 +60,29 @@ struct MissKind {
 /// A result, and its headline if it has one.
 type Got = [&'static str; 2];
 
+/// A guarded request that has not been answered and counted yet.
+struct OpenRequest {
+    origin: Origin,
+    meaning: Option<Meaning>,
+    is_conflict: bool,
+}
+
+#[derive(Default)]
+struct Count {
+    requests: u32,
+    /// The part of `requests` that has found its key running.
+    conflicts: u32,
+}
+
 /// Counts one worker's requests by what their clients got, such as a replay or an error, for the server's statistics.
 pub(super) struct Results {
     host: Rc<dyn Host>,
     rule_names: Vec<String>,
     /// For each rule, whether it gives one name to all callers.
     fixed_clients: Vec<bool>,
-    /// The rule and client of each guarded request that has not been answered and counted yet, by stream.
-    open: RefCell<IdMap<(Origin, Option<Meaning>)>>,
-    counts: RefCell<BTreeMap<(Origin, Got), u64>>,
+    /// By stream.
+    open: RefCell<IdMap<OpenRequest>>,
+    counts: RefCell<BTreeMap<(Origin, Got), Count>>,
     misses: RefCell<MissCounts<MissKind, 1>>,
     /// When a timer tick first saw request counts that are not yet in a statistics report for the server.
     counted_since_us: Cell<Option<u64>>,
@@ -105,27 +119,35 @@ impl Results {
     /// Saves the rule and client of the request on `stream`, to count the request once it is answered.
     pub(super) fn begin(&self, stream: u32, origin: Origin) {
         if let Ok(mut open) = self.open.try_borrow_mut() {
-            open.insert(stream, (origin, None));
+            open.insert(stream, OpenRequest { origin, meaning: None, is_conflict: false });
         }
     }
 
     /// Removes and returns the rule and client that [`Self::begin`] saved for `stream`, without counting the request.
     pub(super) fn cancel(&self, stream: u32) -> Option<Origin> {
-        self.open.try_borrow_mut().ok()?.remove(&stream).map(|(origin, _)| origin)
+        self.open.try_borrow_mut().ok()?.remove(&stream).map(|request| request.origin)
     }
 
     pub(super) fn note_meaning(&self, stream: u32, meaning: Meaning) {
         if let Ok(mut open) = self.open.try_borrow_mut()
-            && let Some((_, noted)) = open.get_mut(&stream)
+            && let Some(request) = open.get_mut(&stream)
         {
-            *noted = Some(meaning);
+            request.meaning = Some(meaning);
+        }
+    }
+
+    pub(super) fn note_conflict(&self, stream: u32) {
+        if let Ok(mut open) = self.open.try_borrow_mut()
+            && let Some(request) = open.get_mut(&stream)
+        {
+            request.is_conflict = true;
         }
     }
 
     /// Counts the result of the request on `stream`, at most once. That stream's context must be active.
     pub(super) fn end(&self, stream: u32, result: impl FnOnce() -> &'static str) {
         let open = self.open.try_borrow_mut().ok().and_then(|mut open| open.remove(&stream));
-        let Some((origin, meaning)) = open else { return };
+        let Some(OpenRequest { origin, meaning, is_conflict }) = open else { return };
         let result = result();
         if result == BYPASSED {
             let reasons = vec![(origin.rule, Reason::NoServer)];
@@ -135,15 +157,15 @@ impl Results {
             );
         }
         let meaning = meaning.filter(|_| matches!(result, EXECUTED | REPLAYED));
-        self.add(origin, [result, meaning.map_or("", Meaning::headline)]);
+        self.add(origin, [result, meaning.map_or("", Meaning::headline)], is_conflict);
     }
 
     /// Counts the active stream's request, which the service has not answered, under its rule, client and `result`.
     pub(super) fn count(&self, origin: Origin, result: &'static str) {
-        self.add(origin, [result, ""]);
+        self.add(origin, [result, ""], false);
     }
 
-    fn add(&self, origin: Origin, got @ [result, headline]: Got) {
+    fn add(&self, origin: Origin, got @ [result, headline]: Got, is_conflict: bool) {
         if self.is_debugging.get() {
             self.host.note_result(result, headline);
             self.log("verdict", origin.rule, &format!("result={result}"));
@@ -153,8 +175,11 @@ impl Results {
         if counts.len() >= NAMED_MAX && !counts.contains_key(&key) {
             key.0.client.clear();
         }
-        let requests = counts.entry(key).or_default();
-        *requests = requests.saturating_add(1);
+        let count = counts.entry(key).or_default();
+        count.requests = count.requests.saturating_add(1);
+        if is_conflict {
+            count.conflicts = count.conflicts.saturating_add(1);
+        }
     }
 
     /// Counts the active stream's request, which has got `status`, for each rule that it has missed.
@@ -212,11 +237,12 @@ impl Results {
             return;
         }
         let counts = self.counts.take().into_iter().map(
-            |((Origin { rule, client }, [result, headline]), requests)| ResultCount {
+            |((Origin { rule, client }, [result, headline]), count)| ResultCount {
                 rule: self.rule_name(rule).to_owned(),
                 client,
                 result: result.to_owned(),
-                requests,
+                requests: count.requests.into(),
+                conflicts: Some(count.conflicts.into()),
                 headline: headline.to_owned(),
                 is_fixed_client: rule.and_then(|index| self.fixed_clients.get(index))
                     == Some(&true),

@@ -209,9 +209,11 @@ fn result_reports(
 }
 
 fn result_count(bytes: Bytes) -> Result<ResultCount, CallError> {
-    let wire::ResultCount { rule, client, result, requests, headline, is_fixed_client } =
+    let wire::ResultCount { rule, client, result, requests, headline, is_fixed_client, conflicts } =
         Message::decode(bytes).map_err(invalid)?;
     let (requests, result) = (checked(requests, &[&rule, &client])?, RequestResult::named(&result));
+    let conflicts_of_old_filter =
+        if result == RequestResult::RequestInProgress { requests } else { 0 };
     Ok(ResultCount {
         rule,
         client,
@@ -219,6 +221,7 @@ fn result_count(bytes: Bytes) -> Result<ResultCount, CallError> {
         result,
         headline: Statistic::of_headline(result, &headline),
         requests,
+        conflicts: conflicts.unwrap_or(conflicts_of_old_filter).min(requests),
     })
 }
 

@@ -296,7 +296,7 @@ impl Span {
         }
         let part = usize::try_from(at_s % SPAN.seconds() / PART.seconds()).unwrap_or(0);
         let is_further =
-            self.pairs >= NAMED_MAX && self.rejected < PAIRS_MAX && what.is_rejection();
+            self.pairs >= NAMED_MAX && self.rejected < PAIRS_MAX && what.needs_client();
         let names @ [namespace, rule, client] = if is_further { names } else { self.place(names) };
         if !self.has(names) {
             *if is_further { &mut self.rejected } else { &mut self.pairs } += 1;

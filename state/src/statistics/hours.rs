@@ -77,7 +77,7 @@ impl Row {
     fn weight(&self) -> (u64, u64) {
         let (mut rejections, mut all) = (0_u64, 0_u64);
         for (position, number) in &self.numbers {
-            if Statistic::at((*position).into()).is_some_and(Statistic::is_rejection) {
+            if Statistic::at((*position).into()).is_some_and(Statistic::needs_client) {
                 rejections = rejections.saturating_add(*number);
             }
             all = all.saturating_add(*number);

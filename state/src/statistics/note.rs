@@ -15,6 +15,9 @@ use super::{Names, Statistic};
 /// The statistics that count granted claims.
 pub(super) const GRANTED: [Statistic; 2] = [Statistic::FirstExecutions, Statistic::ReExecutions];
 
+/// The length of an encrypted outcome that has nothing but a status: 5 bytes, and the cipher's tag.
+const SEALED_STATUS_BYTES: usize = 5 + 16;
+
 /// The details of an operation that statistics need. They are kept while the store applies the operation.
 #[derive(Debug)]
 pub(crate) enum CountedOperation {
@@ -42,7 +45,7 @@ pub(crate) struct Who {
     pub(crate) ttl_us: u64,
     pub(crate) held_ttl_us: u64,
     pub(crate) strangers: Option<Strangers>,
-    /// The status of a final outcome, if that is an error other than a declined payment.
+    /// The status of a final error other than a declined payment, or of an attempt that was not done.
     pub(crate) error_status: Option<u16>,
 }
 
@@ -65,8 +68,8 @@ pub(crate) struct Note {
     pub(super) what: Option<Statistic>,
     /// The status of the stored response, if the reply has one.
     stored_status: Option<u16>,
-    /// Whether the rule's retry budget has rejected the claim, and not the client's.
-    is_over_rule_budget: bool,
+    /// A second statistic, which counts a part of `what`.
+    detail: Option<Statistic>,
 }
 
 // === impl CountedOperation ===
@@ -105,7 +108,9 @@ impl CountedOperation {
                 // Skip a failure that came after the timeout: the timeout has already counted as the failure.
                 FilterEvent::Fail(Fail { timing: Timing::Late, .. }) => Self::Other,
                 FilterEvent::Fail(fail) => {
-                    Self::Fail(Who::of(operation.identity, &fail.subject), failure(fail))
+                    let error_status = fail.status.filter(|_| fail.kind == FailKind::NotDone);
+                    let who = Who { error_status, ..Who::of(operation.identity, &fail.subject) };
+                    Self::Fail(who, failure(fail))
                 }
                 FilterEvent::Renew(_) => Self::Other,
             },
@@ -176,9 +181,18 @@ impl Note {
         } else {
             None
         };
-        let is_over_rule_budget =
-            matches!(reply, Reply::NotClaimed(Verdict::OverBudget { scope: Scope::Rule, .. }));
-        Self { counted, what, stored_status, is_over_rule_budget }
+        let detail = if has_only_status(reply) {
+            Some(Statistic::StatusOnly)
+        } else if matches!(
+            counted,
+            CountedOperation::Fail(Who { error_status: Some(500..), .. }, _)
+        ) {
+            Some(Statistic::NotDone5xx)
+        } else {
+            matches!(reply, Reply::NotClaimed(Verdict::OverBudget { scope: Scope::Rule, .. }))
+                .then_some(Statistic::OverRuleBudget)
+        };
+        Self { counted, what, stored_status, detail }
     }
 
     /// Leaves a claim's reply out of the statistics if the gateway does not pass it on to its `waiting` client.
@@ -217,13 +231,13 @@ impl Note {
             counted: CountedOperation::Claim(who),
             what: Some(what),
             stored_status,
-            is_over_rule_budget,
+            detail: is_over_rule_budget.then_some(Statistic::OverRuleBudget),
         })
     }
 
-    /// A second statistic to increment, if the rule's retry budget has rejected the claim.
+    /// A second statistic to increment, if the operation counts at all.
     pub(super) fn detail(&self) -> Option<Statistic> {
-        (self.is_over_rule_budget && self.what.is_some()).then_some(Statistic::OverRuleBudget)
+        self.what.and(self.detail)
     }
 
     /// Logs the reply to a claim at debug level. Omits key and client, which together can decrypt the response.
@@ -263,6 +277,13 @@ impl Note {
     pub(crate) fn unanswered(self) -> Self {
         Self { what: self.what.filter(|what| GRANTED.contains(what)), ..self }
     }
+}
+
+fn has_only_status(reply: &Reply) -> bool {
+    if let Reply::NotClaimed(Verdict::Completed(outcome)) = reply {
+        return outcome.text.len() == SEALED_STATUS_BYTES;
+    }
+    matches!(reply, Reply::NotClaimed(Verdict::Observed { .. }))
 }
 
 fn upstream_error(status: Option<u16>) -> Option<Statistic> {

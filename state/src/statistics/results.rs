@@ -26,6 +26,7 @@ pub(crate) struct ResultCount {
     pub(crate) result: RequestResult,
     pub(crate) headline: Option<Statistic>,
     pub(crate) requests: u64,
+    pub(crate) conflicts: u64,
 }
 
 /// What gateways have reported about one rule to this server since its start, for metrics.
@@ -46,11 +47,21 @@ impl Report {
 }
 
 impl Statistics {
-    pub(crate) fn note_report(&self, Report { namespace, at_s, counts, misses }: &Report) {
+    /// A late report counts at a later time than `began_s`.
+    pub(crate) fn note_report(
+        &self,
+        Report { namespace, at_s, counts, misses }: &Report,
+        began_s: u64,
+    ) {
         for count in counts {
+            let add = |what, requests| {
+                self.add(*at_s, [namespace, &count.rule, &count.client], what, requests);
+                self.with_totals(&count.rule, |totals| totals.sums.add(what, requests));
+            };
+            // Conflicts come first, because they can earn their client a row of its own.
+            add(Statistic::FoundRunning, count.conflicts);
             for what in [Statistic::Result(count.result)].into_iter().chain(count.headline) {
-                self.add(*at_s, [namespace, &count.rule, &count.client], what, count.requests);
-                self.with_totals(&count.rule, |totals| totals.sums.add(what, count.requests));
+                add(what, count.requests);
             }
             if count.is_fixed_client {
                 self.with_sources(*at_s, namespace, |sources| {
@@ -60,7 +71,11 @@ impl Statistics {
         }
         for (miss @ (kind, _), requests) in misses {
             self.with_sources(*at_s, namespace, |sources| {
-                sources.add_miss(*at_s, miss.clone(), *requests)
+                sources.add_miss(*at_s, miss.clone(), *requests);
+                if kind.reason == Reason::NoServer.name() {
+                    sources.passed_since_s =
+                        Some(sources.passed_since_s.unwrap_or(began_s).min(began_s));
+                }
             });
             if let Some(reason) = Reason::named(&kind.reason) {
                 self.with_totals(&kind.rule, |totals| {

@@ -51,6 +51,9 @@ pub struct Sources {
     pub workers: BTreeMap<String, BTreeMap<u32, WorkerActivity>>,
     /// The rules that give one name to all of their callers.
     pub rules_with_fixed_client: BTreeSet<String>,
+    /// When the first request passed because its gateway reached no server, in s. It can be long before this minute.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub passed_since_s: Option<u64>,
     #[serde(skip)]
     worker_count: usize,
 }

@@ -89,6 +89,7 @@ async fn budgets_show_what_is_spent_and_left() {
         world.filter(name, FilterEvent::Fail(failed)).await;
     }
     world.endpoint.budgets().flush().await.unwrap();
+    world.clock.advance(5_000_000);
     let (_, again) = apply("a", 2).await;
     assert!(matches!(again, Reply::Claimed(_)), "{again:?}");
     let list: BudgetList = serde_json::from_value(world.get("/budgets").await).unwrap();
@@ -96,6 +97,11 @@ async fn budgets_show_what_is_spent_and_left() {
     let it = &list.budgets[0];
     assert_eq!((it.rule.as_str(), &it.client, it.ratio), ("payments", &None, 0.5));
     assert_eq!((it.first_executions, it.quota, it.spent, it.left), (4, 2, 1, 1));
+    // The first attempts leave the window before their retry does.
+    world.clock.advance(7_000_000);
+    let later = world.get("/budgets").await["budgets"][0].take();
+    let numbers = ["first_executions", "quota", "spent", "left"].map(|name| later[name].as_u64());
+    assert_eq!(numbers, [0, 1, 1, 0].map(Some));
 }
 
 /// The events of one listener, as they come.

@@ -2,6 +2,8 @@
 
 pub mod results;
 
+use std::cmp::Reverse;
+
 use serde::{Deserialize, Serialize};
 use strum::{EnumIter, IntoStaticStr};
 
@@ -24,7 +26,7 @@ pub enum By {
     Total,
     /// By rule.
     Rule,
-    /// By rule and client. Each minute, the first 448 are counted by name, and 512 more with rejections.
+    /// By rule and client. Each minute, the first 448 are counted by name, and 512 more with rejections or conflicts.
     /// Windows of over a day name 100 in each hour: first those with errors, then the busiest.
     Client,
 }
@@ -88,7 +90,7 @@ pub struct Whole {
     pub sums: Sums,
     /// Requests with a key: executed, replayed or rejected.
     pub requests: u64,
-    /// The share of requests that were conflicts, 0 to 1.
+    /// The share of guarded requests that found their key running, 0 to 1. Gateways report them within seconds.
     pub conflict_rate: f64,
     /// The share of requests that were replays, 0 to 1.
     pub replay_rate: f64,
@@ -97,6 +99,14 @@ pub struct Whole {
     pub claim_p50_ms: Option<u64>,
     /// The p99 store latency of claims, in the same way.
     pub claim_p99_ms: Option<u64>,
+}
+
+/// The `wholes` with conflicts, the most first.
+#[must_use]
+pub fn conflicting(wholes: &[Whole]) -> Vec<&Whole> {
+    let mut found: Vec<_> = wholes.iter().filter(|whole| whole.sums.all_conflicts() > 0).collect();
+    found.sort_by_key(|whole| Reverse(whole.sums.all_conflicts()));
+    found
 }
 
 /// Which keys are listed.
@@ -204,6 +214,14 @@ pub struct Open {
     pub oldest_in_progress_s: Option<u64>,
     /// Whether the store has more keys than the server counted.
     pub more: bool,
+}
+
+impl Open {
+    /// The keys that run or are stuck, or whose service is being asked. The others only wait for a retry.
+    #[must_use]
+    pub const fn in_flight(&self) -> u64 {
+        self.in_progress + self.lost + self.exhausted + self.held + self.asking
+    }
 }
 
 /// What the store has counted since it was created, for all rules.

@@ -415,7 +415,7 @@ fn an_older_filter_sees_a_key_as_held_for_an_operator_while_the_service_is_asked
     let message = encode_reply(reply.clone());
     assert_eq!(decode_result(message.clone()), Ok(OperationResult::Reply(reply)));
 
-    let held = state_v1::Held { last_status: 503, is_asking: true };
+    let held = state_v1::Held { last_status: 503, is_asking: true, has_open_call: false };
     let verdict = state_v1::Verdict { kind: Some(state_v1::verdict::Kind::Held(held)) };
     assert_eq!(message.kind, Some(state_v1::result::Kind::Refused(verdict)));
 }

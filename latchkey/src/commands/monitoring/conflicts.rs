@@ -1,14 +1,15 @@
-//! `latchkey conflicts`: shows the requests that gateways have rejected, by client, reason and key.
+//! `latchkey conflicts`: shows the requests that gateways have rejected, and the clients that cause conflicts.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use latchkey_api::results::{ErrorRow, error_rows, remedy};
 use latchkey_api::statistics::{
-    By, ConflictList, ConflictQuery, Statistics, StatisticsQuery, Whole,
+    By, ConflictList, ConflictQuery, Statistics, StatisticsQuery, Whole, conflicting,
 };
 use serde_json::json;
 
+use super::statistics::found_running;
 use crate::commands::shared::arguments::WindowArguments;
 use crate::commands::shared::failure::Failure;
 use crate::commands::shared::http::Client;
@@ -35,6 +36,7 @@ pub(crate) fn run(
     };
     let mut clients = client.get::<Statistics>("/statistics", &query)?.body.wholes;
     let errors = error_rows(&clients);
+    let impatient: Vec<_> = conflicting(&clients).into_iter().cloned().collect();
     clients.retain(|it| it.sums.rejected() + it.sums.state_failures > 0);
     clients.sort_by_key(|it| Reverse(it.sums.rejected()));
     let ConflictList { keys, is_cut } =
@@ -44,7 +46,7 @@ pub(crate) fn run(
     }
     if watched.server.json {
         print_json(
-            &json!({ "errors": errors, "clients": clients, "keys": keys, "is_cut": is_cut })
+            &json!({ "errors": errors, "clients": clients, "conflicting": impatient, "keys": keys, "is_cut": is_cut })
                 .to_string(),
         );
         return Ok(());
@@ -72,6 +74,13 @@ pub(crate) fn run(
     }
     if !begins_with_errors && !errors.is_empty() {
         print(&format!("\n{}", by_code(&errors)));
+    }
+    if !impatient.is_empty() {
+        let mut table = Table::new(&["RULE", "CLIENT", "FOUND RUNNING"]);
+        for Whole { rule, client, sums, .. } in impatient {
+            table.add([rule, client, found_running(&sums)]);
+        }
+        print(&format!("\nConflicts, whether they waited or got 409\n{}", table.lines()));
     }
     Ok(())
 }

@@ -133,7 +133,7 @@ fn observed(wholes: &[Whole]) {
 
 /// What clients got, a line for each rule or client.
 fn outcomes(wholes: &[Whole], unnamed: &str) -> Table {
-    let mut table = outcome_heads(&["RULE", "CLIENT", "REQUESTS"], &[]);
+    let mut table = outcome_heads(&["RULE", "CLIENT", "REQUESTS"], &["FOUND RUNNING"]);
     for Whole { rule, client, sums, .. } in
         wholes.iter().filter(|whole| whole.sums.outcomes().total() > 0)
     {
@@ -142,7 +142,8 @@ fn outcomes(wholes: &[Whole], unnamed: &str) -> Table {
         table.add(
             [rule.to_owned(), client.clone()]
                 .into_iter()
-                .chain(numbers.map(|number| number.to_string())),
+                .chain(numbers.map(|number| number.to_string()))
+                .chain([found_running(sums)]),
         );
     }
     table
@@ -166,6 +167,7 @@ fn sums(wholes: &[Whole], unnamed: &str) -> Table {
         "CLAIM P50",
         "CLAIM P99",
         "UPSTREAM ERRORS",
+        "FOUND RUNNING",
     ]);
     // Servers up to 0.6.0 counted failures under no rule.
     let has_more = |it: &&Whole| {
@@ -181,7 +183,7 @@ fn sums(wholes: &[Whole], unnamed: &str) -> Table {
             first_executions.to_string(),
             re_executions.to_string(),
             share(whole.sums.replays, whole.replay_rate),
-            share(whole.sums.conflicts, whole.conflict_rate),
+            share(whole.sums.conflicts, whole.sums.conflicts as f64 / whole.requests as f64),
             mismatches.to_string(),
             whole.sums.refused().to_string(),
             failures.to_string(),
@@ -190,9 +192,15 @@ fn sums(wholes: &[Whole], unnamed: &str) -> Table {
             bound(whole, whole.claim_p50_ms),
             bound(whole, whole.claim_p99_ms),
             whole.sums.failed().to_string(),
+            found_running(&whole.sums),
         ]);
     }
     table
+}
+
+/// The conflicts, and the conflict rate.
+pub(super) fn found_running(sums: &Sums) -> String {
+    share(sums.all_conflicts(), sums.conflict_rate())
 }
 
 fn share(number: u64, rate: f64) -> String {

@@ -47,6 +47,8 @@ pub(super) struct Fixture {
     pub(super) warnings: Vec<String>,
     /// The metric that was reported for each duplicate that waited.
     pub(super) waited: Vec<String>,
+    /// The streams that have found their key running.
+    pub(super) conflicts: Vec<u32>,
     /// Whether to simulate an older server, which cannot ask for the digests that identify a redirected request.
     pub(super) has_older_server: bool,
     streams: u32,
@@ -102,6 +104,7 @@ impl Fixture {
             counts: Vec::new(),
             warnings: Vec::new(),
             waited: Vec::new(),
+            conflicts: Vec::new(),
             has_older_server: false,
             streams: 0,
         }
@@ -151,6 +154,7 @@ impl Fixture {
                 Command::Pass { stream, .. } => self.passes.push(stream),
                 Command::Count(metric) => self.counts.push(metric),
                 Command::NoteMeaning { .. } => {}
+                Command::NoteConflict { stream } => self.conflicts.push(stream),
                 Command::ReportWaited(waited) => self.waited.push(waited.metric),
                 Command::Warn(warning) => self.warnings.push(warning),
             }

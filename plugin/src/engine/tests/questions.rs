@@ -222,3 +222,16 @@ fn a_duplicate_keeps_waiting_if_the_request_on_its_worker_ends_with_an_unknown_o
     }
     assert_eq!(it.response(duplicate).status, 201);
 }
+
+#[test]
+fn a_retry_while_the_service_is_asked_is_a_conflict_only_if_the_first_call_is_still_open() {
+    for has_open_call in [false, true] {
+        let mut fixture = with_waiting();
+        let leader = fixture.submit("k1");
+        let claim = fixture.call();
+        fixture.reply(&claim, vec![refused(Verdict::Asking { last_status: None, has_open_call })]);
+        let follower = fixture.submit("k1");
+        let expected = if has_open_call { vec![leader, follower] } else { Vec::new() };
+        assert_eq!(fixture.conflicts, expected);
+    }
+}

@@ -68,6 +68,7 @@ fn is_act(command: &Command) -> bool {
         Command::CallState { .. }
         | Command::ReportWaited(_)
         | Command::NoteMeaning { .. }
+        | Command::NoteConflict { .. }
         | Command::Count(_)
         | Command::Warn(_) => false,
     }

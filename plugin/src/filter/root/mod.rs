@@ -202,6 +202,12 @@ impl Running {
         let token = config.state.token_env.as_deref();
         let token = token.map(|name| environment(host.as_ref(), name));
         let token = token.filter(|it| it.is_ok() || !config.state.token_optional).transpose()?;
+        if token.as_ref().is_some_and(|token| token.contains(['\r', '\n'])) {
+            let name = config.state.token_env.as_deref().unwrap_or_default();
+            return Err(format!(
+                "the token in {name} has a line end. Remove it, or save its file with Unix line ends"
+            ));
+        }
         let (mut worker, mut first_execution) = ([0; 16], [0; 16]);
         if !host.random(&mut worker) || !host.random(&mut first_execution) {
             return Err("the host has no randomness".to_owned());
@@ -323,6 +329,10 @@ impl Running {
             }
             Command::NoteMeaning { stream, meaning } => {
                 self.shared.results.note_meaning(stream, meaning);
+                None
+            }
+            Command::NoteConflict { stream } => {
+                self.shared.results.note_conflict(stream);
                 None
             }
             Command::ReportWaited(waited) => {
@@ -563,6 +573,11 @@ fn secret(host: &dyn Host, at: &SecretRef) -> Result<Secret, String> {
             at.env,
             secret.len()
         ));
+    }
+    // Stored keys may depend on that character, so it stays.
+    if secret.ends_with('\r') {
+        let effect = "Retries of keys that were stored without it get 503";
+        host.warn(&format!("latchkey: the secret in {} has a Windows line end. {effect}", at.env));
     }
     Ok(Secret::new(at.id.clone(), secret.as_bytes()))
 }

@@ -158,7 +158,16 @@ async fn each_duplicate_counts_once_by_what_it_got() {
         act.begun("impatient", 1).await?;
         check_problem(&act.send(&impatient).await?, 409, IN_PROGRESS)?;
         let crowd = CROWD as u64;
-        check_counted(act, &[("requests", crowd + 3), ("replays", crowd), ("conflicts", 1)]).await
+        check_counted(
+            act,
+            &[
+                ("requests", crowd + 3),
+                ("replays", crowd),
+                ("conflicts", 1),
+                ("found_running", crowd + 1),
+            ],
+        )
+        .await
     })
     .await;
 }
