@@ -9,9 +9,9 @@ use crate::command::{self, target, workspace};
 use crate::record::COMMIT_FILE;
 use crate::{Outcome, fail, test, version, wasm};
 
-/// The release's manual, a fleet of both versions, and a rolling upgrade under load. One test runs at a time,
-/// because each keeps the machine busy.
-const TESTS: &str = "--test behaviour --test chaos --test manual -- \
+/// The release's manual, a fleet of both versions, a rolling upgrade under load, and the upgrade of the Debian package.
+/// One test runs at a time, because each keeps the machine busy.
+const TESTS: &str = "--test behaviour --test chaos --test manual --test release -- \
     --include-ignored --nocapture --test-threads=1 the_last_release upgrades::";
 
 pub(crate) fn run(arguments: &[String]) -> Outcome<ExitCode> {
@@ -65,12 +65,13 @@ fn unpack(commit: &str) -> Outcome<PathBuf> {
     Ok(source)
 }
 
-/// Returns the folder with the release's program and filter.
+/// Returns the folder with the release's program, filter and packer.
 fn build(source: &Path) -> Outcome<PathBuf> {
     eprintln!("xtask: building the last release in {}", source.display());
     // The file of a filter has no hash in its name, so a shared target folder would mix up both versions.
     let target = source.join("target");
-    let mut cargo = wasm::build(source, &["build", "--locked", "--package", "latchkey"], &[]);
+    let arguments = ["build", "--locked", "--package", "latchkey", "--package", "latchkey-dist"];
+    let mut cargo = wasm::build(source, &arguments, &[]);
     cargo.env("CARGO_TARGET_DIR", &target).env_remove(version::VARIABLE);
     cargo.env("CARGO_INCREMENTAL", "0").env("CARGO_PROFILE_DEV_DEBUG", "false");
     command::run(&mut cargo, "build the last release")?;

@@ -13,6 +13,7 @@
 
 pub mod clock;
 mod error;
+pub mod files;
 pub mod memory;
 pub mod network;
 #[cfg(feature = "remote")]

@@ -11,6 +11,7 @@ mod own_envoy;
 mod package;
 mod registry;
 mod site;
+mod systemd;
 mod up;
 
 use std::path::{Path, PathBuf};

@@ -54,6 +54,11 @@ impl Tree {
         self.add(path, Entry { file: Some(bytes.into()), mode: 0o755, owner: 0 });
     }
 
+    /// Adds an empty folder.
+    pub(crate) fn folder(&mut self, path: &str) {
+        self.add(path, Entry { file: None, mode: 0o755, owner: 0 });
+    }
+
     /// Adds an empty folder that only this user can read.
     pub(crate) fn private_folder(&mut self, path: &str, owner: u64) {
         self.add(path, Entry { file: None, mode: 0o700, owner });

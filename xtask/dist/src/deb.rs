@@ -5,26 +5,6 @@
 use crate::archive::{Tree, gzip};
 use crate::{VERSION, architecture, source};
 
-const SETTINGS: &str = "etc/latchkey/server.toml";
-
-/// The service starts only if you enable it. An upgrade restarts it if it runs.
-const AFTER_INSTALL: &str = "\
-#!/bin/sh
-set -e
-if [ -d /run/systemd/system ]; then
-  systemctl daemon-reload
-  systemctl try-restart latchkey.service
-fi
-";
-
-const BEFORE_REMOVAL: &str = "\
-#!/bin/sh
-set -e
-if [ \"$1\" = remove ] && [ -d /run/systemd/system ]; then
-  systemctl disable --now latchkey.service
-fi
-";
-
 /// Makes it.
 pub(crate) fn package(
     server: Vec<u8>,
@@ -43,7 +23,8 @@ pub(crate) fn package(
         "usr/lib/systemd/system/latchkey.service",
         source("deploy/systemd/latchkey.service")?,
     );
-    files.file(SETTINGS, source("deploy/systemd/server.toml")?);
+    files.folder("etc/latchkey");
+    files.file("usr/share/latchkey/server.toml", source("deploy/systemd/server.toml")?);
 
     let control = format!(
         "Package: latchkey
@@ -51,7 +32,7 @@ Version: {VERSION}
 Architecture: {}
 Maintainer: Latchkey maintainers
 Installed-Size: {size}
-Depends: libc6 (>= 2.{glibc}), libgcc-s1
+Depends: libc6 (>= 2.{glibc}), libgcc-s1, passwd
 Recommends: ca-certificates
 Section: net
 Priority: optional
@@ -63,9 +44,9 @@ Description: makes unsafe HTTP requests safe to retry, at the gateway
     );
     let mut about = Tree::default();
     about.file("control", control);
-    about.file("conffiles", format!("/{SETTINGS}\n"));
-    about.program("postinst", AFTER_INSTALL);
-    about.program("prerm", BEFORE_REMOVAL);
+    for script in ["preinst", "postinst", "prerm", "postrm"] {
+        about.program(script, source(&format!("xtask/dist/debian/{script}.sh"))?);
+    }
 
     let parts = [
         ("debian-binary", b"2.0\n".to_vec()),

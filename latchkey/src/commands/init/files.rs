@@ -3,9 +3,10 @@
 
 use std::fs::{self, OpenOptions, Permissions};
 use std::io::{self, ErrorKind, Write as _};
-use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
+use latchkey_state::stores::files::copy_owner;
 use rustix::fs::{Access, access};
 
 use crate::commands::shared::failure::Failure;
@@ -13,7 +14,7 @@ use crate::commands::shared::failure::Failure;
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Readers {
     Owner = 0o600,
-    /// The package's server runs as another user than `init`.
+    /// The server may run as a user who does not own the folder.
     All = 0o644,
 }
 
@@ -38,12 +39,15 @@ pub(super) fn ensure_writable(file: &Path) -> Result<(), Failure> {
     access(existing, Access::WRITE_OK).map_err(|error| unwritable(existing, &error.into()))
 }
 
+pub(super) fn create(file: &Path) -> io::Result<()> {
+    latchkey_state::stores::files::create(file, 0o777)
+}
+
 pub(super) fn append(file: &Path, lines: &str, readers: Readers) -> Result<(), Failure> {
     let old = read(file)?;
     let write = || {
-        fs::create_dir_all(file.with_file_name(""))?;
-        let mut opened =
-            OpenOptions::new().append(true).create(true).mode(readers as u32).open(file)?;
+        create(file)?;
+        let mut opened = OpenOptions::new().append(true).open(file)?;
         if old.is_empty() || readers == Readers::Owner {
             opened.set_permissions(Permissions::from_mode(readers as u32))?;
         }
@@ -70,6 +74,7 @@ pub(super) fn comment_out(file: &Path, name: &str) -> Result<(), Failure> {
         fs::copy(&file, &partial)?;
         fs::write(&partial, &new)?;
         fs::File::open(&partial)?.sync_all()?;
+        copy_owner(&file, &partial);
         fs::rename(partial, file)
     };
     if new == old { Ok(()) } else { replace().map_err(|error| unwritable(file, &error)) }

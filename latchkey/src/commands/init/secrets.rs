@@ -83,7 +83,7 @@ impl Secrets {
         let (file, mut lines) = (&self.gateways_file, String::new());
         for Found { variable, value, is_saved } in [&mut self.secret, &mut self.token] {
             if value.is_none() {
-                let made = std::fs::create_dir_all(file.with_file_name(""))
+                let made = files::create(file)
                     .and_then(|()| environment::keep(file, &[(*variable).to_owned()]));
                 *value = made.map_err(|error| files::unwritable(file, &error))?.pop();
                 print_aside(&format!(

@@ -215,20 +215,9 @@ fn is_empty(connection: &Connection, path: &Path) -> Result<bool, OpenFileError>
 pub(crate) fn make_private(path: &Path) -> Result<(), StoreError> {
     // Closing a file drops all locks of this process on it. The next reader would then delete the WAL ("How To Corrupt
     // An SQLite Database File", 2.2). So only SQLite may open an existing database file.
-    if path.exists() {
-        return Ok(());
-    }
-    let mut file = std::fs::OpenOptions::new();
-    let mut folder = std::fs::DirBuilder::new();
-    #[cfg(unix)]
-    {
-        std::os::unix::fs::OpenOptionsExt::mode(&mut file, 0o600);
-        std::os::unix::fs::DirBuilderExt::mode(&mut folder, 0o700);
-    }
-    let made = path.parent().map_or(Ok(()), |parent| folder.recursive(true).create(parent));
-    made.and_then(|()| file.write(true).create(true).truncate(false).open(path).map(drop)).map_err(
-        |error| StoreError::Down(format!("cannot create {}: {error}. {RIGHTS}", path.display())),
-    )
+    crate::stores::files::create(path, 0o700).map_err(|error| {
+        StoreError::Down(format!("cannot create {}: {error}. {RIGHTS}", path.display()))
+    })
 }
 
 fn explain(path: &Path, error: &rusqlite::Error) -> StoreError {

@@ -13,7 +13,7 @@
 
 use std::fs::{File, OpenOptions, metadata};
 use std::io;
-use std::os::unix::fs::{FileExt as _, MetadataExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -163,7 +163,8 @@ fn next_to(store: &Path, suffix: &str) -> PathBuf {
 }
 
 fn open_or_create(path: &Path) -> io::Result<File> {
-    OpenOptions::new().read(true).write(true).create(true).truncate(false).mode(0o600).open(path)
+    crate::stores::files::create(path, 0o700)?;
+    OpenOptions::new().read(true).write(true).open(path)
 }
 
 fn read(note: &File) -> io::Result<String> {
