@@ -1,4 +1,4 @@
-//! Finds out whether a store failed to open because its URL has the wrong scheme.
+//! Finds out whether a store failed to open because its URL has the wrong scheme, or Redis is in protected mode.
 //!
 //! The error alone does not show that. For example, a Redis without TLS ignores a handshake, which looks like a slow
 //! network. So we probe the hosts. A store that is already open never does.
@@ -10,6 +10,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
 
 use super::connection::stream;
 use super::settings::{Address, Settings, Topology};
@@ -24,7 +25,9 @@ pub(super) async fn explain(settings: &Arc<Settings>, error: StoreError) -> Stor
     let is_temporary = error.is_temporary();
     let probes = settings.hosts.iter().map(|host| async move {
         let advice = if is_temporary {
-            tls_advice(settings, host).await?
+            let (protection, tls) =
+                tokio::join!(protection_advice(settings, host), tls_advice(settings, host));
+            protection.or(tls)?
         } else {
             timeout(PROBE_TIMEOUT, topology_advice(settings, host)).await.ok()??
         };
@@ -34,8 +37,18 @@ pub(super) async fn explain(settings: &Arc<Settings>, error: StoreError) -> Stor
     errors.and_then(|errors| errors.into_iter().next()).unwrap_or(error)
 }
 
+/// A protected Redis sends `-DENIED` unasked and hangs up, so the client often reports only a broken pipe.
+async fn protection_advice(settings: &Settings, host: &Address) -> Option<String> {
+    let reply = timeout(PROBE_TIMEOUT, ping(settings.tls().ok()?, host)).await.ok()?.ok()?;
+    let advice = "is in protected mode, and refuses other machines. Give it a password with `requirepass`, and \
+                  add `password_file` to the URL";
+    (&reply == b"-DENI").then(|| advice.to_owned())
+}
+
 async fn tls_advice(settings: &Settings, host: &Address) -> Option<String> {
-    let is_plain = matches!(timeout(PROBE_TIMEOUT, answers_ping(host)).await.ok()?, Ok(true));
+    // The probe sends no password, so an error such as `-NOAUTH` counts too.
+    let reply = timeout(PROBE_TIMEOUT, ping(None, host)).await.ok()?;
+    let is_plain = matches!(reply.as_ref(), Ok(b"+PONG" | b"-NOAU" | b"-NOPE"));
     let suffix = match (host, &settings.topology) {
         (Address::Unix(_), _) => return None,
         (_, Topology::Server) => "",
@@ -54,13 +67,13 @@ async fn tls_advice(settings: &Settings, host: &Address) -> Option<String> {
     }
 }
 
-/// Whether Redis answers without TLS. This sends no password, so an error such as `-NOAUTH` counts too.
-async fn answers_ping(host: &Address) -> io::Result<bool> {
-    let mut plain = stream(None, host).await?;
-    plain.write_all(b"*1\r\n$4\r\nPING\r\n").await?;
+/// The first bytes of the reply to `PING`.
+async fn ping(tls: Option<TlsConnector>, host: &Address) -> io::Result<[u8; 5]> {
+    let mut redis = stream(tls, host).await?;
+    redis.write_all(b"*1\r\n$4\r\nPING\r\n").await?;
     let mut reply = [0; 5];
-    plain.read_exact(&mut reply).await?;
-    Ok(matches!(&reply, b"+PONG" | b"-NOAU" | b"-NOPE"))
+    redis.read_exact(&mut reply).await?;
+    Ok(reply)
 }
 
 /// Whether the host presents a certificate. The probe trusts no authority, so its handshake ends there.
