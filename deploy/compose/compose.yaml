@@ -1,6 +1,6 @@
-# Envoy with Latchkey in front of a payment service. docs/install.md has the commands to try it.
+# Envoy with Latchkey in front of a payment service. docs/server-details.md has the commands to try it.
 #
-# To guard your own service, adapt the lines marked CHANGE, then run `docker compose up --detach`.
+# To guard your own service, adapt the lines marked CHANGE, then run `docker compose up --detach --build`.
 # It needs Docker Compose 2.23.1 or later, and the program from `cargo xtask dist` next to this file.
 services:
   envoy:
@@ -12,14 +12,31 @@ services:
     entrypoint: [ sh, -c ]
     command: # CHANGE: --upstream is your service.
     - >-
-      cd /tmp && latchkey envoy-config --config /etc/envoy/filter.json --files .
+      cd /tmp && printenv RULES > filter.json && latchkey envoy-config --config filter.json --files .
       --listen 0.0.0.0:10000 --upstream payments:8080 --state latchkey:7070 > envoy.yaml
       && exec envoy --config-path envoy.yaml
     environment:
       LATCHKEY_SECRET:
       LATCHKEY_TOKEN:
-      LATCHKEY_API_KEYS: ${LATCHKEY_API_KEYS:?is missing. Add LATCHKEY_API_KEYS=CLIENT:KEY to .env, as docs/install.md says}
-    configs: [ { source: filter, target: /etc/envoy/filter.json } ]
+      LATCHKEY_API_KEYS: ${LATCHKEY_API_KEYS:?is missing. Add LATCHKEY_API_KEYS=CLIENT:KEY to .env, as docs/server-details.md says}
+      # CHANGE: your rules. docs/filter.md explains each field. Write $$ for a $.
+      # Keep them in this variable, because Compose does not notice a change in a mounted file or in `configs`.
+      RULES: |
+        {
+          "namespace": "demo",
+          "secrets": [ { "id": "1", "env": "LATCHKEY_SECRET" } ],
+          "state": { "cluster": "latchkey", "token_env": "LATCHKEY_TOKEN" },
+          "rules": [
+            {
+              "name": "payments",
+              "match": { "methods": [ "POST" ], "path_prefix": "/payments" },
+              "client": { "header": "x-client-id" },
+              "execute": { "direct": true },
+              "on_conflict": { "wait": { "timeout_ms": 35000 } },
+              "on_ambiguous": "hold"
+            }
+          ]
+        }
     ports: [ "127.0.0.1:10000:10000" ]
     restart: unless-stopped
     depends_on: [ latchkey, payments ]
@@ -28,7 +45,7 @@ services:
       interval: 1s
       retries: 60
 
-  latchkey: # It starts when a token for its dashboard exists. docs/install.md says how to create one.
+  latchkey: # It starts when a token for its dashboard exists. docs/server-details.md says how to create one.
     # `docker load` gives the packed image this name.
     image: registry.invalid/latchkey:0.8.0
     pull_policy: never
@@ -38,8 +55,8 @@ services:
       LATCHKEY_STORE: redis://redis:6379
       # After the first start, so that a lost store is not replaced by an empty one:
       # LATCHKEY_STORE_MUST_EXIST: "true"
-      LATCHKEY_SECRET: ${LATCHKEY_SECRET:?is missing. Create it as docs/install.md says}
-      LATCHKEY_TOKEN: ${LATCHKEY_TOKEN:?is missing. Create it as docs/install.md says}
+      LATCHKEY_SECRET: ${LATCHKEY_SECRET:?is missing. Create it as docs/server-details.md says}
+      LATCHKEY_TOKEN: ${LATCHKEY_TOKEN:?is missing. Create it as docs/server-details.md says}
     ports: [ "127.0.0.1:7072:7072" ]
     read_only: true
     restart: unless-stopped
@@ -55,30 +72,11 @@ services:
 
   payments: # CHANGE: your service. This one makes a new payment for each request.
     image: python:3-alpine
-    command: [ python3, /payments.py ]
     restart: unless-stopped
-    configs: [ { source: payments, target: /payments.py } ]
-
-configs:
-  filter: # CHANGE: your rules. docs/filter.md explains each field.
-    content: |
-      {
-        "namespace": "demo",
-        "secrets": [ { "id": "1", "env": "LATCHKEY_SECRET" } ],
-        "state": { "cluster": "latchkey", "token_env": "LATCHKEY_TOKEN" },
-        "rules": [
-          {
-            "name": "payments",
-            "match": { "methods": [ "POST" ], "path_prefix": "/payments" },
-            "client": { "header": "x-client-id" },
-            "execute": { "direct": true },
-            "on_conflict": { "wait": { "timeout_ms": 35000 } },
-            "on_ambiguous": "hold"
-          }
-        ]
-      }
-  payments:
-    content: |
+    command:
+    - python3
+    - -c
+    - |
       import http.server, itertools
 
       numbers = itertools.count(1)

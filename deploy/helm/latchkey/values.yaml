@@ -51,6 +51,11 @@ settings:
 # that address, the chart adds a Job that creates an expired token. If your store already has a token, you can set false.
 firstTokenJob: true
 
+# A CronJob that writes backups to your PersistentVolumeClaim, and deletes none. See docs/backups.md.
+backup:
+  volumeClaim: ""
+  schedule: "" # By default, "0 3 * * *".
+
 # Additions to the server's container, as Kubernetes writes them. For example, for single sign-on with a private authority:
 #   settings: { admin_oidc_ca_file: /run/authority/ca.crt }
 #   extraVolumes: [ { name: authority, configMap: { name: authority } } ]
@@ -137,17 +142,18 @@ serviceMonitor:
   # With tlsSecret, Prometheus trusts its `ca.crt`, and expects the name NAME.NAMESPACE.svc.cluster.local. This replaces both.
   tlsConfig: {}
 
-# The alerts of deploy/alerts.yaml, for Prometheus Operator. They watch all jobs, so turn them on in one release per Prometheus.
+# Alerts for Prometheus Operator. They watch all jobs, so turn them on in one release per Prometheus.
 prometheusRule:
   enabled: false
+  file: alerts.yaml # Set it to status-alerts.yaml, unless your routes need the names of the older alerts.
   labels: {} # What your Prometheus selects.
   alertLabels: {} # For all alerts, for example `team: payments`.
   # Your dashboard's address and `/docs`, or the `docs` folder in your copy of this repository (`/blob/main/docs` on GitHub).
   # Each alert's `runbook_url` then opens its section of the manual. By default, it opens the alert in Prometheus.
   docsUrl: ""
-  # Changes to `enabled`, `expr`, `for`, `labels` and `annotations` of single alerts. For example:
-  #   LatchkeyKeysHeld: { for: 1h, labels: { severity: page } }
-  #   LatchkeyConflictRateHigh: { enabled: false }
+  # Changes to `enabled`, `expr`, `for`, `labels` and `annotations` of single alerts. For example, with status-alerts.yaml:
+  #   LatchkeyFinding: { for: 1h, labels: { severity: page } }
+  #   LatchkeyRunningOut: { enabled: false }
   alerts: {}
 
 # deploy/grafana.json as a ConfigMap, for Grafana's sidecar. Its title and uid name the release, so that releases do not collide.

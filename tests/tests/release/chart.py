@@ -184,6 +184,8 @@ assert endpoint({"tlsConfig": {"serverName": "own"}}, {"tlsSecret": "tls"})["tls
 alerts = yaml.load((ROOT / "deploy/alerts.yaml").read_text(), LOADER)["groups"]
 rendered = objects({"prometheusRule": {"enabled": True}})["PrometheusRule"]["spec"]["groups"]
 assert rendered == alerts
+rendered = objects({"prometheusRule": {"enabled": True, "file": "status-alerts.yaml"}})["PrometheusRule"]["spec"]
+assert rendered == yaml.load((ROOT / "deploy/status-alerts.yaml").read_text(), LOADER)
 for group in alerts:
     group["rules"] = [it for it in group["rules"] if it.get("alert") != "LatchkeyConflictRateHigh"]
     for rule in [it for it in group["rules"] if "alert" in it]:

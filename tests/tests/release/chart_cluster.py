@@ -156,6 +156,15 @@ def check(version):
     wait("the autoscaler's 3 pods", lambda: len(get("pods")["items"]) == 3)
     passed("installs all options, and the autoscaler gets 3 restricted pods")
 
+    page = (Path(__file__).parents[3] / "docs/platforms.md").read_text()
+    restore = page.split("### Backups with the chart")[1].split("```")[1].removeprefix("sh")
+    run("env", "BACKUP=/backups/monday.sqlite", "bash", "-ec", restore.replace("--namespace latchkey", f"--namespace {namespace}"))
+    expected = get("cronjob/latchkey-backup")["spec"]["jobTemplate"]["spec"]["template"]["spec"]
+    expected["containers"][0]["args"] = ["store", "restore", "/backups/monday.sqlite"]
+    assert get("job/restore")["spec"]["template"]["spec"] == expected
+    kubectl("delete", "job/restore")
+    passed("makes a Job for a restore from the CronJob for backups")
+
     scale(7)
     before = spec()
     change_secret(token="new")

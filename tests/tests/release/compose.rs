@@ -53,6 +53,30 @@ fn the_commands_for_compose_lead_to_a_replay() -> anyhow::Result<()> {
     assert_eq!(count("idempotent-replayed: true"), 1, "{printed}");
     assert!(printed.starts_with("lk_"), "no token: {printed}");
     assert_eq!(count("HTTP/1.1 401"), 1, "the example's key works: {printed}");
+    assert_eq!(count(".sqlite has 1 key"), 1, "no backup: {printed}");
     exposure::assert_listed(&printed);
+    Ok(())
+}
+
+/// `docker compose up` replaces a container only if this hash has changed.
+#[test]
+fn compose_notices_a_change_to_each_part_that_users_adapt() -> anyhow::Result<()> {
+    let compose = fetched(&["compose"])?;
+    let folder = tempfile::tempdir()?;
+    let secrets = "LATCHKEY_SECRET=a\nLATCHKEY_TOKEN=b\nLATCHKEY_API_KEYS=c:d\n";
+    fs::write(folder.path().join(".env"), secrets)?;
+    let hash = |text: &str, service: &str| {
+        fs::write(folder.path().join("compose.yaml"), text)?;
+        output(program(&compose).args(["config", "--hash", service]).current_dir(folder.path()))
+    };
+    let file = include_str!("../../../deploy/compose/compose.yaml");
+    assert_eq!(hash(file, "envoy")?, hash(file, "envoy")?);
+    for (service, old, new) in [
+        ("envoy", "\"/payments\"", "\"/refunds\""),
+        ("envoy", "payments:8080", "payments:8081"),
+        ("payments", "send_response(201)", "send_response(200)"),
+    ] {
+        assert_ne!(hash(file, service)?, hash(&file.replace(old, new), service)?, "{new}");
+    }
     Ok(())
 }

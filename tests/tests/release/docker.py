@@ -90,8 +90,6 @@ def install(model, service):
             *_, pattern, to = line.split()
             [source] = pathlib.Path(service["build"]["context"]).glob(pattern)
             shutil.copy(source, place(root, to))
-    for config in service.get("configs", []):
-        place(root, config["target"]).write_text(model["configs"][config["source"]]["content"])
     for volume in service.get("volumes", []):
         folder = place(root, volume["target"])
         folder.mkdir()
@@ -166,6 +164,16 @@ if command == ["compose", "up", "--detach", "--wait"]:
         start(model, name)
     for name in model["services"]:
         wait_for(model, name)
+elif command[:4] == ["compose", "run", "--rm", "--user"] and command[5] == "--volume":
+    service = model["services"][command[7]]
+    root, _ = root_of(service)
+    source, target = command[6].split(":")
+    pathlib.Path(f"{root}{target}").mkdir(exist_ok=True)
+    # The image's data directory belongs to another user.
+    closed = f"mount -t tmpfs -o mode=0 none {root}/var/lib/latchkey"
+    mounts = f"mount --bind {root} {root} && mount -o remount,bind,ro {root} && {closed} && mount --bind {source} {root}{target}"
+    service["command"] = command[8:]
+    sys.exit(run(service, prefix=["unshare", "--mount", "sh", "-c", f'{mounts} && exec "$@"', "sh"]).wait())
 elif command[:3] == ["compose", "run", "--rm"]:
     service = model["services"][command[3]]
     start_dependencies(model, service)

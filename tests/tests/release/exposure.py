@@ -52,6 +52,23 @@ def serve(root, user, command, environment):
     return listening() - before
 
 
+def latchkey(root, user, arguments, environment):
+    """The exit code of a command."""
+    enter = ["unshare", f"--root={root}", "--user", f"--map-user={user}", f"--map-group={user}", "--"]
+    return subprocess.call([*enter, "/usr/bin/latchkey", *arguments], env={"PATH": os.environ["PATH"], **environment}, timeout=120)
+
+
+def back_up(root, pod, environment):
+    """Runs the CronJob's command, for which only its volume is writable."""
+    [container] = pod["containers"]
+    assert container["env"][-1] == {"name": "BACKUP_NAME", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}}
+    assert [variable["name"] for variable in container["env"][:-1]] == list(environment)
+    subprocess.run(["mount", "-t", "tmpfs", "none", f"{root}{container['volumeMounts'][-1]['mountPath']}"], check=True)
+    backup = [argument.replace("$(BACKUP_NAME)", "pod-1") for argument in container["args"]]
+    for arguments in backup, ["store", "restore", "/backups/pod-1.sqlite"]:
+        assert not latchkey(root, pod["securityContext"]["runAsUser"], arguments, environment)
+
+
 def loopback():
     import fcntl
 
@@ -62,7 +79,7 @@ def chart(root, path):
     import helm
     import yaml
 
-    texts = helm.render(path, {}, name="latchkey", namespace="latchkey")
+    texts = helm.render(path, {"backup": {"volumeClaim": "backups"}}, name="latchkey", namespace="latchkey")
     objects = {helm.kind(it): it for name, text in texts.items() if name.endswith(".yaml") for it in yaml.safe_load_all(text) if it}
     pod = objects["Deployment"]["spec"]["template"]["spec"]
     [container], [volume] = pod["containers"], pod["volumes"]
@@ -73,6 +90,7 @@ def chart(root, path):
     secret, environment, used = {"store": "redis://127.0.0.1:6379", "token": SECRET, "secret": SECRET}, {}, set()
     folder = root / container["volumeMounts"][0]["mountPath"].lstrip("/")
     folder.mkdir(parents=True)
+    (root / "backups").mkdir()
     for it in container["env"]:
         key = it["valueFrom"]["secretKeyRef"]["key"] if "valueFrom" in it else os.path.basename(it["value"])
         environment[it["name"]] = it.get("value") or secret[key]
@@ -84,6 +102,7 @@ def chart(root, path):
     user = pod["securityContext"]["runAsUser"]
     ports = serve(root, user, ["/usr/bin/latchkey", "serve"], environment)
     assert {it["port"] for it in objects["Service"]["spec"]["ports"]} == {port for port, local in ports if not local}
+    back_up(root, objects["CronJob"]["spec"]["jobTemplate"]["spec"]["template"]["spec"], environment)
     policy = "" if "NetworkPolicy" in objects else ", without a network policy"
     tls = "" if "LATCHKEY_TLS_CERT_FILE" in environment else " or TLS"
     secrets = f"{code(used)} in the Secret `{volume['secret']['secretName']}`"
@@ -97,13 +116,13 @@ def package(root, path):
     loopback()
     files = min(int(unit["LimitNOFILE"]), resource.getrlimit(resource.RLIMIT_NOFILE)[1])
     resource.setrlimit(resource.RLIMIT_NOFILE, (files, files))
-    # As systemd.exec(5) says of StateDirectory, and of the range of dynamic users.
-    state = root / "var/lib" / unit["StateDirectory"]
-    state.rmdir()
-    state.mkdir(int(unit["StateDirectoryMode"], 8))
-    ports = serve(root, 61184, unit["ExecStart"].split(), {"LATCHKEY_SECRET": SECRET, "LATCHKEY_TOKEN": SECRET})
-    assert (state / "state.sqlite").exists()
-    user = "dynamic" if unit.get("DynamicUser") == "yes" else unit.get("User", "root")
+    # As the package's script and the manual do.
+    (root / "var/lib/latchkey").rmdir()
+    (root / "usr/share/latchkey/server.toml").rename(root / "etc/latchkey/server.toml")
+    assert latchkey(root, 999, unit["ExecStart"].split()[1:], {}), "the server has created a store"
+    assert not latchkey(root, 999, ["init", "--store", "sqlite:/var/lib/latchkey/state.sqlite"], {})
+    ports = serve(root, 999, unit["ExecStart"].split(), {})
+    user = unit.get("User", "root")
     row("Package, with its unit", ports, "", user, code([unit["EnvironmentFile"].lstrip("-")]), unit.get("MemoryMax", "none"))
 
 

@@ -154,6 +154,25 @@ topologySpreadConstraints:
 {{- toJson $pod }}
 {{- end }}
 
+{{- /* Takes the context, a name, and arguments for `latchkey`. Returns the pod template of a Job with the servers' settings, as JSON. */}}
+{{- define "latchkey.commandPod" }}
+{{- $root := first . }}
+{{- $settings := include "latchkey.settings" $root | fromJson }}
+{{- $pod := omit (include "latchkey.pod" (list $root $settings) | fromJson) "topologySpreadConstraints" "readinessGates" }}
+{{- with $pod.affinity }}{{ $_ := set $pod "affinity" (pick . "nodeAffinity") }}{{ end }}
+{{- /* The store may be behind a sidecar. As an init container, a sidecar ends with the Job. */}}
+{{- range rest $pod.containers }}
+{{- $_ := set $pod "initContainers" (append ($pod.initContainers | default list) (set . "restartPolicy" "Always")) }}
+{{- end }}
+{{- $container := omit (first $pod.containers) "ports" "startupProbe" "readinessProbe" "livenessProbe" "lifecycle" }}
+{{- $_ := set $container "args" (last .) }}
+{{- $_ := set $pod "containers" (list $container) }}
+{{- $_ := set $pod "restartPolicy" "OnFailure" }}
+{{- /* With the servers' name, their Service and their disruption budget would count this pod. */}}
+{{- $labels := set (include "latchkey.labels" (list $root $root.Values.podLabels) | fromJson) "app.kubernetes.io/name" (index . 1) }}
+{{- dict "metadata" (dict "labels" $labels "annotations" ($root.Values.podAnnotations | default dict)) "spec" $pod | toJson }}
+{{- end }}
+
 {{- /* Takes a quantity of Kubernetes, such as 100m or 1Gi. Returns a plain number, or nothing if it cannot read the quantity. */}}
 {{- define "latchkey.quantity" }}
 {{- $units := dict "" 1 "m" 1e-3 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "Ki" 0x1p10 "Mi" 0x1p20 "Gi" 0x1p30 "Ti" 0x1p40 }}
