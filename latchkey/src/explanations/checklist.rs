@@ -21,6 +21,7 @@ pub(crate) enum Item {
     Room,
     Backup,
     StoreLoss,
+    StateFailure,
     Access,
     Changes,
     ClientKeys,
@@ -53,20 +54,18 @@ impl Item {
                 "Run `latchkey check --envoy FILE`, and [name clients](identify.md) as it advises.",
             ),
             Self::Orders => (
-                "Each rule knows its order or its session. Otherwise a second tab pays again, and Latchkey cannot even \
-            tell you so.",
-                "Say [where a request names its order](orders.md): `latchkey envoy-config --into FILE --once-per \
-            body:order --write`, or at least `--label`. Refunds need their own rule.",
+                "No rule takes a session for an order. A rule needs no order, but each new key is then a new payment.",
+                "Name [the order's own number](orders.md), or [a cookie whose value stays](sessions.md).",
             ),
             Self::Retention => (
                 "Keys are kept for at least a day. An expired key runs again.",
                 "Raise the rule's `ttl_s` above the time for which clients retry, and for which an order can be paid.",
             ),
             Self::Timeout => (
-                "Your service has at least 10 s, and under 5 % of the last hour's requests ended without a result. Each \
-            timeout makes an outcome unknown.",
-                "Allow [more than your slowest payment takes](timeouts.md): `latchkey envoy-config --into FILE \
-            --timeout-ms 30000 --write`.",
+                "Under 5 % of the last hour's requests ended without a result, and Envoy ends none before its rule's \
+            timeout.",
+                "Make a payment, and look for crashes in your service's log. If it is only slow, allow [more than your \
+            slowest payment takes](timeouts.md): `latchkey envoy-config --into FILE --timeout-ms MS --write`.",
             ),
             Self::UnknownOutcomes => (
                 "A request whose outcome is unknown is held, and does not run again.",
@@ -74,16 +73,16 @@ impl Item {
             `ask` only after [`latchkey ask-test`](asking.md#2-test-your-answers) has passed.",
             ),
             Self::DurableStore => (
-                "The keys are in Postgres or Redis, which writes each key to disk and evicts none.",
-                "[Use Postgres or Redis](server.md), with `latchkey init --store URL`. Accept SQLite if you have only one \
-            machine, and Redis once you have seen `appendfsync always`. Know [what a failover can \
-            lose](guarantees.md#failovers).",
+                "The keys are in Postgres or Redis, which writes each key to disk and evicts none. No loss is open.",
+                "[Use Postgres or Redis](server.md): `latchkey init --store URL` says how to move your keys. Accept \
+            SQLite if you have only one machine. Know [what a failover can lose](guarantees.md#failovers).",
             ),
             Self::StoreMustExist => (
-                "No server starts on an empty store, or overlooks an old dump. Retries of the missing keys would run again.",
-                "Run `latchkey init --store URL` for each server, and restart it with `--config` and the file that `init` wrote. \
-            With the Helm chart, set `store_must_exist`, and accept this item once your plan for a restore keeps a \
-            gateway running.",
+                "No server starts on an empty store, or overlooks an old dump. Retries of the missing keys would run \
+            again.",
+                "Run `latchkey init --store URL` for each server. In the file that it writes, set `data_dir` to a \
+            writable folder outside the store's own, and restart the server with that file. In a container without a \
+            volume, set `store_must_exist`, and accept this item if a gateway keeps running during a restore.",
             ),
             Self::TwoServers => (
                 "Two servers run, and Envoy can use both. Without a server, new payments get 503.",
@@ -91,20 +90,23 @@ impl Item {
             --state HOST:PORT --state HOST:PORT --write`. Then restart Envoy. All servers need the same `server.env`.",
             ),
             Self::Room => (
-                "A fifth of the store's space is free, and it has room for all keys of one `ttl_s` at the last hour's \
-            pace.",
-                "[Give the store more room](performance.md#what-the-store-needs). If Latchkey cannot see the free space, \
-            as with Postgres, let your own monitoring watch it, and accept this item.",
+                "A tenth of the store's disk or memory is free. Only you know whether the rest is enough.",
+                "[Give the store more room](performance.md#what-the-store-needs), and let your monitoring watch it.",
             ),
             Self::Backup => (
-                "A backup was made in the last 26 hours.",
-                "Run [`latchkey store backup FILE`](backups.md) every night, with a new name. Save `latchkey.env` elsewhere too: without \
-            its secret, retries of earlier payments get 503.",
+                "`latchkey store backup` has run in the last 26 hours. If you use your store's own tools, accept this \
+            item.",
+                "Run `latchkey store backup FILE` every night, with a new name. A container needs [a volume for that \
+            file](backups.md). Save `latchkey.env` too: without its secret, retries of earlier payments get 503.",
             ),
             Self::StoreLoss => (
                 "Each rule says what happens after the store has lost keys. By default, their retries run again.",
                 "Choose `reject`, which stops payments until you have looked, or `continue`: `latchkey envoy-config \
             --into FILE --on-store-loss reject --write`.",
+            ),
+            Self::StateFailure => (
+                "No rule has `on_state_failure: pass`, under which each retry runs again during an outage.",
+                "Set that field to `reject`. Accept this item only if a second attempt is harmless.",
             ),
             Self::Access => (
                 "Gateways need a token or a certificate, and use TLS between machines. Whoever gets in can make a payment \
@@ -115,12 +117,12 @@ impl Item {
             Self::Changes => (
                 "The gateways run this configuration, and no other. With `--against`, the change also keeps the stored \
             keys.",
-                "[Compare a changed rule](changes.md) with the old one: `latchkey check --envoy NEW --against OLD`. Then \
+                "[Compare a changed rule](changes.md) with the old one: `latchkey check --envoy FILE --against OLD`. Then \
             restart each gateway with the new file.",
             ),
             Self::ClientKeys => (
-                "Each rule has had a success in the last hour, and under 5 % of its requests had a missing, invalid or \
-            reused key.",
+                "Each rule has had a success in the last hour, and under 5 % of its requests had an invalid or reused key, or \
+            lacked a required one.",
                 "Make a payment through each rule. `latchkey conflicts` names the clients that do not [keep their \
             key](clients.md).",
             ),

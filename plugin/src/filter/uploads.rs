@@ -2,7 +2,7 @@
 //!
 //! The filter cannot tell a client that pauses from an Envoy whose buffer is full. So a stalled upload goes on to the
 //! service, but the filter reads each piece first. If a rule turns out to guard the upload, the filter cuts it off,
-//! and the service never gets the field.
+//! so the service never gets a complete request. The part that it has got can include the field.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;

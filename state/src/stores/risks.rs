@@ -18,6 +18,8 @@ pub enum StoreRisk {
     UnknownPolicy,
     /// New connections fail with this error, as after a change of the password. Old connections may still work.
     CannotReconnect(String),
+    /// A single Redis has neither an append-only file nor a replica.
+    MemoryOnly,
     /// Redis has no append-only file.
     NoAppendOnlyFile,
     /// A master that is cut off from its replicas goes on taking writes.

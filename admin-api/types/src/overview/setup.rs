@@ -13,10 +13,19 @@ pub struct Setup {
     pub now_us: u64,
     /// The servers of the last minute. Those up to 0.6.0 are missing.
     pub servers: Vec<ServerSetup>,
-    /// The size of the store.
+    /// The size of the store. 0 if it does not tell.
     pub used_bytes: u64,
     /// Its free space. Postgres does not tell, nor does Redis without `maxmemory`.
     pub free_bytes: Option<u64>,
+    /// Whether less than a tenth of its disk or memory is free.
+    #[serde(default)]
+    pub is_nearly_full: bool,
+    /// Whether it is a single Redis without an append-only file.
+    #[serde(default)]
+    pub is_memory_only: bool,
+    /// Whether it is a Redis that deletes keys when its memory is full.
+    #[serde(default)]
+    pub evicts_keys: bool,
     /// When `latchkey store backup` last succeeded.
     pub backup_at_us: Option<u64>,
     /// Whether the last notification was delivered. Null if none has been sent.
@@ -40,7 +49,7 @@ pub struct ServerSetup {
     pub store: String,
     /// Whether it refuses a new store.
     pub store_must_exist: bool,
-    /// Whether it remembers the store's last write across a restart.
+    /// Whether it has saved the store's last write in a file outside the store's folder.
     pub remembers_store: bool,
     /// Whether it serves gateways that have neither a token nor a certificate.
     pub admits_anybody: bool,

@@ -23,6 +23,8 @@ pub(super) async fn check(server: &Connection, settings: &Settings) -> Result<()
     // Without them, a master that is cut off from its replicas keeps accepting writes.
     let is_unfenced = matches!(settings.topology, Topology::Sentinel(_))
         && field(&info, "min_slaves_good_slaves").is_none();
+    let is_single = matches!(settings.topology, Topology::Server)
+        && field(&info, "connected_slaves") == Some("0");
     let risks = [
         (
             policy.is_none() && !settings.states_policy,
@@ -31,7 +33,7 @@ pub(super) async fn check(server: &Connection, settings: &Settings) -> Result<()
         ),
         (
             field(&info, "aof_enabled") == Some("0"),
-            StoreRisk::NoAppendOnlyFile,
+            if is_single { StoreRisk::MemoryOnly } else { StoreRisk::NoAppendOnlyFile },
             "Redis has no append-only file, so requests can run again after it crashes. Run `CONFIG SET \
              appendonly yes` before you change its configuration file, or it starts empty",
         ),

@@ -26,6 +26,15 @@ def redis(command):
     return reply
 
 
+def postgres_tool(name, *arguments, text=None):
+    program = Path(os.environ["POSTGRES_PROGRAM"]).resolve().with_name(name)
+    return subprocess.check_output([program, *arguments], input=text, text=True)
+
+
+def sql(text, url=POSTGRES):
+    return postgres_tool("psql", "-XAtq", "-v", "ON_ERROR_STOP=1", url, text=text).strip()
+
+
 class Machine(Stage):
     def __init__(self, service=None):
         super().__init__(service)

@@ -14,7 +14,7 @@ INTO = "envoy-config --into envoy.yaml --write"
 
 
 class Shop(Machine):
-    def __init__(self):
+    def __init__(self, choices="--once-per body:order --on-store-loss reject", servers=2):
         super().__init__(GatedServer(lambda _: (201, {"paid": True})))
         self.port, self.first, self.second = (self.reserve_port() for _ in range(3))
         own = (OWN_ENVOY / "envoy.yaml").read_text()
@@ -22,9 +22,9 @@ class Shop(Machine):
         self.file = self.folder / "envoy.yaml"
         self.file.write_text(re.sub("10000|8080", lambda port: str(ports[port[0]]), own))
         self.login = subprocess.check_output([sys.executable, OWN_ENVOY / "login.py"], cwd=self.folder, text=True).strip()
-        rule = "--path /v1/payments --exact --client-jwt-claim sub --once-per body:order --on-store-loss reject"
-        servers = f"--state 127.0.0.1:{self.first} --state 127.0.0.1:{self.second}"
-        self.run(f"{INTO} {rule} {servers} --observe", says="The rule `payments` guards POST and PATCH to `/v1/payments`.")
+        rule = f"--path /v1/payments --exact --client-jwt-claim sub {choices}"
+        states = " ".join(f"--state 127.0.0.1:{port}" for port in [self.first, self.second][:servers])
+        self.run(f"{INTO} {rule} {states} --observe", says="The rule `payments` guards POST and PATCH to `/v1/payments`.")
 
     def init(self, store):
         self.variables["LATCHKEY_ADMIN_TOKEN"] = self.run(f"init --store {store}").stdout.strip()
@@ -48,6 +48,25 @@ class Shop(Machine):
         except ConnectionError:
             return None
 
+    def item(self, name, flags=""):
+        items = json.loads(self.run(f"check --production --json {flags}", None).stdout)["items"]
+        return next(item for item in items if item["id"] == name)
+
+    def wait_for(self, name, result, flags=""):
+        return until(f"{name} is {result}", lambda: (item := self.item(name, flags))["result"] == result and item)
+
+    def follow(self, name, *values, result="fail", code=0):
+        """Runs each command in the item's remedy, with `values` for the words in capitals. Returns the last result."""
+        values = list(values)
+        for command in re.findall("`latchkey (.*?)`", self.wait_for(name, result)["remedy"]):
+            done = self.run(re.sub("[A-Z]{2,}", lambda _: str(values.pop(0)), command), code)
+        expect(values, [])
+        return done
+
+    def edit(self, old, new):
+        assert old in self.file.read_text(), old
+        self.file.write_text(self.file.read_text().replace(old, new))
+
     def open_items(self, flags, scrapes):
         if scrapes:
             Call(self.metrics_port, "GET /metrics").response()
@@ -57,6 +76,6 @@ class Shop(Machine):
         expect((done.returncode, all(item["remedy"] for item in items)), (int(bool(items)), True))
         return {item["id"]: item["result"] for item in items}
 
-    def expect_failing(self, *ids, flags="--accept room", scrapes=True):
+    def expect_failing(self, *ids, flags="", scrapes=True):
         """Gateways report every few seconds."""
         until(f"exactly {ids} fail", lambda: self.open_items(flags, scrapes) == dict.fromkeys(ids, "fail"))

@@ -5,12 +5,14 @@ use std::time::{Duration, Instant};
 
 use latchkey_api::overview::setup::{RENEWED_EVERY_S, ServerSetup, Setup};
 use latchkey_api::overview::status::{Finding, FindingKind, Status};
-use latchkey_api::statistics::{By, Statistics, StatisticsQuery, Whole};
+use latchkey_api::statistics::{By, Statistics, StatisticsQuery};
 use latchkey_core::config::Rule;
 use latchkey_core::time::SECOND_US;
-use latchkey_envoy_files::{Filter, Findings};
+use latchkey_envoy_files::Filter;
+use serde::{Serialize, de::DeserializeOwned};
 
-use super::judgement::{Flaw, Judgement, unknown_if};
+use super::judgement::ItemResult::Unknown;
+use super::judgement::Judgement;
 use crate::commands::shared::arguments::ServerArguments;
 use crate::commands::shared::failure::Failure;
 use crate::commands::shared::http::Client;
@@ -19,45 +21,75 @@ use crate::output::{is_for_people, print_aside};
 /// A server that has not renewed its entry for this long has stopped.
 const SILENCE_S: u64 = 3 * RENEWED_EVERY_S;
 
+/// Each request to the server can fail alone, and then affects only the items that need its response.
 pub(super) struct Facts<'a> {
-    pub(super) filters: &'a [Filter<'a>],
-    pub(super) findings: &'a Findings,
-    pub(super) running: Option<Running>,
-}
-
-pub(super) struct Running {
+    filters: &'a [Filter<'a>],
     /// With only the servers that run right now.
-    pub(super) setup: Setup,
-    pub(super) status: Status,
+    pub(super) setup: Result<Setup, String>,
+    pub(super) status: Result<Status, String>,
     /// The last hour's sums for each rule and client.
-    pub(super) hour: Vec<Whole>,
+    pub(super) hour: Result<Statistics, String>,
 }
 
-impl Running {
-    pub(super) fn ask(server: &ServerArguments) -> Result<Self, Failure> {
-        let client = Client::new(server)?;
-        let setup = live_setup(&client)?;
+impl<'a> Facts<'a> {
+    pub(super) fn gather(filters: &'a [Filter<'a>], server: &ServerArguments) -> Self {
         let query = StatisticsQuery {
             minutes: Some(60),
             by: Some(By::Client),
             spans: Some(false),
             ..StatisticsQuery::default()
         };
-        Ok(Self {
-            setup,
-            status: client.get("/status", &())?.body,
-            hour: client.get::<Statistics>("/statistics", &query)?.body.wholes,
-        })
+        let client = Client::new(server);
+        Self {
+            filters,
+            setup: live_setup(&client),
+            status: get(&client, "/status", &()),
+            hour: get(&client, "/statistics", &query),
+        }
     }
 
-    pub(super) fn finding(&self, kind: FindingKind) -> Option<&Finding> {
-        self.status.findings.iter().chain(&self.status.notes).find(|finding| finding.kind == kind)
+    pub(super) fn finding(&self, kind: FindingKind) -> Judgement<Option<&Finding>> {
+        Ok(known(&self.status)?.findings.iter().find(|finding| finding.kind == kind))
+    }
+
+    pub(super) fn servers(&self) -> Judgement<&[ServerSetup]> {
+        let servers = &known(&self.setup)?.servers;
+        if servers.is_empty() {
+            return Err(Unknown.with_remedy("No server can write to the store.", "See their logs."));
+        }
+        Ok(servers)
+    }
+
+    pub(super) fn filters(&self) -> Judgement<&[Filter<'_>]> {
+        if self.filters.is_empty() {
+            return Err(Unknown.with_remedy("Envoy has no Latchkey filter.", "See `routes`."));
+        }
+        Ok(self.filters)
+    }
+
+    pub(super) fn rules(&self) -> Judgement<impl Iterator<Item = &Rule>> {
+        Ok(self.filters()?.iter().flat_map(|filter| &filter.config().rules))
     }
 }
 
+pub(super) fn known<T>(response: &Result<T, String>) -> Judgement<&T> {
+    let remedy = "The note above this list says why.";
+    response.as_ref().map_err(|_| Unknown.with_remedy("The server could not be asked.", remedy))
+}
+
+fn get<T: DeserializeOwned>(
+    client: &Result<Client, Failure>,
+    path: &str,
+    query: &impl Serialize,
+) -> Result<T, String> {
+    let client = client.as_ref().map_err(Failure::to_string)?;
+    Ok(client.get(path, query).map_err(|failure| failure.to_string())?.body)
+}
+
 /// A server that was killed a moment ago still has a fresh entry. So each server must renew its entry while we wait.
-fn live_setup(client: &Client) -> Result<Setup, Failure> {
-    let (first, began) = (client.get::<Setup>("/setup", &())?.body, Instant::now());
+fn live_setup(client: &Result<Client, Failure>) -> Result<Setup, String> {
+    let first: Setup = get(client, "/setup", &())?;
+    let began = Instant::now();
     if is_for_people() {
         print_aside("Waiting for a sign of life from each server.\n");
     }
@@ -69,7 +101,7 @@ fn live_setup(client: &Client) -> Result<Setup, Failure> {
     };
     loop {
         sleep(Duration::from_millis(300));
-        let mut setup: Setup = client.get("/setup", &())?.body;
+        let mut setup: Setup = get(client, "/setup", &())?;
         let is_decided = |server: &ServerSetup| {
             is_live(server)
                 || setup.now_us.saturating_sub(server.seen_at_us) > SILENCE_S * SECOND_US
@@ -80,26 +112,5 @@ fn live_setup(client: &Client) -> Result<Setup, Failure> {
             setup.servers.retain(is_live);
             return Ok(setup);
         }
-    }
-}
-
-impl Facts<'_> {
-    pub(super) fn running(&self) -> Judgement<&Running> {
-        self.running.as_ref().ok_or(Flaw::NoServer)
-    }
-
-    pub(super) fn servers(&self) -> Judgement<&[ServerSetup]> {
-        let servers = &self.running()?.setup.servers;
-        unknown_if(servers.is_empty(), "No server can write to the store.")?;
-        Ok(servers)
-    }
-
-    pub(super) fn filters(&self) -> Judgement<&[Filter<'_>]> {
-        unknown_if(self.filters.is_empty(), "Envoy has no Latchkey filter.")?;
-        Ok(self.filters)
-    }
-
-    pub(super) fn rules(&self) -> Judgement<impl Iterator<Item = &Rule>> {
-        Ok(self.filters()?.iter().flat_map(|filter| &filter.config().rules))
     }
 }

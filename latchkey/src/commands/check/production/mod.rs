@@ -1,5 +1,5 @@
 //! `latchkey check --production`: goes through a readiness checklist on the running system, and prints the results.
-//! An item passes only if the configuration or the servers show that it holds.
+//! An item passes only if the configuration or the servers show that it holds, and fails only for what they show.
 
 mod facts;
 mod judgement;
@@ -11,12 +11,12 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum as _};
 use latchkey_api::text::many;
-use latchkey_envoy_files::{InputError, Network, Output, with_checked_filters};
+use latchkey_envoy_files::{Filter, Findings, InputError, Network, Output, with_checked_filters};
 use serde::Serialize;
 use serde_json::json;
 
-use self::facts::{Facts, Running};
-use self::judgement::{Flaw, Judgement};
+use self::facts::Facts;
+use self::judgement::{Flaw, ItemResult, Judgement};
 use super::CheckArguments;
 use crate::commands::shared::arguments::ServerArguments;
 use crate::explanations::checklist::Item;
@@ -53,16 +53,6 @@ pub(super) struct ProductionArguments {
     token_file: Option<PathBuf>,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "snake_case")]
-enum ItemResult {
-    Pass,
-    Fail,
-    Unknown,
-    Accepted,
-    Question,
-}
-
 #[derive(Serialize)]
 struct Line {
     id: Item,
@@ -86,103 +76,90 @@ pub(super) fn run(arguments: &CheckArguments, network: Network) -> Result<Output
         token_file: token_file.clone(),
         json: false,
     };
-    with_checked_filters(
-        envoy,
-        &arguments.resources,
-        arguments.against.as_deref(),
-        network,
-        |filters, findings| {
-            let running = Running::ask(&server);
-            let note = match &running {
-                Ok(running) => running.status.must_act.then(|| {
-                    let findings: Vec<_> = running
-                        .status
-                        .findings
-                        .iter()
-                        .map(|finding| text::shown(&finding.text))
-                        .collect();
-                    format!(
-                        "Besides this list, `latchkey status` needs you now:\n  {}",
-                        findings.join("\n  ")
-                    )
-                }),
-                Err(failure) => Some(format!("The server could not be asked: {failure}")),
-            };
-            let facts = Facts { filters, findings, running: running.ok() };
-            let lines: Vec<_> = Item::value_variants()
-                .iter()
-                .map(|item| Line::of(*item, &facts, accept.contains(item), envoy))
-                .collect();
-            let open = lines
-                .iter()
-                .filter(|line| matches!(line.result, ItemResult::Fail | ItemResult::Unknown))
-                .count();
-            let stdout = if arguments.json {
-                format!("{:#}\n", json!({"passed": open == 0, "items": lines, "note": note}))
-            } else {
-                report(&lines, note, open)
-            };
-            Output { stdout, stderr: String::new(), code: (open > 0).into() }
-        },
-    )
+    let check = |filters: &[Filter<'_>], findings: &Findings| {
+        let facts = Facts::gather(filters, &server);
+        let line = |item: &Item| Line::of(*item, judge(*item, &facts, findings), accept, envoy);
+        let lines: Vec<_> = Item::value_variants().iter().map(line).collect();
+        let open = lines.iter().filter(|line| line.result <= ItemResult::Unknown).count();
+        let stdout = if arguments.json {
+            format!("{:#}\n", json!({"passed": open == 0, "items": lines, "note": note(&facts)}))
+        } else {
+            report(&lines, note(&facts), open)
+        };
+        Output { stdout, stderr: String::new(), code: (open > 0).into() }
+    };
+    with_checked_filters(envoy, &arguments.resources, arguments.against.as_deref(), network, check)
 }
 
-/// `None` for a question.
-fn judge(item: Item, facts: &Facts<'_>) -> Option<Judgement> {
+fn note(facts: &Facts<'_>) -> Option<String> {
+    match facts.setup.as_ref().and(facts.hour.as_ref()).and(facts.status.as_ref()) {
+        Ok(status) => status.must_act.then(|| {
+            let texts: Vec<_> =
+                status.findings.iter().map(|line| text::shown(&line.text)).collect();
+            format!("Besides this list, `latchkey status` needs you now:\n  {}", texts.join("\n  "))
+        }),
+        Err(failure) => Some(format!("The server could not be asked: {failure}")),
+    }
+}
+
+/// The worst flaw decides. The line names the others too, so that whoever accepts the item has seen them.
+fn judge(item: Item, facts: &Facts<'_>, findings: &Findings) -> Judgement {
     let own = match item {
-        Item::Routes => traffic::routes,
-        Item::Clients => rules::clients,
-        Item::Orders => rules::orders,
-        Item::Retention => rules::retention,
-        Item::Timeout => traffic::timeout,
-        Item::UnknownOutcomes => rules::unknown_outcomes,
-        Item::DurableStore => servers::durable_store,
-        Item::StoreMustExist => servers::store_must_exist,
-        Item::TwoServers => servers::two_servers,
-        Item::Room => traffic::room,
-        Item::Backup => servers::backup,
-        Item::StoreLoss => rules::store_loss,
-        Item::Access => servers::access,
-        Item::Changes => servers::changes,
-        Item::ClientKeys => traffic::client_keys,
-        Item::Alerts => servers::alerts,
-        Item::OnCall => servers::on_call,
-        Item::Enforced => rules::enforced,
-        Item::Shedding => return rules::shedding(facts).map(Ok),
-        Item::Statuses | Item::Proxies | Item::Drain | Item::Restarts => return None,
+        Item::Routes => traffic::routes(facts),
+        Item::Clients => facts.filters().map(|_| "No caller can choose its client's name.".into()),
+        Item::Orders => facts.filters().map(|_| "No rule takes a session for an order.".into()),
+        Item::Retention => rules::retention(facts),
+        Item::Timeout => traffic::timeout(facts),
+        Item::UnknownOutcomes => rules::unknown_outcomes(facts),
+        Item::DurableStore => servers::durable_store(facts),
+        Item::StoreMustExist => servers::store_must_exist(facts),
+        Item::TwoServers => servers::two_servers(facts),
+        Item::Room => servers::room(facts),
+        Item::Backup => servers::backup(facts),
+        Item::StoreLoss => rules::store_loss(facts),
+        Item::StateFailure => facts.filters().map(|_| "No rule fails open in an outage.".into()),
+        Item::Access => servers::access(facts),
+        Item::Changes => servers::changes(facts),
+        Item::ClientKeys => traffic::client_keys(facts),
+        Item::Alerts => servers::alerts(facts),
+        Item::OnCall => servers::on_call(facts),
+        Item::Enforced => rules::enforced(facts),
+        Item::Shedding if facts.rules().is_ok_and(|mut all| all.all(rules::decides_503)) => {
+            Ok("Each rule says what happens after a 503.".to_owned())
+        }
+        Item::Statuses | Item::Proxies | Item::Drain | Item::Restarts | Item::Shedding => {
+            Err(ItemResult::Question.because(item.explained().0))
+        }
     };
-    Some(rules::findings(item, facts).and_then(|()| own(facts)))
+    let mut flaws = rules::flaws(item, findings);
+    if flaws.is_empty() {
+        return own;
+    }
+    flaws.extend(own.err());
+    flaws.sort_by_key(|flaw| flaw.result);
+    let what = flaws.iter().map(|flaw| flaw.what.as_str()).collect::<Vec<_>>().join(" ");
+    Err(Flaw { what, ..flaws.remove(0) })
 }
 
 impl Line {
-    fn of(id: Item, facts: &Facts<'_>, is_accepted: bool, envoy: &Path) -> Self {
-        let (question, remedy) = id.explained();
-        let mut remedy =
-            plain(remedy).replace("--envoy FILE", &format!("--envoy {}", envoy.display()));
+    fn of(id: Item, judgement: Judgement, accepted: &[Item], envoy: &Path) -> Self {
+        let Flaw { result, what, remedy } = match judgement {
+            Ok(what) => return Self { id, result: ItemResult::Pass, what, remedy: None },
+            Err(flaw) => flaw,
+        };
+        let mut remedy = remedy.unwrap_or_else(|| plain(id.explained().1));
+        if result == ItemResult::Unacceptable {
+            remedy += " --accept does not cover this.";
+        } else if accepted.contains(&id) {
+            return Self { id, result: ItemResult::Accepted, what, remedy: None };
+        }
+        remedy = remedy.replace("--envoy FILE", &format!("--envoy {}", envoy.display()));
         if envoy.is_file() {
             remedy = remedy.replace("--into FILE", &format!("--into {}", envoy.display()));
         } else if remedy.contains("--into FILE") {
             remedy += " Under a control plane, change your rules or flags for `envoy-config --for` instead.";
         }
-        let (result, what, remedy) = match judge(id, facts) {
-            Some(Ok(what)) => return Self { id, result: ItemResult::Pass, what, remedy: None },
-            Some(Err(Flaw::Fails(what))) => (ItemResult::Fail, what, remedy),
-            Some(Err(Flaw::FailsWith { what, remedy })) => {
-                (ItemResult::Fail, what, remedy.to_owned())
-            }
-            Some(Err(Flaw::Unknown(what))) => (ItemResult::Unknown, what, remedy),
-            Some(Err(Flaw::NoServer)) => (
-                ItemResult::Unknown,
-                "The server could not be asked.".to_owned(),
-                "Start it, or check --server and your token.".to_owned(),
-            ),
-            None => (ItemResult::Question, question.to_owned(), remedy),
-        };
-        if is_accepted {
-            Self { id, result: ItemResult::Accepted, what, remedy: None }
-        } else {
-            Self { id, result, what, remedy: Some(remedy) }
-        }
+        Self { id, result, what, remedy: Some(remedy) }
     }
 }
 
@@ -191,18 +168,15 @@ fn report(lines: &[Line], note: Option<String>, open: usize) -> String {
     for Line { id, result, what, remedy } in lines {
         let word = match result {
             ItemResult::Pass => "ok",
-            ItemResult::Fail => "FAIL",
+            ItemResult::Unacceptable | ItemResult::Fail => "FAIL",
             ItemResult::Unknown => "UNKNOWN",
             ItemResult::Accepted => "accepted",
             ItemResult::Question => "question",
         };
         report += &format!("{word:8}  {:16}  {}\n", id.id(), text::shown(what));
-        report.extend(
-            remedy
-                .iter()
-                .filter(|_| *result != ItemResult::Question || *id == Item::Shedding)
-                .map(|remedy| format!("{:28}{remedy}\n", "")),
-        );
+        if *result != ItemResult::Question || *id == Item::Shedding {
+            report.extend(remedy.iter().map(|line| format!("{:28}{}\n", "", text::shown(line))));
+        }
     }
 
     let verdict = match open {

@@ -1,35 +1,43 @@
 //! Judges the checklist items of `latchkey check --production` that need only Envoy's configuration.
 
-use latchkey_core::config::{Rule, RuleMode};
+use latchkey_core::config::{OnStateFailure, Rule, RuleMode};
 use latchkey_core::record::OnAmbiguous;
 use latchkey_core::time::DAY_US;
-use latchkey_envoy_files::{Lint, Severity};
+use latchkey_envoy_files::{Findings, Lint, Severity};
 
 use super::facts::Facts;
+use super::judgement::ItemResult::{Fail, Question, Unknown};
 use super::judgement::{Flaw, Judgement, fails_if, unknown_if};
 use crate::explanations::checklist::Item;
 use crate::text::span;
 
-/// An error or warning of `latchkey check` fails its item. A note says only that the check could not tell.
-pub(super) fn findings(item: Item, facts: &Facts<'_>) -> Judgement<()> {
-    let Some(finding) =
-        facts.findings.all().iter().find(|finding| item_of(finding.lint) == Some(item))
-    else {
-        return Ok(());
-    };
-    let what = format!("{}: {}.", finding.lint.id(), finding.what);
-    Err(if finding.lint.severity() == Severity::Note {
-        Flaw::Unknown(what)
-    } else {
-        Flaw::Fails(what)
-    })
+/// What `latchkey check` has found about `item`. Some findings only say what the check cannot see.
+#[expect(clippy::wildcard_enum_match_arm, reason = "other findings count by their severity")]
+pub(super) fn flaws(item: Item, findings: &Findings) -> Vec<Flaw> {
+    let mut flaws = Vec::new();
+    for lint in Lint::ALL.iter().filter(|lint| item_of(**lint) == Some(item)) {
+        let Some(found) = findings.all().iter().find(|found| found.lint == *lint) else { continue };
+        let (result, question) = match lint {
+            Lint::ClientUnproven => (Question, " Is that header always overwritten?"),
+            Lint::ClientsAreOne => (Question, " Do you have only one client?"),
+            Lint::OrderNumbersGuessable => (Question, " Are your order numbers random?"),
+            Lint::ClientMayBeGateway
+            | Lint::RouteMayChange
+            | Lint::SessionCookieChanges
+            | Lint::ValueUnreadable
+            | Lint::ChangeNotJudged => (Unknown, ""),
+            Lint::StateFailurePasses => (Fail, ""),
+            _ if lint.severity() == Severity::Note => (Unknown, ""),
+            _ => (Fail, ""),
+        };
+        let what = format!("{}: {}.{question}", lint.id(), found.what);
+        flaws.push(result.with_remedy(what, &format!("Instead: {}.", found.instead)));
+    }
+    flaws
 }
 
 /// Each error belongs to some item. A warning does only if it contradicts that item.
-#[expect(
-    clippy::wildcard_enum_match_arm,
-    reason = "a new error belongs to `routes` until it is listed here"
-)]
+#[expect(clippy::wildcard_enum_match_arm, reason = "a new error belongs to `routes`")]
 fn item_of(lint: Lint) -> Option<Item> {
     Some(match lint {
         Lint::ClientIsCredential
@@ -53,6 +61,7 @@ fn item_of(lint: Lint) -> Option<Item> {
         | Lint::RouteTimeoutTooShort
         | Lint::RuleTimeoutBelowRoute
         | Lint::AttachedTimeoutDefault => Item::Timeout,
+        Lint::StateFailurePasses => Item::StateFailure,
         Lint::StateWithoutTls | Lint::StateTokenMissing => Item::Access,
         Lint::StateWithoutHealthChecks => Item::TwoServers,
         Lint::KeysForgotten
@@ -71,21 +80,6 @@ fn item_of(lint: Lint) -> Option<Item> {
         _ if lint.severity() == Severity::Error => Item::Routes,
         _ => return None,
     })
-}
-
-pub(super) fn clients(facts: &Facts<'_>) -> Judgement {
-    facts.filters()?;
-    Ok("No caller can choose its client's name.".to_owned())
-}
-
-pub(super) fn orders(facts: &Facts<'_>) -> Judgement {
-    for rule in facts.rules()?.filter(|rule| !rule.is_for_events() && !rule.key.is_session) {
-        fails_if(
-            rule.once_per.is_none() && rule.label.is_empty(),
-            format!("Under the rule {}, a new key pays an order again, unnoticed.", rule.name),
-        )?;
-    }
-    Ok("Each rule knows its order or its session.".to_owned())
 }
 
 pub(super) fn retention(facts: &Facts<'_>) -> Judgement {
@@ -118,30 +112,20 @@ pub(super) fn unknown_outcomes(facts: &Facts<'_>) -> Judgement {
     Ok("Unknown outcomes are held.".to_owned())
 }
 
-/// `None` if a rule has not decided about 503. Only the user knows what that status means.
-pub(super) fn shedding(facts: &Facts<'_>) -> Option<String> {
-    let has_decided = |Rule { terms, statuses, .. }: &Rule| {
-        terms.on_ambiguous != OnAmbiguous::Hold
-            || statuses.word(503).is_some()
-            || statuses.conditions.iter().any(|(_, condition)| condition.statuses.contains(&503))
-    };
-    facts
-        .rules()
-        .ok()?
-        .all(has_decided)
-        .then(|| "Each rule says what happens after a 503.".to_owned())
+pub(super) fn decides_503(Rule { terms, statuses, .. }: &Rule) -> bool {
+    terms.on_ambiguous != OnAmbiguous::Hold
+        || statuses.word(503).is_some()
+        || statuses.conditions.iter().any(|(_, condition)| condition.statuses.contains(&503))
 }
 
 pub(super) fn store_loss(facts: &Facts<'_>) -> Judgement {
     for filter in facts.filters()? {
-        for (index, rule) in filter.config().rules.iter().enumerate() {
-            let is_unchosen = filter.written()["rules"][index]["on_store_loss"].is_null();
+        for (index, rule @ Rule { name, .. }) in filter.config().rules.iter().enumerate() {
+            // A rule that fails open can only continue.
+            let has_choice = rule.on_state_failure == OnStateFailure::Reject;
             fails_if(
-                is_unchosen,
-                format!(
-                    "The rule {} does not say what happens after the store has lost keys.",
-                    rule.name
-                ),
+                has_choice && filter.written()["rules"][index]["on_store_loss"].is_null(),
+                format!("The rule {name} does not say what happens after the store has lost keys."),
             )?;
         }
     }

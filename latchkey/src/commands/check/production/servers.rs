@@ -11,8 +11,9 @@ use latchkey_core::time::MINUTE_US;
 use latchkey_envoy_files::{Endpoint, Filter};
 use sha2::{Digest as _, Sha256};
 
-use super::facts::Facts;
-use super::judgement::{Flaw, Judgement, fails_if, unknown_if};
+use super::facts::{Facts, known};
+use super::judgement::ItemResult::{Fail, Question, Unacceptable, Unknown};
+use super::judgement::{Judgement, fails_if, unknown_if};
 use crate::text::{age, span};
 
 /// A night's job may run late.
@@ -20,22 +21,41 @@ const BACKUP_AGE_MAX_US: u64 = 26 * 60 * MINUTE_US;
 const SCRAPE_AGE_MAX_US: u64 = 5 * MINUTE_US;
 
 pub(super) fn durable_store(facts: &Facts<'_>) -> Judgement {
-    for kind in [FindingKind::DataLoss, FindingKind::StoreAtRisk] {
-        facts.running()?.finding(kind).map_or(Ok(()), |finding| {
-            Err(Flaw::Fails(format!("{}. Follow `latchkey status` first.", finding.text)))
-        })?;
+    if let Ok(Some(loss)) = facts.finding(FindingKind::DataLoss) {
+        return Err(Unacceptable.with_remedy(format!("{}.", loss.text), &loss.remedy));
+    }
+    let setup = known(&facts.setup)?;
+    if setup.is_memory_only {
+        let what = "Redis has no append-only file and no replica, so a crash loses keys.";
+        let remedy = "Run `CONFIG SET appendonly yes appendfsync always` in Redis, and only then put both into its configuration file.";
+        return Err(Unacceptable.with_remedy(what, remedy));
+    }
+    // A managed service can keep its data safe in ways that its settings do not show.
+    let if_safe = "Accept this item once you know that a crash or a failover loses no key. docs/store-details.md has the settings, and a table of managed services.";
+    let status = known(&facts.status)?;
+    let mut lines = status.findings.iter().chain(&status.notes);
+    if let Some(risk) = lines.find(|line| line.kind == FindingKind::StoreAtRisk) {
+        let result = if setup.evicts_keys { Fail } else { Unknown };
+        let remedy = if risk.remedy.is_empty() { if_safe } else { &risk.remedy };
+        return Err(result.with_remedy(format!("{}.", risk.text), remedy));
     }
     for ServerSetup { store, .. } in facts.servers()? {
-        fails_if(
-            store == "sqlite",
-            "The keys are in a SQLite file, and are lost with its machine.",
-        )?;
-        unknown_if(
-            !store.starts_with("postgres"),
-            "Redis has an append-only file, but does not show whether it syncs each write.",
-        )?;
+        fails_if(store == "sqlite", "The keys are in a SQLite file, and so on only one machine.")?;
+        if !store.starts_with("postgres") {
+            return Err(Unknown.with_remedy("Redis does not say if it syncs each write.", if_safe));
+        }
     }
     Ok("Postgres writes each key to disk.".to_owned())
+}
+
+pub(super) fn room(facts: &Facts<'_>) -> Judgement {
+    let setup = known(&facts.setup)?;
+    let megabytes = |bytes: u64| format!("{} MB", bytes.div_ceil(1_000_000));
+    let used = if setup.used_bytes == 0 { "unknown".into() } else { megabytes(setup.used_bytes) };
+    let free = setup.free_bytes.map_or("unknown".into(), megabytes);
+    let sizes = format!("The store's size is {used}, and its free space is {free}.");
+    fails_if(setup.is_nearly_full, format!("{sizes} It is nearly full."))?;
+    Err(Question.because(format!("{sizes} Does it have room for all keys until they expire?")))
 }
 
 pub(super) fn store_must_exist(facts: &Facts<'_>) -> Judgement {
@@ -47,7 +67,7 @@ pub(super) fn store_must_exist(facts: &Facts<'_>) -> Judgement {
     }
     unknown_if(
         !facts.servers()?.iter().any(|server| server.remembers_store),
-        "No server remembers the store across a restart, so only a running gateway would notice an old dump.",
+        "No server has saved the store's last write outside the store's folder, so only a running gateway would notice an old dump.",
     )?;
     Ok("No server starts on an empty store.".to_owned())
 }
@@ -80,9 +100,9 @@ pub(super) fn two_servers(facts: &Facts<'_>) -> Judgement {
             .collect();
         useful.dedup();
         if useful.len() >= 2 && servers.iter().filter(|server| is_listed(server)).count() >= 2 {
-            let known = servers.iter().filter(|server| server.is_checked_by_envoy);
+            let checked = servers.iter().filter(|server| server.is_checked_by_envoy);
             fails_if(
-                known.count() < 2,
+                checked.count() < 2,
                 "The configuration names two servers, but no running Envoy checks both.",
             )?;
             continue;
@@ -118,9 +138,8 @@ fn may_lead_to(endpoint: &Endpoint, server: &ServerSetup) -> bool {
 }
 
 pub(super) fn backup(facts: &Facts<'_>) -> Judgement {
-    let setup = &facts.running()?.setup;
-    let at_us =
-        setup.backup_at_us.ok_or_else(|| Flaw::Fails("Latchkey knows of no backup.".to_owned()))?;
+    let setup = known(&facts.setup)?;
+    let at_us = setup.backup_at_us.ok_or_else(|| Fail.because("Latchkey knows of no backup."))?;
     let what = format!("The last backup was made {} ago.", age(at_us, setup.now_us));
     fails_if(setup.now_us.saturating_sub(at_us) > BACKUP_AGE_MAX_US, &what)?;
     Ok(what)
@@ -131,46 +150,38 @@ pub(super) fn access(facts: &Facts<'_>) -> Judgement {
         fails_if(server.admits_anybody, format!("{} asks gateways for no token.", name(server)))?;
         fails_if(server.lacks_tls, format!("{} serves other machines without TLS.", name(server)))?;
     }
-    Ok("Only your gateways get in, and nothing leaves a machine without TLS.".to_owned())
+    Ok("Only your gateways get in, and other machines need TLS.".to_owned())
 }
 
 /// Gateways do not sign off. So another configuration counts only if it has called since this one began.
 pub(super) fn changes(facts: &Facts<'_>) -> Judgement {
-    let (hashes, now_us): (Vec<_>, _) =
-        (facts.filters()?.iter().map(hash).collect(), facts.running()?.setup.now_us);
+    let hashes: Vec<_> = facts.filters()?.iter().map(hash).collect();
+    let now_us = known(&facts.setup)?.now_us;
     let mut live: Vec<_> =
         facts.servers()?.iter().flat_map(|server| &server.configurations).collect();
     live.retain(|seen| now_us.saturating_sub(seen.seen_at_us) < MINUTE_US);
-    for (filter, hash) in facts.filters.iter().zip(&hashes) {
+    for (filter, hash) in facts.filters()?.iter().zip(&hashes) {
         let began_us =
             live.iter().filter(|seen| seen.hash == *hash).map(|seen| seen.started_at_us).max();
-        let began_us = began_us.ok_or_else(|| {
-            Flaw::Fails(
-                "No gateway has called these servers with this configuration in the last minute."
-                    .to_owned(),
-            )
-        })?;
+        fails_if(began_us.is_none(), "No gateway has used this configuration in the last minute.")?;
         let mut others = live.iter().filter(|seen| {
             seen.namespace == filter.config().namespace && !hashes.contains(&seen.hash)
         });
         fails_if(
-            others.any(|other| other.seen_at_us > began_us),
+            others.any(|other| Some(other.seen_at_us) > began_us),
             "A gateway has run another configuration in the last minute.",
         )?;
     }
+    let hour = &known(&facts.hour)?.wholes;
     unknown_if(
-        facts
-            .running()?
-            .hour
-            .iter()
-            .any(|whole| whole.sums.count_of(RequestResult::RuleChanged) > 0),
+        hour.iter().any(|whole| whole.sums.count_of(RequestResult::RuleChanged) > 0),
         "In the last hour, a gateway could not read a stored key. It may have another secret or rule than before.",
     )?;
     Ok("The gateways run this configuration.".to_owned())
 }
 
 pub(super) fn alerts(facts: &Facts<'_>) -> Judgement {
-    let (setup, servers) = (&facts.running()?.setup, facts.servers()?);
+    let (setup, servers) = (known(&facts.setup)?, facts.servers()?);
     let scraped_us = servers
         .iter()
         .filter_map(|server| Some(setup.now_us.saturating_sub(server.scraped_at_us?)))
@@ -195,7 +206,7 @@ pub(super) fn alerts(facts: &Facts<'_>) -> Judgement {
 
 pub(super) fn on_call(facts: &Facts<'_>) -> Judgement {
     fails_if(
-        !facts.running()?.setup.has_operator,
+        !known(&facts.setup)?.has_operator,
         "Nobody can resolve a key on this server. That needs an operator's token, and the gateways' secret.",
     )?;
     Ok("An operator can decide stuck keys.".to_owned())
