@@ -2,6 +2,7 @@
 
 use latchkey_harness::postgres::PostgresServer;
 use latchkey_harness::redis::RedisServer;
+use latchkey_harness::sizes::size;
 use latchkey_tests::tools::output;
 
 use crate::recipes::script;
@@ -13,6 +14,7 @@ async fn run(file: &str, function: &str) -> anyhow::Result<()> {
     postgres.run("SELECT pg_reload_conf()").await;
     let mut python = script(&format!("../production/{file}"))?;
     python
+        .env("POSTGRES_PROGRAM", latchkey_harness::tools::postgres()?)
         .env("POSTGRES_PORT", postgres.port.to_string())
         .env("REDIS_PORT", redis.port.to_string());
     output(python.arg(function)).map(drop)
@@ -32,6 +34,28 @@ async fn one_sqlite_server_and_a_fragile_or_full_redis_fail_the_checklist() -> a
 #[tokio::test]
 async fn a_service_that_sheds_load_gets_advice_on_503_and_none_on_timeouts() -> anyhow::Result<()> {
     run("checklist.py", "with_shedding").await
+}
+
+#[tokio::test]
+async fn a_plain_api_needs_no_accepted_item_and_pays_after_each_remedy() -> anyhow::Result<()> {
+    run("checklist.py", "plain_api").await
+}
+
+#[tokio::test]
+async fn a_missing_fact_or_an_unusual_store_leaves_only_its_own_item_unknown() -> anyhow::Result<()>
+{
+    run("checklist.py", "missing_facts").await
+}
+
+#[tokio::test]
+async fn windows_line_ends_and_a_protected_redis_are_named() -> anyhow::Result<()> {
+    run("checklist.py", "named_causes").await
+}
+
+#[tokio::test]
+async fn whatever_an_administrator_does_no_remembered_key_runs_again_unreported()
+-> anyhow::Result<()> {
+    run("administrator.py", &size(6, 60).to_string()).await
 }
 
 #[tokio::test]
@@ -56,7 +80,7 @@ async fn an_old_copy_is_noticed_although_all_servers_and_gateways_were_stopped()
 }
 
 #[tokio::test]
-async fn restarts_trials_acknowledged_restores_and_a_broken_stamp_file_raise_no_alarm()
+async fn restarts_and_trials_raise_no_alarm_but_a_damaged_stamp_file_stops_the_start()
 -> anyhow::Result<()> {
     run("old_copies.py", "whole").await
 }
@@ -65,4 +89,27 @@ async fn restarts_trials_acknowledged_restores_and_a_broken_stamp_file_raise_no_
 async fn init_refuses_a_copy_that_has_gone_its_own_way_and_its_advice_works() -> anyhow::Result<()>
 {
     run("old_copies.py", "diverged").await
+}
+
+#[tokio::test]
+async fn only_init_creates_a_store_that_must_exist_and_a_spoiled_restore_can_be_mended()
+-> anyhow::Result<()> {
+    run("addresses.py", "empty_stores").await
+}
+
+#[tokio::test]
+async fn init_takes_a_new_address_login_or_schema_and_its_printed_commands_work()
+-> anyhow::Result<()> {
+    run("addresses.py", "new_addresses").await
+}
+
+#[tokio::test]
+async fn init_follows_a_move_and_refuses_a_copy_from_before_it() -> anyhow::Result<()> {
+    run("addresses.py", "copy_from_before_a_move").await
+}
+
+#[tokio::test]
+async fn the_files_of_init_protect_their_store_if_damaged_or_in_a_renamed_folder()
+-> anyhow::Result<()> {
+    run("addresses.py", "damaged_and_renamed").await
 }
