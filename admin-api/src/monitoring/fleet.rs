@@ -21,6 +21,9 @@ const FLEET: Name = Name([3; 32]);
 /// Gateways do not sign off. After this time, a silent one counts as removed.
 pub(super) const REMOVED_AFTER_S: u64 = 15 * MINUTE_S;
 
+/// Even an empty entry tells an admin-only server that there were gateways, and that they are missing.
+const KEPT_US: u64 = 90 * DAY_US;
+
 const GROUPS_MAX: usize = 64;
 
 /// The workers with one configuration and one version of the filter.
@@ -51,13 +54,13 @@ pub(crate) async fn share(driver: &Driver, gateways: &Gateways) -> Result<(), St
     let renew = |row: Option<Vec<Group>>, _| {
         let now = driver.moment().now;
         let groups = merged(row.clone().unwrap_or_default(), &own, now.0 / SECOND_US);
-        let has_changed = row.as_ref() != Some(&groups);
-        (has_changed.then(|| RowChange::Put(groups, Kept::Until(now.plus(DAY_US)))), ())
+        let has_changed = row.unwrap_or_default() != groups;
+        (has_changed.then(|| RowChange::Put(groups, Kept::Until(now.plus(KEPT_US)))), ())
     };
     table(driver).update(FLEET, renew).await
 }
 
-/// The workers of all servers. `None` on an admin-only server if the others share nothing, as up to 0.7.0.
+/// The workers of all servers. `None` on an admin-only server until another server has shared a gateway.
 pub(super) async fn read(
     admin: &Admin,
     scope: &Scope,
