@@ -15,8 +15,8 @@ pub(super) const fn finding(kind: FindingKind) -> (&'static str, &'static str) {
             "Look up each entry of `latchkey duplicates` at your provider, and [mark it as checked](duplicates.md).",
         ),
         FindingKind::Outage => (
-            "At least ten of a rule's attempts fail, and at least half, and its successes fall.",
-            "Repair the service. The finding ends when it works again.",
+            "At least ten of a rule's attempts fail, and at least half, and retries do not make up for that.",
+            "Repair the service. The finding ends once payments succeed again.",
         ),
         FindingKind::Unavailable => (
             "This server cannot write to the store. Or gateways have reported requests that could not reach Latchkey, \
@@ -24,8 +24,8 @@ pub(super) const fn finding(kind: FindingKind) -> (&'static str, &'static str) {
             "Check the store, the network and the gateway's token. The finding ends with its cause.",
         ),
         FindingKind::Errors => (
-            "[Payments have stopped succeeding](status.md#payments-that-stop-succeeding). The finding names the \
-            leading error and client.",
+            "[Payments fail](status.md#payments-that-stop-succeeding). The finding names the \
+            leading error, and a client that has most of the failures.",
             "Follow the remedy of that error. The finding ends when the payments succeed again, or no longer come.",
         ),
         FindingKind::Unguarded => (
@@ -64,15 +64,15 @@ pub(super) const fn finding(kind: FindingKind) -> (&'static str, &'static str) {
             "Start the server with `--ask`.",
         ),
         FindingKind::SpentBudgets => (
-            "A retry budget rejects retries, although its service works.",
-            "Raise the budget with `latchkey budgets`, or find the client that retries. The finding ends after a \
+            "A retry budget rejects retries, although its service works. The finding names the client with most of them.",
+            "Raise the budget with `latchkey budgets`, or ask that client to retry less. The finding ends after a \
             minute without a rejection.",
         ),
         FindingKind::Gateways => (
-            "A gateway has [fallen silent](status.md#silent-gateways), none has called this server for a minute, or \
-            gateways have differed for 15 minutes. A server with `--only admin` notices only silent gateways.",
+            "A gateway has [fallen silent](status.md#silent-gateways), none has called any server for a minute, or \
+            gateways have differed for 15 minutes.",
             "Check that each gateway runs and reaches a server, with one configuration and version. `latchkey \
-            gateways` lists them.",
+            gateways` lists those of one server.",
         ),
         FindingKind::ObservedDuplicates => (
             "An [observing rule](observe.md) has seen a request run twice.",
@@ -91,7 +91,7 @@ pub(super) const fn finding(kind: FindingKind) -> (&'static str, &'static str) {
             "Nothing. [The session frees itself](order-details.md#if-nobody-sees-the-end).",
         ),
         FindingKind::Conflicts => (
-            "A note: a tenth of the requests in the last 15 minutes got 409 while their key was running. Latchkey has \
+            "A note: a tenth of the requests in the last 15 minutes found their key running. Latchkey has \
             stopped these duplicates.",
             "If clients time out early, [let duplicates wait](rule-details.md#duplicates-that-wait).",
         ),

@@ -103,8 +103,9 @@ impl Endpoint {
             statistics.note_differing_event(now, [namespace, &event.rule, &event.client]);
         }
         if let Some(report) = &mut call.results {
+            let began_s = report.at_s;
             report.at_s = report.at_s.max(now_s.saturating_sub(AGE_MAX_S));
-            statistics.note_report(report);
+            statistics.note_report(report, began_s);
             self.0.client_reports.note_results(now, report);
         }
         if let Some((node, worker)) = &call.sender {

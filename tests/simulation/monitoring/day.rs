@@ -1,4 +1,4 @@
-//! What a seed chooses for a shop's day: its traffic, what else calls it, and one fault.
+//! What a seed chooses for a shop's day: its traffic, what else calls it, and up to two faults.
 
 use fastrand::Rng;
 use serde_json::{Value, json};
@@ -55,7 +55,7 @@ pub(super) struct Day {
     pub(super) observes: bool,
     /// Whether the first merchant alone has the fault, and alone uses the first gateway.
     pub(super) is_one_client: bool,
-    /// The requests a second of another rule, which has no fault of its own.
+    /// The requests a second of another rule.
     pub(super) refunds_per_s: f64,
     /// Each with its start, and its requests a second.
     pub(super) noise: Vec<(Noise, u64, f64)>,
@@ -63,6 +63,10 @@ pub(super) struct Day {
     /// When the fault begins. Without one, the working day ends then.
     pub(super) turn_at_s: u64,
     pub(super) fault: Option<Fault>,
+    /// The share of the payments that a fault of clients or of the service hits.
+    pub(super) broken_share: f64,
+    /// A second fault: from this time on, the service answers each refund with this status.
+    pub(super) refunds_fail: Option<(u64, &'static str)>,
     pub(super) end_s: u64,
 }
 
@@ -82,7 +86,7 @@ impl Day {
         let is_one_client = clients == Clients::Merchants(3) && random.bool();
         let seconds_for = |payments: f64| ((payments / per_s) as u64).max(150);
         let turn_at_s = seconds_for(60.0) + random.u64(..60);
-        let end_s = turn_at_s + seconds_for(if is_one_client { 90.0 } else { 40.0 });
+        let end_s = turn_at_s + seconds_for(if is_one_client { 135.0 } else { 45.0 });
         let status = pick(random, &["401", "402", "404", "429", "500", "503", "refused", "reset"]);
         let own = if clients == Clients::Sessions {
             Fault::Header("cookie", "renamed=1")
@@ -126,7 +130,18 @@ impl Day {
         let rollout_at_s = Some(random.u64(turn_at_s / 4..turn_at_s / 2)).filter(|_| random.bool());
         let refunds_per_s = pick(random, &[0.0, (3.0 * per_s).min(2.0)]);
         let observes = fault.is_none_or(|fault| fault == service) && random.clone().u8(..4) == 0;
+        let can_be_partial = matches!(fault, Some(Fault::Header(..) | Fault::Operation));
+        let broken_share =
+            if can_be_partial { pick(random, &[0.2, 0.3, 0.5, 0.8, 1.0, 1.0, 1.0]) } else { 1.0 };
+        let end_s = turn_at_s + ((end_s - turn_at_s) as f64 / broken_share) as u64;
+        let second_fault = (
+            random.u64(turn_at_s / 2..turn_at_s + 30),
+            pick(random, &["401", "404", "429", "500"]),
+        );
+        let refunds_fail = (can_be_partial && random.bool()).then_some(second_fault);
         Self {
+            broken_share,
+            refunds_fail,
             per_s,
             clients,
             observes,

@@ -1,14 +1,16 @@
 //! Judges the status by what honest clients have got, whatever the fault was.
 //!
 //! * If a rule's or a client's payments have stopped succeeding or being guarded for two minutes and 20 requests, the
-//!   status is not clear.
-//! * While all of them succeed, nobody must act.
+//!   status has a finding for that rule, whatever other finding it has.
+//! * The same holds if a part of them fails, after two minutes and 30 failures. Where gateways see the same as with
+//!   a scanner or a new job, a note is enough. Declines count only if nobody succeeds.
+//! * While all of them succeed, nobody must act. A bot that has the customers' name may cause a finding, but no page.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
 use fastrand::Rng;
-use latchkey_api::overview::status::{FindingKind, Status};
+use latchkey_api::overview::status::{Finding, FindingKind, Status};
 use serde_json::{Value, json};
 
 use super::day::{Clients, Day, Fault, Noise, arrivals, payment};
@@ -17,6 +19,9 @@ use crate::store_link::Condition;
 
 /// The name under which the ledger has all payments of the rule.
 const ALL: &str = "the rule";
+
+/// The only client of the rule for refunds.
+const OFFICE: &str = "office";
 
 /// The payments since the last one that was guarded and has succeeded.
 struct Streak {
@@ -36,6 +41,8 @@ struct Run {
     open: Vec<((usize, u32), String)>,
     streaks: BTreeMap<String, Streak>,
     has_harmed: bool,
+    /// The different payments that a fault of clients or of the service has hit.
+    broken: u64,
     /// How often the status had to be clear, and how often it must not be.
     demands: [u64; 2],
 }
@@ -54,6 +61,7 @@ impl Run {
             open,
             streaks,
             has_harmed: false,
+            broken: 0,
             demands: [0; 2],
         };
         for _ in run.serving {
@@ -127,7 +135,12 @@ impl Run {
                 self.pay(now_s).await;
             }
             for _ in 0..arrivals(&mut self.random, self.day.refunds_per_s) {
-                let refund = payment(self.next_number(), "office")
+                let fault = self.day.refunds_fail.filter(|(from_s, _)| now_s >= *from_s);
+                if let Some((_, status)) = fault {
+                    self.note(OFFICE, status.parse().unwrap(), now_s);
+                }
+                let refund = payment(self.next_number(), OFFICE)
+                    .with("x-answer", fault.map_or("", |(_, status)| status))
                     .with(":path", "/refunds")
                     .with("cookie", "");
                 self.send(self.serving[1], refund).await;
@@ -156,6 +169,8 @@ impl Run {
             return self.note(&client, 502, now_s);
         }
         let fault = self.day.fault.filter(|_| now_s >= self.day.turn_at_s && !is_spared);
+        let fault = fault.filter(|_| self.random.f64() < self.day.broken_share);
+        self.broken += u64::from(fault.is_some());
         let request = || match fault {
             Some(Fault::Header(name, value)) => payment(number, &client).with(name, value),
             Some(Fault::Operation) => payment(number, &client).with_body(&json!({"op": "charge"})),
@@ -174,7 +189,7 @@ impl Run {
     }
 
     fn note(&mut self, client: &str, status: u16, now_s: u64) {
-        for name in [ALL, client] {
+        for name in [ALL, client].into_iter().filter(|name| client != OFFICE || *name == OFFICE) {
             if status == 201 {
                 self.streaks.remove(name);
                 continue;
@@ -202,13 +217,39 @@ impl Run {
                 Err(format!("the store is away, but: {status}"))
             };
         }
-        let Status { must_act, findings, notes, .. } = serde_json::from_value(status).unwrap();
+        let Status { findings, notes, .. } = serde_json::from_value(status).unwrap();
         if !self.has_harmed && (now_s < self.day.turn_at_s || self.day.fault.is_none()) {
             self.demands[0] += 1;
-            let alarm = findings.iter().find(|finding| !self.looks_harmful(finding.kind, now_s));
-            return alarm.map_or(Ok(()), |finding| {
-                Err(format!("all payments succeed, but: {}", finding.text))
-            });
+            let alarm = findings.iter().find(|finding| !self.looks_harmful(finding, now_s));
+            return alarm
+                .map_or(Ok(()), |finding| Err(format!("all payments succeed, but: {finding:?}")));
+        }
+        // Stuck keys and stored errors follow from some faults, and do not say that payments fail now.
+        let tells = |lines: &[Finding], rule: &str| {
+            lines.iter().any(|line| {
+                !matches!(line.kind, FindingKind::StuckKeys | FindingKind::StoredErrors)
+                    && (line.rule == rule
+                        || line.rule.is_empty()
+                            && (!line.remedy.is_empty() || line.kind == FindingKind::Unguarded))
+            })
+        };
+        let texts: Vec<_> = findings.iter().chain(&notes).map(|line| &line.text).collect();
+        let has_lost_gateway = matches!(self.day.fault, Some(Fault::Gateway | Fault::Link));
+        if has_lost_gateway
+            && (120..15 * 60).contains(&now_s.saturating_sub(self.day.turn_at_s))
+            && !findings.iter().chain(&notes).any(|line| line.kind == FindingKind::Gateways)
+        {
+            return Err(format!("a gateway is lost, but: {texts:?}"));
+        }
+        let is_partial =
+            self.day.broken_share < 1.0 && self.day.fault != Some(Fault::Header("x-answer", "402"));
+        if is_partial && self.broken >= 30 && now_s >= self.day.turn_at_s + 120 {
+            self.demands[1] += 1;
+            let is_sure =
+                matches!(self.day.fault, Some(Fault::Header("x-answer" | "idempotency-key", _)));
+            if !tells(&findings, "payments") && (is_sure || !tells(&notes, "payments")) {
+                return Err(format!("{} payments are broken, but: {texts:?}", self.broken));
+            }
         }
         for (name, streak) in self
             .streaks
@@ -216,15 +257,15 @@ impl Run {
             .filter(|(_, streak)| streak.requests >= 20 && now_s >= streak.since_s + 120)
         {
             self.demands[1] += 1;
+            let must_act = tells(&findings, if name == OFFICE { "refunds" } else { "payments" });
             let has_note = |kind| notes.iter().any(|note| note.kind == kind);
             let is_one_customer =
                 name != ALL && streak.are_declines && has_note(FindingKind::Errors);
             // Gateways do not sign off. The last sign of life can be 15 s older than the fault.
-            let counts_as_removed = matches!(self.day.fault, Some(Fault::Gateway | Fault::Link))
-                && now_s + 20 >= self.day.turn_at_s + 15 * 60;
+            let counts_as_removed = has_lost_gateway && now_s + 20 >= self.day.turn_at_s + 15 * 60;
             if !must_act && !is_one_customer && !counts_as_removed {
                 return Err(format!(
-                    "all clear, but {} payments of {name} have not succeeded since {} s",
+                    "{} payments of {name} have not succeeded since {} s, but: {texts:?}",
                     streak.requests, streak.since_s
                 ));
             }
@@ -233,11 +274,12 @@ impl Run {
     }
 
     /// Whether gateways have seen the same as on a day with a fault.
-    fn looks_harmful(&self, kind: FindingKind, now_s: u64) -> bool {
+    fn looks_harmful(&self, finding: &Finding, now_s: u64) -> bool {
+        let kind = finding.kind;
         let Day { turn_at_s, per_s, clients, .. } = self.day;
         let looks_harmful = |&(noise, start_s, own_per_s): &(Noise, u64, f64)| {
             let begins_as_payments_end = start_s.abs_diff(turn_at_s) as f64
-                <= (12.0 / per_s).max(10.0 / own_per_s).max(30.0);
+                <= (20.0 / per_s + 20.0).max(10.0 / own_per_s).max(30.0);
             match noise {
                 // Without names, a bot at night is a customer in the morning.
                 Noise::Bot(_) => {
@@ -250,6 +292,14 @@ impl Run {
                 Noise::CheckoutPage | Noise::Job => false,
             }
         };
+        let has_bot = self
+            .day
+            .noise
+            .iter()
+            .any(|(noise, start_s, _)| matches!(noise, Noise::Bot(_)) && now_s >= *start_s);
+        if clients == Clients::Sessions && has_bot && !finding.is_urgent {
+            return true;
+        }
         now_s > turn_at_s && self.day.noise.iter().any(looks_harmful)
     }
 }

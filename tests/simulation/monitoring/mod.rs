@@ -4,10 +4,12 @@
 //! two deliveries with one id. `ledger` judges the status in days that seeds choose (`day`).
 
 mod codes;
+mod conflicts;
 mod day;
 mod events;
 pub(crate) mod ledger;
 pub(crate) mod reports;
+mod silent;
 mod status;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -130,9 +132,9 @@ impl Site {
     /// Starts another gateway, and returns its number.
     async fn start_gateway(&mut self, json: Value) -> usize {
         let setup = Setup {
+            passes: json["rules"][0]["on_state_failure"] == "pass",
             json,
             manner: Manner::Direct,
-            passes: false,
             holds: true,
             response_body_max_bytes: 1 << 20,
         };

@@ -38,6 +38,12 @@ impl Shop {
         shop
     }
 
+    async fn with_rule(fields: &Value) -> Self {
+        let mut site = Site::open().await;
+        site.start_gateway(configuration(&[rule("payments", fields)])).await;
+        Self { site, payments: 0 }
+    }
+
     async fn second(&mut self, traffic: &impl Fn(u64) -> Vec<Request>) {
         self.payments += 1;
         for request in traffic(self.payments) {
@@ -48,7 +54,7 @@ impl Shop {
 
     async fn status(&self) -> Status {
         let status: Status = self.site.get("/status").await;
-        assert_eq!(status.must_act, self.site.server.plane.must_act().await, "the gauge");
+        assert_eq!(status.findings, self.site.server.plane.findings().await.unwrap(), "the gauge");
         status
     }
 
@@ -97,6 +103,9 @@ async fn a_client_with_one_constant_key_is_found_among_much_healthy_traffic() {
             .with("x-client", "lazy");
         (0..5).map(|nth| payment(1_000 * number + nth)).chain([constant]).collect()
     };
+    for _ in 0..12 {
+        shop.second(&|number| vec![payment(number).with("x-client", "lazy")]).await;
+    }
     let text = shop.finding(FindingKind::Errors, traffic).await;
     assert!(text.ends_with("mostly idempotency-key-reused for the client lazy"), "{text}");
     shop.recovers().await;
@@ -159,6 +168,8 @@ async fn a_shop_with_few_payments_hears_that_all_of_them_fail() {
     assert_eq!(shop.status().await.findings[0].kind, FindingKind::Errors);
     shop.second(&|number| vec![payment(number)]).await;
     shop.site.pass(10).await;
+    assert!(shop.status().await.findings.iter().all(|finding| !finding.is_urgent));
+    shop.site.pass(NOTICE_S).await;
     assert_eq!(shop.status().await.findings, []);
 }
 
@@ -301,4 +312,103 @@ async fn a_service_that_takes_each_payment_at_its_second_try_is_not_down() {
             .await;
     }
     assert_eq!(shop.status().await.findings, []);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_calm_status_counts_one_payment_once_however_often_it_is_retried() {
+    for answer in ["401", "404", "429", "wait", "refused"] {
+        let mut shop = Shop::open(30).await;
+        for _ in 0..NOTICE_S {
+            shop.second(&|number| vec![payment(number), payment(0).with("x-answer", answer)]).await;
+        }
+        shop.site.pass(10).await;
+        let status = shop.status().await;
+        assert_eq!(status.findings, [], "{answer}");
+        assert_eq!(
+            status.evidence,
+            "120 of 121 payments succeeded in 15 minutes, the last one 20 s ago"
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn second_cards_after_declines_do_not_hide_a_broken_pod() {
+    let mut shop = Shop::open(70).await;
+    let traffic = |number: u64| {
+        let declined = payment(number)
+            .with("idempotency-key", format!("bad-card-{number}"))
+            .with("x-answer", "402");
+        vec![
+            declined,
+            payment(number).with("x-answer", if number.is_multiple_of(4) { "429" } else { "" }),
+        ]
+    };
+    shop.finding(FindingKind::Errors, traffic).await;
+    shop.recovers().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_get_is_a_miss_only_while_its_rule_guards_nothing() {
+    let mut shop = Shop::open(0).await;
+    let get = |number| payment(number).with(":method", "GET").unguarded();
+    for (request, missed) in [(get(1), 1), (payment(2), 0)] {
+        shop.site.send(0, request).await;
+        shop.site.pass(10).await;
+        assert_eq!(shop.status().await.rules[0].missed, missed);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_spent_budget_names_its_client() {
+    let fields = json!({"retry": {"client_budget": {"ratio": 0.001, "min_per_s": 0}}});
+    let mut shop = Shop::with_rule(&fields).await;
+    for _ in 0..20 {
+        shop.second(&|number| vec![payment(number), payment(0).with("x-answer", "429")]).await;
+    }
+    shop.site.server.endpoint.budgets().flush().await.unwrap();
+    let findings = shop.status().await.findings;
+    assert_eq!(
+        findings[0].text,
+        "A retry budget of payments is rejecting retries of the client shop"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn under_a_fixed_client_a_broken_pod_is_urgent_and_a_limited_bot_is_not() {
+    for (answer, is_urgent) in [("503", true), ("429", false)] {
+        let mut shop =
+            Shop::with_rule(&json!({"client": {"fixed": "all"}, "outcomes": {"not_done": [503]}}))
+                .await;
+        for _ in 0..40 {
+            shop.second(&|number| {
+                vec![
+                    payment(number),
+                    payment(1_000 + number),
+                    payment(2_000 + number).with("x-answer", answer),
+                ]
+            })
+            .await;
+        }
+        assert_eq!(shop.status().await.findings[0].is_urgent, is_urgent, "{answer}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn requests_that_passed_in_a_long_outage_are_named_with_their_whole_period() {
+    let mut shop =
+        Shop::with_rule(&json!({"on_state_failure": "pass", "key": {"required": false}})).await;
+    let from_s = shop.site.clock.now().0 / 1_000_000;
+    shop.site.is_cut_off = true;
+    for number in 0..40 {
+        let stream = shop.site.send(0, payment(1_000 + number)).await;
+        shop.site.pass(6).await;
+        shop.site.gateways[0].upstream_answers(stream, &Site::serve("").unwrap(), 0);
+    }
+    shop.site.is_cut_off = false;
+    shop.recovers().await;
+    let notes = shop.status().await.notes;
+    let note = notes.iter().find(|note| note.text.starts_with("40 requests ran unguarded"));
+    let is_whole =
+        note.is_some_and(|note| note.times_s[0] <= from_s && note.times_s[1] >= from_s + 240);
+    assert!(is_whole && notes.iter().all(|note| !note.text.contains("rejected")), "{notes:?}");
 }

@@ -1,20 +1,14 @@
-//! The evidence behind the status "All clear": statistics of what each rule's and each client's requests got in the
-//! last day. A miss is a request that passed the gateway without idempotency protection.
-//!
-//! | file | answers |
-//! |---|---|
-//! | `failing` | Does each rule and each client that used to succeed still succeed? |
-//! | `unguarded` | Have a rule's guarded requests given way to misses? |
-//! | `bots` | Were the errors of an outage only those of a bot? |
-//! | `silent` | Has a gateway fallen silent with its traffic? |
-//!
-//! All of them measure in requests, so a small shop is judged too. This file reads the statistics.
+//! The evidence behind the status: what each rule's and each client's requests got in the last day. This file reads
+//! the statistics. `failing`, `unguarded` and `silent` judge them.
 
-mod bots;
+mod clients;
 pub(super) mod failing;
+mod measures;
+mod outages;
 mod series;
-mod shift;
 pub(super) mod silent;
+#[cfg(test)]
+mod tests;
 mod traffic;
 pub(super) mod unguarded;
 
@@ -24,19 +18,32 @@ use std::ops::Range;
 use futures_util::TryFutureExt as _;
 use latchkey_api::statistics::Sums;
 use latchkey_core::time::HOUR_S;
-use latchkey_state::statistics::{Counted, Entry, StoredSources, each_entry};
+use latchkey_state::statistics::{Counted, Entry, Statistic, StoredSources, each_entry};
 
 use crate::Admin;
 use crate::auth::scope::Scope;
 use crate::http::problem::ApiResult;
 use crate::statistics::cache::{PeriodCache, Summary};
 use crate::statistics::{MINUTES_MAX, add_counted};
+pub(super) use clients::Caller;
+pub(super) use series::Series;
 use traffic::{RuleTraffic, Traffic};
 
 /// The minutes that the status counts. They are read anew each time, with all their clients.
 pub(crate) const RECENT_MINUTES: u64 = 15;
 
+/// Fewer errors are no outage, and no run of stored errors.
+const INCIDENT_MIN: u64 = 10;
+
 const PERIOD_S: u64 = 10 * 60;
+
+/// How a line of the status reaches people, the worst first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Level {
+    Urgent,
+    Act,
+    Note,
+}
 
 type Namespaces = BTreeMap<String, Traffic>;
 
@@ -102,9 +109,22 @@ impl Evidence {
         self.traffic().filter_map(move |traffic| traffic.rules.get(name))
     }
 
-    /// Whether a rule with this name has had requests, and `test` holds for it in all namespaces.
-    pub(super) fn holds_for(&self, rule: &str, test: impl Fn(&RuleTraffic) -> bool) -> bool {
-        self.rules_named(rule).next().is_some() && self.rules_named(rule).all(test)
+    pub(super) fn rules(&self) -> impl Iterator<Item = (&str, &RuleTraffic)> {
+        self.traffic().flat_map(|traffic| &traffic.rules).map(|(name, rule)| (name.as_str(), rule))
+    }
+
+    /// Whether a working `rule` has had too few `errors` within `time` for an incident, if each stranger counts once.
+    pub(super) fn are_few(&self, rule: &str, errors: &[Statistic], time: &Range<u64>) -> bool {
+        let mut counted = 0;
+        for client in self.rules_named(rule).flat_map(RuleTraffic::callers) {
+            let own = client.of(errors).sum(time);
+            counted += if client.caller == Caller::Stranger { own.min(1) } else { own };
+        }
+        counted < INCIDENT_MIN && self.has_worked(rule)
+    }
+
+    pub(super) fn has_worked(&self, rule: &str) -> bool {
+        self.rules_named(rule).any(|rule| rule.sure_successes.total() > 0)
     }
 
     pub(super) const fn is_in_last_minute(&self, at_s: u64) -> bool {

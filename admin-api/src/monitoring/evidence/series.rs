@@ -1,24 +1,25 @@
-//! Requests over time, and whether two stretches of time differ by more than chance.
+//! Requests over time, their usual rate, and whether they have stopped or fallen by more than chance.
 
 use std::ops::Range;
 
+use latchkey_core::time::HOUR_S;
 use latchkey_state::statistics::Width;
 
 /// The width of a bucket, in s.
 pub(super) const STEP_S: u64 = Width::TenSeconds.seconds();
+pub(super) const MINUTE_S: u64 = Width::Minute.seconds();
+pub(super) const ALWAYS: Range<u64> = 0..u64::MAX;
 
-/// What is usual follows from at least this many requests, and this many seconds, if there are that many.
-const USUAL_REQUESTS: u64 = 40;
-pub(super) const USUAL_S: u64 = 120;
-
+/// This many requests give their rate to within a tenth.
+const USUAL_REQUESTS: u64 = 120;
+/// A shorter time shows only a burst, and a longer one another time of day.
+pub(super) const USUAL_S: Range<u64> = 2 * MINUTE_S..2 * HOUR_S;
 /// Requests have stopped once this many should have come. By chance, that happens to one gap in 3,000.
-pub(super) const OVERDUE_GAPS: f64 = 8.0;
-
-/// A longer gap is always a pause.
-const GAP_MAX_S: u64 = 30 * 60;
-
-/// A difference counts from this many standard deviations on.
-const SURE_DEVIATIONS: f64 = 3.5;
+const OVERDUE_REQUESTS: f64 = 8.0;
+/// Buckets and reports blur each end of a gap by a step. Half an hour is a pause at any rate.
+const PAUSE_S: Range<u64> = 2 * STEP_S..30 * MINUTE_S;
+/// Chance exceeds this many standard deviations once in 700 times.
+const SURE_DEVIATIONS: f64 = 3.0;
 
 /// The buckets that have requests, in their order: each bucket's start in s, and the requests up to its end.
 #[derive(Clone, Debug, Default)]
@@ -37,16 +38,37 @@ impl Series {
     }
 
     pub(super) fn join(&mut self, other: &Self) {
-        other.buckets(&(0..u64::MAX)).for_each(|(at_s, requests)| self.add(at_s, requests));
+        other.buckets(&ALWAYS).for_each(|(at_s, requests)| self.add(at_s, requests));
     }
 
-    pub(super) fn sum_of<'a>(all: impl IntoIterator<Item = &'a Self>) -> Self {
-        let mut buckets: Vec<_> =
-            all.into_iter().flat_map(|series| series.buckets(&(0..u64::MAX))).collect();
+    pub(crate) fn sum_of<'a>(all: impl IntoIterator<Item = &'a Self>) -> Self {
+        Self::of(all.into_iter().flat_map(|series| series.buckets(&ALWAYS)).collect())
+    }
+
+    fn of(mut buckets: Vec<(u64, u64)>) -> Self {
         buckets.sort_unstable();
         let mut sum = Self::default();
         buckets.into_iter().for_each(|(at_s, requests)| sum.add(at_s, requests));
         sum
+    }
+
+    /// What is left if each of the `retries` takes back up to `each` of the latest requests before it.
+    pub(super) fn without(&self, retries: &Self, each: u64) -> Self {
+        let mut left = Vec::new();
+        let mut taken = 0;
+        for (at_s, requests) in self.buckets(&ALWAYS).rev() {
+            let retried = requests.min(each * retries.since(at_s) - taken);
+            taken += retried;
+            left.push((at_s, requests - retried));
+        }
+        Self::of(left)
+    }
+
+    /// Only the last `requests`.
+    pub(super) fn latest(&self, requests: u64) -> Self {
+        let earlier = self.total().saturating_sub(requests);
+        let kept = self.0.iter().filter(|(_, total)| *total > earlier);
+        Self(kept.map(|(at_s, total)| (*at_s, total - earlier)).collect())
     }
 
     /// Moves all requests into the last bucket, to save memory.
@@ -72,7 +94,11 @@ impl Series {
     }
 
     pub(crate) fn sum(&self, time: &Range<u64>) -> u64 {
-        self.before(self.place(time.end)).saturating_sub(self.before(self.place(time.start)))
+        self.since(time.start).saturating_sub(self.since(time.end))
+    }
+
+    pub(crate) fn since(&self, from_s: u64) -> u64 {
+        self.total() - self.before(self.place(from_s))
     }
 
     pub(crate) fn total(&self) -> u64 {
@@ -84,7 +110,7 @@ impl Series {
         self.sum(time) as f64 / seconds(time)
     }
 
-    pub(super) fn first_from(&self, from_s: u64) -> Option<u64> {
+    pub(crate) fn first_from(&self, from_s: u64) -> Option<u64> {
         self.0.get(self.place(from_s)).map(|(at_s, _)| *at_s)
     }
 
@@ -92,79 +118,57 @@ impl Series {
         self.0.last().map(|(at_s, _)| *at_s)
     }
 
-    /// The last stretch without a pause before `end_s`. It goes back until it `is_enough` in requests and seconds.
-    fn stretch(&self, end_s: u64, is_enough: impl Fn(u64, u64) -> bool) -> Option<Range<u64>> {
-        let mut buckets = self.buckets(&(0..end_s)).rev();
-        let (last_s, mut requests) = buckets.next()?;
-        let mut first_s = last_s;
-        for (seen, (at_s, more)) in (1..).zip(buckets) {
-            // A few buckets say little about the usual gap.
-            let pause_s = if seen < 5 {
-                GAP_MAX_S
-            } else {
-                (20 * (last_s - first_s) / seen).clamp(5 * 60, GAP_MAX_S)
-            };
-            if first_s - at_s > pause_s || is_enough(requests, last_s - first_s) {
-                break;
-            }
-            (first_s, requests) = (at_s, requests + more);
-        }
-        Some(first_s..last_s + STEP_S)
+    /// The end of the last bucket before `end_s`, or 0.
+    pub(super) fn end_before(&self, end_s: u64) -> u64 {
+        self.buckets(&(0..end_s)).next_back().map_or(0, |(at_s, _)| at_s + STEP_S)
     }
 
-    /// The time before `end_s` that shows how often requests usually came. It has at least `seconds`, if it can.
-    pub(super) fn usual(&self, end_s: u64, seconds: u64) -> Option<Range<u64>> {
-        let whole = self.stretch(end_s, |requests, length_s| {
-            requests >= USUAL_REQUESTS && length_s >= seconds
-        })?;
-        // Traffic begins and ends in the middle of a bucket.
-        let inner = whole.start + STEP_S..whole.end - STEP_S;
-        Some(if self.sum(&inner) > 0 { inner } else { whole })
+    /// The shortest time up to `end_s` that has this many `requests` and `seconds`.
+    pub(super) fn stretch(&self, end_s: u64, requests: u64, seconds: u64) -> Range<u64> {
+        let Some(earlier) = self.sum(&(0..end_s)).checked_sub(requests) else { return 0..end_s };
+        let (start_s, _) = self.0[self.0.partition_point(|(_, total)| *total <= earlier)];
+        start_s.min(end_s.saturating_sub(seconds))..end_s
     }
 
-    /// Since when requests have come without a pause, but not before `from_s`. `None` if they no longer come.
-    pub(super) fn going_on(&self, from_s: u64, now_s: u64) -> Option<Range<u64>> {
-        let last_s = self.last().filter(|last_s| *last_s >= from_s)?;
-        let start_s = self.first_from(
-            from_s.max(self.stretch(u64::MAX, |_, length_s| last_s - length_s < from_s)?.start),
-        )?;
-        let gap_s = 1.0 / self.rate(&(start_s..last_s + STEP_S));
-        (now_s <= last_s + patience_s(2.0 * gap_s).max(60)).then_some(start_s..now_s + 1)
+    /// The time that shows how often requests usually came. It ends with the last of them before `end_s`.
+    pub(super) fn usual(&self, end_s: u64) -> Range<u64> {
+        let time = self.stretch(self.end_before(end_s), USUAL_REQUESTS, USUAL_S.start);
+        let from_s = time.start.max(time.end.saturating_sub(USUAL_S.end));
+        self.first_from(from_s).unwrap_or(time.end)..time.end
+    }
+
+    /// Whether the next request was overdue at `at_s`.
+    pub(super) fn has_stopped(&self, at_s: u64) -> bool {
+        let usual = self.usual(at_s);
+        is_pause(self.sum(&usual), &usual, at_s)
+    }
+
+    /// A minute's grace keeps requests that come in bursts from ending a finding.
+    pub(super) fn still_comes(&self, at_s: u64) -> bool {
+        self.sum(&(at_s.saturating_sub(MINUTE_S)..at_s + 1)) > 0 || !self.has_stopped(at_s)
     }
 
     /// Whether requests came more often in `busy` than in `quiet`, by more than chance.
     pub(super) fn is_surely_higher(&self, busy: &Range<u64>, quiet: &Range<u64>) -> bool {
-        let common_rate =
-            (self.sum(busy) + self.sum(quiet)) as f64 / (seconds(busy) + seconds(quiet));
-        let variance = common_rate
-            * (1.0 / seconds(busy) + 1.0 / seconds(quiet))
-            * self.dispersion([busy, quiet]);
-        self.rate(busy) - self.rate(quiet) > SURE_DEVIATIONS * variance.sqrt()
-    }
-
-    /// The variance of the buckets as a multiple of their mean: 1 for independent customers, less for a steady job,
-    /// and more for bursts.
-    fn dispersion(&self, times: [&Range<u64>; 2]) -> f64 {
-        // Few buckets prove little, so start from some requests of independent customers.
-        let (mut deviations, mut requests) = (20.0, 20.0);
-        for time in times {
-            let (sum, buckets) = (self.sum(time) as f64, (seconds(time) / STEP_S as f64).ceil());
-            deviations += self.buckets(time).map(|(_, count)| (count as f64).powi(2)).sum::<f64>()
-                - sum * sum / buckets;
-            requests += sum - sum / buckets;
-        }
-        // Do not trust a variance that may be low by chance.
-        (deviations / requests * 2.0).clamp(0.25, 1.0).max(deviations / requests)
+        let share = seconds(busy) / (seconds(busy) + seconds(quiet));
+        is_surely_over(share, self.sum(busy), self.sum(busy) + self.sum(quiet))
     }
 }
 
-pub(super) fn seconds(time: &Range<u64>) -> f64 {
+/// Whether `some` are more than this `share` of `all`, by more than chance.
+pub(super) fn is_surely_over(share: f64, some: u64, all: u64) -> bool {
+    let expected = share * all as f64;
+    some as f64 > expected + SURE_DEVIATIONS * (expected * (1.0 - share)).sqrt()
+}
+
+/// Whether it is a pause if nothing follows the `requests` of the time `busy` until `at_s`.
+pub(super) fn is_pause(requests: u64, busy: &Range<u64>, at_s: u64) -> bool {
+    let patience_s = OVERDUE_REQUESTS * seconds(busy) / (requests + 1) as f64;
+    at_s > busy.end + (patience_s as u64).clamp(PAUSE_S.start, PAUSE_S.end)
+}
+
+fn seconds(time: &Range<u64>) -> f64 {
     time.end.saturating_sub(time.start).max(1) as f64
-}
-
-/// After this long, requests with this usual gap have stopped.
-pub(super) fn patience_s(gap_s: f64) -> u64 {
-    ((OVERDUE_GAPS * gap_s) as u64).clamp(2 * STEP_S, GAP_MAX_S)
 }
 
 /// The end of the buckets that all gateways have reported by `now_s`.

@@ -1,88 +1,86 @@
-//! Detects gateways that had traffic and have stopped reporting, and whether that traffic is now missing.
-//!
-//! Gateways do not sign off, and one that reaches no server cannot report its errors. So only the other gateways can
-//! show that all is well, by taking its requests.
+//! A gateway is silent if it has stopped reporting, and no new one has started in its place. It is missed if
+//! successes have fallen since then: a gateway that reaches no server cannot report its errors.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use latchkey_core::wire::{SIGN_OF_LIFE_EVERY_S, SIGNS_OF_LIFE_FOR_S};
+use latchkey_state::endpoint::GatewaySeen;
 use latchkey_state::statistics::{Width, WorkerActivity};
 
-use super::series::{OVERDUE_GAPS, STEP_S, Series, USUAL_S, patience_s, reported_until, seconds};
+use super::Evidence;
+use super::measures::ENOUGH;
+use super::series::{STEP_S, Series, is_pause, reported_until};
 use super::traffic::Traffic;
+use crate::monitoring::fleet::REMOVED_AFTER_S;
+use crate::monitoring::gateways::without_successor;
 
-/// A worker is silent after it has left out this many signs of life.
+/// Three signs of life are missing.
 const SILENT_AFTER_S: u64 = 3 * SIGN_OF_LIFE_EVERY_S + STEP_S;
+/// Heavy traffic varies by more than chance, so a smaller fall says nothing.
+const FALLEN_SHARE: f64 = 0.1;
+/// A fall has begun at once if the first of this many parts of its time shows it.
+const PARTS: u64 = 3;
 
-/// After this time, a silent gateway counts as removed.
-const REMOVED_AFTER_S: u64 = 15 * 60;
-
-/// A gateway that has stopped reporting while it had requests.
 #[derive(Debug)]
 pub(crate) struct Silent<'a> {
     pub(crate) gateway: &'a str,
     pub(crate) since_s: u64,
-    /// Whether its requests are missing, and it is too early to count it as removed.
     pub(crate) is_missed: bool,
 }
 
-impl Traffic {
-    pub(crate) fn silent_gateways(&self, now_s: u64) -> Vec<Silent<'_>> {
-        let mut gateways = BTreeMap::<&str, WorkerActivity>::new();
-        for ((node, _), calls) in &self.workers {
-            let owes_call =
-                calls.last_s + SILENT_AFTER_S < calls.last_request_s + SIGNS_OF_LIFE_FOR_S;
-            if owes_call
-                && now_s > calls.last_s + SILENT_AFTER_S
-                && !self.has_restarted(node, calls.last_s)
-            {
-                gateways.entry(node).and_modify(|all| all.join(*calls)).or_insert(*calls);
+impl Evidence {
+    pub(crate) fn silent_gateways(&self, fleet: &[GatewaySeen]) -> Vec<Silent<'_>> {
+        let has_ended = |calls: &WorkerActivity| {
+            calls.last_s + SILENT_AFTER_S
+                < self.now_s.min(calls.last_request_s + SIGNS_OF_LIFE_FOR_S)
+        };
+        let mut silent = Vec::new();
+        for (namespace, traffic) in &self.namespaces {
+            let ended = traffic.workers.iter().filter(|(_, calls)| has_ended(calls));
+            let ended = ended.map(|((node, _), calls)| (node.as_str(), *calls));
+            let fleet = fleet.iter().filter(|worker| worker.namespace == *namespace);
+            for (gateway, calls) in without_successor(ended, fleet, self.now_s) {
+                let is_missed = is_missed(traffic, calls, self.now_s);
+                silent.push(Silent { gateway, since_s: calls.last_s, is_missed });
             }
         }
-        let all = Series::sum_of(
-            self.rules.values().filter(|_| !gateways.is_empty()).map(|rule| &rule.successes),
-        );
-        let judge = |(gateway, calls): (_, WorkerActivity)| {
-            let gap_s =
-                seconds(&(calls.first_s..calls.last_request_s + STEP_S)) / calls.requests as f64;
-            let had_traffic = calls.last_s <= calls.last_request_s + patience_s(gap_s);
-            let is_missed = had_traffic
-                && now_s < calls.last_s + REMOVED_AFTER_S
-                && self.is_traffic_missing(&all, calls.last_s, now_s);
-            Silent { gateway, since_s: calls.last_s, is_missed }
-        };
-        gateways.into_iter().map(judge).collect()
+        silent
     }
+}
 
-    /// A restart and a new configuration give a gateway new workers.
-    fn has_restarted(&self, node: &str, since_s: u64) -> bool {
-        self.workers.range((node.to_owned(), 0)..=(node.to_owned(), u32::MAX)).any(|(_, calls)| {
-            calls.first_s + STEP_S >= since_s && calls.last_s > since_s + SIGN_OF_LIFE_EVERY_S
-        })
+fn is_missed(traffic: &Traffic, calls: WorkerActivity, now_s: u64) -> bool {
+    let busy = calls.first_s..calls.last_request_s + STEP_S;
+    let was_idle = is_pause(calls.requests, &busy, calls.last_s);
+    if was_idle || now_s >= calls.last_s + REMOVED_AFTER_S {
+        return false;
     }
+    // A client may use only this gateway. It is followed across rules, because a rollout can rename them.
+    let mut clients = BTreeMap::<&str, Vec<&Series>>::new();
+    for (name, client) in traffic.rules.values().flat_map(|rule| &rule.clients) {
+        clients.entry(name).or_default().push(&client.successes);
+    }
+    let since = Width::TenSeconds.start(calls.last_s) + STEP_S..reported_until(now_s);
+    let all = Series::sum_of(traffic.rules.values().map(|rule| &rule.successes));
+    let mut regulars =
+        clients.into_values().map(Series::sum_of).filter(|own| own.total() >= ENOUGH);
+    let ends_with_gateway = |own: &Series| {
+        own.since(since.start) == 0 && !own.has_stopped(since.start) && own.has_stopped(since.end)
+    };
+    has_fallen(&all, &since)
+        || ends_with_gateway(&all)
+        || regulars.any(|own| ends_with_gateway(&own))
+}
 
-    /// Whether `all` successes have fallen at `since_s`, or those of a client that used only this gateway have stopped.
-    fn is_traffic_missing(&self, all: &Series, since_s: u64, now_s: u64) -> bool {
-        let (from_s, end_s) = (Width::TenSeconds.start(since_s) + STEP_S, reported_until(now_s));
-        let has_fallen = all.usual(from_s, USUAL_S).is_some_and(|usual| {
-            let length_s = ((120.0 / all.rate(&usual)) as u64).max(90).next_multiple_of(STEP_S);
-            let (first, latest) = (
-                from_s..(from_s + length_s).min(end_s),
-                end_s.saturating_sub(length_s).max(from_s)..end_s,
-            );
-            let fallen = all.rate(&usual) - all.rate(&first);
-            let has_stopped = all.sum(&first) == 0 && fallen * seconds(&first) >= OVERDUE_GAPS;
-            // A fall that began later has another cause, such as the end of the day.
-            let start = from_s..from_s + (seconds(&first) as u64 / 3).next_multiple_of(STEP_S);
-            let is_low = |time| all.rate(time) < all.rate(&usual) - fallen / 2.0;
-            (has_stopped || all.is_surely_higher(&usual, &first))
-                && is_low(&start)
-                && is_low(&latest)
-        });
-        let mut stops = self.rules.values().flat_map(|rule| rule.stopped_clients(now_s));
-        has_fallen
-            || stops.any(|(stop, successes, _)| {
-                successes.sum(&stop.usual) >= 10 && stop.at_s <= from_s && stop.is_near(since_s)
-            })
-    }
+/// The fall must have begun at once, unlike the end of the day, and must still last.
+fn has_fallen(successes: &Series, since: &Range<u64>) -> bool {
+    let usual = successes.usual(since.start).start..since.start;
+    let length_s = usual.end.saturating_sub(usual.start).min(since.end - since.start);
+    let part_s = (length_s / PARTS).next_multiple_of(STEP_S);
+    let first = since.start..since.start + length_s;
+    let parts = [since.start..since.start + part_s, since.end - length_s..since.end];
+    let fall = |time: &Range<u64>| successes.rate(&usual) - successes.rate(time);
+    successes.is_surely_higher(&usual, &first)
+        && fall(&first) > FALLEN_SHARE * successes.rate(&usual)
+        && parts.iter().all(|time| fall(time) > fall(&first) / 2.0)
 }

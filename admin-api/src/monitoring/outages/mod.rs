@@ -2,7 +2,6 @@
 //!
 //! They are found in the statistics, so all servers agree, and a restart changes nothing.
 
-mod detect;
 mod summary;
 
 use std::cmp::Reverse;
@@ -17,10 +16,7 @@ use latchkey_api::outages::{Outage, OutageList, OutageQuery, WaitingClient};
 use latchkey_api::statistics::{By, Whole};
 use latchkey_core::key::identity::Identity;
 use latchkey_state::endpoint::STORE_TIMEOUT;
-use latchkey_state::statistics::Counted;
 use tokio::try_join;
-
-use detect::Point;
 
 use super::evidence::Evidence;
 use super::statistics::minutes;
@@ -31,7 +27,6 @@ use crate::http::problem::{ApiError, ApiResult};
 use crate::http::query::QueryParams;
 use crate::keys::open::recent_keys;
 use crate::statistics::MINUTES_MAX;
-use crate::statistics::cache::{PeriodCache, Summary};
 
 const OUTAGES_MAX: usize = 20;
 const CLIENTS_MAX: usize = 10;
@@ -39,14 +34,6 @@ const CLIENTS_MAX: usize = 10;
 /// A client has given up if it has not retried for so long. That is checked for so many of its keys.
 const RECENT_MINUTES: u64 = 2;
 const SAMPLE: usize = 16;
-
-const PERIOD_S: u64 = 10 * 60;
-
-/// Asks for the points of each rule in these namespaces.
-#[derive(Clone, PartialEq, Eq, Hash)]
-pub(crate) struct PointsIn(Scope);
-
-pub(crate) type Points = PeriodCache<PointsIn>;
 
 /// List outages
 ///
@@ -61,27 +48,19 @@ pub(crate) async fn list(
     QueryParams(query): QueryParams<OutageQuery>,
 ) -> ApiResult<Json<OutageList>> {
     let (scope, minutes) = (actor.sees(), minutes(query.minutes.unwrap_or(MINUTES_MAX))?);
-    let (outages, evidence) =
-        try_join!(of_the_day(&admin, &scope), Evidence::read(&admin, &scope))?;
-    Ok(Json(describe(&admin, &scope, outages, &evidence, minutes).await?))
+    let evidence = Evidence::read(&admin, &scope).await?;
+    Ok(Json(describe(&admin, &scope, &evidence, minutes).await?))
 }
 
-/// Those `outages` of the last `minutes` that customers have felt, with the keys that still wait.
+/// The outages of the last `minutes`, with the keys that still wait.
 pub(super) async fn describe(
     admin: &Arc<Admin>,
     scope: &Scope,
-    mut outages: Vec<Outage>,
     evidence: &Evidence,
     minutes: u64,
 ) -> ApiResult<OutageList> {
     let (_, window) = admin.statistics.window(minutes);
-    outages.retain(|outage| {
-        outage.not_sent > 0
-            || !evidence.holds_for(&outage.rule, |rule| {
-                let time = outage.from_s..outage.to_s;
-                rule.have_only_bots_failed(&time) || rule.has_kept_succeeding(&time, evidence.now_s)
-            })
-    });
+    let mut outages = evidence.outages();
     if outages.is_empty() {
         return Ok(OutageList::default());
     }
@@ -174,46 +153,4 @@ async fn is_retried(admin: &Admin, keys: &[&KeySummary]) -> ApiResult<bool> {
     let blocked =
         admin.endpoint.conflicts().of_keys(&admin.driver, &sample.collect::<Vec<_>>()).await?;
     Ok(blocked.iter().any(|blocked| is_recent(blocked.last_at_us)))
-}
-
-pub(super) async fn of_the_day(admin: &Admin, scope: &Scope) -> ApiResult<Vec<Outage>> {
-    let (mut rules, now_s) = (BTreeMap::<String, Vec<Point>>::new(), admin.statistics.now_s());
-    let add = |period: &[(String, Vec<Point>)]| {
-        period
-            .iter()
-            .for_each(|(rule, points)| rules.entry(rule.clone()).or_default().extend(points));
-        Ok(())
-    };
-    let (_, day) = admin.statistics.window(MINUTES_MAX);
-    let day = day.start.next_multiple_of(PERIOD_S)..day.end;
-    admin.outage_points.each(&admin.driver, &PointsIn(scope.clone()), day, add).await?;
-    Ok(rules.iter().flat_map(|(rule, points)| detect::outages(rule, points, now_s)).collect())
-}
-
-impl Summary for PointsIn {
-    type Sums = BTreeMap<String, BTreeMap<u64, Point>>;
-    type Item = (String, Vec<Point>);
-
-    fn period_s(&self) -> u64 {
-        PERIOD_S
-    }
-
-    fn add(&self, rules: &mut Self::Sums, _: u64, counted: Counted<'_>) {
-        if self.0.has(counted.namespace) {
-            let point =
-                rules.entry(counted.rule.to_owned()).or_default().entry(counted.at_s).or_default();
-            point.at_s = counted.at_s;
-            counted.numbers().for_each(|(what, number)| point.add(what, number));
-        }
-    }
-
-    /// A period without failures needs only one point.
-    fn items(&self, rules: Self::Sums) -> Vec<Self::Item> {
-        let shortened = |(rule, points): (String, BTreeMap<u64, Point>)| {
-            let points: Vec<_> = points.into_values().collect();
-            let all = points.iter().copied().reduce(|all, it| all.join(&it));
-            (rule, all.filter(|it| it.failed() == 0).map_or(points, |all| vec![all]))
-        };
-        rules.into_iter().map(shortened).collect()
-    }
 }

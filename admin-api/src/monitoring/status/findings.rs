@@ -1,9 +1,11 @@
 //! The texts of the status that operators see. A finding is a problem that needs a person, and says what to do. A note
 //! has the same type, `Finding`, but only informs.
 //!
-//! Each kind of trouble is one line, however many keys, rules or outages it has. So no kind can push
-//! another off the first screen.
+//! A finding is its kind and its rule, however many keys or clients it has.
 
+use std::collections::{BTreeMap, BTreeSet};
+
+use latchkey_api::Named as _;
 use latchkey_api::keys::stored_errors::ReplayedError;
 use latchkey_api::outages::Outage;
 use latchkey_api::overview::status::{Finding, FindingKind, Status, clock};
@@ -12,10 +14,11 @@ use latchkey_api::statistics::Sums;
 use latchkey_api::text::{many, quoted};
 use latchkey_core::config::ADVICE_ON_503;
 use latchkey_core::time::HOUR_S;
+use latchkey_state::statistics::Statistic;
 use latchkey_state::stores::StoreRisk;
 
 use super::Facts;
-use crate::monitoring::evidence::RECENT_MINUTES;
+use crate::monitoring::evidence::{Caller, Level, RECENT_MINUTES};
 
 /// The share of conflicts that gets a note, in per cent.
 const CONFLICTS_HIGH: u64 = 10;
@@ -29,6 +32,9 @@ const PAST_OUTAGES_MAX: usize = 3;
 /// The most rules that a line names.
 const RULES_MAX: usize = 10;
 
+/// The most rules that get a line of their own for one kind.
+const LINES_MAX: usize = 20;
+
 /// The fewest replays of one stored error that are reported.
 const REPLAYS_MIN: u64 = 10;
 
@@ -39,9 +45,12 @@ const USUAL_STATUSES: [u16; 2] = [303, 402];
 /// and it only goes on if reports come in this many of the spans of the last minute.
 const FAILING_SPANS_MIN: usize = 3;
 
+/// Budgets count the rejections of the last minute, in whole buckets.
+const BUDGETS_S: u64 = 70;
+
 const UNCHECKED: &str = "/duplicates?checked=false";
 const STUCK: &str = "/in-flight?stuck=true";
-const OUTAGES: &str = "/outages";
+pub(super) const OUTAGES: &str = "/outages";
 
 impl Facts {
     pub(crate) fn status(&self) -> Status {
@@ -50,44 +59,47 @@ impl Facts {
         let worst_first = [
             self.data_loss(),
             self.duplicates(),
-            self.ongoing_outages(),
             self.write_failure
                 .as_deref()
                 .map(unusable_store)
                 .or_else(|| self.rejected_gateways())
                 .or_else(|| self.unavailable().filter(|finding| finding.is_urgent)),
-            self.failing_payments(),
-            self.unguarded_payments(),
             lost_gateways,
             self.store_risk().filter(|finding| !finding.remedy.is_empty()),
             self.unanswered_questions(),
             self.stuck_keys(),
             self.approvals(),
             self.refused_events(),
-            self.stored_errors(),
             self.missing_addresses(),
-            self.spent_budgets(),
             gateways.clone().filter(|finding| !finding.remedy.is_empty()),
             self.observed_duplicates().filter(|_| self.duplicates.count > 0),
         ];
-        let findings: Vec<Finding> = worst_first.into_iter().flatten().collect();
+        let mut findings: Vec<Finding> = worst_first.into_iter().flatten().collect();
         let (rules, misses) = self.rules_and_misses();
         let mut notes = self.notes();
-        notes.extend(
-            self.declined_clients()
-                .filter(|_| findings.iter().all(|finding| finding.kind != FindingKind::Errors)),
-        );
+        let of_rules = [
+            self.failing_payments(),
+            self.unguarded_payments(),
+            self.stored_errors(),
+            self.spent_budgets(),
+        ];
+        for line in worst_of_each_rule(of_rules.concat()) {
+            if line.remedy.is_empty() { notes.push(line) } else { findings.push(line) }
+        }
+        findings.sort_by_key(|finding| !finding.is_urgent);
         notes.extend(self.rules_with_only_misses(&rules, &misses));
         notes.extend(
             silent_gateways.into_iter().chain(gateways.filter(|note| note.remedy.is_empty())),
         );
-        Status { must_act: !findings.is_empty(), findings, notes, rules, misses }
+        let evidence = self.recent_payments();
+        Status { must_act: !findings.is_empty(), findings, notes, evidence, rules, misses }
     }
 
     fn notes(&self) -> Vec<Finding> {
         let mut notes = Vec::from_iter(self.idle());
         notes.extend(self.observing_rules());
         notes.extend(self.unavailable().filter(|finding| !finding.is_urgent));
+        notes.extend(self.passed_without_server());
         notes.extend(self.past_outages());
         // Each of these has an entry in the list of duplicates, and somebody has checked them all.
         notes.extend(self.observed_duplicates().filter(|_| self.duplicates.count == 0));
@@ -161,7 +173,7 @@ impl Facts {
                 format!("This server cannot open new connections to the store: {error}"),
                 "Check the store's password, certificate and address. Payments fail when the present connections end.",
             ),
-            StoreRisk::NoAppendOnlyFile => ("Redis has no append-only file, so a crash can lose keys".to_owned(), ""),
+            StoreRisk::MemoryOnly | StoreRisk::NoAppendOnlyFile => ("Redis has no append-only file, so a crash can lose keys".to_owned(), ""),
             StoreRisk::AsynchronousStandby => ("Postgres does not wait for a standby, so a failover can lose keys".to_owned(), ""),
             StoreRisk::NoFsync => ("Postgres has fsync off, so a crash can lose keys".to_owned(), ""),
             StoreRisk::UnfencedMaster => ("A Redis master that is cut off from its replicas can lose keys".to_owned(), ""),
@@ -220,36 +232,25 @@ impl Facts {
         (count > 0).then(|| urgent(line(FindingKind::SuspectedDuplicates, text, UNCHECKED, remedy)))
     }
 
-    fn ongoing_outages(&self) -> Option<Finding> {
-        let list = &self.outages;
-        let ongoing: Vec<&Outage> = list.outages.iter().filter(|outage| outage.ongoing).collect();
-        let is_cut = ongoing.len() == list.outages.len() && list.total > ongoing.len();
-        let at_least = if is_cut { "at least " } else { "" };
-        let (text, times_s) = match ongoing.as_slice() {
-            [] => return None,
-            [outage] => (outage.title(clock), vec![outage.from_s]),
-            several => {
-                (format!("The services of {at_least}{} rules are down", several.len()), Vec::new())
-            }
-        };
-        let remedy = "Repair the service first, because each new request can add a stuck key.";
-        Some(Finding { times_s, ..urgent(line(FindingKind::Outage, text, OUTAGES, remedy)) })
-    }
-
     /// It is urgent while it goes on.
     fn unavailable(&self) -> Option<Finding> {
         let failing = self.evidence.by_time.iter().filter(|(_, sums)| sums.state_failures > 0);
-        let requests = many(failing.clone().map(|(_, sums)| sums.state_failures).sum(), "request");
+        let spans = self.evidence.by_time.values();
+        let rejected = match spans.map(|sums| sums.count_of(RequestResult::StateUnavailable)).sum()
+        {
+            0 => String::new(),
+            requests => format!(": {} rejected", many(requests, "request")),
+        };
         let mut times_s: Vec<u64> = failing.map(|(at_s, _)| *at_s).collect();
         let last_s = *times_s.last()?;
         times_s.retain(|at_s| self.evidence.is_in_last_minute(*at_s));
         if times_s.len() >= FAILING_SPANS_MIN {
-            let text = format!("Gateways keep losing Latchkey: {requests} rejected");
+            let text = format!("Gateways keep losing Latchkey{rejected}");
             let remedy =
                 "Check the servers, the store and the network. The gateways' logs say why.";
             return Some(urgent(line(FindingKind::Unavailable, text, "/gateways", remedy)));
         }
-        let text = format!("Latchkey was unavailable until {}: {requests} rejected", clock(last_s));
+        let text = format!("Latchkey was unavailable until {}{rejected}", clock(last_s));
         Some(Finding { times_s: vec![last_s], ..line(FindingKind::Unavailable, text, OUTAGES, "") })
     }
 
@@ -301,37 +302,21 @@ impl Facts {
         (deliveries > 0).then(|| line(FindingKind::RefusedEvents, text, "/conflicts", remedy))
     }
 
-    /// Names the largest run, or else the most frequent replay. Its page has the others.
-    fn stored_errors(&self) -> Option<Finding> {
-        let is_trouble = |error: &&ReplayedError| {
-            error.run > 0
+    /// The largest run comes first, and then the most frequent replay.
+    fn stored_errors(&self) -> Vec<Finding> {
+        let stored = [Statistic::RefusedByService, Statistic::Redirected, Statistic::Unknown];
+        let mut lines = Vec::new();
+        for error in &self.stored_errors {
+            if error.run > 0
                 || (error.replays >= REPLAYS_MIN && !USUAL_STATUSES.contains(&error.status))
-        };
-        let error = self.stored_errors.iter().filter(is_trouble).find(|error| {
-            let since_s = self.evidence.now_s.saturating_sub(2 * HOUR_S);
-            !self.evidence.holds_for(&error.rule, |rule| {
-                rule.have_only_bots_been_refused(error.run.max(1), since_s)
-            })
-        })?;
-        let (status, rule) = (error.status, &error.rule);
-        let text = if error.run > 0 {
-            let requests = many(error.run, "request");
-            format!("{requests} suddenly got a {status} from {rule}, and their retries get it too")
-        } else {
-            let replays = many(error.replays, "replay");
-            format!("Clients keep getting a stored {status} from {rule} ({replays})")
-        };
-        let remedy = if error.can_rerun {
-            let rule = quoted(rule);
-            let location = if error.needs_location { " --location URL" } else { "" };
-            format!(
-                "If a deploy or a proxy has caused this, fix it, and then let the retries run: \
-                 latchkey keys rerun --rule {rule} --status {status}{location}"
-            )
-        } else {
-            "Fix the cause. These requests may have had an effect, so check each key.".to_owned()
-        };
-        Some(line(FindingKind::StoredErrors, text, "/stored-errors", &remedy))
+            {
+                let time = (error.first_at_us / 1_000_000).saturating_sub(HOUR_S)..u64::MAX;
+                let are_few = self.evidence.are_few(&error.rule, &stored, &time);
+                let level = if are_few { Level::Note } else { Level::Act };
+                lines.push(of_rule(&error.rule, level, stored_error(error)));
+            }
+        }
+        lines
     }
 
     fn missing_addresses(&self) -> Option<Finding> {
@@ -354,21 +339,43 @@ impl Facts {
     }
 
     /// While a rule's service is down, its budgets are meant to reject retries. Afterwards you may want to raise them.
-    fn spent_budgets(&self) -> Option<Finding> {
-        let is_down = |rule: &String| {
-            self.outages.outages.iter().any(|outage| outage.ongoing && outage.rule == *rule)
-        };
-        let last_minute = self.evidence.now_s.saturating_sub(70)..self.evidence.now_s + 1;
-        let limits_bots = |rule: &str| {
-            self.evidence.holds_for(rule, |rule| rule.have_only_bots_failed(&last_minute))
-        };
-        let rejecting =
-            self.rejecting_rules.iter().filter(|rule| !is_down(rule) && !limits_bots(rule)).count()
-                as u64;
-        let is = if rejecting == 1 { "is" } else { "are" };
-        let text = format!("{} {is} rejecting retries", many(rejecting, "retry budget"));
+    fn spent_budgets(&self) -> Vec<Finding> {
         let remedy = "If the service can take more retries, raise the budgets for a while.";
-        (rejecting > 0).then(|| line(FindingKind::SpentBudgets, text, "/budgets", remedy))
+        let mut lines = Vec::new();
+        for rule in BTreeSet::from_iter(&self.rejecting_rules) {
+            if self.outages.outages.iter().any(|outage| outage.ongoing && outage.rule == *rule) {
+                continue;
+            }
+            let mut clients = Vec::new();
+            for client in self.evidence.rules_named(rule).flat_map(|rule| rule.callers()) {
+                let rejected = client
+                    .of(&[Statistic::OverBudget])
+                    .since(self.evidence.now_s.saturating_sub(BUDGETS_S));
+                if rejected > 0 {
+                    clients.push((rejected, client));
+                }
+            }
+            let mut text = format!("A retry budget of {rule} is rejecting retries");
+            let mut level = Level::Act;
+            if let Some((_, client)) = clients
+                .iter()
+                .filter(|(_, client)| !client.name.is_empty())
+                .max_by_key(|(rejected, _)| *rejected)
+            {
+                text += &format!(" of the client {}", client.name);
+                if clients.len() > 1 {
+                    text += &format!(" and {}", many(clients.len() as u64 - 1, "other"));
+                } else if client.caller == Caller::Stranger && self.evidence.has_worked(rule) {
+                    level = Level::Note;
+                }
+            }
+            lines.push(of_rule(
+                rule,
+                level,
+                line(FindingKind::SpentBudgets, text, "/budgets", remedy),
+            ));
+        }
+        lines
     }
 
     /// Conflicts are duplicates that Latchkey has stopped, so they need nobody.
@@ -376,25 +383,10 @@ impl Facts {
         let sum =
             |number: fn(&Sums) -> u64| self.evidence.by_time.values().map(number).sum::<u64>();
         let requests = sum(|sums| sums.outcomes().total());
-        let share = (100 * sum(|sums| sums.count_of(RequestResult::RequestInProgress))
-            + requests / 2)
-            .checked_div(requests)?;
-        let text = format!("{share} % of requests hit a conflict (409)");
+        let share = (100 * sum(Sums::all_conflicts) + requests / 2).checked_div(requests)?;
+        let text = format!("{share} % of requests found their key running");
         let is_high = requests >= REQUESTS_MIN && share >= CONFLICTS_HIGH;
         is_high.then(|| line(FindingKind::Conflicts, text, "/conflicts", ""))
-    }
-
-    fn gateways(&self) -> Option<Finding> {
-        let fleet = self.gateways.as_ref()?;
-        let (text, remedy) = if fleet.workers == 0 {
-            ("No gateways connected in the last minute", "Check Envoy with `latchkey check`.")
-        } else if fleet.configurations > 1 || fleet.versions > 1 {
-            let text = "Live gateways have different configurations or filter versions";
-            (text, if self.is_rollout_stuck { "Finish the rollout, or roll it back." } else { "" })
-        } else {
-            return None;
-        };
-        Some(line(FindingKind::Gateways, text.to_owned(), "/gateways", remedy))
     }
 
     fn observed_duplicates(&self) -> Option<Finding> {
@@ -409,6 +401,48 @@ impl Facts {
             "Check them in the list of duplicates, and let the rule enforce if it still observes.";
         Some(line(FindingKind::ObservedDuplicates, text, "/traffic", remedy))
     }
+}
+
+/// One line for each kind and rule. Those over [`LINES_MAX`] share a line without a rule.
+fn worst_of_each_rule(mut all: Vec<Finding>) -> Vec<Finding> {
+    all.sort_by_key(|line| (!line.is_urgent, line.remedy.is_empty()));
+    let mut rules_by_kind = BTreeMap::<&str, BTreeSet<String>>::new();
+    all.retain_mut(|line| {
+        let rules = rules_by_kind.entry(line.kind.name()).or_default();
+        if rules.len() >= LINES_MAX && !rules.contains(&line.rule) {
+            line.rule.clear();
+            line.text += ". Further rules are left out";
+        }
+        rules.insert(line.rule.clone())
+    });
+    all
+}
+
+pub(super) fn of_rule(rule: &str, level: Level, finding: Finding) -> Finding {
+    let remedy = if level == Level::Note { String::new() } else { finding.remedy };
+    Finding { rule: rule.to_owned(), is_urgent: level == Level::Urgent, remedy, ..finding }
+}
+
+fn stored_error(error: &ReplayedError) -> Finding {
+    let (status, rule) = (error.status, &error.rule);
+    let text = if error.run > 0 {
+        let requests = many(error.run, "request");
+        format!("{requests} suddenly got a {status} from {rule}, and their retries get it too")
+    } else {
+        let replays = many(error.replays, "replay");
+        format!("Clients keep getting a stored {status} from {rule} ({replays})")
+    };
+    let remedy = if error.can_rerun {
+        let rule = quoted(rule);
+        let location = if error.needs_location { " --location URL" } else { "" };
+        format!(
+            "If a deploy or a proxy has caused this, fix it, and then let the retries run: \
+                 latchkey keys rerun --rule {rule} --status {status}{location}"
+        )
+    } else {
+        "Fix the cause. These requests may have had an effect, so check each key.".to_owned()
+    };
+    line(FindingKind::StoredErrors, text, "/stored-errors", &remedy)
 }
 
 pub(super) fn unusable_store(why: &str) -> Finding {
@@ -426,11 +460,15 @@ pub(super) fn unusable_store(why: &str) -> Finding {
 
 pub(super) fn line(kind: FindingKind, text: String, page: &str, remedy: &str) -> Finding {
     let (page, remedy) = (page.to_owned(), remedy.to_owned());
-    Finding { kind, is_urgent: false, text, remedy, page, times_s: Vec::new() }
+    Finding { kind, rule: String::new(), is_urgent: false, text, remedy, page, times_s: Vec::new() }
 }
 
 pub(super) fn urgent(finding: Finding) -> Finding {
     Finding { is_urgent: true, ..finding }
+}
+
+pub(super) fn since(at_s: u64, finding: Finding) -> Finding {
+    Finding { times_s: vec![at_s], ..finding }
 }
 
 const fn need(number: u64) -> &'static str {
@@ -446,5 +484,5 @@ fn past_outage(outage: &Outage) -> Finding {
         waiting => format!("{title}. {} still wait", many(waiting, "key")),
     };
     let times_s = vec![outage.from_s, outage.to_s];
-    Finding { times_s, ..line(FindingKind::Outage, text, OUTAGES, "") }
+    Finding { rule: outage.rule.clone(), times_s, ..line(FindingKind::Outage, text, OUTAGES, "") }
 }

@@ -1,9 +1,10 @@
 //! The deployment's status, which tells operators whether to act. This file reads the facts; `findings` judges them.
 //!
-//! "All clear" is made of evidence: this server can write to the store, payments succeed and are guarded, no gateway
+//! A calm status is made of evidence: this server can write to the store, payments succeed and are guarded, no gateway
 //! has fallen silent, no key waits for a person, and the store is known to keep what it has.
 
 mod findings;
+mod fleet;
 mod payments;
 mod rules;
 #[cfg(test)]
@@ -28,6 +29,7 @@ use latchkey_api::overview::status::{Finding, Status};
 use latchkey_api::problem::Code;
 use latchkey_api::refused_events::RefusedEventList;
 use latchkey_api::statistics::Open;
+use latchkey_state::endpoint::GatewaySeen;
 use latchkey_state::stores::StoreRisk;
 
 use super::{budgets, data_loss, duplicates, gateways, observations, outages, refused_events};
@@ -61,14 +63,14 @@ pub(crate) struct Facts {
     unseen_sessions: u64,
     /// Stuck keys whose outcome is unknown because the service has answered 503.
     held_after_503: u64,
-    /// Whether different configurations or versions have run side by side for longer than a rollout takes.
-    is_rollout_stuck: bool,
+    /// The workers that have called any server.
+    workers: Vec<GatewaySeen>,
     /// The rule of each retry budget that rejects retries.
     rejecting_rules: Vec<String>,
     /// Whether a live gateway has a filter that does not report what its clients get.
     has_old_filters: bool,
     failing_addresses: Vec<FailingAddress>,
-    /// `None` if the gateways call only other servers.
+    /// `None` if the gateways call only other servers, which do not share them.
     pub(super) gateways: Option<Fleet>,
     pub(super) budgets: BudgetList,
     pub(super) observations: ObservationList,
@@ -120,12 +122,8 @@ impl Facts {
         let (state, viewer) = (|| State(Arc::clone(admin)), || Viewer(actor.clone()));
         let scope = actor.sees();
         let requests = async {
-            let (evidence, found) = tokio::try_join!(
-                Evidence::read(admin, &scope),
-                outages::of_the_day(admin, &scope)
-            )?;
-            let outages =
-                outages::describe(admin, &scope, found, &evidence, OUTAGE_MINUTES).await?;
+            let evidence = Evidence::read(admin, &scope).await?;
+            let outages = outages::describe(admin, &scope, &evidence, OUTAGE_MINUTES).await?;
             Ok((evidence, outages))
         };
         let first = BudgetQuery { limit: Some(1), page: None };
@@ -140,6 +138,7 @@ impl Facts {
             duplicates,
             refused,
             stored_errors,
+            workers,
         ) = tokio::try_join!(
             requests,
             recent_keys(admin),
@@ -150,9 +149,11 @@ impl Facts {
             duplicates::unchecked(admin, &scope).err_into(),
             refused_events::list(state(), viewer()).map_ok(|Json(list)| list),
             stored_errors::recent(admin, &scope),
+            super::fleet::read(admin, &scope).err_into(),
         )?;
         let (budgets, rejecting_rules) = budgets;
-        let workers = gateways::seen(admin, &scope);
+        let sums = workers.clone().map(|workers| fleet(&gateways::describe(workers)));
+        let workers = workers.unwrap_or_default();
         Ok(Self {
             loss: store.loss,
             store_risks: admin.driver.store_risks(),
@@ -171,13 +172,13 @@ impl Facts {
                         && key.last_status == Some(503)
                 })
                 .count() as u64,
-            is_rollout_stuck: gateways::is_rollout_stuck(&workers),
             rejecting_rules,
             has_old_filters: workers
                 .iter()
                 .any(|worker| gateways::is_live(worker) && !worker.reports_results),
             failing_addresses,
-            gateways: admin.serves_gateways.then(|| fleet(&gateways::describe(workers))),
+            gateways: sums,
+            workers,
             budgets,
             observations,
             duplicates,

@@ -1,106 +1,169 @@
-//! The status page's texts for payments that fail, pass unguarded, or are missing since their gateway fell silent.
+//! The status' texts for payments that succeed, fail or pass unguarded.
 
+use std::cmp::Reverse;
+
+use latchkey_api::outages::Outage;
 use latchkey_api::overview::status::{Finding, FindingKind, clock};
 use latchkey_api::results::{RequestResult, remedy};
-use latchkey_api::text::many;
-use latchkey_state::statistics::Statistic;
+use latchkey_api::text::{count, many, span};
+use latchkey_core::request::misses::Reason;
+use latchkey_state::statistics::{NO_RULE, Statistic, Width};
 
 use super::Facts;
-use super::findings::{line, urgent};
+use super::findings::{OUTAGES, line, of_rule, since};
 use super::rules::{MISSES, explain, of_request};
 use crate::monitoring::evidence::failing::Failing;
-use crate::monitoring::evidence::silent::Silent;
 use crate::monitoring::evidence::unguarded::Unguarded;
+use crate::monitoring::evidence::{Level, RECENT_MINUTES, Series};
+
+const REPAIR: &str = "Repair the service first, because each new request can add a stuck key.";
 
 impl Facts {
-    pub(super) fn failing_payments(&self) -> Option<Finding> {
-        // An outage's own line says the same.
-        let is_outage = |found: &Failing<'_>| {
-            matches!(found.leading, Statistic::NotDone | Statistic::Unknown)
-                && self
-                    .outages
-                    .outages
-                    .iter()
-                    .any(|outage| outage.ongoing && outage.rule == found.rule)
+    /// What a calm status rests on.
+    pub(super) fn recent_payments(&self) -> String {
+        let rules =
+            || self.evidence.rules().filter(|(name, _)| *name != NO_RULE).map(|(_, rule)| rule);
+        let from_s = self.evidence.recent.start;
+        let succeeded: u64 = rules().map(|rule| rule.sure_successes.since(from_s)).sum();
+        let ran: u64 = rules().map(|rule| rule.successes.since(from_s)).sum();
+        let clients = rules().flat_map(|rule| rule.callers());
+        let failed: u64 = clients.map(|client| client.failed_or_declined().since(from_s)).sum();
+        let mut text = match ran + failed {
+            0 => format!("no payment in {RECENT_MINUTES} minutes"),
+            all => format!(
+                "{} of {} succeeded in {RECENT_MINUTES} minutes",
+                count(succeeded),
+                many(all, "payment")
+            ),
         };
-        let all: Vec<_> = self
-            .evidence
-            .traffic()
-            .flat_map(|traffic| traffic.failing(self.evidence.now_s))
-            .filter(|found| !is_outage(found))
-            .collect();
-        let &Failing { rule, since_s, failed, leading, client } =
-            all.iter().max_by_key(|found| found.failed)?;
-        let (got, page, remedy) = describe(leading);
-        let text = format!(
-            "{}{} did not succeed since {}, mostly {got}{}{}",
-            many(failed, "request"),
-            named(" under", rule),
-            clock(since_s),
-            named(" for the client", client),
-            more(all.len(), "rule")
-        );
-        Some(since(since_s, urgent(line(FindingKind::Errors, text, page, remedy))))
+        if let Some(last_s) = rules().filter_map(|rule| rule.sure_successes.last()).max() {
+            let ago_s = Width::TenSeconds.start(self.evidence.now_s).saturating_sub(last_s);
+            let last = if succeeded == 0 { "success" } else { "one" };
+            let ago =
+                if ago_s == 0 { "just now".to_owned() } else { span(ago_s * 1_000_000) + " ago" };
+            text += &format!(", the last {last} {ago}");
+        }
+        if ran > succeeded {
+            text += &format!(". {} more may have succeeded", count(ran - succeeded));
+        }
+        text
     }
 
-    /// A client can be one customer, so its declines need nobody while others succeed.
-    pub(super) fn declined_clients(&self) -> Option<Finding> {
-        let all = self
-            .evidence
-            .traffic()
-            .flat_map(|traffic| traffic.declined_clients(self.evidence.now_s));
-        let Failing { rule, since_s, failed, client, .. } = all.max_by_key(|found| found.failed)?;
-        let text = format!(
-            "The client {client} has had {} under {rule} since {}, and no success",
-            many(failed, "decline"),
-            clock(since_s)
-        );
-        Some(since(since_s, line(FindingKind::Errors, text, "/traffic", "")))
+    /// The evidence decides whether payments fail. An outage at that time describes why.
+    pub(super) fn failing_payments(&self) -> Vec<Finding> {
+        let has_successes = self.evidence.rules().any(|(_, rule)| rule.successes.total() > 0);
+        let mut lines = Vec::new();
+        for (rule, traffic) in self.evidence.rules() {
+            let Some(failing) = traffic.failing(self.evidence.now_s) else { continue };
+            // With `on_unmatched: reject`, each scanner gets errors under no rule. They count as misses.
+            if has_successes && failing.leading == Statistic::Result(RequestResult::RuleMissing) {
+                continue;
+            }
+            let is_cause = |outage: &&Outage| {
+                outage.rule == rule && outage.to_s > failing.since_s && is_outage(failing.leading)
+            };
+            let finding = match self.outages.outages.iter().find(is_cause) {
+                Some(outage) if outage.ongoing => ongoing(outage),
+                Some(_) => Finding { kind: FindingKind::Outage, ..failures(rule, &failing) },
+                None => failures(rule, &failing),
+            };
+            lines.push(of_rule(rule, failing.level, finding));
+        }
+        // A few payments and their retries are too few for the evidence, but may be all that a small shop has.
+        for outage in self.outages.outages.iter().filter(|outage| outage.ongoing) {
+            let from_s = outage.from_s + Width::TenSeconds.seconds();
+            let works = self
+                .evidence
+                .rules_named(&outage.rule)
+                .any(|rule| rule.successes.since(from_s) > 0);
+            let level = match (works, outage.not_sent) {
+                (true, _) => Level::Note,
+                (false, 0) => Level::Act,
+                (false, _) => Level::Urgent,
+            };
+            lines.push(of_rule(&outage.rule, level, ongoing(outage)));
+        }
+        lines
     }
 
-    pub(super) fn unguarded_payments(&self) -> Option<Finding> {
-        let all: Vec<_> = self
-            .evidence
-            .traffic()
-            .flat_map(|traffic| traffic.unguarded(self.evidence.now_s))
-            .collect();
-        let &Unguarded { rule, kind, request, since_s, requests } =
-            all.iter().max_by_key(|found| (found.rule == found.kind.rule, found.requests))?;
-        let (why, remedy) = explain(&kind.reason);
-        let text = format!(
-            "{} missed the rule {rule} since {}, in place of guarded ones: {why}{}{}",
-            many(requests, "request"),
-            clock(since_s),
-            of_request(request),
-            more(all.len(), "rule")
-        );
-        Some(since(since_s, urgent(line(FindingKind::Unguarded, text, MISSES, remedy))))
-    }
-
-    /// A finding for the gateways whose requests are missing, and a note for the other silent ones.
-    pub(super) fn silent_gateways(&self) -> (Option<Finding>, Option<Finding>) {
-        let all = self
-            .evidence
-            .traffic()
-            .flat_map(|traffic| traffic.silent_gateways(self.evidence.now_s));
-        let (missed, others): (Vec<_>, Vec<_>) = all.partition(|silent| silent.is_missed);
-        let describe = |all: &[Silent<'_>], consequence: &str, remedy: &str| {
-            let &Silent { gateway, since_s, .. } =
-                all.iter().max_by_key(|silent| silent.since_s)?;
+    pub(super) fn unguarded_payments(&self) -> Vec<Finding> {
+        let now_s = self.evidence.now_s;
+        let mut all =
+            Vec::from_iter(self.evidence.traffic().flat_map(|traffic| traffic.unguarded(now_s)));
+        all.sort_by_key(|found| {
+            Reverse((found.kind.may_pay, found.kind.rule == found.rule, found.requests))
+        });
+        let mut lines = Vec::new();
+        for Unguarded { level, rule, kind, request, since_s, requests } in all {
+            let (why, remedy) = explain(&kind.reason);
+            let (rule, place) = if level == Level::Note {
+                (kind.rule.as_str(), "next to")
+            } else {
+                (rule, "in place of")
+            };
+            let missed =
+                if rule == NO_RULE { "all rules".to_owned() } else { format!("the rule {rule}") };
             let text = format!(
-                "The gateway {gateway} has been silent since {}{consequence}{}",
+                "{} missed {missed} since {}, {place} guarded ones: {why}{}",
+                many(requests, "request"),
                 clock(since_s),
-                more(all.len(), "gateway")
+                of_request(request),
             );
-            Some(since(since_s, line(FindingKind::Gateways, text, "/gateways", remedy)))
-        };
-        let remedy = "Its clients may be getting errors. Check that it runs, has the filter, and reaches a server. If \
-            you have removed it, this finding ends after 15 minutes.";
-        (
-            describe(&missed, ", and no other gateway has taken its requests", remedy).map(urgent),
-            describe(&others, "", ""),
-        )
+            let finding = line(FindingKind::Unguarded, text, MISSES, remedy);
+            lines.push(of_rule(rule, level, since(since_s, finding)));
+        }
+        lines
     }
+
+    /// No list of duplicates has these requests, so the note stays for a day.
+    pub(super) fn passed_without_server(&self) -> Option<Finding> {
+        let misses = self.evidence.traffic().flat_map(|traffic| &traffic.misses);
+        let passed = misses.filter(|((kind, _), _)| kind.reason == Reason::NoServer.name());
+        let passed = Series::sum_of(passed.map(|(_, series)| series));
+        let starts = self.evidence.traffic().flat_map(|traffic| &traffic.passed_since_s);
+        let from_s = Width::TenSeconds.start(starts.copied().chain(passed.first_from(0)).min()?);
+        let last_s = passed.last()?;
+        // The last report of a long outage has the time of its first request. State failures count when they arrive.
+        let arrivals = self.evidence.total(NO_RULE, &[Statistic::StateFailures]);
+        let to_s = arrivals.first_from(last_s).unwrap_or(last_s) + Width::TenSeconds.seconds();
+        let text = format!(
+            "{} ran unguarded between {} and {}, while Latchkey was unavailable. Check that time for double charges",
+            many(passed.total(), "request"),
+            clock(from_s),
+            clock(to_s)
+        );
+        Some(Finding {
+            times_s: vec![from_s, to_s],
+            ..line(FindingKind::Unavailable, text, OUTAGES, "")
+        })
+    }
+}
+
+fn ongoing(outage: &Outage) -> Finding {
+    since(outage.from_s, line(FindingKind::Outage, outage.title(clock), OUTAGES, REPAIR))
+}
+
+const fn is_outage(leading: Statistic) -> bool {
+    use RequestResult::{OutcomeUnknown, UpstreamUnavailable};
+    matches!(
+        leading,
+        Statistic::NotDone
+            | Statistic::Unknown
+            | Statistic::Result(OutcomeUnknown | UpstreamUnavailable)
+    )
+}
+
+fn failures(rule: &str, failing: &Failing<'_>) -> Finding {
+    let (got, page, remedy) = describe(failing.leading);
+    let text = format!(
+        "{} of {}{} did not succeed since {}, mostly {got}{}",
+        count(failing.failed),
+        many(failing.failed + failing.succeeded, "request"),
+        named(" under", rule),
+        clock(failing.since_s),
+        named(" for the client", failing.client),
+    );
+    since(failing.since_s, line(FindingKind::Errors, text, page, remedy))
 }
 
 /// What clients got, the page with the details, and the remedy.
@@ -131,23 +194,11 @@ fn describe(leading: Statistic) -> (&'static str, &'static str, &'static str) {
         _ => (
             "errors of the service",
             "/traffic",
-            "Look for these requests in the service's log. Check its last deploy, and the client's credentials.",
+            "Look for these requests in the service's log. Check its last deploy, and the client's credentials. If these errors are declines, say so in the rule's `outcomes`.",
         ),
     }
 }
 
 fn named(words: &str, name: &str) -> String {
     if name.is_empty() { String::new() } else { format!("{words} {name}") }
-}
-
-fn more(all: usize, thing: &str) -> String {
-    if all > 1 {
-        format!(". The same holds for {}", many(all as u64 - 1, &format!("more {thing}")))
-    } else {
-        String::new()
-    }
-}
-
-fn since(at_s: u64, finding: Finding) -> Finding {
-    Finding { times_s: vec![at_s], ..finding }
 }

@@ -10,7 +10,9 @@ use latchkey_core::request::misses::{MissCounts, Reason, keep_leading};
 use latchkey_state::statistics::NO_RULE;
 
 use super::Facts;
-use super::findings::line;
+use super::findings::{line, of_rule};
+use crate::monitoring::evidence::Level;
+use crate::monitoring::evidence::unguarded::is_read;
 
 pub(super) const MISSES: &str = "/missed";
 
@@ -66,6 +68,12 @@ impl Facts {
         let mut by_rule = BTreeMap::<&str, MissCounts<&str, 1>>::new();
         for ((kind, request), series) in self.evidence.traffic().flat_map(|traffic| &traffic.misses)
         {
+            let sums = self.evidence.by_rule.get(&kind.rule);
+            let guards =
+                sums.is_some_and(|sums| sums.outcomes().total() + sums.observed.requests > 0);
+            if guards && is_read(kind, request) {
+                continue;
+            }
             if let requests @ 1.. = series.sum(&self.evidence.recent) {
                 by_rule
                     .entry(&kind.rule)
@@ -114,7 +122,7 @@ impl Facts {
                 miss.why
             ),
         };
-        Some(line(FindingKind::Unguarded, text, MISSES, ""))
+        Some(of_rule(&miss.rule, Level::Note, line(FindingKind::Unguarded, text, MISSES, "")))
     }
 }
 

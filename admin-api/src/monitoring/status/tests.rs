@@ -71,8 +71,8 @@ fn the_worst_problem_comes_first() {
             "1 stuck key needs a decision",
             "1 proposal needs approval",
             "The rules payments, orders say ask, but this server has no address for them",
-            "1 retry budget is rejecting retries",
             "No gateways connected in the last minute",
+            "A retry budget of payments is rejecting retries",
         ]
     );
 }
@@ -87,17 +87,28 @@ fn an_outage_that_is_over_is_one_line_and_needs_nobody() {
 }
 
 #[test]
-fn ongoing_outages_are_one_line_together_with_their_budgets() {
-    for (number, line) in
-        [(1, "rule-0 has been down since 00:00:00 UTC"), (7, "The services of 7 rules are down")]
-    {
-        let mut facts = Facts { outages: outages(number, true), ..calm() };
-        facts.rejecting_rules = vec!["rule-0".to_owned()];
-        assert_eq!(texts(facts.status().findings), [line]);
-        assert_eq!(facts.status().notes, []);
-        facts.rejecting_rules.push("healthy".to_owned());
-        assert_eq!(texts(facts.status().findings), [line, "1 retry budget is rejecting retries"]);
-    }
+fn each_kind_and_rule_is_one_finding_and_an_outage_covers_its_budgets() {
+    let mut facts = Facts { outages: outages(2, true), ..calm() };
+    facts.rejecting_rules = ["rule-0", "healthy", "healthy"].map(str::to_owned).to_vec();
+    let status = facts.status();
+    let found: Vec<_> = status.findings.iter().map(|line| (line.kind, &*line.rule)).collect();
+    assert_eq!(
+        found,
+        [
+            (FindingKind::Outage, "rule-0"),
+            (FindingKind::Outage, "rule-1"),
+            (FindingKind::SpentBudgets, "healthy")
+        ]
+    );
+    assert_eq!(status.findings[0].text, "rule-0 has been down since 00:00:00 UTC");
+    assert_eq!(status.notes, []);
+}
+
+#[test]
+fn the_findings_of_one_kind_are_bounded() {
+    let rejecting_rules = (0..500).map(|nth| format!("rule-{nth}")).collect();
+    let findings = Facts { rejecting_rules, ..calm() }.status().findings;
+    assert_eq!((findings.len(), &*findings[20].rule), (21, ""));
 }
 
 #[test]
@@ -113,7 +124,8 @@ fn a_cut_count_of_duplicates_says_so_also_if_it_is_zero() {
 #[test]
 fn an_outage_of_latchkey_is_one_calm_line_with_its_time_unless_it_goes_on() {
     let status = |times_s: &[u64]| {
-        let failures = || Sums { state_failures: 10, first_executions: 1, ..Sums::default() };
+        let results = BTreeMap::from([("idempotency-state-unavailable".to_owned(), 10)]);
+        let failures = || Sums { state_failures: 10, results: results.clone(), ..Sums::default() };
         let spans = times_s.iter().map(|at_s| span(*at_s, failures())).collect();
         let outages = OutageList { outages: vec![Outage::default()], total: 1 };
         Facts { evidence: recent(spans), outages, ..calm() }.status()
@@ -127,6 +139,14 @@ fn an_outage_of_latchkey_is_one_calm_line_with_its_time_unless_it_goes_on() {
     assert!(!status(&[NOW_S]).must_act);
     let going_on = status(&[NOW_S - 40, NOW_S - 20, NOW_S]);
     assert!(going_on.findings[0].is_urgent && going_on.notes.is_empty());
+}
+
+#[test]
+fn requests_that_passed_in_an_outage_are_not_called_rejected() {
+    let results = BTreeMap::from([("bypassed".to_owned(), 10)]);
+    let evidence = recent(vec![(600, Sums { state_failures: 10, results, ..Sums::default() })]);
+    let notes = texts(Facts { evidence, ..calm() }.status().notes);
+    assert_eq!(notes.last().unwrap(), "Latchkey was unavailable until 00:10:00 UTC");
 }
 
 #[test]

@@ -12,10 +12,13 @@ use super::rules::{MissRow, RuleRow};
 pub struct Status {
     /// Whether there are any `findings`.
     pub must_act: bool,
-    /// What needs a person, the worst first. Each kind is there at most once.
+    /// What needs a person, the worst first. Each pair of a kind and a rule is there at most once.
     pub findings: Vec<Finding>,
     /// What needs nobody, such as an outage that has ended.
     pub notes: Vec<Finding>,
+    /// How many payments have succeeded lately, and when the last one did, in words.
+    #[serde(default)]
+    pub evidence: String,
     /// One row for each rule.
     #[serde(default)]
     pub rules: Vec<RuleRow>,
@@ -30,6 +33,9 @@ pub struct Status {
 pub struct Finding {
     /// What it is about.
     pub kind: FindingKind,
+    /// The rule that it concerns. Empty if it concerns no single rule.
+    #[serde(default)]
+    pub rule: String,
     /// Whether money may have moved twice, or payments are failing now.
     pub is_urgent: bool,
     /// What has happened, with times in UTC.
@@ -76,7 +82,7 @@ pub enum FindingKind {
     Gateways,
     /// Rules that only observe have seen requests run twice.
     ObservedDuplicates,
-    /// A rule's or a client's requests no longer succeed.
+    /// A rule's or a client's payments fail.
     Errors,
     /// Requests that pass unguarded have taken the place of guarded ones.
     Unguarded,
@@ -97,6 +103,17 @@ pub enum FindingKind {
 #[must_use]
 pub fn clock(at_s: u64) -> String {
     format!("{:02}:{:02}:{:02} UTC", at_s / 3_600 % 24, at_s / 60 % 60, at_s % 60)
+}
+
+impl Status {
+    /// What people read if there is no finding.
+    #[must_use]
+    pub fn calm_headline(&self) -> String {
+        match self.evidence.as_str() {
+            "" => "No problem seen".to_owned(),
+            evidence => format!("No problem seen: {evidence}"),
+        }
+    }
 }
 
 impl Finding {

@@ -41,8 +41,13 @@ fn lines(status: &Status) -> String {
         format!("{level:6}  {what}.\n        {remedy}\n")
     };
     let note = |note: &Finding| format!("NOTE    {}.\n", text::shown(&note.text));
-    let all_clear =
-        (!status.must_act).then(|| "All clear. Nothing needs your attention.\n".to_owned());
+    // Scripts compare the released sentence.
+    let calm = if is_for_people() {
+        text::shown(&status.calm_headline())
+    } else {
+        "All clear. Nothing needs your attention".to_owned()
+    };
+    let all_clear = (!status.must_act).then(|| format!("{calm}.\n"));
     let findings = status.findings.iter().map(finding);
     all_clear.into_iter().chain(findings).chain(status.notes.iter().map(note)).collect()
 }

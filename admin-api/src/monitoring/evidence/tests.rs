@@ -1,0 +1,228 @@
+//! One test for each rule about failing payments, misses and outages.
+
+use std::ops::Range;
+
+use latchkey_api::results::RequestResult::{
+    Abandoned, ClientUnknown, KeyMissing, KeyReused, Replayed, RuleChanged,
+};
+use latchkey_state::statistics::Statistic::{
+    Declined, Failures, NotDone, ReExecutions, RefusedByService, Result, Succeeded, Unknown,
+};
+use latchkey_state::statistics::{MissKind, Statistic};
+
+use super::Evidence;
+use super::Level::{self, Act, Note, Urgent};
+use super::series::STEP_S;
+use super::traffic::Traffic;
+
+const START_S: u64 = 1_000_000;
+
+/// Stands for a new name in each request.
+const CUSTOMERS: &str = "customers";
+
+#[derive(Clone, Default)]
+struct Shop(Traffic);
+
+fn buckets(minutes: Range<u64>) -> impl Iterator<Item = u64> {
+    (START_S + 60 * minutes.start..START_S + 60 * minutes.end).step_by(STEP_S as usize)
+}
+
+/// The client `shop` has one success a second until this `minute`.
+fn healthy_until(minute: u64) -> Shop {
+    Shop::default().with(0..minute, "shop", 10, &[Succeeded])
+}
+
+impl Shop {
+    /// Adds this many `requests` in each ten seconds. Each counts under all `statistics`.
+    fn with(
+        mut self,
+        minutes: Range<u64>,
+        client: &str,
+        requests: u64,
+        statistics: &[Statistic],
+    ) -> Self {
+        let rule = self.0.rules.entry("payments".to_owned()).or_default();
+        for at_s in buckets(minutes) {
+            for _ in 0..requests {
+                let name = if client == CUSTOMERS {
+                    rule.clients.len().to_string()
+                } else {
+                    client.to_owned()
+                };
+                let own = rule.clients.entry(name).or_default();
+                for what in statistics {
+                    if *what == Succeeded {
+                        own.successes.add(at_s, 1);
+                        rule.successes.add(at_s, 1);
+                    } else {
+                        own.counts.entry(*what).or_default().add(at_s, 1);
+                    }
+                }
+            }
+        }
+        self
+    }
+
+    fn with_misses(mut self, minutes: Range<u64>, request: &str, requests: u64) -> Self {
+        let kind =
+            MissKind { rule: "payments".to_owned(), reason: "method".to_owned(), may_pay: true };
+        let series = self.0.misses.entry((kind, request.to_owned())).or_default();
+        buckets(minutes).for_each(|at_s| series.add(at_s, requests));
+        self
+    }
+
+    fn level(&self, minute: u64) -> Option<Level> {
+        let now_s = START_S + 60 * minute;
+        let failing = self.0.rules["payments"].failing(now_s).map(|found| found.level);
+        self.0.unguarded(now_s).iter().map(|found| found.level).chain(failing).min()
+    }
+}
+
+#[test]
+fn a_rule_fails_if_a_tenth_of_its_payments_fail_although_its_successes_hold() {
+    for client in ["shop", CUSTOMERS] {
+        let level =
+            |failures| healthy_until(13).with(10..13, client, failures, &[Failures]).level(13);
+        assert_eq!([level(1), level(2)], [None, Some(Urgent)], "{client}");
+    }
+}
+
+#[test]
+fn an_unbroken_incident_keeps_its_start() {
+    let shop = healthy_until(1).with(1..10, "shop", 10, &[Failures]);
+    let failing = shop.0.rules["payments"].failing(START_S + 10 * 60).unwrap();
+    assert_eq!((failing.since_s, failing.failed), (START_S + 60, 540));
+}
+
+#[test]
+fn one_customers_rejected_requests_do_not_make_the_rule_fail() {
+    let shop = healthy_until(13).with(0..1, "customer", 1, &[Succeeded]);
+    assert_eq!(shop.with(10..13, "customer", 10, &[Result(KeyReused)]).level(13), Some(Act));
+}
+
+#[test]
+fn a_few_failures_are_an_accident() {
+    assert_eq!(healthy_until(10).with(10..11, "shop", 1, &[Failures]).level(11), None);
+}
+
+#[test]
+fn a_finding_ends_at_a_lower_share_than_it_begins() {
+    let incident = healthy_until(20).with(10..12, "shop", 5, &[Failures]);
+    assert_eq!(incident.clone().with(12..20, "shop", 1, &[Failures]).level(20), Some(Urgent));
+    assert_eq!(incident.with(14..20, "shop", 1, &[Failures]).level(20), None);
+}
+
+#[test]
+fn a_payment_counts_by_its_last_attempt() {
+    let retried = healthy_until(13).with(10..13, "shop", 50, &[Failures, NotDone, ReExecutions]);
+    assert_eq!(retried.level(13), None);
+    let impatient = healthy_until(13).with(10..13, "shop", 6, &[Result(Abandoned)]);
+    assert_eq!(impatient.level(13), Some(Urgent));
+    assert_eq!(impatient.with(10..13, "shop", 2, &[Result(Replayed)]).level(13), None);
+}
+
+#[test]
+fn a_caller_that_never_succeeded_counts_once_unless_the_rule_never_did() {
+    let level = |shop: Shop| shop.with(10..13, "bot", 50, &[RefusedByService]).level(13);
+    assert_eq!(level(healthy_until(13)), Some(Note));
+    assert_eq!(level(healthy_until(5)), Some(Note), "at night");
+    assert_eq!(level(Shop::default()), Some(Urgent));
+}
+
+#[test]
+fn declines_count_only_if_nobody_succeeds() {
+    let level = |shop: Shop| shop.with(10..13, CUSTOMERS, 5, &[Declined]).level(13);
+    assert_eq!([level(healthy_until(13)), level(healthy_until(5))], [Some(Note), Some(Urgent)]);
+}
+
+#[test]
+fn a_client_fails_after_twelve_different_payments_in_a_row() {
+    let level = |minutes, what| {
+        let shop = healthy_until(13).with(0..1, "partner", 1, &[Succeeded]);
+        shop.with(minutes, "partner", 1, &[what]).level(13)
+    };
+    assert_eq!(level(12..13, RefusedByService), None);
+    assert_eq!(level(11..13, RefusedByService), Some(Urgent));
+    assert_eq!(level(11..13, Result(KeyReused)), Some(Act), "these may be retries");
+}
+
+#[test]
+fn a_small_client_that_fails_in_part_needs_a_person_but_is_not_urgent() {
+    let shop = healthy_until(13).with(0..13, "partner", 1, &[Succeeded]);
+    assert_eq!(shop.with(10..13, "partner", 1, &[Failures]).level(13), Some(Act));
+}
+
+#[test]
+fn under_one_name_for_all_callers_only_what_no_bot_can_cause_is_urgent() {
+    for (what, level) in [(Unknown, Urgent), (RefusedByService, Act), (Result(KeyMissing), Note)] {
+        let mut shop = healthy_until(13).with(10..13, "shop", 3, &[what]);
+        shop.0.rules.get_mut("payments").unwrap().has_fixed_client = true;
+        assert_eq!(shop.level(13), Some(level), "{what:?}");
+    }
+}
+
+#[test]
+fn errors_of_our_own_setup_need_no_share() {
+    let busy = Shop::default().with(0..13, "shop", 100, &[Succeeded]);
+    assert_eq!(busy.with(10..13, "shop", 1, &[Result(RuleChanged)]).level(13), Some(Urgent));
+}
+
+#[test]
+fn a_strangers_errors_count_if_they_take_the_place_of_successes() {
+    let level = |shop: Shop| shop.with(10..20, "", 10, &[Result(ClientUnknown)]).level(20);
+    assert_eq!(level(healthy_until(10)), Some(Urgent));
+    assert_eq!(level(healthy_until(10).with(0..20, "other", 50, &[Succeeded])), Some(Urgent));
+    assert_eq!(level(healthy_until(12)), Some(Note), "the day has ended later");
+}
+
+#[test]
+fn misses_count_if_they_take_the_place_of_successes_and_are_no_gets() {
+    let level = |shop: Shop, request| shop.with_misses(10..20, request, 5).level(20);
+    let half = healthy_until(10).with(10..20, "shop", 5, &[Succeeded]);
+    assert_eq!(level(half, "PUT /payments"), Some(Urgent));
+    assert_eq!(level(healthy_until(5), "PUT /payments"), Some(Urgent), "on the next morning");
+    assert_eq!(level(healthy_until(20), "PUT /payments"), Some(Note));
+    assert_eq!(level(healthy_until(10), "GET /payments"), None);
+}
+
+#[test]
+fn only_a_client_with_most_of_the_failures_is_named() {
+    for (client, named) in [("shop", "shop"), (CUSTOMERS, "")] {
+        let shop = healthy_until(10).with(10..12, client, 10, &[Declined]);
+        let failing = shop.0.rules["payments"].failing(START_S + 12 * 60).unwrap();
+        assert_eq!((failing.client, failing.leading, failing.failed), (named, Declined, 120));
+    }
+}
+
+/// Each character is ten seconds: failures of 20 executions in base 36, or `.` without any.
+fn outages(seconds: &str) -> Vec<(u64, u64, u64, bool)> {
+    let mut evidence = Evidence { now_s: STEP_S * seconds.len() as u64, ..Evidence::default() };
+    let traffic = evidence.namespaces.entry("shop".to_owned()).or_default();
+    let totals = &mut traffic.rules.entry("orders".to_owned()).or_default().totals;
+    for (step, failed) in (0_u64..).zip(seconds.chars()) {
+        let Some(failed) = failed.to_digit(36) else { continue };
+        totals.entry(Statistic::FirstExecutions).or_default().add(STEP_S * step, 20);
+        totals.entry(Statistic::UpstreamErrors).or_default().add(STEP_S * step, failed.into());
+    }
+    let found = evidence.outages().into_iter();
+    found
+        .map(|outage| (outage.from_s, outage.to_s, outage.upstream_errors, outage.ongoing))
+        .collect()
+}
+
+#[test]
+fn an_outage_has_all_its_failures_and_ends_when_the_upstream_works() {
+    assert_eq!(outages("03kkk200"), [(10, 60, 65, false)]);
+    assert_eq!(outages("0kk.."), [(10, 30, 40, true)]);
+}
+
+#[test]
+fn a_short_recovery_or_a_pause_does_not_split_an_outage() {
+    assert_eq!(outages("kk00kk..........k0"), [(0, 170, 100, false)]);
+    assert_eq!(outages("kk000000kk0").len(), 2);
+}
+
+#[test]
+fn some_errors_all_the_time_are_no_outage() {
+    assert_eq!(outages("1920391"), []);
+}

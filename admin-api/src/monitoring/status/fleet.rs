@@ -1,0 +1,61 @@
+//! The status' texts for gateways that are silent, missing or different.
+
+use latchkey_api::overview::status::{Finding, FindingKind, clock};
+use latchkey_api::text::many;
+
+use super::Facts;
+use super::findings::{line, since, urgent};
+use crate::monitoring::evidence::silent::Silent;
+use crate::monitoring::gateways::is_rollout_stuck;
+
+impl Facts {
+    /// A finding for the gateways whose requests are missing, and a note for the other silent ones.
+    pub(super) fn silent_gateways(&self) -> (Option<Finding>, Option<Finding>) {
+        let all = self.evidence.silent_gateways(&self.workers).into_iter();
+        let (missed, others): (Vec<_>, Vec<_>) = all.partition(|silent| silent.is_missed);
+        let describe = |all: &[Silent<'_>], consequence: &str, remedy: &str| {
+            let &Silent { gateway, since_s, .. } =
+                all.iter().max_by_key(|silent| silent.since_s)?;
+            let text = format!(
+                "The gateway {gateway} has been silent since {}{consequence}{}",
+                clock(since_s),
+                more(all.len(), "gateway")
+            );
+            Some(since(since_s, line(FindingKind::Gateways, text, "/gateways", remedy)))
+        };
+        let remedy = "Its clients may be getting errors. Check that it runs, has the filter, and reaches a server. If \
+            you have removed it, this finding ends after 15 minutes.";
+        (
+            describe(&missed, ", and no other gateway has taken its requests", remedy).map(urgent),
+            describe(&others, "", ""),
+        )
+    }
+
+    pub(super) fn gateways(&self) -> Option<Finding> {
+        let fleet = self.gateways.as_ref()?;
+        let (text, remedy) = if fleet.workers == 0 {
+            ("No gateways connected in the last minute", "Check Envoy with `latchkey check`.")
+        } else if fleet.configurations > 1 || fleet.versions > 1 {
+            let text = "Live gateways have different configurations or filter versions";
+            (
+                text,
+                if is_rollout_stuck(&self.workers) {
+                    "Finish the rollout, or roll it back."
+                } else {
+                    ""
+                },
+            )
+        } else {
+            return None;
+        };
+        Some(line(FindingKind::Gateways, text.to_owned(), "/gateways", remedy))
+    }
+}
+
+fn more(all: usize, thing: &str) -> String {
+    if all > 1 {
+        format!(". The same holds for {}", many(all as u64 - 1, &format!("more {thing}")))
+    } else {
+        String::new()
+    }
+}
