@@ -1,5 +1,7 @@
 //! The gateways that have called this server.
 
+use std::collections::BTreeSet;
+
 use latchkey_api::gateways::{GatewayList, GatewayRule, GatewayWorker};
 use leptos::prelude::*;
 
@@ -10,13 +12,14 @@ use super::widgets::parts::live;
 use super::widgets::{icons, page, parts, status};
 use crate::logic::gateways::{Fleet, fleet};
 use crate::logic::time;
-use crate::logic::words::{self, Tone};
+use crate::logic::words::Tone;
 
 /// The page.
 pub(crate) fn page(app: App) -> AnyView {
     let (poll, list) = page::load(app, || (), |()| fetch::get::<GatewayList>("/gateways"));
     view! {
         {status::top(app, poll, "Gateways")}
+        <p class="lead">"Only the gateways that have called this server. The overview covers all servers."</p>
         {page::content(poll, parts::failed, move || known(list))}
     }
     .into_any()
@@ -37,9 +40,11 @@ fn no_gateways() -> AnyView {
 
 fn table(list: page::Data<GatewayList>) -> AnyView {
     let heads = ["Gateway", "Last seen", "Running", "Filter version", "Configuration"];
-    let rows = part(list, |list| list.workers.iter().map(row).collect_view());
+    let rows = part(list, |list| {
+        list.workers.chunk_by(|one, next| one.node == next.node).map(row).collect_view()
+    });
     view! {
-        {part(list, |list| summary(&fleet(list)))}
+        {part(list, |list| differences(&fleet(list)))}
         {part(list, |list| modes(&list.rules))}
         {parts::table("gateways", "Gateways", &heads, 2..3, rows)}
     }
@@ -68,11 +73,7 @@ fn modes(rules: &[GatewayRule]) -> Option<AnyView> {
     })
 }
 
-fn summary(sums: &Fleet) -> AnyView {
-    let Fleet { gateways, workers, silent, executions, .. } = sums;
-    let live = words::many(*gateways as u64, "live gateway");
-    let workers = words::many(*workers as u64, "live worker");
-    let running = words::many(*executions, "request");
+fn differences(sums: &Fleet) -> Option<AnyView> {
     // Workers that treat the same key differently are a problem.
     let different = match (sums.configurations > 1, sums.versions > 1) {
         (false, false) => None,
@@ -80,28 +81,32 @@ fn summary(sums: &Fleet) -> AnyView {
         (false, true) => Some("filter versions"),
         (true, true) => Some("configurations and filter versions"),
     };
-    let notice = different.map(|what| {
+    different.map(|what| {
         let detail = "This is normal during a rollout. Otherwise, different rules may apply to a \
                       retry than to its first request.";
         let title = format!("Live gateways have different {what}");
         parts::notice(Tone::Warn, title, detail.to_owned(), None)
-    });
-    view! { {notice}<p class="faint">{live}", "{workers}", "{*silent}" silent, "{running}" running"</p> }
-        .into_any()
+    })
 }
 
-fn row(worker: &GatewayWorker) -> AnyView {
-    let (tone, text) = if worker.live { (Tone::Good, "Live") } else { (Tone::Warn, "Silent") };
-    let ago = format!("{} ago", time::span(worker.silent_s.saturating_mul(1_000_000)));
-    let hash = worker.configuration_hash.get(..12).unwrap_or(&worker.configuration_hash).to_owned();
-    view! {
-        <tr data-live=worker.live.to_string()>
-            <th scope="row" title=format!("Worker {}", worker.worker)>{worker.node.clone()}</th>
-            <td>{parts::badge(text, tone, icons::of_tone(tone))}" "{ago}</td>
-            <td class="number" data-label="Running">{worker.executions_in_flight}</td>
-            {parts::text_cell("Filter version", worker.filter_version.clone().into_any())}
-            <td data-label="Configuration"><code title=worker.configuration_hash.clone()>{hash}</code></td>
-        </tr>
+/// One gateway's `workers`. Those that a restart has left behind count only if no worker is live.
+fn row(workers: &[GatewayWorker]) -> Option<AnyView> {
+    let latest = workers.iter().min_by_key(|worker| worker.silent_s)?;
+    let mut running = 0;
+    let mut versions = BTreeSet::new();
+    let mut hashes = BTreeSet::new();
+    for worker in workers.iter().filter(|worker| worker.live == latest.live) {
+        running += u64::from(worker.executions_in_flight);
+        versions.insert(worker.filter_version.as_str());
+        hashes.insert(worker.configuration_hash.get(..12).unwrap_or(&worker.configuration_hash));
     }
-    .into_any()
+    let (tone, text) = if latest.live { (Tone::Good, "Live") } else { (Tone::Warn, "Silent") };
+    let ago = format!(" {} ago", time::span(latest.silent_s.saturating_mul(1_000_000)));
+    let cells = vec![
+        view! { <td>{parts::badge(text, tone, icons::of_tone(tone))}{ago}</td> }.into_any(),
+        parts::cell("Running", time::count(running)),
+        parts::text_cell("Filter version", Vec::from_iter(versions).join(", ").into_any()),
+        parts::text_cell("Configuration", Vec::from_iter(hashes).join(", ").into_any()),
+    ];
+    Some(parts::row(latest.node.clone().into_any(), cells))
 }

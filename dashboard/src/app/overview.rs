@@ -46,10 +46,10 @@ fn known(app: App, poll: Poll, data: page::Data<Overview>) -> AnyView {
         if must_act.get() {
             lines("verdict", "Needs attention", &found.get(), Tone::Warn)
         } else if poll.failure().is_some() {
-            // An old "All clear" is no evidence.
+            // An old "No problem seen" is no evidence.
             ().into_any()
         } else {
-            all_clear(&idle.get())
+            calm(data, &idle.get())
         }
     };
     let one_chart = move || {
@@ -73,13 +73,13 @@ fn known(app: App, poll: Poll, data: page::Data<Overview>) -> AnyView {
     .into_any()
 }
 
-/// Without traffic, "All clear" proves little. So the `idle` note stands next to it.
-fn all_clear(idle: &[Finding]) -> AnyView {
+/// Without traffic, "No problem seen" proves little. So the `idle` note stands next to it.
+fn calm(data: page::Data<Overview>, idle: &[Finding]) -> AnyView {
     let notes = idle.iter().map(|note| view! { <p id="idle">{note.text_with(parts::clock)}</p> });
     view! {
         <div class="verdict notice good">
             {icon(icons::CHECK)}
-            <div><p class="notice-title">"All clear. Nothing needs your attention."</p>{notes.collect_view()}</div>
+            <div><p class="notice-title">{page::part(data, |data| data.status.calm_headline())}</p>{notes.collect_view()}</div>
         </div>
     }
     .into_any()

@@ -1,7 +1,6 @@
-//! The numbers at the top of a page.
+//! The numbers at the top of the overview.
 
 use latchkey_api::budgets::BudgetList;
-use latchkey_api::results::RequestResult;
 use latchkey_api::statistics::{Open, Statistics, Sums};
 
 use super::route::{Link, Route};
@@ -33,72 +32,33 @@ pub fn watched(statistics: &Statistics, budgets: &BudgetList) -> Vec<Figure> {
     vec![in_flight(&statistics.open), conflict_rate(&sums), retry_budgets(budgets, &sums)]
 }
 
-/// What happened to the retries of `rule`, or of all rules.
-#[must_use]
-pub fn traffic(statistics: &Statistics, rule: Option<&str>) -> Vec<Figure> {
-    let sums = total(statistics, rule);
-    let (replays, requests) = (sums.count_of(RequestResult::Replayed), sums.outcomes().total());
-    let failures = sums.count_of(RequestResult::StateUnavailable);
-    vec![
-        Figure {
-            name: "replay_rate",
-            label: "Replay rate",
-            value: share(replays, requests),
-            note: format!("{} of {}", count(replays), count(requests)),
-            needs_attention: false,
-            to: Link::Window(Route::Conflicts),
-        },
-        Figure {
-            name: "re_executions",
-            label: "Retries that ran",
-            value: count(sums.re_executions),
-            note: format!("{} rejected by budgets", count(sums.over_budget)),
-            needs_attention: sums.over_budget > 0,
-            to: Link::Window(Route::Budgets),
-        },
-        Figure {
-            name: "state_failures",
-            label: "Latchkey unavailable",
-            value: count(failures),
-            note: "requests rejected".to_owned(),
-            needs_attention: failures > 0,
-            to: Link::Fixed(Route::Gateways, ""),
-        },
-    ]
-}
-
-/// How many keys the page "In flight" has: all without a final result.
-#[must_use]
-pub const fn keys_in_flight(open: &Open) -> u64 {
-    open.in_progress + open.lost + open.retryable + open.exhausted + open.held + open.asking
-}
-
 fn in_flight(open: &Open) -> Figure {
     let more = if open.more { "+" } else { "" };
     let mut parts = vec![format!("{} running", count(open.in_progress))];
-    if open.retryable > 0 {
-        parts.push(format!("{} waiting for retry", count(open.retryable)));
-    }
     if let stuck @ 1.. = open.lost + open.exhausted + open.held {
         parts.push(format!("{} stuck", count(stuck)));
     }
     if open.asking > 0 {
         parts.push(format!("asking the service about {}", count(open.asking)));
     }
+    let mut note = parts.join(", ");
+    if open.retryable > 0 {
+        note += &format!(". Also {} waiting for retry", count(open.retryable));
+    }
     Figure {
         name: "in_flight",
         label: "In flight",
-        value: format!("{}{more}", count(keys_in_flight(open))),
-        note: parts.join(", "),
+        value: format!("{}{more}", count(open.in_flight())),
+        note,
         // Stuck keys have their own line.
         needs_attention: false,
-        to: Link::Fixed(Route::InFlight, ""),
+        to: Link::Fixed(Route::InFlight, "?in_flight=true"),
     }
 }
 
 fn conflict_rate(sums: &Sums) -> Figure {
-    let (conflicts, requests) =
-        (sums.count_of(RequestResult::RequestInProgress), sums.outcomes().total());
+    let conflicts = sums.all_conflicts();
+    let requests = sums.outcomes().total();
     Figure {
         name: "conflict_rate",
         label: "Conflict rate",
@@ -137,12 +97,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn in_flight_counts_each_key_of_its_page_once() {
+    fn in_flight_counts_each_key_once_and_none_that_waits_for_a_retry() {
         let by_state = Open { in_progress: 1, lost: 2, retryable: 4, ..Open::default() };
         let by_state = Open { exhausted: 8, held: 16, asking: 32, ..by_state };
         let open = Open { stuck: 26, needs_approval: 3, ..by_state };
-        assert_eq!(in_flight(&open).value, "63");
-        assert_eq!(in_flight(&Open { more: true, ..open }).value, "63+");
+        assert_eq!(in_flight(&open).value, "59");
+        assert_eq!(in_flight(&Open { more: true, ..open }).value, "59+");
     }
 
     #[test]

@@ -49,6 +49,7 @@ mod tests {
     fn filters_come_back_from_the_address() {
         let query = KeyQuery {
             cursor: None,
+            in_flight: None,
             state: Some(KeyState::Held),
             stuck: Some(true),
             needs_approval: Some(true),

@@ -5,8 +5,6 @@ use latchkey_api::budgets::BudgetView;
 use latchkey_api::overview::Overview;
 use latchkey_api::overview::status::{Finding, FindingKind};
 
-use super::figures::keys_in_flight;
-
 /// The findings that get a line. Lost data has a banner on every page, and observe mode can have its card.
 #[must_use]
 pub fn listed_findings(overview: &Overview) -> Vec<Finding> {
@@ -17,7 +15,7 @@ pub fn listed_findings(overview: &Overview) -> Vec<Finding> {
     overview.status.findings.iter().filter(|it| !is_shown_otherwise(it)).cloned().collect()
 }
 
-/// The notes that stand next to "All clear", and the others. The rules' modes are in their rows.
+/// The notes that stand next to "No problem seen", and the others. The rules' modes are in their rows.
 #[must_use]
 pub fn notes(overview: &Overview) -> (Vec<Finding>, Vec<Finding>) {
     let notes = overview.status.notes.iter().filter(|note| note.kind != FindingKind::Observing);
@@ -35,7 +33,7 @@ pub fn any_rule_observes(overview: &Overview) -> bool {
 pub fn only_observes(overview: &Overview) -> bool {
     any_rule_observes(overview)
         && overview.gateways.rules.iter().all(|rule| rule.observes)
-        && keys_in_flight(&overview.statistics.open) == 0
+        && overview.statistics.open.in_flight() == 0
 }
 
 /// Whether it has rejected a retry in the last minute, which is what the status and the overview count.

@@ -46,8 +46,6 @@ pub enum Section {
     Overview,
     /// Keys, and decisions about them.
     Keys,
-    /// Requests that may have run twice.
-    Duplicates,
     /// What clients got.
     Traffic,
     /// Gateways, the audit log and access.
@@ -76,8 +74,7 @@ pub enum Link {
 
 impl Section {
     /// The menu.
-    pub const ALL: [Self; 5] =
-        [Self::Overview, Self::Keys, Self::Duplicates, Self::Traffic, Self::Admin];
+    pub const ALL: [Self; 4] = [Self::Overview, Self::Keys, Self::Traffic, Self::Admin];
 
     /// What it is called.
     #[must_use]
@@ -85,7 +82,6 @@ impl Section {
         match self {
             Self::Overview => "Overview",
             Self::Keys => "Keys",
-            Self::Duplicates => "Duplicates",
             Self::Traffic => "Traffic",
             Self::Admin => "Admin",
         }
@@ -96,8 +92,7 @@ impl Section {
     pub const fn pages(self) -> &'static [Route] {
         match self {
             Self::Overview => &[Route::Overview],
-            Self::Keys => &[Route::InFlight, Route::Settle, Route::StoredErrors],
-            Self::Duplicates => &[Route::Duplicates],
+            Self::Keys => &[Route::InFlight, Route::Duplicates, Route::Settle, Route::StoredErrors],
             Self::Traffic => {
                 &[Route::Traffic, Route::Conflicts, Route::Missed, Route::Budgets, Route::Outages]
             }
@@ -143,7 +138,7 @@ impl Route {
     const fn names(&self) -> (&'static str, &'static str) {
         match self {
             Self::Overview => ("", "Overview"),
-            Self::InFlight => ("in-flight", "In flight"),
+            Self::InFlight => ("in-flight", "Open keys"),
             Self::Key(_) => ("keys/", "Key "),
             Self::Duplicates => ("duplicates", "May have run twice"),
             Self::Settle => ("settle", "Settle from file"),
@@ -221,8 +216,7 @@ mod tests {
     #[test]
     fn the_addresses_of_earlier_releases_are_in_the_menu() {
         for (section, paths) in [
-            (Section::Keys, &["/in-flight", "/settle", "/stored-errors"][..]),
-            (Section::Duplicates, &["/duplicates"]),
+            (Section::Keys, &["/in-flight", "/duplicates", "/settle", "/stored-errors"][..]),
             (Section::Traffic, &["/traffic", "/conflicts", "/missed", "/budgets", "/outages"]),
             (Section::Admin, &["/gateways", "/audit", "/access"]),
         ] {

@@ -280,7 +280,7 @@ mod tests {
             now_us: 0,
         };
         let shown = points(&statistics, &(0..180), None).sums;
-        assert_eq!([0, 2].map(|at| shown[at].outcomes().numbers()), [[0, 0, 0, 1, 3], [0; 5]]);
+        assert_eq!([0, 2].map(|at| shown[at].outcomes().numbers()), [[0, 0, 0, 0, 1, 3], [0; 6]]);
     }
 
     #[test]

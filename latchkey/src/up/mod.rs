@@ -109,7 +109,7 @@ fn invitation(arguments: &UpArguments, gateway: &Gateway, dashboard: &str, token
         Some(_) => &gateway.upstream,
         None => "a sample payment service",
     };
-    let hint = hint(arguments, gateway);
+    let hint = hint(arguments, gateway, dashboard);
     let folder = gateway.folder.display();
     let has_sessions = gateway.example.session.is_some();
     let task = if has_sessions {
@@ -151,7 +151,7 @@ Ctrl-C stops everything.
 }
 
 /// What else to try, after the first two requests.
-fn hint(arguments: &UpArguments, gateway: &Gateway) -> String {
+fn hint(arguments: &UpArguments, gateway: &Gateway, dashboard: &str) -> String {
     let mut lines = Vec::new();
     if !arguments.path.is_empty() {
         lines.push(format!(
@@ -186,10 +186,11 @@ fn hint(arguments: &UpArguments, gateway: &Gateway) -> String {
             "Use a path and a body that your service knows, and that a rule matches.".to_owned(),
         );
     } else if page_has_order && example.session.is_none() && example.path == sample::PATH {
-        lines.push(format!(
-            "Or press Pay twice at http://{}/",
-            addresses::reachable(gateway.listen)
-        ));
+        // The page passes the one-time link on to the dashboard. A fragment reaches no server.
+        let once = dashboard.split(['?', '\n']).find(|part| part.starts_with("once="));
+        let fragment = once.map(|once| format!("#{once}")).unwrap_or_default();
+        let address = addresses::reachable(gateway.listen);
+        lines.push(format!("Or press Pay twice at http://{address}/{fragment}"));
     }
     lines.join("\n")
 }

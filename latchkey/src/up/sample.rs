@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use axum::body::{Body, Bytes};
-use axum::http::StatusCode;
+use axum::http::{HeaderMap, StatusCode};
 use axum::response::{Html, IntoResponse};
 use axum::routing::{get, post};
 use axum::{Json, Router};
@@ -24,6 +24,7 @@ pub(super) async fn start(path: &str, dashboard_url: &str) -> std::io::Result<So
         .route(PATH, post(pay))
         .route("/payments/slow", post(pay_slowly))
         .route("/payments/answer", post(decline))
+        .route("/payments/flaky", post(fail_once))
         .route("/payments/commit-then-close", post(lose_response));
     let routes = if path == PATH { routes } else { routes.fallback(post(pay)) };
     tokio::spawn(axum::serve(listener, routes).into_future());
@@ -44,6 +45,13 @@ async fn pay_slowly(order: Bytes) -> impl IntoResponse {
 
 async fn decline(_order: Bytes) -> impl IntoResponse {
     (StatusCode::PAYMENT_REQUIRED, Json(serde_json::json!({ "status": "declined" })))
+}
+
+async fn fail_once(headers: HeaderMap, order: Bytes) -> impl IntoResponse {
+    if headers.get("idempotency-attempt").is_none_or(|attempt| attempt == "1") {
+        return Err(StatusCode::INTERNAL_SERVER_ERROR);
+    }
+    Ok(pay(order).await)
 }
 
 /// A body that fails closes the connection.

@@ -115,11 +115,13 @@ fn invite(stage: &Stage) -> anyhow::Result<()> {
             Client::Acme.api_key(),
         )
     };
+    let dashboard = stage.sign_in_link()?;
+    let (_, once) = dashboard.split_once('?').unwrap_or_default();
     println!(
         "
 Now try it yourself. Everything stays up until you press Ctrl-C.
 
-  Press Pay twice at http://{gateway}/?dashboard={plane}
+  Press Pay twice at http://{gateway}/?dashboard={plane}#{once}
   Then open the order in a second tab, and pay there too.
 
   Dashboard  {dashboard}
@@ -144,7 +146,6 @@ Now try it yourself. Everything stays up until you press Ctrl-C.
         gateway = stage.gateway(),
         admin = stage.gateways()[0].admin(),
         metrics = stage.metrics(),
-        dashboard = stage.sign_in_link()?,
         plane = stage.admin().port(),
         stuck = traffic::STUCK_KEY,
         retry = pay(traffic::STUCK_PATH, traffic::STUCK_KEY),

@@ -12,7 +12,7 @@ use super::stand::{held_once, prove};
 async fn a_stuck_key_appears_and_is_released_and_its_retry_executes() {
     prove(&[], async |act, visit| {
         let anna = visit.sign_in(act, "operator", "/in-flight").await?;
-        anna.sees_named(".empty-title", "Nothing in flight").await?;
+        anna.sees_named(".empty-title", "No open keys").await?;
         anna.evaluate("window.sinceTheStart = true").await?;
 
         visit.hold(act, Client::Acme, "payments", "lost-in-the-ledger").await?;

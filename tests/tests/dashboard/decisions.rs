@@ -41,7 +41,7 @@ async fn an_order_number_leads_to_a_recorded_result_in_five_clicks() {
     prove(&[], async |act, visit| {
         four_stuck_keys(act, visit).await?;
         let anna = visit.sign_in(act, "operator", "/").await?;
-        anna.click_named("button span", "Find a key").await?;
+        anna.click_named("button span", "Search").await?;
         anna.type_keys("7012").await?;
         anna.click_named("dialog[open] button", "Find").await?;
         reads_what_happened(&anna).await?;

@@ -176,7 +176,7 @@ async fn a_large_selection_is_changed_on_the_server_and_outlasts_its_page() {
             saved.contains(&format!("{:036},", 449)) && saved.matches(",released,").count() == 450
         );
 
-        anna.follow("In flight").await?;
+        anna.follow("Open keys").await?;
         anna.click("#keys thead input[type=checkbox]").await?;
         anna.click_named(".selection-bar button", "Resolve\u{2026}").await?;
         anna.sees("dialog[open] button.danger").await?;

@@ -42,9 +42,10 @@ async fn an_operator_sees_a_refused_event_and_lets_a_completed_one_run_again() {
             Ok(age.filter(|(now, then)| now.saturating_sub(*then) > latchkey_core::record::REST_US))
         })
         .await?;
-        anna.click_named("button span", "Find a key").await?;
+        anna.click_named("button span", "Search").await?;
         anna.fill("dialog[open] input[name=find]", "msg_small").await?;
         anna.click_named("dialog[open] button", "Find").await?;
+        anna.click("#details summary").await?;
         anna.click("button[data-act=forget]").await?;
         anna.sees("dialog[open] .preview").await?;
         anna.submit("lost in a restore", "Delete").await?;

@@ -38,7 +38,7 @@ async fn the_list_and_the_keys_page_warn_until_a_key_is_kept_longer() {
         anna.close().await?;
         anna.until("the warning is gone", "!document.querySelector('#expiry')").await?;
 
-        anna.follow("In flight").await?;
+        anna.follow("Open keys").await?;
         anna.sees_named("#expiry .notice-title", "2 keys on this page expire soon").await?;
         anna.click("#expiry button").await?;
         anna.submit("waiting for the provider", "Keep 2 keys longer").await?;

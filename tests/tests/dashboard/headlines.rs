@@ -31,7 +31,7 @@ async fn a_stuck_key_is_released_in_four_clicks_from_the_overview() {
         visit.hold(act, Client::Acme, "payments", "four-clicks").await?;
         let anna = visit.sign_in(act, "operator", "/").await?;
         let menu = anna.evaluate("[...document.querySelectorAll('.side nav a > span:first-of-type')].map(it => it.innerText)").await?;
-        ensure!(menu == serde_json::json!(["Overview", "Keys", "Duplicates", "Traffic", "Admin"]), "{menu}");
+        ensure!(menu == serde_json::json!(["Overview", "Keys", "Traffic", "Admin"]), "{menu}");
         ensure!(anna.count("a[href*='/docs/']").await? == 0, "it links to a manual that this build lacks");
 
         anna.click_named(".verdict a", "1 stuck key needs a decision").await?;
@@ -41,6 +41,7 @@ async fn a_stuck_key_is_released_in_four_clicks_from_the_overview() {
         anna.type_keys("not at the bank").await?;
         anna.click_named("dialog[open] button", "Release").await?;
         anna.sees("[data-outcome=released]").await?;
+        ensure!(anna.text("dialog[open]").await?.matches("Released").count() == 1);
 
         anna.close().await?;
         anna.sees_named(HEADLINE, "Not done").await?;

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use anyhow::{Context as _, ensure};
 use latchkey_tests::bench::Filler;
-use latchkey_tests::browser::Scheme;
+use latchkey_tests::browser::{Page, Scheme};
 use latchkey_tests::client::Client;
 use latchkey_tests::scenario::{Act, Later, check_status, pay};
 use latchkey_tests::tools::axe;
@@ -74,7 +74,7 @@ const PAGES: [(&str, &str); 15] = [
 
 /// Looks at pages.
 struct Looker<'a> {
-    seat: &'a Seat,
+    seat: &'a Page,
     folder: Option<PathBuf>,
     axe: String,
     wrong: Vec<String>,
@@ -99,7 +99,7 @@ async fn every_page_is_accessible_on_every_screen() {
             seat.goto(&format!("{}/keys/{identity}", visit.url)).await?;
             looker.look(name).await.with_context(|| name.to_owned())?;
         }
-        dialogs(act, visit, &mut looker).await?;
+        dialogs(act, visit, &seat, &mut looker).await?;
         ensure!(looker.wrong.is_empty(), "{}", looker.wrong.join("\n"));
         Ok(())
     })
@@ -127,7 +127,7 @@ async fn pictures_of_every_page_are_readable_without_keys_and_with_thousands() {
 }
 
 /// The same checks for what `seat` shows now.
-pub(super) async fn is_readable(seat: &Seat, name: &str) -> anyhow::Result<()> {
+pub(super) async fn is_readable(seat: &Page, name: &str) -> anyhow::Result<()> {
     let mut looker = Looker { seat, folder: folder()?, axe: axe()?, wrong: Vec::new() };
     looker.look(name).await?;
     ensure!(looker.wrong.is_empty(), "{}", looker.wrong.join("\n"));
@@ -182,8 +182,12 @@ async fn counted(act: &Act<'_>, visit: &Visit, seat: &Seat) -> anyhow::Result<()
 }
 
 /// Looks at the dialogs.
-async fn dialogs(act: &Act<'_>, visit: &Visit, looker: &mut Looker<'_>) -> anyhow::Result<()> {
-    let seat = looker.seat;
+async fn dialogs(
+    act: &Act<'_>,
+    visit: &Visit,
+    seat: &Seat,
+    looker: &mut Looker<'_>,
+) -> anyhow::Result<()> {
     let _running = run(act, visit, "running-too").await?;
     for (name, act_of, key) in [
         // First, because the running payment times out.

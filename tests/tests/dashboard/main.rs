@@ -24,5 +24,6 @@ mod stand;
 #[path = "../gateway/programs/client_libraries/tools.rs"]
 #[expect(dead_code, reason = "clients in other languages need the rest")]
 mod tools;
+mod tour;
 mod traffic;
 mod views;

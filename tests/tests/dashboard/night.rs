@@ -28,8 +28,7 @@ async fn a_completed_order_is_found_by_its_own_number_with_the_keyboard() {
             check_status(&act.send(&request).await?, 201)?;
         }
         let anna = visit.sign_in(act, "operator", "/traffic").await?;
-        let saved = "2 retries in the last hour got their first response instead of running again.";
-        anna.sees_named("#saved .notice-title", saved).await?;
+        anna.sees_named("#clients [data-label='Duplicates stopped']", "2").await?;
         // The server writes the search index apart from the statistics.
         let upstream_key = act.executed("Büro-7012", 1).await?.remove(0).key.context("no key")?;
         for text in [upstream_key.as_str(), "büro-7012"] {
@@ -151,7 +150,7 @@ async fn each_broken_client_gets_a_link_that_tells_its_own_mistake() {
         anna.sees_named("#errors th a", "globex").await?;
         anna.sees_named("#errors th a", "acme").await?;
         anna.click("#errors a[href*='clients?client=acme']").await?;
-        anna.sees_named(".report h3", "422 Key reused: 2 requests").await?;
+        anna.sees_named(".report h3", "Key reused: 2 requests").await?;
         anna.fill("input[list=link-reasons]", "ticket 4711").await?;
         anna.press("Enter").await?;
         anna.sees("#link code").await?;

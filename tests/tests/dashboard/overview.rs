@@ -70,17 +70,18 @@ async fn all_that_needs_a_person_is_on_the_first_screen_after_two_outages() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_figure_in_flight_has_the_number_of_keys_on_its_page() {
+async fn the_figure_in_flight_leads_to_its_keys_and_leaves_out_those_that_wait_for_a_retry() {
     prove(&[], async |act, visit| {
         Filler::new(act.stage.server.address()).leave_open(2).await?;
         visit.hold(act, Client::Acme, "payments", "held-one").await?;
         check_status(&act.send(&held_once("orders", "waits-for-retry")).await?, 500)?;
         let anna = visit.sign_in(act, "viewer", "/").await?;
-        anna.sees_named("[data-figure=in_flight] .figure-value", "4").await?;
+        anna.sees_named("[data-figure=in_flight] .figure-value", "3").await?;
+        anna.sees_text("[data-figure=in_flight]", "1 waiting for retry").await?;
         anna.click("[data-figure=in_flight]").await?;
-        anna.lists(4).await?;
-        ensure!(anna.evaluate("location.search").await? == "", "the list has a filter");
-        Ok(())
+        anna.lists(3).await?;
+        anna.click_named("form.filters button", "Clear filters").await?;
+        anna.lists(4).await
     })
     .await;
 }

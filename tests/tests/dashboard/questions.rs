@@ -71,7 +71,7 @@ async fn a_key_that_is_asked_about_needs_nobody_unless_its_rule_has_no_address()
         anna.sees_named(".verdict a", "1 stuck key needs a decision").await?;
         anna.sees_text(".verdict", "--ask direct=URL").await?;
 
-        anna.follow("In flight").await?;
+        anna.follow("Open keys").await?;
         anna.sees_named("#keys .second-line", "Asking the service").await?;
         ensure!(anna.count("#keys tr.stuck").await? == 1);
         anna.choose("select[aria-label=State]", "asking").await?;
@@ -82,7 +82,7 @@ async fn a_key_that_is_asked_about_needs_nobody_unless_its_rule_has_no_address()
         anna.sees("#not-asking").await?;
         ensure!(anna.text("#not-asking").await?.contains("--ask direct=URL"));
 
-        anna.follow("In flight").await?;
+        anna.follow("Open keys").await?;
         anna.click_named("#keys a.key-link", "asked-about").await?;
         anna.sees_named("#questions p", MARKUP).await?;
         ensure!(anna.count("#injected").await? == 0, "the service's text became HTML");

@@ -20,11 +20,12 @@ async fn modes_and_errors_that_no_server_has_seen_are_shown_for_up_to_30_days() 
         let anna = visit.sign_in(act, "viewer", "/").await?;
         anna.sees(".verdict.good #idle").await?;
         anna.sees_named("#rules tr:first-child [data-label=Mode]", "Only observing (0 requests)").await?;
-anna.sees("#observed").await?;
+        anna.sees("#observed").await?;
         is_readable(&anna, "overview-idle").await?;
         anna.follow("Gateways").await?;
         anna.sees("[data-mode=Enforcing]").await?;
         ensure!(anna.text("[data-mode=Enforcing]").await?.contains("payments"));
+        ensure!(anna.count("#gateways tbody tr").await? == 1, "a gateway has several rows");
 
         for order in ["one", "two", "three"] {
             check_problem(&act.send(&pay_without_key("/payments", order)).await?, 400, MISSING)?;
@@ -32,15 +33,14 @@ anna.sees("#observed").await?;
         check_status(&act.send(&pay("/direct", "observed-one")).await?, 201)?;
         anna.follow("Rejections").await?;
         anna.sees_named("#errors td[data-label=Requests]", "3").await?;
-        anna.click_named("#errors td a", MISSING).await?;
+        anna.click_named("#errors td a", "Key missing").await?;
         anna.sees(".causes > :target").await?;
         ensure!(anna.text(".causes > :target").await?.contains("sends no key"));
 
         anna.click_named(".ranges a", "30 days").await?;
-        let has_point = format!(
-            "[...document.querySelectorAll('#refused .point')].some(it => /^[A-Z][a-z]+ \\d+ .*{MISSING}: 3/s.test(it.textContent))"
-        );
-        anna.until("the chart has the errors and their day", &has_point).await?;
+        let has_point =
+            "[...document.querySelectorAll('#refused .point')].some(it => /^[A-Z][a-z]+ \\d+ .*Key missing: 3/s.test(it.textContent))";
+        anna.until("the chart has the errors and their day", has_point).await?;
         anna.follow("Requests").await?;
         anna.click_named(".ranges a", "7 days").await?;
         anna.sees_named("#observed-rules td[data-label=Observed]", "1").await?;
@@ -63,9 +63,9 @@ async fn a_rules_row_has_what_clients_got_and_leads_to_the_clients_and_the_reaso
             ] {
                 act.send(&pay(&format!("/payments{path}"), key)).await?;
             }
-            act.send(&Request::new(hyper::Method::GET, "/payments/7?card=4242")).await?;
+            act.send(&Request::new(hyper::Method::PUT, "/payments/7?card=4242")).await?;
             let anna = visit.sign_in(act, "viewer", "/").await?;
-            let figure = |label: &str| format!("#rules tr:last-child [data-label='{label}'] a");
+            let figure = |label: &str| format!("#rules tr:last-child [data-label='{label}']");
             for label in ["Succeeded", "Declined", "Failed", "Duplicates stopped", "Missed"] {
                 anna.sees_named(&figure(label), "1").await?;
             }
@@ -85,12 +85,12 @@ async fn a_rules_row_has_what_clients_got_and_leads_to_the_clients_and_the_reaso
                 );
             }
             is_readable(&anna, "overview-rules").await?;
-            anna.click(&figure("Failed")).await?;
-            anna.sees_named("#clients [data-label='Errors from']", "service: 1, gateway: 0")
-                .await?;
+            ensure!(anna.count("#rules td a").await? == 1, "only the miss is a link");
+            anna.click_named("#rules th a", "payments").await?;
+            anna.sees_named("#clients [data-label=Failed]", "1").await?;
             anna.goto(&visit.url).await?;
-            anna.click(&figure("Missed")).await?;
-            anna.sees_named("#missed th", "GET /payments/{id}").await?;
+            anna.click("#rules td a").await?;
+            anna.sees_named("#missed th", "PUT /payments/{id}").await?;
             anna.sees_named("#missed td", "another method").await?;
             is_readable(&anna, "missed-method").await
         },
@@ -128,6 +128,22 @@ async fn a_keys_page_names_what_the_service_got_and_a_session_says_when_it_frees
         ensure!(anna.text("#frees-itself").await?.starts_with("Frees itself in "));
         ensure!(anna.text(".links").await?.starts_with("Request ID"));
         is_readable(&anna, "key-session").await
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_budget_that_has_earned_no_retry_is_not_nearly_used_up() {
+    let no_minimum = |setup: &mut Setup| {
+        let budget = serde_json::json!({ "ratio": 0.1, "min_per_s": 0, "window_s": 60 });
+        setup.rule("orders")["retry"] = serde_json::json!({ "budget": budget });
+        Ok(())
+    };
+    prove_with(Options::on(StoreKind::Redis), no_minimum, async |act, visit| {
+        check_status(&act.send(&pay("/orders", "the-first")).await?, 201)?;
+        let anna = visit.sign_in(act, "viewer", "/budgets").await?;
+        anna.sees_text(".meter-line", "No retries earned yet").await?;
+        anna.sees_named(".meter-line .badge", "OK").await
     })
     .await;
 }

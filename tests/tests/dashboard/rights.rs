@@ -228,9 +228,9 @@ async fn a_reports_link_shows_one_namespace_until_it_is_revoked() {
             check_status(&other_order.send(gateway.address()).await?, 422)?;
         }
         let anna = visit.sign_in(act, "operator", "/clients?client=acme").await?;
-        anna.sees_named(".report h3", "422 Key reused: 2 requests").await?;
+        anna.sees_named(".report h3", "Key reused: 2 requests").await?;
         anna.choose("select[aria-label=Namespace]", "asia").await?;
-        anna.sees_named(".report h3", "422 Key reused: 1 request").await?;
+        anna.sees_named(".report h3", "Key reused: 1 request").await?;
         anna.fill("input[list=link-reasons]", "ticket 4711").await?;
         anna.press("Enter").await?;
         anna.sees_named("#report-links td", "asia").await?;

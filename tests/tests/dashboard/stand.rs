@@ -277,7 +277,7 @@ impl Seat {
     /// Goes to a tab, by way of the menu and without a reload.
     pub(super) async fn follow(&self, name: &str) -> anyhow::Result<()> {
         let section = match name {
-            "In flight" | "Settle from file" | "Stored errors" => "Keys",
+            "Open keys" | "Settle from file" | "Stored errors" => "Keys",
             "Gateways" | "Audit log" | "Access" => "Admin",
             _ => "Traffic",
         };
@@ -299,6 +299,9 @@ impl Seat {
     ) -> anyhow::Result<()> {
         let identity = visit.identity(act, &self.token, name).await?;
         self.goto(&format!("{}/keys/{identity}", visit.url)).await?;
+        if action == "forget" {
+            self.click("#details summary").await?;
+        }
         self.click(&format!("button[data-act={action}]")).await?;
         self.sees("dialog[open] .preview").await
     }

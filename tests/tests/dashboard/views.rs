@@ -2,6 +2,7 @@
 
 use anyhow::ensure;
 use latchkey_tests::client::Client;
+use latchkey_tests::wait::until;
 use serde_json::json;
 
 use super::stand::{Seat, prove};
@@ -131,6 +132,43 @@ async fn a_key_is_found_by_what_its_client_knows() {
     .await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn each_search_starts_empty_and_finds_a_key_a_client_or_a_rejected_request() {
+    prove(&[], async |act, visit| {
+        let anna = visit.sign_in(act, "viewer", "/").await?;
+        for (client, name) in [(Client::Acme, "order1002"), (Client::Globex, "order1004")] {
+            visit.hold(act, client, "payments", name).await?;
+            anna.type_keys(&format!("/{name}")).await?;
+            anna.press("Enter").await?;
+            anna.sees_named("#heading", name).await?;
+        }
+        // The second search begins on the first client's report.
+        for (client, name) in [("acme", "order1002"), ("globex", "order1004")] {
+            until("the client has a report", async || {
+                let report =
+                    visit.api(act, &anna.token, &format!("/report?client={client}"), None).await?;
+                Ok(report["rejected"].get(0).map(|_| ()))
+            })
+            .await?;
+            anna.type_keys(&format!("/{client}")).await?;
+            anna.press("Enter").await?;
+            anna.sees_named(".found a", name).await?;
+            anna.click("#found-client a").await?;
+            anna.has_no_dialog().await?;
+            anna.sees_text(".report h2", client).await?;
+        }
+        anna.sees(".report [data-label='Request ID']").await?;
+        let rejected = anna.text(".report [data-label='Request ID']").await?;
+        anna.press("/").await?;
+        anna.write(&rejected).await?;
+        anna.press("Enter").await?;
+        anna.sees_text("dialog[open] [role=status]", "was rejected").await?;
+        anna.sees_named(".found a", "order1004").await?;
+        super::looks::is_readable(&anna, "dialog-found").await
+    })
+    .await;
+}
+
 const BASE: [&str; 2] = ["--admin-base-path", "/ops/latchkey"];
 
 #[tokio::test(flavor = "multi_thread")]
@@ -145,7 +183,7 @@ async fn a_link_to_a_key_works_under_a_base_path_and_after_a_reload() {
         anna.reload().await?;
         anna.sees(".timeline li").await?;
         ensure!(anna.address().await? == format!("{}{path}", visit.url));
-        for name in ["In flight", "Rejections", "Retry budgets", "Gateways", "Audit log", "Access"]
+        for name in ["Open keys", "Rejections", "Retry budgets", "Gateways", "Audit log", "Access"]
         {
             anna.follow(name).await?;
             anna.reload().await?;

@@ -36,8 +36,7 @@ async fn check_second_tab_is_stopped(shop: &str) -> anyhow::Result<()> {
     page.goto(link.as_str().context("no link")?).await?;
     assert_ne!(page.text("#key").await?, first_key);
     page.click("#pay").await?;
-    let is_stopped =
-        "/Latchkey replayed|409/.test(document.getElementById('responses').textContent)";
+    let is_stopped = "/Latchkey replayed|already paid|409/.test(document.getElementById('responses').textContent)";
     page.until("the second tab is stopped", is_stopped).await.map(drop)
 }
 

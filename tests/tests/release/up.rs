@@ -126,8 +126,7 @@ pub(crate) async fn guards_a_service(latchkey: &Path) -> Result<()> {
     let browser = Browser::start().await?;
     let page = browser.page().await?;
     page.goto(dashboard(&log)?).await?;
-    page.click_named("nav a > span", "Traffic").await?;
-    page.sees_named("[data-figure=replay_rate] .faint", "1 of 2").await
+    page.sees_named("#rules [data-label='Duplicates stopped']", "1").await
 }
 
 #[tokio::test(flavor = "multi_thread")]

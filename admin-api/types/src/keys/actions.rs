@@ -46,8 +46,7 @@ const RESOLVES_ORDER: &str = "A success closes the whole order. A failure, such 
 const DELETES_ORDER: &str = "This deletes the whole order with all its tries. The next request for it runs, with any key. If a \
     payment has failed after its answer, reopen the order instead.";
 
-const RETRIES_GET_RESULT: &str =
-    "Every retry gets the result that you enter. Nothing more is sent to the service.";
+const NO_RETRY_RUNS: &str = "No retry is sent to the service. A retry hears how the request ended, and gets a replay only if you enter a response.";
 
 impl KeyAction {
     /// All of them.
@@ -85,10 +84,10 @@ impl KeyAction {
                 "This key has its final result. To let the request run again, delete the key.",
             ),
             (Self::Resolve, KeyState::InProgress) => Effect::DoesByForce(
-                "Every retry gets the result that you enter. The running request changes that result \
+                "No retry is sent to the service. The running request changes your result \
                  only if you enter a failure and it succeeds.",
             ),
-            (Self::Resolve, KeyState::Lost | KeyState::Held) => Effect::Does(RETRIES_GET_RESULT),
+            (Self::Resolve, KeyState::Lost | KeyState::Held) => Effect::Does(NO_RETRY_RUNS),
             (Self::Resolve, KeyState::Exhausted | KeyState::Retryable) => Effect::Does(
                 "Warning: these orders may never have been paid. If you record a success, clients \
                  take them as paid, and no retry runs. Check with your provider first.",

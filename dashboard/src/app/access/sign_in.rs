@@ -12,8 +12,30 @@ use crate::logic::failure::Failure;
 use crate::logic::filters;
 use crate::logic::words::Tone;
 
-/// The form.
+/// The page.
 pub(crate) fn page(app: App) -> AnyView {
+    // The sample's Pay page passes the one-time link on, as `#once=CODE#find=KEY`. The server takes that link from no
+    // other site, so it needs a click here.
+    let form = match location().hash().unwrap_or_default().strip_prefix("#once=") {
+        Some(rest) => {
+            let address = format!("{}/login?once={rest}", dom::base());
+            view! { <a class="button" target="_self" href=address>"Sign in with the one-time link"</a> }.into_any()
+        }
+        None => token_form(app),
+    };
+    view! {
+        <main class="sign-in" id="main">
+            <div class="card">
+                <p class="brand">{icon(icons::KEY)}"Latchkey"</p>
+                <h1 id="heading" tabindex="-1">"Sign in"</h1>
+                {form}
+            </div>
+        </main>
+    }
+    .into_any()
+}
+
+fn token_form(app: App) -> AnyView {
     let token = RwSignal::new(String::new());
     let busy = RwSignal::new(false);
     let wrong = RwSignal::new(None::<Failure>);
@@ -36,31 +58,27 @@ pub(crate) fn page(app: App) -> AnyView {
     };
     Effect::new(|_| dom::focus("token"));
     view! {
-        <main class="sign-in" id="main">
-            <form class="card" on:submit=submit>
-                <p class="brand">{icon(icons::KEY)}"Latchkey"</p>
-                <h1 id="heading" tabindex="-1">"Sign in"</h1>
-                {used_link(app)}
-                {dom::has_sso().then(|| sso(app))}
-                <label class="field wide">
-                    <span>"Token"</span>
-                    <input id="token" type="password" name="token" required autocomplete="current-password"
-                        placeholder="lk_\u{2026}" bind:value=token />
-                </label>
-                {live(move || wrong.get().map(|failure| parts::failed(&failure)))}
-                <button type="submit" class="primary" disabled=move || busy.get()>
-                    {live(move || if busy.get() { "Signing in\u{2026}" } else { "Sign in" })}
-                </button>
-                <p class="faint">
-                    "Don't have a token? Run this on the server, with the server's own store \
-                     settings: "
-                    <code>"latchkey token create --name anna --role operator"</code>
-                </p>
-                <p class="faint">
-                    "First time here? Use the one-time link in the server's output."
-                </p>
-            </form>
-        </main>
+        <form class="stack" on:submit=submit>
+            {used_link(app)}
+            {dom::has_sso().then(|| sso(app))}
+            <label class="field wide">
+                <span>"Token"</span>
+                <input id="token" type="password" name="token" required autocomplete="current-password"
+                    placeholder="lk_\u{2026}" bind:value=token />
+            </label>
+            {live(move || wrong.get().map(|failure| parts::failed(&failure)))}
+            <button type="submit" class="primary" disabled=move || busy.get()>
+                {live(move || if busy.get() { "Signing in\u{2026}" } else { "Sign in" })}
+            </button>
+            <p class="faint">
+                "Don't have a token? Run this on the server, with the server's own store \
+                 settings: "
+                <code>"latchkey token create --name anna --role operator"</code>
+            </p>
+            <p class="faint">
+                "First time here? Use the one-time link in the server's output."
+            </p>
+        </form>
     }
     .into_any()
 }

@@ -19,6 +19,8 @@ pub(crate) fn follow(app: App) {
     let _clicked = window_event_listener(leptos::ev::click, move |event| {
         if let Some(address) = followed(&event) {
             event.prevent_default();
+            // A result of the search may be on the page that is open.
+            app.finding.set(false);
             push(app, &address);
         }
     });

@@ -1,4 +1,4 @@
-//! The page of retry budgets, which limit the retries that reach a service: what is used, left and rejected.
+//! The page of retry budgets, which limit the retries that reach a service: what is used and rejected.
 
 mod raise;
 
@@ -17,7 +17,7 @@ use crate::logic::chart::{ChartQuery, retries};
 use crate::logic::filters::write;
 use crate::logic::overview::{is_idle, is_spent};
 use crate::logic::route::Route;
-use crate::logic::series::{percent, points, rate, share};
+use crate::logic::series::{percent, points, rate};
 use crate::logic::time::count;
 use crate::logic::words::{Tone, many};
 
@@ -129,8 +129,8 @@ fn table(app: App, budgets: &[BudgetView], rejected: &[Whole]) -> AnyView {
     let hidden = (!idle.is_empty()).then(|| {
         view! { <p class="faint">"Not shown: "{many(idle.len() as u64, "budget")}" of idle clients."</p> }
     });
-    let heads = ["Budget", "Used", "Left", "Rejected (1 min)", "Ratio", "Limit", "Window"];
-    view! { {parts::table("budgets", "Retry budgets", &heads, 2..7, rows.into_any())}{hidden} }
+    let heads = ["Budget", "Used", "Rejected (1 min)", "Limit"];
+    view! { {parts::table("budgets", "Retry budgets", &heads, 2..4, rows.into_any())}{hidden} }
         .into_any()
 }
 
@@ -142,14 +142,10 @@ fn row(app: App, budget: &BudgetView) -> AnyView {
         Some(client) => format!("{}, {client}", budget.rule),
         None => budget.rule.clone(),
     };
-    let (tone, says) = match (is_spent(budget), rate(budget.left, budget.quota) < 200) {
+    let (tone, says) = match (is_spent(budget), rate(budget.spent, budget.quota) > 800) {
         (true, _) => (Tone::Bad, "Used up"),
         (false, true) => (Tone::Warn, "Nearly used up"),
         (false, false) => (Tone::Good, "OK"),
-    };
-    let ratio = match budget.first_executions {
-        0 => "\u{2013}".to_owned(),
-        first => share(budget.spent, first),
     };
     // A ratio is between 0 and a few.
     let limit = percent((budget.ratio * 1_000.0).round() as u64);
@@ -157,25 +153,22 @@ fn row(app: App, budget: &BudgetView) -> AnyView {
     let raise = budget.raise.as_ref().map(|it| {
         format!(", raised by {}/s until {}", it.per_s, parts::clock(it.until_us / 1_000_000))
     });
-    let spent = format!("{} of {}", count(budget.spent), count(budget.quota));
-    let label = format!("{spent} used");
-    let (value, most) =
-        (budget.spent.min(budget.quota).to_string(), budget.quota.max(1).to_string());
-    let meter = view! {
-        <td>
-            <span class="meter-line">
-                <meter class=tone.class() min="0" max=most value=value aria-label=label></meter>
-                <span>{spent}</span>{parts::badge(says, tone, icons::of_tone(tone))}
-            </span>
-        </td>
+    let meter = if budget.quota == 0 {
+        "No retries earned yet".into_any()
+    } else {
+        let spent = format!("{} of {}", count(budget.spent), count(budget.quota));
+        let label = format!("{spent} used");
+        view! {
+            <meter class=tone.class() min="0" max=budget.quota.to_string() value=budget.spent.to_string() aria-label=label></meter>
+            <span>{spent}</span>
+        }
+        .into_any()
     };
+    let badge = parts::badge(says, tone, icons::of_tone(tone));
     let cells = vec![
-        meter.into_any(),
-        parts::cell("Left", count(budget.left)),
+        view! { <td><span class="meter-line">{meter}{badge}</span></td> }.into_any(),
         parts::cell("Rejected (1 min)", count(budget.shed_in_a_minute)),
-        parts::cell("Ratio", ratio),
         parts::cell("Limit", granted + &raise.unwrap_or_default()),
-        parts::cell("Window", format!("{} s", budget.window_s)),
     ];
     parts::row(parts::link(over_time, &name), cells)
 }

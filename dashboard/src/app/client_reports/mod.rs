@@ -96,17 +96,27 @@ fn report(app: App, query: Memo<ReportQuery>) -> AnyView {
             .unwrap_or_default()
     };
     // The server has escaped what clients wrote.
-    let text = |it: &ReportWithLinks| view! { <div class="card report" inner_html=it.report.html.clone()></div> };
+    let text = move |data: &ReportWithLinks| {
+        // New numbers must not fold the code that you are reading.
+        let is_unfolded =
+            document().query_selector(".report details[open]").is_ok_and(|open| open.is_some());
+        let html = data
+            .report
+            .html
+            .replace("<details>", if is_unfolded { "<details open>" } else { "<details>" });
+        view! { <div class="card report" inner_html=html></div> }
+    };
     view! {
         {status::top(app, poll, "Client report")}
+        {live(move || namespace_choice(app, query, namespaces.get()))}
+        {page::content(poll, parts::failed, move || part(data, text))}
+        <h2>"Send it to the client's developer"</h2>
         <div class="acknowledge">
-            {live(move || namespace_choice(app, query, namespaces.get()))}
-            {fields::choice("Language", languages, move || query.get().language.name().to_owned(), choose)}
+            {fields::choice("Language of the code", languages, move || query.get().language.name().to_owned(), choose)}
             {parts::copy_button(app, "Copy as Markdown", "the report", markdown)}
         </div>
         {app.me().filter(|me| barred(me).is_none()).map(|_| share(app, poll, query, links))}
         {live(move || report_links::table(confirming, &links.get()?))}
-        {page::content(poll, parts::failed, move || part(data, text))}
         {confirming.dialog(poll)}
     }
     .into_any()
@@ -123,7 +133,7 @@ fn namespace_choice(app: App, query: Memo<ReportQuery>, names: Vec<String>) -> O
         app.ask_else(&write(&ReportQuery { namespace: given(name), ..query.get_untracked() }));
     };
     let chosen = move || query.get().namespace.unwrap_or_default();
-    Some(fields::choice("Namespace", options, chosen, choose))
+    Some(view! { <div class="acknowledge">{fields::choice("Namespace", options, chosen, choose)}</div> }.into_any())
 }
 
 fn share(

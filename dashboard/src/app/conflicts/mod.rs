@@ -1,4 +1,4 @@
-//! The errors that clients got: how many, whose, and what to do.
+//! Conflicts, and the errors that clients got: how many, whose, and what to do.
 
 mod remedies;
 mod tables;
@@ -90,10 +90,13 @@ fn known(app: App, data: page::Data<Data>) -> AnyView {
         <div class="stack">
             <div class="choices">{chart::choices(app, &Route::Conflicts)}</div>
             <div class="columns">
-                {chart(app, "conflict-rate", "Conflict rate", "Share of requests that arrived while the same key was still running", rate)}
-                {chart(app, "refused", "Rejected requests", "By the code that the client got", refused)}
+                {part(data, |data| tables::conflicts(&data.whole.wholes))}
+                {chart(app, "conflict-rate", "Conflict rate", "Share of requests that found their key running, and waited or got 409", rate)}
             </div>
-            {parts::live(move || rows.with(|rows| tables::errors(app, rows)))}
+            <div class="columns">
+                {parts::live(move || rows.with(|rows| tables::errors(rows)))}
+                {chart(app, "refused", "Rejected requests", "By the error that the client got", refused)}
+            </div>
             {part(data, |data| data.whole.differing_events().map(|it| view! { <p id="differing-events">{it}</p> }))}
             {parts::live(move || codes.with(|codes| remedies::card(codes)))}
             {part(data, move |data| tables::keys(app, &data.keys))}

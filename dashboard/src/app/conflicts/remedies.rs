@@ -1,6 +1,6 @@
 //! What to do about each error. The texts are in the page, because not every build has the manual.
 
-use latchkey_api::results::{RequestResult, remedy};
+use latchkey_api::results::{RequestResult, label, remedy};
 use leptos::prelude::*;
 
 const CONFLICT: [(&str, &str); 3] = [
@@ -51,7 +51,7 @@ pub(super) fn anchor(code: &str) -> String {
 /// The remedies for `codes`. Nothing if there are none.
 pub(super) fn card(codes: &[String]) -> Option<AnyView> {
     let entry = |code: &String| {
-        view! { <div id=anchor(code)><dt><code>{code.clone()}</code></dt><dd>{remedy(code)}{usual_causes(code)}</dd></div> }
+        view! { <div id=anchor(code)><dt title=code.clone()>{label(code)}</dt><dd>{remedy(code)}{usual_causes(code)}</dd></div> }
     };
     (!codes.is_empty()).then(|| {
         view! { <section class="card"><h2>"What to do"</h2><dl class="causes">{codes.iter().map(entry).collect_view()}</dl></section> }

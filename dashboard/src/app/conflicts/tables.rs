@@ -1,8 +1,7 @@
-//! The tables of the "Rejections" page: errors by client and code, and the keys that were sent again while still
-//! running (conflicts) or with a different request (reuses).
+//! The tables of the "Rejections" page: conflicts and errors by client, and the keys with the most rejections.
 
-use latchkey_api::results::ErrorRow;
-use latchkey_api::statistics::{ConflictList, KeyConflicts};
+use latchkey_api::results::{ErrorRow, label};
+use latchkey_api::statistics::{ConflictList, KeyConflicts, Whole, conflicting};
 use leptos::prelude::*;
 
 use super::super::App;
@@ -10,27 +9,43 @@ use super::remedies;
 use crate::app::browser::location::href;
 use crate::app::client_reports;
 use crate::app::widgets::{chart, icons, parts};
-use crate::logic::chart::{ChartQuery, DAY};
-use crate::logic::filters::write;
+use crate::logic::chart::DAY;
 use crate::logic::route::{Route, start};
-use crate::logic::series::most_first;
+use crate::logic::series::{most_first, share};
 use crate::logic::time::count;
 use crate::logic::words;
 
 /// The most rows of a table. Further ones have very small numbers.
 const LINES_MAX: usize = 20;
 
+/// Which clients' requests found their key running.
+pub(super) fn conflicts(wholes: &[Whole]) -> AnyView {
+    let title = "Conflicts by client";
+    let clients = conflicting(wholes);
+    if clients.is_empty() {
+        return card(title, 0, parts::empty(icons::CHECK, "No conflicts in this window", "", None));
+    }
+    let lines = clients.iter().take(LINES_MAX).map(|Whole { rule, client, sums, .. }| {
+        let number = parts::cell("Conflicts", count(sums.all_conflicts()));
+        let rate = parts::cell("Rate", share(sums.all_conflicts(), sums.outcomes().total()));
+        client_line(rule, client, [number, rate])
+    });
+    let heads = ["Client", "Rule", "Conflicts", "Rate"];
+    let table = parts::table("conflicts", title, &heads, 2..4, lines.collect_view().into_any());
+    card(title, clients.len(), table)
+}
+
 /// Which client got which error, and how often.
-pub(super) fn errors(app: App, rows: &[ErrorRow]) -> AnyView {
+pub(super) fn errors(rows: &[ErrorRow]) -> AnyView {
     let title = "Errors by client";
     let content = if rows.is_empty() {
         parts::empty(icons::CHECK, "No rejected requests in this window", "", None)
     } else {
-        let lines = rows.iter().take(LINES_MAX).map(|row| error_line(app, row)).collect_view();
+        let lines = rows.iter().take(LINES_MAX).map(error_line).collect_view();
         parts::table(
             "errors",
             title,
-            &["Client", "Rule", "Code", "Requests"],
+            &["Client", "Rule", "Error", "Requests"],
             3..4,
             lines.into_any(),
         )
@@ -38,7 +53,7 @@ pub(super) fn errors(app: App, rows: &[ErrorRow]) -> AnyView {
     card(title, rows.len(), content)
 }
 
-/// The keys with the most conflicts. Nothing if there are none.
+/// The keys with the most rejections. Nothing if there are none.
 pub(super) fn keys(app: App, list: &ConflictList) -> Option<AnyView> {
     let number = |key: &&KeyConflicts| key.conflicts + key.mismatches;
     let keys = most_first(list.keys.iter().filter(|key| number(key) > 0).collect(), number);
@@ -46,13 +61,13 @@ pub(super) fn keys(app: App, list: &ConflictList) -> Option<AnyView> {
         return None;
     }
     let title = if chart::minutes(app) > DAY {
-        "Keys with the most conflicts and reuses in the last 24 hours"
+        "Keys with the most rejections in the last 24 hours"
     } else {
-        "Keys with the most conflicts and reuses"
+        "Keys with the most rejections"
     };
     let lines = keys.iter().take(LINES_MAX).map(|key| key_line(app, key)).collect_view();
-    let heads = ["Key", "Twice", "409", "422", "Rule", "Client", "Last"];
-    let table = parts::table("conflicts-by-key", title, &heads, 1..4, lines.into_any());
+    let heads = ["Key", "Rejected", "Rule", "Client", "Last"];
+    let table = parts::table("conflicts-by-key", title, &heads, 1..2, lines.into_any());
     let cut = list.is_cut.then(|| {
         view! { <p class="faint">"The list of keys is cut, because the server keeps only the latest keys."</p> }
     });
@@ -63,24 +78,16 @@ fn card(title: &'static str, total: usize, content: AnyView) -> AnyView {
     parts::card(title, parts::shown_of(LINES_MAX, total), content)
 }
 
-fn error_line(app: App, row: &ErrorRow) -> AnyView {
-    let query = ChartQuery {
-        rule: Some(row.rule.clone()),
-        client: Some(row.client.clone()),
-        ..chart::query(app)
-    };
-    let rule = words::rule(&row.rule);
-    let client =
-        parts::link(href(&Route::Conflicts, &write(&query)), words::counted_client(&row.client));
-    let report =
-        view! { <a class="button small" href=client_reports::address(&row.client)>"Report"</a> };
-    let code = parts::link(format!("#{}", remedies::anchor(&row.code)), &row.code);
-    let cells = vec![
-        parts::text_cell("Rule", rule.to_owned().into_any()),
-        parts::text_cell("Code", code),
-        parts::cell("Requests", count(row.count)),
-    ];
-    parts::row(vec![client, " ".into_any(), report.into_any()].into_any(), cells)
+fn error_line(row: &ErrorRow) -> AnyView {
+    let error = parts::link(format!("#{}", remedies::anchor(&row.code)), label(&row.code));
+    let cells = [parts::text_cell("Error", error), parts::cell("Requests", count(row.count))];
+    client_line(&row.rule, &row.client, cells)
+}
+
+fn client_line(rule: &str, client: &str, rest: [AnyView; 2]) -> AnyView {
+    let mut cells = vec![parts::text_cell("Rule", words::rule(rule).to_owned().into_any())];
+    cells.extend(rest);
+    parts::row(parts::link(client_reports::address(client), words::counted_client(client)), cells)
 }
 
 fn key_line(app: App, key: &KeyConflicts) -> AnyView {
@@ -89,9 +96,7 @@ fn key_line(app: App, key: &KeyConflicts) -> AnyView {
     view! {
         <tr data-identity=key.identity.clone()>
             <th scope="row"><a href=address><code>{name.to_owned()}</code></a></th>
-            {parts::cell("Twice", count(key.duplicates))}
-            {parts::cell("409", count(key.conflicts))}
-            {parts::cell("422", count(key.mismatches))}
+            {parts::cell("Rejected", count(key.conflicts + key.mismatches))}
             {parts::text_cell("Rule", key.rule.clone().into_any())}
             {parts::text_cell("Client", words::client(&key.client).to_owned().into_any())}
             {parts::text_cell("Last", parts::ago(app, key.last_at_us))}

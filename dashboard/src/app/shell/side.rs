@@ -36,11 +36,11 @@ pub(super) fn side(app: App, route: Memo<Route>) -> AnyView {
                 </a>
                 {environment(app)}
             </div>
+            <button type="button" class="search" on:click=move |_| app.finding.set(true)>
+                {icon(icons::SEARCH)}<span>"Search"</span><kbd>"/"</kbd>
+            </button>
             <nav aria-label="Pages">{links}</nav>
             <div class="side-end">
-                <button type="button" class="quiet" on:click=move |_| app.finding.set(true)>
-                    {icon(icons::SEARCH)}<span>"Find a key"</span><kbd>"/"</kbd>
-                </button>
                 {manual}
                 {scheme_button()}
                 {person(app)}
@@ -54,7 +54,6 @@ const fn icon_of(section: Section) -> &'static str {
     match section {
         Section::Overview => icons::OVERVIEW,
         Section::Keys => icons::FLIGHT,
-        Section::Duplicates => icons::AGAIN,
         Section::Traffic => icons::CHART,
         Section::Admin => icons::GATEWAY,
     }

@@ -3,16 +3,16 @@
 use latchkey_api::statistics::{By, Outcomes, Statistics, StatisticsQuery, Whole};
 use leptos::prelude::*;
 
+use super::rules::outcome_cells;
 use crate::app::browser::fetch;
 use crate::app::browser::location::href;
 use crate::app::widgets::page::part;
-use crate::app::widgets::{chart, page, parts};
+use crate::app::widgets::{chart, icons, page, parts};
 use crate::app::{App, client_reports};
 use crate::logic::chart::ChartQuery;
 use crate::logic::filters::write;
 use crate::logic::route::Route;
 use crate::logic::series::most_first;
-use crate::logic::time::count;
 use crate::logic::words;
 
 const LINES_MAX: usize = 20;
@@ -32,36 +32,32 @@ pub(super) fn card(app: App) -> AnyView {
     })
 }
 
-fn table(app: App, wholes: &[Whole]) -> Option<AnyView> {
+fn table(app: App, wholes: &[Whole]) -> AnyView {
     let guarded = wholes
         .iter()
         .map(|whole| (whole, whole.sums.outcomes()))
         .filter(|(_, got)| got.total() > 0);
     let busiest = most_first(guarded.collect(), |(_, got)| got.total());
     let lines = most_first(busiest, |(_, got)| got.failed + got.declined);
+    if lines.is_empty() {
+        return parts::empty(icons::CHART, "No guarded requests in this window", "", None);
+    }
     let rows =
         lines.iter().take(LINES_MAX).map(|(whole, got)| row(app, whole, *got)).collect_view();
-    let heads = [&["Client", "Rule"][..], &Outcomes::LABELS, &["Errors from"]].concat();
-    let table = parts::table("clients", "Clients", &heads, 2..7, rows.into_any());
+    let heads = [&["Client", "Rule"][..], &Outcomes::LABELS, &["Rejections"]].concat();
+    let table = parts::table("clients", "Clients", &heads, 2..9, rows.into_any());
     let cut = parts::shown_of(LINES_MAX, lines.len());
-    (!lines.is_empty()).then(|| parts::card("Clients", cut, table))
+    parts::card("Clients", cut, table)
 }
 
 fn row(app: App, Whole { rule, client, sums, .. }: &Whole, got: Outcomes) -> AnyView {
-    let cells = Outcomes::LABELS
-        .into_iter()
-        .zip(got.numbers())
-        .map(|(label, number)| parts::cell(label, count(number)));
     let own = write(&ChartQuery {
         rule: Some(rule.clone()),
         client: Some(client.clone()),
         ..chart::query(app)
     });
-    let service = format!("service: {}, ", count(sums.service_errors()));
-    let gateway = format!("gateway: {}", count(got.failed - sums.service_errors()));
-    let errors = vec![service.into_any(), parts::link(href(&Route::Conflicts, &own), &gateway)];
     let mut all = vec![parts::text_cell("Rule", words::rule(rule).to_owned().into_any())];
-    all.extend(cells);
-    all.push(parts::text_cell("Errors from", errors.into_any()));
+    all.extend(outcome_cells(got));
+    all.push(parts::linked_cell("Rejections", sums.errors(), href(&Route::Conflicts, &own)));
     parts::row(parts::link(client_reports::address(client), words::counted_client(client)), all)
 }

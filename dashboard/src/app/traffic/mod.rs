@@ -1,10 +1,9 @@
-//! What happened to requests: replays, latency, each rule's numbers, and the findings of observe mode.
+//! What happened to requests: the numbers of each rule and client, latency, and the findings of observe mode.
 
 mod clients;
 pub(crate) mod missed;
 mod observations;
 mod rules;
-mod saved;
 
 use latchkey_api::overview::Overview as Data;
 use latchkey_api::statistics::{By, StatisticsQuery};
@@ -15,12 +14,10 @@ pub(crate) use rules::card as rules_card;
 use super::App;
 use super::browser::poll::Poll;
 use super::widgets::chart::{Recent, chart};
-use super::widgets::figures::figures;
 use super::widgets::page::part;
 use super::widgets::parts::live;
 use super::widgets::{chart, page, parts, status};
 use crate::logic::chart::{Chart, DAY, claim_latency, observed, outcomes};
-use crate::logic::figures::traffic;
 use crate::logic::series::{Points, points, total};
 
 /// The page.
@@ -61,11 +58,6 @@ pub(crate) fn observed_chart(app: App, data: page::Data<Data>) -> AnyView {
 }
 
 fn known(app: App, data: page::Data<Data>) -> AnyView {
-    let numbers = Memo::new(move |_| {
-        let rule = chart::query(app).rule;
-        data.with(|data| data.as_ref().map(|it| traffic(&it.statistics, rule.as_deref())))
-            .unwrap_or_default()
-    });
     let is_observed = Memo::new(move |_| {
         data.with(|data| {
             data.as_ref().is_some_and(|data| {
@@ -79,13 +71,8 @@ fn known(app: App, data: page::Data<Data>) -> AnyView {
             {rules::choices(app, data)}
             {clients::card(app)}
             {observations::card(app, data)}
-            {figures(app, numbers)}
-            <div class="columns">
-                {outcomes_chart(app, data)}
-                {chart(app, "claim-latency", "Store latency", "How long a request waits for the store before it runs", latency)}
-            </div>
+            {chart(app, "claim-latency", "Store latency", "How long a request waits for the store before it runs", latency)}
             {live(move || is_observed.get().then(|| observed_chart(app, data)))}
-            {saved::card(data)}
         </div>
     }
     .into_any()

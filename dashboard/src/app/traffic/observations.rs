@@ -7,10 +7,10 @@ use latchkey_api::statistics::Whole;
 use leptos::prelude::*;
 
 use super::super::App;
-use super::{Data, saved};
+use super::Data;
 use crate::app::widgets::{page, parts};
 use crate::logic::overview::any_rule_observes;
-use crate::logic::series::share;
+use crate::logic::series::{share, trend};
 use crate::logic::time::count;
 use crate::logic::words;
 
@@ -49,7 +49,12 @@ pub(crate) fn card(app: App, data: page::Data<Data>) -> AnyView {
             let (first, rest) = summary.split_at(summary.find('.').map_or(0, |end| end + 1));
             // The bars show requests, so they do not belong next to a sentence about orders.
             let hours: &[u64] = if it.day.orders_paid_twice > 0 { &[] } else { &it.hours };
-            saved::sentence("", first.to_owned(), rest.to_owned(), hours)
+            view! {
+                <div class="saved">
+                    <div><p class="notice-title">{first.to_owned()}</p><p class="faint">{rest.to_owned()}</p></div>
+                    <svg viewBox="0 0 96 24" aria-hidden="true" inner_html=trend(hours)></svg>
+                </div>
+            }
         })
     };
     let clients = move || {

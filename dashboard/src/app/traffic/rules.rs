@@ -16,10 +16,6 @@ use crate::logic::route::Route;
 use crate::logic::time::count;
 use crate::logic::words;
 
-const MODE: &str = "Mode";
-const MISSED: &str = "Missed";
-const LAST_SUCCESS: &str = "Last success";
-
 /// The choice of window and rule.
 pub(super) fn choices(app: App, data: page::Data<Data>) -> AnyView {
     view! {
@@ -45,58 +41,55 @@ fn rules(app: App, data: &Data) -> AnyView {
     view! { <div class="ranges" role="group" aria-label="Rule">{all}{links}</div> }.into_any()
 }
 
-/// A row for each rule. Only the texts are drawn again when a number changes, so a link keeps the focus.
+/// A row for each rule. New numbers do not redraw a rule's link, which may have the focus.
 pub(crate) fn card(app: App, data: page::Data<Data>) -> AnyView {
-    let names = Memo::new(move |_| {
-        data.with(|data| {
-            data.iter()
-                .flat_map(|data| &data.status.rules)
-                .map(|row| row.rule.clone())
-                .collect::<Vec<_>>()
-        })
+    let rules = Memo::new(move |_| {
+        let mut rules =
+            data.with(|data| Some(data.as_ref()?.status.rules.clone())).unwrap_or_default();
+        rules.retain(|row| !row.rule.is_empty());
+        rules
     });
+    let names = Memo::new(move |_| Vec::from_iter(rules.get().into_iter().map(|row| row.rule)));
     live(move || {
         let lines: Vec<_> =
-            names.get().iter().enumerate().map(|(at, name)| row(app, data, at, name)).collect();
-        let heads = [&["Rule", MODE][..], &Outcomes::LABELS, &[MISSED, LAST_SUCCESS]].concat();
+            names.get().iter().enumerate().map(|(at, name)| row(app, rules, at, name)).collect();
+        let heads =
+            [&["Rule", "Mode"][..], &Outcomes::LABELS, &["Missed", "Last success"]].concat();
         let title = "Rules in the last 15 minutes";
         let table = (!lines.is_empty())
-            .then(|| parts::table("rules", title, &heads, 2..8, lines.into_any()));
+            .then(|| parts::table("rules", title, &heads, 2..9, lines.into_any()));
         table.map(|table| parts::card(title, None, table))
     })
 }
 
-fn row(app: App, data: page::Data<Data>, at: usize, name: &str) -> AnyView {
-    let text = |label| {
-        part(data, move |data| data.status.rules.get(at).map(|row| content(app, row, label)))
-    };
+fn row(app: App, rules: Memo<Vec<RuleRow>>, at: usize, name: &str) -> AnyView {
     let own = write(&ChartQuery { rule: Some(name.to_owned()), ..ChartQuery::default() });
-    let mut cells = vec![parts::text_cell(MODE, text(MODE))];
-    for label in Outcomes::LABELS.into_iter().chain([MISSED]) {
-        let page = if label == MISSED { Route::Missed } else { Route::Traffic };
-        cells.push(view! { <td class="number" data-label=label><a href=href(&page, &own)>{text(label)}</a></td> }.into_any());
-    }
-    cells.push(parts::text_cell(LAST_SUCCESS, text(LAST_SUCCESS)));
-    parts::row(words::rule(name).to_owned().into_any(), cells)
+    let heading = parts::link(href(&Route::Traffic, &own), name);
+    let cells = move || rules.with(|rules| rules.get(at).map(|row| cells(app, row, &own)));
+    parts::row(heading, vec![live(cells)])
 }
 
-fn content(app: App, row: &RuleRow, label: &str) -> AnyView {
-    let text = match (label, row.mode.as_str(), row.last_success_s) {
-        (MODE, "enforce", _) => "Enforcing".to_owned(),
-        (MODE, "observe", _) => {
-            format!("Only observing ({})", words::many(row.observed, "request"))
-        }
-        (MODE, "mixed", _) => "Partly observing".to_owned(),
-        (LAST_SUCCESS, _, Some(at_s)) => return parts::ago(app, at_s * 1_000_000),
-        (LAST_SUCCESS, "enforce" | "mixed", None) => "None in 24 h".to_owned(),
-        (MODE | LAST_SUCCESS, ..) => "\u{2013}".to_owned(),
-        _ => {
-            let outcome = Outcomes::LABELS
-                .into_iter()
-                .zip(row.outcomes.numbers())
-                .find(|(own, _)| *own == label);
-            count(outcome.map_or(row.missed, |(_, number)| number))
-        }
+fn cells(app: App, row: &RuleRow, query: &str) -> Vec<AnyView> {
+    let mode = match row.mode.as_str() {
+        "enforce" => "Enforcing".to_owned(),
+        "observe" => format!("Only observing ({})", words::many(row.observed, "request")),
+        "mixed" => "Partly observing".to_owned(),
+        _ => "\u{2013}".to_owned(),
     };
-    text.into_any()
+    let last_success = match (row.last_success_s, row.mode.as_str()) {
+        (Some(at_s), _) => parts::ago(app, at_s * 1_000_000),
+        (None, "enforce" | "mixed") => "None in 24 h".into_any(),
+        (None, _) => "\u{2013}".into_any(),
+    };
+    let mut cells = vec![parts::text_cell("Mode", mode.into_any())];
+    cells.extend(outcome_cells(row.outcomes));
+    cells.push(parts::linked_cell("Missed", row.missed, href(&Route::Missed, query)));
+    cells.push(parts::text_cell("Last success", last_success));
+    cells
+}
+
+/// A cell for each of [`Outcomes::LABELS`].
+pub(super) fn outcome_cells(outcomes: Outcomes) -> impl Iterator<Item = AnyView> {
+    let numbers = Outcomes::LABELS.into_iter().zip(outcomes.numbers());
+    numbers.map(|(label, number)| parts::cell(label, count(number)))
 }

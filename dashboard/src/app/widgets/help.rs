@@ -9,7 +9,7 @@ use crate::app::App;
 use crate::app::browser::dom;
 
 const KEYS: [(&str, &str); 8] = [
-    ("/", "Find a key"),
+    ("/", "Search"),
     ("j", "Next row"),
     ("k", "Previous row"),
     ("x", "Select or deselect the row"),

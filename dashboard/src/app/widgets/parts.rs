@@ -206,9 +206,19 @@ pub(crate) fn table(
     .into_any()
 }
 
-/// A number in a table. On narrow screens, `label` stands before it.
+/// A number in a table. On narrow screens, `label` stands before it, and a zero is left out.
 pub(crate) fn cell(label: &'static str, text: String) -> AnyView {
-    view! { <td class="number" data-label=label>{text}</td> }.into_any()
+    let class = if text == "0" { "number zero" } else { "number" };
+    view! { <td class=class data-label=label>{text}</td> }.into_any()
+}
+
+/// A number that leads to what it counts. A zero leads nowhere.
+pub(crate) fn linked_cell(label: &'static str, number: u64, address: String) -> AnyView {
+    let text = time::count(number);
+    if number == 0 {
+        return cell(label, text);
+    }
+    view! { <td class="number" data-label=label>{link(address, &text)}</td> }.into_any()
 }
 
 /// Any other cell. Each new shape of markup adds kilobytes to the dashboard, so tables share these parts.

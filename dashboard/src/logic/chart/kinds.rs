@@ -1,6 +1,6 @@
 //! Defines each chart of the dashboard: its series, and how their values come from the request statistics.
 
-use latchkey_api::results::RequestResult;
+use latchkey_api::results::{RequestResult, label};
 use latchkey_api::statistics::{Outcomes, Sums};
 
 use super::{Chart, Layer, Shape, Unit};
@@ -22,13 +22,14 @@ fn chart(points: &Points, shape: Shape, unit: Unit, wanted: &[Wanted]) -> Chart 
 /// What clients got. Each request counts once.
 #[must_use]
 pub fn outcomes(points: &Points) -> Chart {
-    let [succeeded, declined, failed, stopped, unclear] = Outcomes::LABELS;
-    let wanted: [Wanted; 5] = [
-        (failed, 7, |sums| Some(sums.outcomes().failed)),
+    let [succeeded, declined, failed, unknown, stopped, other] = Outcomes::LABELS;
+    let wanted: [Wanted; 6] = [
+        (failed, 7, |sums| Some(sums.outcomes().failed - sums.outcomes().unknown)),
+        (unknown, 5, |sums| Some(sums.outcomes().unknown)),
         (declined, 3, |sums| Some(sums.outcomes().declined)),
         (succeeded, 1, |sums| Some(sums.outcomes().succeeded)),
         (stopped, 2, |sums| Some(sums.outcomes().duplicates_stopped)),
-        (unclear, 6, |sums| Some(sums.outcomes().unclear)),
+        (other, 6, |sums| Some(sums.outcomes().unclear)),
     ];
     chart(points, Shape::Stacked, Unit::Count, &wanted)
 }
@@ -38,7 +39,7 @@ pub fn outcomes(points: &Points) -> Chart {
 pub fn conflict_rate(points: &Points) -> Chart {
     let wanted: [Wanted; 1] = [("Conflict rate", 4, |sums| {
         let all = sums.outcomes().total();
-        (all > 0).then(|| rate(sums.count_of(RequestResult::RequestInProgress), all))
+        (all > 0).then(|| rate(sums.all_conflicts(), all))
     })];
     chart(points, Shape::Lines, Unit::Part, &wanted)
 }
@@ -68,7 +69,7 @@ pub fn errors(points: &Points) -> Chart {
     let mut layers = Vec::new();
     for (code, number) in codes.iter().zip(CODE_SERIES) {
         let values = points.sums.iter().map(|sums| Some(sums.count_of(*code))).collect();
-        layers.push(Layer { name: code.name(), number, values });
+        layers.push(Layer { name: label(code.name()), number, values });
     }
     let others = |sums: &Sums| {
         Some(sums.count_results(|result| result.is_error() && !codes.contains(&result)))
@@ -131,9 +132,12 @@ mod tests {
             got(&[(missing, 150), (completed, 5), ("executed", 2), ("of-a-later-version", 1)]);
         assert_eq!(
             bars(&outcomes(&points)),
-            [("Failed", 151), ("Duplicates stopped", 5), ("Unclear", 2)]
+            [("Failed", 151), ("Duplicates stopped", 5), ("Other", 2)]
         );
-        assert_eq!(bars(&errors(&points)), [(missing, 150), (completed, 5), ("Other errors", 1)]);
+        assert_eq!(
+            bars(&errors(&points)),
+            [("Order missing", 150), ("Order completed", 5), ("Other errors", 1)]
+        );
     }
 
     #[test]

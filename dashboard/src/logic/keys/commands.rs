@@ -39,7 +39,9 @@ pub fn cli_list(root: &str, query: &KeyQuery) -> String {
     let option = |(name, value): &(String, String)| match (name.as_str(), value.as_str()) {
         ("stuck" | "asking" | "reverse", "true") => format!(" --{name}"),
         ("needs_approval", "true") => " --needs-approval".to_owned(),
-        ("stuck" | "asking" | "reverse" | "needs_approval" | "attempt_min", _) => String::new(),
+        ("stuck" | "asking" | "reverse" | "needs_approval" | "attempt_min" | "in_flight", _) => {
+            String::new()
+        }
         ("age_min_s", age) => format!(" --older-than {age}s"),
         (name, value) => format!(" --{name} {}", quoted(value)),
     };

@@ -38,13 +38,14 @@ pub fn second_line(key: &KeySummary) -> Option<&'static str> {
 
 /// What happens without you, unless the headline or the question about a stuck key says that.
 #[must_use]
-pub fn next_step(key: &KeySummary) -> Option<&'static str> {
+pub fn next_step(key: &KeySummary, on_ambiguous: &str) -> Option<&'static str> {
     match key.state.known()? {
         _ if key.asking => Some(
             "Latchkey asks the service, and tells retries to come back. You do not have to do anything, \
              but you can still decide the key.",
         ),
         KeyState::Retryable => Some("The client's next retry will run."),
+        KeyState::Lost if on_ambiguous == "reexecute" => Some("The client's next retry will run."),
         KeyState::Exhausted => Some("Retries are blocked until you release or resolve the key."),
         KeyState::InProgress | KeyState::Lost | KeyState::Held | KeyState::Completed => None,
     }
@@ -84,11 +85,11 @@ mod tests {
     #[test]
     fn a_key_that_is_asked_about_does_not_call_for_a_decision() {
         let held = key("a", KeyState::Held);
-        assert_eq!((second_line(&held), next_step(&held)), (Some("Needs decision"), None));
+        assert_eq!((second_line(&held), next_step(&held, "hold")), (Some("Needs decision"), None));
         for state in [KeyState::Held, KeyState::Lost] {
             let asking = KeySummary { asking: true, ..key("a", state) };
             assert_eq!(second_line(&asking), Some("Asking the service"));
-            assert!(next_step(&asking).unwrap().contains("You do not have to do anything"));
+            assert!(next_step(&asking, "ask").unwrap().contains("You do not have to do anything"));
         }
     }
 }

@@ -31,9 +31,9 @@ pub(super) fn ended(form: Form) -> AnyView {
     // The button that had the focus is gone.
     Effect::new(|_| dom::focus("dialog-close"));
     view! {
-        <p role="status" class:hidden=is_single>{words::sentence(results)}</p>
+        {(!is_single).then(|| view! { <p role="status">{words::sentence(results)}</p> })}
         {advice}
-        <ul class="preview" tabindex="0" aria-label="Results">{rows}</ul>
+        <div role=is_single.then_some("status")><ul class="preview" tabindex="0" aria-label="Results">{rows}</ul></div>
         <div class="buttons">
             {file}
             <button type="button" class="primary" id="dialog-close"

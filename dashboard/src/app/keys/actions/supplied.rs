@@ -87,12 +87,12 @@ pub(crate) fn fields(it: Supplied, title: &'static str) -> AnyView {
         <fieldset>
             <legend>{title}</legend>
             <label class="field">
-                <span>"Status, 200 to 599"</span>
+                <span>"Status, such as 200 for paid or 402 for declined"</span>
                 <input type="number" name="status" min="200" max="599" required
                     bind:value=it.status />
             </label>
-            {choice(false, "Mark as done, with no response to replay (retries get 409)")}
-            {choice(true, "Replay a response to every retry")}
+            {choice(false, "Retries get 409, which says that the request has ended with this status. Webhooks get the status itself.")}
+            {choice(true, "Retries get this status, and a body that you enter.")}
             {body}
         </fieldset>
     }

@@ -53,6 +53,7 @@ fn fixed(it: Page) -> AnyView {
     };
     let mut states = choices(&[
         ("", "Any"),
+        ("flight", "In flight"),
         ("stuck", "Stuck"),
         ("approval", APPROVAL_LABEL),
         ("asking", ASKING_LABEL),
@@ -63,6 +64,7 @@ fn fixed(it: Page) -> AnyView {
         query.with(|it| match (it.state, it.stuck) {
             _ if it.needs_approval == Some(true) => "approval".to_owned(),
             _ if it.asking == Some(true) => "asking".to_owned(),
+            _ if it.in_flight == Some(true) => "flight".to_owned(),
             (Some(state), _) => state.name().to_owned(),
             (None, Some(stuck)) => if stuck { "stuck" } else { "moving" }.to_owned(),
             (None, None) => String::new(),
@@ -73,6 +75,7 @@ fn fixed(it: Page) -> AnyView {
         {fields::choice("State", states, state, move |text| it.ask_else(|query| {
             query.state = listed().find(|state| state.name() == text);
             query.needs_approval = (text == "approval").then_some(true);
+            query.in_flight = (text == "flight").then_some(true);
             query.asking = (text == "asking").then_some(true);
             query.stuck = match text.as_str() { "stuck" => Some(true), "moving" => Some(false), _ => None };
         }))}

@@ -77,7 +77,7 @@ pub(crate) fn page(app: App) -> AnyView {
     let cli = move || query.with(|it| commands::cli_list(&dom::root(), it));
     let curl = move || query.with(|query| commands::curl_list(&dom::root(), query));
     view! {
-        {status::top(app, poll, "In flight")}
+        {status::top(app, poll, "Open keys")}
         {expiry::warning(it)}
         {filter::filter(it)}
         {bar::bar(it)}

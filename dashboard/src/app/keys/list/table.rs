@@ -29,7 +29,7 @@ pub(super) fn content(it: Page, poll: Poll) -> AnyView {
         Some((.., true)) => no_match(it),
         Some(_) => parts::empty(
             icons::CHECK,
-            "Nothing in flight",
+            "No open keys",
             "Every request has its final result. New requests appear here while they run.",
             None,
         ),
@@ -48,7 +48,7 @@ fn page_end(it: Page) -> AnyView {
     let first = view! {
         <button type="button" on:click=move |_| it.ask_else(|_| ())>"First page"</button>
     };
-    let detail = "These keys are no longer in flight.";
+    let detail = "These keys are no longer open.";
     parts::empty(icons::CHECK, "Nothing on this page", detail, Some(first.into_any()))
 }
 
@@ -72,7 +72,7 @@ fn table(it: Page) -> AnyView {
         it.rows.list.with(|rows| !rows.is_empty() && rows.iter().all(on))
     };
     view! {
-        <div class="table-scroll" role="region" aria-label="Keys in flight" tabindex="0">
+        <div class="table-scroll" role="region" aria-label="Open keys" tabindex="0">
             <table id="keys" class="cards">
                 <thead>
                     <tr>

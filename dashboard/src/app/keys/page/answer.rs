@@ -18,8 +18,8 @@ pub(super) fn answer(page: Page, detail: &KeyDetail) -> AnyView {
     let is_only_lost = key.state == KeyState::Lost && !key.asking && key.proposed_by.is_none();
     let badge =
         if is_only_lost { parts::headline_badge(key.headline) } else { parts::key_badge(key) };
-    let next_step =
-        headline::next_step(key).map(|text| view! { " "<span id="next-step">{text}</span> });
+    let next_step = headline::next_step(key, &detail.on_ambiguous)
+        .map(|text| view! { " "<span id="next-step">{text}</span> });
     let is_reopened = detail.tries.iter().any(|tried| tried.is_current && tried.is_reopened);
     let why = match key.last_status {
         _ if is_reopened => {

@@ -5,19 +5,17 @@ use latchkey_api::access::LinkTemplate;
 use latchkey_api::keys::MISSING_CONDITION;
 use latchkey_api::keys::actions::{Effect, KeyAction};
 use latchkey_api::keys::doubts::DoubtKind;
-use latchkey_api::keys::{Headline, KeyDetail, KeyState, KeySummary};
+use latchkey_api::keys::{Headline, KeyDetail, KeySummary};
 use leptos::prelude::*;
 
 use super::super::{actions, ask_again, doubts};
 use super::{Page, proposal};
-use crate::app::browser::location::href;
 use crate::app::widgets::confirm::{Question, RequestBody};
 use crate::app::widgets::parts;
 use crate::app::widgets::parts::live;
 use crate::logic::actions::{barred, button, hindrance, is_offered, needs_decision};
 use crate::logic::keys::remedies::remedies;
 use crate::logic::keys::{headline, tool_links};
-use crate::logic::route::Route;
 use crate::logic::words::Tone;
 
 /// How to find out, and what to do then.
@@ -33,24 +31,6 @@ pub(super) fn decision(it: Page, detail: &KeyDetail) -> AnyView {
         None
     };
     let question = question.map(|text| view! { <p id="decision-title">{text}</p> });
-    let offer = |action| {
-        (key.frees_itself_at_us.is_none() && is_offered(action, key))
-            .then(|| action_button(it, action, key))
-    };
-    let is_question_planned = detail.questions.as_ref().is_some_and(|it| it.next_at_us.is_some());
-    let retries = match (key.state.known(), detail.on_ambiguous.as_str()) {
-        _ if key.asking || is_question_planned => "Latchkey goes on asking the service.",
-        (Some(KeyState::Lost), "reexecute") => "The client's next retry is sent to the service.",
-        _ => "Retries stay blocked. Nothing is sent to the service.",
-    };
-    let later = key.state.known().is_some_and(needs_decision).then(|| {
-        view! {
-            <div class="action">
-                <a class="button" href=href(&Route::InFlight, "")>"Not sure, decide later"</a>
-                <p class="faint">{retries}</p>
-            </div>
-        }
-    });
     let identity = key.identity.clone();
     let ask = key.has_ask_address.then(|| {
         let button = ask_again::button(it.app, it.asked, move || vec![identity.clone()]);
@@ -68,8 +48,7 @@ pub(super) fn decision(it: Page, detail: &KeyDetail) -> AnyView {
         {detail.proposal.as_ref().map(|waiting| proposal::notice(it, detail, waiting))}
         <div>{question}{upstream(it, key)}</div>
         <div class="actions" role="group" aria-label="Actions">
-            {offer(KeyAction::Resolve)}{offer(KeyAction::Release)}{ask}{later}
-            {reopen_button(it, detail)}{offer(KeyAction::Delete)}
+            {action_button(it, KeyAction::Resolve, key)}{action_button(it, KeyAction::Release, key)}{ask}{reopen_button(it, detail)}
         </div>
         {left_to_you}
         {missing_condition}
@@ -123,12 +102,19 @@ fn upstream(it: Page, key: &KeySummary) -> AnyView {
     view! { <p class="links">{names.collect_view()}{links.collect_view()}</p> }.into_any()
 }
 
+/// Deleting can make a payment run twice, so its button is among the details.
+pub(super) fn delete_button(page: Page, detail: &KeyDetail) -> AnyView {
+    action_button(page, KeyAction::Delete, &detail.summary)
+}
+
 fn action_button(it: Page, action: KeyAction, key: &KeySummary) -> AnyView {
+    if key.frees_itself_at_us.is_some() || !is_offered(action, key) {
+        return ().into_any();
+    }
     let state = key.state;
     let why = Memo::new(move |_| it.app.me().and_then(|me| hindrance(action, state, &me)));
     let id = format!("why-{}", action.name());
-    // Deleting can make a payment run twice, so it must not look like the next step.
-    let (described, is_rare) = (id.clone(), action == KeyAction::Delete);
+    let described = id.clone();
     let says = move || match (why.get(), action.effect(state)) {
         (Some(why), _) => why,
         (None, Effect::Does(text) | Effect::DoesByForce(text) | Effect::Impossible(text)) => {
@@ -137,7 +123,7 @@ fn action_button(it: Page, action: KeyAction, key: &KeySummary) -> AnyView {
     };
     view! {
         <div class="action">
-            <button type="button" class:small=is_rare class:quiet=is_rare data-act=action.name() aria-describedby=described
+            <button type="button" data-act=action.name() aria-describedby=described
                 disabled=move || why.get().is_some() on:click=move |_| ask(it, action)>
                 {state.text(|state| button(action, state))}
             </button>
@@ -147,7 +133,7 @@ fn action_button(it: Page, action: KeyAction, key: &KeySummary) -> AnyView {
     .into_any()
 }
 
-/// Reopens an order whose payment has failed. Like deleting, it must not look like the next step.
+/// Reopens an order whose payment has failed. It must not look like the next step.
 fn reopen_button(it: Page, detail: &KeyDetail) -> Option<AnyView> {
     let failed = headline::paying_try(&detail.tries).filter(|_| detail.proposal.is_none())?.clone();
     let question = Question {

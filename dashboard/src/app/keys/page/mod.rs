@@ -167,7 +167,9 @@ fn known(it: Page, identity: &str) -> AnyView {
         <section class="card" aria-labelledby="timeline-title">
             <h2 id="timeline-title">"Timeline"</h2>{part(timeline::timeline)}{timeline::unfold_button(it)}
         </section>
-        <details class="card"><summary>"Details"</summary>{part(facts::facts)}</details>
+        <details class="card" id="details">
+            <summary>"Details"</summary>{part(facts::facts)}{steady(decision::delete_button)}
+        </details>
         {response::response(it, identity.to_owned())}
         {shell_lines(it, identity.to_owned())}
     }

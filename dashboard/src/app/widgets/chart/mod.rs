@@ -70,7 +70,7 @@ pub(crate) fn choices(app: App, route: &Route) -> AnyView {
         let name = [rule, client, time].into_iter().flatten().collect::<Vec<_>>().join(", ");
         let all = href(&route, &write(&ChartQuery { minutes, ..ChartQuery::default() }));
         (!name.is_empty()).then(|| {
-            view! { <p>"Charts show "<strong>{name}</strong>". "<a href=all>"Show all"</a></p> }
+            view! { <p>"Showing "<strong>{name}</strong>". "<a href=all>"Show all"</a></p> }
         })
     };
     view! {
