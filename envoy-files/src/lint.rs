@@ -479,10 +479,11 @@ lints! {
     RouteRetriesUnsent = ("route-retries-unsent", Note):
         "Envoy retries only what did not reach the service. Nothing runs twice."
         => "You do not need to change anything.";
-    InnerFilterRunsAgain = ("inner-filter-runs-again", Note):
+    InnerFilterRunsAgain = ("inner-filter-runs-again", Warning):
         "After a failed connection, Latchkey calls again, and each call passes the internal listener's filters. \
          It cannot see whether such a filter has already moved money."
-        => "If the filter acts, let it add `Idempotency-Outcome: ambiguous` to a 503. Latchkey then repeats nothing.";
+        => "If the filter moves money, let it add `Idempotency-Outcome: ambiguous` to a 503, which holds the key. \
+            Otherwise put it before the Latchkey filter, where it runs once for each request.";
     UnkeyedRetries = ("unkeyed-retries", Note):
         "The rule has `\"unkeyed_retries\": \"keep\"`, and Envoy can repeat a request that the service has got. \
          A request without a key can then pay twice."

@@ -12,8 +12,11 @@ use crate::{DELIVERY_SEEDS, Run, SEEDS, check_deliveries, check_payments};
 const SAFEGUARD_SEEDS: u64 = 300;
 
 /// Few seeds need these safeguards. To begin with a seed that has needed one saves most of the search.
-const FIRST_SEEDS: [(Safeguard, u64); 2] =
-    [(Safeguard::SuccessOutranks, 138), (Safeguard::FailureOfLatestOnly, 61)];
+const FIRST_SEEDS: [(Safeguard, u64); 3] = [
+    (Safeguard::SuccessOutranks, 138),
+    (Safeguard::FailureOfLatestOnly, 75),
+    (Safeguard::OpenCallBlocksRetries, 51),
+];
 
 #[test]
 fn payments_are_right_with_further_seeds() {

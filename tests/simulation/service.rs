@@ -242,6 +242,11 @@ impl World {
             2 if self.plan.faults.false_proofs => {
                 Work(either, Upstream { executed: true, ..Upstream::unreachable() })
             }
+            // A later filter has acted before the connection failed, and says so.
+            2 if self.ledger.attempts.len().is_multiple_of(3) => {
+                let refusal = Upstream { executed: true, ..Upstream::unreachable() };
+                Work(either, refusal.with("idempotency-outcome", b"ambiguous"))
+            }
             2 => Work(either, Upstream::terminated()),
             3 if self.plan.event_streams => Work(either, Upstream::broken_stream()),
             3 => Work(either, Upstream::reset()),

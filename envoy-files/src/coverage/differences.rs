@@ -6,7 +6,7 @@
 use latchkey_core::config::{ADVICE_ON_503, Config, Execute, OnStateFailure, Rule};
 use latchkey_core::record::OnAmbiguous;
 
-use crate::execution::has_retry_policy;
+use crate::execution::may_hedge;
 use crate::node::Node;
 use crate::read::{Case, Gateway, Inner, Route, http_options};
 use crate::rules::execute_cluster;
@@ -95,7 +95,7 @@ pub const DIFFERENCES: &[Difference] = &[
         why: "Only hedging counts a timeout without ending the call, and a retry policy that \
               Latchkey cannot remove could then pay twice. Use health checks or readiness probes.",
         files: "detached, with outlier detection: `--for`, `cluster_header`, or a cluster that has \
-                a retry policy or comes by discovery",
+                a retry policy or upstream filters, or comes by discovery",
         concerns: |guarded| guarded.is_detached() && guarded.loses_ejection,
     },
     Difference {
@@ -226,13 +226,10 @@ impl<'a> Guarded<'a> {
 
 /// Whether a cluster of the route may have outlier detection that learns of no timeout.
 fn loses_ejection(gateway: &Gateway<'_>, route: &Route<'_>) -> bool {
-    let clusters: Option<Vec<_>> =
-        route.clusters().iter().map(|name| gateway.cluster(name)).collect();
-    let Some(clusters) = clusters else { return true };
-    let may_retry = route.clusters().iter().any(|name| gateway.can_replace(name))
-        || clusters.iter().copied().any(has_retry_policy);
+    let clusters = gateway.clusters_of(route);
     let ejects = clusters.iter().any(|cluster| cluster.get("outlier_detection").is_some());
-    (may_retry && ejects) || route.node.at("route.cluster_header").is_some()
+    let is_unknown = clusters.len() < route.clusters().len().max(1);
+    (ejects || is_unknown) && !may_hedge(gateway, route)
 }
 
 /// A note with the rows that concern `new`, and did not yet concern `old`.

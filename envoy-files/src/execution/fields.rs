@@ -164,14 +164,3 @@ pub(crate) fn first_listener_conditions<'a>(route: &Node<'a>) -> Vec<Node<'a>> {
 pub(crate) fn hashes_by_address(policy: &Node<'_>) -> bool {
     policy.is_true("connection_properties.source_ip")
 }
-
-/// This request header makes the router go on waiting after a per-try timeout.
-pub(crate) const HEDGE: &str = "x-envoy-hedge-on-per-try-timeout";
-
-/// Whether [`HEDGE`] is unsafe for this cluster. If a policy's `retriable_request_headers` exclude a request, Envoy
-/// hedges it in spite of `x-envoy-max-retries: 0`. We search the text, so that no wrapper can hide a policy.
-pub(crate) fn has_retry_policy(cluster: &Node<'_>) -> bool {
-    let options = cluster.get("typed_extension_protocol_options");
-    let text = options.map(|options| options.value().to_string()).unwrap_or_default();
-    text.contains("retry_policy") || text.contains("retryPolicy")
-}

@@ -7,10 +7,11 @@
 mod commands;
 mod fields;
 mod headers;
+mod hedging;
 
 pub(crate) use commands::{Command, Source, commands, commands_within, replace_commands};
 pub(crate) use fields::{
-    HEDGE, Level, Role, first_effect, first_listener_conditions, has_retry_policy,
-    hashes_by_address, messages,
+    Level, Role, first_effect, first_listener_conditions, hashes_by_address, messages,
 };
 pub(crate) use headers::{Edit, HeaderChange, Side, header_changes, is_forwarded, levels};
+pub(crate) use hedging::{HEDGE, has_retry_policy, may_hedge};

@@ -31,7 +31,7 @@ const OLDER_OPTIONS: [&str; 5] = [
 
 pub(super) fn plan(target: &Target<'_>, reach: &Reach<'_>, is_direct: bool, plan: &mut Plan) {
     let cluster = |name| target.gateway.cluster(name);
-    for service in reach.routes.iter().flat_map(|route| target.clusters(route)) {
+    for service in reach.routes.iter().flat_map(|route| target.gateway.clusters_of(route)) {
         close_idle_connections(service, plan);
     }
     if is_direct {

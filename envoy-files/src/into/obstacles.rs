@@ -174,7 +174,7 @@ pub(super) fn of_route(target: &Target<'_>, route: &Route<'_>) -> Vec<Obstacle> 
         let what = "`require_tls: EXTERNAL_ONLY` depends on the client's address";
         all.extend(route.host.get("require_tls").map(|it| Obstacle::new(&it, what)));
     }
-    for cluster in route.clusters().iter().filter_map(|it| target.gateway.cluster(it)) {
+    for cluster in target.gateway.clusters_of(route) {
         all.extend(of_cluster(target, cluster));
     }
     all

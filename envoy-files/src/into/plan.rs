@@ -10,8 +10,7 @@ use crate::edit::{Action, Change};
 use crate::finding::{Findings, Place};
 use crate::input::Document;
 use crate::lint::Lint;
-use crate::node::Node;
-use crate::read::{Gateway, Guard, Manager, Route};
+use crate::read::{Gateway, Guard, Manager};
 use crate::rules::is_direct;
 use crate::yaml::FILES;
 
@@ -58,20 +57,7 @@ pub(super) struct Target<'a> {
     pub(super) config: Config,
 }
 
-impl<'a> Target<'a> {
-    /// A route's clusters that are in the file, with the members of aggregate and composite ones.
-    pub(super) fn clusters(&self, route: &Route<'_>) -> Vec<&'a Node<'a>> {
-        let mut all = Vec::new();
-        for cluster in route.clusters().iter().filter_map(|name| self.gateway.cluster(name)) {
-            all.push(cluster);
-            for member in cluster.items_if_list("cluster_type.typed_config.clusters") {
-                let name = member.value().as_str().or(member.value()["name"].as_str());
-                all.extend(name.and_then(|name| self.gateway.cluster(name)));
-            }
-        }
-        all
-    }
-
+impl Target<'_> {
     /// Whether the rule calls directly in the file, and still does as it is requested.
     pub(super) fn was_direct(&self, rule: &Rule) -> bool {
         let rules =

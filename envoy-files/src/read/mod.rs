@@ -183,6 +183,19 @@ impl<'a> Gateway<'a> {
         self.clusters.iter().find(|it| it.text("name") == Some(name))
     }
 
+    /// A route's clusters that are in the file, with the members of aggregate and composite ones.
+    pub(crate) fn clusters_of(&self, route: &Route<'_>) -> Vec<&Node<'a>> {
+        let mut all = Vec::new();
+        for cluster in route.clusters().iter().filter_map(|name| self.cluster(name)) {
+            all.push(cluster);
+            for member in cluster.items_if_list("cluster_type.typed_config.clusters") {
+                let name = member.value().as_str().or(member.value()["name"].as_str());
+                all.extend(name.and_then(|name| self.cluster(name)));
+            }
+        }
+        all
+    }
+
     /// Whether CDS can replace this cluster while Envoy runs. Envoy then ends the filter's calls to it.
     pub(crate) fn can_replace(&self, cluster: &str) -> bool {
         let is_static = |it: &Node<'_>| it.path().to_ascii_lowercase().contains("static");

@@ -408,6 +408,8 @@ impl Ending {
         let is_504 = envoys_status == Some(504);
         let problem = match on_ambiguous {
             _ if rule.key.is_session => responses::unknown_in_session(is_504),
+            // The retry would run unguarded if it met an outage of the server.
+            _ if is_504 && rule.passes_without_state() => responses::unknown(is_504, None),
             OnAmbiguous::Reexecute => responses::unknown(is_504, Some(next_attempt)),
             OnAmbiguous::Ask => responses::unknown_until_asked(is_504, rule),
             OnAmbiguous::Hold => responses::unknown(is_504, None),

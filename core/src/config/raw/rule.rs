@@ -522,7 +522,7 @@ pub(in crate::config) struct Execute {
     pub(in crate::config) direct: Option<bool>,
     /// How long your service has for its whole response, up to an hour. The default is 30,000 ms. After the
     /// timeout, the outcome is unknown, unless a late answer comes. Keep the listener's
-    /// `stream_idle_timeout` above this time. If you omit it, `envoy-config` writes the rule's timeout plus 5 s.
+    /// `stream_idle_timeout` above this time.
     ///
     /// ```json
     /// "execute": { "timeout_ms": 60000 }
@@ -580,7 +580,7 @@ pub(in crate::config) struct Reject {
 #[serde(deny_unknown_fields)]
 pub(in crate::config) struct Wait {
     /// How long the duplicate waits before it gets 409, 1 to 300,000 ms. Keep the listener's
-    /// `stream_idle_timeout` above this time.
+    /// `stream_idle_timeout` above this time. For `"wait": {}`, `envoy-config` writes the rule's timeout plus 5 s.
     #[serde(default = "Wait::timeout_ms")]
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = WAIT_MAX_MS)))]
     pub(in crate::config) timeout_ms: u32,

@@ -200,7 +200,7 @@ fn hedged_clusters(case: &Case<'_>, inner: &Manager<'_>, found: &mut Findings) {
         }
         let clusters = route.clusters().into_iter().filter_map(|name| case.gateway.cluster(name));
         for cluster in clusters.filter(|cluster| has_retry_policy(cluster)) {
-            let what = "with this cluster's `retry_policy`, Envoy can hedge guarded requests";
+            let what = "with this cluster's `retry_policy`, Envoy can try to hedge, which ends a slow payment's call";
             let instead = "run `latchkey envoy-config --into` again, and restart Envoy";
             found.add(Lint::RouteHedges, case.gateway.place(cluster.path(), None), what, instead);
         }
@@ -236,7 +236,7 @@ fn filters(case: &Case<'_>, inner: &Manager<'_>, rule: &Rule, found: &mut Findin
             || ["ExternalProcessor", "Wasm", "DynamicModuleFilter"].contains(&filter.kind);
         if may_act && !text.to_ascii_lowercase().contains(OUTCOME_HEADER) {
             let what = format!("`{}` can run five times for one request", filter.name());
-            let instead = "`Idempotency-Outcome: ambiguous` on a 503, if this filter moves money";
+            let instead = "this filter before the Latchkey filter. If it moves money: `Idempotency-Outcome: ambiguous` on a 503";
             found.add(Lint::InnerFilterRunsAgain, place(), what, instead);
         }
 

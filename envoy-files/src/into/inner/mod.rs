@@ -148,6 +148,7 @@ impl Listener {
         manager["stat_prefix"] = name.into();
         manager["route_config"] = route_config;
         follow_manager(target, manager);
+        monitoring::forbid_second_tries(manager);
         responses.send_back(manager);
         carried.restore(manager);
 

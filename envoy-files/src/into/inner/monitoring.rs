@@ -7,11 +7,19 @@ use super::carried::Carried;
 use super::logs;
 use super::mutations::overwrite;
 use crate::checks::ROUTE_TIMEOUT_DEFAULT_MS;
-use crate::execution::{HEDGE, has_retry_policy};
+use crate::execution::{HEDGE, may_hedge};
 use crate::into::plan::Target;
 use crate::into::reach::Reach;
 use crate::node::Node;
 use crate::read::Route;
+
+/// An upstream filter, which runs for each try. Its response leaves the outcome unknown.
+const ONE_TRY: &str = r#"function envoy_on_request(request)
+  local metadata = request:streamInfo():dynamicMetadata()
+  if metadata:get("latchkey_one_try") then request:respond({ [":status"] = "504" }, "") end
+  metadata:set("latchkey_one_try", "sent", true)
+end
+"#;
 
 /// The first setting that a direct call on these routes would leave blind.
 pub(in crate::into) fn blind_setting<'a>(
@@ -28,16 +36,11 @@ pub(in crate::into) fn blind_setting<'a>(
     })
 }
 
-/// The outlier detection to which the route can report timeouts. That takes hedging, so we must know that no cluster
-/// of the route has a retry policy, or can get one while Envoy runs.
+/// The outlier detection to which the route can report timeouts.
 fn outlier_detection<'a>(target: &Target<'a>, route: &Route<'_>) -> Option<Node<'a>> {
-    let clusters = target.clusters(route);
-    let weighted = route.node.items("route.weighted_clusters.clusters");
-    let is_safe = weighted.iter().all(|cluster| cluster.get("cluster_header").is_none())
-        && route.clusters().iter().all(|name| target.gateway.cluster(name).is_some())
-        && !route.clusters().iter().any(|name| target.gateway.can_replace(name))
-        && !clusters.iter().copied().any(has_retry_policy);
-    clusters.iter().find_map(|cluster| cluster.get("outlier_detection")).filter(|_| is_safe)
+    let clusters = target.gateway.clusters_of(route);
+    let detection = clusters.iter().find_map(|cluster| cluster.get("outlier_detection"));
+    detection.filter(|_| may_hedge(target.gateway, route))
 }
 
 /// The time after which the user's route counts a host as failed.
@@ -63,6 +66,26 @@ pub(super) fn report_timeouts(target: &Target<'_>, route: &Route<'_>, copy: &mut
             overwrite("x-envoy-upstream-rq-per-try-timeout-ms", &timeout_ms.to_string()),
         ] },
     });
+}
+
+/// If a route of the `manager` hedges, stops each second try. Somebody may give its cluster a retry policy later.
+pub(super) fn forbid_second_tries(manager: &mut Value) {
+    let hedges = manager["route_config"].to_string().contains(HEDGE);
+    let router = manager["http_filters"].as_array_mut().and_then(|filters| filters.last_mut());
+    let Some(router) = router.filter(|_| hedges) else { return };
+    let filters = &mut router["typed_config"]["upstream_http_filters"];
+    let mut all = filters.as_array().cloned().unwrap_or_default();
+    if all.is_empty() {
+        all.push(json!({ "name": "envoy.filters.http.upstream_codec", "typed_config": {
+            "@type": "type.googleapis.com/envoy.extensions.filters.http.upstream_codec.v3.UpstreamCodec",
+        } }));
+    }
+    let guard = json!({ "name": "latchkey_one_try", "typed_config": {
+        "@type": "type.googleapis.com/envoy.extensions.filters.http.lua.v3.Lua",
+        "default_source_code": { "inline_string": ONE_TRY },
+    } });
+    all.insert(0, guard);
+    *filters = all.into();
 }
 
 /// Makes the copied routes call the weighted cluster that the first listener has drawn, and names in its log.

@@ -175,6 +175,23 @@ fn a_timeout_invites_a_retry_only_if_the_server_has_the_open_call_and_no_retry_c
 }
 
 #[test]
+fn no_policy_for_unknown_outcomes_invites_a_retry_that_could_pass_unguarded() {
+    for policy in ["ask", "reexecute"] {
+        for (on_state_failure, invites) in [("reject", true), ("pass", false)] {
+            let mut fixture = listening(|config| {
+                let rule = &mut config["rules"][0];
+                rule["key"] = json!({ "required": false });
+                rule["on_ambiguous"] = json!(policy);
+                rule["on_state_failure"] = json!(on_state_failure);
+            });
+            let (running, report) = timing_out(&mut fixture, "k1");
+            fixture.reply(&report, vec![reported()]);
+            assert_eq!(invites_retry(&fixture, running.stream), invites, "{policy}");
+        }
+    }
+}
+
+#[test]
 fn a_timeout_is_reported_as_an_open_call_also_if_the_late_answer_overtakes_that_report() {
     let mut fixture = listening(|_| {});
     let (running, lost) = timing_out(&mut fixture, "k1");

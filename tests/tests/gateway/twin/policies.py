@@ -32,10 +32,15 @@ POLICIES = {
     "client-hedges": {"client": ASKS | HEDGES},
     "route-excludes": {"route": ONLY_GET | HEDGING},
     "cluster-excludes": {"route": PER_TRY | HEDGING, "cluster": ONLY_GET},
+    "later-cluster-excludes": {"route": PER_TRY | HEDGING, "cluster": ONLY_GET, "is_added_later": True},
     "client-excludes": {"route": ONLY_GET, "client": HEDGES},
 }
 FAULTS = [{"x-status": "500"}, {"x-crash": "yes"}, {"x-seconds": "1.5"}]
 MODES = {"direct": {"direct": True}, "internal": {"cluster": "latchkey_execute"}, "attached": {"mode": "attached"}}
+
+
+def comes_after_into(mode, policy):
+    return mode == "direct" or "is_added_later" in policy
 
 
 def write_files(rig, cases, received):
@@ -54,7 +59,7 @@ def write_files(rig, cases, received):
             # With this, the internal listener itself hedges, so that Envoy counts timeouts.
             cluster["outlier_detection"] = {"enforcing_consecutive_5xx": 0}
             action["timeout"] = "1.2s"
-        clusters.append(cluster | http_options(**({} if mode == "direct" else policy.get("cluster", {}))))
+        clusters.append(cluster | http_options(**({} if comes_after_into(mode, policy) else policy.get("cluster", {}))))
     rig.write("envoy.json", [listener("edge", rig.port, virtual_hosts, use_remote_address=True)], clusters)
     rules = [{"name": mode, "paths": [f"/{mode}/"], "client": {"fixed": "shop"}, "execute": MODES[mode]} for mode in MODES]
     (rig.folder / "rules.json").write_text(json.dumps({"state": STATE, "rules": rules}))
@@ -68,7 +73,7 @@ def write_files(rig, cases, received):
         manager["internal_address_config"] = {"cidr_ranges": [{"address_prefix": "127.0.0.0", "prefix_len": 8}]}
         for cluster in content["static_resources"]["clusters"]:
             mode, policy = cases.get(cluster["name"], (None, {}))
-            if mode == "direct":
+            if comes_after_into(mode, policy):
                 cluster["typed_extension_protocol_options"][OPTIONS] |= policy.get("cluster", {})
         file.write_text(json.dumps(content))
 

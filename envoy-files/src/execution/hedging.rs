@@ -1,0 +1,33 @@
+//! Which routes can report a timeout to outlier detection, and still wait for the answer. Only hedging does that.
+
+use crate::node::Node;
+use crate::read::{Gateway, NOT_INTERNAL, Route, http_options};
+
+/// This request header makes the router go on waiting after a per-try timeout.
+pub(crate) const HEDGE: &str = "x-envoy-hedge-on-per-try-timeout";
+
+/// Whether we know that no cluster of the route has a retry policy, or can get one while Envoy runs. A cluster must
+/// also have no upstream filters, which would replace our guard against a second try.
+pub(crate) fn may_hedge(gateway: &Gateway<'_>, route: &Route<'_>) -> bool {
+    let mut choices = route.node.items("route.weighted_clusters.clusters");
+    choices.extend(route.node.get("route"));
+    let is_static = |name: &str| gateway.cluster(name).is_some() && !gateway.can_replace(name);
+    let has_filters = |options: Node<'_>| match &options.items_if_list("http_filters")[..] {
+        // `--into` removes this filter when the cluster's rules leave direct mode.
+        [filter, _codec] => filter.text("name") != Some(NOT_INTERNAL),
+        filters => !filters.is_empty(),
+    };
+    let is_unsafe =
+        |cluster| has_retry_policy(cluster) || http_options(cluster).is_some_and(has_filters);
+    choices.iter().all(|choice| choice.get("cluster_header").is_none())
+        && route.clusters().into_iter().all(is_static)
+        && !gateway.clusters_of(route).into_iter().any(is_unsafe)
+}
+
+/// Whether [`HEDGE`] is unsafe for this cluster. If a policy's `retriable_request_headers` exclude a request, Envoy
+/// hedges it in spite of `x-envoy-max-retries: 0`. We search the text, so that no wrapper can hide a policy.
+pub(crate) fn has_retry_policy(cluster: &Node<'_>) -> bool {
+    let options = cluster.get("typed_extension_protocol_options");
+    let text = options.map(|options| options.value().to_string()).unwrap_or_default();
+    text.contains("retry_policy") || text.contains("retryPolicy")
+}
