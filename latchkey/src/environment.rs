@@ -47,7 +47,7 @@ pub(crate) fn all(text: &str) -> BTreeMap<String, String> {
     assignments(text).map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
 }
 
-fn assignments(text: &str) -> impl DoubleEndedIterator<Item = (&str, &str)> {
+pub(crate) fn assignments(text: &str) -> impl DoubleEndedIterator<Item = (&str, &str)> {
     text.trim_start_matches('\u{feff}').lines().filter_map(|line| {
         let (name, value) = line.split_once('=')?;
         Some((

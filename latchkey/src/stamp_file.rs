@@ -5,24 +5,43 @@
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 
-use latchkey_core::data_loss::SeenStamp;
+use latchkey_core::data_loss::{Expected, SeenStamp};
 use latchkey_state::Driver;
+use latchkey_state::stores::files;
 use tokio::fs;
 use tokio::sync::Mutex;
-use tracing::warn;
+
+use crate::config::Prepared;
 
 /// The file has one line of JSON: `[id, created, last written]`, with times in µs.
 pub(crate) struct StampFile {
     path: PathBuf,
+    link: PathBuf,
+    /// The folder of a SQLite store. A snapshot of it would also bring back an old stamp file in it.
+    store_folder: Option<PathBuf>,
     saved: Mutex<Option<SeenStamp>>,
+    is_written: AtomicBool,
 }
 
 impl StampFile {
-    /// A damaged file must not keep the server from starting.
-    pub(crate) async fn open(path: &Path) -> Self {
-        let saved = read(path).await.inspect_err(|why| warn!("{why}"));
-        Self { path: path.to_owned(), saved: Mutex::new(saved.unwrap_or_default()) }
+    pub(crate) fn new(prepared: &Prepared, expected: Expected) -> Self {
+        let store = prepared.url.file().and_then(|file| file.canonicalize().ok());
+        Self {
+            path: prepared.stamp_file(),
+            link: prepared.stamp_link(&prepared.url),
+            store_folder: store.map(|file| file.with_file_name("")),
+            saved: Mutex::new(expected.seen),
+            is_written: AtomicBool::new(false),
+        }
+    }
+
+    /// Whether the file would outlast a restore of the store.
+    pub(crate) async fn remembers_store(&self) -> bool {
+        let Ok(path) = fs::canonicalize(&self.path).await else { return false };
+        self.is_written.load(Ordering::Relaxed)
+            && self.store_folder.as_ref().is_none_or(|folder| !path.starts_with(folder))
     }
 
     /// Gives the saved stamp to `driver`, for its next check for lost data. Saves a newer one only after that check.
@@ -31,7 +50,9 @@ impl StampFile {
         if let Some(newer) = driver.exchange_seen_stamp(*saved, None)
             && Some(newer) != *saved
         {
-            write(&self.path, newer).await.map_err(|error| {
+            let written = write(&self.path, newer).await;
+            let was_written = self.is_written.swap(written.is_ok(), Ordering::Relaxed);
+            written.map_err(|error| {
                 format!(
                     "cannot write {}: {error}. After a restart, this server would not notice an old copy of the \
                      store. Set `data_dir` in its settings file to a folder that it may write",
@@ -39,6 +60,10 @@ impl StampFile {
                 )
             })?;
             *saved = Some(newer);
+            if !was_written && let Some(name) = self.path.file_name() {
+                let _may_be_missing = fs::remove_file(&self.link).await;
+                let _another_server_was_faster = fs::symlink(name, &self.link).await;
+            }
         }
         Ok(())
     }
@@ -55,13 +80,27 @@ impl StampFile {
     }
 }
 
-/// `None` before the server's first start.
-pub(crate) async fn read(path: &Path) -> Result<Option<SeenStamp>, String> {
-    match fs::read(path).await.and_then(|bytes| Ok(serde_json::from_slice::<[u64; 3]>(&bytes)?)) {
+/// What this machine knows of the store that it was prepared for.
+pub(crate) fn expected(prepared: Option<&Prepared>) -> Result<Option<Expected>, String> {
+    let Some(prepared) = prepared else { return Ok(None) };
+    let mut stamps = Vec::new();
+    for file in prepared.stamp_files() {
+        stamps.extend(read(&file)?);
+    }
+    Ok(Some(Expected { id: prepared.id, seen: stamps.into_iter().max_by_key(|seen| seen.at_us) }))
+}
+
+fn read(path: &Path) -> Result<Option<SeenStamp>, String> {
+    match std::fs::read(path).and_then(|bytes| Ok(serde_json::from_slice::<[u64; 3]>(&bytes)?)) {
         Ok([store, born_us, at_us]) => Ok(Some(SeenStamp { store, born_us, at_us })),
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::IsADirectory) => {
+            Ok(None)
+        }
+        // This server has no data directory, and says so when it tries to write.
+        Err(_) if !path.parent().is_some_and(Path::is_dir) => Ok(None),
         Err(error) => Err(format!(
-            "cannot read {}: {error}. If you have restored an old copy of the store, this machine cannot notice that",
+            "cannot read {}: {error}. Without that file, an old copy of the store would look whole. Let this user \
+             read it. If it is damaged, and you have restored no old copy, delete the file",
             path.display()
         )),
     }
@@ -70,7 +109,10 @@ pub(crate) async fn read(path: &Path) -> Result<Option<SeenStamp>, String> {
 async fn write(path: &Path, SeenStamp { store, born_us, at_us }: SeenStamp) -> io::Result<()> {
     // Several servers on one machine share the file.
     let partial = path.with_extension(format!("{}.partial", std::process::id()));
-    fs::DirBuilder::new().recursive(true).mode(0o700).create(path.with_file_name("")).await?;
+    let new = partial.clone();
+    tokio::task::spawn_blocking(move || files::create(&new, 0o700)).await??;
     fs::write(&partial, format!("[{store}, {born_us}, {at_us}]\n")).await?;
+    // Otherwise a power failure could leave an empty file, which stops the next start.
+    fs::File::open(&partial).await?.sync_all().await?;
     fs::rename(partial, path).await
 }

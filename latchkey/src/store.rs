@@ -1,23 +1,32 @@
 //! Opens the store, for the server and for commands.
 
+use std::path::Path;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use latchkey_state::open::{connect, connect_migrated, drive};
-use latchkey_state::transfer::whole_stamp;
-use latchkey_state::{Collection, Driver, Inventory, StoreError, StoreUrl};
+use latchkey_core::data_loss::{Expected, Found, Verdict, judge};
+use latchkey_state::open::{connect_migrated, drive};
+use latchkey_state::transfer::find;
+use latchkey_state::{Driver, Inventory, StoreError, StoreUrl};
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
 use crate::config::Config;
-use crate::stamp_file::StampFile;
+use crate::stamp_file::{self, StampFile};
 use crate::text::time;
 use latchkey_admin_api::token_texts;
 
 /// `latchkey up` hides this line of its server's log.
 pub(crate) const NEW_STORE_WARNING: &str = "store opened, and it is new. If you expected keys in it, stop the \
     server: their retries would run again. Set `store_must_exist` to forbid a new store";
+
+const MUST_EXIST: &str = "it is new or empty, and `store_must_exist` or an earlier `latchkey init` forbids \
+    that. Check --config, the setting `store` and its volume, or run `latchkey store restore`. For a first start, run \
+    `latchkey init` with this server's --config";
+
+pub(crate) const ANOTHER: &str = "it is not the store that `latchkey init` has prepared here, so retries would run again. \
+    Check its address and its volume. If you have replaced the store on purpose, run `latchkey init` again";
 
 /// The pause between attempts.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -46,17 +55,26 @@ pub enum OpenError {
     },
 }
 
-/// Opens the store, and waits for up to `wait` if it is unavailable.
-///
-/// # Errors
-/// If the store is unavailable or unfit. There is no wait for a file.
-pub async fn open(url: &StoreUrl, wait: Duration) -> Result<Arc<Driver>, OpenError> {
-    let attempt = || async {
-        let store = connect(url).await?;
-        whole_stamp(&*store).await?;
-        drive(store).await
-    };
-    patiently(url, wait, attempt).await
+/// Refuses a store that nobody may write to. An older one passes, so that its loss gets recorded.
+pub(crate) fn admit(
+    found: &Found,
+    expected: Option<&Expected>,
+    must_exist: bool,
+) -> Result<(), StoreError> {
+    match judge(found, expected) {
+        Verdict::New if must_exist => Err(StoreError::Absent),
+        Verdict::Another => Err(StoreError::Unfit(ANOTHER.to_owned())),
+        Verdict::Moved(address) => Err(StoreError::moved(&address)),
+        Verdict::Same | Verdict::New | Verdict::Older => Ok(()),
+    }
+}
+
+pub(crate) fn init_command(settings: &Path, url: &StoreUrl) -> String {
+    let start = format!("latchkey init --config '{}'", settings.display());
+    if url.has_password() {
+        return format!("{start}  # with the store's URL in LATCHKEY_STORE");
+    }
+    format!("{start} --store '{}'", url.clone().absolute().without_password())
 }
 
 /// The store of a server.
@@ -68,65 +86,56 @@ pub(crate) struct ServedStore {
 
 /// Opens the store of a server, if it is whole.
 pub(crate) async fn open_to_serve(config: &Config) -> Result<ServedStore, OpenError> {
-    let (url, location) = (&config.store, &*config.store.to_string());
-    let forbid_new = || {
-        let why = "it is new or empty, and `store_must_exist` is set. Check the setting `store` and \
-                   its volume, or run `latchkey store restore`. For a first start, run `latchkey init`";
-        if config.store_must_exist { Err(StoreError::Unfit(why.to_owned())) } else { Ok(()) }
+    let url = &if config.store_must_exist {
+        config.store.clone().existing()
+    } else {
+        config.store.clone()
     };
-    if let Some(prepared) = config.prepared.as_ref().filter(|prepared| !prepared.is_at(url)) {
-        let why = format!(
-            "if --store, --data-dir or their variables have chosen it, leave them out. {}",
-            prepared.advice()
-        );
-        return Err(OpenError::Unfit { location: location.to_owned(), why });
+    let location = &*url.to_string();
+    let unfit = |why| OpenError::Unfit { location: location.to_owned(), why };
+    let prepared = config.prepared.as_ref();
+    if let Some(prepared) = prepared.filter(|prepared| !prepared.is_at(url)) {
+        return Err(unfit(format!(
+            "`latchkey init` has prepared {} here. On another store, or on an old copy, retries would run again. If \
+             this is the new address of your store, run:\n  {}\nFor a drill on a copy, pass --store and \
+             --store-must-exist=false, without --config",
+            prepared.url.address(),
+            init_command(&prepared.settings, url)
+        )));
     }
+    let expected = stamp_file::expected(prepared).map_err(unfit)?;
     let attempt = || async {
-        if url.file().is_some_and(|path| !path.exists()) {
-            forbid_new()?;
-        }
         let secrets = config.secrets.read().await.unwrap_or_default();
         let store =
             connect_migrated(url, secrets.split_whitespace().map(str::to_owned).collect()).await?;
+        let found = find(&*store).await?;
+        admit(&found, expected.as_ref(), config.store_must_exist)?;
         let progress = |seconds: u64| info!(seconds, "still checking the store");
         with_progress(store.verify_to_serve(), progress).await?;
-        // Older versions wrote no stamp, and `latchkey token create` writes none.
-        let served = [Collection::Records, Collection::Statistics, Collection::Namespaces];
-        if let Some(stamp) = whole_stamp(&*store).await? {
-            let (id, created) = (format!("{:016x}", stamp.id), time(stamp.born_us));
-            info!(
+        match found.stamp {
+            Some(stamp) => info!(
                 store = location,
-                id,
-                created,
+                id = format!("{:016x}", stamp.id),
+                created = time(stamp.born_us),
                 last_written = time(stamp.written_at_us()),
                 "store opened"
-            );
-        } else if lists_any(&*store, &served).await? {
-            info!(store = location, "store opened");
-        } else {
-            forbid_new()?;
-            warn!(store = location, "{NEW_STORE_WARNING}");
+            ),
+            None if found.has_data => info!(store = location, "store opened"),
+            None => warn!(store = location, "{NEW_STORE_WARNING}"),
         }
         let driver = drive(store).await?;
-        let stamp_file = check_for_loss(&driver, config).await;
+        // The check for lost data must get the saved stamp before the first request. A store that is full can still
+        // replay, so a failure stops no start. Background tasks repeat each step, and report its errors.
+        driver.exchange_seen_stamp(expected.and_then(|expected| expected.seen), None);
+        let _repeated = driver.watch().await;
+        let stamp_file = prepared.and_then(|prepared| Some(StampFile::new(prepared, expected?)));
+        if let Some(file) = &stamp_file {
+            let _repeated = file.exchange(&driver).await;
+        }
         let has_tokens = !token_texts(&driver).await?.is_empty();
-        Ok(ServedStore { driver, has_tokens, stamp_file })
+        Ok(ServedStore { driver, has_tokens, stamp_file: stamp_file.map(Arc::new) })
     };
     patiently(url, config.store_wait, attempt).await
-}
-
-/// Checks for lost data before the first request. A store that is full can still replay, so a failure stops no start.
-/// Background tasks repeat each step, and report its errors.
-async fn check_for_loss(driver: &Driver, config: &Config) -> Option<Arc<StampFile>> {
-    let Some(path) = &config.stamp_file else {
-        let _later = driver.watch().await;
-        return None;
-    };
-    let file = StampFile::open(path).await;
-    let _later = file.exchange(driver).await;
-    let _later = driver.watch().await;
-    let _later = file.exchange(driver).await;
-    Some(Arc::new(file))
 }
 
 /// Looks for damage, and gives `progress` the seconds so far.
@@ -150,20 +159,8 @@ pub(crate) async fn with_progress<T>(work: impl Future<Output = T>, progress: im
     }
 }
 
-/// Uses the lists, since a server may lack the right to scan.
-pub(crate) async fn lists_any(
-    store: &dyn Inventory,
-    collections: &[Collection],
-) -> Result<bool, StoreError> {
-    for collection in collections {
-        if !store.list(*collection, None, 1).await?.is_empty() {
-            return Ok(true);
-        }
-    }
-    Ok(false)
-}
-
-async fn patiently<T, F: Future<Output = Result<T, StoreError>>>(
+/// Waits for up to `wait` if the store is unavailable. There is no wait for a file.
+pub(crate) async fn patiently<T, F: Future<Output = Result<T, StoreError>>>(
     url: &StoreUrl,
     wait: Duration,
     attempt: impl Fn() -> F,
@@ -180,6 +177,9 @@ async fn patiently<T, F: Future<Output = Result<T, StoreError>>>(
                 | StoreError::Unfit(why),
             ) => {
                 return Err(OpenError::Unfit { location, why });
+            }
+            Err(StoreError::Absent) => {
+                return Err(OpenError::Unfit { location, why: MUST_EXIST.to_owned() });
             }
             Err(other) => return Err(OpenError::Unfit { location, why: other.to_string() }),
         };

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use latchkey_core::data_loss::{INTERVAL_US, Loss, StoreStamp};
+use latchkey_core::data_loss::{Found, INTERVAL_US, Loss, StoreStamp};
 use latchkey_core::record::Record;
 use latchkey_core::record::counter::{Counter, Counts};
 use latchkey_core::time::{MINUTE_US, StoreTime};
@@ -64,15 +64,23 @@ impl<'a> Pages<'a> {
 
 impl<'a> Filling<'a> {
     /// Prepares `store` to receive a copy: marks it as incomplete, and empties it. Returns `None` if a server
-    /// uses it or it has keys, tokens or an audit log, unless an interrupted copy has left them.
+    /// uses it or it has keys, tokens or an audit log, unless an interrupted copy has left them. A store that has moved
+    /// takes only a `source` that includes it.
     ///
     /// # Errors
     /// If the store cannot be read or written.
-    pub async fn begin(store: &'a dyn Inventory) -> Result<Option<Self>, StoreError> {
+    pub async fn begin(
+        store: &'a dyn Inventory,
+        source: &Found,
+    ) -> Result<Option<Self>, StoreError> {
         let stamps = stamps_of(store).await?;
-        if let Some(why) = stamps.iter().filter(|stamp| stamp.moved_to.is_some()).find_map(refusal)
+        if let Some(address) = stamps.iter().find_map(|stamp| stamp.moved_to.as_ref())
+            && !source.includes(&find(store).await?)
         {
-            return Err(StoreError::Unfit(why));
+            return Err(StoreError::Unfit(format!(
+                "it has moved to {address}, and takes back only all of its keys, from `latchkey store copy --move`. \
+                 For anything else, name an empty store"
+            )));
         }
         let is_left_over = stamps.iter().any(|stamp| stamp.incomplete);
         let precious = [Collection::Records, Collection::Tokens, Collection::Audit];
@@ -118,8 +126,8 @@ impl<'a> Filling<'a> {
 /// If the store cannot be read, or is an unfinished copy.
 pub async fn whole_stamp(store: &dyn Store) -> Result<Option<StoreStamp>, StoreError> {
     let stamps = stamps_of(store).await?;
-    if let Some(why) = stamps.iter().find_map(refusal) {
-        return Err(StoreError::Unfit(why));
+    if let Some(error) = stamps.iter().find_map(refusal) {
+        return Err(error);
     }
     let open = Loss::open_in(&stamps);
     Ok(stamps.into_iter().next().map(|mut first| {
@@ -155,15 +163,40 @@ pub async fn mark_as_moved(
     replace_stamps(store, &stamps_of(store).await?, &mark).await
 }
 
-/// If `store` has moved: its new place, and the stamp that it had before.
+/// The facts by which `core` judges `store`.
+///
+/// # Errors
+/// If the store cannot be read, or is an unfinished copy.
+pub async fn find(store: &dyn Store) -> Result<Found, StoreError> {
+    let listed = store.list(Collection::Stamps, None, store.parts()).await?;
+    let mut first = None;
+    for (name, value) in &listed {
+        let Some(stamp) = stamp_in(value) else { continue };
+        if stamp.moved_to.is_some() {
+            return Ok(Found { stamp: Some(stamp), has_data: true });
+        }
+        refusal(&stamp).map_or(Ok(()), Err)?;
+        // The other parts of a cluster have their own ids.
+        if *name == Name::first_in(0) {
+            first = Some(stamp);
+        }
+    }
+    // Older versions wrote no stamp. Tokens do not count, because they need no server.
+    let served = [Collection::Records, Collection::Statistics, Collection::Namespaces];
+    Ok(Found { stamp: first, has_data: !listed.is_empty() || lists_any(store, &served).await? })
+}
+
+/// Like [`has_any`], but only for listed entries. A server may lack the right to scan.
 ///
 /// # Errors
 /// If the store cannot be read.
-pub async fn moved(store: &dyn Store) -> Result<Option<(String, StoreStamp)>, StoreError> {
-    Ok(stamps_of(store).await?.into_iter().find_map(|mut stamp| {
-        stamp.incomplete = false;
-        Some((stamp.moved_to.take()?, stamp))
-    }))
+pub async fn lists_any(store: &dyn Store, collections: &[Collection]) -> Result<bool, StoreError> {
+    for collection in collections {
+        if !store.list(*collection, None, 1).await?.is_empty() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Whether `store` has an entry in one of these `collections`.

@@ -94,6 +94,7 @@ impl IntoResponses for ApiError {
 impl From<StoreError> for ApiError {
     fn from(error: StoreError) -> Self {
         match error {
+            StoreError::Absent => StoreError::Down(error.reason().to_owned()).into(),
             StoreError::Damaged(why) => {
                 Self::new(Code::StoreUnavailable, format!("The store is damaged: {why}."))
             }

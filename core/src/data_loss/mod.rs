@@ -16,8 +16,10 @@ use crate::wire::state_v1;
 mod restore;
 #[cfg(test)]
 mod tests;
+mod verdict;
 
 pub use restore::{joined, ran_twice, replaces};
+pub use verdict::{Expected, Found, Verdict, judge};
 
 /// How often servers write the time into the store to detect data loss, in µs.
 pub const INTERVAL_US: u64 = 1_000_000;

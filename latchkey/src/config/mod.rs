@@ -58,8 +58,6 @@ pub struct Config {
     pub store_must_exist: bool,
     /// The store that `latchkey init` has prepared. The server starts on no other.
     pub prepared: Option<Prepared>,
-    /// Where the server saves the time of the prepared store's last write.
-    pub stamp_file: Option<PathBuf>,
     /// The tokens of filters.
     pub tokens: Tokens,
     /// The file that they are from.
@@ -105,7 +103,7 @@ pub fn resolve(
     variables: &Variables,
 ) -> Result<Config, ConfigError> {
     let settings = Settings::read(file, flags, variables)?;
-    let prepared = prepared_store(&settings, file, variables);
+    let prepared = prepared_store(&settings, file, variables)?;
     let tokens = tokens(&settings, variables)?;
     let tls = TlsFiles::resolve(&settings)?;
     let only = settings.get(table::ONLY).parse(value::only)?;
@@ -152,11 +150,7 @@ pub fn resolve(
         statistics: settings.get(table::STATISTICS).parse(value::boolean)?,
         store: deprecated::with_synchronous(store(&settings, variables)?, &settings)?,
         store_wait: settings.get(table::STORE_WAIT_S).parse(value::seconds(0..=3600))?,
-        store_must_exist: settings.get(table::STORE_MUST_EXIST).parse(value::boolean)?
-            || prepared.is_some(),
-        stamp_file: prepared
-            .as_ref()
-            .map(|prepared| prepared.stamp_file(data_dir(&settings, variables).ok())),
+        store_must_exist: must_exist(&settings, variables)? || prepared.is_some(),
         prepared,
         tokens,
         token_file: file.is_set().then(|| file.parse(value::path)).transpose()?,
@@ -177,13 +171,26 @@ fn prepared_store(
     settings: &Settings,
     file: Option<&Path>,
     variables: &Variables,
-) -> Option<Prepared> {
+) -> Result<Option<Prepared>, ConfigError> {
     let must_exist = settings.get(table::STORE_MUST_EXIST);
     let means_another = must_exist.is_set() && must_exist.parse(value::boolean) == Ok(false);
-    if settings.prepared.is_some() || means_another {
-        return settings.prepared.clone();
+    let mut prepared = settings.prepared.clone();
+    if prepared.is_none() && !means_another {
+        prepared = Prepared::nearby(file.or(variables.get("LATCHKEY_CONFIG").map(Path::new)))?;
     }
-    Prepared::nearby(file.or(variables.get("LATCHKEY_CONFIG").map(Path::new)))
+    Ok(prepared.map(|prepared| prepared.with_data_dir(data_dir(settings, variables).ok())))
+}
+
+/// After `latchkey init`, no settings at all mean that their folder was renamed, and not that you want a new store.
+fn must_exist(settings: &Settings, variables: &Variables) -> Result<bool, ConfigError> {
+    if [table::STORE, table::DATA_DIR, table::STORE_MUST_EXIST]
+        .iter()
+        .any(|row| settings.get(*row).is_set())
+    {
+        return settings.get(table::STORE_MUST_EXIST).parse(value::boolean);
+    }
+    Ok(default_data_dir(variables)
+        .is_some_and(|folder| folder.join(prepared::POINTER_FILE).exists()))
 }
 
 /// The store of a server with these settings.
@@ -198,16 +205,17 @@ pub fn resolve_store(
     store(&Settings::read(config, flags, variables)?, variables)
 }
 
-/// The [`Config::stamp_file`] of a server with these settings.
-pub(crate) fn resolve_stamp_file(
+/// For a command: whether its store must exist, and what `latchkey init` has prepared at that address.
+pub(crate) fn resolve_guards(
     config: Option<&Path>,
     flags: &Flags,
     variables: &Variables,
-) -> Result<Option<PathBuf>, ConfigError> {
+) -> Result<(bool, Option<Prepared>), ConfigError> {
     let settings = Settings::read(config, flags, variables)?;
     let url = store(&settings, variables)?;
-    let prepared = prepared_store(&settings, config, variables).filter(|it| it.is_at(&url));
-    Ok(prepared.map(|prepared| prepared.stamp_file(data_dir(&settings, variables).ok())))
+    let prepared =
+        prepared_store(&settings, config, variables)?.filter(|prepared| prepared.is_at(&url));
+    Ok((must_exist(&settings, variables)? || prepared.is_some(), prepared))
 }
 
 /// The gateways' secrets of a server with these settings.
@@ -348,9 +356,10 @@ fn store(settings: &Settings, variables: &Variables) -> Result<StoreUrl, ConfigE
     if !store.is_set() {
         let url = StoreUrl::sqlite(&data_dir(settings, variables)?.join(SQLITE_FILE));
         return match &settings.prepared {
-            Some(prepared) if !prepared.is_at(&url) => {
-                Err(ConfigError(format!("the settings name no store. {}.", prepared.advice())))
-            }
+            Some(prepared) if !prepared.is_at(&url) => Err(ConfigError(format!(
+                "the settings name no store, and `latchkey init` has prepared {} here. Run `latchkey init` with that store again.",
+                prepared.url
+            ))),
             Some(_) | None => Ok(url),
         };
     }

@@ -3,10 +3,11 @@
 //!
 //! | file | has |
 //! |---|---|
-//! | `server.store` | The store's place and id. |
+//! | `server.store` | The store's address and id. `init` appends each change, and the last lines count. |
 //! | `server.env` | The server's secrets, as variables. |
 //! | `settings-path` in the data directory | The path of `server.toml`, for commands in other folders. |
 //! | `last-write-…` in the data directory | The store's last stamp. The server writes this file. |
+//! | `address-…` in the data directory | A link to that file, which outlasts a new name of the settings' folder. |
 
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
@@ -27,11 +28,15 @@ pub(crate) const POINTER_FILE: &str = "settings-path";
 #[derive(Clone, Debug)]
 pub struct Prepared {
     pub(crate) file: PathBuf,
-    /// Without its password.
-    pub(crate) store: String,
+    pub(crate) settings: PathBuf,
+    pub(crate) url: StoreUrl,
     /// A copy of the store has the same id.
-    pub(crate) id: String,
+    pub(crate) id: u64,
     pub(crate) has_token: bool,
+    /// Whether `url` has its options. 0.7.0 saved none.
+    has_options: bool,
+    text: String,
+    data_dir: PathBuf,
 }
 
 impl Prepared {
@@ -39,49 +44,104 @@ impl Prepared {
         settings.with_extension("store")
     }
 
+    /// The lines for a store. 0.7.0 knows only `STORE`, which lacks options such as `schema`.
+    pub(crate) fn lines(url: &StoreUrl, id: u64) -> String {
+        format!("STORE={url}\nURL={}\nID={id:016x}\n", url.without_password())
+    }
+
     pub(crate) fn read(settings: &Path) -> Result<Option<Self>, ConfigError> {
         let file = Self::file_for(settings);
-        let text = match std::fs::read_to_string(&file) {
-            Err(error) if error.kind() == ErrorKind::PermissionDenied => {
-                return Err(unreadable(&file, &error));
-            }
-            read => read.unwrap_or_default(),
+        if file.symlink_metadata().is_err() {
+            return Ok(None);
+        }
+        let bytes = std::fs::read(&file).map_err(|error| unreadable(&file, &error))?;
+        let text = String::from_utf8_lossy(&bytes).into_owned();
+        let value = |name| environment::value(&text, name);
+        let id =
+            value("ID").filter(|id| id.len() == 16).and_then(|id| u64::from_str_radix(id, 16).ok());
+        let saved = value("URL").and_then(|url| url.parse::<StoreUrl>().ok());
+        // After a rollback, 0.7.0 may have added a newer `STORE`.
+        let saved = saved.filter(|url| Some(url.to_string().as_str()) == value("STORE"));
+        let has_options = saved.is_some();
+        let url = saved.or_else(|| StoreUrl::at(value("STORE")?));
+        let (Some(url), Some(id)) = (url, id) else {
+            return Err(ConfigError(format!(
+                "{} is damaged, so the store cannot be recognised. Restore that file, or delete it and run `latchkey \
+                 init` with the store that has your keys.",
+                file.display()
+            )));
         };
-        let value = |name| environment::value(&text, name).map(str::to_owned);
         let has_token = value("HAS_TOKEN").is_some();
-        Ok(value("STORE").zip(value("ID")).map(|(store, id)| Self { file, store, id, has_token }))
+        let data_dir = file.with_file_name(".");
+        let settings = settings.to_owned();
+        Ok(Some(Self { file, settings, url, id, has_token, has_options, text, data_dir }))
     }
 
     /// What `latchkey init` has prepared in the folder of `settings`, or in this one.
-    pub(super) fn nearby(settings: Option<&Path>) -> Option<Self> {
+    pub(super) fn nearby(settings: Option<&Path>) -> Result<Option<Self>, ConfigError> {
         let beside = settings.map(|file| file.with_file_name(SETTINGS_FILE));
-        beside.into_iter().chain([SETTINGS_FILE.into()]).find_map(|file| Self::read(&file).ok()?)
+        let mut places = beside.into_iter().chain([SETTINGS_FILE.into()]);
+        places.find_map(|file| Self::read(&file).transpose()).transpose()
+    }
+
+    /// Without a data directory, the stamp file is next to the settings.
+    pub(crate) fn with_data_dir(self, folder: Option<PathBuf>) -> Self {
+        Self { data_dir: folder.unwrap_or(self.data_dir), ..self }
     }
 
     /// The id does not count here: an old copy has it too.
     pub(crate) fn is_at(&self, url: &StoreUrl) -> bool {
-        self.store == url.clone().absolute().to_string()
+        self.url.to_string() == url.clone().absolute().to_string()
+            && (!self.has_options || self.url.address() == url.address())
     }
 
-    pub(crate) fn has_id(&self, id: u64) -> bool {
-        self.id == format!("{id:016x}")
+    /// Takes the options that 0.7.0 did not save from the settings file's `url`, so that no flag leads to another schema.
+    pub(super) fn complete(&mut self, url: StoreUrl) {
+        if !self.has_options && self.is_at(&url) {
+            self.url = url.absolute();
+            self.has_options = true;
+        }
     }
 
-    /// A trial with a copy of the store has the same id, and must not share the file. So the name depends on the settings.
-    pub(super) fn stamp_file(&self, data_dir: Option<PathBuf>) -> PathBuf {
+    /// A drill on a copy has the same id, and must not share the file. So the name depends on the settings.
+    pub(crate) fn stamp_file(&self) -> PathBuf {
         let file = self.file.canonicalize().unwrap_or_else(|_| self.file.clone());
-        let settings = hex::encode(&Sha256::digest(file.as_os_str().as_encoded_bytes())[..4]);
-        let folder = data_dir.unwrap_or_else(|| file.with_file_name(""));
-        folder.join(format!("last-write-{}-{settings}", self.id))
+        self.data_file("last-write", file.as_os_str().as_encoded_bytes())
     }
 
-    pub(crate) fn advice(&self) -> String {
-        format!(
-            "`latchkey init` has prepared {} here. On another store, or on an old copy, retries would run again. \
-             Run `latchkey init` with the URL of the store that has your keys. To give up these keys, delete {}",
-            self.store,
-            self.file.display()
-        )
+    pub(crate) fn stamp_link(&self, url: &StoreUrl) -> PathBuf {
+        self.data_file("address", url.address().as_bytes())
+    }
+
+    fn data_file(&self, kind: &str, owner: &[u8]) -> PathBuf {
+        let digest = hex::encode(&Sha256::digest(owner)[..4]);
+        self.data_dir.join(format!("{kind}-{:016x}-{digest}", self.id))
+    }
+
+    /// The files that may have this installation's last stamp. After a new name, the store may have a new address too.
+    pub(crate) fn stamp_files(&self) -> Vec<PathBuf> {
+        let mut files = vec![self.stamp_file(), self.stamp_link(&self.url)];
+        if files[0].exists() {
+            return files;
+        }
+        let values = |name: &'static str| {
+            environment::assignments(&self.text).filter(move |(other, _)| *other == name)
+        };
+        files
+            .extend(values("URL").filter_map(|(_, url)| Some(self.stamp_link(&url.parse().ok()?))));
+        // 0.7.0 wrote neither `URL` nor links, so any file with this id may be ours.
+        if values("STORE").count() > values("URL").count()
+            && !files.iter().any(|file| file.exists())
+        {
+            let start = format!("last-write-{:016x}-", self.id);
+            for entry in self.data_dir.read_dir().into_iter().flatten().flatten() {
+                let is_stamp = entry.file_name().to_string_lossy().starts_with(&start);
+                files.extend(
+                    Some(entry.path()).filter(|file| is_stamp && file.extension().is_none()),
+                );
+            }
+        }
+        files
     }
 }
 
@@ -91,9 +151,7 @@ pub(crate) fn secrets_file(settings: &Path) -> PathBuf {
 
 /// The settings that `latchkey init` has written in this folder, or else all that it has written on this machine.
 pub(crate) fn find_settings(variables: &Variables) -> Vec<PathBuf> {
-    let is_prepared = |settings: &PathBuf| {
-        !matches!(Prepared::read(settings), Ok(None)) && Prepared::file_for(settings).exists()
-    };
+    let is_prepared = |settings: &PathBuf| !matches!(Prepared::read(settings), Ok(None));
     let here = PathBuf::from(SETTINGS_FILE);
     if is_prepared(&here) {
         return vec![here];
@@ -118,7 +176,7 @@ pub(super) fn settings_file(
     let has_same_store =
         |settings: &PathBuf| match (variables.get("LATCHKEY_STORE"), Prepared::read(settings)) {
             (Some(url), Ok(Some(prepared))) => url.parse().is_ok_and(|url| prepared.is_at(&url)),
-            (url, _) => url.is_none(),
+            (None, _) | (_, Ok(None) | Err(_)) => true,
         };
     let named =
         named.map(Path::to_owned).or_else(|| variables.get("LATCHKEY_CONFIG").map(PathBuf::from));

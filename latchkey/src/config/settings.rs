@@ -153,7 +153,7 @@ impl Settings {
     ) -> Result<Self, ConfigError> {
         let file = prepared::settings_file(file, flags, variables)?;
         let mut settings = file.as_deref().map(read_file).transpose()?.unwrap_or_default();
-        let (mut prepared, mut from_init) = (None, Variables::new());
+        let (mut prepared, mut from_init) = (None::<Prepared>, Variables::new());
         if let Some(file) = &file
             && let Some(found) = Prepared::read(file)?
         {
@@ -165,6 +165,12 @@ impl Settings {
                 );
                 settings.entry(name).or_insert(Setting { name, text, origin });
             }
+        }
+        if let Some(prepared) = &mut prepared
+            && let Some(url) =
+                settings.get(table::STORE.name).and_then(|store| store.text.parse().ok())
+        {
+            prepared.complete(url);
         }
         for Row { name, .. } in all_rows() {
             if let Some(text) = flags.0.get(name) {

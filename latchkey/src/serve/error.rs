@@ -29,6 +29,9 @@ pub enum ServeError {
     /// The store cannot be opened.
     #[error("{0}")]
     Store(#[from] OpenError),
+    /// The store has moved while this server was paused or cut off.
+    #[error("the store has moved to {0}. Start this server with that store.")]
+    Moved(String),
     /// The admin API has no token and listens on more than loopback.
     #[error(
         "admin_listen: other machines can reach {address}, and there is no token. Create one with \

@@ -37,7 +37,6 @@ pub(super) fn describe(config: &Config) -> ServerSetup {
         listen: config.listen.map(|address| address.to_string()),
         store: config.store.scheme.clone(),
         store_must_exist: config.store_must_exist,
-        remembers_store: config.stamp_file.is_some(),
         admits_anybody: config.listen.is_some() && config.tokens.is_none() && !needs_certificates,
         lacks_tls: lacks_tls(config),
         notifies: config.admin.is_some() && config.webhooks.notify_url.is_some(),

@@ -301,6 +301,7 @@ impl Server {
         }
         tokio::select! {
             () = signals.next() => info!("stopping: answering what was accepted"),
+            address = self.driver.moved() => return Err(ServeError::Moved(address.to_owned())),
             ended = self.tasks.join_next() => return Err(task_ended(ended)),
             ended = &mut serving => return Err(task_ended(Some(ended))),
         }

@@ -100,6 +100,7 @@ async fn the_names_and_kinds_of_metrics_do_not_change_by_accident() {
     # TYPE latchkey_stranger_keys_dropped_total counter
     # TYPE latchkey_buffer_dropped_total counter
     # TYPE latchkey_requests_total counter
+    # TYPE latchkey_found_running_total counter
     # TYPE latchkey_missed_requests_total counter
     # TYPE latchkey_background_task_runs_total counter
     # TYPE latchkey_background_task_failures_total counter

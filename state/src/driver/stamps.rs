@@ -5,9 +5,10 @@
 
 use std::collections::BTreeMap;
 
-use latchkey_core::data_loss::{Cause, Evictions, Loss, SeenStamp, StoreStamp};
+use latchkey_core::data_loss::{Cause, Evictions, INTERVAL_US, Loss, SeenStamp, StoreStamp};
 use latchkey_core::time::StoreTime;
 use parking_lot::{Mutex, MutexGuard};
+use tokio::sync::SetOnce;
 
 use super::recent::UNSTAMPED_MAX;
 use super::{Driver, PING_INTERVAL};
@@ -66,7 +67,11 @@ struct Comparison<'a> {
 
 /// What this server knows of the stamps: the id and last write time of each part of the store.
 #[derive(Debug, Default)]
-pub(super) struct Stamps(Mutex<Known>);
+pub(super) struct Stamps {
+    known: Mutex<Known>,
+    /// The address in the mark of a move, once this server has seen it.
+    moved_to: SetOnce<String>,
+}
 
 #[derive(Debug, Default)]
 struct Known {
@@ -78,6 +83,8 @@ struct Known {
     evictions: BTreeMap<usize, Evictions>,
     /// Whether the last background check for data loss could read or write no part of the store.
     is_failing: bool,
+    /// When the last successful background check began, by the server's own clock.
+    watched_at: Option<StoreTime>,
     /// The store ids and write times that gateways have seen, queued for the next data loss check.
     reports: Vec<GatewayReport>,
 }
@@ -87,8 +94,14 @@ impl Stamps {
         self.known().is_failing
     }
 
+    /// A move begins only after three seconds without a new stamp, so only a paused or cut-off server can miss it.
+    pub(super) fn may_have_moved(&self, now: StoreTime) -> bool {
+        let is_stale = self.known().watched_at.is_some_and(|at| now.since(at) > 2 * INTERVAL_US);
+        is_stale || self.moved_to.initialized()
+    }
+
     fn known(&self) -> MutexGuard<'_, Known> {
-        self.0.lock()
+        self.known.lock()
     }
 }
 
@@ -100,6 +113,7 @@ impl Driver {
     /// If no part of the store can be reached and written.
     pub async fn watch(&self) -> Result<(), StoreError> {
         let parts: Vec<_> = (0..self.store.parts()).collect();
+        let began_at = self.clocks.ours.now();
         let stamps = self.inspect_stamps(&parts, Inspection::Regular).await;
         let mut unavailable_parts = 0;
         for (part, stamp) in stamps.iter().enumerate() {
@@ -112,11 +126,19 @@ impl Driver {
         let mut result = Ok(());
         for stamp in stamps {
             match stamp {
-                Ok(_) => return Ok(()),
+                Ok(_) => {
+                    self.stamps.known().watched_at = Some(began_at);
+                    return Ok(());
+                }
                 Err(error) => result = Err(error),
             }
         }
         result
+    }
+
+    /// Waits until this server has seen that its store has moved, and returns the new address.
+    pub async fn moved(&self) -> &str {
+        self.stamps.moved_to.wait().await
     }
 
     /// Records an outage if writes of the stamp to `part` keep failing. Pings only read, so they miss that.
@@ -279,8 +301,12 @@ impl Driver {
     ) -> (Option<Text>, Result<StoreStamp, StoreError>) {
         let stored = text.and_then(stamps::parse);
         let mut stamp = stored.clone().unwrap_or_else(|| new_stamp(moment));
-        if let Some(why) = stamps::refusal(&stamp) {
-            return (None, Err(StoreError::Down(why)));
+        if let Some(address) = &stamp.moved_to {
+            let _seen_before = self.stamps.moved_to.set(address.clone());
+        }
+        let moved = self.stamps.moved_to.get().map(|address| StoreError::moved(address));
+        if let Some(error) = moved.or_else(|| stamps::refusal(&stamp)) {
+            return (None, Err(error.while_open()));
         }
         let is_start = comparison.last_seen.is_none();
         let ours = self.clocks.ours.now();

@@ -16,10 +16,10 @@ pub(crate) async fn stamps_of(store: &dyn Store) -> Result<Vec<StoreStamp>, Stor
 }
 
 /// Why nobody may use the store that has this stamp.
-pub(crate) fn refusal(stamp: &StoreStamp) -> Option<String> {
+pub(crate) fn refusal(stamp: &StoreStamp) -> Option<StoreError> {
     match &stamp.moved_to {
-        Some(place) => Some(format!("it has moved to {place}. Use that store")),
-        None => stamp.incomplete.then(|| INCOMPLETE.to_owned()),
+        Some(place) => Some(StoreError::moved(place)),
+        None => stamp.incomplete.then(|| StoreError::Unfit(INCOMPLETE.to_owned())),
     }
 }
 

@@ -21,6 +21,9 @@ pub enum StoreError {
     /// The store cannot be used with its present settings. Only opening a store returns this.
     #[error("the store cannot be used: {0}")]
     Unfit(String),
+    /// The store's file or tables are missing, and its URL forbids creating them.
+    #[error("it is new or empty. Check its address")]
+    Absent,
     /// The store is corrupt, so it fails all requests until it is opened again.
     #[error("the store is damaged: {0}")]
     Damaged(String),
@@ -32,7 +35,7 @@ impl StoreError {
     pub const fn is_temporary(&self) -> bool {
         match self {
             Self::Down(_) | Self::Late(_) | Self::Busy(_) => true,
-            Self::Unreadable(_) | Self::Unfit(_) | Self::Damaged(_) => false,
+            Self::Unreadable(_) | Self::Unfit(_) | Self::Absent | Self::Damaged(_) => false,
         }
     }
 
@@ -46,7 +49,17 @@ impl StoreError {
             | Self::Unreadable(why)
             | Self::Unfit(why)
             | Self::Damaged(why) => why,
+            Self::Absent => "it is new or empty",
         }
+    }
+
+    /// The error of a store whose keys have moved to `address`.
+    #[must_use]
+    pub fn moved(address: &str) -> Self {
+        Self::Unfit(format!(
+            "it has moved to {address}. Use that store, or move it back with `latchkey store copy --move`. If it \
+             is lost, run `latchkey store restore` with a backup and an empty --store, and then `latchkey init`"
+        ))
     }
 
     /// The error for a write that reached the store after its deadline ([`Swapped::Void`](super::Swapped::Void)).

@@ -8,7 +8,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
-use percent_encoding::percent_decode_str;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
 use crate::StoreError;
 
@@ -24,6 +24,7 @@ pub struct StoreUrl {
     user: Option<String>,
     password: Option<String>,
     options: BTreeMap<String, String>,
+    pub(super) must_exist: bool,
 }
 
 /// The credentials for a store.
@@ -52,6 +53,12 @@ const COMMAND_TIMEOUT_MS: u32 = 30_000;
 /// The URL options whose value is a file path, besides those in `COMMON`.
 const OTHER_PATHS: [&str; 4] = ["sslrootcert", "sslcert", "sslkey", "host"];
 
+/// The options that choose a store, with their defaults.
+const ADDRESS_OPTIONS: [(&str, &str); 4] =
+    [("schema", "latchkey"), ("host", ""), ("port", "5432"), ("db", "0")];
+
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'.').remove(b'_').remove(b'-');
+
 // === impl StoreUrl ===
 
 impl StoreUrl {
@@ -62,6 +69,62 @@ impl StoreUrl {
             self.path = path.to_string_lossy().into_owned();
         }
         self
+    }
+
+    /// The same URL, which opens a store only if its file or tables exist.
+    #[must_use]
+    pub const fn existing(mut self) -> Self {
+        self.must_exist = true;
+        self
+    }
+
+    /// Where the store is, without how to log in.
+    #[must_use]
+    pub fn address(&self) -> String {
+        let url = self.clone().absolute().only_address();
+        if url.file().is_some() { url.path } else { url.without_password() }
+    }
+
+    /// The store at an [address](Self::address).
+    #[must_use]
+    pub fn at(address: &str) -> Option<Self> {
+        if address.starts_with('/') {
+            return Some(Self::sqlite(address.as_ref()));
+        }
+        address.parse().ok().map(Self::only_address)
+    }
+
+    fn only_address(mut self) -> Self {
+        self.options.retain(|name, value| {
+            ADDRESS_OPTIONS
+                .iter()
+                .any(|(known, default)| *known == name.as_str() && *default != value.as_str())
+        });
+        Self { user: None, password: None, ..self }
+    }
+
+    /// The whole URL but its password, for a command that a message prints.
+    #[must_use]
+    pub fn without_password(&self) -> String {
+        let mut text = match &self.user {
+            _ if self.file().is_some() => format!("sqlite:{self}"),
+            Some(user) => self.to_string().replacen(
+                "//",
+                &format!("//{}@", utf8_percent_encode(user, ESCAPED)),
+                1,
+            ),
+            None => self.to_string(),
+        };
+        // No store takes a password as an option, but this URL may not have been opened yet.
+        let options = self
+            .options
+            .iter()
+            .filter(|(name, _)| !name.contains("pass") || name.ends_with("_file"));
+        for (index, (name, value)) in options.enumerate() {
+            let separator = if index == 0 { '?' } else { '&' };
+            text += &format!("{separator}{name}={}", utf8_percent_encode(value, ESCAPED));
+        }
+        text
     }
 
     /// The store in the SQLite file at `path`.
@@ -219,6 +282,7 @@ impl FromStr for StoreUrl {
             user: user.filter(|it| !it.is_empty()),
             password: password.filter(|it| !it.is_empty()),
             options,
+            must_exist: false,
         })
     }
 }
@@ -271,6 +335,17 @@ mod tests {
 
     fn url(text: &str) -> StoreUrl {
         text.parse().unwrap()
+    }
+
+    #[test]
+    fn an_address_has_only_what_chooses_the_store() {
+        let whole = url("postgres://a%40b:secret@db/pay?schema=two&ca=/a%20b&password=secret");
+        assert_eq!(whole.without_password(), "postgres://a%40b@db/pay?ca=/a%20b&schema=two");
+        assert_eq!(whole.address(), "postgres://db/pay?schema=two");
+        assert_eq!(url("postgres://db/pay?schema=latchkey").address(), "postgres://db/pay");
+        assert_eq!(url("sqlite:/a/./b?synchronous=full").address(), "/a/b");
+        // A store's mark must not make us send a file to the host that it names.
+        assert_eq!(StoreUrl::at("redis://me@db?password_file=/secret"), Some(url("redis://db")));
     }
 
     #[test]

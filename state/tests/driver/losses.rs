@@ -1,11 +1,11 @@
 //! Tests data loss: a store loses its latest writes, or all the data that it had when a gateway last used it.
 
-use latchkey_core::operation::{Claim, Reply, Verdict};
+use latchkey_core::operation::{Claim, FilterEvent, Reply, Verdict};
 use latchkey_core::transition::duplicates::Cause;
 use latchkey_state::duplicates::List;
 use latchkey_state::{Collection, Name};
 
-use crate::support::{SECOND_US, World, claim, identity, response};
+use crate::support::{SECOND_US, World, claim, identity, in_time, response};
 
 fn heeding(execution: u8) -> Claim {
     Claim { heeds_loss: true, ..claim(execution) }
@@ -72,4 +72,21 @@ async fn a_duplicate_after_data_loss_counts_once_even_if_the_first_gateway_repor
         driver.bookkeeping().duplicates.page(list, list.before(u64::MAX), 10).await.unwrap();
     let causes: Vec<_> = entries.into_iter().map(|entry| entry.duplicate.unwrap().cause).collect();
     assert_eq!(causes, [Cause::DataLoss]);
+}
+
+#[tokio::test]
+async fn a_server_that_was_paused_during_a_move_grants_nothing_even_if_the_mark_is_then_wiped() {
+    let world = World::start().await;
+    let driver = world.driver();
+    driver.watch().await.unwrap();
+    world.outage(3 * SECOND_US);
+    let mover = world.another().await;
+    mover.change_stamps(|stamp, _| stamp.moved_to = Some("there".to_owned())).await.unwrap();
+    for key in [1, 2] {
+        let refusal = world.attempt(key, in_time(FilterEvent::Claim(claim(key)))).await;
+        assert!(refusal.unwrap_err().reason().contains("moved to there"));
+        assert!(world.record(key).await.is_none());
+        mover.change_stamps(|stamp, _| stamp.moved_to = None).await.unwrap();
+    }
+    assert_eq!(driver.moved().await, "there");
 }

@@ -7,6 +7,7 @@
 
 mod files;
 mod obstacles;
+mod package;
 mod secrets;
 mod settings;
 mod target;
@@ -78,6 +79,7 @@ pub(crate) async fn run(arguments: &InitArguments) -> Result<(), Failure> {
     let target = target::Target::parse(&arguments.store)?;
     announce(&target.url);
     let settings = Settings::read(arguments.config.as_deref())?;
+    package::check(&settings.file, &target.url)?;
     let secrets = Secrets::find(&settings, &variables)?;
     let is_in_use = obstacles::examine(&target, &settings, &variables).await?;
     if is_in_use {
@@ -86,7 +88,7 @@ pub(crate) async fn run(arguments: &InitArguments) -> Result<(), Failure> {
 
     let secret = secrets.save(&settings)?;
     let (driver, id) = target.create().await?;
-    settings.save(&target, arguments.listen).await?;
+    settings.save(&target, arguments.listen)?;
     let signer = GatewaySecrets::Text(secret.clone()).signer().await;
     let has_operator =
         has_operator_token(&driver, &signer).await.map_err(|error| target.failure(&error))?;

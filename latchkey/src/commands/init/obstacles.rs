@@ -1,23 +1,39 @@
 //! Stops `latchkey init` before it switches to a store that lacks the existing keys, whose retries would run again.
-//! It recognises a copy of the old store by its `StoreStamp`: the store's id, and the time of the last write.
+//!
+//! A copy has the id of its original. So the target must also include what is at each former address today.
 
 use std::path::PathBuf;
-use std::sync::Arc;
 
-use latchkey_core::data_loss::StoreStamp;
+use latchkey_core::data_loss::{Expected, Found, Verdict, judge};
 use latchkey_state::open::connect;
-use latchkey_state::transfer::{has_any, is_served, moved, whole_stamp};
-use latchkey_state::{Collection, Inventory, StoreError, StoreUrl};
+use latchkey_state::transfer::{find, has_any, is_served, lists_any};
+use latchkey_state::{Collection, StoreError, StoreUrl};
 
 use super::files;
 use super::settings::Settings;
 use super::target::Target;
 use crate::commands::shared::failure::Failure;
 use crate::commands::shared::open_store::wait_for_store;
-use crate::config::{Flags, Prepared, SQLITE_FILE, Variables, parse_store, resolve_store, table};
+use crate::config::{
+    Flags, Prepared, SQLITE_FILE, Variables, default_data_dir, parse_store, resolve_store, table,
+};
 use crate::output::print_aside;
-use crate::store::lists_any;
-use crate::text::time;
+use crate::stamp_file;
+
+/// The marks of restored files could lead in a circle.
+const MOVES_MAX: usize = 8;
+
+/// What is at an address that this machine has used so far.
+enum Former {
+    /// The target has all of it.
+    Included,
+    /// Or a server runs on it, and may store one at any moment.
+    HasKeys(StoreUrl),
+    NoKeys,
+    Unreadable,
+    /// To a store that cannot be read.
+    Moved(String),
+}
 
 /// Returns whether the target has been used before.
 pub(super) async fn examine(
@@ -26,113 +42,151 @@ pub(super) async fn examine(
     variables: &Variables,
 ) -> Result<bool, Failure> {
     target.url.file().map(files::ensure_writable).transpose()?;
-    if let Some(file) = target.private_files().next().filter(|_| settings.is_of_package()) {
-        return Err(refusal(&format!(
-            "The package's server runs as a user of its own, who cannot read {file}. Write a password into the URL in \
-             LATCHKEY_STORE, and give other files to a group of the service"
-        )));
+    let data_dir =
+        variables.get("LATCHKEY_DATA_DIR").or(settings.written.get(table::DATA_DIR.name));
+    let data_dir = data_dir.map(PathBuf::from);
+    let folder = data_dir.clone().or_else(|| default_data_dir(variables));
+    let prepared = settings.prepared.clone().map(|prepared| prepared.with_data_dir(folder));
+    let expected = stamp_file::expected(prepared.as_ref()).map_err(|why| refusal(&why))?;
+    let (found, is_in_use) = look(&target.url).await.map_err(|error| target.failure(&error))?;
+    let verdict = judge(&found, expected.as_ref());
+    if let Verdict::Moved(address) = &verdict {
+        return Err(target.failure(&StoreError::moved(address)));
     }
-    let contents = async {
-        let Some(store) = existing(&target.url).await? else { return Ok((None, false)) };
-        let used = [Collection::Tokens, Collection::Namespaces, Collection::Records];
-        Ok((whole_stamp(&*store).await?, lists_any(&*store, &used).await?))
-    };
-    let (stamp, is_in_use) = contents.await.map_err(|error| target.failure(&error))?;
 
-    let prepared = settings.prepared.as_ref();
-    let is_prepared = prepared.is_some_and(|prepared| prepared.is_at(&target.url));
-    let is_copy =
-        prepared.zip(stamp.as_ref()).is_some_and(|(prepared, stamp)| prepared.has_id(stamp.id));
-    let advice = |old: &StoreUrl| {
-        if is_in_use { how_to_merge(old, settings) } else { how_to_move(old, target) }
-    };
-    if let Some(old) = former_store(settings, variables)?
-        .into_iter()
-        .chain(prepared.filter(|_| is_copy).and_then(address_of))
-        .find(|old| old.to_string() != target.url.to_string())
-    {
-        match Former::of(&old, stamp.as_ref()).await {
-            Ok(Former::Copied) => {}
-            Ok(Former::Empty) | Err(_) if is_copy => print_aside(&format!(
-                "Your keys were in {old}, which is gone, has no keys, or cannot be read. This copy is from {}. If the old one \
-                 has been used since then, stop: retries of these payments would run again.\n",
-                time(stamp.as_ref().map_or(0, StoreStamp::written_at_us))
-            )),
-            Ok(Former::Empty) if settings.store().is_none() => {}
-            Ok(Former::MovedTo(place)) => {
-                return Err(refusal(&format!(
-                    "Your keys have moved from {old} to {place}. Pass that store"
-                )));
-            }
-            Ok(Former::Empty) | Err(_) if settings.store().is_some() => {
-                let file = settings.file.display();
-                return Err(refusal(&format!(
-                    "{file} names another store, {old}. If that one has no keys, remove its line. {}",
-                    advice(&old)
-                )));
-            }
-            Ok(Former::Empty | Former::HasKeys) | Err(_) => {
-                return Err(refusal(&format!(
-                    "Your keys are in {old}, and their retries would run again on another store. {}",
-                    advice(&old)
-                )));
-            }
+    let is_ours = prepared.is_some() && found.stamp.is_some() && verdict != Verdict::Another;
+    let names_none = prepared.is_none() && settings.store().is_none();
+    for old in former_stores(settings, data_dir, variables)? {
+        let address = old.address();
+        if address == target.url.address() {
+            continue;
         }
+        let advice = |old: &StoreUrl| advice(old, target, settings, is_in_use);
+        let why = match Former::at(&old, &target.url, expected.as_ref().filter(|_| is_ours), 0)
+            .await
+        {
+            Former::Included => continue,
+            Former::NoKeys if names_none => continue,
+            Former::NoKeys | Former::Unreadable if is_ours => {
+                warn_of_gone(&address);
+                continue;
+            }
+            Former::NoKeys | Former::Unreadable => format!(
+                "This machine has used another store, {address}. If you need nothing of it, {}. {}",
+                how_to_leave(&old, settings),
+                advice(&old)
+            ),
+            Former::HasKeys(url) => format!(
+                "{} has keys or a server, and its retries would run again on another store. {}",
+                url.address(),
+                advice(&url)
+            ),
+            Former::Moved(new) => {
+                format!(
+                    "Your keys have moved from {address} to {new}. Pass that store. If it is lost, restore a backup first"
+                )
+            }
+        };
+        return Err(refusal(&why));
     }
-    if let Some(prepared) = prepared.filter(|_| !is_prepared && !is_copy) {
-        return Err(refusal(&prepared.advice()));
-    }
-    if settings.demand_store() && stamp.is_none() && !is_in_use {
-        return Err(refusal(&format!(
-            "{} is empty, although these settings have had a store. Check its URL and its volume, or run `latchkey store \
-             restore`. To start without its keys, remove `store_must_exist` and the file that ends with .store",
-            target.url
-        )));
+    // A fresh start on another machine creates a store after ours has ended. One that existed next to ours is foreign.
+    let last_us = expected.and_then(|expected| expected.seen).map_or(0, |seen| seen.at_us);
+    let is_lost =
+        found.stamp.is_none_or(|stamp| verdict == Verdict::Another && stamp.born_us <= last_us);
+    match (prepared, verdict) {
+        (Some(Prepared { file, .. }), _) if is_lost => {
+            return Err(refusal(&format!(
+                "{} does not have the store that was prepared here. Check its URL and its volume, or run `latchkey \
+                 store restore`. To start without its keys, delete {}",
+                target.url,
+                file.display()
+            )));
+        }
+        (_, Verdict::Another) => print_aside(
+            "This store has replaced the one that was prepared here. Retries of the old one's keys will run again.\n",
+        ),
+        (_, Verdict::Older) => print_aside(
+            "This store lacks writes that this machine has seen. The server will report that loss.\n",
+        ),
+        (_, Verdict::Same | Verdict::New | Verdict::Moved(_)) => {}
     }
     Ok(is_in_use)
 }
 
-/// What the store holds that this machine has used so far.
-enum Former {
-    Empty,
-    /// Or a server runs on it, and may store one at any moment.
-    HasKeys,
-    /// The target has all of it.
-    Copied,
-    MovedTo(String),
+/// What is at `url`, and whether it has keys or tokens.
+async fn look(url: &StoreUrl) -> Result<(Found, bool), StoreError> {
+    let store = match wait_for_store(connect(&url.clone().patient().existing())).await {
+        Err(StoreError::Absent) => return Ok((Found::default(), false)),
+        opened => opened?,
+    };
+    let used = [Collection::Tokens, Collection::Namespaces, Collection::Records];
+    Ok((find(&*store).await?, lists_any(&*store, &used).await?))
 }
 
 impl Former {
-    async fn of(url: &StoreUrl, target: Option<&StoreStamp>) -> Result<Self, StoreError> {
-        let Some(store) = existing(url).await? else { return Ok(Self::Empty) };
-        let is_copied =
-            |stamp: &StoreStamp| target.is_some_and(|copy| copy.lacks(&stamp.as_seen()).is_none());
-        Ok(match moved(&*store).await? {
-            Some((_, stamp)) if is_copied(&stamp) => Self::Copied,
-            Some((place, _)) => Self::MovedTo(place),
-            None if whole_stamp(&*store).await?.as_ref().is_some_and(is_copied) => Self::Copied,
-            None if has_any(&*store, &[Collection::Records]).await?
-                || is_served(&*store).await? =>
-            {
-                Self::HasKeys
-            }
-            None => Self::Empty,
-        })
+    /// With `ours`, the keys of another installation do not count. `moves` marks have led to `url`.
+    async fn at(url: &StoreUrl, target: &StoreUrl, ours: Option<&Expected>, moves: usize) -> Self {
+        let read = async {
+            let store = wait_for_store(connect(&url.clone().patient().existing())).await?;
+            // This waits for a server's next stamp, which a second address of the store gets, and a copy does not.
+            let is_served = is_served(&*store).await?;
+            let old = find(&*store).await?;
+            let (new, _) = look(target).await?;
+            let is_included = new.includes(&old);
+            Ok(match judge(&old, ours) {
+                Verdict::Moved(address) => {
+                    let next = match StoreUrl::at(&address).filter(|_| moves < MOVES_MAX) {
+                        Some(next) if next.address() == target.address() => target.clone(),
+                        Some(next) => next,
+                        None => return Ok(Self::Moved(address)),
+                    };
+                    // A mark has no login. The target may be a second address of that store, or its restored backup.
+                    let may_be_next =
+                        is_included && next.file().is_some() == target.file().is_some();
+                    let reports_loss = new.stamp.as_ref().is_some_and(|stamp| stamp.loss.is_some());
+                    match Box::pin(Self::at(&next, target, ours, moves + 1)).await {
+                        Self::NoKeys | Self::Unreadable if may_be_next => {
+                            warn_of_gone(&address);
+                            Self::Included
+                        }
+                        Self::Unreadable if reports_loss => Self::Unreadable,
+                        Self::Unreadable => Self::Moved(address),
+                        former => former,
+                    }
+                }
+                _ if is_included => {
+                    if !is_served && moves == 0 {
+                        print_aside(&format!(
+                            "{url} stays usable. If that is a separate store, and a server starts on it, payments can run \
+                             twice. Close it now with `latchkey store copy --move`.\n"
+                        ));
+                    }
+                    Self::Included
+                }
+                Verdict::Another => Self::NoKeys,
+                _ if is_served || has_any(&*store, &[Collection::Records]).await? => {
+                    Self::HasKeys(url.clone())
+                }
+                Verdict::Same | Verdict::New | Verdict::Older => Self::NoKeys,
+            })
+        };
+        match read.await {
+            Ok(former) => former,
+            Err(StoreError::Absent) => Self::NoKeys,
+            Err(_) => Self::Unreadable,
+        }
     }
 }
 
-/// The store that the settings name, or else the one that `latchkey serve` would use today.
-fn former_store(settings: &Settings, variables: &Variables) -> Result<Option<StoreUrl>, Failure> {
-    let data_dir = variables
-        .get("LATCHKEY_DATA_DIR")
-        .or(settings.written.get(table::DATA_DIR.name))
-        .map(PathBuf::from);
-    let url = match settings.store() {
-        Some(url) => {
-            Some(parse_store(url).map_err(|why| {
-                Failure::Usage(format!("{}: store: {why}", settings.file.display()))
-            })?)
-        }
+/// The stores that the settings name and were prepared for, or else the one that `latchkey serve` would use today.
+fn former_stores(
+    settings: &Settings,
+    data_dir: Option<PathBuf>,
+    variables: &Variables,
+) -> Result<Vec<StoreUrl>, Failure> {
+    let invalid = |why| Failure::Usage(format!("{}: store: {why}", settings.file.display()));
+    let named = match settings.store() {
+        Some(url) => Some(parse_store(url).map_err(invalid)?),
         None if settings.prepared.is_some() => None,
         None if let Some(folder) = data_dir => Some(StoreUrl::sqlite(&folder.join(SQLITE_FILE))),
         None => {
@@ -142,50 +196,50 @@ fn former_store(settings: &Settings, variables: &Variables) -> Result<Option<Sto
             resolve_store(None, &Flags::default(), &variables).ok()
         }
     };
-    Ok(url.map(StoreUrl::absolute))
+    let is_named = |prepared: &Prepared| named.as_ref().is_some_and(|url| prepared.is_at(url));
+    let prepared = settings.prepared.clone().filter(|prepared| !is_named(prepared));
+    Ok(named
+        .map(StoreUrl::absolute)
+        .into_iter()
+        .chain(prepared.map(|prepared| prepared.url))
+        .collect())
 }
 
-/// Where the prepared store was, without a user or a password.
-fn address_of(Prepared { store, .. }: &Prepared) -> Option<StoreUrl> {
-    if store.starts_with('/') {
-        Some(StoreUrl::sqlite(store.as_ref()))
-    } else {
-        parse_store(store).ok()
+fn warn_of_gone(address: &str) {
+    print_aside(&format!(
+        "The former address, {address}, has no keys, or cannot be read. If that is a separate store, \
+         and was used after this copy was made, stop: retries of its payments would run again.\n"
+    ));
+}
+
+fn how_to_leave(old: &StoreUrl, settings: &Settings) -> String {
+    let named = format!("write the new `store` into {}", settings.file.display());
+    match &settings.prepared {
+        Some(prepared) => format!("{named}, and delete {}", prepared.file.display()),
+        None if settings.store().is_none() && old.file().is_some() => format!("rename {old}"),
+        None => named,
     }
 }
 
-/// Opening a missing file would create it.
-async fn existing(url: &StoreUrl) -> Result<Option<Arc<dyn Inventory>>, StoreError> {
-    if url.file().is_some_and(|file| !file.exists()) {
-        Ok(None)
-    } else {
-        wait_for_store(connect(&url.clone().patient())).await.map(Some)
+fn advice(old: &StoreUrl, target: &Target, settings: &Settings, is_in_use: bool) -> String {
+    let separate = format!(
+        "\nFor a separate installation, such as staging, run this in an empty folder:\n  LATCHKEY_DATA_DIR=. XDG_DATA_HOME=$PWD {}\n",
+        crate::store::init_command("server.toml".as_ref(), &target.url)
+    );
+    if is_in_use {
+        return format!(
+            "The new store has data too, so do not empty it.{separate}To join the two, stop the old store's servers, \
+             and add its keys with `latchkey store backup` and `latchkey store restore --merge`. Then {}, and run \
+             `latchkey init` again",
+            how_to_leave(old, settings)
+        );
     }
-}
-
-fn how_to_merge(old: &StoreUrl, settings: &Settings) -> String {
-    let mut steps = Vec::new();
-    if settings.store().is_some() {
-        steps.push("make sure that the settings do not name the old store".to_owned());
-    }
-    steps.extend(old.file().map(|_| format!("rename {old}")));
-    steps.extend(settings.prepared.iter().map(|it| format!("delete {}", it.file.display())));
+    let has_password = old.has_password() || target.url.has_password();
     format!(
-        "The new store has data too, so do not empty it. Stop the old store's servers. If you need its keys, add them with \
-         `latchkey store backup` and `latchkey store restore --merge`. Then {}, and run `latchkey init` again",
-        steps.join(", ")
-    )
-}
-
-fn how_to_move(old: &StoreUrl, target: &Target) -> String {
-    let from = if old.file().is_some() { format!("'sqlite:{old}'") } else { "OLD_URL".to_owned() };
-    let to = if target.url.has_password() {
-        "NEW_URL_WITH_PASSWORD_FILE".to_owned()
-    } else {
-        format!("'{}'", target.text)
-    };
-    format!(
-        "To move the keys, stop all servers, and run:\n  latchkey store copy --move {from} {to}\nThen run `latchkey init` again"
+        "{separate}To move the keys, stop all servers, and run{}:\n  latchkey store copy --move '{}' '{}'\nThen run `latchkey init` again",
+        if has_password { " this with the option `password_file` for each password" } else { "" },
+        old.without_password(),
+        target.url.without_password()
     )
 }
 

@@ -66,24 +66,9 @@ impl Settings {
             .or(self.saved_variables.get(STORE_VARIABLE))
     }
 
-    /// Whether the settings say that their store has existed before.
-    pub(super) fn demand_store(&self) -> bool {
-        self.prepared.is_some()
-            || self.store().is_some()
-                && self
-                    .written
-                    .get(table::STORE_MUST_EXIST.name)
-                    .is_some_and(|value| value == "true")
-    }
-
-    pub(super) async fn save(
-        &self,
-        target: &Target,
-        listen: Option<SocketAddr>,
-    ) -> Result<(), Failure> {
+    pub(super) fn save(&self, target: &Target, listen: Option<SocketAddr>) -> Result<(), Failure> {
         let (secrets, mut lines) = (secrets_file(&self.file), String::new());
-        if !target.is_reached_by(self.store()).await {
-            // The store that was named has moved to the target, or has a new password.
+        if self.store() != Some(&target.text) {
             files::comment_out(&self.file, table::STORE.name)?;
             files::comment_out(&secrets, STORE_VARIABLE)?;
             if self.package_variables.contains_key(STORE_VARIABLE) {
@@ -106,10 +91,6 @@ impl Settings {
             } else {
                 lines += &format!("store = {}\n", toml::Value::from(target.text.as_str()));
             }
-        } else if self.store() != Some(&target.text) {
-            print_aside(
-                "The settings name this store already. Their user, password and options stay as they are.\n",
-            );
         }
         if !self.written.contains_key(table::STORE_MUST_EXIST.name) {
             lines += "store_must_exist = true\n";
@@ -137,13 +118,21 @@ impl Settings {
         has_token: bool,
         variables: &Variables,
     ) -> Result<(), Failure> {
-        let (store, id) = (target.url.to_string(), format!("{id:016x}"));
-        if self.prepared.as_ref().is_none_or(|old| (&old.store, &old.id) != (&store, &id)) {
-            let token = if has_token { HAS_TOKEN } else { "" };
-            let lines = format!(
-                "# From `latchkey init`: the server starts only on this store.\nSTORE={store}\nID={id}\n{token}"
-            );
-            files::append(&Prepared::file_for(&self.file), &lines, Readers::All)?;
+        let file = Prepared::file_for(&self.file);
+        let lines = Prepared::lines(&target.url, id);
+        match &self.prepared {
+            Some(old)
+                if old.id == id && old.url.without_password() == target.url.without_password() => {}
+            Some(_) => files::append(&file, &lines, Readers::All)?,
+            None => {
+                // A killed run must leave no empty file, which would count as damaged.
+                let partial = file.with_extension("store.partial");
+                let token = if has_token { HAS_TOKEN } else { "" };
+                let heading = "# From `latchkey init`: the server starts only on this store.";
+                files::append(&partial, &format!("{heading}\n{lines}{token}"), Readers::All)?;
+                std::fs::rename(partial, &file)
+                    .map_err(|error| files::unwritable(&file, &error))?;
+            }
         }
         let line = format!("{}\n", self.file.display());
         if let Some(pointer) = default_data_dir(variables).map(|folder| folder.join(POINTER_FILE))

@@ -1,7 +1,5 @@
 //! The store that `init` prepares.
 
-use std::os::unix::fs::{MetadataExt as _, chown};
-use std::path::Path;
 use std::sync::Arc;
 
 use latchkey_state::open::open;
@@ -12,7 +10,7 @@ use crate::commands::shared::open_store::wait_for_store;
 use crate::config::parse_store;
 
 /// The options of a URL that name a file.
-const FILE_OPTIONS: [&str; 8] =
+pub(super) const FILE_OPTIONS: [&str; 8] =
     ["user_file", "password_file", "ca", "cert", "key", "sslrootcert", "sslcert", "sslkey"];
 
 pub(super) struct Target {
@@ -46,21 +44,6 @@ impl Target {
         Ok(Self { url: parse(&text)?, text })
     }
 
-    /// Whether `url` has the same hosts and path, and its user and password still work.
-    pub(super) async fn is_reached_by(&self, url: Option<&String>) -> bool {
-        let Some(Ok(url)) = url.map(|text| parse_store(text).map(StoreUrl::absolute)) else {
-            return false;
-        };
-        url.to_string() == self.url.to_string()
-            && wait_for_store(open(&url.patient())).await.is_ok()
-    }
-
-    /// The files in the URL that only their owner or group may read.
-    pub(super) fn private_files(&self) -> impl Iterator<Item = &str> {
-        let files = FILE_OPTIONS.iter().filter_map(|name| self.url.option(name));
-        files.filter(|file| Path::new(file).metadata().is_ok_and(|found| found.mode() & 0o044 == 0))
-    }
-
     /// Creates the store, and returns its random id. The id stands in the store's `StoreStamp`, which the first check for
     /// lost data (`watch`) writes.
     pub(super) async fn create(&self) -> Result<(Arc<Driver>, u64), Failure> {
@@ -72,15 +55,7 @@ impl Target {
             let id = driver.stamps().await?.first().map_or(0, |stamp| stamp.id);
             Ok((driver, id))
         };
-        let created = stamped.await.map_err(|error| self.failure(&error))?;
-        // Root prepares the package's store, and the folder belongs to the server's user.
-        if let Some(file) = self.url.file()
-            && let Ok(folder) = file.with_file_name(".").metadata()
-            && file.metadata().is_ok_and(|own| own.uid() == 0)
-        {
-            let _only_root_may = chown(file, Some(folder.uid()), Some(folder.gid()));
-        }
-        Ok(created)
+        stamped.await.map_err(|error| self.failure(&error))
     }
 
     pub(super) fn failure(&self, error: &StoreError) -> Failure {

@@ -6,12 +6,19 @@ use std::time::Duration;
 
 use clap::Args;
 use latchkey_admin_api::{Actor, AuditLog, COMMAND_ADDRESS};
-use latchkey_state::{Driver, StoreUrl};
+use latchkey_core::data_loss::Expected;
+use latchkey_state::open::{connect, drive};
+use latchkey_state::stores::memory::MemoryStore;
+use latchkey_state::transfer::find;
+use latchkey_state::{Driver, Store, StoreClock, StoreError, StoreUrl};
 
 use super::failure::Failure;
 use super::find_up;
-use crate::config::{Flags, Variables, process_variables, resolve_secrets, resolve_store};
+use crate::config::{
+    Flags, Variables, process_variables, resolve_guards, resolve_secrets, resolve_store,
+};
 use crate::output::print_aside;
+use crate::stamp_file;
 use crate::store::{self, OpenError};
 
 /// The store, with the same settings as for `serve`.
@@ -60,13 +67,23 @@ impl StoreArguments {
         })
     }
 
+    /// Whether the store must exist, and what this machine knows of it. Ask before you read the store.
+    pub(crate) fn guards(&self) -> Result<(bool, Option<Expected>), Failure> {
+        let (must_exist, prepared) =
+            resolve_guards(self.config.as_deref(), &self.flags(), self.variables())?;
+        // A backup may run as a user who cannot read the server's files.
+        let expected = stamp_file::expected(prepared.as_ref())
+            .inspect_err(|why| print_aside(&format!("latchkey: {why}.\n")));
+        Ok((must_exist, expected.unwrap_or_default()))
+    }
+
     /// The same arguments, for a command that must not reach a store that nobody named.
     pub(crate) fn without_running_up(&self) -> Self {
         Self { variables: OnceLock::from(process_variables()), ..self.clone() }
     }
 }
 
-/// What to do if the store is a file that does not exist.
+/// What to do if the store does not exist.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Absent {
     /// Create it, as `serve` would.
@@ -80,8 +97,19 @@ pub(crate) async fn open(
     arguments: &StoreArguments,
     absent: Absent,
 ) -> Result<(Arc<Driver>, String), Failure> {
-    let url = locate(arguments, absent)?.patient();
-    let opened = wait_for_store(store::open(&url, Duration::ZERO)).await;
+    let (must_exist, expected) = arguments.guards()?;
+    let url = locate(arguments, if must_exist { Absent::Tell } else { absent })?.patient();
+    let attempt = || async {
+        let store: Arc<dyn Store> = match connect(&url).await {
+            // A database without our tables reads like an empty store.
+            Err(StoreError::Absent) => Arc::new(MemoryStore::new(StoreClock::system())),
+            Err(error) => return Err(error),
+            Ok(store) => store,
+        };
+        store::admit(&find(&*store).await?, expected.as_ref(), must_exist)?;
+        drive(store).await
+    };
+    let opened = wait_for_store(store::patiently(&url, Duration::ZERO, attempt)).await;
     // The server's advice, `store_wait_s`, does not help a command.
     let driver = opened.map_err(|error| {
         Failure::Unreachable(match error {
@@ -105,11 +133,11 @@ pub(crate) async fn wait_for_store<T>(opening: impl Future<Output = T>) -> T {
 pub(crate) fn locate(arguments: &StoreArguments, absent: Absent) -> Result<StoreUrl, Failure> {
     let url =
         resolve_store(arguments.config.as_deref(), &arguments.flags(), arguments.variables())?;
-    if url.file().is_some_and(|path| !path.exists()) {
+    if url.file().is_some_and(|path| matches!(path.try_exists(), Ok(false))) {
         if absent == Absent::Tell {
             return Err(Failure::Unreachable(format!(
                 "No store at {url}. Pass the server's --store or --data-dir, or its \
-                 configuration file with --config."
+                 configuration file with --config. `latchkey init` creates a store."
             )));
         }
         print_aside(&format!(
@@ -118,7 +146,7 @@ pub(crate) fn locate(arguments: &StoreArguments, absent: Absent) -> Result<Store
         ));
     }
     announce(&url);
-    Ok(url)
+    Ok(if absent == Absent::Tell { url.existing() } else { url })
 }
 
 /// Says which store a command opens, so that nobody works on the wrong one unawares.

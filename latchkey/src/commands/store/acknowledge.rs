@@ -4,7 +4,6 @@
 use latchkey_admin_api::acknowledge_loss;
 use serde_json::json;
 
-use super::saved_stamp::SavedStamp;
 use super::{opened, report};
 use crate::commands::shared::failure::Failure;
 use crate::commands::shared::open_store::{Absent, StoreArguments};
@@ -16,9 +15,11 @@ pub(super) async fn acknowledge(reason: &str, arguments: &StoreArguments) -> Res
     let (driver, location) = open_store::open(arguments, Absent::Tell).await?;
     let log = open_store::audit_log_to_append(&driver, arguments).await?;
     let failed = |error| opened::failure(&location, &error);
-    let saved = SavedStamp::read(arguments).await?;
+    let (_, expected) = arguments.guards()?;
     let stamps = driver.stamps().await.map_err(failed)?;
-    if let Some(loss) = stamps.first().and_then(|stamp| saved.unrecorded_loss(stamp)) {
+    if let Some(loss) =
+        stamps.first().and_then(|stamp| stamp.unrecorded_loss(&expected?.seen?, None))
+    {
         let recorded = driver
             .change_stamps(|stamp, moment| stamp.record_unwitnessed(loss.clone(), moment.now));
         recorded.await.map_err(failed)?;

@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 
 use latchkey_admin_api::setup;
-use latchkey_core::data_loss::StoreStamp;
+use latchkey_core::data_loss::{Found, StoreStamp};
 use latchkey_state::open::drive;
 use latchkey_state::transfer::{
     Filling, copy_log_since, is_served, latest_block_number, mark_as_moved, put, whole_stamp,
@@ -25,9 +25,9 @@ pub(super) async fn copy(from: &str, to: &str, moves: bool, json: bool) -> Resul
     let (from, to) = (url("FROM", from)?, url("TO", to)?);
     announce(&from);
     announce(&to);
-    // Opening it for writing would create it.
+    // This names a file that is no store.
     from.file().map(Opened::file).transpose()?;
-    let from = Opened::at(from).await?;
+    let from = Opened::at(from.existing()).await?;
     let served = || {
         Failure::NotDone(format!(
             "A server uses {}, so the copy would lack its next keys. Stop all servers, and run the \
@@ -41,7 +41,7 @@ pub(super) async fn copy(from: &str, to: &str, moves: bool, json: bool) -> Resul
     from.verify(false).await?;
     let (before, stamp) = (from.ask(whole_stamp(&*from.store)).await?, from.stamp().await?);
     let to = Opened::at(to).await?;
-    let place = to.url.clone().absolute().to_string();
+    let place = to.url.address();
     let mut keys = 0;
     if moves && is_unused_copy(&from, &to, before.as_ref()).await? {
         to.read("Reading", async |page| {
@@ -51,7 +51,10 @@ pub(super) async fn copy(from: &str, to: &str, moves: bool, json: bool) -> Resul
         .await?;
     } else {
         let filling;
-        (filling, keys) = fill(&from, &to).await?;
+        // Only a move from the live store may open a moved store again. A backup doubts its tokens.
+        let is_live = moves && stamp.doubts_tokens_before_us == 0;
+        let source = if is_live { from.find().await? } else { Found::default() };
+        (filling, keys) = fill(&from, &to, &source).await?;
         if from.ask(whole_stamp(&*from.store)).await? != before {
             return Err(served());
         }
@@ -99,8 +102,11 @@ pub(super) async fn backup(file: &Path, arguments: &StoreArguments) -> Result<()
     if file == Path::new("-") || !file.with_file_name(".").is_dir() {
         return Err(Failure::Usage(format!("{name}: name a file in a folder that exists.")));
     }
+    let (_, expected) = arguments.guards()?;
     let from = Opened::at(locate(arguments, Absent::Tell)?).await?;
     from.verify(false).await?;
+    let found = from.find().await?;
+    from.ask(async { crate::store::admit(&found, expected.as_ref(), false) }).await?;
     // Before the entries, so that the backup has everything until this time.
     let mut stamp = from.stamp().await?;
     // A server may start on this file one day. It cannot know which tokens were revoked until then.
@@ -109,7 +115,7 @@ pub(super) async fn backup(file: &Path, arguments: &StoreArguments) -> Result<()
         stamp.written_at_us().max(now.as_micros().try_into().unwrap_or(0));
     let partial = PathBuf::from(format!("{name}.partial"));
     let to = Opened::at(StoreUrl::sqlite(&partial)).await?;
-    let (filling, keys) = fill(&from, &to).await?;
+    let (filling, keys) = fill(&from, &to, &Found::default()).await?;
     to.ask(filling.finish(&stamp)).await?;
     drop(to);
     publish(&partial, file)
@@ -130,7 +136,8 @@ pub(super) async fn backup(file: &Path, arguments: &StoreArguments) -> Result<()
         ));
     }
     // A nightly job must not replace the good backups.
-    stamp.open_loss().map_or(Ok(()), |it| {
+    let unrecorded = expected.and_then(|expected| stamp.unrecorded_loss(&expected.seen?, None));
+    stamp.open_loss().or(unrecorded.as_ref()).map_or(Ok(()), |it| {
         let lost = data_loss::sentence(&data_loss::view(it));
         Err(Failure::NotDone(format!("{lost} This backup lacks them too, so keep the older ones.")))
     })
@@ -148,8 +155,12 @@ fn publish(partial: &Path, file: &Path) -> std::io::Result<()> {
 }
 
 /// Copies all entries, and returns how many keys there are among them.
-async fn fill<'a>(from: &Opened, to: &'a Opened) -> Result<(Filling<'a>, usize), Failure> {
-    let filling = to.ask(Filling::begin(&*to.store)).await?.ok_or_else(|| {
+async fn fill<'a>(
+    from: &Opened,
+    to: &'a Opened,
+    source: &Found,
+) -> Result<(Filling<'a>, usize), Failure> {
+    let filling = to.ask(Filling::begin(&*to.store, source)).await?.ok_or_else(|| {
         Failure::NotDone(format!(
             "{} has a server, keys or tokens. Nothing was changed. Name an empty store, or add to \
              this one with `latchkey store backup` and `latchkey store restore --merge`.",

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use latchkey_core::data_loss::{Verdict, judge};
 use latchkey_core::record::placeholder::Stored;
 use latchkey_core::wire::decode_stored;
 use latchkey_state::{Collection, Entry};
@@ -9,7 +10,6 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::opened::Opened;
-use super::saved_stamp::SavedStamp;
 use super::{count_keys, is_key, report};
 use crate::commands::shared::failure::Failure;
 use crate::commands::shared::open_store::{Absent, StoreArguments, locate};
@@ -18,7 +18,7 @@ use crate::data_loss;
 use crate::text::time;
 
 pub(super) async fn check(arguments: &StoreArguments) -> Result<(), Failure> {
-    let saved = SavedStamp::read(arguments).await?;
+    let (_, expected) = arguments.guards()?;
     let opened = Opened::to_read(locate(arguments, Absent::Tell)?).await?;
     opened.verify(true).await?;
     let stamp = opened.ask(latchkey_state::transfer::whole_stamp(&*opened.store)).await?;
@@ -36,8 +36,10 @@ pub(super) async fn check(arguments: &StoreArguments) -> Result<(), Failure> {
         Ok(())
     };
     opened.read("Checking", look).await?;
-    let loss =
-        stamp.as_ref().and_then(|it| saved.unrecorded_loss(it).or_else(|| it.open_loss().cloned()));
+    let verdict = judge(&opened.find().await?, expected.as_ref());
+    let seen = expected.and_then(|expected| expected.seen);
+    let unrecorded = stamp.as_ref().and_then(|stamp| stamp.unrecorded_loss(&seen?, None));
+    let loss = unrecorded.or_else(|| stamp.as_ref()?.open_loss().cloned());
     let loss = loss.as_ref().map(data_loss::view);
     let id = stamp.as_ref().map(|it| format!("{:016x}", it.id));
     let doubts_tokens = stamp.as_ref().is_some_and(|it| it.doubts_tokens_before_us > 0);
@@ -51,9 +53,11 @@ pub(super) async fn check(arguments: &StoreArguments) -> Result<(), Failure> {
         ("Keys", format!("{keys}, {open} of them without an outcome")),
     ]);
     let mut problems = Vec::new();
-    if id.is_none() && entries == 0 {
-        problems
-            .push("The store is empty, and no server has used it. Check its address.".to_owned());
+    if id.is_none() && (entries == 0 || expected.is_some()) {
+        problems.push("The store is empty, or has lost its id. Check its address.".to_owned());
+    }
+    if verdict == Verdict::Another {
+        problems.push(format!("{}: {}.", opened.url, crate::store::ANOTHER));
     }
     if let Some(first) = unreadable.first() {
         problems.push(format!(
@@ -63,7 +67,9 @@ pub(super) async fn check(arguments: &StoreArguments) -> Result<(), Failure> {
         ));
     }
     problems.extend(
-        loss.as_ref().map(|it| format!("{} {}", data_loss::sentence(it), data_loss::ADVICE)),
+        loss.as_ref()
+            .filter(|_| verdict != Verdict::Another)
+            .map(|it| format!("{} {}", data_loss::sentence(it), data_loss::ADVICE)),
     );
     if problems.is_empty() {
         text += "No damage, and no open loss.\n";

@@ -5,7 +5,6 @@ mod copy;
 mod inspect;
 mod opened;
 mod restore;
-mod saved_stamp;
 
 use std::path::PathBuf;
 

@@ -5,12 +5,12 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use latchkey_core::data_loss::StoreStamp;
+use latchkey_core::data_loss::{Found, StoreStamp};
 use latchkey_core::time::StoreTime;
 use latchkey_core::wire::decode_record;
 use latchkey_state::open::connect;
 use latchkey_state::stores::sqlite::SqliteStore;
-use latchkey_state::transfer::{Pages, moved, raise_counts, whole_stamp};
+use latchkey_state::transfer::{Pages, find, raise_counts, whole_stamp};
 use latchkey_state::{Collection, Entry, Inventory, StoreError, StoreUrl, Version};
 
 use crate::commands::shared::failure::Failure;
@@ -25,7 +25,7 @@ pub(super) struct Opened {
 }
 
 impl Opened {
-    /// Creates the store if it is missing.
+    /// Creates the store if it is missing, and `url` allows that.
     pub(super) async fn at(url: StoreUrl) -> Result<Self, Failure> {
         let url = url.patient();
         Ok(Self {
@@ -41,10 +41,15 @@ impl Opened {
             None => Self::at(url).await?,
         };
         // The caller reports other faults, such as damage.
-        if let Ok(Some(_)) = moved(&*opened.store).await {
-            opened.ask(whole_stamp(&*opened.store)).await?;
+        if let Ok(found) = opened.find().await {
+            crate::store::admit(&found, None, false)
+                .map_err(|error| failure(&opened.url, &error))?;
         }
         Ok(opened)
+    }
+
+    pub(super) async fn find(&self) -> Result<Found, Failure> {
+        self.ask(find(&*self.store)).await
     }
 
     pub(super) fn file(file: &Path) -> Result<Self, Failure> {
@@ -114,7 +119,9 @@ impl Opened {
 pub(super) fn failure(store: &dyn Display, error: &StoreError) -> Failure {
     let text = format!("{store}: {error}.");
     match error {
-        StoreError::Damaged(_) | StoreError::Unreadable(_) => Failure::NotDone(text),
+        StoreError::Damaged(_) | StoreError::Unreadable(_) | StoreError::Absent => {
+            Failure::NotDone(text)
+        }
         StoreError::Down(_) | StoreError::Late(_) | StoreError::Busy(_) | StoreError::Unfit(_) => {
             Failure::Unreachable(text)
         }

@@ -9,7 +9,7 @@ use latchkey_api::access::TokenInfo;
 use latchkey_api::audit::{Action, AuditEntry, Phase};
 use latchkey_api::data_loss::StoreLoss;
 use latchkey_api::keys::operations::OperationOutcome;
-use latchkey_core::data_loss::{Cause, Loss, StoreStamp, joined, ran_twice};
+use latchkey_core::data_loss::{Cause, Found, Loss, StoreStamp, Verdict, joined, judge, ran_twice};
 use latchkey_core::key::identity::Identity;
 use latchkey_core::record::placeholder::Stored;
 use latchkey_core::record::{Record, Subject};
@@ -17,7 +17,7 @@ use latchkey_core::transition::duplicates::{self, Finding};
 use latchkey_core::wire::{decode_record, decode_stored};
 use latchkey_state::duplicates::Duplicate;
 use latchkey_state::open::drive;
-use latchkey_state::transfer::{Filling, moved, put, set_record, whole_stamp};
+use latchkey_state::transfer::{Filling, put, set_record};
 use latchkey_state::{Collection, Driver, Entry, Name, StoreError, Value};
 use serde::Serialize;
 use serde_json::json;
@@ -63,23 +63,38 @@ pub(super) async fn restore(
     backup.verify(true).await?;
     // A backup of an older version does not name its store.
     // If the new store fails, the file that has moved there may be the only backup.
-    let (is_named, mut stamp) = match backup.ask(moved(&*backup.store)).await? {
-        Some((_, stamp)) => (true, stamp),
-        None => (backup.ask(whole_stamp(&*backup.store)).await?.is_some(), backup.stamp().await?),
+    let found = backup.find().await?;
+    let is_named = found.stamp.is_some();
+    let mut stamp = match found.stamp.clone() {
+        Some(stamp) => stamp,
+        None => backup.stamp().await?,
     };
+    stamp.incomplete = false;
+    stamp.moved_to = None;
     let arguments = &arguments.without_running_up();
-    let to = Opened::at(locate(arguments, Absent::Make)?).await?;
+    let url = locate(arguments, Absent::Make)?;
+    let of_another_store = || {
+        Failure::NotDone(format!(
+            "{} is a backup of another store than {url}. Nothing was changed. To add its keys and \
+             tokens all the same, pass --merge.",
+            backup.url
+        ))
+    };
+    // An emptied store no longer knows its id. A backup from before it was replaced has another one.
+    let (_, expected) = arguments.guards()?;
+    let is_predecessor =
+        expected.and_then(|expected| expected.seen).is_none_or(|seen| seen.born_us > stamp.at_us);
+    if judge(&found, expected.as_ref()) == Verdict::Another && !is_predecessor && !merge {
+        return Err(of_another_store());
+    }
+    let to = Opened::at(url.clone()).await?;
     to.verify(false).await?;
     let driver = to.ask(drive(to.store.clone())).await?;
     let log = audit_log_to_append(&driver, arguments).await?;
-    let filling = to.ask(Filling::begin(&*to.store)).await?;
+    let filling = to.ask(Filling::begin(&*to.store, &Found::default())).await?;
     let is_own = to.ask(driver.stamps()).await?.first().is_none_or(|it| it.follows(&stamp));
     if filling.is_none() && is_named && !is_own && !merge {
-        return Err(Failure::NotDone(format!(
-            "{} is a backup of another store than {}. Nothing was changed. To add its keys and \
-             tokens all the same, pass --merge.",
-            backup.url, to.url
-        )));
+        return Err(of_another_store());
     }
     if filling.is_none() && is_own {
         to.ask(record_loss(&driver, &stamp)).await?;

@@ -6,11 +6,15 @@ use crate::driver::transaction::Transaction;
 
 impl Driver {
     /// Checks the store for lost data, if a claim must not run after a loss. A store can be emptied at any
-    /// time, so the last regular inspection is not enough.
+    /// time, so the last regular inspection is not enough. If the store may have moved, all claims wait for this check.
     pub(super) async fn look_for_data_loss(&self, transactions: &mut [Transaction<'_>]) {
+        let may_have_moved = self.stamps.may_have_moved(self.clocks.ours.now());
+        let needs_check = |transaction: &Transaction<'_>| {
+            transaction.claims().any(|claim| claim.heeds_loss || may_have_moved)
+        };
         let mut parts = Vec::new();
         for transaction in &*transactions {
-            if transaction.namespace_that_heeds_losses().is_some() {
+            if needs_check(transaction) {
                 parts.push(self.part(&transaction.name));
             }
         }
@@ -23,12 +27,12 @@ impl Driver {
         parts.dedup();
         let stamps = Box::pin(self.inspect_stamps(&parts, Inspection::BeforeClaim)).await;
         let loss = self.last_loss();
-        for transaction in transactions {
-            let Some(namespace) = transaction.namespace_that_heeds_losses() else { continue };
+        for transaction in transactions.iter_mut().filter(|transaction| needs_check(transaction)) {
             let own_part = self.part(&transaction.name);
             if let Err(error) = &stamps[parts.partition_point(|part| *part < own_part)] {
                 transaction.fail(error.clone());
             }
+            let Some(namespace) = transaction.namespace_that_heeds_losses() else { continue };
             transaction.has_loss = loss.as_ref().is_some_and(|loss| loss.affects(namespace));
         }
     }

@@ -73,7 +73,7 @@ impl Connections {
         let primary = Primary::follow(&settings).await;
         let open = async {
             let client = primary.connect(&settings).await?;
-            schema::prepare(&client.client, &settings.schema).await?;
+            schema::prepare(&client.client, &settings.schema, settings.url.must_exist).await?;
             let inner = Arc::new(Inner {
                 runtime: Handle::current(),
                 settings: Arc::clone(&settings),

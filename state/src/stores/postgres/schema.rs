@@ -10,13 +10,20 @@ const SCHEMA: &str = include_str!("schema.sql");
 const VERSION: i32 = 1;
 
 /// Creates the schema if it is missing, and checks its version.
-pub(super) async fn prepare(client: &Client, schema: &str) -> Result<(), StoreError> {
+pub(super) async fn prepare(
+    client: &Client,
+    schema: &str,
+    must_exist: bool,
+) -> Result<(), StoreError> {
     let select = format!("SELECT version FROM {schema}.schema_version");
-    let mut version = client.query_typed_one(&select, &[]).await;
+    let mut version = client.query_typed(&select, &[]).await;
     if version.as_ref().is_err_and(|error| error.code() == Some(&SqlState::UNDEFINED_TABLE)) {
+        if must_exist {
+            return Err(StoreError::Absent);
+        }
         let created = client.batch_execute(&SCHEMA.replace("latchkey", schema)).await;
         // Read the version even if creating the schema failed: another server may have created it at the same time.
-        version = client.query_typed_one(&select, &[]).await;
+        version = client.query_typed(&select, &[]).await;
         version = version.map_err(|error| created.err().unwrap_or(error));
     }
     let version = match version {
@@ -25,6 +32,12 @@ pub(super) async fn prepare(client: &Client, schema: &str) -> Result<(), StoreEr
             return Err(missing_rights(client, schema, &reason(&error)).await);
         }
         Err(error) => return Err(cannot_connect(&error)),
+    };
+    let [version] = &version[..] else {
+        return Err(StoreError::Unfit(format!(
+            "a dump was restored into tables that already existed, or its restore has not ended. Keys may be missing. \
+             Stop all servers, run `ALTER SCHEMA {schema} RENAME TO {schema}_spoiled`, and restore the dump again"
+        )));
     };
     match version.get(0) {
         VERSION => check_rights(client, schema).await,

@@ -75,6 +75,13 @@ impl SqliteStore {
                 return Err(StoreError::Unfit(why).into());
             }
         };
+        let is_absent = match path.metadata() {
+            Ok(file) => file.len() == 0,
+            Err(error) => error.kind() == std::io::ErrorKind::NotFound,
+        };
+        if is_absent && url.must_exist {
+            return Err(StoreError::Absent.into());
+        }
         schema::make_private(path)?;
         schema::warn_if_remote(path);
         let trust = Trust::inherit(path);

@@ -120,7 +120,7 @@ def wrong_stores():
             (machine.folder / "server.toml").write_text(settings)
             assert machine.run(SERVE, None, "`latchkey init` has prepared").returncode
         machine.run("store backup other.sqlite", 2, "`latchkey init` has prepared")
-        machine.run("init --store sqlite:new.sqlite", 1, "`latchkey init` has prepared")
+        machine.run("init --store sqlite:new.sqlite", 1, "has used another store")
         machine.run("init --store sqlite:first.sqlite")
 
         machine.run("store copy --move sqlite:first.sqlite sqlite:./first.sqlite", 1)
@@ -138,7 +138,7 @@ def wrong_stores():
         machine.run("init --store sqlite:state.sqlite", folder="staging")
         machine.run("token list", 2, "Choose one with --config", folder="elsewhere")
         (machine.folder / "staging").rename(machine.folder / "renamed")
-        machine.run("init --store sqlite:state.sqlite", says="which is gone", folder="renamed")
+        machine.run("init --store sqlite:state.sqlite", says="The former address", folder="renamed")
         machine.run("token list", says="renamed/state.sqlite", folder="renamed")
 
 

@@ -113,3 +113,9 @@ async fn the_files_of_init_protect_their_store_if_damaged_or_in_a_renamed_folder
 -> anyhow::Result<()> {
     run("addresses.py", "damaged_and_renamed").await
 }
+
+#[tokio::test]
+async fn init_follows_a_fresh_start_but_refuses_the_dump_of_another_installation()
+-> anyhow::Result<()> {
+    run("addresses.py", "replaced").await
+}

@@ -6,7 +6,7 @@ import sqlite3
 import sys
 from contextlib import closing
 
-from machine import POSTGRES, REDIS, Machine, expect, redis, until
+from machine import ANY_PORTS, POSTGRES, REDIS, Machine, expect, redis, until
 from shop import INTO, Shop
 
 
@@ -109,8 +109,9 @@ def whole():
 
         log = machine.folder / "server.log"
         file.write_text("[1, 2")
+        machine.run(f"serve --listen 127.0.0.1:0 {ANY_PORTS}", 1, "delete the file")
+        file.unlink()
         machine.serve()
-        until("the damage is logged", lambda: "cannot notice that" in log.read_text())
         stop(machine, "server")
         expect(len(json.loads(file.read_text())), 3)
 

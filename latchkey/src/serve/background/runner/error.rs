@@ -57,7 +57,7 @@ impl TaskError {
 impl From<StoreError> for TaskError {
     fn from(error: StoreError) -> Self {
         let kind = match error {
-            StoreError::Down(_) | StoreError::Unfit(_) => ErrorKind::StoreDown,
+            StoreError::Down(_) | StoreError::Unfit(_) | StoreError::Absent => ErrorKind::StoreDown,
             StoreError::Late(_) => ErrorKind::StoreLate,
             StoreError::Busy(_) => ErrorKind::StoreBusy,
             StoreError::Damaged(_) => ErrorKind::StoreDamaged,

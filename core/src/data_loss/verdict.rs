@@ -1,0 +1,117 @@
+//! Whether a store is the one that we expect. `serve`, `init` and the commands all ask here, before they write.
+
+use super::{SeenStamp, StoreStamp};
+
+/// What there is at a store's address.
+#[derive(Clone, Debug, Default)]
+pub struct Found {
+    /// Stores of old versions have none.
+    pub stamp: Option<StoreStamp>,
+    /// Whether a server has ever written to it.
+    pub has_data: bool,
+}
+
+/// The store that we expect.
+#[derive(Clone, Copy, Debug)]
+pub struct Expected {
+    /// Its id when `latchkey init` prepared it.
+    pub id: u64,
+    /// The last stamp that we saw in it. That has another id if the store was replaced under a running server.
+    pub seen: Option<SeenStamp>,
+}
+
+/// How a store compares with the expected one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    /// It has all that we know of. So has a fresh copy: only the address tells it from its original.
+    Same,
+    /// It is missing or empty.
+    New,
+    /// It lacks writes that we know of.
+    Older,
+    /// It has never been ours.
+    Another,
+    /// Its keys have moved to this address.
+    Moved(String),
+}
+
+/// Judges a store. Read `expected` first, because a running server writes a newer stamp every second.
+#[must_use]
+pub fn judge(found: &Found, expected: Option<&Expected>) -> Verdict {
+    let Some(stamp) = &found.stamp else {
+        return match (found.has_data, expected) {
+            (false, _) => Verdict::New,
+            (true, None) => Verdict::Same,
+            (true, Some(_)) => Verdict::Older,
+        };
+    };
+    if let Some(address) = &stamp.moved_to {
+        return Verdict::Moved(address.clone());
+    }
+    let Some(Expected { id, seen }) = expected else { return Verdict::Same };
+    let is_ours = |other: u64| other == *id || seen.is_some_and(|seen| seen.store == other);
+    let reports_our_loss = stamp.loss.as_ref().is_some_and(|loss| is_ours(loss.store));
+    if is_ours(stamp.id) && seen.is_none_or(|seen| stamp.lacks(&seen).is_none()) {
+        Verdict::Same
+    } else if is_ours(stamp.id) || reports_our_loss {
+        Verdict::Older
+    } else {
+        Verdict::Another
+    }
+}
+
+impl Found {
+    /// Whether this store has all that `other` had when that was read.
+    #[must_use]
+    pub fn includes(&self, other: &Self) -> bool {
+        let Some(stamp) = &other.stamp else { return false };
+        judge(self, Some(&Expected { id: stamp.id, seen: Some(stamp.as_seen()) })) == Verdict::Same
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Verdict::{Another, Moved, New, Older, Same};
+    use super::*;
+    use crate::data_loss::{Cause, Loss};
+    use crate::time::StoreTime;
+
+    fn written(id: u64, times: &[u64]) -> StoreStamp {
+        let mut stamp = StoreStamp::new(id, StoreTime(1));
+        for time in times {
+            stamp.advance(StoreTime(*time));
+        }
+        stamp
+    }
+
+    #[test]
+    fn a_store_is_the_same_new_older_another_or_moved() {
+        let with = |stamp| Found { stamp: Some(stamp), has_data: true };
+        let marked = StoreStamp { moved_to: Some("there".into()), ..written(7, &[20]) };
+        let moved = || Moved("there".into());
+        let loss = Some(Loss::new(7, Cause::Other, 1, 20));
+        let having_seen = |id| Some(Expected { id: 7, seen: Some(written(id, &[20]).as_seen()) });
+        let columns = [None, Some(Expected { id: 7, seen: None }), having_seen(7), having_seen(8)];
+        for (name, found, verdicts) in [
+            ("empty", Found::default(), [New, New, New, New]),
+            ("no stamp", Found { stamp: None, has_data: true }, [Same, Older, Older, Older]),
+            ("as seen", with(written(7, &[10, 20])), [Same, Same, Same, Older]),
+            ("used since", with(written(7, &[20, 30])), [Same, Same, Same, Older]),
+            ("old dump", with(written(7, &[10])), [Same, Same, Older, Older]),
+            ("old dump in use", with(written(7, &[10, 30])), [Same, Same, Older, Older]),
+            ("other id", with(written(8, &[20])), [Same, Another, Another, Same]),
+            (
+                "successor",
+                with(StoreStamp { loss, ..written(9, &[]) }),
+                [Same, Older, Older, Older],
+            ),
+            ("moved", with(marked), [moved(), moved(), moved(), moved()]),
+        ] {
+            assert_eq!(
+                columns.map(|expected| judge(&found, expected.as_ref())),
+                verdicts,
+                "{name}"
+            );
+        }
+    }
+}

@@ -1,0 +1,164 @@
+"""A store's addresses, its copies, and the files that remember it. Usage: addresses.py FUNCTION"""
+
+import os
+import re
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+from machine import (
+    ANY_PORTS,
+    LATCHKEY,
+    POSTGRES,
+    REDIS,
+    Machine,
+    expect,
+    postgres_tool,
+    redis,
+    sql,
+)
+
+SERVE = f"serve --listen 127.0.0.1:0 {ANY_PORTS}"
+
+
+def run_printed(machine, message, start, folder="."):
+    command = re.search(rf"(?m)^  ({start}.*)", message)[1]
+    variables = os.environ | machine.variables | {"PATH": f"{Path(LATCHKEY).parent}:{os.environ['PATH']}"}
+    subprocess.run(command, shell=True, check=True, env=variables, cwd=machine.folder / folder)
+
+
+def serve_and_stop(machine, flags=""):
+    machine.serve(flags=flags)
+    machine.processes["server"].terminate()
+    expect(machine.processes.pop("server").wait(), 0)
+
+
+def empty_stores():
+    with Machine() as machine:
+        (machine.folder / "zero.sqlite").touch()
+        for store in POSTGRES, REDIS, "sqlite:missing.sqlite", "sqlite:zero.sqlite":
+            for command in SERVE, "token create --name anna --role operator":
+                assert machine.run(command, None, "latchkey init", LATCHKEY_STORE=store, LATCHKEY_STORE_MUST_EXIST="true").returncode
+            for command in "token list", "token confirm", "store acknowledge --reason none", "store size", "audit verify":
+                machine.run(f"{command} --store {store}", None)
+            for command in f"store check --store {store}", f"store backup b.sqlite --store {store}", f"store copy {store} sqlite:c":
+                assert machine.run(command, None).returncode
+        expect((sql("SELECT count(*) FROM pg_stat_user_tables"), redis("DBSIZE")), ("0", ":0\r\n"))
+        expect({file.name: file.stat().st_size for file in machine.folder.iterdir()}, {"zero.sqlite": 0})
+
+        (machine.folder / "server.toml").write_text(f'store = "{POSTGRES}"\nstore_must_exist = true\n')
+        machine.run(f"init --store {POSTGRES}")
+        dump = postgres_tool("pg_dump", POSTGRES)
+        postgres_tool("psql", "-Xq", POSTGRES, text=dump)
+        sql(re.search("`(ALTER .*?)`", machine.run(SERVE, 1).stderr)[1])
+        sql(dump)
+        machine.serve()
+
+
+def new_addresses():
+    with Machine() as machine:
+        machine.run(f"init --store {REDIS}")
+        machine.serve("old")
+        settings = machine.folder / "server.toml"
+        settings.write_text(settings.read_text().replace(REDIS, f"{REDIS}/0"))
+        run_printed(machine, machine.run(SERVE, 1).stderr, "latchkey init")
+        serve_and_stop(machine)
+
+        # The old login still works when `init` gets the new one.
+        redis("ACL SETUSER latchkey on >s3cret-password ~* +@all")
+        machine.run("init", LATCHKEY_STORE=REDIS.replace("//", "//latchkey:s3cret-password@"))
+        machine.kill("old")
+        machine.serve()
+        assert "user=latchkey" in redis("CLIENT LIST")
+
+        (machine.folder / "staging").mkdir()
+        refusal = machine.run("init --store sqlite:state.sqlite", 1, "separate installation", folder="staging").stderr
+        assert "s3cret" not in refusal
+        run_printed(machine, refusal, "LATCHKEY_DATA_DIR", "staging")
+        machine.kill("server")
+        serve_and_stop(machine, "--config staging/server.toml")
+        machine.run("token list", says=REDIS, folder="staging/latchkey")
+        machine.run("store backup other.sqlite", folder="staging")
+        redis("FLUSHALL")
+        machine.run("store restore staging/other.sqlite", 1, "of another store")
+        expect(redis("DBSIZE"), ":0\r\n")
+
+    with Machine() as machine:
+        machine.run(f"init --store {POSTGRES}")
+        other = f"{POSTGRES}&schema=payments"
+        run_printed(machine, machine.run(f"init --store {other}", 1).stderr, "latchkey store copy")
+        machine.run(SERVE, 1, "postgres?schema=payments")
+        machine.run(f"{SERVE} --store {other}", 1, "new address")
+        machine.run(f"init --store {other}")
+        serve_and_stop(machine)
+        machine.run(f"store copy --move {other} {POSTGRES}")
+        machine.run(f"init --store {POSTGRES}")
+        serve_and_stop(machine)
+        machine.run("store check")
+        # 0.7.0 saved no schema.
+        prepared = machine.folder / "server.store"
+        prepared.write_text(re.sub("URL=.*\n", "", prepared.read_text()))
+        machine.run(f"{SERVE} --config server.toml --store {other}", 1, "new address")
+
+
+def copy_from_before_a_move():
+    # The mark of a move is enough to open this Redis, but not this Postgres.
+    for store, says in (REDIS, "has keys or a server"), (POSTGRES, "Pass that store"):
+        with Machine() as machine:
+            machine.run("init --store sqlite:first.sqlite")
+            machine.run("store copy sqlite:first.sqlite sqlite:stale.sqlite")
+            machine.run(f"store copy --move sqlite:first.sqlite {store}")
+            machine.serve(flags=f"--store {store} --store-must-exist=false")
+            machine.run("init --store sqlite:stale.sqlite", 1, says)
+            machine.run(f"init --store {store}")
+            machine.run("store backup backup.sqlite")
+            for source in "sqlite:stale.sqlite", "--move sqlite:backup.sqlite":
+                machine.run(f"store copy {source} sqlite:first.sqlite", 3, "has moved")
+
+
+def replaced():
+    with Machine() as machine, Machine() as staging, Machine() as fresh:
+        init = "init --store sqlite:state.sqlite"
+        staging.run(init)
+        machine.run(init)
+        serve_and_stop(machine)
+        fresh.run(init)
+        for other, code, says in (staging, 1, "does not have the store"), (fresh, 0, "will run again"):
+            store = Path(shutil.copy(other.folder / "state.sqlite", machine.folder))
+            before = store.read_bytes()
+            machine.run(SERVE, 1, "not the store")
+            assert store.read_bytes() == before
+            machine.run(init, code, says)
+        serve_and_stop(machine)
+        machine.run("store copy sqlite:state.sqlite sqlite:copy.sqlite")
+        machine.run("init --store sqlite:copy.sqlite", says="stays usable")
+        machine.run("store copy --move sqlite:state.sqlite sqlite:copy.sqlite")
+
+
+def damaged_and_renamed():
+    with Machine() as machine:
+        store, folder = machine.folder / "state.sqlite", machine.folder / "release-1"
+        folder.mkdir()
+        machine.run(f"init --store sqlite:{store}", folder=folder)
+        shutil.copy(store, machine.folder / "old.sqlite")
+        serve_and_stop(machine)
+        prepared = (folder / "server.store").read_bytes()
+        for damaged in b"", b"\xff\0\0", prepared[: prepared.index(b"ID=") + 9]:
+            (folder / "server.store").write_bytes(damaged)
+            for command in SERVE, f"{SERVE} --store sqlite:new.sqlite", "init --store sqlite:new.sqlite", "token list":
+                machine.run(command, 2, "is damaged", folder=folder)
+
+        # As 0.7.0 left these files.
+        (folder / "server.store").write_bytes(re.sub(b"URL=.*\n", b"", prepared))
+        [link] = machine.folder.rglob("address-*")
+        link.unlink()
+        folder = folder.rename(machine.folder / "release-2")
+        machine.run(SERVE, 1, "--config")
+        shutil.copy(machine.folder / "old.sqlite", store)
+        machine.run("store backup nightly.sqlite", 1, "keep the older ones", folder=folder)
+        serve_and_stop(machine, "--config release-2/server.toml")
+        machine.run(f"store check --store sqlite:{store}", 1, "lost keys")
+
+
+globals()[sys.argv[1]]()
