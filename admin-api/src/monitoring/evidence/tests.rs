@@ -186,6 +186,12 @@ fn misses_count_if_they_take_the_place_of_successes_and_are_no_gets() {
 }
 
 #[test]
+fn misses_that_outlast_all_successes_get_a_note_although_they_never_rose() {
+    let level = |shop: Shop| shop.with_misses(0..20, "PUT /payments", 5).level(20);
+    assert_eq!([level(healthy_until(20)), level(healthy_until(10))], [None, Some(Note)]);
+}
+
+#[test]
 fn only_a_client_with_most_of_the_failures_is_named() {
     for (client, named) in [("shop", "shop"), (CUSTOMERS, "")] {
         let shop = healthy_until(10).with(10..12, client, 10, &[Declined]);

@@ -7,7 +7,7 @@ use latchkey_core::request::misses::Reason;
 use latchkey_state::statistics::{MissKind, NO_RULE};
 
 use super::Level;
-use super::measures::{ENOUGH, rise};
+use super::measures::{ENOUGH, Rise, in_a_row, rise};
 use super::series::Series;
 use super::traffic::Traffic;
 
@@ -51,7 +51,14 @@ impl Traffic {
                 let look_honest = kind.may_pay && (is_own || is_all_idle);
                 let clients = stopped.iter().filter(|_| kind.may_pay);
                 let of_clients = clients.filter_map(|own| rise(bad, own, false, now_s));
-                for risen in of_clients.chain(rise(bad, &traffic.successes, look_honest, now_s)) {
+                // A slow drift to another path has no rise, and ends like a night with a scanner.
+                let has_ended =
+                    traffic.successes.total() > 0 && traffic.successes.has_stopped(now_s);
+                let drift = in_a_row(bad, &traffic.successes, now_s)
+                    .filter(|_| look_honest && has_ended)
+                    .map(|since_s| Rise { since_s, replaces_good: false });
+                let of_rule = rise(bad, &traffic.successes, look_honest, now_s).or(drift);
+                for risen in of_clients.chain(of_rule) {
                     let level = if risen.replaces_good { Level::Urgent } else { Level::Note };
                     let since_s = risen.since_s;
                     let requests = bad.since(since_s);

@@ -151,7 +151,10 @@ impl Former {
                         }
                         Self::Unreadable if reports_loss => Self::Unreadable,
                         Self::Unreadable => Self::Moved(address),
-                        former => former,
+                        former @ (Self::Included
+                        | Self::HasKeys(_)
+                        | Self::NoKeys
+                        | Self::Moved(_)) => former,
                     }
                 }
                 _ if is_included => {
