@@ -1,7 +1,5 @@
 //! The gateways that have called this server.
 
-use std::collections::BTreeSet;
-
 use latchkey_api::gateways::{GatewayList, GatewayRule, GatewayWorker};
 use leptos::prelude::*;
 
@@ -93,20 +91,30 @@ fn differences(sums: &Fleet) -> Option<AnyView> {
 fn row(workers: &[GatewayWorker]) -> Option<AnyView> {
     let latest = workers.iter().min_by_key(|worker| worker.silent_s)?;
     let mut running = 0;
-    let mut versions = BTreeSet::new();
-    let mut hashes = BTreeSet::new();
+    let mut versions = Vec::new();
+    let mut hashes = Vec::new();
     for worker in workers.iter().filter(|worker| worker.live == latest.live) {
         running += u64::from(worker.executions_in_flight);
-        versions.insert(worker.filter_version.as_str());
-        hashes.insert(worker.configuration_hash.get(..12).unwrap_or(&worker.configuration_hash));
+        add_once(&mut versions, worker.filter_version.as_str());
+        add_once(
+            &mut hashes,
+            worker.configuration_hash.get(..12).unwrap_or(&worker.configuration_hash),
+        );
     }
     let (tone, text) = if latest.live { (Tone::Good, "Live") } else { (Tone::Warn, "Silent") };
     let ago = format!(" {} ago", time::span(latest.silent_s.saturating_mul(1_000_000)));
     let cells = vec![
         view! { <td>{parts::badge(text, tone, icons::of_tone(tone))}{ago}</td> }.into_any(),
         parts::cell("Running", time::count(running)),
-        parts::text_cell("Filter version", Vec::from_iter(versions).join(", ").into_any()),
-        parts::text_cell("Configuration", Vec::from_iter(hashes).join(", ").into_any()),
+        parts::text_cell("Filter version", versions.join(", ").into_any()),
+        parts::text_cell("Configuration", hashes.join(", ").into_any()),
     ];
     Some(parts::row(latest.node.clone().into_any(), cells))
+}
+
+/// A set would be a lot of code for a page to load.
+fn add_once<'a>(texts: &mut Vec<&'a str>, text: &'a str) {
+    if !texts.contains(&text) {
+        texts.push(text);
+    }
 }

@@ -1,7 +1,7 @@
 //! The tables of the "Rejections" page: conflicts and errors by client, and the keys with the most rejections.
 
 use latchkey_api::results::{ErrorRow, label};
-use latchkey_api::statistics::{ConflictList, KeyConflicts, Whole, conflicting};
+use latchkey_api::statistics::{ConflictList, KeyConflicts, Whole};
 use leptos::prelude::*;
 
 use super::super::App;
@@ -21,7 +21,8 @@ const LINES_MAX: usize = 20;
 /// Which clients' requests found their key running.
 pub(super) fn conflicts(wholes: &[Whole]) -> AnyView {
     let title = "Conflicts by client";
-    let clients = conflicting(wholes);
+    let number = |whole: &&Whole| whole.sums.all_conflicts();
+    let clients = most_first(wholes.iter().filter(|whole| number(whole) > 0).collect(), number);
     if clients.is_empty() {
         return card(title, 0, parts::empty(icons::CHECK, "No conflicts in this window", "", None));
     }

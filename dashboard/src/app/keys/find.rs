@@ -85,7 +85,7 @@ fn form(app: App, linked: Option<String>) -> AnyView {
 /// Whether `text` names neither the keys that were found, nor their client.
 fn is_rejected_request(found: &FoundKeys, text: &str) -> bool {
     let mut names = found.keys.iter().flat_map(|key| [&key.label, &key.key, &key.client]);
-    let is_named = names.any(|name| name.to_lowercase().contains(&text.to_lowercase()));
+    let is_named = names.any(|name| name.to_ascii_lowercase().contains(&text.to_ascii_lowercase()));
     !is_named && !found.exact && found.client.is_none()
 }
 
