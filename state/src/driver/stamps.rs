@@ -83,7 +83,7 @@ struct Known {
     evictions: BTreeMap<usize, Evictions>,
     /// Whether the last background check for data loss could read or write no part of the store.
     is_failing: bool,
-    /// When the last successful background check began, by the server's own clock.
+    /// When the last successful check began, by the server's own clock.
     watched_at: Option<StoreTime>,
     /// The store ids and write times that gateways have seen, queued for the next data loss check.
     reports: Vec<GatewayReport>,
@@ -113,7 +113,6 @@ impl Driver {
     /// If no part of the store can be reached and written.
     pub async fn watch(&self) -> Result<(), StoreError> {
         let parts: Vec<_> = (0..self.store.parts()).collect();
-        let began_at = self.clocks.ours.now();
         let stamps = self.inspect_stamps(&parts, Inspection::Regular).await;
         let mut unavailable_parts = 0;
         for (part, stamp) in stamps.iter().enumerate() {
@@ -126,10 +125,7 @@ impl Driver {
         let mut result = Ok(());
         for stamp in stamps {
             match stamp {
-                Ok(_) => {
-                    self.stamps.known().watched_at = Some(began_at);
-                    return Ok(());
-                }
+                Ok(_) => return Ok(()),
                 Err(error) => result = Err(error),
             }
         }
@@ -224,6 +220,7 @@ impl Driver {
         parts: &[usize],
         inspection: Inspection,
     ) -> Vec<Result<StoreStamp, StoreError>> {
+        let began_at = self.clocks.ours.now();
         // Copy the write times that gateways have seen before reading the store: a time seen after that read
         // proves no data loss.
         let reports = self.stamps.known().reports.clone();
@@ -259,7 +256,9 @@ impl Driver {
             let stamp = compared.flatten();
             if let Ok(stamp) = &stamp {
                 self.remember_stamp(parts[at], stamp, &reports);
-                self.stamps.known().evictions.insert(parts[at], evictions.clone());
+                let mut known = self.stamps.known();
+                known.evictions.insert(parts[at], evictions.clone());
+                known.watched_at = known.watched_at.max(Some(began_at));
             }
             stamps.push(stamp);
         }
