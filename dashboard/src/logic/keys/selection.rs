@@ -6,6 +6,8 @@ use std::collections::BTreeMap;
 
 use latchkey_api::keys::KeySummary;
 
+use crate::logic::series::most_first;
+
 /// The selected keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Selection {
@@ -45,9 +47,8 @@ impl Selection {
     /// The keys, the oldest first.
     #[must_use]
     pub fn keys(&self) -> Vec<KeySummary> {
-        let mut keys: Vec<_> = self.keys.values().cloned().collect();
-        keys.sort_by_key(|key| key.created_at_us);
-        keys
+        let keys = most_first(self.keys.values().collect(), |key| u64::MAX - key.created_at_us);
+        keys.into_iter().cloned().collect()
     }
 
     /// Whether this key is selected.
