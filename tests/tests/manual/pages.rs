@@ -34,7 +34,8 @@ macro_rules! tested_pages {
 
 tested_pages! {
     readme: "README.md",
-    go_live: "docs/envoy.md docs/recording.md docs/server.md docs/observe.md docs/clients.md docs/checklist.md",
+    go_live: "docs/envoy.md docs/server.md docs/observe.md docs/checklist.md",
+    go_live_with_a_shop: "docs/shops.md docs/recording.md docs/server.md docs/orders.md docs/checklist.md",
     access: "docs/access.md",
     access_details: "docs/access-details.md",
     api: "docs/api.md",
@@ -43,7 +44,6 @@ tested_pages! {
     changes: "docs/changes.md",
     check: "docs/check.md",
     data: "docs/data.md",
-    deploying: "docs/deploying.md",
     doubts: "docs/doubts.md",
     duplicates: "docs/duplicates.md",
     envoy_files: "docs/envoy-files.md",
@@ -55,11 +55,11 @@ tested_pages! {
     istio: "docs/istio.md",
     kubernetes: "docs/kubernetes.md",
     notifications: "docs/notifications.md",
-    orders: "docs/orders.md",
     platforms: "docs/platforms.md",
     regions: "docs/regions.md",
     removing: "docs/removing.md",
     rollbacks: "docs/rollbacks.md",
+    rotating: "docs/rotating.md",
     rpc: "docs/rpc.md",
     rules: "docs/rules.md",
     security: "docs/security.md",
@@ -73,6 +73,7 @@ tested_pages! {
     troubleshooting: "docs/troubleshooting.md",
     tutorial: "docs/tutorial.md",
     upgrading: "docs/upgrading.md",
+    why_409: "docs/why-409.md",
 }
 
 fn files_of(walk: &str) -> Vec<PathBuf> {

@@ -1,4 +1,4 @@
-//! The programs of `docs/clients.md` pay each order once, under faults of the network and across restarts.
+//! The programs of `docs/outcomes.md` pay each order once, under faults of the network and across restarts.
 //!
 //! The test answers each attempt itself, so events drive the steps. Timeouts are far away, unless a
 //! case is about them.
