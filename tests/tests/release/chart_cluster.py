@@ -1,4 +1,5 @@
 """Installs, scales and upgrades the chart with Helm 3 and 4, on its own API server. Pods are created, but no node runs them.
+It then applies the gateway's Deployment as the manual says, which needs `latchkey` on the path.
 
     micromamba create -p /tmp/kubernetes -c conda-forge kubernetes-server kubernetes-client etcd kubernetes-helm=4
     micromamba create -p /tmp/helm3 -c conda-forge kubernetes-helm=3
@@ -8,6 +9,7 @@ A second argument is the chart of an earlier release, to upgrade from.
 Set LATCHKEY_CRDS to a folder with the CRDs of Prometheus Operator to check its fields too. Otherwise all fields are accepted.
 """
 
+import base64
 import contextlib
 import json
 import os
@@ -19,6 +21,8 @@ import sys
 import tempfile
 import time
 from pathlib import Path
+
+from gateway import guide
 
 CHART, EARLIER_CHART = sys.argv[1], sys.argv[-1]
 ALL_OPTIONS = ["--values", Path(__file__).with_name("chart_values.json")]
@@ -229,7 +233,41 @@ def check(version):
     passed("has a Job for the first token until servers run with an open admin API")
 
 
-missing = [it for it in ["etcd", "kube-apiserver", "kube-controller-manager", "kubectl", "openssl", *HELMS.values()] if not shutil.which(it)]
+def check_gateway():
+    def get(*words):
+        return json.loads(run("kubectl", "get", *words, "--output=json"))
+
+    def secret(*words):
+        return {name: base64.b64decode(value).decode() for name, value in get("secret", *words)["data"].items()}
+
+    def apply():
+        guide.follow("kubectl apply", without="kubectl rollout")
+        return get("deployment/gateway")["spec"]["template"]["spec"]
+
+    run("kubectl", "label", "namespace", "default", "pod-security.kubernetes.io/enforce=restricted")
+    Path("ca.pem").touch()
+    guide.add_latchkey()
+    guide.follow("create secret")
+    guide.follow("deploy/kubernetes")
+    pod = apply()
+    wait("two gateways", lambda: len(get("pods")["items"]) == 2)
+    servers = secret("latchkey", "--namespace=latchkey")
+    gateways = secret(pod["containers"][0]["envFrom"][0]["secretRef"]["name"])
+    assert gateways == {"LATCHKEY_SECRET": servers["secret"], "LATCHKEY_TOKEN": servers["token"]}
+
+    assert apply() == pod, "the same files replace the pods"
+    for file, old, new in [("rules.json", "240000", "200000"), ("latchkey.env", "TOKEN=", "TOKEN=new")]:
+        Path(file).write_text(Path(file).read_text().replace(old, new))
+        before = pod
+        pod = apply()
+        assert pod != before, f"a change of {file} does not reach the pods"
+
+    give_servers = guide.commands("rotating.md", "patch secret", without="  kubectl -n latchkey rollout")
+    run("bash", "-e", "-c", f"{give_servers}\ngive_servers 'new old' 1234")
+    assert secret("latchkey", "--namespace=latchkey") == {**servers, "secret": "new old", "token": "1234"}
+
+
+missing = [it for it in ["etcd", "kube-apiserver", "kube-controller-manager", "kubectl", "latchkey", "openssl", *HELMS.values()] if not shutil.which(it)]
 if missing:
     sys.exit(f"Missing: {', '.join(missing)}.\n\n{__doc__}")
 for major, program in HELMS.items():
@@ -239,3 +277,5 @@ with contextlib.ExitStack() as cleanup:
     add_crds()
     for major in HELMS:
         check(major)
+    os.chdir(cleanup.enter_context(tempfile.TemporaryDirectory()))
+    check_gateway()

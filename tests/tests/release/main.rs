@@ -5,6 +5,7 @@
 mod chart;
 mod compose;
 mod exposure;
+mod gateway;
 mod git;
 mod image;
 mod own_envoy;
@@ -90,6 +91,7 @@ fn files_for_users_name_this_version() {
     let files = [
         include_str!("../../../deploy/compose/compose.yaml"),
         include_str!("../../../deploy/helm/latchkey/Chart.yaml"),
+        include_str!("../../../deploy/kubernetes/gateway.yaml"),
         include_str!("../../../docs/server-details.md"),
         include_str!("../../../docs/envoy-gateway.md"),
         include_str!("../../../docs/istio.md"),
