@@ -122,6 +122,11 @@ impl Document {
             .map_err(|error| InputError::config(self, "", &error))
     }
 
+    /// The filter's configuration as it is written, without defaults.
+    pub(crate) fn json(&self) -> serde_json::Value {
+        serde_json::from_str(&self.text).unwrap_or_default()
+    }
+
     /// Returns the place of a field.
     pub(crate) fn places(&self) -> impl Fn(&str) -> Place {
         // The filter accepts some JSON that is not valid YAML. There are no line numbers then.

@@ -54,8 +54,8 @@ pub use input::{Document, InputError};
 pub use into::{Fitted, IntoError, IntoRequest, Removed, into, remove};
 pub use lint::{Lint, Severity};
 pub use network::Network;
-pub use order_flags::{OrderFlags, suggest_order};
-pub use output::{Output, human, json, report, report_for_people};
+pub use order_flags::OrderFlags;
+pub use output::{Output, brief, human, json, report, report_for_people};
 pub use source::read_resources;
 pub use write::{
     IMAGE, Local, Manifests, Platform, PlatformError, RouteName, RouteNameError, STATE_SERVICE,
@@ -64,42 +64,7 @@ pub use write::{
     prints_api_keys, variables, with_servers,
 };
 
-/// Like [`check_files_against`], with nothing to compare the files with.
-#[must_use]
-#[deprecated = "use `check_files_against`"]
-pub fn check_files(
-    filter: Option<&Path>,
-    envoy: Option<&Path>,
-    strict: bool,
-    as_json: bool,
-) -> Output {
-    check_files_against(filter, envoy, &[], None, Network::default(), strict, as_json)
-}
-
-/// Checks files, and returns what `latchkey check` prints. `strict` makes warnings errors.
-/// The files are compared with the configuration in `old` and with `network`.
-/// `resources` are the files from which `envoy` loads listeners, routes and clusters.
-#[must_use]
-pub fn check_files_against(
-    filter: Option<&Path>,
-    envoy: Option<&Path>,
-    resources: &[PathBuf],
-    old: Option<&Path>,
-    network: Network,
-    strict: bool,
-    as_json: bool,
-) -> Output {
-    let checked = findings_in_files(filter, envoy, resources, old, network);
-    match checked {
-        Ok(findings) => {
-            let stdout = if as_json { json(&findings) } else { report(&findings) };
-            Output { stdout, stderr: String::new(), code: findings.exit_code(strict) }
-        }
-        Err(error) => Output::unusable(&error, as_json),
-    }
-}
-
-/// The findings of [`check_files_against`].
+/// Checks files, as [`check_against`] does. `resources` are those from which `envoy` loads listeners and clusters.
 ///
 /// # Errors
 /// If a file is unreadable or invalid.
@@ -162,12 +127,21 @@ pub fn check_against(
 }
 
 fn check_source(
-    filter: Option<&Document>,
+    mut filter: Option<&Document>,
     envoy: Option<&Source>,
     old: Option<&Document>,
     network: Network,
 ) -> Result<Findings, InputError> {
     let mut found = Findings::default();
+    if let Some((rules, source)) = filter.zip(envoy) {
+        match into::has_rules(source, rules) {
+            // Envoy's copy also has the fields that `--into` fills in.
+            Some(true) => filter = None,
+            // With `--against`, the user tries a change that is yet to be made.
+            Some(false) if old.is_none() => found.push(into::rules_outdated(source, rules)),
+            Some(false) | None => {}
+        }
+    }
     let config = filter.map(Document::config).transpose()?;
     if let (Some(document), Some(config)) = (filter, &config) {
         rules::check(config, &document.text, &document.places(), &mut found);

@@ -226,6 +226,9 @@ lints! {
     ConfigurationDiffers = ("configuration-differs", Note):
         "Envoy runs the embedded configuration. This check used the file."
         => "Embed the file in Envoy's configuration. To check what Envoy runs, pass only `--envoy`.";
+    RulesOutdated = ("rules-outdated", Warning):
+        "Envoy reads the rules from its own file, so your latest change has no effect yet."
+        => "Run `latchkey envoy-config --into envoy.yaml --config rules.json --write`, and restart Envoy.";
     RouteNamesNoRule = ("route-names-no-rule", Error):
         "The filter rejects every request on a route that names an unknown rule."
         => "Set the route's `metadata.filter_metadata.latchkey.rule` to the name of a rule, or to `off`.";
@@ -374,7 +377,7 @@ lints! {
     FileOutdated = ("file-outdated", Note):
         "The file is safe as it is. But it is from an earlier release, or you have changed it since, and \
          `--into` would now improve it."
-        => "Run `latchkey envoy-config --into FILE --write`, and restart Envoy. `--diff` shows the changes first.";
+        => "Run `latchkey envoy-config --into envoy.yaml --config rules.json --write`, and restart Envoy.";
     InnerNeedsFirstListener = ("inner-needs-first-listener", Error):
         "The internal listener has neither the client's connection nor the metadata of its request. \
          Envoy skips an empty value, so a header that a client has forged reaches your service."
@@ -647,6 +650,9 @@ lints! {
     SessionsOverlap = ("sessions-overlap", Warning):
         "Requests only wait for each other under `one_at_a_time`, with the same namespace, client and value."
         => "Keep `one_at_a_time`, unless the new rule has `once_per`. Change all gateways quickly, at a quiet time.";
+    ProtectionDropped = ("protection-dropped", Note):
+        "The new rules protect less than the old rules."
+        => "Add the finding's line to `rules.json`, unless you want this change.";
     ServersFirst = ("servers-first", Note):
         "Older servers do not know a field of this rule, so its requests get 503."
         => "[Upgrade](upgrading.md) all servers, then the filter, and then change the rules.";

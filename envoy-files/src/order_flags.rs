@@ -1,15 +1,12 @@
 //! Writes flags of `latchkey envoy-config` and `latchkey up` into a rule. An example is `--once-per`, which says where
 //! a request has the number of an order that may be paid only once.
 
-use latchkey_core::config::{ClientName, Config, Part, PathMatch, Rule};
+use latchkey_core::config::{ClientName, Config, Part, Rule};
 use serde_json::{Value, json};
 
 use crate::edit::{self, Change};
 use crate::input::{Document, InputError};
 use crate::rules::{has_shared_client, with_waits};
-
-/// How many rules a suggestion names.
-const NAMES_MAX: usize = 3;
 
 /// The values of the flags.
 #[derive(Clone, Debug, Default)]
@@ -64,8 +61,7 @@ impl OrderFlags {
         }
         let config = rules.config()?;
         let rule = &config.rules[at];
-        let file: Value = serde_json::from_str(&rules.text).unwrap_or_default();
-        let written = &file["rules"][at];
+        let written = &rules.json()["rules"][at];
         if !self.fit_any_rule() {
             self.validate(written)?;
         }
@@ -196,12 +192,6 @@ fn pattern(path: &str) -> String {
     texts.join("[^/]+") + format
 }
 
-/// Whether the rule also takes the requests next to an operation, such as `/charges/7/capture` for `/charges`.
-pub(crate) fn has_prefix(rule: &Rule) -> bool {
-    rule.matches.when.is_none()
-        && rule.matches.paths.iter().any(|path| matches!(path, PathMatch::Prefix(_)))
-}
-
 /// Only the user knows whether a second rule is another way to pay the same orders, or a refund.
 fn unclear_group(config: &Config, rule: &Rule) -> Option<String> {
     if rule.once_per.is_some() {
@@ -216,57 +206,5 @@ fn unclear_group(config: &Config, rule: &Rule) -> Option<String> {
          orders. Write `once_per` into the rule `{name}` yourself. If it pays the same orders, give \
          {rules} `\"orders\": {group}`. If it does something else, such as a refund, give each rule its \
          own name in `orders`"
-    ))
-}
-
-/// A note for rules that do not know their orders. `takes_flags` is false if they have their own file.
-/// `path_flags` are those with which the command takes a whole path.
-#[must_use]
-pub fn suggest_order(
-    rules: &Document,
-    takes_flags: bool,
-    path_flags: Option<&str>,
-) -> Option<String> {
-    let config = rules.config().ok()?;
-    // Events and sessions are not orders, and cannot have `once_per`.
-    let lacks_order = |rule: &&Rule| {
-        rule.once_per.is_none()
-            && rule.label.is_empty()
-            && !rule.is_for_events()
-            && !rule.key.is_session
-    };
-    let mut names: Vec<String> =
-        config.rules.iter().filter(lacks_order).map(|rule| format!("`{}`", rule.name)).collect();
-    if names.len() > NAMES_MAX {
-        names.truncate(NAMES_MAX);
-        names.push("…".to_owned());
-    }
-    let noun = match names.len() {
-        0 => return None,
-        1 => "rule",
-        _ => "rules",
-    };
-    let takes_flags = takes_flags && config.rules.len() == 1;
-    let [whole_path, session] = match path_flags.filter(|_| takes_flags) {
-        Some(flags) => [flags, "--one-at-a-time cookie:NAME"],
-        None => ["match.path_exact", "one_at_a_time"],
-    };
-    let narrower = if config.rules.iter().filter(lacks_order).any(has_prefix) {
-        format!(
-            " Requests without that number then get 400, so name only the payment's path, with `{whole_path}`."
-        )
-    } else {
-        String::new()
-    };
-    let [once_per, label] = if takes_flags {
-        ["--once-per body:order.id", "--label body:order.id"]
-    } else {
-        [r#""once_per": "body:order.id""#, r#""label": "body:order.id""#]
-    };
-    Some(format!(
-        "under the {noun} {}, a new key can pay an order again. To prevent that, say where the order's \
-         number is, as in `{once_per}`.{narrower} For a cart in a session, use `{session}`. \
-         To only find keys by their order, use `{label}`",
-        names.join(", ")
     ))
 }

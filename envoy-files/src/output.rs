@@ -80,6 +80,19 @@ pub fn human(findings: &Findings) -> String {
     text + &counts.join(", ") + "\n"
 }
 
+/// The findings of a command that has more to say. A note gets one line, and `latchkey check` has the rest.
+#[must_use]
+pub fn brief(findings: &Findings) -> String {
+    let mut text = String::new();
+    for finding @ Finding { lint, place, what, instead, .. } in findings.all() {
+        text += &format!("{}[{}]: {what}\n", finding.severity().name(), lint.id());
+        if finding.severity() != Severity::Note {
+            text += &format!("  at: {place}\n  why: {}\n  instead: {instead}\n", lint.why());
+        }
+    }
+    text
+}
+
 #[derive(Serialize)]
 struct FindingsJson<'a> {
     findings: Vec<FindingJson<'a>>,

@@ -8,13 +8,16 @@ use std::path::Path;
 
 use latchkey_core::hex;
 
+use crate::output::print_aside;
+
 pub(crate) const FILE: &str = "latchkey.env";
 
-/// The values of `names` in `file`. Adds random ones for missing names, and never changes a value,
+/// The values of `names` in the file at `path`. Adds random ones for missing names, and never changes a value,
 /// because stored keys need their secret.
-pub(crate) fn keep(file: &Path, names: &[String]) -> io::Result<Vec<String>> {
+pub(crate) fn keep(path: &Path, names: &[String]) -> io::Result<Vec<String>> {
     let mut file =
-        OpenOptions::new().read(true).append(true).create(true).mode(0o600).open(file)?;
+        OpenOptions::new().read(true).append(true).create(true).mode(0o600).open(path)?;
+    hide_from_git(path);
     file.lock()?;
     let mut text = String::new();
     file.read_to_string(&mut text)?;
@@ -30,6 +33,22 @@ pub(crate) fn keep(file: &Path, names: &[String]) -> io::Result<Vec<String>> {
     file.write_all(&text.as_bytes()[known..])?;
     file.sync_all()?;
     Ok(names.iter().filter_map(|name| value(&text, name)).map(str::to_owned).collect())
+}
+
+/// Lists a file with secrets in the `.gitignore` next to it, because its folder may become a repository.
+pub(crate) fn hide_from_git(file: &Path) {
+    let list = file.with_file_name(".gitignore");
+    let entry = format!("/{}", file.file_name().unwrap_or_default().display());
+    let text = String::from_utf8_lossy(&std::fs::read(&list).unwrap_or_default()).into_owned();
+    // A package must be able to remove its folder in /etc.
+    if file.starts_with("/etc") || text.lines().any(|line| line == entry) {
+        return;
+    }
+    let start = if text.is_empty() || text.ends_with('\n') { "" } else { "\n" };
+    let opened = OpenOptions::new().append(true).create(true).open(&list);
+    if let Err(error) = opened.and_then(|mut opened| writeln!(opened, "{start}{entry}")) {
+        print_aside(&format!("latchkey: cannot add {entry} to {}: {error}\n", list.display()));
+    }
 }
 
 /// The values of `names` in `file`, if it has them all.

@@ -61,28 +61,14 @@ pub(crate) fn with_groups(command_line: Command) -> Command {
 
 /// `envoy-config` has three jobs. Its `-h` shows only the flags with which most users change their own file.
 fn with_short_help(command: Command) -> Command {
-    const USUAL: [&str; 15] = [
-        "into",
-        "path",
-        "exact",
-        "client_jwt_claim",
-        "client_header",
-        "once_per",
-        "one_at_a_time",
-        "config",
-        "state",
-        "on_store_loss",
-        "timeout_ms",
-        "observe",
-        "enforce",
-        "diff",
-        "write",
-    ];
+    const USUAL: [&str; 6] = ["into", "config", "write", "diff", "state", "filter"];
     let arrange = |flag: Arg| match USUAL.iter().position(|id| flag.get_id() == id) {
         Some(place) => flag.help_heading(None).display_order(place),
         None => flag.hide_short_help(true).display_order(USUAL.len()),
     };
-    command
-        .mut_args(arrange)
-        .after_help("--help has all flags, such as those for a new file, Envoy Gateway and Istio.")
+    command.mut_args(arrange).after_help(
+        "Keep your rules in rules.json. After each change of them or of your routes, run:\n  \
+         latchkey envoy-config --into envoy.yaml --config rules.json --write\n\n\
+         --help has all flags, such as those for a new file, Envoy Gateway and Istio.",
+    )
 }

@@ -94,7 +94,7 @@ fn a_gateway_that_other_machines_reach_gets_no_public_key() {
 }
 
 #[test]
-fn each_printed_rule_takes_an_order_and_only_a_plain_envoy_suggests_one() {
+fn each_printed_rule_takes_an_order() {
     let folder = folder();
     for target in [&[][..], &["--for", "envoy-gateway"], &["--for", "istio-sidecar"]] {
         let print = |flags: &[&str]| {
@@ -103,7 +103,6 @@ fn each_printed_rule_takes_an_order_and_only_a_plain_envoy_suggests_one() {
             assert_eq!(printed.status.code(), Some(0), "{}", texts[1]);
             texts
         };
-        assert_eq!(print(&[])[1].contains("--once-per"), target.is_empty());
         let [text, notes] =
             print(&["--once-per", "body:id", "--once-per", "x-part", "--label", "ref"]);
         let text = text.replace(char::is_whitespace, "");

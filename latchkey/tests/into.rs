@@ -1,9 +1,10 @@
 //! `latchkey envoy-config --into`: what it prints, and what it does to the user's files.
 
 use std::fs::{self, File, Permissions};
+use std::io::Write as _;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, symlink};
 use std::path::PathBuf;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 const ENVOY: &str = r#"# Our gateway
 static_resources:
@@ -37,6 +38,8 @@ static_resources:
 "#;
 
 const ADD: &str = "--into envoy.yaml --path /v1/payments --client-fixed shop";
+
+const APPLY: &str = "--into envoy.yaml --config rules.json --write";
 
 /// A folder with the user's `envoy.yaml`.
 struct Folder(tempfile::TempDir);
@@ -81,6 +84,25 @@ impl Folder {
         run(&mut self.command(line))
     }
 
+    /// Writes `rules.json`, with the fields `top` above its rule.
+    fn write_rules(&self, top: &str) {
+        let rule =
+            r#"{"name": "payments", "paths": ["/v1/payments"], "client": {"fixed": "shop"}}"#;
+        fs::write(self.path("rules.json"), format!(r#"{{{top} "rules": [{rule}]}}"#)).unwrap();
+    }
+
+    /// Runs the command at a pseudo-terminal, whose screen becomes `stdout`.
+    fn at_terminal(&self, line: &str, typed: &str) -> Run {
+        const SPAWN: &str = "import os, pty, signal, sys; signal.alarm(300); \
+                             sys.exit(os.waitstatus_to_exitcode(pty.spawn(sys.argv[1:])))";
+        let (keyboard, mut keys) = std::io::pipe().unwrap();
+        keys.write_all(typed.as_bytes()).unwrap();
+        drop(keys);
+        let mut python = Command::new("python3");
+        python.args(["-c", SPAWN, env!("CARGO_BIN_EXE_latchkey"), "envoy-config"]);
+        run(python.args(line.split(' ')).current_dir(self.0.path()).stdin(Stdio::from(keyboard)))
+    }
+
     #[track_caller]
     fn succeed(&self, line: &str) -> Run {
         let run = self.run(line);
@@ -113,14 +135,85 @@ fn printing_and_the_diff_write_nothing() {
 }
 
 #[test]
-fn a_file_of_rules_that_weakens_on_store_loss_gets_a_note() {
+fn a_script_can_drop_a_protection_and_gets_the_warning_last() {
     let folder = Folder::new();
     folder.succeed(&format!("{ADD} --on-store-loss reject --write"));
-    let rules = r#"{"rules": [{"name": "payments", "paths": ["/v1/payments"], "client": {"fixed": "shop"}}]}"#;
-    fs::write(folder.path("rules.json"), rules).unwrap();
-    let notes = |flags| folder.succeed(flags).stderr;
-    assert!(notes("--into envoy.yaml --config rules.json").contains("no longer stops payments"));
-    assert!(!notes(ADD).contains("no longer stops payments"));
+    assert!(!folder.succeed(ADD).stderr.contains("on_store_loss"));
+    folder.write_rules("");
+    for line in [&APPLY.replace("--write", "--diff"), APPLY] {
+        let notes = folder.succeed(line).stderr;
+        assert!(notes.lines().last().unwrap().contains(r#""on_store_loss": "reject""#), "{notes}");
+    }
+    assert!(!folder.read("envoy.yaml").contains("on_store_loss"));
+}
+
+#[test]
+fn a_terminal_asks_only_before_it_drops_a_protection_and_the_default_is_no() {
+    const QUESTION: &str = "Continue? [y/N]";
+    let folder = Folder::new();
+    folder.write_rules("");
+    assert_eq!(folder.at_terminal(APPLY, "\n").code, Some(0));
+    folder.write_rules(r#""mode": "observe","#);
+    let before = (folder.names(), folder.read("envoy.yaml"));
+    assert!(
+        !folder.at_terminal(&APPLY.replace("--write", "--diff"), "\n").stdout.contains(QUESTION)
+    );
+    for answer in ["\n", "n\n", "what\n", "\u{4}"] {
+        let refused = folder.at_terminal(APPLY, answer);
+        let (warning, _) = refused.stdout.split_once(QUESTION).unwrap();
+        assert!(warning.contains(r#""mode": "enforce""#), "{warning}");
+        assert_eq!(refused.code, Some(1));
+        assert_eq!((folder.names(), folder.read("envoy.yaml")), before);
+    }
+    assert_eq!(folder.at_terminal(APPLY, "y\n").code, Some(0));
+    assert!(folder.read("envoy.yaml").contains("observe"));
+}
+
+#[test]
+fn git_takes_no_file_with_secrets() {
+    let folder = Folder::new();
+    fs::write(folder.path(".gitignore"), "*.wasm").unwrap();
+    folder.succeed(&format!("{ADD} --write"));
+    let list = folder.read(".gitignore");
+    folder.succeed(&format!("{ADD} --path /v1/refunds --write"));
+    assert_eq!(folder.read(".gitignore"), list);
+
+    let mut print = folder.command("--upstream 127.0.0.1:8080");
+    print.env("LATCHKEY_API_KEYS", "acme:0123456789abcdef");
+    assert_eq!(run(print.stdout(File::create(folder.path("new.yaml")).unwrap())).code, Some(0));
+    let git =
+        |line: &str| run(Command::new("git").args(line.split(' ')).current_dir(folder.0.path()));
+    git("init");
+    assert_eq!(git("ls-files --others --exclude-standard").stdout, ".gitignore\nenvoy.yaml\n");
+}
+
+#[test]
+fn a_second_secret_is_added_and_servers_are_told_their_own_variable() {
+    let folder = Folder::new();
+    let first = r#"{"id": "1", "env": "LATCHKEY_SECRET"}"#;
+    folder.write_rules(&format!(r#""secrets": [{first}],"#));
+    folder.succeed(APPLY);
+    let secrets = folder.read("latchkey.env");
+    folder.write_rules(&format!(
+        r#""secrets": [{first}, {{"id": "2", "env": "LATCHKEY_SECRET_2"}}],"#
+    ));
+    let notes = folder.succeed(APPLY).stderr;
+    assert!(notes.contains("to their LATCHKEY_SECRET,"), "{notes}");
+    assert!(folder.read("latchkey.env").starts_with(&format!("{secrets}LATCHKEY_SECRET_2=")));
+}
+
+#[test]
+fn an_init_container_gets_only_the_filter() {
+    let folder = Folder::new();
+    assert_eq!(folder.run("--filter filter.wasm --config rules.json --write").code, Some(2));
+    assert_eq!(folder.run("--filter envoy.yaml --write").code, Some(2));
+    folder.assert_untouched();
+    for _restart in 0..2 {
+        let done = folder.succeed("--filter filter.wasm --write");
+        assert_eq!((done.stdout.as_str(), done.stderr.lines().count()), ("", 1));
+    }
+    assert_eq!(folder.names(), ["envoy.yaml", "filter.wasm"]);
+    assert!(fs::read(folder.path("filter.wasm")).unwrap().starts_with(b"\0asm"));
 }
 
 #[test]
@@ -142,7 +235,8 @@ fn writing_keeps_every_earlier_version_and_a_second_run_writes_nothing() {
     let printed = folder.succeed(ADD).stdout;
     assert_eq!(folder.succeed(&format!("{ADD} --write")).stdout, "");
     assert_eq!(folder.read("envoy.yaml"), printed);
-    let written = ["envoy.yaml", "envoy.yaml.bak", "latchkey.env", "latchkey_plugin.wasm"];
+    let written =
+        [".gitignore", "envoy.yaml", "envoy.yaml.bak", "latchkey.env", "latchkey_plugin.wasm"];
     assert_eq!(folder.names(), written);
 
     assert!(folder.succeed("--into envoy.yaml --write").stderr.contains("up to date"));
@@ -162,7 +256,7 @@ fn an_update_keeps_the_filters_path_and_makes_no_second_secret() {
     folder.succeed(&format!("{ADD} --path /v1/refunds --write"));
     let text = folder.read("envoy.yaml");
     assert!(["/opt/filter.wasm", "127.0.0.9", "/v1/refunds"].iter().all(|it| text.contains(it)));
-    assert_eq!(folder.names(), ["envoy.yaml", "envoy.yaml.bak", "envoy.yaml.bak.2"]);
+    assert_eq!(folder.names(), [".gitignore", "envoy.yaml", "envoy.yaml.bak", "envoy.yaml.bak.2"]);
 }
 
 #[test]
@@ -222,17 +316,17 @@ fn a_rule_without_an_order_takes_one_later() {
 }
 
 #[test]
-fn a_service_that_checks_logins_itself_is_led_to_its_flag() {
+fn a_service_that_checks_logins_itself_is_led_to_its_field() {
     let folder = Folder::new();
     let add = "--into envoy.yaml --path /carts/{cart}/pay --once-per path:cart";
     for client in ["jwt-claim sub", "header authorization", "header x-client-id", "fixed shop"] {
         let notes = folder.run(&format!("{add} --client-{client}")).stderr;
-        assert!(notes.contains("--credential"), "{notes}");
+        assert!(notes.contains("fingerprint.headers"), "{notes}");
         assert_eq!(notes.contains("A stranger who"), client == "fixed shop", "{notes}");
     }
     let add = format!("{add} --credential header:authorization --credential cookie:id --write");
     let notes = folder.succeed(&add).stderr;
-    assert!(!notes.contains("--credential") && !notes.contains("A stranger who"), "{notes}");
+    assert!(!notes.contains("fingerprint.headers") && !notes.contains("A stranger who"), "{notes}");
     let text = folder.read("envoy.yaml").replace(char::is_whitespace, "");
     assert!(text.contains(r#""headers":["authorization","cookie:id"]"#), "{text}");
     assert!(folder.succeed(&add).stderr.contains("up to date"));

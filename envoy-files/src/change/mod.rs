@@ -4,6 +4,7 @@
 mod naming;
 mod orders;
 mod parts;
+mod protections;
 mod remedy;
 mod report;
 mod requests;
@@ -17,6 +18,7 @@ use crate::input::{Document, InputError};
 use crate::lint::{Lint, Severity};
 use crate::read::Gateway;
 use crate::source::Source;
+pub(crate) use protections::drops_protection;
 use remedy::Remedies;
 use report::Report;
 use requests::Moves;

@@ -5,7 +5,7 @@ use latchkey_core::config::{Config, Previous, Rule, RuleMode};
 
 use super::report::retention;
 use super::requests::Move;
-use super::{Lint, Report, naming};
+use super::{Lint, Report, naming, protections};
 
 /// Compares the old rule of `moved` with the new rule `to`.
 pub(super) fn check(moved: &Move, to: usize, report: &mut Report<'_>) {
@@ -36,9 +36,9 @@ pub(super) fn check(moved: &Move, to: usize, report: &mut Report<'_>) {
                 "a new key can pay a paid order again. The rule `{}` has no `once_per`",
                 new.name
             );
-            let instead =
-                "keep `once_per`, unless your service rejects a second payment of an order";
-            report.add_for(&keys, Lint::OrdersUnguarded, &format!("rules[{to}]"), what, instead);
+            let once_per = &report.old.written["rules"][moved.from]["once_per"];
+            let instead = protections::restore(new, "once_per", once_per);
+            report.add_for(&keys, Lint::OrdersUnguarded, &format!("rules[{to}]"), what, &instead);
         }
         (Some(_), Some(_)) => {
             if !finds(&news, &olds[0]) {

@@ -6,7 +6,7 @@ use latchkey_core::record::OnAmbiguous;
 
 use super::report::retention;
 use super::requests::Move;
-use super::{Lint, Report, naming, orders, sessions};
+use super::{Lint, Report, naming, orders, protections, sessions};
 use crate::read::Handling;
 
 const ROLLOUT: &str = ". During the rollout, retries of new keys get 503 at old gateways, which lack the new fingerprint";
@@ -15,6 +15,9 @@ const ROLLOUT: &str = ". During the rollout, retries of new keys get 503 at old 
 pub(crate) const REJECTED_NOW: &str = "retries get 403. No rule matches now";
 
 const ONLY_NEW_KEYS: &str = "no change. Rely on the new value only for new keys";
+
+const KEEP_ASKING: &str = "give all servers `--ask` for this rule for as long as a gateway or a stored key has `ask`. \
+    Your service must be able to answer for earlier keys too. Keys under `hold` still need a person";
 
 pub(super) fn check(moved: &Move, report: &mut Report<'_>) {
     let old = &report.old.config.rules[moved.from];
@@ -34,6 +37,7 @@ pub(super) fn check(moved: &Move, report: &mut Report<'_>) {
                 change.compare(to);
             }
             orders::check(moved, to, report);
+            protections::check(moved.from, to, report);
         }
         _ if old.mode == RuleMode::Observe => {}
         Handling::Pass if old.key.is_session => {
@@ -103,7 +107,8 @@ impl RuleChange<'_, '_> {
             }
             (RuleMode::Enforce, RuleMode::Observe) => {
                 let what = "retries run again. The rule now only observes";
-                self.add(Lint::KeysForgotten, &mode, what, "\"mode\": \"enforce\"");
+                let instead = protections::restore(new, "mode", &"enforce".into());
+                self.add(Lint::KeysForgotten, &mode, what, &instead);
             }
             (RuleMode::Enforce, RuleMode::Enforce) => {
                 self.names(new, to);
@@ -192,38 +197,9 @@ impl RuleChange<'_, '_> {
         ];
         for (field, _, which) in terms.into_iter().filter(|(_, differs, _)| *differs) {
             let what = format!("the {which} `{field}` applies to stored keys");
-            let instead = if field == "on_ambiguous" {
-                advice_on_ambiguous(before.on_ambiguous, after.on_ambiguous)
-            } else {
-                ONLY_NEW_KEYS
-            };
+            let asks = [before.on_ambiguous, after.on_ambiguous].contains(&OnAmbiguous::Ask);
+            let instead = if field == "on_ambiguous" && asks { KEEP_ASKING } else { ONLY_NEW_KEYS };
             self.add(Lint::KeysKeepOldTerms, &format!("rules[{to}].{field}"), &what, instead);
         }
-    }
-}
-
-/// A stored key adopts a stricter `on_ambiguous` at its next retry. `hold` is the strictest, followed by `ask`.
-const fn advice_on_ambiguous(before: OnAmbiguous, after: OnAmbiguous) -> &'static str {
-    match (before, after) {
-        (OnAmbiguous::Hold, OnAmbiguous::Ask) => {
-            "give all servers `--ask` for this rule first. Keys that are held now, or whose retry reaches a \
-             gateway with `hold`, still need a person"
-        }
-        (OnAmbiguous::Reexecute, OnAmbiguous::Ask) => {
-            "give all servers `--ask` for this rule first. They also ask about stored keys with an unknown \
-             outcome, so your service must be able to answer for those"
-        }
-        (OnAmbiguous::Ask, OnAmbiguous::Hold) => {
-            "remove `--ask` for this rule from the servers to stop all questions. Otherwise they ask about a \
-             stored key until its next retry"
-        }
-        (OnAmbiguous::Ask, OnAmbiguous::Reexecute) => {
-            "keep `--ask` for this rule on the servers until its stored keys are decided"
-        }
-        (
-            OnAmbiguous::Reexecute | OnAmbiguous::Hold,
-            OnAmbiguous::Reexecute | OnAmbiguous::Hold,
-        )
-        | (OnAmbiguous::Ask, OnAmbiguous::Ask) => ONLY_NEW_KEYS,
     }
 }

@@ -3,6 +3,7 @@
 
 use latchkey_core::config::RuleMode;
 
+use super::protections::restore;
 use super::requests::Move;
 use super::{Lint, Report, naming};
 
@@ -20,17 +21,19 @@ pub(super) fn check(moved: &Move, to: usize, keys: &str, report: &mut Report<'_>
     }
     let before = &naming::before(&report.old.config, moved)[0];
     let after = &naming::all(&report.new.config, new)[0];
-    let (when, instead) =
-        if new.mode == RuleMode::Observe || (!new.key.is_session && new.once_per.is_none()) {
-            ("from now on", "keep `one_at_a_time`, in a rule that enforces")
-        } else if !new.key.is_session
-            || before.key.forms != after.key.forms
-            || !naming::owner_changes(before, after).is_empty()
-        {
-            ("during the rollout", "change all gateways quickly, at a quiet time")
-        } else {
-            return;
-        };
+    let (when, instead) = if new.mode == RuleMode::Observe {
+        ("from now on", restore(new, "mode", &"enforce".into()))
+    } else if !new.key.is_session && new.once_per.is_none() {
+        let session = &report.old.written["rules"][moved.from]["one_at_a_time"];
+        ("from now on", restore(new, "one_at_a_time", session))
+    } else if !new.key.is_session
+        || before.key.forms != after.key.forms
+        || !naming::owner_changes(before, after).is_empty()
+    {
+        ("during the rollout", "change all gateways quickly, at a quiet time".to_owned())
+    } else {
+        return;
+    };
     let what = format!("requests of one session can overlap {when}, such as {}", moved.example);
-    report.add(Lint::SessionsOverlap, &field, what, instead);
+    report.add(Lint::SessionsOverlap, &field, what, &instead);
 }

@@ -13,7 +13,8 @@ const TRANSCODER: &str = "GrpcJsonTranscoder";
 const EXHAUSTED: u16 = 429;
 
 const MOVE: &str = "put it after the Latchkey filter, and into the internal listener of \
-                    `execute.cluster`. For `--into`, put it after your authentication, and add `--attached`";
+                    `execute.cluster`. For `--into`, put it after your authentication, and set the rule's \
+                    `execute.mode` to `attached`";
 
 pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     let manager = &case.guard.manager.node;

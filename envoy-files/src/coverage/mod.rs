@@ -57,7 +57,7 @@ fn has_path(rule: &Rule, path: &PathMatch, request: &Request<'_>) -> bool {
 }
 
 /// A rule's path as the list shows it.
-fn path_text(path: &PathMatch) -> String {
+pub(crate) fn path_text(path: &PathMatch) -> String {
     match path {
         PathMatch::Prefix(prefix) => format!("{prefix}*"),
         PathMatch::Exact(path) => path.clone(),

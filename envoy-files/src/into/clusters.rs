@@ -41,6 +41,7 @@ pub(super) fn plan(target: &Target<'_>, reach: &Reach<'_>, is_direct: bool, plan
     }
 }
 
+/// If the service closed a connection just as a payment is sent, its outcome would be unknown.
 fn close_idle_connections(cluster: &Node<'_>, plan: &mut Plan) {
     let has_older = OLDER_OPTIONS.iter().any(|it| cluster.get(it).is_some());
     let options = http_options(cluster).or_else(|| has_older.then(|| cluster.clone()));
@@ -57,11 +58,7 @@ fn close_idle_connections(cluster: &Node<'_>, plan: &mut Plan) {
             plan,
         ),
     }
-    plan.explain(format!(
-        "The cluster `{}` now closes idle connections after {IDLE}. If your service closed one just as a \
-         payment is sent, its outcome would be unknown.",
-        cluster.text("name").unwrap_or_default()
-    ));
+    plan.adjusted.insert("idle_timeout");
 }
 
 /// Shortens the idle timeouts that an earlier release wrote. The user's own are those that a removal leaves.
@@ -80,7 +77,7 @@ pub(super) fn update_idle_timeouts(gateway: &Gateway<'_>, source: &Source, plan:
         let is_ours = own.cluster(name).is_some_and(|own| earlier(own).is_none());
         if let Some(path) = earlier(cluster).filter(|_| is_ours) {
             plan.change(Change::set(path, IDLE));
-            plan.explain(format!("The cluster `{name}` now closes idle connections after {IDLE}."));
+            plan.adjusted.insert("idle_timeout");
             plan.gains.insert("an idle timeout below gunicorn's keep-alive timeout");
         }
     }
@@ -98,9 +95,7 @@ pub(super) fn delay_health_checks(gateway: &Gateway<'_>, plan: &mut Plan) {
             && (fields.get(JITTER).is_none() || fields.milliseconds(JITTER) == Some(0))
         {
             plan.change(Change::set(check.path_of(JITTER), "0.01s"));
-            plan.explain(format!(
-                "Health checks now have an `{JITTER}`. Otherwise the first ones time out while Envoy compiles the filter."
-            ));
+            plan.adjusted.insert(JITTER);
             plan.gains.insert("health checks that do not time out while Envoy starts");
         }
     }
@@ -129,10 +124,8 @@ fn remove_internal_mark(cluster: &Node<'_>, plan: &mut Plan) {
         Some(options) => plan.change(Change::set(options.path_of("http_filters"), filters)),
         None => set_new_option(cluster, "http_filters", filters, plan),
     }
-    plan.explain(format!(
-        "The cluster `{}` now removes `x-envoy-internal`, which Envoy adds to direct calls.",
-        cluster.text("name").unwrap_or_default()
-    ));
+    let name = cluster.text("name").unwrap_or_default();
+    plan.explain(format!("The cluster `{name}` now removes `x-envoy-internal`."));
 }
 
 /// Takes [`NOT_INTERNAL`] out of the clusters that no rule calls directly any more.

@@ -29,16 +29,16 @@ pub(super) fn plan(target: &Target<'_>, rule: &Rule, reach: &Reach<'_>, plan: &m
             policies.iter().find(|it| it.text(field).is_some_and(|it| !it.is_empty()))
         };
         if let Some(policy) = with("allow_headers").or(policies.first()) {
-            extend(target, policy, "allow_headers", &keys, plan);
+            extend(policy, "allow_headers", &keys, plan);
         }
         // Without a list in the policy, the filter's own list counts.
         if let Some(policy) = with("expose_headers") {
-            extend(target, policy, "expose_headers", &exposed, plan);
+            extend(policy, "expose_headers", &exposed, plan);
         }
     }
 }
 
-fn extend(target: &Target<'_>, policy: &Node<'_>, field: &str, headers: &[&str], plan: &mut Plan) {
+fn extend(policy: &Node<'_>, field: &'static str, headers: &[&str], plan: &mut Plan) {
     let path = policy.path_of(field);
     let planned = plan.take(&path).and_then(|it| it.as_str().map(str::to_owned));
     let old = policy.text(field).unwrap_or_default();
@@ -55,9 +55,6 @@ fn extend(target: &Target<'_>, policy: &Node<'_>, field: &str, headers: &[&str],
     }
     if list != old {
         plan.change(Change::set(path, list));
-        let line = target.line(policy.path());
-        plan.explain(format!(
-            "The CORS policy in {line} now has Latchkey's headers, so that browsers can use them."
-        ));
+        plan.adjusted.insert(field);
     }
 }

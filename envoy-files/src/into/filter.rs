@@ -6,10 +6,10 @@ use std::collections::BTreeSet;
 use latchkey_core::config::Config;
 use serde_json::{Value, json};
 
+use super::filters;
 use super::inner::Carriers;
 use super::plan::{Plan, Target};
 use super::request::IntoRequest;
-use super::{filters, rules};
 use crate::edit::Change;
 use crate::input::{Document, InputError};
 use crate::read::{CARRIER_AFTER, CARRIER_BEFORE, Filter, Guard, Manager, ROUTE_REFRESHER};
@@ -47,11 +47,7 @@ pub(super) fn place(
     for cors in all[end..].iter().filter(|it| it.kind == "Cors" && stays.is_none()) {
         plan.change(Change::remove(cors.node.path()));
         plan.change(Change::insert(list.path(), end, cors.node.value().clone()));
-        plan.explain(format!(
-            "The filter `{}` has moved from {} to the place before Latchkey, so that replays get its headers.",
-            cors.name(),
-            target.line(cors.node.path())
-        ));
+        plan.explain(format!("The filter `{}` now comes before Latchkey.", cors.name()));
     }
     let mut helpers: Vec<Value> = route_refresher(target.manager).into_iter().collect();
     helpers.extend(carriers.before.clone());
@@ -65,10 +61,7 @@ pub(super) fn place(
         (Some(guard), None) => {
             let moved = guard.filter().node.clone();
             plan.change(Change::remove(moved.path()));
-            plan.explain(format!(
-                "Latchkey has moved from {} to the router, so that all your filters see guarded requests.",
-                target.line(moved.path())
-            ));
+            plan.explain("Latchkey now comes after all your filters.".to_owned());
             insert(list.path(), end, moved.value().clone(), rules, request, plan)?;
         }
         (None, _) => insert(list.path(), end, new_filter(target), rules, request, plan)?,
@@ -132,8 +125,7 @@ pub(super) fn update(
 ) -> Result<(), InputError> {
     let plugin = &guard.plugin;
     let config = rules.config()?;
-    let embedded = guard.embedded().and_then(|(_, text)| serde_json::from_str::<Value>(&text).ok());
-    if embedded != Some(rules::json(rules)) {
+    if guard.filter().our_rules() != Some(rules.json()) {
         plan.change(Change::set(plugin.path_of("configuration"), configuration(rules)));
     }
     let passed = plugin.texts(VARIABLES_FIELD);

@@ -1,6 +1,6 @@
 //! What `latchkey check` says about a file that `--into` would refuse, or would have to update.
 
-use latchkey_core::config::{Execute, RuleMode};
+use latchkey_core::config::{Config, Execute, RuleMode};
 use serde_json::Value;
 
 use super::fit::fit;
@@ -14,7 +14,7 @@ use crate::finding::{Finding, Findings};
 use crate::input::Document;
 use crate::lint::{Lint, Severity};
 use crate::node::Node;
-use crate::read::{CARRIER_AFTER, CARRIER_BEFORE, Gateway, Inner, RULE, Route};
+use crate::read::{CARRIER_AFTER, CARRIER_BEFORE, Gateway, Guard, Inner, RULE, Route};
 use crate::rules::{execute_cluster, is_direct};
 use crate::source::Source;
 
@@ -57,6 +57,34 @@ pub(crate) fn check<'a>(
     {
         gains(&source.clone(), found);
     }
+}
+
+/// Whether `--into` has brought `rules` into the file. `None` if it refuses the file, or the file has an exact copy.
+pub(crate) fn has_rules(source: &Source, rules: &Document) -> Option<bool> {
+    let config = rules.config().ok()?;
+    if configs(&source.clone()).iter().all(|embedded| *embedded == config) {
+        return None;
+    }
+    // Both sides pass `--into`, so a field that an earlier release did not fill in is no difference.
+    let configs_with = |rules: Option<Document>| {
+        let copy = source.clone();
+        let (_, new) = fit(&copy, &copy, &IntoRequest { rules, ..IntoRequest::default() }).ok()?;
+        Some(configs(&new))
+    };
+    let present = configs_with(None)?;
+    Some(configs_with(Some(rules.clone())) == Some(present))
+}
+
+fn configs(source: &Source) -> Vec<Config> {
+    let gateway = Gateway::new(&source.file().name, &source.yaml);
+    gateway.guards().iter().filter_map(Guard::config).collect()
+}
+
+pub(crate) fn rules_outdated(source: &Source, rules: &Document) -> Finding {
+    let envoy = &source.file().name;
+    let what = format!("{envoy} is out of date: it has other rules than {}", rules.name);
+    let instead = format!("latchkey envoy-config --into {envoy} --config {} --write", rules.name);
+    Finding::new(Lint::RulesOutdated, rules.places()(""), what, instead)
 }
 
 /// Notes what another run of `--into` would improve.

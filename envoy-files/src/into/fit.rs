@@ -19,38 +19,23 @@ const STOP_GUARDING: &str = ". If you mean to stop guarding them, add `--stop-gu
 /// If an input is invalid, or if guarded requests would reach the service in another form.
 pub fn into(envoy: &Document, request: &IntoRequest) -> Result<Fitted, IntoError> {
     let source = Source::new(envoy, &request.resources)?;
-    match fit(&source, &source, request) {
-        Err(IntoError::Refused(refusals)) if !request.attached => {
-            Err(IntoError::Refused(with_true_advice(refusals, &source, request)))
+    let (mut fitted, new) = fit(&source, &source, request)?;
+    // A run that asks for nothing shows what the user has already been told.
+    let nothing = IntoRequest { listener: request.listener.clone(), ..IntoRequest::default() };
+    if let Ok((told, refreshed)) = fit(&source, &source, &nothing) {
+        let known: Vec<_> = told.findings.all().iter().map(identity).collect();
+        let is_known = |finding: &Finding| known.as_slice().contains(&identity(finding));
+        fitted.unchanged_findings = fitted.findings.take(is_known).len();
+        if refreshed.has_same_text(&source) && !new.has_same_text(&source) {
+            fitted.reasons.retain(|reason| !told.reasons.contains(reason));
         }
-        other => other,
     }
+    Ok(fitted)
 }
 
-/// Where a refusal advises `--attached`, this says if that would be refused too, and why.
-fn with_true_advice(mut refusals: Findings, source: &Source, request: &IntoRequest) -> Findings {
-    let advises_flag = |it: &Finding| it.instead.contains("`--attached`");
-    if !refusals.all().iter().any(advises_flag) {
-        return refusals;
-    }
-    let Err(IntoError::Refused(attached)) =
-        fit(source, source, &IntoRequest { attached: true, ..request.clone() })
-    else {
-        return refusals;
-    };
-    for refusal in refusals.take(advises_flag) {
-        let instead = format!(
-            "{}. `--attached` alone does not help, because of the other findings",
-            refusal.instead
-        );
-        let remains =
-            attached.all().iter().any(|it| it.lint == refusal.lint && it.place == refusal.place);
-        refusals.push(if remains { refusal } else { Finding { instead, ..refusal } });
-    }
-    for Finding { lint, place, what, instead, .. } in attached.all() {
-        refusals.add(*lint, place.clone(), what, instead);
-    }
-    refusals
+/// What stays of a finding when lines move. The switch to enforce can raise its severity.
+fn identity(finding: &Finding) -> (Severity, &str, &str) {
+    (finding.severity(), &finding.what, &finding.place.path)
 }
 
 /// `old` is what the user has passed, and `source` is the same, or lacks one of its Latchkey filters.
@@ -58,15 +43,15 @@ pub(super) fn fit(
     old: &Source,
     source: &Source,
     request: &IntoRequest,
-) -> Result<Fitted, IntoError> {
+) -> Result<(Fitted, Source), IntoError> {
     let (fitted, new) = fit_with(old, source, request, None)?;
     if fitted.findings.all().iter().all(|it| it.lint != Lint::ListeningFillsCluster) {
-        return Ok(fitted);
+        return Ok((fitted, new));
     }
     // Only the new file shows which clusters the calls pass, so we plan again with their limits.
     let new_gateway = Gateway::new(&new.file().name, &new.yaml);
     let listening_max = checks::listening_max_that_fits(&new_gateway, new.file())?;
-    Ok(fit_with(old, source, request, listening_max)?.0)
+    fit_with(old, source, request, listening_max)
 }
 
 fn fit_with(
@@ -85,8 +70,8 @@ fn fit_with(
         return Err(IntoError::Refused(plan.refusals));
     };
     let new = removal::with_record(old, source.changed(&plan.changes)?)?;
-    let mut reasons = plan.reasons;
-    let findings = judge(source, &new, request, &mut reasons)?;
+    let mut findings = judge(source, &new)?;
+    let dropped = take_dropped(&mut findings, request);
 
     // The errors of a rule that only observes count too, because it is meant to enforce one day.
     let mut refusals = Findings::default();
@@ -99,25 +84,33 @@ fn fit_with(
     if !refusals.all().is_empty() {
         return Err(IntoError::Refused(refusals));
     }
+    let mut reasons = plan.reasons;
+    if !plan.adjusted.is_empty() {
+        reasons.push(format!("Also set: `{}`.", Vec::from_iter(plan.adjusted).join("`, `")));
+    }
     if new.is_in_config_map() && gateway.guards().is_empty() {
-        reasons.push(
-            "The ConfigMap holds neither the filter nor the secret. Mount the filter into Envoy's pod, and \
-             name its path with `--filter`. Give Envoy the secret's variables, and name the server with `--state`."
-                .to_owned(),
-        );
+        let reason = "The pod also needs the filter and the secrets: docs/kubernetes.md";
+        reasons.push(reason.to_owned());
     }
     reasons.extend(differences::between(&gateway, &Gateway::new(&new.file().name, &new.yaml)));
     let (text, resources) = (new.file().text.clone(), new.files[1..].to_vec());
-    Ok((Fitted { text, resources, reasons, rules, filter, findings }, new))
+    Ok((
+        Fitted {
+            text,
+            resources,
+            reasons,
+            rules,
+            filter,
+            findings,
+            unchanged_findings: 0,
+            dropped,
+        },
+        new,
+    ))
 }
 
-/// What `latchkey check` finds in `new`. The risks that the user has asked for become `reasons`.
-fn judge(
-    old: &Source,
-    new: &Source,
-    request: &IntoRequest,
-    reasons: &mut Vec<String>,
-) -> Result<Findings, IntoError> {
+/// What `latchkey check --against` finds in `new`.
+fn judge(old: &Source, new: &Source) -> Result<Findings, IntoError> {
     new.yaml.unreadable.take();
     let gateway = Gateway::new(&new.file().name, &new.yaml);
     let mut findings = Findings::default();
@@ -129,23 +122,28 @@ fn judge(
         change::compare(None, Some(new), change::Old::Envoy(old), &mut findings)?;
     }
     gateway.report_unreadable(&mut findings);
-
-    if request.stops_guarding() {
-        for Finding { what, keys, .. } in findings.take(has_lost_rule) {
-            let keys = keys.unwrap_or_default();
-            reasons.push(format!("Be aware that {what}. This concerns the keys {keys}."));
-        }
-    } else if request.observe {
-        findings.remove(Lint::UnguardedNow);
-    }
-    // Going back to observing is the user's own decision.
-    for switch in
-        findings.take(|it| it.lint == Lint::KeysForgotten && it.place.path.ends_with(".mode"))
-    {
-        reasons.push(format!("Be aware that {}.", switch.what));
-    }
     findings.sort();
     Ok(findings)
+}
+
+/// Turns the findings that the user may accept into warnings. Leaving requests without a rule also needs a flag.
+fn take_dropped(findings: &mut Findings, request: &IntoRequest) -> Vec<String> {
+    let is_accepted = |finding: &Finding| {
+        change::drops_protection(finding)
+            || (request.stops_guarding() && has_lost_rule(finding))
+            || (request.observe && finding.lint == Lint::UnguardedNow)
+    };
+    let mut warnings = Vec::new();
+    for finding in findings.take(is_accepted) {
+        let Finding { lint, what, instead, keys, .. } = &finding;
+        let keys = keys.as_ref().filter(|_| has_lost_rule(&finding));
+        let keys = keys.map(|keys| format!(" This concerns the keys {keys}.")).unwrap_or_default();
+        let warning = format!("warning[{}]: {what}.{keys} To prevent that, {instead}.", lint.id());
+        if !warnings.contains(&warning) {
+            warnings.push(warning);
+        }
+    }
+    warnings
 }
 
 fn has_lost_rule(finding: &Finding) -> bool {

@@ -1,7 +1,6 @@
 //! `envoy-config --into`: prevents spoofing of the header that identifies clients. Envoy removes the incoming header,
 //! or the file declares a proxy that overwrites it.
 
-use latchkey_core::config::{ClientName, Rule};
 use serde_json::{Map, json};
 
 use super::plan::{Plan, Target};
@@ -10,6 +9,7 @@ use crate::checks::{EARLY, SET_BY, is_written_by_filter, should_remove};
 use crate::edit::Change;
 use crate::lint::Lint;
 use crate::read::HEADER_REMOVAL;
+use crate::write::client_headers;
 
 const KIND: &str = "type.googleapis.com/envoy.extensions.http.early_header_mutation.header_mutation.v3.HeaderMutation";
 
@@ -80,17 +80,6 @@ fn remove_early(target: &Target<'_>, plan: &mut Plan) {
         });
         let comment = "Latchkey added this. Only your authentication may set the client's name.";
         plan.change(Change::append(manager.node.path_of(EARLY), removal).with_comment(comment));
-        plan.explain(format!(
-            "In {}, Envoy now removes `{header}` from all requests before your authentication sets it. \
-             Otherwise a stranger could use another client's keys wherever that authentication is off.",
-            target.listener()
-        ));
+        plan.explain(format!("Envoy now removes any `{header}` that callers send."));
     }
-}
-
-fn client_headers(rule: &Rule) -> impl Iterator<Item = &str> {
-    rule.clients().filter_map(|client| match &client.name {
-        ClientName::Header(name) => Some(name.as_str()),
-        ClientName::JwtClaim { .. } | ClientName::UriSan | ClientName::Fixed(_) => None,
-    })
 }

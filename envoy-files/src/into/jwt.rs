@@ -60,9 +60,7 @@ pub(super) fn plan(
             ),
             (None, None) => {
                 plan.change(Change::set(node.path_of(FIELD), name));
-                plan.explain(format!(
-                    "The provider `{provider}` now has `{FIELD}`, so that Latchkey can read the verified `{claim}`."
-                ));
+                plan.adjusted.insert(FIELD);
                 continue;
             }
         };

@@ -31,11 +31,7 @@ pub(super) fn plan(target: &Target<'_>, config: &Config, reaches: &[Reach<'_>], 
     for (node, field, default) in buffers {
         if node.number(field).or(default).is_some_and(|it| it <= held_bytes) {
             plan.change(Change::set(node.path_of(field), 2 * held_bytes));
-            plan.explain(format!(
-                "In {}, `{field}` is now {}, because Envoy holds each guarded body until its key is claimed.",
-                target.listener(),
-                2 * held_bytes
-            ));
+            plan.adjusted.insert(field);
         }
     }
 
@@ -43,11 +39,11 @@ pub(super) fn plan(target: &Target<'_>, config: &Config, reaches: &[Reach<'_>], 
     for field in
         ["request_timeout", STREAM_IDLE, "common_http_protocol_options.max_stream_duration"]
     {
-        raise(target, &manager.node, field, wait_ms, plan);
+        raise(&manager.node, field, wait_ms, plan);
     }
     for route in reaches.iter().flat_map(|it| &it.routes) {
         for field in ["route.idle_timeout", "route.max_stream_duration.max_stream_duration"] {
-            raise(target, &route.node, field, wait_ms, plan);
+            raise(&route.node, field, wait_ms, plan);
         }
     }
     // If the filter fails, only this timeout ends the requests that it holds. So we write the default down.
@@ -65,17 +61,14 @@ pub(super) fn lower_listening(
     listening_max: u64,
     plan: &mut Plan,
 ) -> Result<(), InputError> {
-    let is_written = rules::json(&target.rules).pointer("/limits/listening_max").is_some();
+    let is_written = target.rules.json().pointer("/limits/listening_max").is_some();
     if is_written || u64::from(target.config.limits.listening_max) <= listening_max {
         return Ok(());
     }
     let change = Change::set("limits.listening_max", listening_max);
     target.rules = rules::changed(&target.rules, &[change])?;
     target.config = target.rules.config()?;
-    plan.explain(format!(
-        "`limits.listening_max` is now {listening_max}, so that calls which wait for a late answer leave \
-         room for new payments in your circuit breakers."
-    ));
+    plan.adjusted.insert("limits.listening_max");
     Ok(())
 }
 
@@ -89,14 +82,10 @@ fn held_bytes(rule: &Rule) -> u64 {
     }
 }
 
-fn raise(target: &Target<'_>, node: &Node<'_>, field: &str, wait_ms: u64, plan: &mut Plan) {
+fn raise(node: &Node<'_>, field: &'static str, wait_ms: u64, plan: &mut Plan) {
     if node.milliseconds(field).is_some_and(|it| it != 0 && it <= wait_ms) {
-        let (path, timeout) = (node.path_of(field), seconds(wait_ms + MARGIN_MS));
-        plan.explain(format!(
-            "`{field}` in {} is now {timeout}, because a client can wait {wait_ms} ms for a guarded request.",
-            target.line(&path)
-        ));
-        plan.change(Change::set(path, timeout));
+        plan.change(Change::set(node.path_of(field), seconds(wait_ms + MARGIN_MS)));
+        plan.adjusted.insert(field);
     }
 }
 

@@ -133,7 +133,7 @@ fn targets<'a>(
 
 fn refuse_unreached(target: &Target<'_>, plan: &mut Plan) {
     let place = target.place(&target.manager.node.path_of("route_config"));
-    let paths = rules::paths(&target.config);
+    let paths = target.config.rules.iter().map(rules::paths_of).collect::<Vec<_>>().join(" or ");
     let what = format!("no route in this file sends requests for {paths} to a cluster");
     let instead = "the paths that your clients call, before any rewrite";
     plan.refuse(Lint::CannotBeAdded, place, &what, instead);

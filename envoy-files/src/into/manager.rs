@@ -1,9 +1,7 @@
 //! `envoy-config --into`: plans the edits to one HTTP connection manager (the `Target`). A rule's requests go upstream
 //! on the client's stream (*attached*), or by the filter's own call to the cluster (*direct*) or an internal listener.
 
-use latchkey_core::config::{
-    EXECUTE_TIMEOUT_DEFAULT_MS, EXECUTE_TIMEOUT_MAX_MS, Execute, Rule, RuleMode,
-};
+use latchkey_core::config::{EXECUTE_TIMEOUT_DEFAULT_MS, EXECUTE_TIMEOUT_MAX_MS, Execute, Rule};
 use serde_json::{Value, json};
 
 use super::inner::{self, Listener};
@@ -24,8 +22,8 @@ use crate::rules::{execute_cluster, is_direct, with_waits};
 enum Mode {
     Attached,
     Direct,
-    /// Through the generated listener, for this reason.
-    Inner(String),
+    /// Through the generated listener.
+    Inner,
 }
 
 /// `kept` has the clusters of the filters that stay as they are.
@@ -35,28 +33,10 @@ pub(super) fn plan(
     kept: &[String],
     plan: &mut Plan,
 ) -> Result<(), InputError> {
-    let written = rules::json(&target.rules);
+    let written = target.rules.json();
     let mut changes = request.mode().map(|mode| rules::in_mode(&written, mode)).unwrap_or_default();
-    let observes = target.config.rules.iter().any(|it| it.mode == RuleMode::Observe);
-    if observes && request.is_from_flags && request.rules.is_some() && request.mode().is_none() {
-        let reason = "The rules in the file still only observe. To enforce them, add --enforce.";
-        plan.explain(reason.to_owned());
-    }
-    if let Some(guard) = target.guard.filter(|_| !request.is_from_flags && request.mode().is_none())
-    {
-        rules::switched_modes(guard, &target.config)
-            .into_iter()
-            .for_each(|reason| plan.explain(reason));
-    }
     if request.is_from_flags && (request.rules.is_some() || !request.order.once_per.is_empty()) {
-        if target.guard.is_none() {
-            target.config.rules.iter().for_each(|rule| plan.explain(rules::scope(rule)));
-        }
-        rules::wide_orders(&target.config).for_each(|reason| plan.explain(reason));
         rules::shared_orders(&target.config).for_each(|reason| plan.explain(reason));
-    }
-    for reason in target.guard.iter().flat_map(|it| rules::changed_paths(it, &target.config)) {
-        plan.explain(reason);
     }
     obstacles::widenings(target, request, plan);
     if !request.attached && is_hand_written(target) {
@@ -74,18 +54,22 @@ pub(super) fn plan(
     for (at, rule) in all.iter().enumerate() {
         let (mode, reach) = (&modes[at], &reaches[at]);
         let mut execute = execute(mode, &name, &written["rules"][at]["execute"]);
-        if let Some(setting) = inner::blind_setting(target, reach).filter(|_| is_direct(rule)) {
+        if is_direct(rule) && inner::is_monitored(target, reach) {
             if *mode != Mode::Direct {
                 plan.gains.insert(inner::GAIN);
             } else if direct::is_chosen(target, rule, request) {
                 // Record the user's choice for later runs.
                 execute["mode"] = "detached".into();
             } else {
-                plan.explain(direct::how_to_leave(target, rule, &setting));
+                plan.explain(format!(
+                    "The rule `{}` stays direct, so Envoy's logs and counters miss its calls. To change that, \
+                     give it `\"execute\": {{ \"cluster\": \"latchkey_execute\" }}`, and restart Envoy.",
+                    rule.name
+                ));
             }
         }
-        if *mode == Mode::Attached || !reach.routes.is_empty() {
-            plan.explain(reason(target, rule, mode, &name));
+        if *mode == Mode::Attached && !rule.key.is_session {
+            plan.explain("In attached mode, a client that hangs up leaves a stuck key.".to_owned());
         }
         if *mode != Mode::Attached {
             obstacles::of_reach(target, reach).into_iter().for_each(|it| it.refuse(target, plan));
@@ -118,7 +102,6 @@ pub(super) fn plan(
     if let Some(mut listener) = listener {
         listener.changes.drain(..).for_each(|it| plan.change(it));
         listener.obstacles.drain(..).for_each(|it| it.refuse(target, plan));
-        listener.reasons.drain(..).for_each(|it| plan.explain(it));
         if plan.inner.iter().all(|it| it.name != name) {
             let Listener { value, cluster, .. } = listener;
             plan.inner.push(InternalListener { name, value, cluster });
@@ -133,7 +116,7 @@ fn final_rules(
     mut changes: Vec<Change>,
     plan: &mut Plan,
 ) -> Result<Document, InputError> {
-    let written = rules::json(&target.rules);
+    let written = target.rules.json();
     for (at, rule) in target.config.rules.iter().enumerate() {
         let routes = Reach::of(target, rule).routes;
         let retries = Retries::at_stake(target.gateway, &routes, rule, &written["rules"][at]);
@@ -149,6 +132,7 @@ fn final_rules(
     if rules.text != changed.text {
         plan.gains.insert("retries that wait as long as the timeout");
     }
+    rules::summary::explain(target, &rules, plan)?;
     Ok(rules)
 }
 
@@ -220,9 +204,9 @@ fn choose_all(
     let mut modes: Vec<Mode> =
         rules.map(|(rule, reach)| choose(target, rule, reach, request)).collect();
     if generate(target, "", &modes, reaches)?.is_some_and(|it| it.carries_requests()) {
-        let reason = "a direct call would show your service the headers that carry values there";
+        // A direct call would show the service the headers that carry values to the listener.
         for mode in modes.iter_mut().filter(|it| **it == Mode::Direct) {
-            *mode = Mode::Inner(reason.to_owned());
+            *mode = Mode::Inner;
         }
     }
     Ok(modes)
@@ -232,17 +216,19 @@ fn choose(target: &Target<'_>, rule: &Rule, reach: &Reach<'_>, request: &IntoReq
     if request.attached || rule.execute == Execute::Attached {
         return Mode::Attached;
     }
+    // Envoy cuts a direct call when CDS replaces its cluster.
     // A change of mode needs a restart, so a filter that calls directly goes on until its rule asks for more.
     let mut clusters = reach.routes.iter().flat_map(Route::clusters);
-    let dynamic =
-        clusters.find(|it| target.gateway.can_replace(it)).filter(|_| !target.was_direct(rule));
-    let cut = dynamic.map(|name| {
-        format!("Envoy would cut a direct call when CDS replaces the cluster `{name}`")
-    });
-    let blind = inner::blind_setting(target, reach)
-        .filter(|_| !direct::is_chosen(target, rule, request) && !target.reloads_direct(rule));
-    let blind = blind.map(|setting| direct::skipped(target, &setting));
-    direct::hindrance(target, reach).or(cut).or(blind).map_or(Mode::Direct, Mode::Inner)
+    let may_be_cut =
+        clusters.any(|name| target.gateway.can_replace(name)) && !target.was_direct(rule);
+    let is_blind = inner::is_monitored(target, reach)
+        && !direct::is_chosen(target, rule, request)
+        && !target.reloads_direct(rule);
+    if direct::needs_listener(target, reach) || may_be_cut || is_blind {
+        Mode::Inner
+    } else {
+        Mode::Direct
+    }
 }
 
 /// The manager's internal listener, if a rule needs one. Managers with the same routes share one, so
@@ -272,7 +258,7 @@ fn generate(
     modes: &[Mode],
     reaches: &[Reach<'_>],
 ) -> Result<Option<Listener>, InputError> {
-    let inner = modes.iter().zip(reaches).filter(|(mode, _)| matches!(mode, Mode::Inner(_)));
+    let inner = modes.iter().zip(reaches).filter(|(mode, _)| matches!(mode, Mode::Inner));
     let reaches: Vec<&Reach<'_>> = inner.map(|(_, reach)| reach).collect();
     if reaches.is_empty() {
         return Ok(None);
@@ -285,7 +271,7 @@ fn execute(mode: &Mode, listener: &str, written: &Value) -> Value {
     let mut execute = match mode {
         Mode::Attached => return json!({ "mode": "attached" }),
         Mode::Direct => json!({ "direct": true }),
-        Mode::Inner(_) => json!({ "cluster": listener }),
+        Mode::Inner => json!({ "cluster": listener }),
     };
     for field in ["mode", "timeout_ms", "listen_ms"] {
         if let Some(value) = written.get(field) {
@@ -312,37 +298,15 @@ fn fit_timeout(
     let Some((route_ms, route)) = longest.filter(|(ms, _)| *ms == 0 || *ms > rule_ms) else {
         return;
     };
-    let (name, line) = (&rule.name, target.line(&route.node.path_of("route.timeout")));
     if route_ms == 0 {
         plan.explain(format!(
-            "The route in {line} has no timeout, but the rule `{name}` needs one, and waits {rule_ms} ms. \
-             If a payment can take longer, raise the rule's `execute.timeout_ms`."
+            "The route in {} has no timeout, but the rule `{}` needs one, and waits {rule_ms} ms. \
+             If a payment can take longer, raise the rule's `execute.timeout_ms`.",
+            target.line(&route.node.path_of("route.timeout")),
+            rule.name
         ));
-        return;
-    }
-    // `latchkey check` warns about a written timeout that is too short.
-    if written_ms.is_some() {
-        return;
-    }
-    let timeout_ms = route_ms.min(EXECUTE_TIMEOUT_MAX_MS.into());
-    execute["timeout_ms"] = timeout_ms.into();
-    plan.explain(format!(
-        "The rule `{name}` waits {timeout_ms} ms for a response, as the route in {line} does."
-    ));
-}
-
-fn reason(target: &Target<'_>, rule: &Rule, mode: &Mode, inner: &str) -> String {
-    let subject = format!("In {}, the rule `{}`", target.listener(), rule.name);
-    match mode {
-        Mode::Attached if rule.key.is_session => format!("{subject} runs attached, as you asked."),
-        Mode::Attached => format!(
-            "{subject} runs attached, as you asked. If a client hangs up during a payment, its key gets stuck."
-        ),
-        Mode::Direct => {
-            format!("{subject} calls your service directly, because its routes change nothing.")
-        }
-        Mode::Inner(why) => format!(
-            "{subject} calls your service through the internal listener `{inner}`, because {why}."
-        ),
+    } else if written_ms.is_none() {
+        // `latchkey check` warns about a written timeout that is too short.
+        execute["timeout_ms"] = route_ms.min(EXECUTE_TIMEOUT_MAX_MS.into()).into();
     }
 }

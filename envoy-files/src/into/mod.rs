@@ -8,7 +8,7 @@
 //! A module here imports only from earlier lines of this list:
 //!
 //! 1. `request`, `filters` and `plan`: what is asked, where, and the list of changes.
-//! 2. `rules` and `reach`, then `obstacles`, `direct` and `inner/`: the rules, their routes, and their mode.
+//! 2. `rules/` and `reach`, then `obstacles`, `direct` and `inner/`: the rules, their routes, and their mode.
 //! 3. `clusters`, `cors`, `filter`, `header`, `jwt`, `limits`, `replies` and `resources` each plan one part.
 //! 4. `manager` plans a connection manager, and `listeners` the whole file.
 //! 5. `fit` makes the changes and judges the result. `remove` and `findings` build on it.
@@ -35,7 +35,7 @@ mod request;
 mod resources;
 mod rules;
 
-pub(crate) use findings::check;
+pub(crate) use findings::{check, has_rules, rules_outdated};
 pub use fit::into;
 pub use remove::remove;
 pub use request::{Fitted, IntoError, IntoRequest, Removed};

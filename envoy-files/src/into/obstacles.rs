@@ -17,8 +17,8 @@ use crate::node::Node;
 use crate::read::{RULE, Route, http_options};
 
 /// The way out of most obstacles.
-pub(super) const ATTACHED: &str = "`--attached`, in which Envoy's own router sends each request. A client \
-                                   that hangs up then leaves a stuck key";
+pub(super) const ATTACHED: &str = "`\"execute\": { \"mode\": \"attached\" }` in each rule, so that Envoy's own router \
+    sends each request. A client that hangs up then leaves a stuck key";
 
 /// The way out for listeners and routes that are not in the file.
 pub(super) const DYNAMIC: &str = "listeners with their routes, in `static_resources` or in a file for LDS. \
@@ -102,7 +102,7 @@ pub(super) fn knows_requests(target: &Target<'_>, plan: &mut Plan) -> bool {
         rule.name
     );
     let instead = format!(
-        "the paths as they are after the script, such as `--path /payments`. Confirm them with a route for \
+        "the rule's `paths` as they are after the script. Confirm them with a route for \
          only these paths, which has `metadata: {{ filter_metadata: {{ latchkey: {{ rule: {} }} }} }}`. \
          The rule guards all paths of such a route",
         rule.name

@@ -27,6 +27,8 @@ pub(super) struct InternalListener {
 pub(super) struct Plan {
     pub(super) changes: Vec<Change>,
     pub(super) reasons: Vec<String>,
+    /// The fields of the user's own listeners and clusters that change. `docs/envoy-files.md` has the reasons.
+    pub(super) adjusted: BTreeSet<&'static str>,
     /// What the changes improve in a file that already has Latchkey, each as a noun. `latchkey check` lists them.
     pub(super) gains: BTreeSet<&'static str>,
     pub(super) refusals: Findings,

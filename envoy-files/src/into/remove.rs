@@ -68,7 +68,7 @@ pub fn remove(
     }
     if listener.is_some() {
         // The other filters decide which of the shared parts are still needed.
-        let rest = fit(&old, &new, &IntoRequest::default())?;
+        let (rest, _) = fit(&old, &new, &IntoRequest::default())?;
         return Ok(Removed { text: rest.text, resources: rest.resources, reasons });
     }
     if !has_record {

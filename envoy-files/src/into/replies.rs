@@ -14,7 +14,9 @@ const COMMENT: &str =
 pub(super) fn plan(target: &Target<'_>, plan: &mut Plan) {
     let manager = &target.manager.node;
     let Some(list) = manager.at("local_reply_config.mappers") else { return };
-    let Some(mapper) = mappers_for_our_replies(manager).into_iter().next() else { return };
+    if mappers_for_our_replies(manager).is_empty() {
+        return;
+    }
     let filter = json!({
         "name": REPLY_MAPPER,
         "typed_config": {
@@ -24,8 +26,5 @@ pub(super) fn plan(target: &Target<'_>, plan: &mut Plan) {
     });
     let first = json!({ "filter": { "extension_filter": filter } });
     plan.change(Change::insert(list.path(), 0, first).with_comment(COMMENT));
-    plan.explain(format!(
-        "A new mapper comes before the one in {}, which would change your service's own responses.",
-        target.line(mapper.path())
-    ));
+    plan.adjusted.insert("local_reply_config.mappers");
 }

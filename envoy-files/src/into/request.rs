@@ -73,8 +73,12 @@ pub struct Fitted {
     pub rules: Document,
     /// The path of the filter's WebAssembly file in the new file.
     pub filter: String,
-    /// What `latchkey check` finds in the new file: warnings and notes.
+    /// The warnings and notes of `latchkey check` that the old file did not have.
     pub findings: Findings,
+    /// The number of findings that the old file had too.
+    pub unchanged_findings: usize,
+    /// A warning for each protection that the change drops, with the line that keeps it.
+    pub dropped: Vec<String>,
 }
 
 /// The user's file without Latchkey.

@@ -3,12 +3,12 @@
 
 use serde_json::Value;
 
+use super::inner;
 use super::plan::Plan;
 use super::request::IntoRequest;
-use super::{inner, rules};
 use crate::edit::Change;
 use crate::endpoint::Endpoint;
-use crate::input::InputError;
+use crate::input::{Document, InputError};
 use crate::lint::Lint;
 use crate::node::Node;
 use crate::read::Gateway;
@@ -56,10 +56,6 @@ pub(super) fn plan(
         bootstrap.items(LISTENERS).into_iter().partition(is_unused);
     for listener in &unused {
         plan.change(Change::remove(listener.path()));
-        let name = listener.text("name").unwrap_or_default();
-        plan.explain(format!(
-            "No rule needs the internal listener `{name}` any more, so it is removed."
-        ));
     }
     for cluster in bootstrap.items(CLUSTERS).iter().filter(|it| is_unused(it)) {
         plan.change(Change::remove(cluster.path()));
@@ -90,9 +86,7 @@ fn name_node(bootstrap: &Node<'_>, plan: &mut Plan) {
     for (field, name) in [("node.id", "gateway-1"), ("node.cluster", "gateways")] {
         if bootstrap.at(field).is_none() {
             plan.change(Change::set(field, name));
-            plan.explain(format!(
-                "`{field}` is now `{name}`, because Envoy needs it to reload certificates. Change it as you like."
-            ));
+            plan.adjusted.insert(field);
         }
     }
 }
@@ -131,7 +125,7 @@ fn state(
             ),
         );
         plan.explain(format!(
-            "The new cluster `{name}` leads to `latchkey serve` at {}.",
+            "Envoy calls the server at {}.",
             addresses(endpoint, &request.more_servers)
         ));
         return Ok(());
@@ -139,7 +133,7 @@ fn state(
     let mut routes = gateway.managers.iter().filter_map(|it| gateway.all_routes(it)).flatten();
     if gateway.guards().is_empty() && routes.any(|it| it.clusters().contains(&name)) {
         let what = format!("your routes already use a cluster `{name}`");
-        let instead = "another name in `state.cluster` of a file for `--config`";
+        let instead = "another name in `state.cluster` of rules.json";
         plan.refuse(Lint::CannotBeAdded, gateway.place(old.path(), None), &what, instead);
         return Ok(());
     }
@@ -148,7 +142,7 @@ fn state(
     if gateway.guards().is_empty() && !is_meant(old_endpoint.as_ref(), request) {
         let what =
             format!("you already have a cluster `{name}`, which may not lead to `latchkey serve`");
-        let instead = "another name for your cluster, or in `state.cluster` of a file for `--config`. If it \
+        let instead = "another name for your cluster, or in `state.cluster` of rules.json. If it \
                        does lead there, confirm its address with `--state`";
         plan.refuse(Lint::CannotBeAdded, gateway.place(old.path(), None), &what, instead);
         return Ok(());
@@ -185,7 +179,7 @@ fn state(
 
 /// Whether the user means a cluster with this address to be that of the state endpoint.
 fn is_meant(endpoint: Option<&Endpoint>, request: &IntoRequest) -> bool {
-    let written = request.rules.as_ref().map(rules::json).unwrap_or_default();
+    let written = request.rules.as_ref().map(Document::json).unwrap_or_default();
     written["state"].get("cluster").is_some()
         || endpoint.is_some_and(|it| it.port == STATE_PORT || request.state.as_ref() == Some(it))
 }

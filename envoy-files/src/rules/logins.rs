@@ -6,8 +6,8 @@ use latchkey_core::fingerprint::BodyMode;
 use latchkey_core::http::part::is_credential_header;
 
 /// The end of each advice that asks for an authentication filter.
-pub(crate) const OWN_LOGINS: &str = "If your service checks logins itself, use `--credential PART`, or \
-    `client.fixed` with the credential in `fingerprint.headers`: see docs/identify.md#your-service-checks-logins";
+pub(crate) const OWN_LOGINS: &str = "If your service checks logins itself, use `client.fixed` \
+    with the credential in `fingerprint.headers`: see docs/identify.md#your-service-checks-logins";
 
 /// Whether only a caller with the first request's credential gets a replay.
 pub(super) fn compares_credential(rule: &Rule) -> bool {

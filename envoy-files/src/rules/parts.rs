@@ -31,8 +31,7 @@ pub(super) fn check(
     if let Some(part) = rule.once_per.iter().flat_map(|it| &it.parts).find(|it| is_session(it)) {
         let what =
             format!("the rule `{name}` names its orders by `{part}`, which seems to be a session");
-        let instead =
-            "the order's own number, or `one_at_a_time` (`--one-at-a-time`) in place of `once_per`";
+        let instead = "the order's own number, or `one_at_a_time` in place of `once_per`";
         found.add(Lint::OrderIsSession, place(".once_per"), what, instead);
     }
     invisible_texts(rule, place, found);

@@ -104,7 +104,7 @@ pub(super) fn has_only_senders(config: &Config) -> bool {
     config.rules.iter().all(is_open)
 }
 
-pub(super) fn client_headers(rule: &Rule) -> impl Iterator<Item = &str> {
+pub(crate) fn client_headers(rule: &Rule) -> impl Iterator<Item = &str> {
     rule.clients()
         .filter_map(|it| if let ClientName::Header(name) = &it.name { Some(&**name) } else { None })
 }

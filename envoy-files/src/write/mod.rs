@@ -28,6 +28,7 @@ use crate::endpoint::Endpoint;
 use crate::read::Gateway;
 use crate::{Document, Findings, InputError, Output, check, human};
 use authentication::Authentication;
+pub(crate) use authentication::client_headers;
 pub use bootstrap::Values;
 use bootstrap::Variant;
 pub use default_rules::default_rules;

@@ -8,8 +8,13 @@ use crate::bootstrap::{Bootstrap, document, filter, ids, jwt};
 pub(crate) const RULES: &str =
     r#"{ "rules": [{ "paths": ["/v1/payments"], "client": { "jwt_claim": "sub" } }] }"#;
 
-pub(crate) const LINTS: [&str; 3] =
-    ["file-outdated", "upgrade-skips-filter", "rule-timeout-below-route"];
+pub(crate) const LINTS: [&str; 5] = [
+    "file-outdated",
+    "rules-outdated",
+    "protection-dropped",
+    "upgrade-skips-filter",
+    "rule-timeout-below-route",
+];
 
 /// A user's Envoy without Latchkey: `jwt_authn`, one route and one cluster.
 pub(crate) fn envoy() -> Bootstrap {
@@ -262,21 +267,21 @@ fn envoy_chooses_the_route_again_after_a_script() {
 fn a_gateway_that_enforces_can_go_back_to_observing() {
     let enforcing = fitted(&envoy(), &with_rules(RULES));
     let back = run(&enforcing, &IntoRequest { observe: true, ..with_rules(RULES) }).unwrap();
-    assert!(back.reasons.iter().any(|it| it.contains("retries run again")), "{:?}", back.reasons);
+    assert!(back.dropped.iter().any(|it| it.contains("retries run again")), "{:?}", back.dropped);
     assert_eq!(back.findings.exit_code(false), 0);
 }
 
 #[test]
-fn a_mode_changes_by_a_flag_or_else_with_a_clear_word() {
+fn a_change_of_mode_is_announced() {
     let observing = fitted(&envoy(), &IntoRequest { observe: true, ..with_rules(RULES) });
     let switch = |request: IntoRequest| {
         let new = run(&observing, &request).unwrap();
         let is_announced =
-            new.reasons.iter().any(|reason| reason.contains("To keep its mode, add --observe"));
+            new.reasons.iter().any(|reason| reason.contains("enforces, and refuses"));
         (new.rules.text.contains("observe"), is_announced)
     };
     assert_eq!(switch(IntoRequest::default()), (true, false));
-    assert_eq!(switch(IntoRequest { enforce: true, ..IntoRequest::default() }), (false, false));
+    assert_eq!(switch(IntoRequest { enforce: true, ..IntoRequest::default() }), (false, true));
     assert_eq!(switch(with_rules(RULES)), (false, true));
 }
 
@@ -386,10 +391,7 @@ fn a_route_that_now_waits_longer_than_its_rule_is_reported() {
     let mut new = fitted(&old, &with_rules(RULES));
     *new.route(0, "route.timeout") = json!("120s");
     assert_eq!(new.ids(), ["rule-timeout-below-route"]);
-    assert_eq!(
-        ids(&run(&new, &IntoRequest::default()).unwrap().findings),
-        ["rule-timeout-below-route"]
-    );
+    assert_eq!(run(&new, &IntoRequest::default()).unwrap().unchanged_findings, 1);
 
     *old.route(0, "route.timeout") = json!("0s");
     let reasons = run(&old, &with_rules(RULES)).unwrap().reasons;
@@ -452,20 +454,15 @@ fn an_attached_filter_goes_before_grpc_web_and_after_cors() {
 }
 
 #[test]
-fn a_refusal_says_if_the_flag_that_it_advises_is_not_enough() {
+fn a_refusal_names_the_field_that_makes_the_file_work() {
+    const LINE: &str = r#""execute": { "mode": "attached" }"#;
     let mut old = envoy();
     *old.at("static_resources.clusters.0.type") = json!("ORIGINAL_DST");
-    let advice = |old: &Bootstrap| {
-        let Err(IntoError::Refused(refusals)) = run(old, &with_rules(RULES)) else {
-            panic!("accepted")
-        };
-        format!("{refusals:?}")
+    let Err(IntoError::Refused(refusals)) = run(&old, &with_rules(RULES)) else {
+        panic!("accepted")
     };
-    assert!(advice(&old).contains("`--attached`") && !advice(&old).contains("alone"));
-    own_filters_for_websockets(&mut old);
-    assert!(
-        advice(&old).contains("alone does not help") && advice(&old).contains("UpgradeSkipsFilter")
-    );
+    assert!(refusals.all()[0].instead.contains(LINE), "{refusals:?}");
+    run(&old, &with_rules(&RULES.replace(r#""paths""#, &format!(r#"{LINE}, "paths""#)))).unwrap();
 }
 
 #[test]
@@ -505,5 +502,5 @@ fn a_cluster_from_cds_gets_an_internal_listener() {
     let cluster = json!({ "@type": "type.googleapis.com/envoy.config.cluster.v3.Cluster", "name": "payments" });
     let resources = vec![document("cds.json", &format!("{:#}", json!({ "resources": [cluster] })))];
     let new = run(&old, &IntoRequest { resources, ..with_rules(RULES) }).unwrap();
-    assert!(new.reasons.iter().any(|it| it.contains("when CDS replaces")), "{:?}", new.reasons);
+    assert!(new.text.contains("internal_listener"));
 }

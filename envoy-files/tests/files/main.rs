@@ -25,3 +25,4 @@ mod recorded_changes;
 mod removal;
 mod rerouting;
 mod retries;
+mod rules_file;

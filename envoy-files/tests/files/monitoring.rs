@@ -85,8 +85,8 @@ fn a_direct_rule_that_envoy_reloads_stays_direct_until_it_names_a_cluster() {
     for request in [IntoRequest::default(), enforce, with_rules(RULES)] {
         let new = run(&old, request);
         assert!(!new.text.contains("internal_listener"));
-        assert!(new.reasons.concat().contains("stays direct"));
     }
+    assert!(run(&old, with_rules(RULES)).reasons.concat().contains("stays direct"));
     old.rule(|rule| rule["execute"] = json!({ "cluster": "latchkey_execute" }));
     assert!(run(&old, IntoRequest::default()).text.contains("internal_listener"));
 }

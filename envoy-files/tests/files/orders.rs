@@ -1,8 +1,6 @@
 //! Rules with orders, sessions and conditions: their findings, their changes, and the flags that write them.
 
-use latchkey_envoy_files::{
-    IntoError, IntoRequest, OrderFlags, check, human, report, suggest_order,
-};
+use latchkey_envoy_files::{IntoError, IntoRequest, OrderFlags, check, human, report};
 use serde_json::{Value, json};
 
 use crate::bootstrap::{document, ids};
@@ -159,15 +157,6 @@ fn a_flag_does_not_override_a_setting_that_would_break_the_promise() {
     let old = fitted(&envoy(), &with_rules(&json!({ "rules": [open] }).to_string()));
     let Err(IntoError::Input(error)) = run(&old, &once_per(&[])) else { panic!("accepted") };
     assert!(error.to_string().contains("open_to_strangers"), "{error}");
-}
-
-#[test]
-fn only_rules_that_could_name_an_order_get_a_suggestion() {
-    let suggested =
-        |rules| suggest_order(&document("rules.json", &config(rules).to_string()), false, None);
-    assert_eq!(suggested("label: id | once_per: x-id | source: stripe-events"), None);
-    let suggestion = suggested("label: id | ").unwrap();
-    assert!(suggestion.contains("the rule `r1`,") && suggestion.contains(r#""once_per""#));
 }
 
 #[rustfmt::skip]

@@ -61,7 +61,7 @@ fn json_output_has_the_same_findings() {
           "listener": null,
           "what": "`authorization` names the clients, and changes with each new credential",
           "why": "Keys belong to a client. A renewed credential, a new request id or another address looks like a new client, so a retry with it runs again.",
-          "instead": "a stable name: a header that the authentication filter sets, or `jwt_claim`. If your service checks logins itself, use `--credential PART`, or `client.fixed` with the credential in `fingerprint.headers`: see docs/identify.md#your-service-checks-logins",
+          "instead": "a stable name: a header that the authentication filter sets, or `jwt_claim`. If your service checks logins itself, use `client.fixed` with the credential in `fingerprint.headers`: see docs/identify.md#your-service-checks-logins",
           "docs": "docs/check.md#client-is-credential"
         },
         {
@@ -109,10 +109,18 @@ fn a_file_overrides_the_embedded_configuration() {
     let embedded = it.plugin("configuration.value").as_str().unwrap().to_owned();
     assert_eq!(ids(&it.findings_with_file(Some(&embedded))), [""; 0]);
     let other = embedded.replace("30000", "59000");
-    assert_eq!(ids(&it.findings_with_file(Some(&other))), ["configuration-differs"]);
+    assert_eq!(
+        ids(&it.findings_with_file(Some(&other))),
+        ["rules-outdated", "configuration-differs"]
+    );
     let longer = embedded.replace("30000", "300000");
     let found = it.findings_with_file(Some(&longer));
-    let expected = ["outer-timeout-too-short", "outer-timeout-too-short", "configuration-differs"];
+    let expected = [
+        "rules-outdated",
+        "outer-timeout-too-short",
+        "outer-timeout-too-short",
+        "configuration-differs",
+    ];
     assert_eq!(ids(&found), expected);
     *it.plugin("configuration") = serde_json::Value::Null;
     assert_eq!(ids(&it.findings_with_file(Some(&embedded))), ["configuration-differs"]);

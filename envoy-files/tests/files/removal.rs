@@ -153,7 +153,7 @@ fn a_path_or_a_rule_goes_and_the_others_go_on_enforcing() {
         (without(&[], &["pay"]), json!([["/v1/refunds"]])),
     ] {
         let new = run(&old, &request).unwrap();
-        assert!(says(&new.reasons, "retries run again"), "{:?}", new.reasons);
+        assert!(says(&new.dropped, "retries run again"), "{:?}", new.dropped);
         let rules = rules(&mut Bootstrap(serde_json::from_str(&new.text).unwrap()));
         let paths = rules["rules"].as_array().unwrap().iter().map(|it| it["paths"].clone());
         assert_eq!((paths.collect::<Value>(), &rules["mode"]), (left, &Value::Null));
@@ -168,7 +168,7 @@ fn a_path_or_a_rule_goes_and_the_others_go_on_enforcing() {
 fn a_path_also_goes_where_requests_without_a_rule_are_rejected() {
     let strict = TWO_RULES.replacen('{', r#"{ "on_unmatched": "reject","#, 1);
     let new = run(&fitted(&envoy(), &with_rules(&strict)), &without(&["/v1/quotes"], &[])).unwrap();
-    assert!(says(&new.reasons, "retries get 403"), "{:?}", new.reasons);
+    assert!(says(&new.dropped, "retries get 403"), "{:?}", new.dropped);
 }
 
 #[test]

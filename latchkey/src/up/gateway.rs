@@ -6,8 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result, bail, ensure};
 use latchkey_core::config::Config;
 use latchkey_envoy_files::{
-    Document, Endpoint, Findings, Lint, UpstreamTls, Values, human, local, needs_api_key,
-    suggest_order, variables,
+    Document, Endpoint, Findings, Lint, UpstreamTls, Values, human, local, needs_api_key, variables,
 };
 use latchkey_state::stores::tls::certificates;
 
@@ -112,12 +111,6 @@ impl Gateway {
             envoy.findings.exit_code(false) == 0,
             "these rules do not work here. Correct them, or adapt the output of `latchkey envoy-config`"
         );
-        if let Some(suggestion) =
-            suggest_order(&rules, arguments.config.is_none(), Some("--path PATH"))
-            && (arguments.upstream.is_some() || arguments.config.is_some())
-        {
-            log("up", &suggestion);
-        }
         let variables = names.into_iter().zip(secrets).collect();
         Ok(Self {
             folder,

@@ -169,7 +169,7 @@ fn hint(arguments: &UpArguments, gateway: &Gateway, dashboard: &str) -> String {
     if !example.order.is_empty() {
         lines.push("Then change only the key. The order is not paid again.".to_owned());
         if arguments.config.is_none() && arguments.path.is_empty() {
-            let line = "Each POST and PATCH without an order gets 400. To guard only the payment, add --path.";
+            let line = "Each POST and PATCH without an order gets 400.";
             lines.push(line.to_owned());
         } else if arguments.path.len() > 1 {
             lines.push(

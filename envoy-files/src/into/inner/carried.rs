@@ -128,17 +128,6 @@ impl Carried {
             all.splice(..0, filters);
         }
     }
-
-    pub(super) fn reason(&self) -> Option<String> {
-        let commands: Vec<String> = self.values.iter().map(|(it, _)| format!("`{it}`")).collect();
-        (!commands.is_empty()).then(|| {
-            format!(
-                "Only your own listener knows {}. The filter `{CARRIER_BEFORE}` passes that on in \
-                 headers, which clients cannot set and services do not see.",
-                commands.join(" and ")
-            )
-        })
-    }
 }
 
 impl Carriers {

@@ -34,10 +34,10 @@ const FORMATS: [&str; 7] = [
     "record",
 ];
 
-/// Each log of the manager that needs a copy, with that copy.
-pub(super) fn copies<'a>(manager: &Manager<'a>) -> Vec<(Node<'a>, Value)> {
+/// A copy of each log of the manager that needs one.
+pub(super) fn copies(manager: &Manager<'_>) -> Vec<Value> {
     let logs = manager.node.items_if_list("access_log").into_iter();
-    logs.filter_map(|log| copy(log.value()).map(|copy| (log, copy))).collect()
+    logs.filter_map(|log| copy(log.value())).collect()
 }
 
 /// `None` also for a log whose lines we cannot mark: one of the gRPC service, or with its format in another file.

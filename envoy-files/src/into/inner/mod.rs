@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use self::carried::Carried;
 pub(super) use self::carried::Carriers;
-pub(super) use self::monitoring::blind_setting;
+pub(super) use self::monitoring::is_monitored;
 use self::responses::Responses;
 use self::routes::Routes;
 use super::obstacles::{self, Obstacle, SUBSETS};
@@ -57,7 +57,6 @@ pub(super) struct Listener {
     pub(super) carriers: Carriers,
     /// Changes to the user's routes.
     pub(super) changes: Vec<Change>,
-    pub(super) reasons: Vec<String>,
     pub(super) obstacles: Vec<Obstacle>,
 }
 
@@ -160,9 +159,8 @@ impl Listener {
         }
 
         let carriers = Carriers::new(&carried, &responses);
-        let reasons = carried.reason().into_iter().chain(responses.reason()).collect();
         obstacles.extend(responses.obstacles);
-        Ok(Self { name: name.to_owned(), value, cluster, carriers, changes, reasons, obstacles })
+        Ok(Self { name: name.to_owned(), value, cluster, carriers, changes, obstacles })
     }
 
     /// Whether requests get headers before Latchkey that no service may see.
@@ -221,7 +219,7 @@ fn follow_manager(target: &Target<'_>, manager: &mut Value) {
     }
     let logs = logs::copies(target.manager);
     if !logs.is_empty() {
-        manager["access_log"] = logs.into_iter().map(|(_, copy)| copy).collect();
+        manager["access_log"] = logs.into();
     }
     if let Some(kb) = outer.number("max_request_headers_kb") {
         raise(&mut manager["max_request_headers_kb"], kb.saturating_mul(2).min(HEADERS_MAX_KB));

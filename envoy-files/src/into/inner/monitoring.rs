@@ -21,18 +21,14 @@ const ONE_TRY: &str = r#"function envoy_on_request(request)
 end
 "#;
 
-/// The first setting that a direct call on these routes would leave blind.
-pub(in crate::into) fn blind_setting<'a>(
-    target: &Target<'a>,
-    reach: &Reach<'a>,
-) -> Option<Node<'a>> {
-    let log = logs::copies(target.manager).into_iter().next().map(|(log, _)| log);
-    reach.routes.iter().find_map(|route| {
-        let outliers = outlier_detection(target, route).filter(|_| timeout_ms(route).is_some());
-        outliers
-            .or_else(|| route.node.get("stat_prefix"))
-            .or_else(|| route.host.items_if_list("virtual_clusters").into_iter().next())
-            .or_else(|| log.clone())
+/// Whether a direct call on these routes would leave a log, a counter or outlier detection blind.
+pub(in crate::into) fn is_monitored(target: &Target<'_>, reach: &Reach<'_>) -> bool {
+    let has_log = !logs::copies(target.manager).is_empty();
+    reach.routes.iter().any(|route| {
+        has_log
+            || outlier_detection(target, route).and(timeout_ms(route)).is_some()
+            || route.node.get("stat_prefix").is_some()
+            || !route.host.items_if_list("virtual_clusters").is_empty()
     })
 }
 

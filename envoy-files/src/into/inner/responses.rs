@@ -22,7 +22,7 @@ use crate::execution::{Edit, HeaderChange, Side, Source, commands, header_change
 use crate::into::obstacles::Obstacle;
 use crate::into::reach::has;
 use crate::node::Node;
-use crate::read::{CARRIER_BEFORE, Route};
+use crate::read::Route;
 
 /// The header that marks a response of the internal listener.
 const MARK: &str = "latchkey-decided";
@@ -138,17 +138,6 @@ impl Responses {
             mutations.push(json!({ "remove": MARK }));
         }
         mutations
-    }
-
-    pub(super) fn reason(&self) -> Option<String> {
-        let headers: Vec<String> = self.decided.iter().map(|it| format!("`{it}`")).collect();
-        (!headers.is_empty()).then(|| {
-            format!(
-                "In responses, your service has a say in {}. The filter `{CARRIER_BEFORE}` takes the \
-                 result from the internal listener.",
-                headers.join(" and ")
-            )
-        })
     }
 }
 

@@ -25,13 +25,13 @@ fails, or cannot be verified.
 `latchkey explain NAME` explains each finding and item.
 
 Examples:
-  latchkey check filter.json
-  latchkey check filter.json --envoy envoy.yaml
+  latchkey check rules.json
+  latchkey check rules.json --envoy envoy.yaml --strict
   latchkey check --envoy envoy.yaml --json
   latchkey check --envoy http://127.0.0.1:9901
   latchkey check --production --envoy envoy.yaml --accept backup
   latchkey check --requests purchase.har
-  latchkey check filter.json --requests purchase.har
+  latchkey check rules.json --requests purchase.har
   latchkey check new.json --against old.json
   latchkey check new.json --against http://127.0.0.1:9901
   latchkey check --envoy envoy.yaml --round-trip-ms 90 --mbit-per-s 100
@@ -42,7 +42,7 @@ Examples:
 #[command(group = clap::ArgGroup::new("input").required(true).multiple(true))]
 #[expect(clippy::doc_markdown, reason = "these comments are the flags' help: plain text")]
 pub struct CheckArguments {
-    /// The filter's configuration, JSON
+    /// Your rules, as JSON. With --envoy, a warning says if Envoy's file is out of date
     #[arg(value_name = "FILTER", group = "input")]
     pub filter: Option<PathBuf>,
 

@@ -7,6 +7,11 @@ use super::pairing::{advice, is_name_of_a_release, is_own_name, is_taken};
 use crate::embedded::FILTER;
 use crate::environment;
 
+const SAME_VALUES: &str = "Back it up. Envoy and all servers need these same values";
+
+const OTHER_NAMES: &str = "Back it up, and load it for Envoy. Servers ignore other names, so add a new secret \
+    to their LATCHKEY_SECRET, after a space. See docs/rotating.md";
+
 /// The file that standard output goes to. A pipe or a terminal has none.
 pub(super) fn file_of_output() -> Option<PathBuf> {
     fs::canonicalize("/dev/stdout").ok().filter(|it| it.is_file())
@@ -44,12 +49,10 @@ pub(super) fn write(
     if !names.is_empty() {
         let file = folder.join(environment::FILE);
         environment::keep(&file, &names).map_err(|error| cannot_write(&file, &error))?;
-        notes.push(format!(
-            "{} has {}. Keep it, and load it for Envoy and the server: set -a; . ./{}; set +a",
-            file.display(),
-            names.join(" and "),
-            environment::FILE
-        ));
+        let is_read_by_servers =
+            |name: &String| name == "LATCHKEY_SECRET" || name == "LATCHKEY_TOKEN";
+        let advice = if names.iter().all(is_read_by_servers) { SAME_VALUES } else { OTHER_NAMES };
+        notes.push(format!("{} has {}. {advice}", file.display(), names.join(" and ")));
     }
     Ok(notes)
 }

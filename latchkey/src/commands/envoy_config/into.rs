@@ -8,7 +8,8 @@ use clap::Args;
 use latchkey_core::config::{DEFAULT_RULE, NO_RULE};
 use latchkey_core::request::misses::is_words;
 use latchkey_envoy_files::{
-    Document, Fitted, IntoError, IntoRequest, OrderFlags, Output, human, read_resources, variables,
+    Document, Fitted, IntoError, IntoRequest, OrderFlags, Output, brief, human, read_resources,
+    variables,
 };
 use serde_json::{Value, json};
 use similar::TextDiff;
@@ -16,7 +17,10 @@ use similar::TextDiff;
 use super::pairing::{self, Pairing, Replacement};
 use super::replace::{overwrite, replace};
 use super::{EnvoyConfigArguments, as_lines, files};
+use crate::commands::shared::terminal;
 use crate::embedded::FILTER_FILE;
+use crate::environment::{self, hide_from_git};
+use crate::output::print_aside;
 
 /// The exit code if Latchkey cannot be added safely.
 const EXIT_REFUSED: u8 = 1;
@@ -129,10 +133,6 @@ pub(super) struct IntoArguments {
     /// Print what would change, and write nothing
     #[arg(long, conflicts_with_all = ["write", "files"])]
     diff: bool,
-
-    /// Change the file, and keep the old one as FILE.bak
-    #[arg(long)]
-    write: bool,
 }
 
 impl IntoArguments {
@@ -164,7 +164,7 @@ impl IntoArguments {
 /// Why a file cannot be read or written. The user's file is unchanged then.
 pub(super) fn run(file: &Path, arguments: &EnvoyConfigArguments) -> Result<Output, String> {
     let flags = &arguments.existing;
-    let old = read(file, flags.write)?;
+    let old = read(file, arguments.write)?;
     let resources = read_resources(file, &old, &flags.resources).map_err(|it| it.to_string())?;
     let (paths, resources): (Vec<_>, Vec<_>) = resources.into_iter().unzip();
     let olds = [vec![old.clone()], resources.clone()].concat();
@@ -178,8 +178,8 @@ pub(super) fn run(file: &Path, arguments: &EnvoyConfigArguments) -> Result<Outpu
         return match latchkey_envoy_files::remove(&old, &resources, flags.listener.as_deref()) {
             Ok(new) => {
                 let files = users_files(&new.text, &new.resources);
-                ensure_printable(&files, flags)?;
-                finish(&files, flags, new.reasons, "restart Envoy")
+                ensure_printable(&files, arguments)?;
+                finish(&files, arguments, new.reasons, "restart Envoy")
             }
             Err(error) => refuse(error, &format!("take Latchkey out of {}", old.name)),
         };
@@ -199,14 +199,32 @@ pub(super) fn run(file: &Path, arguments: &EnvoyConfigArguments) -> Result<Outpu
         Err(error) => return refuse(error, &format!("add Latchkey to {}", old.name)),
     };
     let files = users_files(&new.text, &new.resources);
-    ensure_printable(&files, flags)?;
-    let mut notes = new.reasons.clone();
-    // These come first, because Envoy cannot start from the new configuration without them.
-    notes.extend(write_files(&files, arguments, &new, replacement)?);
-    let mut output = finish(&files, flags, notes, "start `latchkey serve`, and restart Envoy")?;
-    if !new.findings.all().is_empty() {
-        output.stderr.insert_str(0, &human(&new.findings));
+    ensure_printable(&files, arguments)?;
+    print_aside(&(brief(&new.findings) + &as_lines(&new.reasons)));
+    let mut warnings = as_lines(&new.dropped);
+    if !warnings.is_empty() && arguments.write && arguments.config.is_some() && terminal::is_there()
+    {
+        print_aside(&std::mem::take(&mut warnings));
+        if !terminal::agrees().unwrap_or(false) {
+            return Ok(refusal("Nothing was changed.\n".to_owned()));
+        }
     }
+    // These come first, because Envoy cannot start from the new configuration without them.
+    let mut notes = write_files(&files, arguments, &new, replacement)?;
+    if new.unchanged_findings > 0 {
+        let count = new.unchanged_findings;
+        notes.push(format!(
+            "unchanged findings: {count}. See `latchkey check --envoy {}`",
+            old.name
+        ));
+    }
+    let next = if is_new(&files, &new.filter) {
+        "start `latchkey serve`, and restart Envoy"
+    } else {
+        "restart Envoy"
+    };
+    let mut output = finish(&files, arguments, notes, next)?;
+    output.stderr += &warnings;
     Ok(output)
 }
 
@@ -248,16 +266,21 @@ fn refuse(error: IntoError, aim: &str) -> Result<Output, String> {
     match error {
         IntoError::Input(error) => Err(error.to_string()),
         IntoError::Refused(findings) => {
-            let refusal = format!("cannot {aim} safely. Nothing was changed");
-            let stderr = human(&findings) + &as_lines(&[refusal]);
-            Ok(Output { stdout: String::new(), stderr, code: EXIT_REFUSED })
+            let note = format!("cannot {aim} safely. Nothing was changed");
+            Ok(refusal(human(&findings) + &as_lines(&[note])))
         }
     }
 }
 
+const fn refusal(stderr: String) -> Output {
+    Output { stdout: String::new(), stderr, code: EXIT_REFUSED }
+}
+
 /// Standard output holds only the first file.
-fn ensure_printable(files: &[UsersFile], flags: &IntoArguments) -> Result<(), String> {
-    let other = files[1..].iter().find(|it| it.is_changed() && !flags.write && !flags.diff);
+fn ensure_printable(files: &[UsersFile], arguments: &EnvoyConfigArguments) -> Result<(), String> {
+    let other = files[1..]
+        .iter()
+        .find(|it| it.is_changed() && !arguments.write && !arguments.existing.diff);
     other.map_or(Ok(()), |it| {
         Err(format!("{} has to change too, so add --diff or --write", it.old.name))
     })
@@ -266,7 +289,7 @@ fn ensure_printable(files: &[UsersFile], flags: &IntoArguments) -> Result<(), St
 /// Writes, shows or prints the new files. `next` is what the user has to do after --write.
 fn finish(
     files: &[UsersFile],
-    flags: &IntoArguments,
+    arguments: &EnvoyConfigArguments,
     mut notes: Vec<String>,
     next: &str,
 ) -> Result<Output, String> {
@@ -274,15 +297,17 @@ fn finish(
     let name = &first.old.name;
     if !files.iter().any(UsersFile::is_changed) {
         notes.push(format!("{name} is up to date"));
-    } else if flags.write {
+    } else if arguments.write {
         notes.extend(write(files)?);
-        notes.push(format!("next, {next} with {name}"));
+        // Earlier releases did not list this file.
+        hide_from_git(&first.path.with_file_name(environment::FILE));
+        notes.push(format!("next, {next}"));
     } else if first.path.is_file() {
         notes.push(format!("{name} is unchanged. To change it, run this with --write"));
     }
-    let stdout = if flags.write {
+    let stdout = if arguments.write {
         String::new()
-    } else if flags.diff {
+    } else if arguments.existing.diff {
         files.iter().map(|it| diff(&it.old, &it.new)).collect()
     } else {
         first.new.clone()
@@ -298,6 +323,12 @@ fn write(files: &[UsersFile]) -> Result<Vec<String>, String> {
         match if at == 0 { replace(path, &old.text, new) } else { overwrite(path, &old.text, new) }
         {
             Ok(copy) => {
+                // Envoy's file can have API keys. The pattern also fits later copies, such as FILE.bak.2.
+                let name = copy.to_string_lossy();
+                hide_from_git(
+                    format!("{}*", name.trim_end_matches(char::is_numeric).trim_end_matches('.'))
+                        .as_ref(),
+                );
                 notes.push(format!("changed {}. The old file is {}", old.name, copy.display()))
             }
             Err(error) => {
@@ -360,10 +391,9 @@ fn is_new(files: &[UsersFile], name: &str) -> bool {
 
 /// Where the filter and the secret go. A pipe has no folder, and a diff writes nothing.
 fn output_folder(files: &[UsersFile], arguments: &EnvoyConfigArguments) -> Option<PathBuf> {
-    let flags = &arguments.existing;
     let default =
-        if flags.write { Some(folder_of(&files[0].path)) } else { files::folder_of_output() };
-    arguments.files.clone().or(default).filter(|_| !flags.diff)
+        if arguments.write { Some(folder_of(&files[0].path)) } else { files::folder_of_output() };
+    arguments.files.clone().or(default).filter(|_| !arguments.existing.diff)
 }
 
 fn filter_replacement(
@@ -418,11 +448,6 @@ fn write_files(
         return Ok(notes);
     };
     notes.extend(files::write(&folder, needs_filter.then_some(filter), &names)?);
-    if needs_filter && Path::new(filter).is_relative() {
-        notes.push(format!(
-            "Envoy looks for {filter} in the directory where it starts. For another path, use --filter"
-        ));
-    }
     Ok(notes)
 }
 

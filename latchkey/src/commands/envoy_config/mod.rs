@@ -6,9 +6,10 @@ mod pairing;
 mod platform;
 mod replace;
 
+use std::error::Error;
 use std::fs;
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::builder::ArgPredicate::IsPresent;
 use clap::builder::NonEmptyStringValueParser;
@@ -16,10 +17,11 @@ use clap::{ArgGroup, Args};
 use latchkey_envoy_files::{
     Document, Endpoint, IMAGE, InputError, Manifests, Output, Platform, STATE_SERVICE, Target,
     Values, default_rules, envoy_config, envoy_config_without_authentication, has_only_senders,
-    manifests, prints_api_keys, suggest_order, variables, with_servers,
+    manifests, prints_api_keys, variables, with_servers,
 };
 
 use crate::api_keys;
+use crate::environment::hide_from_git;
 use crate::order_arguments::OrderArguments;
 use crate::upstream::Upstream;
 
@@ -35,22 +37,20 @@ Clients' API keys come from LATCHKEY_API_KEYS, as CLIENT:KEY,CLIENT:KEY. Without
 uses the manual's example keys, and any other gets a random key in latchkey.env.
 
 Examples:
-  latchkey envoy-config --into envoy.yaml --path /v1/payments --client-jwt-claim sub --diff
   latchkey envoy-config --into envoy.yaml --config rules.json --write
-  latchkey envoy-config --into envoy.yaml --path /v1/charges --exact --credential header:authorization --once-per body:order.id
-  latchkey envoy-config --into envoy.yaml --path /checkout/place-order --one-at-a-time cookie:sessionid
   latchkey envoy-config --into envoy.yaml --remove --diff
   latchkey envoy-config > new-envoy.yaml
   latchkey envoy-config --upstream payments.internal:8080 --state latchkey.internal:7070
-  latchkey envoy-config --config filter.json --filter /etc/envoy/latchkey_plugin.wasm
+  latchkey envoy-config --config rules.json --filter /etc/envoy/latchkey_plugin.wasm
   latchkey envoy-config --for envoy-gateway --envoy http://127.0.0.1:19000 --config rules.json --stage 1 --output stage-1.yaml
   latchkey envoy-config --for envoy-gateway --target default/eg/http --filter $REGISTRY/filter:$VERSION --state-tls /run/tls
-  latchkey envoy-config --for istio-gateway --target istio-ingress/ingress/80 --filter $REGISTRY/filter:$VERSION --config filter.json
+  latchkey envoy-config --for istio-gateway --target istio-ingress/ingress/80 --filter $REGISTRY/filter:$VERSION --config rules.json
   latchkey envoy-config --for istio-sidecar --target payments/payments/8080 --filter $REGISTRY/filter:$VERSION";
 
 /// The arguments of `envoy-config`.
 #[derive(Args, Debug)]
 #[command(group(ArgGroup::new("setup").args(["into", "platform"]).multiple(true)))]
+#[command(group(ArgGroup::new("written").args(["into", "filter"]).multiple(true)))]
 pub struct EnvoyConfigArguments {
     /// Print manifests for envoy-gateway, istio-gateway, istio-gateway-api or istio-sidecar
     #[arg(long = "for", value_name = "PLATFORM", conflicts_with_all = ["listen", "upstream"])]
@@ -115,6 +115,11 @@ pub struct EnvoyConfigArguments {
     #[arg(long, value_name = "NAME", requires = "setup", value_parser = NonEmptyStringValueParser::new())]
     client_header_set_by: Option<String>,
 
+    /// Change the file of --into, and keep the old one as FILE.bak. With only --filter, write the filter there
+    #[arg(long, requires = "written")]
+    #[arg(conflicts_with_all = ["platform", "listen", "upstream", "no_authentication"])]
+    write: bool,
+
     #[command(flatten)]
     order: OrderArguments,
 
@@ -133,6 +138,9 @@ pub(crate) fn run(arguments: EnvoyConfigArguments) -> Output {
     if let Some(file) = &arguments.existing.into {
         return into::run(file, &arguments).unwrap_or_else(|why| unusable(&why));
     }
+    if arguments.write {
+        return write_only_filter(&arguments).unwrap_or_else(|why| unusable(&why));
+    }
     let (has_platform, file) =
         (arguments.platform.is_some(), arguments.control_plane.output.clone());
     let real = |path: &PathBuf| fs::canonicalize(path).ok();
@@ -141,22 +149,21 @@ pub(crate) fn run(arguments: EnvoyConfigArguments) -> Output {
     if file.as_ref().and_then(real).is_some_and(|file| inputs.contains(&Some(file))) {
         return unusable("--output would replace a file that the command reads. Name another file");
     }
-    let output = print_with_suggestion(arguments);
+    let output = print(arguments).unwrap_or_else(|error| unusable(&error.to_string()));
     if has_platform { platform::write(output, file.as_deref()) } else { output }
 }
 
-fn print_with_suggestion(arguments: EnvoyConfigArguments) -> Output {
-    let rules = match rules(&arguments) {
-        Ok(rules) => rules,
-        Err(error) => return unusable(&error.to_string()),
-    };
-    let suggestion = suggest_order(&rules, arguments.config.is_none(), None)
-        .filter(|_| arguments.platform.is_none());
-    let mut output = print(arguments, &rules);
-    if !output.stdout.is_empty() {
-        output.stderr += &as_lines(suggestion.as_slice());
+/// For an init container, which gives Envoy's pod the filter.
+fn write_only_filter(arguments: &EnvoyConfigArguments) -> Result<Output, String> {
+    if arguments.config.is_some() || !arguments.order.flags(&[]).is_empty() {
+        return Err("to write rules, name Envoy's file with --into".to_owned());
     }
-    output
+    let folder = arguments.files.as_deref().unwrap_or(Path::new(""));
+    if arguments.filter.iter().any(|filter| pairing::is_taken(&folder.join(filter))) {
+        return Err("--filter names a file with other content. Choose a new name".to_owned());
+    }
+    let notes = files::write(folder, arguments.filter.as_deref(), &[])?;
+    Ok(Output { stdout: String::new(), stderr: as_lines(&notes), code: 0 })
 }
 
 /// The rules of --config, or else the default rule with flags such as --once-per.
@@ -167,43 +174,36 @@ fn rules(arguments: &EnvoyConfigArguments) -> Result<Document, InputError> {
     }
 }
 
-fn print(arguments: EnvoyConfigArguments, rules: &Document) -> Output {
+fn print(arguments: EnvoyConfigArguments) -> Result<Output, Box<dyn Error>> {
+    let rules = &rules(&arguments)?;
     let EnvoyConfigArguments { listen, upstream, state, state_tls, filter, .. } = arguments;
     // Only --into takes their defaults away.
     let (Some((state, more_servers)), Some(filter)) = (state.split_first(), filter) else {
-        return unusable("pass --state and --filter");
+        return Err("pass --state and --filter".into());
     };
     let state = state.clone();
     if arguments.platform.is_some() && !more_servers.is_empty() {
-        return unusable("with --for, pass one --state: the Service in front of all servers");
+        return Err("with --for, pass one --state: the Service in front of all servers".into());
     }
     if let Some(platform) = arguments.platform {
-        let EnvoyConfigArguments { target, xds_listener, xds_routes, client_header_set_by, .. } =
-            arguments;
         let platform::PlatformArguments { envoy, stage, route, .. } = arguments.control_plane;
-        let dump = match envoy.as_deref().map(Document::read_envoy).transpose() {
-            Ok(dump) => dump,
-            Err(error) => return unusable(&error.to_string()),
-        };
         let values = Manifests {
             platform,
-            dump,
+            dump: envoy.as_deref().map(Document::read_envoy).transpose()?,
             stage,
-            target,
+            target: arguments.target,
             routes: route,
-            xds_listener,
-            xds_routes,
-            client_header_set_by,
+            xds_listener: arguments.xds_listener,
+            xds_routes: arguments.xds_routes,
+            client_header_set_by: arguments.client_header_set_by,
             state,
             state_tls,
             filter,
         };
-        return manifests(&values, Some(rules));
+        return Ok(manifests(&values, Some(rules)));
     }
-    let (upstream_tls, upstream) = match upstream.tls(arguments.upstream_ca.as_deref()) {
-        Ok(tls) => (tls, upstream.endpoint),
-        Err(why) => return unusable(why),
-    };
+    let upstream_tls = upstream.tls(arguments.upstream_ca.as_deref())?;
+    let upstream = upstream.endpoint;
     let folder = arguments.files.or_else(files::folder_of_output);
     let replacement = folder
         .as_ref()
@@ -212,15 +212,11 @@ fn print(arguments: EnvoyConfigArguments, rules: &Document) -> Output {
     let is_ours = pairing::is_own_name(&filter) || pairing::is_name_of_a_release(&filter);
     let written_filter = (replacement.is_some() || is_ours).then(|| filter.clone());
     let api_keys = if arguments.no_authentication || !prints_api_keys(rules) {
-        Ok(Vec::new())
+        Vec::new()
     } else if has_only_senders(rules) {
-        api_keys::given()
+        api_keys::given()?
     } else {
-        api_keys::find(listen, folder.as_deref())
-    };
-    let api_keys = match api_keys {
-        Ok(keys) => keys,
-        Err(why) => return unusable(&why),
+        api_keys::find(listen, folder.as_deref())?
     };
     let has_keys = !api_keys.is_empty();
     let render = if arguments.no_authentication {
@@ -231,12 +227,10 @@ fn print(arguments: EnvoyConfigArguments, rules: &Document) -> Output {
     let values = Values { listen, upstream, upstream_tls, state, state_tls, filter, api_keys };
     let mut output = render(&values, Some(rules));
     if !more_servers.is_empty() && !output.stdout.is_empty() {
-        output.stdout = match with_servers(output.stdout, &values, rules, more_servers) {
-            Ok(text) => text,
-            Err(error) => return unusable(&error.to_string()),
-        };
+        output.stdout = with_servers(output.stdout, &values, rules, more_servers)?;
     }
     if has_keys {
+        files::file_of_output().inspect(|file| hide_from_git(file));
         output.stderr += "latchkey: the configuration contains API keys, so keep it private\n";
     }
     if let Some(folder) = folder.filter(|_| !output.stdout.is_empty()) {
@@ -255,7 +249,7 @@ fn print(arguments: EnvoyConfigArguments, rules: &Document) -> Output {
         );
         output.stderr += &as_lines(&[note]);
     }
-    output
+    Ok(output)
 }
 
 fn unusable(why: &str) -> Output {

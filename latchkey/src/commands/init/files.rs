@@ -10,6 +10,7 @@ use latchkey_state::stores::files::copy_owner;
 use rustix::fs::{Access, access};
 
 use crate::commands::shared::failure::Failure;
+use crate::environment::hide_from_git;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Readers {
@@ -50,6 +51,9 @@ pub(super) fn append(file: &Path, lines: &str, readers: Readers) -> Result<(), F
         let mut opened = OpenOptions::new().append(true).open(file)?;
         if old.is_empty() || readers == Readers::Owner {
             opened.set_permissions(Permissions::from_mode(readers as u32))?;
+        }
+        if readers == Readers::Owner {
+            hide_from_git(file);
         }
         let start = if old.is_empty() || old.ends_with('\n') { "" } else { "\n" };
         opened.write_all(format!("{start}{lines}").as_bytes())?;

@@ -64,7 +64,7 @@ def write_files(rig, cases, received):
     rules = [{"name": mode, "paths": [f"/{mode}/"], "client": {"fixed": "shop"}, "execute": MODES[mode]} for mode in MODES]
     (rig.folder / "rules.json").write_text(json.dumps({"state": STATE, "rules": rules}))
     result = rig.into("envoy.json", "--config", "rules.json")
-    if result.returncode or b"`direct` calls your service directly" not in result.stderr:
+    if result.returncode or rb'\"direct\": true' not in result.stdout:
         raise Failure(result.stderr.decode())
     # Envoy obeys only the headers of internal clients. These, and a cluster's policy, rule out direct mode, so they come last.
     for file in (rig.folder / "envoy.json", rig.folder / "guarded-envoy.json"):

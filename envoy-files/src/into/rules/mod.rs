@@ -1,15 +1,18 @@
 //! `envoy-config --into`: builds the Latchkey filter's JSON configuration from `--config`, from flags, and from the
 //! rules that Envoy's file already has.
 
+pub(super) mod summary;
+
 use std::collections::BTreeSet;
 
-use latchkey_core::config::{Config, DEFAULT_RULE, PathMatch, Rule, RuleMode};
+use latchkey_core::config::{Config, DEFAULT_RULE, PathMatch, Rule};
 use serde_json::Value;
 
 use super::request::IntoRequest;
+use crate::coverage::path_text;
 use crate::edit::{self, Change};
 use crate::input::{Document, InputError};
-use crate::order_flags::{OrderFlags, has_prefix};
+use crate::order_flags::OrderFlags;
 use crate::read::Guard;
 use crate::rules::execute_cluster;
 use crate::write::TOKEN;
@@ -23,6 +26,9 @@ const PATH_FIELDS: [&str; 3] = ["path_prefix", "path_exact", "path_regex"];
 /// The fields of `client` that say where its name comes from.
 const NAME_FIELDS: [&str; 4] = ["header", "jwt_claim", "uri_san", "fixed"];
 
+const SEVERAL_RULES: &str = "it has several rules, and the flags do not tell which one to change. Change the \
+    rule in rules.json, and pass `--config rules.json`";
+
 /// The configuration for a manager: the requested one, or else that of its own filter or of another.
 pub(super) fn for_manager(
     own: Option<&Guard<'_>>,
@@ -33,25 +39,21 @@ pub(super) fn for_manager(
     let embedded = own.or(all.first()).and_then(Guard::embedded);
     let existing = embedded.map(|(_, text)| Document { name: envoy.name.clone(), text });
     let Some(requested) = &request.rules else {
-        let reason = "it has no rules of Latchkey yet. Name the paths and the client, as in \
-                      `--path /v1/payments --client-jwt-claim sub`, or pass `--config`";
+        let reason = "it has no rules of Latchkey yet. Add `--config rules.json`";
         let existing = existing.ok_or_else(|| InputError::whole(&envoy.name, reason.to_owned()))?;
         if !request.order.fit_any_rule() && existing.config()?.rules.len() > 1 {
-            let reason = "it has several rules, so the flags do not tell which one to change. \
-                          Write a field such as `once_per` into the rule, or name it with its \
-                          `--path` and its client";
-            return Err(InputError::whole(&envoy.name, reason.to_owned()));
+            return Err(InputError::whole(&envoy.name, SEVERAL_RULES.to_owned()));
         }
         let kept = without_removed(&existing, request)?;
-        let count = json(&kept)["rules"].as_array().map_or(1, Vec::len);
+        let count = kept.json()["rules"].as_array().map_or(1, Vec::len);
         return (0..count).try_fold(kept, |rules, at| request.order.add_to(&rules, at));
     };
     let config = requested.config()?;
     if let Some(existing) = existing.as_ref().filter(|_| request.is_from_flags) {
-        return with_flags(existing, &json(requested)["rules"][0], &request.order);
+        return with_flags(existing, &requested.json()["rules"][0], &request.order);
     }
-    let written = json(requested);
-    let before = existing.as_ref().map(json).unwrap_or_default();
+    let written = requested.json();
+    let before = existing.as_ref().map(Document::json).unwrap_or_default();
     let mut changes = Vec::new();
     for field in INHERITED {
         if let (None, Some(value)) = (written.get(field), before.get(field)) {
@@ -73,7 +75,7 @@ pub(super) fn ensure_removable<'g>(
     envoy: &Document,
     request: &IntoRequest,
 ) -> Result<(), InputError> {
-    let configs: Vec<Config> = guards.filter_map(config_of).collect();
+    let configs: Vec<Config> = guards.filter_map(Guard::config).collect();
     let rules = || configs.iter().flat_map(|it| &it.rules);
     let has_path = |path: &&String| rules().any(|rule| !places_of(rule, path).is_empty());
     let has_rule = |name: &&String| rules().any(|rule| rule.name == **name);
@@ -132,50 +134,11 @@ fn without_removed(existing: &Document, request: &IntoRequest) -> Result<Documen
     changed(existing, &changes)
 }
 
-/// A reason for each rule that has other paths than in the filter's old configuration.
-pub(super) fn changed_paths(guard: &Guard<'_>, new: &Config) -> Vec<String> {
-    let Some(old) = config_of(guard) else { return Vec::new() };
-    let mut reasons = Vec::new();
-    for before in &old.rules {
-        let (name, paths) = (&before.name, paths_of(before));
-        match new.rules.iter().find(|it| it.name == *name).map(paths_of) {
-            Some(now) if now == paths => {}
-            Some(now) => {
-                reasons.push(format!("The rule `{name}` is now for {now}, and was for {paths}."))
-            }
-            None => reasons.push(format!("The rule `{name}` for {paths} is removed.")),
-        }
-    }
-    reasons
-}
-
-/// What a rule from flags guards. `latchkey up` takes the same `--path` for a whole path.
-pub(super) fn scope(rule: &Rule) -> String {
-    let extent = if has_prefix(rule) {
-        ", which is each path that begins so. For one path only, add --exact"
-    } else {
-        ""
-    };
-    format!(
-        "The rule `{}` guards {} to {}{extent}.",
-        rule.name,
-        rule.matches.methods.join(" and "),
-        paths_of(rule)
-    )
-}
-
-fn paths_of(rule: &Rule) -> String {
-    let text = |path: &PathMatch| match path {
-        PathMatch::Prefix(path) => format!("`{path}*`"),
-        PathMatch::Exact(path) => format!("`{path}`"),
-        PathMatch::Regex(regex) => format!("`{}`", regex.template().unwrap_or(regex.pattern())),
-    };
-    let paths: Vec<String> = rule.matches.paths.iter().map(text).collect();
+/// The rule's paths, for a message.
+pub(super) fn paths_of(rule: &Rule) -> String {
+    let paths: Vec<_> =
+        rule.matches.paths.iter().map(|path| format!("`{}`", path_text(path))).collect();
     if paths.is_empty() { "the routes that name it".to_owned() } else { paths.join(" and ") }
-}
-
-fn config_of(guard: &Guard<'_>) -> Option<Config> {
-    Config::from_json(guard.embedded()?.1.as_bytes()).ok()
 }
 
 /// The rules of the file, in which one rule has the `paths` and the `client` of `flags`, and the `order`.
@@ -185,11 +148,9 @@ fn with_flags(
     order: &OrderFlags,
 ) -> Result<Document, InputError> {
     let Some(at) = rule_for_flags(&existing.config()?, flags, order) else {
-        let reason = "it has several rules, and `--path` does not tell which one to change. Edit the \
-                      rules in the file and leave out `--path`, or pass `--config`";
-        return Err(InputError::whole(&existing.name, reason.to_owned()));
+        return Err(InputError::whole(&existing.name, SEVERAL_RULES.to_owned()));
     };
-    let mut rule = json(existing)["rules"][at].take();
+    let mut rule = existing.json()["rules"][at].take();
     rule["paths"] = flags["paths"].clone();
     if let Some(matches) = rule.get_mut("match").and_then(Value::as_object_mut) {
         matches.retain(|field, _| !PATH_FIELDS.contains(&field.as_str()));
@@ -231,36 +192,6 @@ pub(super) fn changed(rules: &Document, changes: &[Change]) -> Result<Document, 
     Ok(Document { name: rules.name.clone(), text: edit::apply(rules, changes)? })
 }
 
-/// The configuration as it is written, without defaults.
-pub(super) fn json(rules: &Document) -> Value {
-    serde_json::from_str(&rules.text).unwrap_or_default()
-}
-
-/// Says which rules `new` switches to another mode, or a weaker `on_store_loss`, than they have in `guard`.
-pub(super) fn switched_modes(guard: &Guard<'_>, new: &Config) -> Vec<String> {
-    let old_rules = config_of(guard).map(|config| config.rules).unwrap_or_default();
-    let switch = |rule: &Rule| {
-        old_rules.iter().find(|old| old.name == rule.name && old.mode != rule.mode)?;
-        let (before, after, flag) = match rule.mode {
-            RuleMode::Enforce => ("only observes", "enforce", "--observe"),
-            RuleMode::Observe => ("enforces", "only observe", "--enforce"),
-        };
-        Some(format!(
-            "THE MODE CHANGES: the rule `{}` {before} now, and will {after}, as the file of --config says. \
-             To keep its mode, add {flag}.",
-            rule.name
-        ))
-    };
-    let loss = |rule: &Rule| {
-        old_rules.iter().find(|old| old.name == rule.name && old.heeds_loss && !rule.heeds_loss)?;
-        Some(format!(
-            "The rule `{}` no longer stops payments after the store has lost keys. To keep that, set its `on_store_loss` to `reject`.",
-            rule.name
-        ))
-    };
-    new.rules.iter().flat_map(|rule| [switch(rule), loss(rule)]).flatten().collect()
-}
-
 /// The changes that give every rule this `mode`.
 pub(super) fn in_mode(written: &Value, mode: &str) -> Vec<Change> {
     let mut changes = vec![Change::set("mode", mode)];
@@ -274,7 +205,7 @@ pub(super) fn in_mode(written: &Value, mode: &str) -> Vec<Change> {
 
 /// The clusters through which a filter in the file executes.
 pub(super) fn execute_clusters(guard: &Guard<'_>) -> Vec<String> {
-    let config = config_of(guard);
+    let config = guard.config();
     let rules = config.iter().flat_map(|it| &it.rules);
     rules.filter_map(execute_cluster).map(|(cluster, _)| cluster.to_owned()).collect()
 }
@@ -291,34 +222,4 @@ pub(super) fn shared_orders(config: &Config) -> impl Iterator<Item = String> {
             rule.name
         )
     })
-}
-
-/// A reason for each rule that asks the requests next to its payment for an order too.
-pub(super) fn wide_orders(config: &Config) -> impl Iterator<Item = String> {
-    config.rules.iter().filter(|it| it.once_per.is_some() && has_prefix(it)).map(|rule| {
-        format!(
-            "Each request for {} needs an order, also a capture or a refund below that path. To guard \
-             only the payment, use `--path` with `--exact`.",
-            paths_of(rule)
-        )
-    })
-}
-
-/// The paths of all rules, for a message.
-pub(super) fn paths(config: &Config) -> String {
-    let mut names = Vec::new();
-    for rule in &config.rules {
-        for path in &rule.matches.paths {
-            names.push(match path {
-                PathMatch::Prefix(path) | PathMatch::Exact(path) => format!("`{path}`"),
-                PathMatch::Regex(regex) => {
-                    format!("`{}`", regex.template().unwrap_or(regex.pattern()))
-                }
-            });
-        }
-        if rule.matches.paths.is_empty() {
-            names.push(format!("the rule `{}`, which has no paths,", rule.name));
-        }
-    }
-    names.join(" or ")
 }

@@ -1,0 +1,78 @@
+//! `envoy-config --into`: tells the user what a new rule does, and which fields of the other rules change.
+
+use std::collections::BTreeSet;
+
+use latchkey_core::config::{Rule, RuleMode};
+use serde_json::Value;
+
+use super::paths_of;
+use crate::input::{Document, InputError};
+use crate::into::plan::{Plan, Target};
+use crate::read::Guard;
+
+/// Compares the target's filter, if it has one, with the final `rules`.
+pub(in crate::into) fn explain(
+    target: &Target<'_>,
+    rules: &Document,
+    plan: &mut Plan,
+) -> Result<(), InputError> {
+    let mut old_rules =
+        target.guard.and_then(Guard::config).map(|config| config.rules).unwrap_or_default();
+    let old_json = target.guard.and_then(|guard| guard.filter().our_rules()).unwrap_or_default();
+    let new_json = rules.json();
+    if !old_rules.is_empty() {
+        changed_fields("", "", &old_json, &new_json, plan);
+    }
+    let new_rules = rules.config()?.rules;
+    for (at, rule) in new_rules.iter().enumerate() {
+        let name = &rule.name;
+        let old_at = old_rules.iter().position(|old| old.name == *name);
+        if let Some(old_at) = old_at {
+            let owner = format!("In the rule `{name}`, ");
+            changed_fields(&owner, "", &old_json["rules"][old_at], &new_json["rules"][at], plan);
+        } else {
+            let methods = rule.matches.methods.join(" and ");
+            plan.explain(format!("The rule `{name}` guards {methods} to {}.", paths_of(rule)));
+        }
+        if old_at.is_none_or(|old_at| demands(&old_rules[old_at]) != demands(rule)) {
+            plan.explain(demands(rule));
+        }
+    }
+    old_rules.retain(|old| new_rules.iter().all(|new| new.name != old.name));
+    for old in &old_rules {
+        plan.explain(format!("The rule `{}` for {} is removed.", old.name, paths_of(old)));
+    }
+    Ok(())
+}
+
+/// The rule's mode, and the requests that it refuses.
+fn demands(rule: &Rule) -> String {
+    let key = if rule.key.is_session { "a session" } else { "a key" };
+    let demand = match (rule.key.required, &rule.once_per) {
+        (true, Some(_)) => "refuses requests without a key or an order".to_owned(),
+        (false, Some(_)) => "refuses requests without an order, but needs no key".to_owned(),
+        (true, None) => format!("refuses requests without {key}"),
+        (false, None) => format!("lets requests without {key} pass"),
+    };
+    match rule.mode {
+        RuleMode::Enforce => format!("`{}` enforces, and {demand}.", rule.name),
+        RuleMode::Observe => {
+            format!("`{}` only observes. Once it enforces, it {demand}.", rule.name)
+        }
+    }
+}
+
+/// A sentence for each field below `path` that differs, apart from the list of rules.
+fn changed_fields(owner: &str, path: &str, old: &Value, new: &Value, plan: &mut Plan) {
+    let field = path.trim_start_matches('.');
+    match (old, new) {
+        _ if old == new || field == "rules" => {}
+        (Value::Object(before), Value::Object(after)) => {
+            for name in before.keys().chain(after.keys()).collect::<BTreeSet<_>>() {
+                changed_fields(owner, &format!("{path}.{name}"), &old[name], &new[name], plan);
+            }
+        }
+        (_, Value::Null) => plan.explain(format!("{owner}`{field}` is no longer {old}.")),
+        _ => plan.explain(format!("{owner}`{field}` is now {new}.")),
+    }
+}
