@@ -55,7 +55,8 @@ class Pod:
         self.make_volumes({entry["name"]: entry["files"] for entry in kustomization["configMapGenerator"]})
 
         [init] = self.spec["initContainers"]
-        shutil.copytree(os.environ["IMAGE"], self.root(init))
+        # The empty data directory in `var` can belong to a user whom these namespaces do not know.
+        shutil.copytree(os.environ["IMAGE"], self.root(init), ignore=shutil.ignore_patterns("var"))
         self.mount_volumes(init)
         # A kubelet can repeat an init container, with the volumes as they are.
         for _ in range(2):
