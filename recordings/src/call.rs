@@ -1,99 +1,35 @@
-//! Names a request for people, so that all requests for one purpose have one name: `POST /orders/{id}/pay`.
+//! Takes a recorded request and its response apart, and tells words from ids.
 
 use latchkey_core::request::misses::is_words;
 
 use crate::har::Exchange;
 use crate::parts::{Parts, has_any};
-use crate::secrets::{Secrets, printable};
+use crate::secrets::{Secrets, Typed};
 
-/// The parameters and fields by which frameworks choose an action, if the path does not.
-const SELECTORS: [&str; 22] = [
-    "route",
-    "rest_route",
-    "r",
-    "action",
-    "act",
-    "op",
-    "operation",
-    "cmd",
-    "command",
-    "do",
-    "task",
-    "step",
-    "page",
-    "main_page",
-    "view",
-    "controller",
-    "module",
-    "dispatch",
-    "fnc",
-    "wc-ajax",
-    "wc-api",
-    "intent",
-];
-
-/// A page with such a word in its name may pay, although it is a GET.
-const PAYING_WORDS: [&str; 12] = [
-    "pay", "confirm", "complete", "charge", "place", "capture", "purchase", "buy", "submit",
-    "finish", "process", "return",
-];
-
-/// A request and its response, taken apart.
 pub(crate) struct Call {
-    /// The method, the path without its ids, and what else chooses the action.
-    pub(crate) name: String,
+    /// The path without its ids.
+    pub(crate) path: String,
     pub(crate) request: Parts,
     pub(crate) response: Parts,
     pub(crate) secrets: Secrets,
-    /// The first field of a GraphQL mutation.
-    pub(crate) mutation: Option<String>,
-    pub(crate) could_pay: bool,
 }
 
 impl Call {
     pub(crate) fn of(exchange: &Exchange) -> Self {
-        let (mut request, response) = (Parts::of_request(exchange), Parts::of_response(exchange));
+        let mut request = Parts::of_request(exchange);
+        let response = Parts::of_response(exchange);
         let secrets = Secrets::of([&request, &response]);
         let (path, ids) = template(exchange.path_and_query().0, &secrets);
         request.0.extend(ids);
+        Self { path, request, response, secrets }
+    }
 
-        let selectors = |place: &str| {
-            let values = SELECTORS
-                .iter()
-                .filter_map(|name| Some((name, request.get(&format!("{place}:{name}"))?)));
-            let readable =
-                values.filter(|(_, value)| reads_like_words(value) && !secrets.are_in(value));
-            readable.map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join("&")
-        };
-        let graphql =
-            request.get("body:query").or(request.get("body:0.query")).and_then(graphql_operation);
-        let rpc_method = request.get("body:jsonrpc").and(request.get("body:method"));
-        let operation = match (graphql, rpc_method.or(request.get("body:operationName"))) {
-            (Some((kind, field)), _) => format!("{kind} {field}"),
-            (None, Some(name)) => name.to_owned(),
-            (None, None) => selectors("body"),
-        };
-        let mut name = format!("{} {path}?{}", exchange.method, selectors("query"))
-            .trim_end_matches('?')
-            .to_owned();
-        if !operation.is_empty() {
-            name = format!("{name} ({})", secrets.shown(&operation));
-        }
-
-        let could_pay = match exchange.method.as_str() {
-            "HEAD" | "OPTIONS" => false,
-            "GET" if exchange.is_asset() || matches!(exchange.status, Some(304 | 404)) => false,
-            "GET" if exchange.status.is_none() => has_any(&name, &PAYING_WORDS),
-            "GET" => {
-                !exchange.is_page()
-                    || request.get("header:sec-fetch-dest") == Some("empty")
-                    || has_any(&name, &PAYING_WORDS)
-            }
-            _ => !matches!(graphql, Some(("query", _))),
-        };
-        let mutation =
-            graphql.filter(|(kind, _)| *kind == "mutation").map(|(_, field)| secrets.shown(field));
-        Self { name: printable(&name), request, response, secrets, mutation, could_pay }
+    /// The kind and the first field of a GraphQL operation.
+    pub(crate) fn graphql(&self) -> Option<(&'static str, String)> {
+        let places = ["body:query", "body:0.query", "query:query"];
+        let (kind, field) =
+            graphql_operation(places.iter().find_map(|part| self.request.get(part))?)?;
+        Some((kind, self.secrets.shown(field)))
     }
 }
 
@@ -103,13 +39,14 @@ pub(crate) fn template(path: &str, secrets: &Secrets) -> (String, Vec<(String, S
     for segment in path.split('/').take(32) {
         // Java's servers append `;jsessionid=…`.
         let segment = segment.split(';').next().unwrap_or(segment);
-        let is_version =
-            matches!(segment.as_bytes(), [b'v', b'1'..=b'9', b'0'..=b'9'] | b"3ds" | b"3ds2");
-        let is_long_action = segment.bytes().all(|byte| byte.is_ascii_alphabetic())
-            && has_any(segment, &PAYING_WORDS);
-        if (is_version || is_long_action || is_words(segment.as_bytes()))
+        let decoded = decoded(segment);
+        // Capitals alone are an order's code, and only people write spaces.
+        let is_name = reads_like_words(&decoded)
+            && !decoded.contains(' ')
             && !secrets.are_in(segment)
-        {
+            && !segment.contains(['=', '&'])
+            && !segment.bytes().all(|byte| byte.is_ascii_uppercase());
+        if (is_name || is_words(segment.as_bytes())) && !secrets.are_in(&decoded) {
             segments.push(segment.to_owned());
         } else {
             let name =
@@ -121,17 +58,48 @@ pub(crate) fn template(path: &str, secrets: &Secrets) -> (String, Vec<(String, S
     (segments.join("/"), ids)
 }
 
-/// Such as `checkout/confirm`, `CHARGE_FAILURE` or `Your card was declined.`
+/// `/rates/{id}` for `/rates/York`, if the buyer has typed that name. A path like `/Checkout/Confirm` stays, although
+/// a form may have sent such a word as its button.
+pub(crate) fn without_typed(path: &str, typed: &Typed) -> String {
+    let has_lower_case = path.split('/').nth(1).is_some_and(is_identifier);
+    let segments = path.split('/').map(|segment| {
+        let text = decoded(segment);
+        if has_lower_case && !is_identifier(&text) && typed.is_in(&text) { "{id}" } else { segment }
+    });
+    Vec::from_iter(segments).join("/")
+}
+
+fn decoded(segment: &str) -> String {
+    form_urlencoded::parse(segment.as_bytes()).next().unwrap_or_default().0.into_owned()
+}
+
+/// Such as `checkout/step2`, `CHARGE_FAILURE` or `Karte ungültig`, but no id, token or email address.
 pub(crate) fn reads_like_words(text: &str) -> bool {
-    let is_word = |word: &str| {
-        let is_foreign =
-            !word.is_ascii() && !word.contains(|character: char| character.is_ascii_digit());
-        is_foreign
-            || is_words(word.as_bytes())
-            || word == word.to_ascii_uppercase()
-                && is_words(word.to_ascii_lowercase().replace("3ds", "").as_bytes())
+    let is_word = |word: &str| match word.as_bytes() {
+        [b'v', b'1'..=b'9', b'0'..=b'9'] | b"3ds" | b"3ds2" | b"3DS" => true,
+        [start @ .., b'a'..=b'z', b'0'..=b'9'] if start.len() > 2 => is_words(start),
+        bytes if bytes.iter().all(u8::is_ascii_uppercase) => is_words(&bytes.to_ascii_lowercase()),
+        bytes if bytes.iter().any(u8::is_ascii_digit) => is_words(bytes),
+        // German has longer words than `is_words` accepts, and Russian has other letters.
+        bytes if bytes.len() <= 24 && !word.chars().skip(2).any(char::is_uppercase) => true,
+        bytes => is_words(bytes),
     };
-    (1..=80).contains(&text.len()) && text.split(['/', ' ', '|', ',', ':', '!', '\'']).all(is_word)
+    (1..=80).contains(&text.len())
+        && !text.contains('@')
+        && text.split(|character: char| !character.is_alphanumeric()).all(is_word)
+}
+
+/// Whether a programmer has chosen `text`, as `pay`, `PlaceOrder` or `Invoice.pay`. A buyer writes `York` or `Ann Lee`.
+pub(crate) fn is_identifier(text: &str) -> bool {
+    let is_proper_name = text.split(['-', '\'']).any(|word| {
+        word.starts_with(char::is_uppercase) && word.chars().skip(1).all(char::is_lowercase)
+    });
+    reads_like_words(text) && text.bytes().all(|byte| byte.is_ascii_graphic()) && !is_proper_name
+}
+
+/// In lower case, a buyer's town looks like an identifier. Only the name of its part can then give it away.
+pub(crate) fn is_public(part: &str, value: &str) -> bool {
+    is_identifier(value) && !has_any(part, "addr billing shipping city town street first last user")
 }
 
 /// `("mutation", "pay")` for `mutation Buy($id: ID!) { result: pay(id: $id) { state } }`.

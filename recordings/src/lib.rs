@@ -9,7 +9,7 @@
 //! |---|---|
 //! | [`har`] | Reads a recording's requests and responses. |
 //! | `parts`, `secrets`, `gateway` | List a message's parts, keep credentials out of the output, and run the filter in memory. |
-//! | `call`, `response_kind` | Name a request for people, and tell a decline's response from a receipt. |
+//! | `call`, `names`, `response_kind` | Take a request apart, name it for people, and tell a decline's response from a receipt. |
 //! | `steps`, [`survey`] | Play a recording under rules, or list its calls for somebody who has no rule yet. |
 //! | [`verdict`] | Judges the steps, and prints them. |
 
@@ -18,6 +18,7 @@
 mod call;
 mod gateway;
 pub mod har;
+mod names;
 mod parts;
 mod response_kind;
 mod secrets;
@@ -27,4 +28,4 @@ pub mod survey;
 mod tests;
 pub mod verdict;
 
-pub use gateway::{Route, Rules};
+pub use gateway::{MemoryServer, Route, Rules, at_once};

@@ -13,8 +13,15 @@ const JSON_BYTES_MAX: usize = 1024 * 1024;
 const PARTS_MAX: usize = 2_000;
 const NAME_BYTES_MAX: usize = 128;
 
+/// How many parts of a whole recording are compared.
+pub(crate) const COMPARED_PARTS_MAX: usize = 200_000;
+
+/// Beginnings of the headers that describe a browser, a connection or a cache, and no purchase.
+const STANDARD_HEADERS: &str = "accept access-control- cache- cf- content- dnt etag expires if- last-modified \
+    origin pragma priority proxy- referer sec- trace upgrade- user-agent vary x-cache x-request-id x-requested-";
+
 /// How many items of a JSON array are listed.
-const ITEMS_MAX: usize = 3;
+const ITEMS_MAX: usize = 5;
 
 /// The first value of each part.
 #[derive(Default)]
@@ -27,6 +34,9 @@ impl Parts {
             parts.add(format!("query:{name}"), &value);
         }
         parts.add_message(&exchange.request);
+        if exchange.request.content_type().contains("xml") {
+            parts.add_xml(&String::from_utf8_lossy(exchange.request.bytes()));
+        }
         parts
     }
 
@@ -77,6 +87,20 @@ impl Parts {
         }
     }
 
+    /// No rule can read XML, but it tells calls apart. An element's value is its text or its first child: `xml:Body=<Pay>`.
+    fn add_xml(&mut self, xml: &str) {
+        let mut parent = "root";
+        for element in xml.split('<').filter(|tag| tag.starts_with(char::is_alphabetic)) {
+            let (tag, text) = element.split_once('>').unwrap_or_default();
+            let name = last_name(tag.split([' ', '/', '\r', '\n']).next().unwrap_or(tag));
+            self.add(format!("xml:{parent}"), &format!("<{name}>"));
+            if !text.trim().is_empty() {
+                self.add(format!("xml:{name}"), text.trim());
+            }
+            parent = name;
+        }
+    }
+
     fn add_cookies<'a>(&mut self, cookies: impl Iterator<Item = &'a str>) {
         for (name, value) in cookies.filter_map(|cookie| cookie.trim().split_once('=')) {
             self.add(format!("cookie:{name}"), value);
@@ -124,10 +148,15 @@ fn json_in(bytes: &[u8]) -> Option<Value> {
         .then(|| serde_json::from_slice(bytes).ok())?
 }
 
+pub(crate) fn is_standard_header(part: &str) -> bool {
+    let header = part.strip_prefix("header:").unwrap_or_default();
+    header == "te" || STANDARD_HEADERS.split(' ').any(|start| header.starts_with(start))
+}
+
 /// Whether `text` has one of these `words`, in any case.
-pub(crate) fn has_any(text: &str, words: &[&str]) -> bool {
+pub(crate) fn has_any(text: &str, words: &str) -> bool {
     let text = text.to_ascii_lowercase();
-    words.iter().any(|word| text.contains(word))
+    words.split(' ').any(|word| text.contains(word))
 }
 
 /// `id` for `body:order.id`.

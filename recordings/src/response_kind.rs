@@ -4,18 +4,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::call::{Call, reads_like_words, template};
+use crate::call::{Call, is_identifier, reads_like_words, template};
 use crate::har::Exchange;
 use crate::parts::{has_any, last_name};
-use crate::secrets::is_secret_part;
+use crate::secrets::{Typed, is_secret_part};
 
-const RESULT_NAMES: [&str; 9] =
-    ["status", "state", "result", "outcome", "error", "success", "paid", "approved", "typename"];
-/// Only these hold a result that has digits. Another `code` or `result` with digits may be an order's number.
-const CODE_NAMES: [&str; 6] =
-    ["status", "statuscode", "resultcode", "responsecode", "returncode", "errorcode"];
-const FAILURE_WORDS: [&str; 7] =
-    ["declin", "refus", "reject", "fail", "denied", "error", "insufficient"];
+// These words only add evidence. Without them, a decline in any language still shows in its status, its redirect, or
+// its outermost fields.
+const RESULT_NAMES: &str =
+    "status state result response outcome error success paid approved typename";
+pub(crate) const FAILURE_WORDS: &str = "declin refus reject fail denied error insufficient";
+
+/// Bounds the memory for each request of a recording.
 const FEATURES_MAX: usize = 64;
 
 /// The parts of a response that say how its request has ended.
@@ -28,43 +28,25 @@ pub(crate) struct ResponseKind {
 }
 
 impl ResponseKind {
-    pub(crate) fn of(exchange: &Exchange, call: &Call) -> Self {
-        let mut features = BTreeMap::new();
-        let (mut has_fields, mut reads_like_failure) = (false, false);
+    pub(crate) fn of(exchange: &Exchange, call: &Call, typed: &Typed) -> Self {
+        let mut kind = Self { has_body: exchange.response.body.is_some(), ..Self::default() };
         // From the end, so that the status and the headers come before a large body.
-        for (name, value) in
-            call.response.0.iter().rev().filter(|(name, _)| !call.secrets.are_in(name))
-        {
-            let is_field = name.starts_with("body:");
-            has_fields |= is_field;
-            let is_address =
-                name == "header:location" || is_field && has_any(last_name(name), &["redirect"]);
-            let is_outermost = is_field && !name.contains('.');
-            let feature = if is_address {
-                page_of(value, call)
-            } else if name == "status" || is_field && is_result(name, value) {
-                value.clone()
-            } else if is_outermost || is_field && has_any(name, &FAILURE_WORDS) {
-                String::new()
-            } else {
-                continue;
-            };
-            let is_set = !["", "0", "false", "none", "ok", "no error"]
-                .contains(&value.to_ascii_lowercase().as_str());
-            reads_like_failure |= is_set
-                && (has_any(&feature, &FAILURE_WORDS)
-                    || name.split([':', '.']).any(|word| matches!(word, "error" | "errors")));
-            if features.len() < FEATURES_MAX {
-                features.insert(name.clone(), feature);
+        for (part, value) in call.response.0.iter().rev() {
+            let Some(feature) = feature(part, value, call, typed) else { continue };
+            let is_set =
+                !["", "0", "false", "none", "ok", "no error"].contains(&&*value.to_lowercase());
+            let is_error = part.split([':', '.']).any(|name| matches!(name, "error" | "errors"));
+            kind.reads_like_failure |= is_set && (is_error || has_any(&feature, FAILURE_WORDS));
+            if kind.features.len() < FEATURES_MAX && !call.secrets.are_in(part) {
+                kind.features.insert(part.clone(), feature);
             }
         }
-        if !has_fields {
-            let page = String::from_utf8_lossy(exchange.response.bytes()).to_ascii_lowercase();
-            let words: String =
-                FAILURE_WORDS.into_iter().filter(|word| page.contains(word)).collect();
-            features.insert("body".to_owned(), words);
+        if !call.response.0.keys().any(|part| part.starts_with("body:")) {
+            let page = String::from_utf8_lossy(exchange.response.bytes());
+            let words = FAILURE_WORDS.split(' ').filter(|word| has_any(&page, word));
+            kind.features.insert("body".to_owned(), words.collect());
         }
-        Self { features, has_body: exchange.response.body.is_some(), reads_like_failure }
+        kind
     }
 
     /// The names of the parts in which the two responses differ.
@@ -81,22 +63,33 @@ impl ResponseKind {
     }
 }
 
-/// Whether a field looks like a result, such as `"state": "Declined"` or `"ok": false`.
-pub(crate) fn is_result(name: &str, value: &str) -> bool {
-    let own_name = last_name(name).to_ascii_lowercase().replace(['_', '-'], "");
-    let ends_with = |ends: &[&str]| {
-        ends.iter().any(|end| own_name.ends_with(end)) && !has_any(name, &["address"])
-    };
-    match value {
-        "true" | "false" => ends_with(&RESULT_NAMES) || own_name == "ok" || !name.contains('.'),
-        _ if is_secret_part(name) => false,
-        _ if ends_with(&CODE_NAMES) && value.len() <= 24 => true,
-        _ if value.parse::<i16>().is_ok() => {
-            value.len() <= 3 && (name == "body:code" || ends_with(&["error", "success"]))
-        }
-        _ => {
-            reads_like_words(value) && (ends_with(&RESULT_NAMES) || has_any(value, &FAILURE_WORDS))
-        }
+/// What is compared of a part: its value, only its presence (an empty text), or nothing.
+fn feature(part: &str, value: &str, call: &Call, typed: &Typed) -> Option<String> {
+    let is_outermost = !part.contains('.');
+    // In capitals, a word can be an order's code.
+    let is_word = is_identifier(value) && value.starts_with(char::is_lowercase);
+    match part {
+        "status" => Some(value.to_owned()),
+        "header:location" => Some(page_of(value, call)),
+        _ if !part.starts_with("body:") => None,
+        _ if has_any(last_name(part), "redirect") => Some(page_of(value, call)),
+        _ if is_result(part, value) => Some(value.to_owned()),
+        _ if is_outermost && is_word && !typed.is_in(value) => Some(value.to_owned()),
+        _ => (is_outermost || has_any(part, FAILURE_WORDS)).then(String::new),
+    }
+}
+
+/// Whether a field says that it is a result, such as `"state": "Declined"` or `"response_code": 20051`.
+pub(crate) fn is_result(part: &str, value: &str) -> bool {
+    let name = last_name(part);
+    let is_named = name == "ok" || has_any(name, RESULT_NAMES);
+    match value.len() {
+        _ if is_secret_part(part) || has_any(part, "address") => false,
+        _ if reads_like_words(value) => is_named || has_any(value, FAILURE_WORDS),
+        // Digits in a plain `result`, or many digits in a plain `code`, can be an order's number.
+        1..=3 => has_any(name, "code status error success"),
+        4..=24 => is_named && has_any(name, "code"),
+        _ => false,
     }
 }
 

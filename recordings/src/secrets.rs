@@ -1,30 +1,16 @@
-//! Keeps cookies, credentials and cards' numbers out of the output, which people paste into tickets.
+//! Keeps cookies, credentials, cards and the buyer's details out of the output, which people paste into tickets.
+
+use std::collections::BTreeSet;
 
 use latchkey_core::config::Part;
 
-use crate::parts::{Parts, has_any, last_name};
+use crate::parts::{COMPARED_PARTS_MAX, Parts, has_any, last_name};
 
 pub(crate) const HIDDEN: &str = "(hidden)";
 
 /// Further words in the names of secret parts. A rule's notion of a credential is narrower.
-const SECRET_NAMES: [&str; 16] = [
-    "jwt",
-    "holder",
-    "ccv",
-    "token",
-    "sess",
-    "secret",
-    "passw",
-    "pwd",
-    "auth",
-    "signature",
-    "nonce",
-    "card",
-    "cvc",
-    "cvv",
-    "security",
-    "iban",
-];
+const SECRET_NAMES: &str =
+    "jwt holder ccv token sess secret passw pwd auth signature nonce card cvc cvv security iban";
 
 /// A shorter value is a flag or a language, and would hide every text that happens to contain it.
 const SECRET_BYTES_MIN: usize = 8;
@@ -56,13 +42,42 @@ impl Secrets {
     }
 
     pub(crate) fn are_in(&self, text: &str) -> bool {
-        has_card_number(text) || self.0.iter().any(|secret| text.contains(secret))
+        let has_email = text.split_once('@').is_some_and(|(_, domain)| domain.contains('.'));
+        has_email || has_card_number(text) || self.0.iter().any(|secret| text.contains(secret))
     }
 
     /// `text`, if it is safe to print.
     pub(crate) fn shown(&self, text: &str) -> String {
         if self.are_in(text) { HIDDEN.to_owned() } else { printable(text) }
     }
+}
+
+/// The words in the bodies of all requests. The buyer's details are among them, whatever their fields are called.
+#[derive(Default)]
+pub(crate) struct Typed(BTreeSet<String>);
+
+impl Typed {
+    pub(crate) fn add(&mut self, request: &Parts) {
+        for (_, value) in request.0.iter().filter(|(part, _)| part.starts_with("body:")) {
+            if value.len() <= SHOWN_CHARACTERS_MAX && self.0.len() < COMPARED_PARTS_MAX {
+                self.0.extend(words(value));
+            }
+        }
+    }
+
+    pub(crate) fn is_in(&self, text: &str) -> bool {
+        words(text).any(|word| self.0.contains(&word))
+    }
+}
+
+/// Nobody types `checkout_payment` or `cart/add`, or is called `true`.
+fn words(text: &str) -> impl Iterator<Item = String> {
+    let words = text
+        .split(' ')
+        .filter(|word| !word.contains(['_', '/', '{']) && word.parse::<bool>().is_err());
+    words
+        .map(|word| word.trim_matches(['.', ',', '!', ':']).to_lowercase())
+        .filter(|word| word.len() > 1)
 }
 
 /// Without the characters that control a terminal.
@@ -75,10 +90,10 @@ pub(crate) fn printable(text: &str) -> String {
 }
 
 pub(crate) fn is_secret_part(name: &str) -> bool {
-    is_credential(name) || has_any(last_name(name), &SECRET_NAMES)
+    is_credential(name) || has_any(last_name(name), SECRET_NAMES)
 }
 
-fn is_credential(name: &str) -> bool {
+pub(crate) fn is_credential(name: &str) -> bool {
     name.starts_with("cookie:") || name.parse::<Part>().is_ok_and(|part| part.is_credential())
 }
 

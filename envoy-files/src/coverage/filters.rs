@@ -7,7 +7,9 @@ use serde_json::Value;
 
 use crate::change::Version;
 use crate::endpoint::Endpoint;
+use crate::finding::Findings;
 use crate::input::{Document, InputError};
+use crate::network::Network;
 use crate::read::{Gateway, endpoints};
 use crate::source::Source;
 
@@ -27,7 +29,8 @@ pub struct NamedRule<'a> {
     pub is_uncertain: bool,
 }
 
-/// Gives the filters in `envoy` to `read`. The file `filter` replaces their configurations, or stands alone.
+/// Gives the filters in `envoy` and their findings to `read`. The file `filter` replaces their configurations, or
+/// stands alone.
 ///
 /// # Errors
 /// If a file is invalid, or has no filter.
@@ -35,19 +38,16 @@ pub fn with_filters<T>(
     filter: Option<&Path>,
     envoy: Option<&Path>,
     resources: &[PathBuf],
-    read: impl FnOnce(&[Filter<'_>]) -> T,
+    read: impl FnOnce(&[Filter<'_>], &Findings) -> T,
 ) -> Result<T, InputError> {
     let file = filter.map(Document::read).transpose()?;
-    let Some(envoy) = envoy else {
-        return Ok(read(
-            file.as_ref()
-                .map(Version::of_file)
-                .transpose()?
-                .map(|version| Filter { version, servers: Vec::new() })
-                .as_slice(),
-        ));
+    let source = envoy.map(|envoy| Source::read(envoy, resources)).transpose()?;
+    let findings = crate::check_source(file.as_ref(), source.as_ref(), None, Network::default())?;
+    let read = |filters: &[Filter<'_>]| read(filters, &findings);
+    let Some(source) = source else {
+        let version = file.as_ref().map(Version::of_file).transpose()?;
+        return Ok(read(version.map(|version| Filter { version, servers: Vec::new() }).as_slice()));
     };
-    let source = Source::read(envoy, resources)?;
     let reason = "this Envoy has no Latchkey filter. Add it with `latchkey envoy-config --into`";
     with_filters_in(&source, file.as_ref(), |filters| (!filters.is_empty()).then(|| read(filters)))?
         .ok_or_else(|| InputError::whole(&source.file().name, reason.to_owned()))

@@ -11,13 +11,12 @@ use std::rc::Rc;
 use latchkey_core::time::SECOND_US;
 use latchkey_plugin::filter::host::Turn;
 use latchkey_plugin::filter::{Root, Stream};
-use tokio::runtime::Runtime;
 
 pub(crate) use self::host::{Handling, SHARED_FAILURE};
 use self::host::{MemoryHost, Outgoing, ROOT, StreamData, WireMessage};
 pub(crate) use self::rules::needs_stand_in;
 pub use self::rules::{Route, Rules};
-use self::server::Server;
+pub use self::server::{MemoryServer, at_once};
 use crate::har::{Exchange, Message};
 
 /// As in Envoy.
@@ -36,7 +35,7 @@ pub(crate) struct Gateway<'a> {
     rules: &'a Rules<'a>,
     host: Rc<MemoryHost>,
     root: Root,
-    server: Server<'a>,
+    server: MemoryServer,
     open: BTreeMap<u32, Stream>,
     /// For each stream that may reach the service: its response, and how long that takes.
     responses: BTreeMap<u32, (WireMessage, u64)>,
@@ -48,27 +47,17 @@ pub(crate) struct Gateway<'a> {
 }
 
 impl<'a> Gateway<'a> {
-    pub(crate) fn new(rules: &'a Rules<'a>, runtime: &'a Runtime, now_us: u64) -> Self {
+    pub(crate) fn new(rules: &'a Rules<'a>, began_us: u64) -> Self {
         let host = Rc::new(MemoryHost {
             configuration: rules.json.clone(),
-            now_us: now_us.into(),
+            now_us: began_us.into(),
             ..MemoryHost::default()
         });
         let mut root = Root::new(ROOT, Rc::clone(&host) as Rc<_>);
         root.configure();
-        let (open, responses, running, ended) = Default::default();
-        Self {
-            rules,
-            host,
-            root,
-            server: Server::new(runtime, now_us),
-            open,
-            responses,
-            running,
-            ended,
-            began_us: now_us,
-            last_busy_us: 0,
-        }
+        let (open, responses, running, ended, last_busy_us) = Default::default();
+        let server = MemoryServer::new(began_us);
+        Self { rules, host, root, server, open, responses, running, ended, began_us, last_busy_us }
     }
 
     /// Hands a request to the filter, and returns its stream.
@@ -76,10 +65,8 @@ impl<'a> Gateway<'a> {
         let id = self.host.new_id();
         let request = self.rules.request(exchange, id);
         let (size, route_rule) = (request.body.len(), self.rules.route(exchange).rule);
-        self.host
-            .streams
-            .borrow_mut()
-            .insert(id, StreamData { request, route_rule, ..StreamData::default() });
+        let data = StreamData { request, route_rule, ..StreamData::default() };
+        self.host.streams.borrow_mut().insert(id, data);
         self.host.context.set(id);
         let mut stream = self.root.stream(id);
         let mut turn = stream.request_headers(size == 0);
@@ -109,10 +96,6 @@ impl<'a> Gateway<'a> {
     pub(crate) fn handling(&self, stream: u32) -> Handling {
         let open = self.host.streams.borrow().get(&stream).map(|data| data.handling.clone());
         open.or_else(|| self.ended.get(&stream).cloned()).unwrap_or_default()
-    }
-
-    pub(crate) fn forget(&mut self, stream: u32) {
-        self.ended.remove(&stream);
     }
 
     /// Lets time pass until each client has its answer.
@@ -145,7 +128,8 @@ impl<'a> Gateway<'a> {
         let next_response_us = self.running.keys().next().map_or(u64::MAX, |(due_us, _)| *due_us);
         let now_us = next_response_us.min(before_us + max_us);
         self.host.now_us.set(now_us);
-        self.server.advance(now_us - before_us);
+        self.server.clock.advance(now_us - before_us);
+        self.server.ping();
         if self.root.executions_in_flight() > 0 {
             self.last_busy_us = now_us;
         }
@@ -170,30 +154,23 @@ impl<'a> Gateway<'a> {
                         let body =
                             if is_batch { self.server.apply(&body) } else { Some(Vec::new()) };
                         let status = if body.is_some() { 200 } else { 400 };
-                        self.end_call(
-                            token,
-                            rules::response(status, &Message { body, ..Message::default() }),
-                        );
+                        let reply = Message { body, ..Message::default() };
+                        self.end_call(token, rules::response(status, &reply));
                     }
                     Outgoing::ToService { token, stream } => {
                         let (response, duration_us) =
                             self.responses.remove(&stream).unwrap_or_default();
-                        self.running.insert(
-                            (self.host.now_us.get() + duration_us, stream),
-                            (token, response),
-                        );
+                        let due_us = self.host.now_us.get() + duration_us;
+                        self.running.insert((due_us, stream), (token, response));
                     }
                 }
             }
         }
-        let streams = self.host.streams.borrow();
-        let answered: Vec<u32> = streams
-            .iter()
-            .filter(|(_, data)| !data.handling.result.is_empty())
-            .map(|(id, _)| *id)
-            .collect();
-        drop(streams);
-        answered.into_iter().for_each(|stream| self.end(stream));
+        for stream in Vec::from_iter(self.open.keys().copied()) {
+            if !self.host.streams.borrow()[&stream].handling.result.is_empty() {
+                self.end(stream);
+            }
+        }
     }
 
     fn end_call(&mut self, token: u32, response: WireMessage) {

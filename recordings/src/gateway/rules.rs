@@ -1,6 +1,6 @@
 //! The rules to try on a browser's recorded requests, and what Envoy would add to a request before the filter sees it.
 
-use latchkey_core::config::{ClientName, Config, ConfigErrors, Rule, RuleMode};
+use latchkey_core::config::{ClientName, Config, ConfigErrors, Rule};
 use latchkey_core::http::classify::{ATTEMPTS_HEADER, DETAILS_HEADER, SERVICE_TIME_HEADER};
 use serde_json::{Value, json};
 
@@ -49,10 +49,6 @@ impl<'a> Rules<'a> {
         Some(self.config.rule_named(name?.as_bytes())?.1)
     }
 
-    pub(crate) fn observing(&self) -> impl Iterator<Item = &Rule> {
-        self.config.rules.iter().filter(|rule| rule.mode == RuleMode::Observe)
-    }
-
     pub(super) fn request(&self, exchange: &Exchange, stream: u32) -> WireMessage {
         let Exchange { method, scheme, host, target, .. } = exchange;
         let (mut request, stream) = (exchange.request.clone(), stream.to_string());
@@ -86,16 +82,13 @@ pub(crate) fn needs_stand_in(rule: &Rule, exchange: &Exchange) -> bool {
 
 /// A response with the marks by which the filter knows, in each mode, that the service has made it.
 pub(super) fn response(status: u16, message: &Message) -> WireMessage {
-    let status = status.to_string();
-    on_wire(
-        &[
-            (":status", &status),
-            (SERVICE_TIME_HEADER, "1"),
-            (DETAILS_HEADER, "via_upstream"),
-            (ATTEMPTS_HEADER, "1"),
-        ],
-        message,
-    )
+    let head = [
+        (":status", &*status.to_string()),
+        (SERVICE_TIME_HEADER, "1"),
+        (DETAILS_HEADER, "via_upstream"),
+        (ATTEMPTS_HEADER, "1"),
+    ];
+    on_wire(&head, message)
 }
 
 fn on_wire(first: &[(&str, &str)], message: &Message) -> WireMessage {

@@ -17,10 +17,9 @@ const FRAMING: [&str; 5] =
     ["host", "connection", "keep-alive", "transfer-encoding", "content-length"];
 
 /// Parts of the content types of pictures, scripts and other files that a page loads.
-const ASSETS: [&str; 8] =
-    ["image/", "font", "video/", "audio/", "text/css", "javascript", "wasm", "manifest"];
+const ASSETS: [&str; 7] = ["image/", "font", "video/", "audio/", "text/css", "wasm", "manifest"];
 
-/// Such files fill most of a recording. A small one is read, because a shop can label its JSON as JavaScript.
+/// Such files fill most of a recording. A small one is read, because a rule may guard it.
 const ASSET_BYTES_MAX: usize = 32 * 1024;
 
 /// A request, and what the browser got for it.
@@ -210,35 +209,24 @@ impl RawMessage<'_> {
                 );
             }
         }
-        let mut cookies: Vec<_> = message
-            .headers
-            .extract_if(.., |(name, _)| name == cookie_header)
-            .map(|(_, line)| line)
-            .collect();
+        let lines = message.headers.extract_if(.., |(name, _)| name == cookie_header);
+        let mut cookies: Vec<_> = lines.map(|(_, line)| line).collect();
         // Safari joins all `Set-Cookie` with commas, which dates have too.
         if cookies.is_empty()
             || cookie_header == "set-cookie" && cookies.len() < self.cookies.0.len()
         {
-            cookies = self
-                .cookies
-                .0
-                .iter()
-                .map(|cookie| format!("{}={}", cookie.name.text(), cookie.value.text()))
-                .collect();
+            let line = |pair: &RawPair<'_>| format!("{}={}", pair.name.text(), pair.value.text());
+            cookies = self.cookies.0.iter().map(line).collect();
         }
         if cookie_header == "cookie" {
             message.add_missing("cookie", cookies.join("; "));
         } else {
-            message
-                .headers
-                .extend(cookies.into_iter().map(|line| (cookie_header.to_owned(), line)));
+            message.headers.extend(cookies.into_iter().map(|line| (cookie_header.into(), line)));
         }
         message.add_missing("location", self.redirect_url.text());
         let media_type = self.content.as_ref().map(|body| body.mime_type.text());
-        message.add_missing(
-            "content-type",
-            media_type.filter(|text| text.contains('/')).unwrap_or_default(),
-        );
+        let media_type = media_type.filter(|text| text.contains('/'));
+        message.add_missing("content-type", media_type.unwrap_or_default());
         message
     }
 
@@ -252,12 +240,9 @@ impl RawMessage<'_> {
                     || ["json", "form"].iter().any(|kind| message.content_type().contains(kind))
             }
         };
+        let is_base64 = raw.encoding.text().eq_ignore_ascii_case("base64");
         message.body = match raw.text.bytes() {
-            Some(text)
-                if !text.is_empty() && raw.encoding.text().eq_ignore_ascii_case("base64") =>
-            {
-                from_base64(text)
-            }
+            Some(text) if !text.is_empty() && is_base64 => from_base64(text),
             Some(text) if !text.is_empty() => Some(text),
             _ if !raw.params.0.is_empty() => Some(form(&raw.params.0, message)),
             None if raw.text.is_present() => None,
@@ -302,23 +287,29 @@ impl Exchange {
         self.target.split_once('?').unwrap_or((&self.target, ""))
     }
 
+    /// Whether the browser itself has sent the request, for a page's file or as a preflight.
     pub(crate) fn is_asset(&self) -> bool {
         let content_type = self.response.content_type();
-        let has_ending = [".js", ".css", ".map", ".ico", ".woff2"]
-            .iter()
-            .any(|end| self.path_and_query().0.ends_with(end));
-        self.method == "GET"
-            && (has_ending || ASSETS.iter().any(|kind| content_type.contains(kind)))
+        let (path, query) = self.path_and_query();
+        let purpose = self.request.header("sec-fetch-dest");
+        let is_file = matches!(purpose, Some("image" | "style" | "font"))
+            || [".js", ".css", ".map", ".ico", ".woff2"].iter().any(|end| path.ends_with(end))
+            || ASSETS.iter().any(|kind| content_type.contains(kind))
+            // A call can return JavaScript too, as with JSONP.
+            || (content_type.contains("javascript") && query.is_empty() && purpose != Some("empty"));
+        self.method == "OPTIONS" || (self.method == "GET" && is_file)
+    }
+
+    /// Whether the request seems to do more than fetch a page. The others are listed too, but rarely fail a rule.
+    pub(crate) fn is_action(&self) -> bool {
+        let is_fetch = self.is_page() || matches!(self.status, None | Some(304 | 404));
+        self.method != "HEAD" && !(self.method == "GET" && is_fetch)
     }
 
     pub(crate) fn is_page(&self) -> bool {
         self.method == "GET"
             && self.status == Some(200)
             && self.response.content_type().contains("html")
-    }
-
-    pub(crate) fn has_credentials(&self) -> bool {
-        self.request.header("cookie").or(self.request.header("authorization")).is_some()
     }
 }
 

@@ -34,6 +34,9 @@ pub(crate) const SAVE_WITH_COOKIES: &str = "In Chrome and Edge, turn on \"Allow 
 pub(crate) const SAVE_WITH_BODIES: &str = "A browser can drop a response's body when the page changes. \
     Record the purchase with \"Keep log\" in a recent Chrome, or with mitmproxy.";
 
+pub(crate) const SAFARI_LOSES_FORMS: &str =
+    "Safari loses redirected forms. Record the purchase with Chrome, Firefox or mitmproxy.";
+
 /// Why a recording cannot be read. No text quotes the file, which has secrets.
 #[derive(Debug, thiserror::Error)]
 #[expect(missing_docs, reason = "the messages say it")]
@@ -71,6 +74,9 @@ pub struct Recording {
     source: Box<dyn Source>,
     /// In the order in which the requests began.
     places: Vec<Place>,
+    pub(crate) is_from_safari: bool,
+    /// Whether a request that has been read has a cookie or `Authorization`.
+    pub(crate) has_credentials: bool,
     /// Gets the number of entries that have been read, and of all entries.
     pub on_progress: Box<dyn FnMut(usize, usize)>,
 }
@@ -79,7 +85,6 @@ struct Place {
     number: usize,
     bytes: Range<usize>,
     began_us: u64,
-    has_time: bool,
 }
 
 #[derive(Deserialize)]
@@ -92,6 +97,7 @@ struct Har<'a> {
 struct Log<'a> {
     #[serde(borrow)]
     entries: Bounded<&'a RawValue, ENTRIES_MAX>,
+    creator: Option<&'a RawValue>,
 }
 
 #[derive(Deserialize)]
@@ -129,13 +135,25 @@ impl Recording {
         // A byte order mark chooses the encoding. Windows PowerShell writes UTF-16.
         let (text, ..) = encoding_rs::UTF_8.decode(&bytes);
         let is_converted = matches!(text, Cow::Owned(_));
-        let places = find_entries(&text, if is_converted { 0 } else { bytes.len() - text.len() })?;
+        let Har { log } = serde_json::from_str(&text).map_err(|error| {
+            let no_har = HarError::NoHar { line: error.line(), column: error.column() };
+            if error.is_eof() { HarError::Truncated } else { no_har }
+        })?;
+        let is_from_safari =
+            log.creator.is_some_and(|name| name.get().contains("WebKit Web Inspector"));
+        let places =
+            find_entries(log, &text, if is_converted { 0 } else { bytes.len() - text.len() })?;
         let source: Box<dyn Source> = match (text, file) {
             (Cow::Owned(text), _) => Box::new(Cursor::new(text)),
             (Cow::Borrowed(_), Some(file)) => Box::new(file),
             (Cow::Borrowed(_), None) => Box::new(Cursor::new(bytes)),
         };
-        Ok(Self { source, places, on_progress: Box::new(|_, _| ()) })
+        let on_progress = Box::new(|_, _| ());
+        Ok(Self { source, places, is_from_safari, has_credentials: false, on_progress })
+    }
+
+    pub(crate) fn began_us(&self) -> u64 {
+        self.places.first().map_or(YEAR_2000_US, |place| place.began_us)
     }
 
     /// Gives each request that has left the browser to `take`, in the order in which they began.
@@ -152,7 +170,9 @@ impl Recording {
             drop(json);
             (self.on_progress)(done + 1, self.places.len());
             let Some(mut exchange) = exchange else { continue };
-            complete_cookies(&mut exchange, place, &mut last_cookies);
+            complete_cookies(&mut exchange, &mut last_cookies);
+            let has = |header| exchange.request.header(header).is_some();
+            self.has_credentials |= has("cookie") || has("authorization");
             let is_repeated = |page: &Exchange| {
                 !exchange.is_from_worker
                     && (&page.method, &page.target) == (&exchange.method, &exchange.target)
@@ -165,16 +185,10 @@ impl Recording {
     }
 }
 
-/// Some entries have only the headers that the page has set: failed ones, those that a worker has answered, and
-/// Safari's redirects. They get the cookies of their host's last request.
-fn complete_cookies(
-    exchange: &mut Exchange,
-    place: &Place,
-    by_host: &mut BTreeMap<String, String>,
-) {
-    let is_provisional = exchange.status.is_none()
-        || exchange.is_from_worker
-        || !place.has_time && exchange.response.header("location").is_some();
+/// Some entries have only the headers that the page has set: failed ones, and those that a worker has answered.
+/// They get the cookies of their host's last request.
+fn complete_cookies(exchange: &mut Exchange, by_host: &mut BTreeMap<String, String>) {
+    let is_provisional = exchange.status.is_none() || exchange.is_from_worker;
     match (exchange.request.header("cookie"), by_host.get(&exchange.host)) {
         (Some(cookies), known) if known.is_some() || by_host.len() < HOSTS_MAX => {
             drop(by_host.insert(exchange.host.clone(), cookies.to_owned()))
@@ -187,28 +201,15 @@ fn complete_cookies(
 }
 
 /// `text` begins at `offset` of its source.
-fn find_entries(text: &str, offset: usize) -> Result<Vec<Place>, HarError> {
-    let har: Har<'_> = serde_json::from_str(text).map_err(|error| {
-        if error.is_eof() {
-            HarError::Truncated
-        } else {
-            HarError::NoHar { line: error.line(), column: error.column() }
-        }
-    })?;
+fn find_entries(log: Log<'_>, text: &str, offset: usize) -> Result<Vec<Place>, HarError> {
     let (mut places, mut began_us) = (Vec::new(), 0);
-    for (entry, number) in har.log.entries.0.into_iter().map(RawValue::get).zip(1..) {
+    for (entry, number) in log.entries.0.into_iter().map(RawValue::get).zip(1..) {
         let start: Start<'_> =
             serde_json::from_str(entry).map_err(|_| HarError::InvalidEntry(number))?;
         // An entry without a time stays behind the one before it.
-        let own_us = time_us(&start.time.text());
-        began_us = own_us.unwrap_or(began_us);
+        began_us = time_us(&start.time.text()).unwrap_or(began_us);
         let first = offset + entry.as_ptr().addr() - text.as_ptr().addr();
-        places.push(Place {
-            number,
-            bytes: first..first + entry.len(),
-            began_us,
-            has_time: own_us.is_some(),
-        });
+        places.push(Place { number, bytes: first..first + entry.len(), began_us });
     }
     places.sort_by_key(|place| place.began_us);
     let first_us =

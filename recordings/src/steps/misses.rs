@@ -1,7 +1,7 @@
 //! Explains for `latchkey check --requests` why the filter has let a recorded request pass unguarded (a miss), and how
 //! much that request looks like the payment that the rule was written for.
 
-use latchkey_core::config::{NO_RULE, Rule};
+use latchkey_core::config::{NO_RULE, Part, Rule};
 use latchkey_core::http::condition::Choice;
 use latchkey_core::request::misses::Reason;
 use serde::Serialize;
@@ -9,6 +9,7 @@ use serde::Serialize;
 use crate::call::Call;
 use crate::gateway::{Handling, Rules};
 use crate::har::Exchange;
+use crate::secrets::printable;
 
 #[derive(Serialize)]
 pub(crate) struct Miss {
@@ -24,6 +25,9 @@ pub(crate) struct Miss {
     /// Whether it is the rule's payment if the rule guards no other request. The GET of a checkout page is not.
     #[serde(skip)]
     pub(crate) is_candidate: bool,
+    /// Whether the rule's condition excludes the request, which makes it another call.
+    #[serde(skip)]
+    pub(crate) is_excluded: bool,
 }
 
 pub(super) fn describe(
@@ -43,27 +47,23 @@ pub(super) fn describe(
             remedy: remedy.to_owned(),
             is_payment: false,
             is_candidate: false,
+            is_excluded: reason == Reason::Condition,
         };
         match (rule, reason) {
             (None, _) => {}
             (Some(rule), Reason::Method | Reason::Host | Reason::Path) => {
-                miss.is_candidate = call.could_pay && !exchange.is_page()
-                    || rule
-                        .matches
-                        .when
-                        .as_ref()
-                        .is_some_and(|when| when.fields().next().is_none());
-                if reason == Reason::Method
-                    && exchange.method.bytes().all(|byte| byte.is_ascii_uppercase())
-                {
-                    miss.remedy = format!(
-                        "If this request pays, add \"{}\" to the rule's `match.methods`.",
-                        exchange.method
-                    );
+                // The filter has not read the body, so a condition on it may exclude the request.
+                let when = rule.matches.when.as_ref();
+                miss.is_excluded = when.is_some_and(|when| when.fields().next().is_some());
+                miss.is_candidate = exchange.is_action() || (when.is_some() && !miss.is_excluded);
+                if reason == Reason::Method {
+                    let method = printable(&exchange.method);
+                    miss.remedy =
+                        format!("If this request pays, add {method:?} to `match.methods`.");
                 }
             }
             (Some(rule), Reason::Condition) => add_unsent_part(&mut miss, rule, call),
-            (Some(rule), Reason::NoSession) => add_cookies(&mut miss, rule, call),
+            (Some(rule), Reason::NoSession) => add_cookies(&mut miss, rule, exchange, call),
             (Some(_), Reason::UndecidedBody) => miss.is_candidate = true,
             (Some(_), Reason::NoKey | Reason::NoClient | Reason::NoServer) => {
                 miss.is_payment = true
@@ -85,33 +85,27 @@ fn add_unsent_part(miss: &mut Miss, rule: &Rule, call: &Call) {
     let mut wanted = rule.matches.when.iter().flat_map(|when| &when.parts);
     let unsent = wanted.find(|(part, choices)| {
         choices.iter().all(|choice| choice.text().is_some())
+            && !matches!(part, Part::Path(_))
             && call.request.get(&part.to_string()).is_none()
     });
-    let Some((part, choices)) = unsent.filter(|(part, _)| !part.to_string().starts_with("path:"))
-    else {
-        return;
-    };
+    let Some((part, choices)) = unsent else { return };
     miss.why = format!("{}, because the request has no `{part}`", miss.why);
-    if let (Some(field), Some(query)) = (&call.mutation, call.request.get("body:query")) {
-        let words = || {
-            query.split(|character: char| !character.is_ascii_alphanumeric() && character != '_')
-        };
-        miss.is_payment = choices
-            .iter()
-            .filter_map(Choice::text)
-            .any(|name| words().any(|word| word == name) || name.eq_ignore_ascii_case(field));
+    if let Some(("mutation", field)) = call.graphql() {
+        let query = call.request.get("body:query").unwrap_or_default().to_lowercase();
+        let mut names = choices.iter().filter_map(Choice::text);
+        miss.is_candidate = names.any(|name| query.contains(&name.to_lowercase()));
         miss.remedy = format!(
             "If this mutation pays, let `match.when` be {{\"body:query\": {{\"contains\": \"{field}\"}}}}."
         );
     }
 }
 
-fn add_cookies(miss: &mut Miss, rule: &Rule, call: &Call) {
+fn add_cookies(miss: &mut Miss, rule: &Rule, exchange: &Exchange, call: &Call) {
     let part = rule.one_at_a_time().map(ToString::to_string).unwrap_or_default();
     miss.why = format!("{}, because the request has no `{part}`", miss.why);
     // The request that begins a session cannot have it yet.
-    (miss.is_payment, miss.is_candidate) =
-        (call.could_pay && call.response.get(&part).is_none(), call.could_pay);
+    miss.is_payment = exchange.is_action() && call.response.get(&part).is_none();
+    miss.is_candidate = true;
     let names = call.request.0.keys().map(String::as_str);
     let sent: Vec<_> = names
         .filter(|name| name.starts_with("cookie:") || *name == "header:authorization")

@@ -7,23 +7,24 @@ mod repeats;
 
 use std::collections::BTreeMap;
 
-use latchkey_core::config::{Rule, plain_host};
+use latchkey_core::config::{Part, Rule, plain_host};
 use latchkey_plugin::responses::EXECUTED;
 use serde::Serialize;
-use tokio::runtime::{Builder, Runtime};
 
-use self::labels::{Labels, Numbering};
+pub(crate) use self::labels::Labels;
+use self::labels::Numbering;
 pub(crate) use self::misses::Miss;
 use crate::call::Call;
 use crate::gateway::{Gateway, Handling, Rules, needs_stand_in};
 use crate::har::{Exchange, HarError, Recording};
+use crate::names::Names;
 use crate::response_kind::ResponseKind;
 use crate::secrets::printable;
 
 /// The result of a request that no rule guards.
 pub(crate) const UNGUARDED: &str = "unguarded";
 
-/// A request that could change something, or that comes close to a rule.
+/// A request that is no asset, or that a rule takes.
 #[derive(Default, Serialize)]
 pub(crate) struct Step {
     /// Its place in the file, from 1.
@@ -55,10 +56,11 @@ pub(crate) struct Facts {
     /// Why the gateway refuses the request before any claim.
     pub(crate) refusal: Option<String>,
     pub(crate) response: ResponseKind,
-    pub(crate) mutation: Option<String>,
-
-    /// How many values the session's cookie or header has had up to this request.
-    pub(crate) sessions_so_far: usize,
+    pub(crate) action: String,
+    /// By rule. Pages carry a session too, so they show whether it stays the same.
+    pub(crate) sessions: BTreeMap<String, SentSession>,
+    pub(crate) is_page: bool,
+    pub(crate) is_action: bool,
     pub(crate) lacks_request_body: bool,
     /// Whether the rule would read the response's body, which the recording lacks.
     pub(crate) lacks_response_body: bool,
@@ -67,61 +69,39 @@ pub(crate) struct Facts {
     pub(crate) is_route_uncertain: bool,
 }
 
-#[derive(Default)]
-pub(crate) struct Played {
-    pub(crate) steps: Vec<Step>,
-    pub(crate) has_credentials: bool,
-    /// By rule.
-    pub(crate) renewals: BTreeMap<String, Renewals>,
-}
-
-/// For each page and each other call that has got a session: whether its response replaces that session.
-#[derive(Default)]
-pub(crate) struct Renewals {
-    of_pages: Vec<bool>,
-    of_calls: Vec<bool>,
-}
-
-impl Renewals {
-    /// Two calls are no proof, because they may be a sign-in and a payment.
-    pub(crate) fn are_constant(&self) -> bool {
-        let calls_prove_it = self.of_calls.len() > 2 && !self.of_calls.contains(&false);
-        !self.of_pages.contains(&false) && (self.of_pages.len() > 1 || calls_prove_it)
-    }
+pub(crate) struct SentSession {
+    pub(crate) label: String,
+    /// Whether the response replaces the session.
+    pub(crate) is_renewed: bool,
 }
 
 struct Player<'a> {
     rules: &'a Rules<'a>,
-    runtime: &'a Runtime,
+    names: Names,
     gateway: Gateway<'a>,
     numbering: Numbering,
-    first_host: String,
+    first_site: Option<Vec<u8>>,
     last_began_us: u64,
-    played: Played,
+    steps: Vec<Step>,
 }
 
-pub(crate) fn play(recording: &mut Recording, rules: &Rules<'_>) -> Result<Played, HarError> {
-    let runtime = &Builder::new_current_thread().enable_time().build()?;
-    let mut player = None;
-    recording.each(|exchange| {
-        let start = || Player {
-            rules,
-            runtime,
-            gateway: Gateway::new(rules, runtime, exchange.began_us),
-            numbering: Numbering::default(),
-            first_host: exchange.host.clone(),
-            last_began_us: 0,
-            played: Played::default(),
-        };
-        player.get_or_insert_with(start).take(&exchange);
-    })?;
-    Ok(player.map(Player::finish).unwrap_or_default())
+pub(crate) fn play(recording: &mut Recording, rules: &Rules<'_>) -> Result<Vec<Step>, HarError> {
+    let mut player = Player {
+        rules,
+        names: Names::of(recording)?,
+        gateway: Gateway::new(rules, recording.began_us()),
+        numbering: Numbering::default(),
+        first_site: None,
+        last_began_us: 0,
+        steps: Vec::new(),
+    };
+    recording.each(|exchange| player.take(&exchange))?;
+    Ok(player.finish())
 }
 
-impl<'a> Player<'a> {
+impl Player<'_> {
     fn take(&mut self, exchange: &Exchange) {
-        self.played.has_credentials |= exchange.has_credentials();
-        self.numbering.note_sessions(&self.rules.config, exchange);
+        self.first_site.get_or_insert_with(|| site(&exchange.host));
         // Equal times come from a coarse clock, and do not show that two requests have overlapped.
         if std::mem::replace(&mut self.last_began_us, exchange.began_us) == exchange.began_us {
             self.gateway.finish();
@@ -132,62 +112,53 @@ impl<'a> Player<'a> {
         let stream = exchange.status.map(|_| self.gateway.send(exchange));
         let handling = match stream {
             Some(stream) => self.gateway.handling(stream),
-            None => repeats::lost_response(self.empty_gateway(exchange), exchange).first,
+            None => repeats::lost_response(self.rules, exchange).first,
         };
-        let is_near = handling.rule.is_some() || !handling.misses.is_empty();
-        let call = (handling.rule.is_some() || !exchange.is_asset()).then(|| Call::of(exchange));
-        if let Some(call) = &call
-            && (exchange.is_page() || call.could_pay)
-        {
-            self.note_renewals(call, exchange.is_page());
-        }
-        match call.filter(|call| is_near || call.could_pay) {
-            Some(call) => {
-                let mut step = self.step(exchange, &call, handling);
-                step.facts.stream = stream;
-                self.played.steps.push(step);
-            }
-            None => stream.into_iter().for_each(|stream| self.gateway.forget(stream)),
+        if !exchange.is_asset() || handling.rule.is_some() {
+            let step = self.step(exchange, stream, handling);
+            self.steps.push(step);
         }
     }
 
-    fn note_renewals(&mut self, call: &Call, is_page: bool) {
+    fn sessions(&mut self, exchange: &Exchange, call: &Call) -> BTreeMap<String, SentSession> {
+        let mut sessions = BTreeMap::new();
         for rule in &self.rules.config.rules {
-            let part = rule.one_at_a_time().map(ToString::to_string).unwrap_or_default();
-            if let Some(sent) = call.request.get(&part) {
-                let renewals = self.played.renewals.entry(rule.name.clone()).or_default();
-                let list = if is_page { &mut renewals.of_pages } else { &mut renewals.of_calls };
-                list.push(call.response.get(&part).is_some_and(|set| set != sent));
+            if let Some(part) = rule.one_at_a_time().map(Part::to_string)
+                && let Some(label) = self.numbering.labels(rule, exchange, call).session
+            {
+                let next = call.response.get(&part);
+                let is_renewed = next.is_some() && next != call.request.get(&part);
+                sessions.insert(rule.name.clone(), SentSession { label, is_renewed });
             }
         }
+        sessions
     }
 
-    fn empty_gateway(&self, exchange: &Exchange) -> Gateway<'a> {
-        Gateway::new(self.rules, self.runtime, exchange.began_us)
-    }
-
-    fn step(&mut self, exchange: &Exchange, call: &Call, handling: Handling) -> Step {
+    fn step(&mut self, exchange: &Exchange, stream: Option<u32>, handling: Handling) -> Step {
+        let call = &Call::of(exchange);
         let is_refused = handling.identity.is_none() && handling.result.starts_with("idempotency-");
         let is_taken = is_refused || handling.identity.is_some();
         let rule = self.rules.named(handling.rule.as_deref()).filter(|_| is_taken);
+        let name = self.names.by_entry.remove(&exchange.number).unwrap_or_default();
         let mut step = Step {
             entry: exchange.number,
             host: printable(&exchange.host),
-            request: call.name.clone(),
+            request: name.text,
             status: exchange.status,
             rule: rule.map(|rule| rule.name.clone()),
             missed: misses::describe(self.rules, &handling, exchange, call),
             result: if is_taken { handling.result } else { UNGUARDED },
             ..Step::default()
         };
+        let refusal = handling.detail.filter(|_| is_refused);
         step.facts = Facts {
+            stream,
             identity: handling.identity,
-            refusal: handling
-                .detail
-                .filter(|_| is_refused)
-                .map(|detail| call.secrets.shown(&detail)),
-            mutation: call.mutation.clone(),
-
+            refusal: refusal.map(|detail| call.secrets.shown(&detail)),
+            sessions: self.sessions(exchange, call),
+            is_page: exchange.is_page(),
+            is_action: exchange.is_action(),
+            action: name.action,
             lacks_request_body: exchange.request.is_cut
                 || exchange.request.body.is_none() && exchange.method != "GET",
             is_status_assumed: exchange.is_status_assumed,
@@ -197,12 +168,10 @@ impl<'a> Player<'a> {
         };
         if let Some(rule) = rule.filter(|_| !is_refused) {
             step.labels = self.numbering.labels(rule, exchange, call);
-            step.facts.sessions_so_far = self.numbering.sessions_so_far(rule, exchange);
             self.add_response(&mut step, rule, exchange);
         }
-        if step.is_guarded() || call.could_pay && step.missed.iter().any(|miss| miss.rule.is_some())
-        {
-            step.facts.response = ResponseKind::of(exchange, call);
+        if step.is_guarded() || (step.is_near() && exchange.is_action()) {
+            step.facts.response = ResponseKind::of(exchange, call, &self.names.typed);
         }
         step
     }
@@ -212,31 +181,25 @@ impl<'a> Player<'a> {
             (step.result, step.meaning) = (EXECUTED, Some("unknown"));
             return;
         };
-        let headers: Vec<_> = exchange
-            .response
-            .headers
-            .iter()
-            .map(|(name, value)| (name.clone(), value.clone().into_bytes()))
-            .collect();
+        let headers = exchange.response.headers.iter().cloned();
+        let headers = Vec::from_iter(headers.map(|(name, value)| (name, value.into_bytes())));
         step.facts.lacks_response_body =
             exchange.response.body.is_none() && rule.statuses.needs_body(status, &headers);
 
-        let lost = repeats::lost_response(self.empty_gateway(exchange), exchange);
+        let lost = repeats::lost_response(self.rules, exchange);
         let is_unknown = lost.first.headline.is_empty() || step.facts.lacks_response_body;
         step.meaning = Some(if is_unknown { "unknown" } else { lost.first.headline });
         step.lost_response = Some(lost.retry.result);
-        step.double_click =
-            Some(repeats::double_click(self.empty_gateway(exchange), exchange).result);
+        step.double_click = Some(repeats::double_click(self.rules, exchange).result);
     }
 
-    fn finish(mut self) -> Played {
+    fn finish(mut self) -> Vec<Step> {
         self.gateway.finish();
-        let steps = &mut self.played.steps;
+        let steps = &mut self.steps;
         for step in steps.iter_mut().filter(|step| step.is_guarded()) {
-            step.result = step
-                .facts
-                .stream
-                .map_or(step.result, |stream| self.gateway.handling(stream).result);
+            if let Some(stream) = step.facts.stream {
+                step.result = self.gateway.handling(stream).result;
+            }
             if step.result != EXECUTED {
                 (step.double_click, step.lost_response) = (None, None);
             }
@@ -246,19 +209,16 @@ impl<'a> Player<'a> {
             steps.iter().filter(|step| step.is_guarded()).map(|step| site(&step.host)).collect();
         own_sites.dedup();
         if !own_sites.is_empty() {
-            own_sites.push(site(&self.first_host));
+            own_sites.extend(self.first_site);
             for step in steps.iter_mut().filter(|step| !own_sites.contains(&site(&step.host))) {
-                if self
-                    .rules
-                    .named(step.rule.as_deref())
-                    .is_none_or(|rule| rule.matches.hosts.is_empty())
-                {
+                let rule = self.rules.named(step.rule.as_deref());
+                if rule.is_none_or(|rule| rule.matches.hosts.is_empty()) {
                     (step.is_other_site, step.rule, step.result, step.missed) =
                         (true, None, UNGUARDED, Vec::new());
                 }
             }
         }
-        self.played
+        self.steps
     }
 }
 
@@ -273,6 +233,10 @@ impl Step {
     /// Whether the filter has claimed a key, an order or a session for it.
     pub(crate) const fn is_guarded(&self) -> bool {
         self.facts.identity.is_some()
+    }
+
+    pub(crate) fn is_near(&self) -> bool {
+        self.rule.is_some() || self.missed.iter().any(|miss| miss.rule.is_some())
     }
 
     /// Many shops answer a payment with a redirect, and the gateway stops a repeat of it as it would after a success.

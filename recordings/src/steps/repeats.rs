@@ -4,7 +4,7 @@
 use latchkey_core::http::page::is_navigation;
 use latchkey_core::time::SECOND_US;
 
-use crate::gateway::{Gateway, Handling};
+use crate::gateway::{Gateway, Handling, Rules};
 use crate::har::Exchange;
 
 /// How long a customer takes to notice a lost response, and to try again.
@@ -16,7 +16,8 @@ pub(super) struct LostResponse {
 }
 
 /// The response gets lost on its way from the gateway, with its cookies.
-pub(super) fn lost_response(mut gateway: Gateway<'_>, exchange: &Exchange) -> LostResponse {
+pub(super) fn lost_response(rules: &Rules<'_>, exchange: &Exchange) -> LostResponse {
+    let mut gateway = Gateway::new(rules, exchange.began_us);
     let first = gateway.send(exchange);
     gateway.finish();
     gateway.wait(RETRY_AFTER_US);
@@ -26,9 +27,10 @@ pub(super) fn lost_response(mut gateway: Gateway<'_>, exchange: &Exchange) -> Lo
 }
 
 /// The second click comes while the service works. If the click submits a form, the browser cancels the first request.
-pub(super) fn double_click(mut gateway: Gateway<'_>, exchange: &Exchange) -> Handling {
+pub(super) fn double_click(rules: &Rules<'_>, exchange: &Exchange) -> Handling {
     let exchange =
         &Exchange { duration_us: exchange.duration_us.max(SECOND_US / 5), ..exchange.clone() };
+    let mut gateway = Gateway::new(rules, exchange.began_us);
     let first = gateway.send(exchange);
     gateway.wait(SECOND_US / 10);
     if is_navigation(|name| exchange.request.header(name).map(str::as_bytes)) {

@@ -1,38 +1,39 @@
 //! Turns a header or field of a recorded response into a JSON condition that users can paste into a rule, for example
-//! to recognise a declined card. Ids and secrets are left out.
+//! to recognise a declined card. Ids, secrets and the buyer's details are left out.
 
 use serde_json::{Value, json};
 
-use crate::call::{reads_like_words, template};
-use crate::parts::{has_any, last_name};
+use crate::call::{is_identifier, is_public, reads_like_words, template, without_typed};
+use crate::har::Exchange;
 use crate::response_kind::is_result;
-use crate::secrets::{Secrets, is_secret_part, printable};
+use crate::secrets::{Secrets, Typed, is_secret_part, printable};
 
-/// A longer text is printed only if it looks like a result.
-const WORD_BYTES_MAX: usize = 16;
-
-pub(super) fn on(name: &str, value: &str, host: &str, secrets: &Secrets) -> Value {
-    let is_word = value.len() <= WORD_BYTES_MAX
-        && reads_like_words(value)
-        && !has_any(last_name(name), &["id", "key", "name"]);
-    let is_code =
-        has_any(last_name(name), &["code"]) && value.len() <= 6 && printable(value) == value;
-    let is_message = has_any(last_name(name), &["message", "msg"]) && reads_like_words(value);
-    match value {
-        "true" | "false" => json!(value == "true"),
-        _ if name == "header:location" => address(on_own_host(value, host), secrets),
-        _ if is_secret_part(name) => json!({"present": true}),
-        _ if has_any(last_name(name), &["redirect", "url", "location"]) && !value.is_empty() => {
-            address(value, secrets)
+/// `None` if only the presence of the part may be shown.
+pub(super) fn on(
+    part: &str,
+    value: &str,
+    exchange: &Exchange,
+    secrets: &Secrets,
+    typed: &Typed,
+) -> Option<Value> {
+    let is_result = is_result(part, value);
+    // A GET can read the buyer's profile, and a receipt has it in nested fields.
+    let is_message = exchange.method != "GET" && !part.contains('.') && reads_like_words(value);
+    let is_shown = match value {
+        "true" | "false" => return Some(json!(value == "true")),
+        _ if part == "header:location" => {
+            return address(on_own_host(value, &exchange.host), secrets, typed);
         }
-        _ if !secrets.are_in(value)
-            && !value.contains(char::is_control)
-            && (value.is_empty() || is_word || is_code || is_message || is_result(name, value)) =>
-        {
-            serde_json::from_str::<i16>(value).map_or_else(|_| json!(value), Value::from)
+        _ if is_secret_part(part) => false,
+        _ if value.starts_with('/') || value.contains("://") => {
+            return address(value, secrets, typed);
         }
-        _ => json!({"present": true}),
-    }
+        _ if secrets.are_in(value) || printable(value) != value => false,
+        _ if is_result && !value.contains(' ') => true,
+        "" | "0" | "00" => true,
+        _ => !typed.is_in(value) && (is_result || is_message || is_public(part, value)),
+    };
+    is_shown.then(|| serde_json::from_str::<i16>(value).map_or_else(|_| json!(value), Value::from))
 }
 
 /// In `Location`, a path means the request's own host.
@@ -42,37 +43,23 @@ fn on_own_host<'a>(address: &'a str, host: &str) -> &'a str {
 }
 
 /// The address up to its first id.
-fn address(address: &str, secrets: &Secrets) -> Value {
-    let origin_end = if address.starts_with("http") {
-        address.match_indices('/').nth(2).map_or(0, |(at, _)| at)
-    } else {
-        0
+fn address(address: &str, secrets: &Secrets, typed: &Typed) -> Option<Value> {
+    let (page, query) = address.split_once('?').unwrap_or((address, ""));
+    let origin_end = page.match_indices('/').nth(2).filter(|_| page.starts_with("http"));
+    let (origin, path) = page.split_at(origin_end.map_or(0, |(at, _)| at));
+    let template = without_typed(&template(path, secrets).0, typed);
+    let mut shown = format!("{origin}{}", template.split('{').next()?);
+    let is_plain = |pair: &&str| {
+        let (name, value) = pair.split_once('=').unwrap_or((pair, pair));
+        let is_choice = is_public(name, value) && !value.contains('+') && !typed.is_in(value);
+        is_identifier(name) && !is_secret_part(name) && (is_choice || is_result(name, value))
     };
-    let (origin, rest) = address.split_at(origin_end);
-    let (path, query) = rest.split_once('?').unwrap_or((rest, ""));
-    let mut shown =
-        format!("{origin}{}", template(path, secrets).0.split('{').next().unwrap_or_default());
-    if shown.len() == origin.len() + path.len() {
-        let is_plain = |pair: &&str| {
-            let (name, value) = pair.split_once('=').unwrap_or((pair, "1"));
-            reads_like_words(name)
-                && !is_secret_part(name)
-                && !has_any(name, &["id", "key", "code"])
-                && (reads_like_words(value) || value.len() == 1 && is_result(name, value))
-        };
+    if shown == page {
         for (index, pair) in query.split('&').take_while(is_plain).enumerate() {
             shown.extend([if index == 0 { "?" } else { "&" }, pair]);
         }
     }
-    if shown.is_empty()
-        || origin.contains(['@', '?', '#'])
-        || secrets.are_in(&shown)
-        || printable(&shown) != shown
-    {
-        json!({"present": true})
-    } else if shown == address {
-        json!(shown)
-    } else {
-        json!({"prefix": shown})
-    }
+    let is_safe =
+        !shown.is_empty() && !origin.contains(['@', '#']) && secrets.shown(&shown) == shown;
+    is_safe.then(|| if shown == address { json!(shown) } else { json!({"prefix": shown}) })
 }

@@ -1,56 +1,31 @@
-//! `latchkey check --requests` without rules helps a user to write a rule. It lists the calls in a browser's recording
-//! that could pay, what their requests share, and how their responses differ.
+//! `latchkey check --requests` without rules helps a user to write a rule. It lists the calls in a browser's recording,
+//! what their requests share, and how their responses differ.
 
 mod conditions;
 mod text;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, RandomState};
+use std::iter::repeat;
 
+use latchkey_core::config::Part;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
+pub(crate) use self::text::list;
 use crate::call::Call;
-use crate::har::{Exchange, HarError, Recording, SAVE_WITH_BODIES, SAVE_WITH_COOKIES};
-use crate::secrets::{HIDDEN, printable};
+use crate::har::{
+    Exchange, HarError, Recording, SAFARI_LOSES_FORMS, SAVE_WITH_BODIES, SAVE_WITH_COOKIES,
+};
+use crate::names::{Names, grouped};
+use crate::parts::{COMPARED_PARTS_MAX, has_any, is_standard_header};
+use crate::response_kind::FAILURE_WORDS;
+use crate::secrets::{HIDDEN, Typed, printable};
 
-/// How many requests of a call are compared, and how many parts of all calls.
+/// How many requests of an action are compared.
 const COMPARED_MAX: usize = 12;
-const PARTS_MAX: usize = 200_000;
 
-/// Beginnings of the headers that describe a browser, a connection or a cache, and no purchase.
-const USUAL_HEADERS: [&str; 28] = [
-    "accept",
-    "access-control-",
-    "age",
-    "alt-svc",
-    "cache-",
-    "cf-",
-    "content-",
-    "date",
-    "dnt",
-    "etag",
-    "expires",
-    "if-",
-    "last-modified",
-    "origin",
-    "pragma",
-    "priority",
-    "proxy-",
-    "referer",
-    "sec-",
-    "server",
-    "trace",
-    "upgrade-",
-    "user-agent",
-    "vary",
-    "via",
-    "x-envoy-",
-    "x-request",
-    "x-runtime",
-];
-
-/// The calls of a recording that could pay.
+/// The calls of a recording.
 #[derive(Serialize)]
 pub struct Survey {
     calls: Vec<SurveyedCall>,
@@ -62,7 +37,8 @@ struct SurveyedCall {
     host: String,
     request: String,
     entries: Vec<usize>,
-    /// The parts of its requests, by the entries in which they have one value.
+    /// The parts of its action's requests, by the entries in which they have one value. Only an action's first call
+    /// has the comparisons.
     same_parts: Vec<SameParts>,
     /// Empty unless they differ.
     responses: Vec<Response>,
@@ -94,87 +70,76 @@ impl Survey {
     /// # Errors
     /// If an entry of the recording is invalid.
     pub fn of(recording: &mut Recording) -> Result<Self, HarError> {
-        let mut by_call = BTreeMap::<(String, String), (Vec<usize>, Vec<Sample>)>::new();
-        let (hasher, mut has_credentials, mut parts) = (RandomState::new(), false, 0);
+        let mut names = Names::of(recording)?;
+        let mut by_action = BTreeMap::<_, (Vec<_>, Vec<Sample>)>::new();
+        let hasher = RandomState::new();
+        let mut parts = 0;
         recording.each(|exchange| {
-            has_credentials |= exchange.has_credentials();
-            let Some(call) =
-                (!exchange.is_asset()).then(|| Call::of(&exchange)).filter(|call| call.could_pay)
-            else {
+            if exchange.is_asset() {
                 return;
-            };
+            }
+            let name = names.by_entry.remove(&exchange.number).unwrap_or_default();
             let (entries, samples) =
-                by_call.entry((printable(&exchange.host), call.name.clone())).or_default();
-            entries.push(exchange.number);
-            if samples.len() < COMPARED_MAX && parts < PARTS_MAX && exchange.status.is_some() {
-                parts += call.request.0.len() + call.response.0.len();
-                samples.push(Sample::of(&exchange, &call, &hasher));
+                by_action.entry((printable(&exchange.host), name.action)).or_default();
+            entries.push((name.text, exchange.number));
+            let has_room = samples.len() < COMPARED_MAX && parts < COMPARED_PARTS_MAX;
+            if has_room && exchange.status.is_some() {
+                let sample = Sample::of(&exchange, &names.typed, &hasher);
+                parts += sample.request_hashes.len() + sample.response.len();
+                samples.push(sample);
             }
         })?;
 
-        let lacks_bodies =
-            by_call.values().flat_map(|(_, samples)| samples).any(|sample| sample.lacks_body);
         let mut calls = Vec::new();
-        for ((host, request), (entries, samples)) in by_call {
-            calls.push(SurveyedCall {
-                host,
-                request,
-                entries,
-                same_parts: same_parts(&samples),
-                responses: differing(&samples),
-            });
+        let mut lacks_bodies = false;
+        for ((host, _), (entries, samples)) in by_action {
+            lacks_bodies |= samples.iter().any(|sample| sample.lacks_body);
+            let first = entries[0].1;
+            for (request, entries) in grouped(entries.into_iter()) {
+                let samples = if entries[0] == first { &samples[..] } else { &[] };
+                let same_parts = same_parts(samples);
+                let responses = differing(samples);
+                let host = host.clone();
+                calls.push(SurveyedCall { host, request, entries, same_parts, responses });
+            }
         }
         calls.sort_by_key(|call| call.entries[0]);
-        let mut notes = Vec::new();
-        if !has_credentials {
-            notes.push(format!(
-                "The recording has no cookie and no `Authorization`. {SAVE_WITH_COOKIES}"
-            ));
-        }
-        if lacks_bodies {
-            notes.push(format!("Some responses lack their bodies. {SAVE_WITH_BODIES}"));
-        }
-        if parts >= PARTS_MAX {
-            notes.push(
-                "The recording has too many calls to compare them all. Record only the purchase."
-                    .to_owned(),
-            );
-        }
-        if calls.iter().all(|call| call.responses.is_empty()) {
-            notes.push("No responses differ in their status, a header, or a JSON field that looks like a result. A rule cannot read a \
-                 page's text. Have you recorded a declined card and a good one?".to_owned());
-        }
-        Ok(Self { calls, notes })
+        let no_cookies =
+            format!("The recording has no cookie and no `Authorization`. {SAVE_WITH_COOKIES}");
+        let no_decline = "No responses differ in their status, a header or a JSON field. A rule cannot read a \
+            page's text. Have you recorded a declined card and a good one?";
+        let notes = [
+            (recording.is_from_safari, SAFARI_LOSES_FORMS),
+            (calls.is_empty(), "No call was recorded. Turn on \"Keep log\" in your browser."),
+            (!recording.has_credentials, &no_cookies),
+            (lacks_bodies, &format!("Some responses lack their bodies. {SAVE_WITH_BODIES}")),
+            (parts >= COMPARED_PARTS_MAX, "Not all calls were compared. Record only the purchase."),
+            (calls.iter().all(|call| call.responses.is_empty()), no_decline),
+        ];
+        let notes = notes.iter().filter(|(applies, _)| *applies).map(|(_, note)| note.to_string());
+        Ok(Self { calls, notes: notes.collect() })
     }
 }
 
 impl Sample {
-    fn of(exchange: &Exchange, call: &Call, hasher: &RandomState) -> Self {
-        let is_listed = |(name, _): &(&String, &String)| match name.split_once(':') {
-            Some(("header", header)) => {
-                header != "te" && !USUAL_HEADERS.iter().any(|start| header.starts_with(start))
-            }
-            Some(("cookie", _)) => true,
-            _ => !call.secrets.are_in(name),
+    fn of(exchange: &Exchange, typed: &Typed, hasher: &RandomState) -> Self {
+        let Call { mut request, mut response, secrets, .. } = Call::of(exchange);
+        let is_usable = |name: &str| match name.parse() {
+            Ok(Part::Cookie(_)) => true,
+            Ok(_) => !is_standard_header(name) && !secrets.are_in(name),
+            Err(_) => name == "status",
         };
-        let request =
-            call.request.0.iter().filter(is_listed).filter(|(_, value)| !value.is_empty());
-        let response = call
-            .response
-            .0
-            .iter()
-            .filter(is_listed)
-            .filter(|(name, _)| !name.starts_with("cookie:"));
+        request.0.retain(|name, value| is_usable(name) && !value.is_empty());
+        response.0.retain(|name, _| is_usable(name) && !name.starts_with("cookie:"));
+        let hashes = request.0.into_iter().map(|(name, value)| (name, hasher.hash_one(value)));
+        let conditions = response.0.into_iter().map(|(name, value)| {
+            let condition = conditions::on(&name, &value, exchange, &secrets, typed);
+            (name, condition.unwrap_or_else(|| json!({"present": true})))
+        });
         Self {
             entry: exchange.number,
-            request_hashes: request
-                .map(|(name, value)| (name.clone(), hasher.hash_one(value)))
-                .collect(),
-            response: response
-                .map(|(name, value)| {
-                    (name.clone(), conditions::on(name, value, &exchange.host, &call.secrets))
-                })
-                .collect(),
+            request_hashes: hashes.collect(),
+            response: conditions.collect(),
             lacks_body: exchange.response.body.is_none()
                 && exchange.response.header("location").is_none(),
         }
@@ -182,65 +147,54 @@ impl Sample {
 }
 
 fn same_parts(samples: &[Sample]) -> Vec<SameParts> {
-    let names: BTreeSet<_> =
-        samples.iter().flat_map(|sample| sample.request_hashes.keys()).collect();
-    let mut by_entries = BTreeMap::<Vec<Vec<usize>>, Vec<String>>::new();
-    for name in names {
-        let mut by_value = BTreeMap::<u64, Vec<usize>>::new();
-        for sample in samples {
-            if let Some(hash) = sample.request_hashes.get(name) {
-                by_value.entry(*hash).or_default().push(sample.entry);
-            }
-        }
-        let mut groups: Vec<_> =
-            by_value.into_values().filter(|entries| entries.len() > 1).collect();
-        groups.sort();
-        if !groups.is_empty() {
-            by_entries.entry(groups).or_default().push(name.clone());
-        }
+    let values =
+        samples.iter().flat_map(|sample| sample.request_hashes.iter().zip(repeat(sample.entry)));
+    let repeated = grouped(values).into_iter().filter(|(_, entries)| entries.len() > 1);
+    let mut by_part = grouped(repeated.map(|((name, _), entries)| (name.clone(), entries)));
+    by_part.values_mut().for_each(|groups| groups.sort());
+    let mut all = Vec::new();
+    for (entries, mut parts) in grouped(by_part.into_iter().map(|(name, groups)| (groups, name))) {
+        parts.sort_by_key(|name| {
+            (!name.starts_with("cookie:"), name.starts_with("body:"), name.contains('.'))
+        });
+        all.push(SameParts { entries, parts });
     }
-    let mut all: Vec<_> =
-        by_entries.into_iter().map(|(entries, parts)| SameParts { entries, parts }).collect();
     all.sort_by_key(|same| std::cmp::Reverse(same.entries[0].len()));
     all
 }
 
 fn differing(samples: &[Sample]) -> Vec<Response> {
-    let mut responses: Vec<_> = samples
-        .iter()
-        .map(|sample| Response {
-            entry: sample.entry,
-            condition: Map::new(),
-            lacks_body: sample.lacks_body,
-        })
-        .collect();
-    let names: BTreeSet<_> = samples.iter().flat_map(|sample| sample.response.keys()).collect();
-    for name in names {
-        let has_part = |sample: &Sample| !(sample.lacks_body && name.starts_with("body:"));
-        let values: Vec<_> = samples.iter().map(|sample| sample.response.get(name)).collect();
-        let is_always_present = values.iter().all(Option::is_some);
-        if values.iter().any(|value| *value != values[0]) {
-            for ((response, value), _) in
-                responses.iter_mut().zip(values).zip(samples).filter(|(_, sample)| has_part(sample))
-            {
-                let condition = match value {
-                    None => json!({"present": false}),
-                    // Copied into a rule, that would fit the other responses too.
-                    Some(value) if is_always_present && value.get("present").is_some() => {
-                        json!(HIDDEN)
-                    }
-                    Some(value) => value.clone(),
-                };
-                response.condition.insert(name.clone(), condition);
-            }
+    let mut responses = Vec::new();
+    for &Sample { entry, lacks_body, ref response, .. } in samples {
+        // Without its status, a condition fits no error.
+        let condition = Map::from_iter([("status".to_owned(), response["status"].clone())]);
+        responses.push(Response { entry, condition, lacks_body });
+    }
+    let mut do_differ = false;
+    for (name, values) in grouped(samples.iter().flat_map(|sample| &sample.response)) {
+        let is_field = name.starts_with("body:");
+        let is_known = |sample: &&Sample| !(sample.lacks_body && is_field);
+        let is_always_present = values.len() == samples.iter().filter(is_known).count();
+        let is_constant = values.iter().all(|value| *value == values[0]);
+        if is_always_present && is_constant {
+            continue;
+        }
+        do_differ = true;
+        // What each receipt repeats can be the buyer's town.
+        let is_private = is_constant
+            && name != "header:location"
+            && !has_any(&values[0].to_string(), FAILURE_WORDS);
+        for (sample, response) in samples.iter().zip(&mut responses) {
+            let condition = match sample.response.get(name) {
+                None if !is_known(&sample) => continue,
+                None => json!({"present": false}),
+                // Copied into a rule, that would fit the other responses too.
+                Some(value) if is_always_present && value.get("present").is_some() => json!(HIDDEN),
+                Some(_) if is_private => json!({"present": true}),
+                Some(value) => value.clone(),
+            };
+            response.condition.insert(name.clone(), condition);
         }
     }
-    if responses.iter().all(|response| response.condition.is_empty()) {
-        return Vec::new();
-    }
-    // Without its status, a condition fits no error.
-    for (response, sample) in responses.iter_mut().zip(samples) {
-        response.condition.insert("status".to_owned(), sample.response["status"].clone());
-    }
-    responses
+    if do_differ { responses } else { Vec::new() }
 }

@@ -1,73 +1,135 @@
-//! Prints the result of `latchkey check --requests` without rules: the recorded calls that could pay, and next steps.
+//! Prints the result of `latchkey check --requests` without rules: each recorded call, and next steps.
+//!
+//! To keep the list short, only the likeliest payments get their comparisons, and the other calls can share lines.
+//! No call is left out, however long the list gets.
 
 use std::fmt;
 
 use super::{Response, SameParts, Survey, SurveyedCall};
+use crate::names::grouped;
+use crate::response_kind::is_result;
+use crate::secrets::HIDDEN;
 
-const SHOWN_PARTS_MAX: usize = 40;
+const WIDTH: usize = 120;
+const LINES_MAX: usize = 80;
+const COMPARED_CALLS_MAX: usize = 4;
+/// Of a comparison's lines of one kind, and of a condition's parts.
+const SHOWN_MAX: usize = 3;
 
 const NEXT_STEPS: &str = "\
 A recording cannot show which call moves the money. Look for the call whose response tells a decline from a payment.
-  Name that call in `paths` and `match`. A rule guards POST and PATCH, unless `match.methods` names others.
-  A part that is the same within one purchase only can name the order, in `once_per`.
+  Name that call in `match`. A rule guards POST and PATCH, unless `match.methods` names others.
+  An order's number goes into `once_per`. It is the same for both cards, and differs between two equal purchases.
   Otherwise name the session in `one_at_a_time`. Add `cooldown_s`, unless your shop refuses a repeat itself.
-  Put what marks a decline under `outcomes.declined`.
+  Put what marks a decline under `outcomes.declined`. --json has the whole comparison for each call.
 Then try your rule: latchkey check rules.json --requests FILE. See docs/recording.md.";
 
 impl fmt::Display for Survey {
     fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.calls.is_empty() {
-            return writeln!(
-                to,
-                "No call of this recording could pay. Turn on \"Keep log\" in your browser, and record the purchase again."
-            );
-        }
-        writeln!(to, "Calls that could pay:\n")?;
-        self.calls.iter().try_for_each(|call| writeln!(to, "{call}"))?;
-        self.notes.iter().try_for_each(|note| writeln!(to, "{note}\n"))?;
-        writeln!(to, "{NEXT_STEPS}")
+        let text = self.text(false);
+        to.write_str(&if text.lines().count() > LINES_MAX { self.text(true) } else { text })
     }
 }
 
-impl fmt::Display for SurveyedCall {
-    fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(to, "{} at {}: entry {}", self.request, self.host, list(&self.entries))?;
-        for SameParts { entries, parts } in &self.same_parts {
-            let groups: Vec<_> = entries.iter().map(|group| list(group)).collect();
-            let which = if entries[0] == self.entries {
-                "all".to_owned()
-            } else {
-                groups.join(", and in ")
-            };
-            writeln!(to, "  the same in {which}: {}", list(parts))?;
+impl Survey {
+    fn text(&self, shares_lines: bool) -> String {
+        // The guide's buyer gets a decline and two receipts, late in each purchase.
+        let mut compared = Vec::from_iter(self.calls.iter().rev());
+        compared.retain(|call| !call.same_parts.is_empty() || !call.responses.is_empty());
+        compared.sort_by_key(|call| {
+            let requests = call.entries.len().max(call.responses.len());
+            let fits = matches!(&call.responses[..], [_, first, second] if first.condition == second.condition);
+            (!fits, call.responses.is_empty(), call.request.starts_with("GET"), requests.abs_diff(3))
+        });
+        compared.truncate(COMPARED_CALLS_MAX);
+        let mut text = String::new();
+        for (host, calls) in grouped(self.calls.iter().map(|call| (&call.host, call))) {
+            text += &format!("Calls to {host}:");
+            let mut shared_path = None;
+            for call in calls {
+                let is_compared = compared.iter().any(|other| other.entries == call.entries);
+                let (path, rest) =
+                    call.request.split_at(call.request.find(['?', '(']).unwrap_or(0));
+                text += &match shared_path.replace(path) {
+                    _ if is_compared || !shares_lines => {
+                        format!("\n{}: entry {}", call.request, list(&call.entries, 24))
+                    }
+                    Some(before) if before == path => format!("; {rest}"),
+                    Some(_) => format!("; {}", call.request),
+                    None => format!("\n{}", call.request),
+                };
+                if is_compared {
+                    text += &call.comparison();
+                    shared_path = None;
+                }
+            }
+            text += "\n";
         }
-        for Response { entry, condition, lacks_body } in &self.responses {
-            let mut parts: Vec<_> = condition.iter().collect();
-            // Values say more than the mere presence of a field.
-            parts.sort_by_key(|(name, value)| {
-                (
-                    *name != "status",
-                    value.get("present").map(|is_present| is_present == false),
-                    name.len(),
-                )
-            });
-            let parts: Vec<_> =
-                parts.iter().map(|(name, value)| format!("{name:?}: {value}")).collect();
-            writeln!(
-                to,
-                "  response {entry}: {{{}}}{}",
-                list(&parts),
-                if *lacks_body { ", whose body was not recorded" } else { "" }
-            )?;
-        }
-        Ok(())
+        text.extend(self.notes.iter().map(|note| format!("\n{note}")));
+        format!("{text}\n{NEXT_STEPS}").lines().map(wrapped).collect()
     }
 }
 
-fn list(items: &[impl ToString]) -> String {
-    let shown: Vec<_> = items.iter().take(SHOWN_PARTS_MAX).map(ToString::to_string).collect();
-    match items.len() - shown.len() {
-        0 => shown.join(", "),
-        more => format!("{} and {more} more in --json", shown.join(", ")),
+impl SurveyedCall {
+    fn comparison(&self) -> String {
+        let mut text = String::new();
+        for SameParts { entries, parts } in self.same_parts.iter().take(SHOWN_MAX) {
+            let which = Vec::from_iter(entries.iter().take(2).map(|group| list(group, 16)));
+            // Each cookie is shown, because any of them can be the session.
+            let cookies = parts.iter().filter(|name| name.starts_with("cookie:"));
+            let width = cookies.map(|name| name.len() + 2).sum::<usize>() + WIDTH / 2;
+            text += &format!("\n  the same in {}: {}", which.join(", and in "), list(parts, width));
+        }
+        let kinds = self.responses.iter().map(|response| (self.marks(response), response.entry));
+        let mut kinds = Vec::from_iter(grouped(kinds));
+        kinds.sort_by_key(|(_, entries)| entries[0]);
+        for (marks, entries) in kinds.iter().take(SHOWN_MAX) {
+            text += &format!("\n  response {}: {marks}", list(entries, 16));
+        }
+        text
     }
+
+    /// A condition with the status, and with as few parts as tell `response` from the others.
+    fn marks(&self, response: &Response) -> String {
+        let mut parts =
+            Vec::from_iter(response.condition.iter().filter(|(name, _)| *name != "status"));
+        parts.sort_by_key(|&(name, value)| {
+            let is_absent = value.get("present").map(|is_present| is_present == false);
+            let is_result = is_result(name, value.to_string().trim_matches('"'));
+            (value == HIDDEN, is_absent, !is_result, name.len())
+        });
+        let mut marks = vec![format!("\"status\": {}", response.condition["status"])];
+        let mut alike = Vec::from_iter(&self.responses);
+        for (name, value) in parts {
+            let count = alike.len();
+            alike.retain(|other| other.condition.get(name) == Some(value));
+            if alike.len() < count && marks.len() < SHOWN_MAX {
+                marks.push(format!("{name:?}: {value}"));
+            }
+        }
+        let remark = if response.lacks_body { ", whose body was not recorded" } else { "" };
+        format!("{{{}}}{remark}", marks.join(", "))
+    }
+}
+
+/// The first items, up to about `width` characters.
+pub(crate) fn list(items: &[impl ToString], width: usize) -> String {
+    let mut shown = Vec::new();
+    for item in items {
+        if shown.join(", ").len() >= width {
+            return format!("{} and {} more", shown.join(", "), items.len() - shown.len());
+        }
+        shown.push(item.to_string());
+    }
+    shown.join(", ")
+}
+
+fn wrapped(mut line: &str) -> String {
+    let mut text = String::new();
+    while let Some((limit, _)) = line.char_indices().nth(WIDTH - "    ".len()) {
+        let (start, rest) = line.split_at(line[..limit].rfind(' ').unwrap_or(limit));
+        text += &format!("{start}\n    ");
+        line = rest.trim_start();
+    }
+    text + line + "\n"
 }

@@ -1,3 +1,4 @@
+mod list;
 mod reading;
 mod secrets;
 mod verdicts;
@@ -39,7 +40,8 @@ fn har(entries: &[Value]) -> Value {
     for (second, entry) in
         entries.iter_mut().enumerate().filter(|(_, entry)| entry["startedDateTime"].is_null())
     {
-        entry["startedDateTime"] = json!(format!("2026-03-02T09:00:{second:02}.000Z"));
+        entry["startedDateTime"] =
+            json!(format!("2026-03-02T09:{:02}:{:02}.000Z", second / 60, second % 60));
     }
     json!({"log": {"entries": entries}})
 }

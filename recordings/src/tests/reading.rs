@@ -163,12 +163,10 @@ fn a_request_counts_once_and_only_if_it_has_left_the_browser() {
 }
 
 #[test]
-fn safaris_redirect_keeps_its_place_and_gets_the_last_cookies() {
-    let mut redirect = with(entry("POST /pay", "", 302, ""), "response", "Location", "/receipt");
-    (redirect["startedDateTime"], redirect["request"]["headers"]) =
-        (json!("1970-01-01T00:00:12.000Z"), json!([]));
-    let read = all(recording(&[entry("GET /", "", 200, ""), redirect]));
-    assert_eq!((read[1].number, read[1].request.header("cookie")), (2, Some(SESSION)));
+fn an_entry_from_1970_keeps_its_place() {
+    let mut redirect = entry("POST /pay", "", 302, "");
+    redirect["startedDateTime"] = json!("1970-01-01T00:00:12.000Z");
+    assert_eq!(all(recording(&[entry("GET /", "", 200, ""), redirect]))[1].number, 2);
 }
 
 #[test]

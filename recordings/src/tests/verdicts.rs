@@ -1,7 +1,8 @@
 use serde_json::{Value, json};
 
-use super::{entry, survey, verdict, with};
+use super::{Recording, Route, Rules, Survey, Verdict, entry, har, survey, verdict, with};
 
+/// Without the warning that most of these short recordings lack a decline or a second purchase.
 fn ids(rules: &Value, entries: &[Value]) -> Vec<String> {
     let verdict = verdict(rules, entries);
     println!("{verdict}");
@@ -9,6 +10,7 @@ fn ids(rules: &Value, entries: &[Value]) -> Vec<String> {
         .as_array()
         .unwrap()
         .iter()
+        .filter(|finding| !finding["what"].as_str().unwrap().contains(" sees no "))
         .map(|finding| finding["id"].as_str().unwrap().to_owned())
         .collect()
 }
@@ -46,6 +48,11 @@ fn a_cooldown_fails_after_a_decline_and_only_warns_after_a_receipt() {
             r#"{"response_code": "20051"}"#,
             r#"{"response_code": "10000"}"#,
             r#"{"response_code": "10000"}"#,
+        ],
+        [
+            r#"{"ergebnis": "abgelehnt"}"#,
+            r#"{"ergebnis": "bezahlt"}"#,
+            r#"{"ergebnis": "bezahlt"}"#,
         ],
         ["Your card was declined", "Thank you for order 1", "Thank you for order 2"],
     ] {
@@ -167,9 +174,13 @@ fn each_condition_that_the_survey_prints_fits_its_own_response_only() {
         ],
         [redirect("http://127.0.0.1/cart/17?error=1"), redirect("/receipt/17")],
         [pay(r#"{"result": "Karte ungültig"}"#), pay(r#"{"result": "ok"}"#)],
+        [pay(r#"{"ergebnis": "Abgelehnt"}"#), pay(r#"{"ergebnis": "Bezahlt"}"#)],
+        [pay(r#"{"pago": {"estado": "rechazado"}}"#), pay(r#"{"pago": {"estado": "pagado"}}"#)],
         [pay(r#"{"code": 51, "paid": false}"#), pay(r#"{"code": 0, "paid": true}"#)],
     ] {
-        let decline = json!(survey(&entries))["calls"][0]["responses"][0]["condition"].take();
+        let list = survey(&entries).to_string();
+        let line = list.lines().find_map(|line| line.strip_prefix("  response 1: ")).unwrap();
+        let decline: Value = serde_json::from_str(line).unwrap();
         let steps = json!(verdict(
             &sessions(&json!({"outcomes": {"declined": [decline]}})),
             &entries
@@ -201,4 +212,66 @@ fn a_part_that_changes_with_each_card_gets_a_warning() {
         ids(&sessions(&json!({"one_at_a_time": "body:try"})), &entries),
         ["next-card-is-unrelated"]
     );
+}
+
+#[test]
+fn a_request_that_the_condition_excludes_fails_no_rule() {
+    let mutation =
+        |dry| json!({"query": "mutation { pay }", "variables": {"dry": dry}}).to_string();
+    for (when, other, payment) in [
+        (json!({"body:method": "pay"}), r#"{"method": "login"}"#, r#"{"method": "pay"}"#),
+        (json!({"body:a.b.c": 2}), r#"{"a": {"b": {"c": 1}}}"#, r#"{"a": {"b": {"c": 2}}}"#),
+        (json!({"body:kaufen": {"present": true}}), "gutschein=1", "kaufen=1"),
+        (json!({"body:variables.dry": false}), &*mutation(true), &*mutation(false)),
+    ] {
+        for request in ["POST /pay", "PUT /pay"] {
+            let entries = [
+                entry(request, other, 200, r#"{"error": "wrong"}"#),
+                entry(request, other, 200, "{}"),
+                entry("POST /pay", payment, 200, "{}"),
+            ];
+            assert_eq!(ids(&sessions(&json!({"match": {"when": when}})), &entries), [""; 0]);
+        }
+    }
+}
+
+#[test]
+fn the_verdict_says_that_a_decline_or_a_second_purchase_is_missing() {
+    let decline = || entry("POST /pay", "card=2", 402, "");
+    let text = |entries: &[Value]| verdict(&sessions(&json!({})), entries).to_string();
+    assert!(text(&[pay(""), pay("")]).contains("sees no decline in"));
+    assert!(text(&[decline(), pay("")]).contains("sees no second purchase"));
+    assert!(!text(&[decline(), pay(""), pay("")]).contains("recording-incomplete"));
+}
+
+#[test]
+fn another_payment_method_is_the_same_call_but_choosing_it_is_not() {
+    let rules = sessions(&json!({}));
+    let entries = [
+        entry("POST /pay", "by=card&number=1", 402, ""),
+        entry("POST /pay", "by=card&number=2", 200, r#"{"status": "paid"}"#),
+        entry("POST /pay", "by=invoice", 200, r#"{"status": "open"}"#),
+    ];
+    assert_eq!(ids(&rules, &entries), ["cooldown-delays-purchase"]);
+    assert_eq!(json!(survey(&entries))["calls"][0]["responses"][2]["entry"], 3);
+
+    let mut choice = with(pay(""), "request", "X-HTTP-Method-Override", "PUT");
+    assert_eq!(ids(&rules, &[choice.clone(), pay("")]), ["step-stopped"]);
+    choice["startedDateTime"] = json!("2026-03-02T08:50:00Z");
+    assert_eq!(ids(&rules, &[choice, pay("")]), ["successes-differ"]);
+}
+
+#[test]
+fn a_recording_by_safari_gets_a_warning() {
+    for (creator, is_safari) in [("WebKit Web Inspector", true), ("WebInspector", false)] {
+        let mut file = har(&[pay("")]);
+        file["log"]["creator"] = json!({"name": creator});
+        let mut recording = Recording::from_bytes(file.to_string().into_bytes()).unwrap();
+        let rules = json!({"rules": sessions(&json!({}))});
+        let rules = Rules::new(&rules, &|_, _, _| Route::default()).unwrap();
+        let verdict = Verdict::of(&mut recording, &rules).unwrap().to_string();
+        for text in [verdict, Survey::of(&mut recording).unwrap().to_string()] {
+            assert_eq!(text.contains("Safari loses redirected forms"), is_safari, "{text}");
+        }
+    }
 }

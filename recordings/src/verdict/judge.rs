@@ -5,27 +5,31 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use latchkey_core::config::{Part, Rule};
 use latchkey_core::http::problem::Kind;
-use latchkey_core::request::misses::Reason;
 use latchkey_plugin::responses::{EXECUTED, REPLAYED};
 
-use super::{Finding, FindingKind};
+use super::Finding;
+use super::FindingKind::{self, *};
 use crate::gateway::Rules;
-use crate::har::SAVE_WITH_BODIES;
-use crate::steps::{Played, Renewals, Step, UNGUARDED};
+use crate::har::{Recording, SAFARI_LOSES_FORMS, SAVE_WITH_BODIES};
+use crate::steps::{Step, UNGUARDED};
 
 /// One finding for each kind, call and remedy.
 #[derive(Default)]
 struct Findings(BTreeMap<(FindingKind, String, String), Finding>);
 
-pub(super) fn findings(rules: &Rules<'_>, played: &Played) -> Vec<Finding> {
-    let (mut found, steps) = (Findings::default(), &played.steps);
+pub(super) fn findings(rules: &Rules<'_>, recording: &Recording, steps: &[Step]) -> Vec<Finding> {
+    let mut found = Findings::default();
     if !steps.iter().any(Step::is_guarded) {
-        found.add_general(FindingKind::NothingGuarded);
+        found.add_general(NothingGuarded);
     } else if !steps.iter().any(|step| step.status.is_some() && step.may_have_paid()) {
-        found.add_general(FindingKind::NothingPaid);
+        found.add_general(NothingPaid);
     }
-    if !played.has_credentials && !steps.is_empty() {
-        found.add_general(FindingKind::CredentialsMissing);
+    if !recording.has_credentials && !steps.is_empty() {
+        found.add_general(CredentialsMissing);
+    }
+    if recording.is_from_safari {
+        let what = "Safari has made this recording, so it may lack the payment.".to_owned();
+        found.entry(RecordingIncomplete, "", what, Some(SAFARI_LOSES_FORMS));
     }
     found.stopped_steps(rules, steps);
     for rule in &rules.config.rules {
@@ -34,14 +38,15 @@ pub(super) fn findings(rules: &Rules<'_>, played: &Played) -> Vec<Finding> {
             .filter(|step| step.is_guarded() && step.rule.as_ref() == Some(&rule.name))
             .collect();
         found.unguarded_payments(rule, &guarded, steps);
-        found.changing_session(rule, &guarded, played.renewals.get(&rule.name));
+        found.changing_session(rule, &guarded, steps);
         found.differing_successes(rule, &guarded);
         found.unrelated_cards(&guarded);
+        found.missing_steps(rule, &guarded);
     }
     steps.iter().filter(|step| !step.is_other_site).for_each(|step| found.doubts(step));
-    let mut all: Vec<_> = found.0.into_values().collect();
-    all.sort_by_key(|finding| (finding.id, finding.entries.first().copied()));
-    all
+    let mut all = Vec::from_iter(found.0);
+    all.sort_by_key(|((kind, ..), finding)| (*kind, finding.entries.first().copied()));
+    all.into_iter().map(|(_, finding)| finding).collect()
 }
 
 impl Findings {
@@ -64,35 +69,40 @@ impl Findings {
     ) -> &mut Finding {
         let instead = instead.unwrap_or(id.explained().1).to_owned();
         let severity = if id.is_error() { "error" } else { "warning" };
-        self.0.entry((id, call.to_owned(), instead.clone())).or_insert(Finding {
-            id,
-            severity,
-            what,
-            instead,
-            entries: Vec::new(),
-        })
+        let finding = Finding { id: id.into(), severity, what, instead, entries: Vec::new() };
+        self.0.entry((id, call.to_owned(), finding.instead.clone())).or_insert(finding)
+    }
+
+    fn missing_steps(&mut self, rule: &Rule, guarded: &[&Step]) {
+        let payments = guarded.iter().filter(|step| step.may_have_paid()).count();
+        let missing = match (payments, payments < guarded.len() || differ(guarded)) {
+            (1, false) => "no decline and no second purchase",
+            (1, true) => "no second purchase",
+            (2.., false) => "no decline",
+            _ => return,
+        };
+        let what = format!("The rule {} sees {missing} in this recording.", rule.name);
+        let instead = "Record a declined card, a good card, and the same purchase again. If you did, the rule \
+            guards another step, or needs `outcomes.declined`.";
+        self.entry(RecordingIncomplete, &rule.name, what, Some(instead));
     }
 
     fn unguarded_payments(&mut self, rule: &Rule, guarded: &[&Step], steps: &[Step]) {
-        let guarded_calls: BTreeSet<_> = guarded.iter().map(|step| &step.request).collect();
+        let mut paying = BTreeSet::from_iter(guarded.iter().map(|step| &step.facts.action));
         // A recording has a decline. If the guarded calls show none, then the call that does is the payment.
-        let sees_decline = guarded
-            .windows(2)
-            .any(|pair| !pair[0].facts.response.differences(&pair[1].facts.response).is_empty());
-        let declining_calls =
-            if sees_decline { BTreeSet::new() } else { calls_that_fail_and_succeed(steps.iter()) };
+        if !differ(guarded) {
+            paying.extend(calls_that_fail_and_succeed(steps.iter()));
+        }
+        let is_nothing_guarded = !steps.iter().any(Step::is_guarded);
         for step in steps.iter().filter(|step| step.result == UNGUARDED) {
             for miss in step.missed.iter().filter(|miss| miss.rule.as_ref() == Some(&rule.name)) {
-                // A condition can tell a preview from a payment on one path. But one mutation always does the same.
-                let is_same_call = guarded_calls.contains(&step.request)
-                    && (miss.reason != Reason::Condition.name() || step.facts.mutation.is_some());
-                if miss.is_payment
-                    || is_same_call
-                    || declining_calls.contains(step.request.as_str())
-                    || miss.is_candidate && guarded.is_empty()
-                {
+                let is_payment = miss.is_payment
+                    || paying.contains(&step.facts.action)
+                    || (miss.is_candidate && guarded.is_empty());
+                // An excluded request fails no rule. It can only explain why nothing is guarded.
+                if is_payment && (!miss.is_excluded || is_nothing_guarded) {
                     let what = format!("misses the rule {}: {}", rule.name, miss.why);
-                    self.add(FindingKind::PaymentUnguarded, step, &what, Some(&miss.remedy));
+                    self.add(PaymentUnguarded, step, &what, Some(&miss.remedy));
                 }
             }
         }
@@ -101,14 +111,22 @@ impl Findings {
     fn stopped_steps(&mut self, rules: &Rules<'_>, steps: &[Step]) {
         // For each key, order and session: the request that ran last.
         let mut last_runs = BTreeMap::<&str, &Step>::new();
+        let mut good_cards = BTreeSet::new();
         for step in steps.iter().filter(|step| step.result != UNGUARDED) {
             let identity = step.facts.identity.as_deref();
             let earlier = identity.and_then(|identity| last_runs.get(identity).copied());
+            if earlier.is_some_and(|earlier| !earlier.may_have_paid())
+                && !step.facts.response.reads_like_failure
+            {
+                good_cards.insert(step.entry);
+            }
             match (step.result, earlier.zip(rules.named(step.rule.as_deref()))) {
                 (EXECUTED, _) => last_runs.extend(
                     identity.filter(|_| step.status.is_some()).map(|identity| (identity, step)),
                 ),
-                (_, Some((earlier, rule))) => self.stopped_after(rule, earlier, step),
+                (_, Some((earlier, rule))) => {
+                    self.stopped_after(rule, earlier, step, good_cards.contains(&earlier.entry))
+                }
                 (code, None) => {
                     let instead = match &step.facts.refusal {
                         _ if code == Kind::KeyMissing.slug() => Some(
@@ -119,103 +137,84 @@ impl Findings {
                         ),
                         refusal => refusal.as_deref(),
                     };
-                    self.add(FindingKind::StepStopped, step, &format!("would get {code}"), instead);
+                    self.add(StepStopped, step, &format!("would get {code}"), instead);
                 }
             }
         }
     }
 
     /// A cooldown refuses both the next card and the next purchase. The responses tell them apart: two purchases get
-    /// the same kind of response, and a decline and a good card do not.
-    fn stopped_after(&mut self, rule: &Rule, earlier: &Step, step: &Step) {
+    /// the same kind of response, and a decline and a good card do not. But the good card after a known decline is
+    /// no decline, even if the next purchase has another payment method and thus another response.
+    fn stopped_after(&mut self, rule: &Rule, earlier: &Step, step: &Step, was_good_card: bool) {
         let differences = earlier.facts.response.differences(&step.facts.response);
-        let is_same_call = earlier.request == step.request;
+        let is_same_call = earlier.facts.action == step.facts.action;
         let follows_decline = is_same_call
+            && !was_good_card
             && !differences.is_empty()
             && earlier.may_have_paid()
             && step.may_have_paid();
-        if rule.cooldown_s > 0
-            && step.result == Kind::MayHavePaid.slug()
-            && is_same_call
-            && !follows_decline
-        {
-            let what = format!(
-                "comes within the cooldown of entry {}, and would get {}",
-                earlier.entry, step.result
-            );
-            return self.add(FindingKind::CooldownDelaysPurchase, step, &what, None);
-        }
-
         let mut what = match step.result {
-            REPLAYED => format!(
-                "would not run, and get the response to entry {} as a replay",
-                earlier.entry
-            ),
+            REPLAYED => format!("would not run, and get a replay of entry {}", earlier.entry),
             code => format!("would get {code} because of entry {}", earlier.entry),
         };
+        let is_in_cooldown = rule.cooldown_s > 0 && step.result == Kind::MayHavePaid.slug();
+        if is_in_cooldown && is_same_call && !follows_decline {
+            return self.add(CooldownDelaysPurchase, step, &what, None);
+        }
         let is_session =
             rule.once_per.iter().flat_map(|once_per| &once_per.parts).any(Part::is_credential);
         let instead = if earlier.facts.lacks_response_body && !is_session {
             what += ", whose response lacks its body";
-            Some(SAVE_WITH_BODIES)
+            SAVE_WITH_BODIES
         } else if follows_decline {
-            what += &format!(
-                ", which counts as {}. Their responses differ in {}",
-                earlier.meaning.unwrap_or_default(),
-                names(&differences)
-            );
-            Some(
-                "If the earlier response is a decline, add it to `outcomes.declined`. `latchkey check --requests FILE` shows its parts without rules.",
-            )
+            what += &format!(", which counts as {}. ", earlier.meaning.unwrap_or_default());
+            what += &format!("Their responses differ in {}", names(&differences));
+            "If the earlier response is a decline, add it to `outcomes.declined`. If its request pays nothing, exclude it with `match.when`."
         } else if !is_same_call {
-            None
+            StepStopped.explained().1
         } else if !earlier.may_have_paid() {
-            Some(
-                "The next card needs a new key. If your client sends the same request for each card, list the decline under `outcomes.not_done`.",
-            )
+            "The next card needs a new key. If your client sends the same request for each card, list the decline under `outcomes.not_done`."
         } else if is_session {
-            Some(
-                "A session in `once_per` lets each customer buy only once. Put the session into `one_at_a_time`.",
-            )
+            "A session in `once_per` lets each customer buy only once. Put the session into `one_at_a_time`."
         } else if rule.once_per.is_some() {
-            Some(
-                "If these are two purchases, let `once_per` name a part that differs between them. If you clicked twice, record the purchase again.",
-            )
+            "If these are two purchases, let `once_per` name a part that differs between them. If you clicked twice, record the purchase again."
         } else {
-            None
+            StepStopped.explained().1
         };
-        self.add(FindingKind::StepStopped, step, &what, instead);
+        self.add(StepStopped, step, &what, Some(instead));
     }
 
-    fn changing_session(&mut self, rule: &Rule, guarded: &[&Step], renewals: Option<&Renewals>) {
-        let (Some(part), mut before_purchase) = (rule.one_at_a_time(), 0) else { return };
-        for step in guarded {
-            if renewals.is_some_and(Renewals::are_constant) {
-                let what = format!(
-                    "has its session in `{part}`, which keeps changing: each page or call replaces it"
-                );
-                return self.add(FindingKind::SessionChanges, step, &what, None);
+    fn changing_session(&mut self, rule: &Rule, guarded: &[&Step], steps: &[Step]) {
+        let Some((part, first)) = rule.one_at_a_time().zip(guarded.first()) else { return };
+        let mut renewed_by_pages = Vec::new();
+        let mut renewed_by_calls = Vec::new();
+        let mut values = BTreeSet::new();
+        // A sign-in changes the session once. Between two purchases, a receipt or a sign-out may change it too.
+        let mut values_max = 2;
+        let is_on_each_page = matches!(part, Part::Cookie(_) | Part::Header(_));
+        let what = format!("has its session in `{part}`, which keeps changing during a purchase");
+        for step in steps.iter().filter(|step| step.host == first.host) {
+            let Some(session) = step.facts.sessions.get(&rule.name) else { continue };
+            renewed_by_pages.extend(step.facts.is_page.then_some(session.is_renewed));
+            renewed_by_calls.extend(step.facts.is_action.then_some(session.is_renewed));
+            values.insert(&session.label);
+            if step.rule == first.rule && is_on_each_page && values.len() > values_max {
+                return self.add(SessionChanges, step, &what, None);
+            } else if step.rule == first.rule && step.counts_as_paid() {
+                values_max = values.len() + 3;
             }
-            // A sign-in changes the session once. Between two purchases, a receipt or a sign-out may change it too.
-            let (values, values_max) = (
-                step.facts.sessions_so_far.saturating_sub(before_purchase),
-                if before_purchase == 0 { 2 } else { 3 },
-            );
-            if values > values_max {
-                let what = format!(
-                    "belongs to a purchase in which `{part}` keeps changing: it has had {values} values"
-                );
-                return self.add(FindingKind::SessionChanges, step, &what, None);
-            }
-            if step.counts_as_paid() {
-                before_purchase = step.facts.sessions_so_far;
-            }
+        }
+        // Two calls are no proof, because they may be a sign-in and a payment.
+        let calls_prove_it = renewed_by_calls.len() > 2 && !renewed_by_calls.contains(&false);
+        if !renewed_by_pages.contains(&false) && (renewed_by_pages.len() > 1 || calls_prove_it) {
+            self.add(SessionChanges, first, &what, None);
         }
     }
 
     /// A slow recording can outlast the cooldown of a decline that counts as paid.
     fn differing_successes(&mut self, rule: &Rule, guarded: &[&Step]) {
-        let is_reported = self.0.keys().any(|(kind, ..)| *kind == FindingKind::StepStopped);
+        let is_reported = self.0.keys().any(|(kind, ..)| *kind == StepStopped);
         if is_reported || rule.cooldown_s == 0 && rule.once_per.is_none() {
             return;
         }
@@ -225,25 +224,22 @@ impl Findings {
             step.result == EXECUTED && step.counts_as_paid() && step.meaning != Some("pending")
         }) {
             if step.facts.response.reads_like_failure
-                && declining_calls.contains(step.request.as_str())
+                && declining_calls.contains(&step.facts.action)
             {
-                return self.add(
-                    FindingKind::DeclineCountsAsPaid,
-                    step,
-                    "reads like a decline, but counts as paid",
-                    None,
-                );
+                let what = "reads like a decline, but counts as paid";
+                return self.add(DeclineCountsAsPaid, step, what, None);
             }
-            let first = *firsts.entry(&step.request).or_insert(step);
-            if let differences @ [_, ..] =
-                &first.facts.response.differences(&step.facts.response)[..]
-            {
-                let what = format!(
-                    "counts as paid like entry {}, but their responses differ in {}",
-                    first.entry,
-                    names(differences)
-                );
-                self.add(FindingKind::SuccessesDiffer, step, &what, None);
+            // All calls of a session share its cooldown, so an earlier step would stop the payment.
+            let action = &step.facts.action;
+            let first = *firsts.entry((rule.cooldown_s == 0).then_some(action)).or_insert(step);
+            let differences = first.facts.response.differences(&step.facts.response);
+            let what = format!("counts as paid like entry {}, but", first.entry);
+            if first.facts.action != *action {
+                let instead = Some("Let the rule guard only the call that pays.");
+                self.add(SuccessesDiffer, step, &format!("{what} is another call"), instead);
+            } else if !differences.is_empty() {
+                let what = format!("{what} their responses differ in {}", names(&differences));
+                self.add(SuccessesDiffer, step, &what, None);
             }
         }
     }
@@ -259,80 +255,54 @@ impl Findings {
                     "has another order or session than the decline in entry {}",
                     decline.entry
                 );
-                self.add(FindingKind::NextCardIsUnrelated, next, &what, None);
+                self.add(NextCardIsUnrelated, next, &what, None);
             }
         }
     }
 
     fn doubts(&mut self, step: &Step) {
-        let is_near = step.rule.is_some() || step.missed.iter().any(|miss| miss.rule.is_some());
+        let status = step.status.unwrap_or_default();
+        let mut add = |kind, what: &str, instead| self.add(kind, step, what, instead);
         if step.is_guarded() && step.status.is_none() {
             let what = "failed or was cancelled, so its outcome is unknown. Later requests were played without it";
-            self.add(
-                FindingKind::RecordingIncomplete,
-                step,
-                what,
-                Some("If this request is the payment, record the purchase again."),
-            );
+            add(RecordingIncomplete, what, Some("If this request pays, record it again."));
         } else if step.facts.lacks_response_body {
-            self.add(
-                FindingKind::RecordingIncomplete,
-                step,
-                "lacks the body of its response, so its meaning is unknown",
-                None,
-            );
+            let what = "lacks the body of its response, so its meaning is unknown";
+            add(RecordingIncomplete, what, Some(SAVE_WITH_BODIES));
         } else if step.is_meaning_unknown() {
-            let what =
-                format!("got a {} whose meaning is unknown", step.status.unwrap_or_default());
-            self.add(FindingKind::MeaningUnknown, step, &what, None);
+            add(MeaningUnknown, &format!("got a {status} whose meaning is unknown"), None);
         }
-        if is_near && step.facts.lacks_request_body {
-            self.add(
-                FindingKind::RecordingIncomplete,
-                step,
-                "lacks some or all of its body, so the gateway may treat it differently",
-                Some("Record the purchase with mitmproxy."),
-            );
+        if step.is_near() && step.facts.lacks_request_body {
+            let what = "lacks some or all of its body, so the gateway may treat it differently";
+            add(RecordingIncomplete, what, Some("Record the purchase with mitmproxy."));
         }
         if step.is_guarded() && step.facts.is_status_assumed {
-            let what = format!(
-                "lacks its status, and was played with {}",
-                step.status.unwrap_or_default()
-            );
-            self.add(
-                FindingKind::RecordingIncomplete,
-                step,
-                &what,
-                Some("Record the purchase with Chrome or mitmproxy."),
-            );
+            let what = format!("lacks its status, and was played with {status}");
+            add(RecordingIncomplete, &what, Some("Record the purchase with Chrome or mitmproxy."));
         }
         if step.counts_as_paid() && step.double_click == Some(EXECUTED) {
             let instead = "Raise the rule's `store.response_body_max_bytes`, so that a second click can get the first response.";
-            self.add(
-                FindingKind::RepeatRuns,
-                step,
-                "would run twice for a double click",
-                Some(instead),
-            );
+            add(RepeatRuns, "would run twice for a double click", Some(instead));
         } else if step.counts_as_paid() && step.lost_response == Some(EXECUTED) {
-            self.add(FindingKind::RepeatRuns, step, "would run again after a lost response. Only your shop can then prevent a second charge", None);
+            let what = "would run again after a lost response. Only your shop can then prevent a second charge";
+            add(RepeatRuns, what, None);
         }
-        if is_near && step.facts.is_route_uncertain {
-            self.add(
-                FindingKind::RouteUncertain,
-                step,
-                "may get another route in Envoy, or none",
-                None,
-            );
+        if step.is_near() && step.facts.is_route_uncertain {
+            add(RouteUncertain, "may get another route in Envoy, or none", None);
         }
     }
 }
 
-fn calls_that_fail_and_succeed<'a>(steps: impl Iterator<Item = &'a Step>) -> BTreeSet<&'a str> {
+/// Whether the responses are of more than one kind.
+fn differ(steps: &[&Step]) -> bool {
+    steps.iter().any(|step| !step.facts.response.differences(&steps[0].facts.response).is_empty())
+}
+
+fn calls_that_fail_and_succeed<'a>(steps: impl Iterator<Item = &'a Step>) -> BTreeSet<&'a String> {
     let (mut failing, mut others) = (BTreeSet::new(), BTreeSet::new());
     for step in steps {
         let calls = if step.facts.response.reads_like_failure { &mut failing } else { &mut others };
-        calls.insert(step.request.as_str());
+        calls.insert(&step.facts.action);
     }
     &failing & &others
 }

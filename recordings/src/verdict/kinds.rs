@@ -1,13 +1,9 @@
 //! The errors and warnings that `latchkey check --requests` reports about rules and a recorded purchase, with fixes.
 
-use serde::Serialize;
 use strum::{EnumIter, IntoStaticStr};
 
-/// What can be wrong with a rule, or with its recording. Its id is its name in kebab case.
-#[derive(
-    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, EnumIter, IntoStaticStr, Serialize,
-)]
-#[serde(rename_all = "kebab-case")]
+/// What can be wrong with a rule, or with its recording. Its id is its name in kebab case. The errors come first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, EnumIter, IntoStaticStr)]
 #[strum(serialize_all = "kebab-case")]
 #[expect(missing_docs, reason = "`explained` has the texts")]
 pub enum FindingKind {
@@ -31,15 +27,7 @@ impl FindingKind {
     /// Whether the rule fails the recording.
     #[must_use]
     pub const fn is_error(self) -> bool {
-        matches!(
-            self,
-            Self::NothingGuarded
-                | Self::PaymentUnguarded
-                | Self::StepStopped
-                | Self::SessionChanges
-                | Self::DeclineCountsAsPaid
-                | Self::NothingPaid
-        )
+        self as u8 <= Self::NothingPaid as u8
     }
 
     /// What it means, and what to do unless a finding knows better.
@@ -67,8 +55,8 @@ impl FindingKind {
                 crate::har::SAVE_WITH_COOKIES,
             ),
             Self::RecordingIncomplete => (
-                "The recording lacks a response, or a body that the rule may need. A body of over 16 MiB counts as missing.",
-                crate::har::SAVE_WITH_BODIES,
+                "The recording lacks a decline, a second purchase, a response, or a body that the rule may need. A body of over 16 MiB counts as missing.",
+                "Record a declined card, a good card, and the same purchase again. Use Chrome with \"Keep log\", or mitmproxy.",
             ),
             Self::MeaningUnknown => (
                 "The rule does not say whether a response has paid. Such a response can block its order until a person decides.",

@@ -4,8 +4,7 @@ mod judge;
 mod kinds;
 mod text;
 
-use std::collections::BTreeSet;
-
+use latchkey_core::config::RuleMode;
 use serde::Serialize;
 
 pub use self::kinds::FindingKind;
@@ -13,8 +12,13 @@ use crate::gateway::Rules;
 use crate::har::{HarError, Recording};
 use crate::steps::{self, Step};
 
+const LIMITS: [&str; 2] = [
+    "A recording proves only what you did in it. Buy the same thing twice, and change the payment method once.",
+    "It cannot show which call moves the money. So repeat a payment through the gateway, and count the orders.",
+];
+
 /// What the rules do to each request of a recording, and what is wrong with that.
-#[derive(Serialize)]
+#[derive(Default, Serialize)]
 pub struct Verdict {
     /// Whether no finding is an error.
     pub passed: bool,
@@ -32,7 +36,7 @@ pub struct Verdict {
 
 #[derive(Serialize)]
 struct Finding {
-    id: FindingKind,
+    id: &'static str,
     severity: &'static str,
     what: String,
     instead: String,
@@ -46,67 +50,51 @@ impl Verdict {
     /// # Errors
     /// If an entry of the recording is invalid.
     pub fn of(recording: &mut Recording, rules: &Rules<'_>) -> Result<Self, HarError> {
-        let played = steps::play(recording, rules)?;
-        let findings = judge::findings(rules, &played);
-        let errors = findings.iter().filter(|finding| finding.id.is_error()).count();
-        Ok(Self {
-            passed: errors == 0,
-            guarded: played.steps.iter().filter(|step| step.is_guarded()).count(),
-            errors,
-            warnings: findings.len() - errors,
-            notes: notes(rules, &played.steps),
-            requests: played.steps,
-            findings,
-        })
+        let requests = steps::play(recording, rules)?;
+        let findings = judge::findings(rules, recording, &requests);
+        let guarded = requests.iter().filter(|step| step.is_guarded()).count();
+        let notes = notes(rules, &requests);
+        let mut verdict = Self { guarded, notes, requests, findings, ..Self::default() };
+        verdict.count();
+        Ok(verdict)
+    }
+
+    /// Adds an error or a warning that `latchkey check` finds without the recording.
+    pub fn add(&mut self, id: &'static str, severity: &'static str, what: String, instead: String) {
+        self.findings.push(Finding { id, severity, what, instead, entries: Vec::new() });
+        self.count();
+    }
+
+    fn count(&mut self) {
+        self.errors = self.findings.iter().filter(|finding| finding.severity == "error").count();
+        self.warnings = self.findings.len() - self.errors;
+        self.passed = self.errors == 0;
     }
 }
 
 fn notes(rules: &Rules<'_>, steps: &[Step]) -> Vec<String> {
-    let rules_of = |is_wanted: fn(&Step) -> bool| -> BTreeSet<&str> {
-        steps
-            .iter()
-            .filter(|step| is_wanted(step))
-            .filter_map(|step| step.rule.as_deref())
-            .collect()
-    };
-    let used = rules_of(|_| true);
     let mut notes = Vec::new();
-    for rule in rules.observing().filter(|rule| used.contains(rule.name.as_str())) {
-        notes.push(format!(
-            "The rule {} only observes. It was played as if it enforced.",
-            rule.name
-        ));
+    for rule in &rules.config.rules {
+        let mut note = |text: &str| notes.push(format!("The rule {} {text}", rule.name));
+        let own =
+            Vec::from_iter(steps.iter().filter(|step| step.rule.as_ref() == Some(&rule.name)));
+        if own.is_empty() {
+            note("guards no request here, so the recording proves nothing about it.");
+            continue;
+        }
+        if rule.mode == RuleMode::Observe {
+            note("only observes. It was played as if it enforced.");
+        }
+        if own.iter().any(|step| step.facts.has_stand_in) {
+            note("takes its client from Envoy's authentication. All requests got one stand-in.");
+        }
+        if let Some(part) = rule.one_at_a_time().filter(|part| !part.is_credential()) {
+            note(&format!("has seen one customer. Make sure that `{part}` differs between them."));
+        }
+        if own.iter().any(|step| step.labels.key.is_some() && step.labels.order.is_none()) {
+            note("got the same key in each repeat. A new key for each click needs `once_per`.");
+        }
     }
-    for name in rules_of(|step| step.facts.has_stand_in) {
-        notes.push(format!(
-            "The rule {name} takes its client's name from Envoy's authentication, which no recording has. All requests got one stand-in."
-        ));
-    }
-    for rule in rules
-        .config
-        .rules
-        .iter()
-        .filter(|rule| !used.is_empty() && !used.contains(rule.name.as_str()))
-    {
-        notes.push(format!(
-            "The rule {} guards no request here, so the recording proves nothing about it.",
-            rule.name
-        ));
-    }
-    for rule in rules.config.rules.iter().filter(|rule| used.contains(rule.name.as_str())) {
-        let part = rule.one_at_a_time().filter(|part| !part.is_credential());
-        notes.extend(part.map(|part| {
-            format!(
-                "A recording has one customer. Make sure that `{part}` differs between customers."
-            )
-        }));
-    }
-    if steps.iter().any(|step| step.labels.key.is_some() && step.labels.order.is_none()) {
-        notes.push("A repeat was played with the same key. A page that makes a new key for each click needs `once_per`.".to_owned());
-    }
-    notes.push(
-        "A recording cannot show which call moves the money, or whether your shop refuses a repeat. Make sure that no unguarded call pays."
-            .to_owned(),
-    );
+    notes.extend(LIMITS.map(str::to_owned));
     notes
 }

@@ -1,24 +1,22 @@
 //! Prints the result of `latchkey check --requests`: the recorded requests in their order, then errors and warnings.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::fmt;
 
 use latchkey_plugin::responses::{EXECUTED, REPLAYED};
 
 use super::{Finding, Verdict};
 use crate::gateway::SHARED_FAILURE;
-use crate::steps::{Step, UNGUARDED};
-
-/// A tracker can make one call a thousand times.
-const UNGUARDED_REPEATS_MAX: usize = 5;
+use crate::steps::{Labels, Miss, Step, UNGUARDED};
+use crate::survey::list;
 
 impl fmt::Display for Verdict {
     fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (mut repeats, mut left_out, mut host) = (BTreeMap::<_, usize>::new(), 0, "");
+        let mut listed = BTreeSet::new();
+        let (mut left_out, mut host) = (0, "");
         for step in &self.requests {
-            let count = repeats.entry((&step.host, &step.request, step.result)).or_default();
-            *count += 1;
-            if step.result == UNGUARDED && *count > UNGUARDED_REPEATS_MAX {
+            let call = (&step.host, &step.request, &step.facts.action);
+            if step.result == UNGUARDED && !listed.insert(call) {
                 left_out += 1;
                 continue;
             }
@@ -31,17 +29,9 @@ impl fmt::Display for Verdict {
             writeln!(to, "Further repeats of these unguarded calls: {left_out}. --json has all.")?;
         }
         for Finding { id, severity, what, instead, entries } in &self.findings {
-            writeln!(to, "\n{severity}[{}]: {what}", <&str>::from(id))?;
-            if let [_, others @ ..] = &entries[..]
-                && !others.is_empty()
-            {
-                let numbers: Vec<_> = others.iter().take(10).map(usize::to_string).collect();
-                writeln!(
-                    to,
-                    "  also: entry {}{}",
-                    numbers.join(", "),
-                    if others.len() > 10 { ", ..." } else { "" }
-                )?;
+            writeln!(to, "\n{severity}[{id}]: {what}")?;
+            if entries.len() > 1 {
+                writeln!(to, "  also: entry {}", list(&entries[1..], 50))?;
             }
             writeln!(to, "  instead: {instead}")?;
         }
@@ -53,12 +43,8 @@ impl fmt::Display for Verdict {
             [(self.guarded, "guarded request"), (self.errors, "error"), (self.warnings, "warning")];
         let counts = counts
             .map(|(count, thing)| format!("{count} {thing}{}", if count == 1 { "" } else { "s" }));
-        writeln!(
-            to,
-            "The rules {} this recording: {}.",
-            if self.passed { "pass" } else { "FAIL" },
-            counts.join(", ")
-        )
+        let result = if self.passed { "pass" } else { "FAIL" };
+        writeln!(to, "The rules {result} this recording: {}.", counts.join(", "))
     }
 }
 
@@ -67,50 +53,29 @@ impl fmt::Display for Step {
         let status = self.status.map_or("no response".to_owned(), |status| status.to_string());
         write!(to, "{:>4}  {} -> {status}", self.entry, self.request)?;
         if self.result == UNGUARDED {
-            let near = self
-                .missed
-                .iter()
-                .filter_map(|miss| Some(format!("{} (rule {})", miss.why, miss.rule.as_ref()?)));
-            let why = match near.collect::<Vec<_>>() {
-                _ if self.is_other_site => "another site".to_owned(),
-                reasons if reasons.is_empty() => "no rule comes close".to_owned(),
-                reasons => reasons.join("; "),
-            };
-            return writeln!(to, ", unguarded: {why}");
+            write!(to, ", unguarded{}", if self.is_other_site { ": another site" } else { "" })?;
+            for Miss { rule, why, .. } in &self.missed {
+                rule.iter().try_for_each(|rule| write!(to, ": {why} (rule {rule})"))?;
+            }
+            return writeln!(to);
         }
-        let names = [
-            ("rule", &self.rule),
-            ("key", &self.labels.key),
-            ("order", &self.labels.order),
-            ("session", &self.labels.session),
-        ];
-        let names: Vec<_> = names
-            .iter()
-            .filter_map(|(kind, name)| Some(format!("{kind} {}", name.as_ref()?)))
-            .collect();
-        writeln!(
-            to,
-            ", {}: {}",
-            if self.is_guarded() { "GUARDED" } else { "REFUSED" },
-            names.join(", ")
-        )?;
-        let lines = [
-            (
-                "the response means",
-                self.meaning.map(|meaning| {
-                    meaning.replace("redirected", "unknown (a redirect)").replace('_', " ")
-                }),
-            ),
+        let treatment = if self.is_guarded() { "GUARDED" } else { "REFUSED" };
+        write!(to, ", {treatment}: rule {}", self.rule.as_deref().unwrap_or_default())?;
+        let Labels { key, order, session } = &self.labels;
+        for (kind, label) in [("key", key), ("order", order), ("session", session)] {
+            label.iter().try_for_each(|label| write!(to, ", {kind} {label}"))?;
+        }
+        let meaning = self.meaning.map(|text| text.replace("redirected", "unknown (a redirect)"));
+        let again = |result| got(result, "runs again");
+        for (name, text) in [
+            ("the response means", meaning.map(|text| text.replace('_', " "))),
             ("this request", Some(got(self.result, "runs"))),
-            ("a double click", self.double_click.map(|result| got(result, "runs again"))),
-            (
-                "a retry after a lost response",
-                self.lost_response.map(|result| got(result, "runs again")),
-            ),
-        ];
-        lines.iter().try_for_each(|(name, text)| {
-            text.iter().try_for_each(|text| writeln!(to, "        {name:30} {text}"))
-        })
+            ("a double click", self.double_click.map(again)),
+            ("a retry after a lost response", self.lost_response.map(again)),
+        ] {
+            text.iter().try_for_each(|text| write!(to, "\n        {name:30} {text}"))?;
+        }
+        writeln!(to)
     }
 }
 

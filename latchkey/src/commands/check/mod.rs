@@ -67,7 +67,7 @@ pub struct CheckArguments {
     /// Show what the rules do to a purchase that your browser has recorded, in a HAR file of up to 256 MiB
     ///
     /// Nothing is sent, and no cookie, credential or card number is printed. Without rules, the command lists
-    /// the calls that could pay.
+    /// the recorded calls.
     #[arg(long, value_name = "FILE", group = "input", conflicts_with_all = ["against", "round_trip_ms"])]
     pub requests: Option<PathBuf>,
     /// Check the timeouts for this round trip from the gateway, through the server, to the store

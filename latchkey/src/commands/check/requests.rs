@@ -5,7 +5,7 @@ use std::fmt::Display;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use latchkey_envoy_files::{Filter, InputError, Output, with_filters};
+use latchkey_envoy_files::{Filter, Findings, InputError, Output, Severity, with_filters};
 use latchkey_recordings::har::Recording;
 use latchkey_recordings::survey::Survey;
 use latchkey_recordings::verdict::Verdict;
@@ -19,16 +19,18 @@ const PROGRESS_EVERY: Duration = Duration::from_secs(5);
 
 pub(super) fn run(file: &Path, arguments: &CheckArguments) -> Result<Output, InputError> {
     let CheckArguments { filter, envoy, resources, .. } = arguments;
-    let checked = with_filters(filter.as_deref(), envoy.as_deref(), resources, |filters| {
-        check(file, filters, arguments)
-            .map_err(|error| InputError::whole(&file.display().to_string(), error.to_string()))
-    });
+    let checked =
+        with_filters(filter.as_deref(), envoy.as_deref(), resources, |filters, findings| {
+            check(file, filters, findings, arguments)
+                .map_err(|error| InputError::whole(&file.display().to_string(), error.to_string()))
+        });
     checked.flatten()
 }
 
 fn check(
     file: &Path,
     filters: &[Filter<'_>],
+    findings: &Findings,
     arguments: &CheckArguments,
 ) -> anyhow::Result<Output> {
     let (mut recording, mut last_progress) = (Recording::open(file)?, Instant::now());
@@ -54,6 +56,14 @@ fn check(
     // A recording does not show which listener is behind its host.
     match verdicts.into_iter().max_by_key(|verdict| (verdict.guarded, verdict.errors)) {
         Some(mut verdict) => {
+            for found in
+                findings.all().iter().filter(|found| found.lint.severity() != Severity::Note)
+            {
+                // The rules were played as if they enforced, so a warning for that time is no mere note.
+                let severity = found.severity().min(Severity::Warning).name();
+                let what = format!("{} ({})", found.what, found.place);
+                verdict.add(found.lint.id(), severity, what, found.instead.clone());
+            }
             verdict.passed &= !arguments.strict || verdict.warnings == 0;
             printed(&verdict, arguments.json, !verdict.passed)
         }

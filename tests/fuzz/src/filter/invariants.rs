@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use latchkey_core::key::identity::Identity;
 use latchkey_core::key::{self, KeySyntax};
 use latchkey_core::record::State;
+use latchkey_recordings::at_once;
 
-use super::server::at_once;
 use super::world::World;
 
 pub(super) fn check(world: &World) {
@@ -15,7 +15,8 @@ pub(super) fn check(world: &World) {
         fences.insert(execution.fence);
         duplicates += u64::from(execution.executed && !keys.insert(execution.key));
     }
-    let suspected = at_once(world.server.driver.counts()).suspected_duplicates;
+    let suspected =
+        at_once(world.server.driver.counts()).expect("memory does not fail").suspected_duplicates;
     assert!(duplicates == 0 || !world.settings.holds, "executed twice under hold");
     assert!(duplicates <= suspected, "{duplicates} duplicates, but only {suspected} are counted");
 
@@ -38,12 +39,13 @@ pub(super) fn check(world: &World) {
 fn is_completed(world: &World, key: &str) -> bool {
     let key = key::parse(&[key.as_bytes()], KeySyntax::Lenient, 255).ok().flatten();
     let identity = Identity::new("fuzz", "acme", &key.expect("only valid keys are executed"));
-    let record = at_once(world.server.driver.get(identity));
+    let record = at_once(world.server.driver.get(identity)).expect("memory does not fail");
     record.is_some_and(|it| matches!(it.state, State::Completed { .. }))
 }
 
 fn check_open_records(world: &World, sent: &BTreeSet<u64>) {
-    for (_, record) in at_once(world.server.driver.open(None, 100)).0 {
+    for (_, record) in at_once(world.server.driver.open(None, 100)).expect("memory does not fail").0
+    {
         match record.state {
             State::InProgress { .. } => panic!("a claim has no execution: {record:?}"),
             State::Held { .. } => {

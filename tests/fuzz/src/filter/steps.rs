@@ -6,7 +6,9 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 
 use super::invariants;
-use super::server::Server;
+use latchkey_recordings::MemoryServer;
+
+use super::server;
 use super::settings::Settings;
 use super::world::World;
 use crate::bytes::Bytes;
@@ -66,7 +68,7 @@ pub fn run(data: &[u8]) {
             16 | 17 => world.gateways.reverse(),
             18 => {
                 if let Some(call) = delayed.pop_front() {
-                    world.server.answer(&call);
+                    server::answer(&world.server, &call);
                 }
             }
             _ => gateway.crash(),
@@ -122,7 +124,11 @@ fn redirect(gateway: &mut Gateway, bytes: &mut Bytes<'_>) {
 }
 
 /// Ends a call. Returns it if it can still reach the server later.
-fn end_call(gateway: &mut Gateway, server: &Server, bytes: &mut Bytes<'_>) -> Option<Rc<Call>> {
+fn end_call(
+    gateway: &mut Gateway,
+    server: &MemoryServer,
+    bytes: &mut Bytes<'_>,
+) -> Option<Rc<Call>> {
     let (token, call) = pick(gateway.calls(), bytes)?;
     if !call.is_to_server() {
         gateway.upstream_answers(token, &Upstream::read(bytes), 0);
@@ -131,16 +137,16 @@ fn end_call(gateway: &mut Gateway, server: &Server, bytes: &mut Bytes<'_>) -> Op
     let answer = match bytes.below(8) {
         0 => Upstream::local(503, "connection failure", "", false),
         1 => {
-            server.answer(&call);
+            server::answer(server, &call);
             Upstream::timeout()
         }
         2 => Upstream::reset(),
         3 => {
-            let mut truncated = server.answer(&call);
+            let mut truncated = server::answer(server, &call);
             truncated.body.pop();
             truncated
         }
-        _ => server.answer(&call),
+        _ => server::answer(server, &call),
     };
     gateway.end_call(token, &answer);
     answer.status.is_none().then_some(call)

@@ -1,6 +1,8 @@
 //! Gateways and their server, with one time for all.
 
-use super::server::Server;
+use latchkey_recordings::MemoryServer;
+
+use super::server::answer;
 use super::settings::Settings;
 use crate::envoy::gateway::Gateway;
 use crate::envoy::stream::Model;
@@ -15,13 +17,17 @@ const TICKS_MAX: u64 = 2_000;
 pub(super) struct World {
     pub(super) settings: Settings,
     pub(super) gateways: Vec<Gateway>,
-    pub(super) server: Server,
+    pub(super) server: MemoryServer,
 }
 
 impl World {
     pub(super) fn new(settings: Settings) -> Self {
         let gateways = (0..=u64::from(settings.fleet)).map(|it| Gateway::new(it, settings.setup()));
-        Self { settings, gateways: gateways.collect(), server: Server::new() }
+        Self {
+            settings,
+            gateways: gateways.collect(),
+            server: MemoryServer::new(1_000_000_000_000),
+        }
     }
 
     /// Moves all clocks.
@@ -79,8 +85,11 @@ impl World {
             }
             gateway.wake();
             for (token, call) in gateway.calls() {
-                let answer =
-                    if call.is_to_server() { self.server.answer(&call) } else { Upstream::paid() };
+                let answer = if call.is_to_server() {
+                    answer(&self.server, &call)
+                } else {
+                    Upstream::paid()
+                };
                 gateway.end_call(token, &answer);
             }
             for id in gateway.streams_that(Model::waits_for_upstream) {

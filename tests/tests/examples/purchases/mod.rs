@@ -46,6 +46,12 @@ impl Purchases {
                 .any(|error| error.contains(reason))),
             "{changes}: {text}"
         );
+        let mut check = program(&Tools::find()?.latchkey);
+        let alone = check.current_dir(&self.0).args(["check", "rules.json"]).output()?.stdout;
+        for warning in String::from_utf8(alone)?.lines().filter(|line| line.starts_with("warning["))
+        {
+            assert!(text.contains(warning), "{warning}: {text}");
+        }
         assert!(!text.contains("4242424242"), "{text}");
         Ok(())
     }
