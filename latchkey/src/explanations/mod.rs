@@ -2,6 +2,7 @@
 //! reference too.
 //!
 //! Each list comes from the type that the program prints, so a new variant does not compile without its text.
+//! Texts in embedded files have a test instead.
 
 pub(crate) mod checklist;
 mod decisions;

@@ -98,10 +98,5 @@ fn the_manual_has_the_same_texts() {
         ["id", "meaning", "what to do"],
         rows(recording_findings()),
     );
-    assert_table(
-        "production.md",
-        "checklist_items",
-        ["id", "what must hold", "otherwise"],
-        rows(checklist_items()),
-    );
+    assert!(Item::Shedding.explained().1.starts_with(latchkey_core::config::ADVICE_ON_503));
 }

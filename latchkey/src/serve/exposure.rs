@@ -8,15 +8,18 @@ use latchkey_api::overview::setup::ServerSetup;
 use latchkey_state::Version;
 use tracing::warn;
 
-use crate::config::{AdminConfig, Config};
+use crate::config::Config;
 
 /// The permissions of users who do not own a file, nor belong to its group.
 const OTHERS: u32 = 0o007;
 
 /// Checks the store's file, the file of secrets and the listeners at the start.
 pub(super) async fn warn_if_exposed(config: &Config) {
-    for file in config.store.file().into_iter().chain(config.admin.iter().filter_map(secret_file)) {
+    if let Some(file) = config.store.file() {
         warn_if_open(file).await;
+    }
+    if let GatewaySecrets::File(file) = &config.secrets {
+        warn_if_open(file.path()).await;
     }
     if lacks_tls(config) {
         warn!("other machines can reach this server without TLS: set tls_cert_file");
@@ -41,13 +44,6 @@ pub(super) fn describe(config: &Config) -> ServerSetup {
         lacks_tls: lacks_tls(config),
         notifies: config.admin.is_some() && config.webhooks.notify_url.is_some(),
         ..ServerSetup::default()
-    }
-}
-
-fn secret_file(admin: &AdminConfig) -> Option<&Path> {
-    match &admin.settings.secrets {
-        GatewaySecrets::File(file) => Some(file.path()),
-        GatewaySecrets::None | GatewaySecrets::Text(_) => None,
     }
 }
 

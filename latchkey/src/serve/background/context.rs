@@ -15,6 +15,7 @@ use crate::serve::listeners::certificate::CertificateSource;
 use crate::stamp_file::StampFile;
 
 /// Each task takes what it needs from this when the server starts.
+#[derive(Clone)]
 pub(crate) struct Context {
     pub(crate) driver: Arc<Driver>,
     pub(crate) endpoint: Endpoint,

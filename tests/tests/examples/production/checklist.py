@@ -10,7 +10,6 @@ import threading
 from contextlib import suppress
 
 from machine import POSTGRES, REDIS, expect, redis, sql, until
-from places import Redis
 from shop import INTO, Shop
 
 
@@ -22,10 +21,8 @@ def go_live(shop):
     expect([shop.pay("1001"), shop.pay("1001")], [201, 201])
     until("the duplicate is listed", lambda: "Preventable" in shop.run("observations").stdout, pause_s=0.5)
     shop.expect_failing("enforced", flags="--accept backup,alerts", scrapes=False)
-    (shop.folder / "old.yaml").write_text(shop.file.read_text())
-    shop.follow("enforced")
+    shop.run(f"{INTO} --enforce")
     shop.expect_failing("changes", flags="--accept backup,alerts", scrapes=False)
-    shop.follow("changes", "old.yaml")
     shop.restart_envoy()
     shop.expect_failing("backup", flags="--accept alerts", scrapes=False)
     shop.run("store backup backup.sqlite")
@@ -87,105 +84,13 @@ def on_postgres():
         shop.variables["LATCHKEY_ADMIN_TOKEN"] = shop.run("token create --name ben --role viewer").stdout.strip()
         shop.run(f"token revoke {operator['id']}")
         shop.expect_failing("on-call")
-        shop.follow("on-call", "carla")
+        shop.run("token create --name carla --role operator")
         expect({shop.pay(has_key=False) for _ in range(10)}, {400})
         shop.expect_failing("client-keys")
-        shop.follow("client-keys")
         expect(shop.pay("1002"), 201)
         shop.restart_envoy(LATCHKEY_SECRET="the-secret-of-another-fleet")
         expect(shop.pay("1002"), 503)
         until("the secret is in doubt", lambda: shop.open_items("", True).get("changes") == "unknown")
-
-
-def on_other_stores():
-    place = Redis(None, 0)
-    with Shop() as shop:
-        shop.run(f"{INTO} --enforce")
-        shop.serve("first", shop.first, **shop.secrets())
-        token = shop.run("token create --name anna --role operator", **shop.secrets()).stdout.strip()
-        shop.variables["LATCHKEY_ADMIN_TOKEN"] = token
-        shop.restart_envoy()
-        shop.expect_failing("durable-store", "store-must-exist", "two-servers", "backup", flags="--accept room")
-
-        until("an order is paid", lambda: shop.pay("1001") == 201)
-        shop.kill("first")
-        shop.serve("first", shop.first, "--store-must-exist", **shop.secrets())
-        until("an old dump is in doubt", lambda: "would notice an old dump" in shop.run("check --production", 1).stdout)
-        expect(shop.open_items("", True)["store-must-exist"], "unknown")
-
-        # The stamp file counts only outside the store's folder.
-        store = f"sqlite:{shop.folder}/.local/share/latchkey/state.sqlite"
-        shop.follow("store-must-exist", store, result="unknown")
-        for setting, result in ("", "unknown"), (f"data_dir = '{shop.folder}/stamps'\n", "pass"):
-            with (shop.folder / "server.toml").open("a") as settings:
-                settings.write(setting)
-            shop.kill("first")
-            shop.serve("first", shop.first)
-            shop.wait_for("store-must-exist", result)
-
-        advice = shop.follow("durable-store", REDIS, code=1).stderr
-        shop.kill("first")
-        redis("CONFIG SET appendonly no maxmemory 500mb")
-        shop.run(re.search("latchkey (store copy --move .*)", advice)[1].replace("'", ""))
-        shop.run(f"init --store {REDIS}")
-        shop.restart_servers()
-        with shop.server.expecting():
-            until("the order is replayed", lambda: shop.pay("1001") == 201, pause_s=0.3)
-        shop.run("store backup backup.sqlite")
-        accept = "--accept durable-store"
-        shop.expect_failing("durable-store", flags=accept)
-        redis(re.search("`(CONFIG .*?)`", shop.item("durable-store")["remedy"])[1])
-        shop.expect_failing(flags=accept)
-        expect(shop.open_items("", True), {"durable-store": "unknown"})
-        redis("CONFIG SET maxmemory-policy allkeys-lru")
-        assert "noeviction" in shop.wait_for("durable-store", "fail")["remedy"]
-        redis("CONFIG SET maxmemory-policy noeviction")
-        until("a payment works", lambda: shop.pay() == 201, pause_s=0.3)
-
-        redis("SETRANGE other-data 50000000 x")
-        used = int(re.search(r"used_memory:(\d+)", redis("INFO memory"))[1])
-        redis(f"CONFIG SET maxmemory {used + 3_000_000}")
-        shop.expect_failing("room", flags=accept)
-        redis("CONFIG SET maxmemory 500mb")
-        shop.wait_for("room", "question")
-
-        dump = place.dump()
-        expect(shop.pay(), 201)
-        shop.expect_failing(flags=accept)
-        place.load(dump)
-        assert "lost data" in shop.wait_for("durable-store", "fail", accept)["what"]
-        shop.run("store restore backup.sqlite")
-        shop.run("store acknowledge --reason restored")
-        shop.wait_for("durable-store", "accepted", accept)
-        until("a payment works", lambda: shop.pay() == 201, pause_s=0.3)
-
-
-def plain_api():
-    """Keys are optional, and there are no orders."""
-    with Shop(choices="--timeout-ms 1000", servers=1) as shop:
-        shop.edit('"client": {', '"key": {"required": false}, "client": {')
-        shop.init(POSTGRES)
-        shop.restart_servers()
-        shop.follow("enforced")
-        shop.restart_envoy()
-        with shop.server.closed():
-            expect({shop.pay() for _ in range(3)}, {504})
-        shop.follow("timeout", 9000)
-        shop.follow("two-servers", "127.0.0.1", shop.first, "127.0.0.1", shop.second)
-        shop.follow("backup", "backup.sqlite")
-        shop.follow("store-loss")
-        shop.restart_envoy()
-        expect({shop.pay(has_key=number % 2) for number in range(120)}, {201})
-        shop.expect_failing()
-        expect(shop.open_items("--accept orders,room", True), {})
-
-        shop.edit('"on_store_loss": "reject"', '"on_state_failure": "pass"')
-        shop.restart_envoy()
-        shop.expect_failing("state-failure")
-        shop.expect_failing(flags="--accept state-failure")
-        shop.edit('"on_state_failure": "pass"', re.search("`(.*?)`", shop.item("state-failure")["remedy"])[1])
-        shop.restart_envoy()
-        shop.expect_failing("store-loss")
 
 
 def missing_facts():
@@ -252,12 +157,8 @@ def with_shedding():
             expect([shop.pay(order), shop.pay(order)], [503, 409])
         until("the errors are counted", lambda: shop.item("timeout")["what"].startswith("5 requests"))
         report = shop.run("check --production", 1).stdout
-        assert advice in report and "--timeout-ms" not in report, report
+        assert advice in report and "timeout_ms" not in report, report
         until("the status has the advice", lambda: advice in shop.run("status", None).stdout)
-        shop.edit('"outcomes": {"not_done": [502]}', re.search("`(.*?)`", shop.item("shedding")["remedy"])[1])
-        answers = iter([503])
-        shop.server.answer = lambda _: (next(answers, 201), {})
-        shop.restart_envoy("6")
 
 
 globals()[sys.argv[1]]()

@@ -57,7 +57,7 @@ class Machine(Stage):
     def serve(self, name="server", port=0, flags="", **variables):
         """Commands go to the server that has started last."""
         command = [LATCHKEY, *f"serve --listen 127.0.0.1:{port} {ANY_PORTS} {flags}".split()]
-        ready = r"metrics on http://127.0.0.1:(\d+)/metrics\n.*admin API on (\S+)\n"
+        ready = r"metrics on https?://127.0.0.1:(\d+)/metrics\n.*admin API on (\S+)\n"
         metrics, self.variables["LATCHKEY_SERVER"] = self.start(name, command, ready, **self.variables | variables).groups()
         self.metrics_port = int(metrics)
 

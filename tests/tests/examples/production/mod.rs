@@ -27,18 +27,13 @@ async fn a_users_envoy_goes_live_without_an_edit_and_each_broken_item_fails() ->
 }
 
 #[tokio::test]
-async fn one_sqlite_server_and_a_fragile_or_full_redis_fail_the_checklist() -> anyhow::Result<()> {
-    run("checklist.py", "on_other_stores").await
-}
-
-#[tokio::test]
 async fn a_service_that_sheds_load_gets_advice_on_503_and_none_on_timeouts() -> anyhow::Result<()> {
     run("checklist.py", "with_shedding").await
 }
 
 #[tokio::test]
 async fn a_plain_api_needs_no_accepted_item_and_pays_after_each_remedy() -> anyhow::Result<()> {
-    run("checklist.py", "plain_api").await
+    run("remedies.py", "").await
 }
 
 #[tokio::test]

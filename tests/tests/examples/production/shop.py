@@ -11,10 +11,11 @@ from machine import ROOT, Call, GatedServer, Machine, expect, until
 
 OWN_ENVOY = ROOT / "tests/pages/fixtures/shop"
 INTO = "envoy-config --into envoy.yaml --write"
+APPLY = "envoy-config --into envoy.yaml --config rules.json --write"
 
 
 class Shop(Machine):
-    def __init__(self, choices="--once-per body:order --on-store-loss reject", servers=2):
+    def __init__(self, rules=None, servers=2):
         super().__init__(GatedServer(lambda _: (201, {"paid": True})))
         self.port, self.first, self.second = (self.reserve_port() for _ in range(3))
         own = (OWN_ENVOY / "envoy.yaml").read_text()
@@ -22,9 +23,13 @@ class Shop(Machine):
         self.file = self.folder / "envoy.yaml"
         self.file.write_text(re.sub("10000|8080", lambda port: str(ports[port[0]]), own))
         self.login = subprocess.check_output([sys.executable, OWN_ENVOY / "login.py"], cwd=self.folder, text=True).strip()
-        rule = f"--path /v1/payments --exact --client-jwt-claim sub {choices}"
         states = " ".join(f"--state 127.0.0.1:{port}" for port in [self.first, self.second][:servers])
-        self.run(f"{INTO} {rule} {states} --observe", says="The rule `payments` guards POST and PATCH to `/v1/payments`.")
+        if rules:
+            (self.folder / "rules.json").write_text(json.dumps(rules))
+            self.run(f"{APPLY} {states}")
+            return
+        rule = "--path /v1/payments --exact --client-jwt-claim sub --once-per body:order --on-store-loss reject"
+        self.run(f"{INTO} {rule} {states} --observe", says="POST and PATCH to `/v1/payments`")
 
     def init(self, store):
         self.variables["LATCHKEY_ADMIN_TOKEN"] = self.run(f"init --store {store}").stdout.strip()
@@ -54,14 +59,6 @@ class Shop(Machine):
 
     def wait_for(self, name, result, flags=""):
         return until(f"{name} is {result}", lambda: (item := self.item(name, flags))["result"] == result and item)
-
-    def follow(self, name, *values, result="fail", code=0):
-        """Runs each command in the item's remedy, with `values` for the words in capitals. Returns the last result."""
-        values = list(values)
-        for command in re.findall("`latchkey (.*?)`", self.wait_for(name, result)["remedy"]):
-            done = self.run(re.sub("[A-Z]{2,}", lambda _: str(values.pop(0)), command), code)
-        expect(values, [])
-        return done
 
     def edit(self, old, new):
         assert old in self.file.read_text(), old

@@ -12,14 +12,14 @@ use latchkey_envoy_files::Filter;
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::judgement::ItemResult::Unknown;
-use super::judgement::Judgement;
+use super::judgement::{Judgement, RUN_CHECK, RUN_STATUS};
 use crate::commands::shared::arguments::ServerArguments;
 use crate::commands::shared::failure::Failure;
 use crate::commands::shared::http::Client;
 use crate::output::{is_for_people, print_aside};
 
 /// A server that has not renewed its entry for this long has stopped.
-const SILENCE_S: u64 = 3 * RENEWED_EVERY_S;
+const SILENCE_US: u64 = 3 * RENEWED_EVERY_S * SECOND_US;
 
 /// Each request to the server can fail alone, and then affects only the items that need its response.
 pub(super) struct Facts<'a> {
@@ -55,14 +55,14 @@ impl<'a> Facts<'a> {
     pub(super) fn servers(&self) -> Judgement<&[ServerSetup]> {
         let servers = &known(&self.setup)?.servers;
         if servers.is_empty() {
-            return Err(Unknown.with_remedy("No server can write to the store.", "See their logs."));
+            return Err(Unknown.with_remedy("No server can write to the store.", RUN_STATUS));
         }
         Ok(servers)
     }
 
     pub(super) fn filters(&self) -> Judgement<&[Filter<'_>]> {
         if self.filters.is_empty() {
-            return Err(Unknown.with_remedy("Envoy has no Latchkey filter.", "See `routes`."));
+            return Err(Unknown.with_remedy("Envoy has no Latchkey filter.", RUN_CHECK));
         }
         Ok(self.filters)
     }
@@ -70,11 +70,16 @@ impl<'a> Facts<'a> {
     pub(super) fn rules(&self) -> Judgement<impl Iterator<Item = &Rule>> {
         Ok(self.filters()?.iter().flat_map(|filter| &filter.config().rules))
     }
+
+    /// The worst flaw among the rules.
+    pub(super) fn each_rule(&self, judge: impl Fn(&Rule) -> Judgement) -> Judgement {
+        let flaws = self.rules()?.filter_map(|rule| judge(rule).err());
+        flaws.min_by_key(|flaw| flaw.result).map_or(Ok(()), Err)
+    }
 }
 
 pub(super) fn known<T>(response: &Result<T, String>) -> Judgement<&T> {
-    let remedy = "The note above this list says why.";
-    response.as_ref().map_err(|_| Unknown.with_remedy("The server could not be asked.", remedy))
+    response.as_ref().map_err(|_| Unknown.with_remedy("The server could not be asked.", RUN_STATUS))
 }
 
 fn get<T: DeserializeOwned>(
@@ -91,25 +96,16 @@ fn live_setup(client: &Result<Client, Failure>) -> Result<Setup, String> {
     let first: Setup = get(client, "/setup", &())?;
     let began = Instant::now();
     if is_for_people() {
-        print_aside("Waiting for a sign of life from each server.\n");
+        print_aside("Waiting for each server.\n");
     }
-    let is_live = |server: &ServerSetup| {
-        !first
-            .servers
-            .iter()
-            .any(|old| (&old.id, old.seen_at_us) == (&server.id, server.seen_at_us))
-    };
     loop {
         sleep(Duration::from_millis(300));
         let mut setup: Setup = get(client, "/setup", &())?;
-        let is_decided = |server: &ServerSetup| {
-            is_live(server)
-                || setup.now_us.saturating_sub(server.seen_at_us) > SILENCE_S * SECOND_US
-        };
-        if setup.servers.iter().any(is_live) && setup.servers.iter().all(is_decided)
-            || began.elapsed().as_secs() > SILENCE_S
-        {
-            setup.servers.retain(is_live);
+        setup.servers.retain(|server| setup.now_us.saturating_sub(server.seen_at_us) <= SILENCE_US);
+        let expected = setup.servers.len();
+        setup.servers.retain(|server| !first.servers.contains(server));
+        let have_all_renewed = expected > 0 && setup.servers.len() == expected;
+        if have_all_renewed || began.elapsed() > Duration::from_micros(SILENCE_US) {
             return Ok(setup);
         }
     }

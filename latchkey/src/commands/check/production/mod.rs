@@ -84,7 +84,7 @@ pub(super) fn run(arguments: &CheckArguments, network: Network) -> Result<Output
         let stdout = if arguments.json {
             format!("{:#}\n", json!({"passed": open == 0, "items": lines, "note": note(&facts)}))
         } else {
-            report(&lines, note(&facts), open)
+            report(&lines, &facts, open)
         };
         Output { stdout, stderr: String::new(), code: (open > 0).into() }
     };
@@ -106,27 +106,24 @@ fn note(facts: &Facts<'_>) -> Option<String> {
 fn judge(item: Item, facts: &Facts<'_>, findings: &Findings) -> Judgement {
     let own = match item {
         Item::Routes => traffic::routes(facts),
-        Item::Clients => facts.filters().map(|_| "No caller can choose its client's name.".into()),
-        Item::Orders => facts.filters().map(|_| "No rule takes a session for an order.".into()),
-        Item::Retention => rules::retention(facts),
+        Item::Clients | Item::Orders => facts.filters().map(drop),
+        Item::Retention => facts.each_rule(rules::retention),
         Item::Timeout => traffic::timeout(facts),
-        Item::UnknownOutcomes => rules::unknown_outcomes(facts),
+        Item::UnknownOutcomes => facts.each_rule(rules::unknown_outcomes),
         Item::DurableStore => servers::durable_store(facts),
         Item::StoreMustExist => servers::store_must_exist(facts),
         Item::TwoServers => servers::two_servers(facts),
         Item::Room => servers::room(facts),
         Item::Backup => servers::backup(facts),
         Item::StoreLoss => rules::store_loss(facts),
-        Item::StateFailure => facts.filters().map(|_| "No rule fails open in an outage.".into()),
+        Item::StateFailure => facts.each_rule(rules::state_failure),
         Item::Access => servers::access(facts),
         Item::Changes => servers::changes(facts),
-        Item::ClientKeys => traffic::client_keys(facts),
+        Item::ClientKeys => facts.each_rule(|rule| traffic::client_keys(facts, rule)),
         Item::Alerts => servers::alerts(facts),
         Item::OnCall => servers::on_call(facts),
-        Item::Enforced => rules::enforced(facts),
-        Item::Shedding if facts.rules().is_ok_and(|mut all| all.all(rules::decides_503)) => {
-            Ok("Each rule says what happens after a 503.".to_owned())
-        }
+        Item::Enforced => facts.each_rule(rules::enforced),
+        Item::Shedding if facts.rules().is_ok_and(|mut all| all.all(rules::decides_503)) => Ok(()),
         Item::Statuses | Item::Proxies | Item::Drain | Item::Restarts | Item::Shedding => {
             Err(ItemResult::Question.because(item.explained().0))
         }
@@ -143,11 +140,11 @@ fn judge(item: Item, facts: &Facts<'_>, findings: &Findings) -> Judgement {
 
 impl Line {
     fn of(id: Item, judgement: Judgement, accepted: &[Item], envoy: &Path) -> Self {
-        let Flaw { result, what, remedy } = match judgement {
-            Ok(what) => return Self { id, result: ItemResult::Pass, what, remedy: None },
-            Err(flaw) => flaw,
+        let (requirement, usual_remedy) = id.explained();
+        let Err(Flaw { result, what, remedy }) = judgement else {
+            return Self { id, result: ItemResult::Pass, what: plain(requirement), remedy: None };
         };
-        let mut remedy = remedy.unwrap_or_else(|| plain(id.explained().1));
+        let mut remedy = plain(remedy.unwrap_or(&usual_remedy));
         if result == ItemResult::Unacceptable {
             remedy += " --accept does not cover this.";
         } else if accepted.contains(&id) {
@@ -157,22 +154,26 @@ impl Line {
         if envoy.is_file() {
             remedy = remedy.replace("--into FILE", &format!("--into {}", envoy.display()));
         } else if remedy.contains("--into FILE") {
-            remedy += " Under a control plane, change your rules or flags for `envoy-config --for` instead.";
+            remedy += " Under a control plane, use `envoy-config --for` instead of `--into`.";
         }
         Self { id, result, what, remedy: Some(remedy) }
     }
 }
 
-fn report(lines: &[Line], note: Option<String>, open: usize) -> String {
-    let mut report = note.map(|note| format!("{note}\n\n")).unwrap_or_default();
+fn report(lines: &[Line], facts: &Facts<'_>, open: usize) -> String {
+    let mut report = note(facts).map(|note| format!("{note}\n\n")).unwrap_or_default();
+    let mut rules = facts.rules().into_iter().flatten();
+    let has_orders = rules.any(|rule| rule.once_per.is_some() || rule.key.is_session);
     for Line { id, result, what, remedy } in lines {
         let word = match result {
+            ItemResult::Pass if *id == Item::Orders && !has_orders => continue,
             ItemResult::Pass => "ok",
             ItemResult::Unacceptable | ItemResult::Fail => "FAIL",
             ItemResult::Unknown => "UNKNOWN",
             ItemResult::Accepted => "accepted",
             ItemResult::Question => "question",
         };
+        let what = if *result == ItemResult::Pass { "" } else { what };
         report += &format!("{word:8}  {:16}  {}\n", id.id(), text::shown(what));
         if *result != ItemResult::Question || *id == Item::Shedding {
             report.extend(remedy.iter().map(|line| format!("{:28}{}\n", "", text::shown(line))));
@@ -182,7 +183,7 @@ fn report(lines: &[Line], note: Option<String>, open: usize) -> String {
     let verdict = match open {
         0 => "Ready for production, if you can answer each question with yes.".to_owned(),
         _ => format!(
-            "Not ready: {} left. If you have settled an item in another way, pass --accept ID.",
+            "Not ready: {} left. If one is settled otherwise, pass --accept ID.",
             many(open as u64, "item")
         ),
     };

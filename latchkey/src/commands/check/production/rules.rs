@@ -7,7 +7,7 @@ use latchkey_envoy_files::{Findings, Lint, Severity};
 
 use super::facts::Facts;
 use super::judgement::ItemResult::{Fail, Question, Unknown};
-use super::judgement::{Flaw, Judgement, fails_if, unknown_if};
+use super::judgement::{Flaw, Judgement, RUN_CHECK, fails_if, unknown_if};
 use crate::explanations::checklist::Item;
 use crate::text::span;
 
@@ -26,12 +26,11 @@ pub(super) fn flaws(item: Item, findings: &Findings) -> Vec<Flaw> {
             | Lint::SessionCookieChanges
             | Lint::ValueUnreadable
             | Lint::ChangeNotJudged => (Unknown, ""),
-            Lint::StateFailurePasses => (Fail, ""),
             _ if lint.severity() == Severity::Note => (Unknown, ""),
             _ => (Fail, ""),
         };
         let what = format!("{}: {}.{question}", lint.id(), found.what);
-        flaws.push(result.with_remedy(what, &format!("Instead: {}.", found.instead)));
+        flaws.push(result.with_remedy(what, RUN_CHECK));
     }
     flaws
 }
@@ -61,7 +60,6 @@ fn item_of(lint: Lint) -> Option<Item> {
         | Lint::RouteTimeoutTooShort
         | Lint::RuleTimeoutBelowRoute
         | Lint::AttachedTimeoutDefault => Item::Timeout,
-        Lint::StateFailurePasses => Item::StateFailure,
         Lint::StateWithoutTls | Lint::StateTokenMissing => Item::Access,
         Lint::StateWithoutHealthChecks => Item::TwoServers,
         Lint::KeysForgotten
@@ -82,34 +80,17 @@ fn item_of(lint: Lint) -> Option<Item> {
     })
 }
 
-pub(super) fn retention(facts: &Facts<'_>) -> Judgement {
-    for Rule { name, terms, .. } in facts.rules()?.filter(|rule| !rule.key.is_session) {
-        let kept_us = terms.ttl_us.min(terms.held_ttl_us);
-        fails_if(
-            kept_us < DAY_US,
-            format!("The rule {name} keeps keys for only {}.", span(kept_us)),
-        )?;
-    }
-    Ok("Keys are kept for at least a day.".to_owned())
+pub(super) fn retention(Rule { name, terms, key, .. }: &Rule) -> Judgement {
+    let kept_us = terms.ttl_us.min(terms.held_ttl_us);
+    let what = format!("The rule {name} keeps keys for only {}.", span(kept_us));
+    fails_if(kept_us < DAY_US && !key.is_session, what)
 }
 
-pub(super) fn unknown_outcomes(facts: &Facts<'_>) -> Judgement {
-    let rules: Vec<_> = facts.rules()?.filter(|rule| !rule.key.is_session).collect();
-    for Rule { name, terms, .. } in &rules {
-        fails_if(
-            !terms.on_ambiguous.holds(),
-            format!("The rule {name} runs a request again that may have paid."),
-        )?;
-    }
-    for Rule { name, terms, .. } in rules {
-        unknown_if(
-            terms.on_ambiguous == OnAmbiguous::Ask,
-            format!(
-                "The rule {name} trusts your service's answers, which this command cannot test."
-            ),
-        )?;
-    }
-    Ok("Unknown outcomes are held.".to_owned())
+pub(super) fn unknown_outcomes(Rule { name, terms, key, .. }: &Rule) -> Judgement {
+    let what = format!("The rule {name} runs a request again that may have paid.");
+    fails_if(!terms.on_ambiguous.holds() && !key.is_session, what)?;
+    let what = format!("The rule {name} trusts your service's answers.");
+    unknown_if(terms.on_ambiguous == OnAmbiguous::Ask && !key.is_session, what)
 }
 
 pub(super) fn decides_503(Rule { terms, statuses, .. }: &Rule) -> bool {
@@ -125,16 +106,18 @@ pub(super) fn store_loss(facts: &Facts<'_>) -> Judgement {
             let has_choice = rule.on_state_failure == OnStateFailure::Reject;
             fails_if(
                 has_choice && filter.written()["rules"][index]["on_store_loss"].is_null(),
-                format!("The rule {name} does not say what happens after the store has lost keys."),
+                format!("The rule {name} has no plan for lost keys."),
             )?;
         }
     }
-    Ok("Each rule says what happens after a loss of keys.".to_owned())
+    Ok(())
 }
 
-pub(super) fn enforced(facts: &Facts<'_>) -> Judgement {
-    for rule in facts.rules()? {
-        fails_if(rule.mode == RuleMode::Observe, format!("The rule {} only observes.", rule.name))?;
-    }
-    Ok("Each rule of this configuration enforces.".to_owned())
+pub(super) fn state_failure(Rule { name, on_state_failure, .. }: &Rule) -> Judgement {
+    let what = format!("The rule {name} lets requests pass unguarded in an outage.");
+    fails_if(*on_state_failure == OnStateFailure::Pass, what)
+}
+
+pub(super) fn enforced(Rule { name, mode, .. }: &Rule) -> Judgement {
+    fails_if(*mode == RuleMode::Observe, format!("The rule {name} only observes."))
 }

@@ -6,15 +6,12 @@ use latchkey_api::statistics::{Sums, Whole};
 use latchkey_core::config::Rule;
 
 use super::facts::{Facts, known};
-use super::judgement::{ItemResult, Judgement, fails_if, unknown_if};
+use super::judgement::{ItemResult::Fail, Judgement, RUN_STATUS, fails_if, unknown_if};
 
 pub(super) fn routes(facts: &Facts<'_>) -> Judgement {
-    let mut names: Vec<_> = facts.rules()?.map(|rule| rule.name.as_str()).collect();
-    names.dedup();
-    match facts.finding(FindingKind::Unguarded)? {
-        Some(finding) => Err(ItemResult::Fail.because(format!("{}.", finding.text))),
-        None => Ok(format!("Envoy's routes reach each rule: {}.", names.join(", "))),
-    }
+    facts.filters()?;
+    let Some(finding) = facts.finding(FindingKind::Unguarded)? else { return Ok(()) };
+    Err(Fail.with_remedy(format!("{}.", finding.text), RUN_STATUS))
 }
 
 pub(super) fn timeout(facts: &Facts<'_>) -> Judgement {
@@ -30,36 +27,29 @@ pub(super) fn timeout(facts: &Facts<'_>) -> Judgement {
         let lost = sums.count_of(RequestResult::OutcomeUnknown).min(sums.unknown_results);
         let are_mostly_errors = 2 * sums.unknown > sums.unknown_results;
         if are_many(lost, &sums) && are_mostly_errors {
-            let remedy = "Your service has answered in time with an error, so look for the cause in its log. For a 503, see the item `shedding`.";
-            return Err(ItemResult::Fail.with_remedy(what, remedy));
+            return Err(Fail.with_remedy(what, RUN_STATUS));
         }
         fails_if(are_many(lost, &sums), what)?;
     }
-    unknown_if(!has_requests, "No request has reached your service in the last hour.")?;
-    Ok("Your service responds within its time.".to_owned())
+    unknown_if(!has_requests, "No request has reached your service in the last hour.")
 }
 
-pub(super) fn client_keys(facts: &Facts<'_>) -> Judgement {
-    for Rule { name, .. } in facts.rules()?.filter(|rule| !rule.key.is_session) {
-        // Scanners have no name.
-        let named = last_hour(facts, |whole| whole.rule == *name && !whole.client.is_empty())?;
-        let wrong = named.count_of(RequestResult::KeyMissing)
-            + named.count_of(RequestResult::KeyInvalid)
-            + named.count_of(RequestResult::KeyReused)
-            + named.observed.key_reused;
-        fails_if(
-            are_many(wrong, &named),
-            format!("{wrong} requests under the rule {name} lacked a valid key in the last hour."),
-        )?;
-    }
-    for Rule { name, .. } in facts.rules()? {
-        let sums = last_hour(facts, |whole| whole.rule == *name)?;
-        unknown_if(
-            sums.outcomes().succeeded + sums.redirected + sums.observed.succeeded == 0,
-            format!("No request under the rule {name} has succeeded in the last hour."),
-        )?;
-    }
-    Ok("Payments succeed, and clients send valid keys.".to_owned())
+pub(super) fn client_keys(facts: &Facts<'_>, Rule { name, key, .. }: &Rule) -> Judgement {
+    // Scanners have no name.
+    let named = last_hour(facts, |whole| whole.rule == *name && !whole.client.is_empty())?;
+    let wrong = named.count_of(RequestResult::KeyMissing)
+        + named.count_of(RequestResult::KeyInvalid)
+        + named.count_of(RequestResult::KeyReused)
+        + named.observed.key_reused;
+    fails_if(
+        are_many(wrong, &named) && !key.is_session,
+        format!("{wrong} requests under the rule {name} lacked a valid key in the last hour."),
+    )?;
+    let sums = last_hour(facts, |whole| whole.rule == *name)?;
+    unknown_if(
+        sums.outcomes().succeeded + sums.redirected + sums.observed.succeeded == 0,
+        format!("No request under the rule {name} has succeeded in the last hour."),
+    )
 }
 
 fn last_hour(facts: &Facts<'_>, is_wanted: impl Fn(&Whole) -> bool) -> Judgement<Sums> {
