@@ -5,12 +5,11 @@
 use std::collections::VecDeque;
 use std::rc::Rc;
 
-use super::invariants;
 use latchkey_recordings::MemoryServer;
 
-use super::server;
 use super::settings::Settings;
 use super::world::World;
+use super::{invariants, server};
 use crate::bytes::Bytes;
 use crate::envoy::Manner;
 use crate::envoy::gateway::Gateway;
