@@ -50,8 +50,8 @@ impl StampFile {
         if let Some(newer) = driver.exchange_seen_stamp(*saved, None)
             && Some(newer) != *saved
         {
-            let written = write(&self.path, newer).await;
-            let was_written = self.is_written.swap(written.is_ok(), Ordering::Relaxed);
+            let written = self.write(newer).await;
+            self.is_written.store(written.is_ok(), Ordering::Relaxed);
             written.map_err(|error| {
                 format!(
                     "cannot write {}: {error}. After a restart, this server would not notice an old copy of the \
@@ -60,12 +60,24 @@ impl StampFile {
                 )
             })?;
             *saved = Some(newer);
-            if !was_written && let Some(name) = self.path.file_name() {
-                let _may_be_missing = fs::remove_file(&self.link).await;
-                let _another_server_was_faster = fs::symlink(name, &self.link).await;
-            }
         }
         Ok(())
+    }
+
+    async fn write(&self, SeenStamp { store, born_us, at_us }: SeenStamp) -> io::Result<()> {
+        // Several servers on one machine share the file.
+        let partial = self.path.with_extension(format!("{}.partial", std::process::id()));
+        let new = partial.clone();
+        tokio::task::spawn_blocking(move || files::create(&new, 0o700)).await??;
+        fs::write(&partial, format!("[{store}, {born_us}, {at_us}]\n")).await?;
+        // Otherwise a power failure could leave an empty file, which stops the next start.
+        fs::File::open(&partial).await?.sync_all().await?;
+        fs::rename(&partial, &self.path).await?;
+        if self.is_written.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        let _may_be_missing = fs::remove_file(&self.link).await;
+        fs::symlink(self.path.file_name().unwrap_or_default(), &self.link).await
     }
 
     /// Saves a stamp that is newer than the server's last request. Otherwise a copy from its last second would look whole.
@@ -104,15 +116,4 @@ fn read(path: &Path) -> Result<Option<SeenStamp>, String> {
             path.display()
         )),
     }
-}
-
-async fn write(path: &Path, SeenStamp { store, born_us, at_us }: SeenStamp) -> io::Result<()> {
-    // Several servers on one machine share the file.
-    let partial = path.with_extension(format!("{}.partial", std::process::id()));
-    let new = partial.clone();
-    tokio::task::spawn_blocking(move || files::create(&new, 0o700)).await??;
-    fs::write(&partial, format!("[{store}, {born_us}, {at_us}]\n")).await?;
-    // Otherwise a power failure could leave an empty file, which stops the next start.
-    fs::File::open(&partial).await?.sync_all().await?;
-    fs::rename(partial, path).await
 }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use latchkey_core::data_loss::{Expected, Found, Verdict, judge};
 use latchkey_state::open::{connect_migrated, drive};
 use latchkey_state::transfer::find;
-use latchkey_state::{Driver, Inventory, StoreError, StoreUrl};
+use latchkey_state::{Driver, StoreError, StoreUrl};
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
@@ -20,6 +20,9 @@ use latchkey_admin_api::token_texts;
 /// `latchkey up` hides this line of its server's log.
 pub(crate) const NEW_STORE_WARNING: &str = "store opened, and it is new. If you expected keys in it, stop the \
     server: their retries would run again. Set `store_must_exist` to forbid a new store";
+
+const NO_STAMP_FILE: &str = "`data_dir` has no `last-write` file, so this start cannot tell the store from an old \
+    copy. That is right for a new server. Otherwise stop the server, and bring that file from its former `data_dir`";
 
 const MUST_EXIST: &str = "it is new or empty, and `store_must_exist` or an earlier `latchkey init` forbids \
     that. Check --config, the setting `store` and its volume, or run `latchkey store restore`. For a first start, run \
@@ -112,6 +115,11 @@ pub(crate) async fn open_to_serve(config: &Config) -> Result<ServedStore, OpenEr
         admit(&found, expected.as_ref(), config.store_must_exist)?;
         let progress = |seconds: u64| info!(seconds, "still checking the store");
         with_progress(store.verify_to_serve(), progress).await?;
+        // `init` itself writes the first stamp.
+        let was_served = found.stamp.as_ref().is_some_and(|stamp| stamp.at_us > stamp.born_us + 1);
+        if was_served && expected.is_some_and(|expected| expected.seen.is_none()) {
+            warn!("{NO_STAMP_FILE}");
+        }
         match found.stamp {
             Some(stamp) => info!(
                 store = location,
@@ -138,13 +146,12 @@ pub(crate) async fn open_to_serve(config: &Config) -> Result<ServedStore, OpenEr
     patiently(url, config.store_wait, attempt).await
 }
 
-/// Looks for damage, and gives `progress` the seconds so far.
-pub(crate) async fn verify(
-    store: &dyn Inventory,
-    thorough: bool,
-    progress: impl Fn(u64),
-) -> Result<(), StoreError> {
-    with_progress(store.verify(thorough), progress).await
+/// Why a store does not open.
+pub(crate) fn why(error: &StoreError) -> String {
+    if matches!(error, StoreError::Damaged(_) | StoreError::Unreadable(_)) {
+        return error.to_string();
+    }
+    if *error == StoreError::Absent { MUST_EXIST } else { error.reason() }.to_owned()
 }
 
 /// Gives `progress` the seconds so far, until `work` ends.
@@ -160,7 +167,7 @@ pub(crate) async fn with_progress<T>(work: impl Future<Output = T>, progress: im
 }
 
 /// Waits for up to `wait` if the store is unavailable. There is no wait for a file.
-pub(crate) async fn patiently<T, F: Future<Output = Result<T, StoreError>>>(
+async fn patiently<T, F: Future<Output = Result<T, StoreError>>>(
     url: &StoreUrl,
     wait: Duration,
     attempt: impl Fn() -> F,
@@ -169,19 +176,8 @@ pub(crate) async fn patiently<T, F: Future<Output = Result<T, StoreError>>>(
     loop {
         let why = match attempt().await {
             Ok(opened) => return Ok(opened),
-            Err(error) if error.is_temporary() && url.file().is_none() => error.reason().to_owned(),
-            Err(
-                StoreError::Down(why)
-                | StoreError::Late(why)
-                | StoreError::Busy(why)
-                | StoreError::Unfit(why),
-            ) => {
-                return Err(OpenError::Unfit { location, why });
-            }
-            Err(StoreError::Absent) => {
-                return Err(OpenError::Unfit { location, why: MUST_EXIST.to_owned() });
-            }
-            Err(other) => return Err(OpenError::Unfit { location, why: other.to_string() }),
+            Err(error) if error.is_temporary() && url.file().is_none() => why(&error),
+            Err(error) => return Err(OpenError::Unfit { location, why: why(&error) }),
         };
         let left = wait.saturating_sub(started.elapsed());
         if left.is_zero() {

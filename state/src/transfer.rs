@@ -71,11 +71,12 @@ impl<'a> Filling<'a> {
     /// If the store cannot be read or written.
     pub async fn begin(
         store: &'a dyn Inventory,
-        source: &Found,
+        source: Option<&Found>,
     ) -> Result<Option<Self>, StoreError> {
         let stamps = stamps_of(store).await?;
         if let Some(address) = stamps.iter().find_map(|stamp| stamp.moved_to.as_ref())
-            && !source.includes(&find(store).await?)
+            && let moved = find(store).await?
+            && !source.is_some_and(|source| source.includes(&moved))
         {
             return Err(StoreError::Unfit(format!(
                 "it has moved to {address}, and takes back only all of its keys, from `latchkey store copy --move`. \

@@ -201,7 +201,10 @@ impl StoreStamp {
     #[must_use]
     pub fn lacks(&self, seen: &SeenStamp) -> Option<Loss> {
         let (cause, from_us) = if seen.store != self.id {
-            (if self.born_us > seen.at_us { Cause::Empty } else { Cause::Other }, seen.born_us)
+            (
+                if self.as_seen().began_after(seen) { Cause::Empty } else { Cause::Other },
+                seen.born_us,
+            )
         } else if seen.at_us > self.at_us {
             (Cause::Older, self.at_us)
         } else {
@@ -288,7 +291,9 @@ impl StoreStamp {
     #[must_use]
     pub fn follows(&self, backup: &Self) -> bool {
         let lost = self.loss.as_ref();
-        self.id == backup.id || lost.map_or(self.born_us > backup.at_us, |it| it.store == backup.id)
+        self.id == backup.id
+            || lost
+                .map_or(self.as_seen().began_after(&backup.as_seen()), |it| it.store == backup.id)
     }
 
     /// Shortens the recorded data loss to begin at `at_us`, because a backup from that time was restored.

@@ -1,6 +1,6 @@
 //! Whether a store is the one that we expect. `serve`, `init` and the commands all ask here, before they write.
 
-use super::{SeenStamp, StoreStamp};
+use super::{Loss, SeenStamp, StoreStamp};
 
 /// What there is at a store's address.
 #[derive(Clone, Debug, Default)]
@@ -60,7 +60,24 @@ pub fn judge(found: &Found, expected: Option<&Expected>) -> Verdict {
     }
 }
 
+impl SeenStamp {
+    /// Whether this store can be a fresh start in place of `other`. Two stores that were used side by side belong to
+    /// different installations.
+    #[must_use]
+    pub const fn began_after(&self, other: &Self) -> bool {
+        self.born_us > other.at_us
+    }
+}
+
 impl Found {
+    /// The loss that a server would record at its start, or else the one that nobody has acknowledged.
+    #[must_use]
+    pub fn loss(&self, expected: Option<&Expected>) -> Option<Loss> {
+        let stamp = self.stamp.as_ref()?;
+        let unrecorded = expected.and_then(|expected| stamp.unrecorded_loss(&expected.seen?, None));
+        unrecorded.or_else(|| stamp.open_loss().cloned())
+    }
+
     /// Whether this store has all that `other` had when that was read.
     #[must_use]
     pub fn includes(&self, other: &Self) -> bool {

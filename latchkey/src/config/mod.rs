@@ -205,17 +205,17 @@ pub fn resolve_store(
     store(&Settings::read(config, flags, variables)?, variables)
 }
 
-/// For a command: whether its store must exist, and what `latchkey init` has prepared at that address.
+/// For a command: its store, whether that must exist, and what `latchkey init` has prepared at that address.
 pub(crate) fn resolve_guards(
     config: Option<&Path>,
     flags: &Flags,
     variables: &Variables,
-) -> Result<(bool, Option<Prepared>), ConfigError> {
+) -> Result<(StoreUrl, bool, Option<Prepared>), ConfigError> {
     let settings = Settings::read(config, flags, variables)?;
     let url = store(&settings, variables)?;
     let prepared =
         prepared_store(&settings, config, variables)?.filter(|prepared| prepared.is_at(&url));
-    Ok((must_exist(&settings, variables)? || prepared.is_some(), prepared))
+    Ok((url, must_exist(&settings, variables)? || prepared.is_some(), prepared))
 }
 
 /// The gateways' secrets of a server with these settings.

@@ -51,7 +51,12 @@ impl Prepared {
 
     pub(crate) fn read(settings: &Path) -> Result<Option<Self>, ConfigError> {
         let file = Self::file_for(settings);
-        if file.symlink_metadata().is_err() {
+        // A broken link, or a file in a closed folder, is unreadable and not absent.
+        let kind = file.symlink_metadata().err().map(|error| error.kind());
+        // `sudo -u` keeps a working directory that its user may not enter. No server of that user has its files there.
+        let is_foreign_folder = file.is_relative() && !Path::new("./.").exists();
+        if matches!(kind, Some(ErrorKind::NotFound | ErrorKind::NotADirectory)) || is_foreign_folder
+        {
             return Ok(None);
         }
         let bytes = std::fs::read(&file).map_err(|error| unreadable(&file, &error))?;
@@ -118,7 +123,8 @@ impl Prepared {
         self.data_dir.join(format!("{kind}-{:016x}-{digest}", self.id))
     }
 
-    /// The files that may have this installation's last stamp. After a new name, the store may have a new address too.
+    /// The files that may have this installation's last stamp. If the settings' folder was renamed, only the links
+    /// lead there. A SQLite file in that folder then has a new address too.
     pub(crate) fn stamp_files(&self) -> Vec<PathBuf> {
         let mut files = vec![self.stamp_file(), self.stamp_link(&self.url)];
         if files[0].exists() {

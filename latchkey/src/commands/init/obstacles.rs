@@ -89,10 +89,10 @@ pub(super) async fn examine(
         };
         return Err(refusal(&why));
     }
-    // A fresh start on another machine creates a store after ours has ended. One that existed next to ours is foreign.
-    let last_us = expected.and_then(|expected| expected.seen).map_or(0, |seen| seen.at_us);
-    let is_lost =
-        found.stamp.is_none_or(|stamp| verdict == Verdict::Another && stamp.born_us <= last_us);
+    let seen = expected.and_then(|expected| expected.seen).unwrap_or_default();
+    let is_lost = found
+        .stamp
+        .is_none_or(|stamp| verdict == Verdict::Another && !stamp.as_seen().began_after(&seen));
     match (prepared, verdict) {
         (Some(Prepared { file, .. }), _) if is_lost => {
             return Err(refusal(&format!(

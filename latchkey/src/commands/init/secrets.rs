@@ -1,4 +1,7 @@
 //! The server needs the same secret and token as its gateways. `init` makes new ones only if nobody has any.
+//!
+//! The first of these places that has a value wins: the file that `secret_file` or `token_file` names, `server.env`,
+//! the package's `environment`, this terminal, and the gateways' `latchkey.env`.
 
 use std::path::{Path, PathBuf};
 
@@ -38,32 +41,24 @@ impl Secrets {
             let saved = in_file.as_ref().or(settings.saved_variables.get(variable));
             let value =
                 saved.or(settings.package_variables.get(variable)).or(variables.get(variable));
-            match (value, of_gateways.get(variable)) {
-                (Some(value), Some(needed)) if !has_secrets(value, needed) => {
-                    Err(Failure::NotDone(format!(
-                        "{} has another {variable} than this server's settings or this terminal. Keep the one that your \
+            let needed = of_gateways.get(variable);
+            if value.zip(needed).is_some_and(|(value, needed)| !has_secrets(value, needed)) {
+                return Err(Failure::NotDone(format!(
+                    "{} has another {variable} than this server's settings or this terminal. Keep the one that your \
                      gateways use, and remove the other. Nothing was changed.",
-                        gateways_file.display()
-                    )))
-                }
-                (value, needed)
-                    if value.or(needed).is_some_and(|value| value.trim().len() < 16) =>
-                {
-                    Err(Failure::Usage(format!(
-                        "{variable} has fewer than 16 characters. Correct it, or remove it to get a new one. Nothing was changed."
-                    )))
-                }
-                (value, needed) => Ok(Found {
-                    variable,
-                    value: value.or(needed).cloned(),
-                    is_saved: saved.is_some(),
-                }),
+                    gateways_file.display()
+                )));
             }
+            let value = value.or(needed).cloned();
+            if value.as_ref().is_some_and(|value| value.trim().len() < 16) {
+                return Err(Failure::Usage(format!(
+                    "{variable} has fewer than 16 characters. Correct it, or remove it to get a new one. Nothing was changed."
+                )));
+            }
+            Ok(Found { variable, value, is_saved: saved.is_some() })
         };
-        let (secret, token) = (
-            find("LATCHKEY_SECRET", table::SECRET_FILE)?,
-            find("LATCHKEY_TOKEN", table::TOKEN_FILE)?,
-        );
+        let secret = find("LATCHKEY_SECRET", table::SECRET_FILE)?;
+        let token = find("LATCHKEY_TOKEN", table::TOKEN_FILE)?;
         Ok(Self { gateways_file, secret, token })
     }
 
@@ -78,7 +73,7 @@ impl Secrets {
         })
     }
 
-    /// Returns the secret.
+    /// Gives each missing variable a random value, saves all for the server, and returns the secret.
     pub(super) fn save(mut self, settings: &Settings) -> Result<String, Failure> {
         let (file, mut lines) = (&self.gateways_file, String::new());
         for Found { variable, value, is_saved } in [&mut self.secret, &mut self.token] {

@@ -2,7 +2,6 @@
 
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
 
 use clap::Args;
 use latchkey_admin_api::{Actor, AuditLog, COMMAND_ADDRESS};
@@ -14,12 +13,10 @@ use latchkey_state::{Driver, Store, StoreClock, StoreError, StoreUrl};
 
 use super::failure::Failure;
 use super::find_up;
-use crate::config::{
-    Flags, Variables, process_variables, resolve_guards, resolve_secrets, resolve_store,
-};
+use crate::config::{Flags, Variables, process_variables, resolve_guards, resolve_secrets};
 use crate::output::print_aside;
 use crate::stamp_file;
-use crate::store::{self, OpenError};
+use crate::store;
 
 /// The store, with the same settings as for `serve`.
 #[derive(Args, Clone, Debug)]
@@ -67,16 +64,6 @@ impl StoreArguments {
         })
     }
 
-    /// Whether the store must exist, and what this machine knows of it. Ask before you read the store.
-    pub(crate) fn guards(&self) -> Result<(bool, Option<Expected>), Failure> {
-        let (must_exist, prepared) =
-            resolve_guards(self.config.as_deref(), &self.flags(), self.variables())?;
-        // A backup may run as a user who cannot read the server's files.
-        let expected = stamp_file::expected(prepared.as_ref())
-            .inspect_err(|why| print_aside(&format!("latchkey: {why}.\n")));
-        Ok((must_exist, expected.unwrap_or_default()))
-    }
-
     /// The same arguments, for a command that must not reach a store that nobody named.
     pub(crate) fn without_running_up(&self) -> Self {
         Self { variables: OnceLock::from(process_variables()), ..self.clone() }
@@ -88,6 +75,8 @@ impl StoreArguments {
 pub(crate) enum Absent {
     /// Create it, as `serve` would.
     Make,
+    /// Create it, also under `store_must_exist`.
+    Restore,
     /// Say that it is missing: you look in the wrong place.
     Tell,
 }
@@ -97,29 +86,37 @@ pub(crate) async fn open(
     arguments: &StoreArguments,
     absent: Absent,
 ) -> Result<(Arc<Driver>, String), Failure> {
-    let (must_exist, expected) = arguments.guards()?;
-    let url = locate(arguments, if must_exist { Absent::Tell } else { absent })?.patient();
-    let attempt = || async {
-        let store: Arc<dyn Store> = match connect(&url).await {
-            // A database without our tables reads like an empty store.
-            Err(StoreError::Absent) => Arc::new(MemoryStore::new(StoreClock::system())),
-            Err(error) => return Err(error),
-            Ok(store) => store,
+    locate(arguments, absent)?.open().await
+}
+
+/// A command's store, and what this machine knows of it.
+pub(crate) struct Located {
+    pub(crate) url: StoreUrl,
+    pub(crate) expected: Option<Expected>,
+    must_exist: bool,
+}
+
+impl Located {
+    pub(crate) async fn open(&self) -> Result<(Arc<Driver>, String), Failure> {
+        let opening = async {
+            let store: Arc<dyn Store> = match connect(&self.url.clone().patient()).await {
+                // A database without our tables reads like an empty store.
+                Err(StoreError::Absent) => Arc::new(MemoryStore::new(StoreClock::system())),
+                connected => connected?,
+            };
+            store::admit(&find(&*store).await?, self.expected.as_ref(), self.must_exist)?;
+            Ok((drive(store).await?, self.url.to_string()))
         };
-        store::admit(&find(&*store).await?, expected.as_ref(), must_exist)?;
-        drive(store).await
-    };
-    let opened = wait_for_store(store::patiently(&url, Duration::ZERO, attempt)).await;
-    // The server's advice, `store_wait_s`, does not help a command.
-    let driver = opened.map_err(|error| {
-        Failure::Unreachable(match error {
-            OpenError::Unavailable { location, why } => {
-                format!("cannot open {location}: {why}. Start the store, and try again.")
-            }
-            OpenError::Unfit { .. } => error.to_string(),
+        wait_for_store(opening).await.map_err(|error: StoreError| {
+            let is_down = error.is_temporary() && self.url.file().is_none();
+            let advice = if is_down { " Start the store, and try again." } else { "" };
+            Failure::Unreachable(format!(
+                "cannot open {}: {}.{advice}",
+                self.url,
+                store::why(&error)
+            ))
         })
-    })?;
-    Ok((driver, url.to_string()))
+    }
 }
 
 /// Shows progress while a store opens.
@@ -129,12 +126,17 @@ pub(crate) async fn wait_for_store<T>(opening: impl Future<Output = T>) -> T {
     store::with_progress(opening, progress).await
 }
 
-/// The URL of the store of `arguments`.
-pub(crate) fn locate(arguments: &StoreArguments, absent: Absent) -> Result<StoreUrl, Failure> {
-    let url =
-        resolve_store(arguments.config.as_deref(), &arguments.flags(), arguments.variables())?;
+pub(crate) fn locate(arguments: &StoreArguments, absent: Absent) -> Result<Located, Failure> {
+    let (url, must_exist, prepared) =
+        resolve_guards(arguments.config.as_deref(), &arguments.flags(), arguments.variables())?;
+    // A backup may run as a user who cannot read the server's stamp file. The store's id still counts.
+    let expected = stamp_file::expected(prepared.as_ref()).unwrap_or_else(|why| {
+        print_aside(&format!("latchkey: {why}.\n"));
+        prepared.map(|prepared| Expected { id: prepared.id, seen: None })
+    });
+    let may_create = absent == Absent::Restore || (absent == Absent::Make && !must_exist);
     if url.file().is_some_and(|path| matches!(path.try_exists(), Ok(false))) {
-        if absent == Absent::Tell {
+        if !may_create {
             return Err(Failure::Unreachable(format!(
                 "No store at {url}. Pass the server's --store or --data-dir, or its \
                  configuration file with --config. `latchkey init` creates a store."
@@ -146,7 +148,7 @@ pub(crate) fn locate(arguments: &StoreArguments, absent: Absent) -> Result<Store
         ));
     }
     announce(&url);
-    Ok(if absent == Absent::Tell { url.existing() } else { url })
+    Ok(Located { url: if may_create { url } else { url.existing() }, expected, must_exist })
 }
 
 /// Says which store a command opens, so that nobody works on the wrong one unawares.

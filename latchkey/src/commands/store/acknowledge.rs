@@ -12,13 +12,13 @@ use crate::data_loss;
 
 pub(super) async fn acknowledge(reason: &str, arguments: &StoreArguments) -> Result<(), Failure> {
     let reason = terminal::valid_reason(reason)?;
-    let (driver, location) = open_store::open(arguments, Absent::Tell).await?;
+    let store = open_store::locate(arguments, Absent::Tell)?;
+    let (driver, location) = store.open().await?;
     let log = open_store::audit_log_to_append(&driver, arguments).await?;
     let failed = |error| opened::failure(&location, &error);
-    let (_, expected) = arguments.guards()?;
     let stamps = driver.stamps().await.map_err(failed)?;
     if let Some(loss) =
-        stamps.first().and_then(|stamp| stamp.unrecorded_loss(&expected?.seen?, None))
+        stamps.first().and_then(|stamp| stamp.unrecorded_loss(&store.expected?.seen?, None))
     {
         let recorded = driver
             .change_stamps(|stamp, moment| stamp.record_unwitnessed(loss.clone(), moment.now));

@@ -15,7 +15,7 @@ use serde_json::json;
 use super::opened::Opened;
 use super::{count_keys, report};
 use crate::commands::shared::failure::Failure;
-use crate::commands::shared::open_store::{Absent, StoreArguments, announce, locate};
+use crate::commands::shared::open_store::{Absent, Located, StoreArguments, announce, locate};
 use crate::config::parse_store;
 use crate::data_loss;
 use crate::output::print_aside;
@@ -53,8 +53,8 @@ pub(super) async fn copy(from: &str, to: &str, moves: bool, json: bool) -> Resul
         let filling;
         // Only a move from the live store may open a moved store again. A backup doubts its tokens.
         let is_live = moves && stamp.doubts_tokens_before_us == 0;
-        let source = if is_live { from.find().await? } else { Found::default() };
-        (filling, keys) = fill(&from, &to, &source).await?;
+        let source = is_live.then_some(from.find().await?);
+        (filling, keys) = fill(&from, &to, source.as_ref()).await?;
         if from.ask(whole_stamp(&*from.store)).await? != before {
             return Err(served());
         }
@@ -102,8 +102,8 @@ pub(super) async fn backup(file: &Path, arguments: &StoreArguments) -> Result<()
     if file == Path::new("-") || !file.with_file_name(".").is_dir() {
         return Err(Failure::Usage(format!("{name}: name a file in a folder that exists.")));
     }
-    let (_, expected) = arguments.guards()?;
-    let from = Opened::at(locate(arguments, Absent::Tell)?).await?;
+    let Located { url, expected, .. } = locate(arguments, Absent::Tell)?;
+    let from = Opened::at(url).await?;
     from.verify(false).await?;
     let found = from.find().await?;
     from.ask(async { crate::store::admit(&found, expected.as_ref(), false) }).await?;
@@ -115,7 +115,7 @@ pub(super) async fn backup(file: &Path, arguments: &StoreArguments) -> Result<()
         stamp.written_at_us().max(now.as_micros().try_into().unwrap_or(0));
     let partial = PathBuf::from(format!("{name}.partial"));
     let to = Opened::at(StoreUrl::sqlite(&partial)).await?;
-    let (filling, keys) = fill(&from, &to, &Found::default()).await?;
+    let (filling, keys) = fill(&from, &to, None).await?;
     to.ask(filling.finish(&stamp)).await?;
     drop(to);
     publish(&partial, file)
@@ -136,9 +136,8 @@ pub(super) async fn backup(file: &Path, arguments: &StoreArguments) -> Result<()
         ));
     }
     // A nightly job must not replace the good backups.
-    let unrecorded = expected.and_then(|expected| stamp.unrecorded_loss(&expected.seen?, None));
-    stamp.open_loss().or(unrecorded.as_ref()).map_or(Ok(()), |it| {
-        let lost = data_loss::sentence(&data_loss::view(it));
+    Found { stamp: Some(stamp), ..found }.loss(expected.as_ref()).map_or(Ok(()), |loss| {
+        let lost = data_loss::sentence(&data_loss::view(&loss));
         Err(Failure::NotDone(format!("{lost} This backup lacks them too, so keep the older ones.")))
     })
 }
@@ -158,7 +157,7 @@ fn publish(partial: &Path, file: &Path) -> std::io::Result<()> {
 async fn fill<'a>(
     from: &Opened,
     to: &'a Opened,
-    source: &Found,
+    source: Option<&Found>,
 ) -> Result<(Filling<'a>, usize), Failure> {
     let filling = to.ask(Filling::begin(&*to.store, source)).await?.ok_or_else(|| {
         Failure::NotDone(format!(

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use latchkey_core::data_loss::{Verdict, judge};
+use latchkey_core::data_loss::{Found, Verdict, judge};
 use latchkey_core::record::placeholder::Stored;
 use latchkey_core::wire::decode_stored;
 use latchkey_state::{Collection, Entry};
@@ -12,14 +12,14 @@ use serde_json::json;
 use super::opened::Opened;
 use super::{count_keys, is_key, report};
 use crate::commands::shared::failure::Failure;
-use crate::commands::shared::open_store::{Absent, StoreArguments, locate};
+use crate::commands::shared::open_store::{Absent, Located, StoreArguments, locate};
 use crate::commands::shared::table::{Table, fields};
 use crate::data_loss;
 use crate::text::time;
 
 pub(super) async fn check(arguments: &StoreArguments) -> Result<(), Failure> {
-    let (_, expected) = arguments.guards()?;
-    let opened = Opened::to_read(locate(arguments, Absent::Tell)?).await?;
+    let Located { url, expected, .. } = locate(arguments, Absent::Tell)?;
+    let opened = Opened::to_read(url).await?;
     opened.verify(true).await?;
     let stamp = opened.ask(latchkey_state::transfer::whole_stamp(&*opened.store)).await?;
     let (mut entries, mut keys, mut open, mut unreadable) = (0, 0, 0, Vec::new());
@@ -37,9 +37,7 @@ pub(super) async fn check(arguments: &StoreArguments) -> Result<(), Failure> {
     };
     opened.read("Checking", look).await?;
     let verdict = judge(&opened.find().await?, expected.as_ref());
-    let seen = expected.and_then(|expected| expected.seen);
-    let unrecorded = stamp.as_ref().and_then(|stamp| stamp.unrecorded_loss(&seen?, None));
-    let loss = unrecorded.or_else(|| stamp.as_ref()?.open_loss().cloned());
+    let loss = Found { stamp: stamp.clone(), has_data: true }.loss(expected.as_ref());
     let loss = loss.as_ref().map(data_loss::view);
     let id = stamp.as_ref().map(|it| format!("{:016x}", it.id));
     let doubts_tokens = stamp.as_ref().is_some_and(|it| it.doubts_tokens_before_us > 0);
@@ -93,7 +91,7 @@ struct Size {
 }
 
 pub(super) async fn size(arguments: &StoreArguments) -> Result<(), Failure> {
-    let opened = Opened::to_read(locate(arguments, Absent::Tell)?).await?;
+    let opened = Opened::to_read(locate(arguments, Absent::Tell)?.url).await?;
     let mut kinds = BTreeMap::from([("keys", Size::default())]);
     let add = async |page: Vec<Entry>| {
         for entry in page {

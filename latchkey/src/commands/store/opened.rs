@@ -69,7 +69,7 @@ impl Opened {
 
     pub(super) async fn verify(&self, thorough: bool) -> Result<(), Failure> {
         let progress = |seconds| print_aside(&format!("Checking {}: {seconds} s\n", self.url));
-        self.ask(crate::store::verify(&*self.store, thorough, progress)).await
+        self.ask(crate::store::with_progress(self.store.verify(thorough), progress)).await
     }
 
     /// The stamp for a copy. A store of an older version has everything until its latest key.

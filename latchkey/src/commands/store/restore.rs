@@ -9,7 +9,7 @@ use latchkey_api::access::TokenInfo;
 use latchkey_api::audit::{Action, AuditEntry, Phase};
 use latchkey_api::data_loss::StoreLoss;
 use latchkey_api::keys::operations::OperationOutcome;
-use latchkey_core::data_loss::{Cause, Found, Loss, StoreStamp, Verdict, joined, judge, ran_twice};
+use latchkey_core::data_loss::{Cause, Loss, StoreStamp, Verdict, joined, judge, ran_twice};
 use latchkey_core::key::identity::Identity;
 use latchkey_core::record::placeholder::Stored;
 use latchkey_core::record::{Record, Subject};
@@ -25,7 +25,7 @@ use serde_json::json;
 use super::opened::Opened;
 use crate::commands::shared::failure::Failure;
 use crate::commands::shared::open_store::{
-    Absent, StoreArguments, actor, audit_log_to_append, locate,
+    Absent, Located, StoreArguments, actor, audit_log_to_append, locate,
 };
 use crate::commands::shared::table::Table;
 use crate::commands::token;
@@ -72,7 +72,7 @@ pub(super) async fn restore(
     stamp.incomplete = false;
     stamp.moved_to = None;
     let arguments = &arguments.without_running_up();
-    let url = locate(arguments, Absent::Make)?;
+    let Located { url, expected, .. } = locate(arguments, Absent::Restore)?;
     let of_another_store = || {
         Failure::NotDone(format!(
             "{} is a backup of another store than {url}. Nothing was changed. To add its keys and \
@@ -80,10 +80,10 @@ pub(super) async fn restore(
             backup.url
         ))
     };
-    // An emptied store no longer knows its id. A backup from before it was replaced has another one.
-    let (_, expected) = arguments.guards()?;
-    let is_predecessor =
-        expected.and_then(|expected| expected.seen).is_none_or(|seen| seen.born_us > stamp.at_us);
+    // An emptied store has no id to compare. After a fresh start, our own older backups have the former id.
+    let is_predecessor = expected
+        .and_then(|expected| expected.seen)
+        .is_none_or(|seen| seen.began_after(&stamp.as_seen()));
     if judge(&found, expected.as_ref()) == Verdict::Another && !is_predecessor && !merge {
         return Err(of_another_store());
     }
@@ -91,7 +91,7 @@ pub(super) async fn restore(
     to.verify(false).await?;
     let driver = to.ask(drive(to.store.clone())).await?;
     let log = audit_log_to_append(&driver, arguments).await?;
-    let filling = to.ask(Filling::begin(&*to.store, &Found::default())).await?;
+    let filling = to.ask(Filling::begin(&*to.store, None)).await?;
     let is_own = to.ask(driver.stamps()).await?.first().is_none_or(|it| it.follows(&stamp));
     if filling.is_none() && is_named && !is_own && !merge {
         return Err(of_another_store());

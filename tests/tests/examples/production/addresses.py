@@ -129,6 +129,11 @@ def replaced():
             before = store.read_bytes()
             machine.run(SERVE, 1, "not the store")
             assert store.read_bytes() == before
+            [stamp] = machine.folder.rglob("last-write-*")
+            saved = stamp.read_bytes()
+            stamp.write_text("damaged")
+            machine.run("store backup nightly.sqlite", 3, "not the store")
+            stamp.write_bytes(saved)
             machine.run(init, code, says)
         serve_and_stop(machine)
         machine.run("store copy sqlite:state.sqlite sqlite:copy.sqlite")
@@ -143,6 +148,17 @@ def damaged_and_renamed():
         machine.run(f"init --store sqlite:{store}", folder=folder)
         shutil.copy(store, machine.folder / "old.sqlite")
         serve_and_stop(machine)
+        log = machine.folder / "server.log"
+        assert "former `data_dir`" not in log.read_text()
+        serve_and_stop(machine, "--config release-1/server.toml --data-dir new-data")
+        assert "former `data_dir`" in log.read_text()
+        shutil.rmtree(machine.folder / "new-data")
+
+        folder.chmod(0)
+        # In a namespace of its own, root has only an owner's rights.
+        machine.run("token list", 2, "Permission denied", ["unshare", "--user"] if os.geteuid() == 0 else [])
+        folder.chmod(0o755)
+
         prepared = (folder / "server.store").read_bytes()
         for damaged in b"", b"\xff\0\0", prepared[: prepared.index(b"ID=") + 9]:
             (folder / "server.store").write_bytes(damaged)
