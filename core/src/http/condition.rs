@@ -46,7 +46,7 @@ pub enum Choice {
     Number(String),
     /// Matches any text with this prefix.
     Prefix(String),
-    /// Matches any text that has this text in it.
+    /// Matches any text that has this text in it, and any list with such a text.
     Contains(String),
     /// Whether the tested header, field or parameter must be present or absent. Null and `[]` count as absent.
     Present(bool),
@@ -56,7 +56,7 @@ pub enum Choice {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fit {
     No,
-    /// It is unknown whether the body matches, because parsers could read a tested field differently.
+    /// It is unknown whether the body matches, because a tested field is ambiguous, or too deep to compare.
     Unreadable,
     Yes,
 }
@@ -159,11 +159,14 @@ impl Condition {
                     Some(Field::Flag(flag)) => {
                         accept(choices, if *flag { b"true" } else { b"false" })
                     }
-                    Some(Field::Nested) => choices.contains(&Choice::Present(true)),
+                    Some(Field::Nested(_)) if choices.contains(&Choice::Present(true)) => true,
+                    Some(Field::Nested(Some(texts))) => searched(choices)
+                        .any(|wanted| texts.iter().any(|text| text.contains(wanted))),
+                    Some(Field::Nested(None)) if searched(choices).next().is_none() => false,
                     Some(Field::Missing | Field::Unread(FieldError::Invalid)) => {
                         choices.contains(&Choice::Present(false))
                     }
-                    Some(Field::Unread(_)) | None => {
+                    Some(Field::Nested(None) | Field::Unread(_)) | None => {
                         fit = Fit::Unreadable;
                         continue;
                     }
@@ -197,6 +200,11 @@ pub(crate) fn accept(choices: &[Choice], value: &[u8]) -> bool {
         Choice::Contains(text) => memmem::find(value, text.as_bytes()).is_some(),
         Choice::Present(is_present) => *is_present,
     })
+}
+
+/// The texts that `choices` look for with `contains`.
+pub(crate) fn searched(choices: &[Choice]) -> impl Iterator<Item = &str> {
+    choices.iter().filter(|choice| matches!(choice, Choice::Contains(_))).filter_map(Choice::text)
 }
 
 /// `1.50` is `1.5`, and `0.0` is `0`. Parsing would round long numbers.

@@ -229,6 +229,46 @@ fn match_when_checks_query_and_headers_before_it_reads_the_request_body() {
     }
 }
 
+#[test]
+fn contains_fits_one_text_of_a_list_and_is_unknown_for_anything_deeper() {
+    let condition = json!({ "body:a.b": { "contains": "51" } });
+    let outcomes = json!({ "declined": [condition] });
+    let rule = rule_with(json!({ "match": { "when": condition } })).unwrap();
+    let unknown = Selection::Unreadable(FieldError::Invalid);
+    for (value, kind, selection) in [
+        (json!(["first", null, "code 51"]), Declined, Selection::Fits),
+        (json!([true, 2051]), Declined, Selection::Fits),
+        (json!(["5", "1"]), Succeeded, Selection::Other),
+        (json!([]), Succeeded, Selection::Other),
+        (json!({ "code": 51 }), Unclear, unknown),
+        (json!(["first", { "code": 51 }]), Unclear, unknown),
+        (json!([["51"]]), Unclear, unknown),
+        (json!(vec![0; 10_001]), Unclear, unknown),
+    ] {
+        for body in [json!({ "a": { "b": value } }), json!({ "a.b": value })] {
+            let body = body.to_string();
+            assert_eq!(meaning(&outcomes, 200, "", &body), Final(kind), "{body}");
+            for (content_type, arrived) in [
+                ("application/json", Arrived::Whole),
+                ("application/octet-stream", Arrived::TooMuch),
+            ] {
+                let headers = [("content-type", content_type)];
+                let request =
+                    Request { headers: &headers, body: body.as_bytes(), matches: &rule.matches };
+                let found = request.selection(arrived);
+                assert!(
+                    found == selection || value == json!([]) && found == Selection::Undecided,
+                    "{found:?} {body}"
+                );
+            }
+            for other in [json!("code 51"), json!({ "prefix": "code" })] {
+                let outcomes = json!({ "declined": [{ "body:a.b": other }] });
+                assert_eq!(meaning(&outcomes, 200, "", &body), Final(Succeeded), "{body}");
+            }
+        }
+    }
+}
+
 fn scalar() -> impl Strategy<Value = Value> {
     prop_oneof![
         any::<bool>().prop_map(Value::from),

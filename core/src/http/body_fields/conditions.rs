@@ -6,9 +6,6 @@ use super::field::{Field, INVALID};
 use super::{Body, Fields, decode, form, json};
 use crate::fingerprint::multipart::HeaderValue;
 
-/// The most members of a JSON batch. The worker's other requests wait while the members are read.
-const BATCH_MAX: usize = 10_000;
-
 impl Body<'_> {
     /// The fields of a response. `None` unless it is one whole JSON document, whatever its content type says.
     pub(crate) fn read_json(self, paths: &[&[String]]) -> Option<Vec<Field>> {
@@ -23,11 +20,11 @@ impl Body<'_> {
         }
         let dotted_objects = std::mem::take(&mut found.dotted_objects);
         let (mut fields, _) = found.fields();
-        for at in dotted_objects {
+        for (at, nested) in dotted_objects {
             if let Some(field) =
                 fields.get_mut(at).filter(|field| matches!(**field, Field::Missing | INVALID))
             {
-                *field = Field::Nested;
+                *field = nested;
             }
         }
         Some(fields)
@@ -55,7 +52,7 @@ impl Fields<'_> {
         let text = decode::text(&self.content);
         let (mut rest, mut members) = (text.as_bytes(), Vec::new());
         while let [b'[' | b',', next @ ..] = rest.trim_ascii_start()
-            && members.len() < BATCH_MAX
+            && members.len() < json::ITEMS_MAX
         {
             let mut values = serde_json::Deserializer::from_slice(next).into_iter::<&RawValue>();
             let end =
@@ -72,7 +69,7 @@ impl Fields<'_> {
         let text = decode::text(&self.content);
         let members: Vec<&RawValue> = serde_json::from_slice(text.as_bytes()).ok()?;
         let read = |member: &&RawValue| json::read(member.get().as_bytes(), paths).fields().0;
-        (members.len() <= BATCH_MAX).then(|| members.iter().map(read).collect())
+        (members.len() <= json::ITEMS_MAX).then(|| members.iter().map(read).collect())
     }
 }
 

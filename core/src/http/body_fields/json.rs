@@ -11,6 +11,9 @@ use super::field::{Field, INVALID, TWICE};
 use super::lenient;
 use crate::fingerprint::steps_in;
 
+/// The most items of an array that are read one by one. The worker's other requests wait meanwhile.
+pub(super) const ITEMS_MAX: usize = 10_000;
+
 /// The values that a document has at the requested paths. For invalid JSON, the values before the syntax error.
 pub(super) struct Found {
     /// Values found through nested JSON members, one for each path segment: `a.b` in `{"a": {"b": 1}}`.
@@ -19,7 +22,7 @@ pub(super) struct Found {
     dotted: Vec<Field>,
     /// The indexes of paths that reach an object or an array through a member with a dotted name.
     /// Such values are ignored when an idempotency key is read.
-    pub(super) dotted_objects: Vec<usize>,
+    pub(super) dotted_objects: Vec<(usize, Field)>,
     pub(super) is_valid: bool,
 }
 
@@ -30,7 +33,7 @@ impl Found {
         let (mut fields, mut is_nested) = (self.nested, true);
         for (field, dotted) in fields.iter_mut().zip(self.dotted) {
             if dotted != Field::Missing
-                && matches!(*field, Field::Missing | Field::Nested | INVALID)
+                && matches!(*field, Field::Missing | Field::Nested(_) | INVALID)
             {
                 (*field, is_nested) = (dotted, false);
             }
@@ -124,8 +127,8 @@ impl Value<'_> {
         for Wanted { at, is_dotted, .. } in &self.wanted {
             if !is_dotted && let Some(field) = self.found.nested.get_mut(*at) {
                 field.clone_from(value);
-            } else if *value == Field::Nested {
-                self.found.dotted_objects.push(*at);
+            } else if let Field::Nested(_) = value {
+                self.found.dotted_objects.push((*at, value.clone()));
             } else if *value != INVALID
                 && let Some(field) = self.found.dotted.get_mut(*at)
             {
@@ -148,21 +151,41 @@ impl<'de> DeserializeSeed<'de> for Value<'_> {
         // Take the value's raw text, because parsing would round long numbers.
         let json = <&RawValue>::deserialize(reader)?.get();
         let deeper: Vec<_> = self.wanted.extract_if(.., |it| !it.rest.is_empty()).collect();
-        self.set(&match json.as_bytes().first() {
-            Some(b'"') => {
-                serde_json::from_slice(json.as_bytes()).map_or(Field::Nested, Field::Text)
-            }
-            Some(b'-' | b'0'..=b'9') => Field::Text(json.to_owned()),
-            Some(b't' | b'f') => Field::Flag(json == "true"),
-            Some(b'n') => Field::Missing,
-            Some(b'[') if !has_items(json.as_bytes()) => INVALID,
-            Some(_) | None => Field::Nested,
-        });
+        let is_list = has_items(json.as_bytes());
+        self.set(&if is_list { Field::Nested(texts_of(json)) } else { field_of(json) });
         if !deeper.is_empty() {
             Value { wanted: deeper, ..self }.read(json.as_bytes());
         }
         Ok(())
     }
+}
+
+fn field_of(json: &str) -> Field {
+    match json.as_bytes().first() {
+        Some(b'"') => {
+            serde_json::from_slice(json.as_bytes()).map_or(Field::Nested(None), Field::Text)
+        }
+        Some(b'-' | b'0'..=b'9') => Field::Text(json.to_owned()),
+        Some(b't' | b'f') => Field::Flag(json == "true"),
+        Some(b'n') => Field::Missing,
+        Some(b'[') if !has_items(json.as_bytes()) => INVALID,
+        Some(_) | None => Field::Nested(None),
+    }
+}
+
+/// The texts in an array. `None` if it has a nested member, or too many.
+fn texts_of(array: &str) -> Option<Vec<String>> {
+    let items: Vec<&RawValue> = serde_json::from_slice(array.as_bytes()).ok()?;
+    let mut texts = Vec::new();
+    for item in (items.len() <= ITEMS_MAX).then_some(items)? {
+        match field_of(item.get()) {
+            Field::Text(text) => texts.push(text),
+            Field::Flag(flag) => texts.push(flag.to_string()),
+            Field::Missing => {}
+            Field::Nested(_) | Field::Unread(_) => return None,
+        }
+    }
+    Some(texts)
 }
 
 /// Implements the visitor for scalars, which a path cannot descend into.

@@ -201,7 +201,7 @@ impl Fields<'_> {
     pub(crate) fn text(&self) -> Result<Option<String>, FieldError> {
         match (self.values.first().unwrap_or(&Field::Missing), self.reading) {
             (Field::Unread(error), _) => Err(*error),
-            (Field::Nested, _) => Err(FieldError::Invalid),
+            (Field::Nested(_), _) => Err(FieldError::Invalid),
             (_, Reading::Unreadable(error)) => Err(error),
             (Field::Missing, Reading::Complete) => Ok(None),
             (Field::Text(text), Reading::Complete) => Ok(Some(text.clone())),

@@ -66,7 +66,7 @@ fn an_unreadable_json_field_does_not_affect_the_other_fields() {
     let paths: Vec<_> = paths.iter().map(Vec::as_slice).collect();
     let body = br#"{"a": {"id": 1}, "b": 2, "c": false, "d": 1, "d": 2, "d": 3}"#;
     let one = Field::Text("1".to_owned());
-    let expected = vec![Field::Nested, one, INVALID, Field::Flag(false), INVALID, TWICE];
+    let expected = vec![Field::Nested(None), one, INVALID, Field::Flag(false), INVALID, TWICE];
     let found = super::json::read(body, &paths);
     assert_eq!((found.nested, found.is_valid), (expected, true));
 }

@@ -156,7 +156,7 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
             }
             Part::Field(_) => match fields.next()? {
                 Field::Text(text) => Some(escaped(text.as_bytes())),
-                Field::Missing | Field::Nested | Field::Flag(_) | Field::Unread(_) => None,
+                Field::Missing | Field::Nested(_) | Field::Flag(_) | Field::Unread(_) => None,
             },
             Part::Body => None,
         })
@@ -269,7 +269,7 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
             (Part::Field(_), Field::Flag(flag)) => flag.to_string().into_bytes().into(),
             (
                 Part::Field(_),
-                Field::Missing | Field::Nested | Field::Unread(FieldError::Invalid),
+                Field::Missing | Field::Nested(_) | Field::Unread(FieldError::Invalid),
             ) => return None,
             (Part::Field(_), Field::Unread(error)) => return Some(Err((*error).into())),
         };

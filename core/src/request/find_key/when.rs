@@ -7,7 +7,7 @@ use super::{Field, Reading, Request, Spelling};
 use crate::config::Part;
 use crate::fingerprint::multipart::HeaderValue;
 use crate::http::body_fields::{Body, FORM, Fields, OPEN};
-use crate::http::condition::{Condition, Fit, accept};
+use crate::http::condition::{Condition, Fit, accept, searched};
 
 use crate::key::FieldError;
 
@@ -168,7 +168,7 @@ fn by_whole(
             Some(_) | None => Selection::Batch,
         },
         Reading::Complete | Reading::OtherFormat | Reading::Unreadable(_) => {
-            selection(when.fits_body(paths, &fields.values))
+            selection(when, paths, &fields.values)
         }
     }
 }
@@ -205,6 +205,7 @@ fn by_beginning(
         Fit::Yes => Selection::Fits,
         Fit::No if is_last && lacks_field => Selection::Undecided,
         Fit::No if is_last || !beginning.may_repeat_fields => Selection::Other,
+        Fit::Unreadable if is_last => Selection::Unreadable(FieldError::Invalid),
         Fit::No | Fit::Unreadable => Selection::NeedsBody,
     }
 }
@@ -216,6 +217,10 @@ fn read<'a>(when: &Condition, paths: &[&[String]], body: Body<'a>) -> Fields<'a>
     let mut values = std::mem::take(&mut fields.values);
     let wanted = when.parts.iter().filter_map(|(part, choices)| Some((part.path()?, choices)));
     for ((path, choices), field) in wanted.zip(&mut values) {
+        // `Body::read` skips a list under a name with dots, because that can be no key.
+        if *field == Field::Missing && path.len() > 1 && searched(choices).next().is_some() {
+            *field = body.read_json(&[path]).and_then(|mut found| found.pop()).unwrap_or_default();
+        }
         let is_unread =
             *field == Field::Missing && matches!(fields.reading, Reading::Unreadable(_));
         if (is_unread || *field == Field::Unread(FieldError::Twice))
@@ -231,13 +236,16 @@ fn read<'a>(when: &Condition, paths: &[&[String]], body: Body<'a>) -> Fields<'a>
 }
 
 fn without_fields(when: &Condition, paths: &[&[String]]) -> Selection {
-    selection(when.fits_body(paths, &vec![Field::Missing; paths.len()]))
+    selection(when, paths, &vec![Field::Missing; paths.len()])
 }
 
-const fn selection(fit: Fit) -> Selection {
-    match fit {
+fn selection(when: &Condition, paths: &[&[String]], fields: &[Field]) -> Selection {
+    match when.fits_body(paths, fields) {
         Fit::Yes => Selection::Fits,
         Fit::No => Selection::Other,
-        Fit::Unreadable => Selection::Unreadable(FieldError::Twice),
+        Fit::Unreadable if fields.contains(&Field::Unread(FieldError::Twice)) => {
+            Selection::Unreadable(FieldError::Twice)
+        }
+        Fit::Unreadable => Selection::Unreadable(FieldError::Invalid),
     }
 }
