@@ -146,6 +146,10 @@ lints! {
         "Each response that may have paid starts the cooldown. If a declined card or an earlier step looks like a \
          payment, the customer's next request is refused."
         => "Give `cooldown_s` only to the call that pays, and list its declines in `outcomes.declined`.";
+    NotificationSwallowed = ("notification-swallowed", Warning):
+        "Some providers send the same notification for each change of a payment. If two overlap, the second gets the \
+         first one's response, and never reaches your service."
+        => "If the rule is for a webhook, add `\"on_conflict\": {\"reject\": {}}`, so that the provider sends it again.";
     InvisibleText = ("invisible-text", Warning):
         "Texts are compared exactly. With a pasted space or an invisible character, a path or a condition fits \
          nothing, and payments pass unguarded or are misread."

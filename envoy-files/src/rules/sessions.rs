@@ -46,7 +46,21 @@ pub(super) fn check(
     }
     if rule.cooldown_s > 0 {
         cooldown(rule, place, found);
+    } else if rule.on_conflict.wait_ms > 0 && may_get_webhooks(rule, part) {
+        let what = format!(
+            "the rule `{name}` takes two equal requests with one `{part}` for a double click"
+        );
+        let instead =
+            r#"for a webhook, `"on_conflict": {"reject": {}}`. For a payment, `cooldown_s`"#;
+        found.add(Lint::NotificationSwallowed, place(".on_conflict"), what, instead);
     }
+}
+
+/// A webhook has a fixed path and no login session. It posts the payment's id in its body or its query.
+fn may_get_webhooks(rule: &Rule, session: &Part) -> bool {
+    matches!(session, Part::Field(_) | Part::Query(_))
+        && !session.is_credential()
+        && rule.matches.methods.iter().any(|method| method != "GET")
 }
 
 fn cooldown(rule: &Rule, place: &dyn Fn(&str) -> Place, found: &mut Findings) {
@@ -61,16 +75,18 @@ fn cooldown(rule: &Rule, place: &dyn Fn(&str) -> Place, found: &mut Findings) {
         found.add(Lint::CooldownRefusesHonest, place(".cooldown_s"), what, instead);
     }
     let is_several = |path: &PathMatch| match path {
-        PathMatch::Prefix(prefix) => prefix == "/" && matches.when.is_none(),
-        PathMatch::Regex(regex) => regex.template().is_none() && regex.pattern().contains('|'),
+        PathMatch::Prefix(_) => true,
+        PathMatch::Regex(regex) => {
+            regex.template().is_none()
+                && ["|", ".*", ".+", ")?", ")*"].iter().any(|open| regex.pattern().contains(open))
+        }
         PathMatch::Exact(_) => false,
     };
     if matches.paths.len() > 1 || matches.paths.iter().any(is_several) {
         let what = format!(
             "the rule `{name}` has a cooldown and several paths, so one step can block the next"
         );
-        let instead =
-            "a rule with a cooldown for the path that pays, and a rule without one for the others";
+        let instead = "a rule with a cooldown and `match.path_exact` for the path that pays, and a rule without one for the others";
         found.add(Lint::CooldownRefusesHonest, place(".paths"), what, instead);
     }
 }

@@ -62,6 +62,7 @@ const CASES: &[Case] = &[
         session(it, "body:cart");
         it.rule(|rule| (rule["fingerprint"], rule["client"]) = (json!({ "headers": [] }), json!({ "fixed": "shop" })));
     }),
+    ("notification-swallowed", |it| session(it, "body:data.object.id")),
     ("clients-collide", |it| {
         session(it, "body:cart");
         it.rule(|rule| rule["client"] = json!({ "fixed": "shop" }));

@@ -11,7 +11,7 @@ from itertools import cycle
 from urllib.parse import urlencode, urlsplit
 from uuid import uuid4
 
-from stage import Call, expect
+from stage import Call, expect, until
 
 
 class Customer:
@@ -192,6 +192,23 @@ class Pretix(Backend):
         return {"p": "paid", "n": "unpaid"}[body["status"]] if status == 201 else body
 
 
+class Delivery(Call):
+    """A provider sends a webhook again after a 409."""
+
+    def __init__(self, *request):
+        super().__init__(*request)
+        self.request = request
+
+    def response(self):
+        def unless_busy(response):
+            return response.status != 409 and response
+
+        def again():
+            return unless_busy(Call(*self.request).response())
+
+        return unless_busy(super().response()) or until("the webhook is taken", again, 600, pause_s=0.5)
+
+
 class ReturnPageFirst(Oscar):
     """Orders at Oscar, and pays at localstripe. The return page and the webhook take turns as the next tab."""
 
@@ -213,7 +230,7 @@ class ReturnPageFirst(Oscar):
             return lambda: self.send(f"GET /stripe/return?payment_intent={intent}")
         events = json.loads(client.events.list({"limit": 100}).last_response.body)["data"]
         [event] = [event for event in events if event["data"]["object"].get("id") == intent]
-        return lambda: Call(self.port, "POST /stripe/webhook", event)
+        return lambda: Delivery(self.port, "POST /stripe/webhook", event)
 
     def result(self, response):
         return response.text

@@ -178,9 +178,9 @@ class Stage(ExitStack):
         self.operate("keys", *arguments, "--reason", "The bank has no charge", "--yes")
 
     def arrivals(self):
-        """How many requests have reached the server, or have had to wait at the gateway."""
-        waits = Call(self.envoy_admin, "GET /stats?filter=^wasmcustom.latchkey_waits$").response().text
-        return len(self.server.received) + int(waits.partition(":")[2] or 0)
+        """How many requests have reached the server, or have found their key running."""
+        counters = Call(self.envoy_admin, "GET /stats?filter=^wasmcustom.latchkey_(waits|conflicts)$").response().text
+        return len(self.server.received) + sum(int(line.partition(":")[2]) for line in counters.splitlines())
 
     def arrive(self, send):
         before = self.arrivals()
