@@ -1,4 +1,7 @@
 //! Observe mode: what a rule would have done with a request that passes unchanged.
+//!
+//! The server finds repeats by an observation's `name`: a digest of the key, or of the content if there is no key.
+//! `other_name` has the content's digest next to a key, which shows a client that retries with a new key.
 
 use std::cell::OnceCell;
 
@@ -106,18 +109,19 @@ impl Plan {
     ) -> Option<Watched> {
         let (rule, secret) = (config.rules.get(self.rule)?, secrets.first()?);
         let mut observation = about(rule, &self.headers);
-        let names = [self.client.as_ref().ok().and_then(Option::as_ref)]
+        let clients = [self.client.as_ref().ok().and_then(Option::as_ref)]
             .into_iter()
             .chain(self.previous_clients.iter().map(Option::as_ref));
         let shown = rule
             .clients()
-            .zip(names)
-            .find_map(|(named_by, name)| Some(masks::shown_client(named_by, name?, secrets)));
+            .zip(clients)
+            .find_map(|(source, client)| Some(masks::shown_client(source, client?, secrets)));
         observation.client = shown.unwrap_or_default();
         observation.strangers = rule.terms_for(self.client()).strangers.map(Into::into);
         let relaxed = OnceCell::new();
         let mut is_unkeyed = self.client.is_ok();
-        let names = self.names(config, rule, body, secrets).unwrap_or_else(|problem| {
+        // What the store would keep the request under: its key, order or session, also by earlier rules.
+        let subjects = self.names(config, rule, body, secrets).unwrap_or_else(|problem| {
             problem.kind.outcome().clone_into(&mut observation.rejected);
             is_unkeyed &= problem.kind == Kind::KeyMissing;
             // The rule would have rejected this request, but observe mode lets it run. Under `once_per`,
@@ -134,7 +138,7 @@ impl Plan {
         // not detect retries by comparing content.
         let client = (rule.once_per.is_none() && !rule.key.is_session)
             .then(|| identity(config, &observation.client));
-        if names.is_empty() {
+        if subjects.is_empty() {
             if let Some(client) = client.filter(|_| is_unkeyed) {
                 // Hash the raw bytes: without a key, requests that differ in any byte count as different.
                 let content = self.with_parts(body, |parts| Recipe::default().digest(parts));
@@ -150,7 +154,7 @@ impl Plan {
             });
         }
         let Guarded { mut claim, digests, recipient, delivery, has_payment, .. } =
-            self.guarded(rule, names, secrets, execution, gateway, body.to_vec())?;
+            self.guarded(rule, subjects, secrets, execution, gateway, body.to_vec())?;
         // Add the digests that recognise a followed HTTP redirect to the claim now, because in observe mode the
         // server cannot ask for them later.
         super::add_deliveries(&mut claim, &delivery, recipient.as_ref(), secrets);

@@ -63,6 +63,8 @@ pub(crate) async fn identities(
     if admin.settings.read_only {
         identities.extend(subjects.into_keys());
     } else {
+        // 0.5.0 stored an observed key only as a digest. This search has found out whose it is, so it writes the
+        // record that an operator needs to see and decide the key.
         identities.extend(admin.driver.adopt_observed(&subjects).await?);
     }
     Ok(identities)

@@ -1,5 +1,11 @@
 //! Whether an observed request of a session was a duplicate. A session has no key, so only two equal requests that
 //! have both run are evidence of that.
+//!
+//! | finding | the request | enforcing would have |
+//! |---|---|---|
+//! | `Prevented` | was a duplicate | stopped it |
+//! | `Allowed` | was a duplicate | run it |
+//! | `Blocked` | is no known duplicate | stopped it |
 
 use super::{Answer, Finding, Forecast};
 use crate::http::problem::Kind;

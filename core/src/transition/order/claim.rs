@@ -8,6 +8,10 @@
 //! | one has succeeded | gets the replay if it is the same request, and otherwise [`Verdict::OrderCompleted`] |
 //!
 //! If the request's own key has a result, or may have one, its record decides the reply instead.
+//!
+//! An order has one record for each key. Say that key `a` got 429, key `b` is running, and now `a` is retried. Then the
+//! request's *own* record is that of `a`. The *holder* is `b`, because it blocks the order. `b` is also *current*: its
+//! record stands for the whole order in the store.
 
 use std::borrow::Cow;
 
@@ -46,6 +50,7 @@ pub(super) fn claim(tries: &mut Tries, claim: &Claim, env: &Env) -> Decided {
         stuck::as_own_key_sees_it(own.cloned(), |own| key_claim::claim(own, &own_claim, env));
     let begins_attempt = matches!(&step.reply, Reply::Claimed(claimed) if !claimed.repeated);
     if begins_attempt || matches!(step.reply, Reply::NeedsRetryToken(_)) {
+        // The own key had no replay or error to give after all, and would run. So the holder stops it too.
         if let Some(holder) = holder {
             return turn_away(tries, holder, claim, env);
         }
