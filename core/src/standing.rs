@@ -290,6 +290,9 @@ impl Record {
     /// Until when the service may work on an attempt whose end nobody has seen, which may be in the past.
     #[must_use]
     pub fn may_run_until(&self, now: StoreTime) -> Option<StoreTime> {
+        if self.has_unseen_end(now) {
+            return Some(self.session_ends_at());
+        }
         let lost_at = self.lease_until(StoreTime(0)).filter(|lease_until| *lease_until <= now);
         let after_loss = lost_at.map(|at| at.plus(SERVICE_WORKS_US));
         self.attempts.iter().filter_map(Attempt::may_run_until).max().max(after_loss)

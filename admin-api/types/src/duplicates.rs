@@ -34,6 +34,8 @@ pub enum DuplicateCause {
     /// A retry ran, and its rule is open to strangers and has reached its daily limit of entries. For up to a
     /// day, the rule's further retries are only in the server's log.
     DailyLimit,
+    /// Under `one_at_a_time`: a request may have paid, and no success of its session has followed.
+    SessionUnknown,
 }
 
 impl DuplicateCause {
@@ -51,6 +53,7 @@ impl DuplicateCause {
             Self::Release => "Retried after a release",
             Self::NotDone => "Retried after the service said not done",
             Self::DailyLimit => "Daily limit reached: more retries are in the server's log",
+            Self::SessionUnknown => "A session's request may have paid",
         }
     }
 }
@@ -75,7 +78,7 @@ pub struct DuplicateEntry {
     pub upstream_key: String,
     /// The id of the latest attempt in the gateway's log.
     pub request_id: String,
-    /// Under `one_at_a_time`: the id of the session's request whose end nobody saw. It began at `created_at_us`.
+    /// Under `one_at_a_time`: the id of the session's request whose outcome is unknown. It began at `created_at_us`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub earlier_request_id: Option<String>,
     /// When the key was first used, in µs since the Unix epoch. After a loss of data, its first use since then.

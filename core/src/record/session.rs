@@ -4,7 +4,7 @@ use super::attempts::SERVICE_WORKS_US;
 pub use super::subject::{CookieDigest, SessionRequest};
 use super::{ExecutionId, Fence, Record, Sealed, State, Subject};
 use crate::fingerprint::Candidate;
-use crate::time::{HOUR_US, StoreTime};
+use crate::time::{HOUR_US, MINUTE_US, StoreTime};
 
 /// How long a login session's record stays after its request has ended, in µs. Only requests that
 /// already wait still need the response.
@@ -12,6 +12,9 @@ pub const KEPT_US: u64 = 60_000_000;
 
 /// A success within this time after an unseen end may be a second payment.
 const UNSEEN_KEPT_US: u64 = HOUR_US;
+
+/// A customer who has seen an error tries again soon. A success counts as that try until this long after the cooldown.
+const NEXT_TRY_US: u64 = 5 * MINUTE_US;
 
 /// The response to an earlier request of a login session, kept for a double click that may still be waiting.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,22 +42,32 @@ pub struct Ended {
     pub set_cookies: Vec<CookieDigest>,
     /// When the request's cooldown ends. 0 if its rule has none.
     pub cooldown_until: StoreTime,
-    /// Set if nobody has seen the request's end.
-    pub unseen: Option<Unseen>,
+    /// Set if nobody has seen the request's end, or its response does not say whether it has paid.
+    pub unknown: Option<Unknown>,
 }
 
 /// A request that the service may still be working on, or may have charged.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Unseen {
+pub struct Unknown {
     /// The request's id in the gateway's log.
     pub request_id: String,
-    /// Until when the session's next request waits.
-    pub locked_until: StoreTime,
+    /// Until when the session's next request waits. `None` after a response, because the service's work has ended.
+    pub locked_until: Option<StoreTime>,
     /// The fencing token of the session's next success, which may have paid a second time.
     pub repeated_by: Option<Fence>,
 }
 
+impl Unknown {
+    pub(crate) fn new(subject: &Subject, locked_until: Option<StoreTime>) -> Self {
+        Self { request_id: subject.request_id.clone(), locked_until, repeated_by: None }
+    }
+}
+
 impl Ended {
+    pub(crate) fn is_unseen(&self) -> bool {
+        self.unknown.as_ref().is_some_and(|unknown| unknown.locked_until.is_some())
+    }
+
     /// Whether `later` can be from the same customer. Only guests with different cookies are surely not.
     pub(crate) fn concerns(&self, later: &SessionRequest) -> bool {
         self.guest.is_empty()
@@ -63,7 +76,7 @@ impl Ended {
     }
 
     pub(crate) fn locks_at(&self, now: StoreTime) -> bool {
-        self.unseen.as_ref().is_some_and(|unseen| now <= unseen.locked_until)
+        self.unknown.as_ref().and_then(|unknown| unknown.locked_until).is_some_and(|end| now <= end)
     }
 
     /// Whether the response has changed or deleted a cookie that `later` carries.
@@ -75,8 +88,9 @@ impl Ended {
     }
 
     pub(crate) fn kept_until(&self) -> StoreTime {
-        let kept_us = if self.unseen.is_some() { UNSEEN_KEPT_US } else { KEPT_US };
-        self.at.plus(kept_us).max(self.cooldown_until)
+        let kept_us = if self.is_unseen() { UNSEEN_KEPT_US } else { KEPT_US };
+        let next_try_us = if self.unknown.is_some() { NEXT_TRY_US } else { 0 };
+        self.at.plus(kept_us).max(self.at.max(self.cooldown_until).plus(next_try_us))
     }
 }
 
@@ -91,6 +105,7 @@ impl Subject {
             set_cookies: Vec::new(),
             unstored: None,
             stranger_keys_max: None,
+            names_success: false,
         };
         self.session.as_deref().unwrap_or(&PLAIN)
     }
@@ -133,7 +148,8 @@ impl Record {
         let mut end = self.session_ends_at();
         if let State::InProgress { lease_until, .. } = self.state {
             // A lost gateway reports nothing, so only the state says that nobody saw this request's end.
-            end = lease_until.plus(UNSEEN_KEPT_US.max(self.subject.session_request().cooldown_us));
+            let cooldown_us = self.subject.session_request().cooldown_us;
+            end = lease_until.plus(UNSEEN_KEPT_US.max(cooldown_us.saturating_add(NEXT_TRY_US)));
         }
         self.ended().iter().map(Ended::kept_until).fold(end, StoreTime::max)
     }

@@ -40,6 +40,12 @@ pub enum Cause {
     /// A retry ran, and its rule has used up [`Finding::daily_limit`]. That day's further retries are left out of
     /// the list of duplicates.
     DailyLimit,
+    /// A session's request may have paid, and no success has followed. This cause and the next two raise no alarm.
+    SessionUnknown,
+    /// A session has succeeded soon after a response that may have paid, such as a 500.
+    UnclearResponse,
+    /// Like [`Self::DailyLimit`], for the two causes above.
+    SessionLimit,
 }
 
 impl Cause {
@@ -86,7 +92,7 @@ impl Finding {
         step: &Step,
         now: StoreTime,
     ) -> Option<Self> {
-        // `session::repeats` finds the duplicates of a session.
+        // `session::Entry` finds the duplicates of a session.
         let record = step.record.as_ref().filter(|record| !record.subject.is_session)?;
         if let Some(second_payment) = Self::of_order(record, now) {
             return Some(second_payment);

@@ -14,7 +14,7 @@
 //! `StopAsking` leaves the key to a person, also for later attempts. Like Keep, it changes neither state nor revision.
 //! What operators call *delete* is Forget.
 
-use super::{Env, Safeguard, Step, lease_left_us, stored_error};
+use super::{Env, Safeguard, Step, lease_left_us, session, stored_error};
 use crate::operation::{OperatorEvent, OperatorReply, Reply, Seen};
 use crate::questions::pause_after_close_us;
 use crate::record::attempts::{ClearedBy, Fate};
@@ -65,7 +65,7 @@ fn release(
             return unchanged(record, OperatorReply::AlreadyReleased);
         }
         _ if !is_as_seen => return unchanged(record, OperatorReply::Changed),
-        State::InProgress { .. } if !force && lease_left_us(&record, env) > 0 => {
+        State::InProgress { .. } if !force && is_live(&record, env) => {
             return unchanged(record, OperatorReply::Live);
         }
         State::InProgress { .. } => (None, true),
@@ -196,7 +196,7 @@ fn resolve(mut record: Record, seen: Seen, outcome: &Sealed, force: bool, env: &
     match &record.state {
         State::Completed { .. } => return unchanged(record, OperatorReply::AlreadyCompleted),
         _ if !is_as_seen => return unchanged(record, OperatorReply::Changed),
-        State::InProgress { .. } if !force && lease_left_us(&record, env) > 0 => {
+        State::InProgress { .. } if !force && is_live(&record, env) => {
             return unchanged(record, OperatorReply::Live);
         }
         State::InProgress { .. } | State::Retryable { .. } | State::Held { .. } => {}
@@ -249,6 +249,11 @@ fn keep(mut record: Record, seen: Seen, for_us: u64, env: &Env) -> Step {
     }
     record.kept_until = until;
     Step::changed(Some(record), Reply::Operator(OperatorReply::Kept))
+}
+
+/// Whether a gateway still runs the request. A session stays in progress after that, for its lock.
+fn is_live(record: &Record, env: &Env) -> bool {
+    lease_left_us(record, env) > 0 && session::Entry::of_unseen_end(record, env).is_none()
 }
 
 /// Whether the record is still what the operator saw.

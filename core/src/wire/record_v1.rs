@@ -143,6 +143,7 @@ pub struct Attempt {
     pub is_cleared_by_operator: bool,
     #[prost(bool, tag = "9")]
     pub is_closed: bool,
+    /// The status with which the service has answered a question with "done", or 0.
     #[prost(uint32, tag = "10")]
     pub said_done: u32,
     #[prost(bool, tag = "11")]
@@ -160,6 +161,7 @@ pub struct OpenCall {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Trail {
+    /// The service may have stored the key for this request, so no other request gets the key.
     #[prost(bool, tag = "1")]
     pub is_bound: bool,
     #[prost(message, repeated, tag = "2")]
@@ -187,6 +189,9 @@ pub struct Ended {
     pub cooldown_until_us: u64,
     #[prost(message, optional, tag = "7")]
     pub unseen: ::core::option::Option<Unseen>,
+    /// The response does not say whether the request has paid. It has no lock, and 0.7.0 skips it.
+    #[prost(message, optional, tag = "8")]
+    pub unclear: ::core::option::Option<Unseen>,
 }
 /// Nobody has seen the request's end.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -222,6 +227,7 @@ pub struct Past {
     pub execution: ::prost::alloc::vec::Vec<u8>,
     #[prost(uint64, tag = "2")]
     pub fence: u64,
+    /// The execution was counted as a suspected duplicate, and must not count again.
     #[prost(bool, tag = "3")]
     pub suspected: bool,
 }

@@ -7,7 +7,7 @@ use super::final_kind::{decode_kind, encode_kind};
 use super::{WireError, record_v1, state_v1};
 use crate::bounds::{CANDIDATES_MAX, COOKIES_MAX, COOLDOWN_MAX_S};
 use crate::record::Fence;
-use crate::record::session::{CookieDigest, Ended, SessionRequest, Unseen};
+use crate::record::session::{CookieDigest, Ended, SessionRequest, Unknown};
 use crate::time::{SECOND_US, StoreTime};
 
 pub(super) fn encode_session(request: SessionRequest) -> Vec<u8> {
@@ -18,6 +18,7 @@ pub(super) fn encode_session(request: SessionRequest) -> Vec<u8> {
         set_cookies: encode_cookies(&request.set_cookies),
         unstored: request.unstored.map(encode_kind).unwrap_or_default().into(),
         stranger_keys_max: request.stranger_keys_max.unwrap_or(0),
+        names_success: request.names_success,
     };
     message.encode_to_vec()
 }
@@ -41,10 +42,17 @@ pub(super) fn decode_session(bytes: &[u8]) -> Decoded<Option<Box<SessionRequest>
         set_cookies: decode_cookies(&message.set_cookies, COOKIES_MAX),
         unstored: (unstored.kind != 0).then(|| decode_kind(&unstored)),
         stranger_keys_max: Some(message.stranger_keys_max).filter(|max| *max > 0),
+        names_success: message.names_success,
     })))
 }
 
 pub(super) fn encode_ended(ended: Ended) -> record_v1::Ended {
+    let is_unseen = ended.is_unseen();
+    let mut unknown = ended.unknown.map(|unknown| record_v1::Unseen {
+        request_id: unknown.request_id,
+        locked_until_us: unknown.locked_until.unwrap_or_default().0,
+        repeated_by: unknown.repeated_by.unwrap_or_default().0,
+    });
     record_v1::Ended {
         execution: ended.execution.0.to_vec(),
         fence: ended.fence.0,
@@ -52,21 +60,17 @@ pub(super) fn encode_ended(ended: Ended) -> record_v1::Ended {
         guest: ended.guest,
         set_cookies: encode_cookies(&ended.set_cookies),
         cooldown_until_us: ended.cooldown_until.0,
-        unseen: ended.unseen.map(|unseen| record_v1::Unseen {
-            request_id: unseen.request_id,
-            locked_until_us: unseen.locked_until.0,
-            repeated_by: unseen.repeated_by.unwrap_or_default().0,
-        }),
+        unseen: unknown.take_if(|_| is_unseen),
+        unclear: unknown,
     }
 }
 
 pub(super) fn decode_ended(ended: record_v1::Ended) -> Decoded<Ended> {
-    let unseen = match ended.unseen {
-        Some(unseen) => Some(Unseen {
-            request_id: unseen.request_id,
-            locked_until: StoreTime(unseen.locked_until_us),
-            repeated_by: fence(unseen.repeated_by)?,
-        }),
+    let locked_until = ended.unseen.as_ref().map(|unseen| StoreTime(unseen.locked_until_us));
+    let unknown = match ended.unseen.or(ended.unclear) {
+        Some(record_v1::Unseen { request_id, repeated_by, .. }) => {
+            Some(Unknown { request_id, locked_until, repeated_by: fence(repeated_by)? })
+        }
         None => None,
     };
     Ok(Ended {
@@ -76,7 +80,7 @@ pub(super) fn decode_ended(ended: record_v1::Ended) -> Decoded<Ended> {
         guest: ended.guest,
         set_cookies: decode_cookies(&ended.set_cookies, COOKIES_MAX),
         cooldown_until: StoreTime(ended.cooldown_until_us),
-        unseen,
+        unknown,
     })
 }
 

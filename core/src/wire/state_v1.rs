@@ -591,6 +591,9 @@ pub struct SessionRequest {
     /// 0 stands for the default.
     #[prost(uint32, tag = "6")]
     pub stranger_keys_max: u32,
+    /// Whether the rule has `outcomes.succeeded`.
+    #[prost(bool, tag = "7")]
+    pub names_success: bool,
 }
 /// What is stored in place of credentials.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

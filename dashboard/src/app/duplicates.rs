@@ -135,15 +135,17 @@ fn row(confirming: Confirming, entry: &DuplicateEntry) -> AnyView {
     };
     let address = href(&Route::Key(entry.identity.clone()), "");
     let first_sent = format!("First sent {}", parts::date_and_time(entry.created_at_us));
-    let requests = entry.earlier_request_id.as_ref().map(|earlier| {
-        view! { <p class="faint">{format!("Requests {earlier} and {}", entry.request_id)}</p> }
-    });
+    let requests = match &entry.earlier_request_id {
+        Some(earlier) => format!("Requests {earlier} and {}", entry.request_id),
+        None if entry.request_id.is_empty() => String::new(),
+        None => format!("Request {}", entry.request_id),
+    };
     let owner = format!("{}, {}", words::client(&entry.client), entry.rule);
     view! {
         <tr>
             <th scope="row"><a href=address>{name}</a></th>
             <td data-label="When">{parts::date_and_time(entry.at_us)}<p class="faint">{first_sent}</p></td>
-            <td class="reason" data-label="Cause">{entry.cause_label()}{requests}</td>
+            <td class="reason" data-label="Cause">{entry.cause_label()}<p class="faint">{requests}</p></td>
             <td data-label="Client and rule">{owner}</td>
             <td data-label="Upstream key"><code>{entry.upstream_key.clone()}</code></td>
             <td class="reason" data-label="Checked">{check}</td>

@@ -87,8 +87,8 @@ pub(super) const fn finding(kind: FindingKind) -> (&'static str, &'static str) {
             "Read `latchkey observations`, and [enforce the rule](observe.md).",
         ),
         FindingKind::UnseenSessions => (
-            "A note: nobody has seen the end of a session's request.",
-            "Nothing. [The session frees itself](order-details.md#if-nobody-sees-the-end).",
+            "A note: a session's request has an unknown outcome. The session frees itself.",
+            "[Check the request](order-details.md#find-unknown-outcomes) at your provider.",
         ),
         FindingKind::Conflicts => (
             "A note: a tenth of the requests in the last 15 minutes found their key running. Latchkey has \

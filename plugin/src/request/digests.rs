@@ -105,19 +105,14 @@ impl Digests {
         Self { digests, by_name, host: plain_host(request.authority), body, cookies: Vec::new() }
     }
 
-    /// Hashes a `request` whose `session` is in `part`.
-    pub(super) fn of_session(
-        request: &Parts<'_>,
-        part: &Part,
-        session: &Subject,
-        rule: &Rule,
-    ) -> Self {
+    /// Hashes a `request` whose session is in `part`.
+    pub(super) fn of_session(request: &Parts<'_>, part: &Part, rule: &Rule) -> Self {
         let found = find_key::Request {
             headers: request.headers,
             body: request.body,
             matches: &rule.matches,
         };
-        let of_caller = found.headers_of_caller(part, session);
+        let of_caller = found.headers_of_caller(part);
         let stricter: Vec<_> =
             rule.fingerprints.iter().map(|recipe| recipe.with_headers(&of_caller)).collect();
         let recipes = stricter

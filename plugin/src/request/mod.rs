@@ -545,7 +545,7 @@ impl Plan {
         let (digests, recipient, delivery) = self.with_parts(&body, |parts| {
             let recipient = Recipient::of(rule, &terms, parts, secrets);
             let digests = match rule.one_at_a_time() {
-                Some(part) => Digests::of_session(parts, part, &subject, rule),
+                Some(part) => Digests::of_session(parts, part, rule),
                 None => Digests::new(parts, &recipes, rule),
             };
             (digests, recipient, Delivery::of(parts, self.scheme()))

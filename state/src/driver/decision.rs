@@ -8,6 +8,7 @@ use latchkey_core::record::placeholder::Placeholder;
 use latchkey_core::record::{Fence, Record};
 use latchkey_core::time::StoreTime;
 use latchkey_core::transition::duplicates::{Finding, release_of};
+use latchkey_core::transition::session::Entry;
 use latchkey_core::transition::{self, Env};
 
 use crate::Name;
@@ -99,6 +100,9 @@ impl Question<'_> {
             }
             let operation = &batch_operation.operation;
             let release = record.as_ref().and_then(release_of);
+            let unknown = record
+                .as_ref()
+                .and_then(|record| Entry::before(&operation.event, record, self.env));
             let step = match placeholder {
                 // The key holds a forwarding pointer only until the first change, which replaces it with a record.
                 Some(placeholder) if !has_changed => {
@@ -113,8 +117,8 @@ impl Question<'_> {
                 news.duplicates.push(Duplicate::new(operation.identity, record, finding));
             }
             if let Some(record) = &step.record {
-                for repeat in transition::session::repeats(&operation.event, record) {
-                    news.duplicates.push(Duplicate::in_session(operation.identity, record, repeat));
+                for entry in Entry::changes(unknown, &operation.event, &step, self.env) {
+                    news.duplicates.push(Duplicate::in_session(operation.identity, record, entry));
                 }
             }
             standings.push(transition::standing_after(&operation.event, &step));

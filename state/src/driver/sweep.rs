@@ -53,7 +53,8 @@ impl Driver {
     pub async fn sweep(&self, after: Option<Name>, limit: usize) -> Result<Swept, StoreError> {
         let listed = self.store.list(Collection::Records, after, limit).await?;
         let next = listed.last().filter(|_| listed.len() == limit).map(|(name, _)| *name);
-        let mut records = listed.into_iter().filter_map(Found::read).collect();
+        let mut records: Vec<_> = listed.into_iter().filter_map(Found::read).collect();
+        self.list_unseen_ends(&records).await;
         let dropped = self.drop_expired_records(&mut records).await?;
         self.unlist_past_sessions(&mut records).await?;
         // Move keys that wait for a retry out of the list of open records only if that list is long: a short

@@ -9,11 +9,15 @@
 
 use std::collections::HashMap;
 
+use latchkey_core::key::identity::Identity;
 use latchkey_core::record::Record;
 use latchkey_core::retention::Waiting;
-use latchkey_core::time::DAY_US;
+use latchkey_core::time::{DAY_US, StoreTime};
+use latchkey_core::transition::Env;
+use latchkey_core::transition::session::Entry;
 
 use super::Driver;
+use crate::duplicates::Duplicate;
 use crate::formats::records::{read_record, unlisted_version};
 use crate::tables::side_data::Text;
 use crate::{Change, Collection, Kept, Name, StoreError, Swapped, Value, Write};
@@ -79,6 +83,22 @@ impl Driver {
             }
         }
         Ok(unlisted)
+    }
+
+    /// A lost gateway reports nothing, and its customer may never come back. So the sweep lists such a request.
+    pub(super) async fn list_unseen_ends(&self, records: &[Found]) {
+        let now = self.moment().now;
+        let mut entries = Vec::new();
+        for Found { name, record, .. } in
+            records.iter().filter(|found| found.record.is_past_session(now))
+        {
+            // The record may have expired while no server ran, so look at the moment in which its lock ended.
+            let env = Env::new(record.session_ends_at(), StoreTime(0));
+            let entry = Entry::of_unseen_end(record, &env);
+            entries
+                .extend(entry.map(|entry| Duplicate::in_session(Identity(name.0), record, entry)));
+        }
+        self.bookkeeping.duplicates.note(entries).await;
     }
 
     /// Takes the sessions that have ended out of `records`, and off the list. Nobody looks for them, so they need no pointer.

@@ -1,5 +1,5 @@
-//! Two durable lists: requests that may have run twice, and retries that ran after their stuck key was
-//! released.
+//! Three durable lists: requests that may have run twice, retries that ran after their stuck key was released, and
+//! sessions' unknown outcomes.
 //!
 //! An entry's storage name has three parts: its list, its time, and a digest of its attempt. So each list is in
 //! the order of time, and two servers that find the same attempt write one entry.
@@ -7,14 +7,14 @@
 //! A server writes an entry after the key's record, and before its reply. If that write fails, the task
 //! `flush_buffers` repeats it. The entries that unauthenticated senders can cause have a daily limit.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use latchkey_core::hex;
 use latchkey_core::key::identity::Identity;
 use latchkey_core::record::Record;
 use latchkey_core::time::DAY_US;
 use latchkey_core::transition::duplicates::{Cause, Finding};
-use latchkey_core::transition::session::Repeat;
+use latchkey_core::transition::session;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
@@ -35,13 +35,15 @@ const CHUNK: usize = 500;
 /// How many leading bytes of a suspected duplicate's 32-byte storage name are its id. The other bytes are 0.
 const ID_BYTES: usize = 16;
 
-/// The two lists of possible duplicates. The discriminant is the first byte of each duplicate's storage name.
+/// The lists of possible duplicates. The discriminant is the first byte of each duplicate's storage name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum List {
     /// Requests that may have run twice.
     Suspected = 0x00,
     /// Retries that ran after their stuck key was released.
     AfterRelease = 0x10,
+    /// Sessions' entries that raise no alarm. They are stored apart, so that a flood of them hides no alarm.
+    Sessions = 0x20,
 }
 
 impl List {
@@ -52,6 +54,13 @@ impl List {
         name[0] = self as u8;
         name[1..9].copy_from_slice(&(!end_us).to_be_bytes());
         Name(name)
+    }
+
+    /// Where an entry of any list would stand in this one.
+    #[must_use]
+    pub const fn place_of(self, mut name: Name) -> Name {
+        name.0[0] = self as u8;
+        name
     }
 
     const fn has(self, name: Name) -> bool {
@@ -76,7 +85,7 @@ pub struct Duplicate {
     pub upstream_key: String,
     /// The id of the key's latest execution in the gateway's log.
     pub request_id: String,
-    /// In a session: the id of the request whose end nobody saw.
+    /// In a session: the id of the request whose outcome is unknown, if a success has followed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub earlier_request_id: Option<String>,
     /// When the key was first used, or when the session's earlier request began, in µs.
@@ -97,6 +106,9 @@ pub struct Duplicate {
     /// duplicate is stored.
     #[serde(skip)]
     pub daily_limit: Option<u32>,
+    /// Whether [`Duplicates::note`] removes this entry, instead of storing it.
+    #[serde(skip)]
+    pub is_withdrawn: bool,
 }
 
 /// An operator's confirmation that they have reviewed a suspected duplicate.
@@ -132,25 +144,38 @@ impl Duplicate {
             is_observed: record.is_observed(),
             check: None,
             daily_limit: finding.daily_limit(record),
+            is_withdrawn: false,
         }
     }
 
-    /// A success in the session with this `record` has followed a request whose end nobody saw.
-    pub(crate) fn in_session(identity: Identity, record: &Record, repeat: Repeat<'_>) -> Self {
+    pub(crate) fn in_session(identity: Identity, record: &Record, entry: session::Entry) -> Self {
         Self {
-            rule: repeat.subject.rule.clone(),
+            rule: entry.rule,
             upstream_key: String::new(),
-            request_id: repeat.subject.request_id.clone(),
-            earlier_request_id: Some(repeat.earlier_request_id.to_owned()),
-            created_at_us: repeat.earlier_at.0,
-            ..Self::new(identity, record, repeat.finding)
+            request_id: entry.request_id,
+            earlier_request_id: entry.earlier_request_id,
+            created_at_us: entry.finding.fence.0,
+            is_withdrawn: entry.is_withdrawn,
+            ..Self::new(identity, record, entry.finding)
         }
     }
 
-    /// Which list has the entry: suspected duplicates, or retries after a stuck key's release.
+    /// Which list has the entry.
     #[must_use]
     pub fn list(&self) -> List {
+        if matches!(
+            self.cause,
+            Cause::SessionUnknown | Cause::UnclearResponse | Cause::SessionLimit
+        ) {
+            return List::Sessions;
+        }
         if self.cause.is_release() { List::AfterRelease } else { List::Suspected }
+    }
+
+    /// The entry of a session's single request that this entry withdraws, or replaces with a pair.
+    fn outdated(&self) -> Option<Name> {
+        let single = || Self { cause: Cause::SessionUnknown, at_us: self.fence, ..self.clone() };
+        (self.is_withdrawn || self.earlier_request_id.is_some()).then(|| single().name())
     }
 
     fn name(&self) -> Name {
@@ -206,17 +231,25 @@ pub struct Duplicates {
     side_data: SideData,
     unwritten: Mutex<WriteBuffer<BTreeMap<Name, Duplicate>, UNWRITTEN_MAX>>,
     of_strangers: Allowances,
+    of_sessions: Allowances,
 }
 
 impl Duplicates {
     pub(crate) fn new(side_data: SideData) -> Self {
-        Self { side_data, unwritten: Mutex::default(), of_strangers: Allowances::default() }
+        Self {
+            side_data,
+            unwritten: Mutex::default(),
+            of_strangers: Allowances::default(),
+            of_sessions: Allowances::default(),
+        }
     }
 
     /// Stores the suspected duplicates that are not stored yet. After a failure, `Self::flush` writes them.
     pub async fn note(&self, duplicates: Vec<Duplicate>) {
-        let duplicates: Vec<_> =
+        let mut duplicates: Vec<_> =
             duplicates.into_iter().filter_map(|duplicate| self.within_limit(duplicate)).collect();
+        let outdated: BTreeSet<_> = duplicates.iter().filter_map(Duplicate::outdated).collect();
+        duplicates.retain(|duplicate| !duplicate.is_withdrawn);
         for Duplicate { rule, request_id, .. } in
             duplicates.iter().filter(|it| it.cause == Cause::Contradiction)
         {
@@ -230,6 +263,12 @@ impl Duplicates {
         self.remember(&duplicates);
         if let Err(error) = self.write(duplicates).await {
             warn!(%error, "cannot record yet that a request may have run twice. The server tries again");
+        } else if !outdated.is_empty() {
+            let delete = |_, row: Option<Duplicate>, _| {
+                (row.filter(|row| row.check.is_none()).map(|_| RowChange::Delete), ())
+            };
+            // After a failure, an operator checks one entry too many.
+            self.table().update_all(&Vec::from_iter(outdated), delete).await;
         }
     }
 
@@ -333,7 +372,7 @@ impl Duplicates {
     /// If the store cannot be reached.
     pub async fn trim(&self, oldest_us: u64) -> Result<(), StoreError> {
         let store = &self.side_data.store;
-        for list in [List::Suspected, List::AfterRelease] {
+        for list in [List::Suspected, List::AfterRelease, List::Sessions] {
             let old =
                 store.list(Collection::Duplicates, Some(list.before(oldest_us)), CHUNK).await?;
             let mut deletions = Vec::new();
@@ -356,15 +395,21 @@ impl Duplicates {
     /// Returns `duplicate`, unless its rule is over its daily limit in the list of suspected duplicates. The first
     /// duplicate above the limit is kept, as a notice that the limit was reached.
     fn within_limit(&self, duplicate: Duplicate) -> Option<Duplicate> {
-        let Some(limit) = duplicate.daily_limit else { return Some(duplicate) };
+        let Some(limit) = duplicate.daily_limit.filter(|_| !duplicate.is_withdrawn) else {
+            return Some(duplicate);
+        };
         let (name, now) = (duplicate.name(), self.side_data.moment().now);
         let share =
             Share { namespace: &duplicate.namespace, rule: &duplicate.rule, lifetime_us: DAY_US };
-        if self.of_strangers.admit(share, &name.0, limit, now) {
+        let (allowances, notice) = match duplicate.list() {
+            List::Sessions => (&self.of_sessions, Cause::SessionLimit),
+            List::Suspected | List::AfterRelease => (&self.of_strangers, Cause::DailyLimit),
+        };
+        if allowances.admit(share, &name.0, limit, now) {
             return Some(duplicate);
         }
-        if self.of_strangers.admit(share, &name.0, limit.saturating_add(1), now) {
-            return Some(Duplicate { cause: Cause::DailyLimit, ..duplicate });
+        if allowances.admit(share, &name.0, limit.saturating_add(1), now) {
+            return Some(Duplicate { cause: notice, ..duplicate });
         }
         warn!(
             ?duplicate,

@@ -17,6 +17,7 @@ fn entry(at_us: u64, cause: Cause) -> Duplicate {
     Duplicate {
         earlier_request_id: None,
         is_observed: false,
+        is_withdrawn: false,
         identity: format!("{at_us:064x}"),
         namespace: "prod".to_owned(),
         rule: "payments".to_owned(),

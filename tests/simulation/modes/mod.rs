@@ -9,6 +9,7 @@ mod forecasts;
 mod lives;
 mod repeats;
 mod sessions;
+mod timeouts;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -16,7 +16,7 @@ const STEP_US: u64 = 250 * MS;
 const EMPTIES_CART: &str = "201 cart=";
 const MAY_HAVE_PAID: &str = "idempotency-may-have-paid";
 
-/// The first two customers are guests, who all send one session.
+/// The first two customers are guests, who all send one session. The next two have a cart's short number.
 const CUSTOMERS: usize = 8;
 const GUESTS: usize = 2;
 
@@ -58,6 +58,8 @@ async fn buy(
             };
             let (session, steps) = if customer < GUESTS {
                 ("none".to_owned(), 1)
+            } else if customer < GUESTS + 2 {
+                (format!("4821{customer}; visit={}", own.len()), one_of(random, [1, 4, 9]))
             } else {
                 (format!("{customer:016}"), one_of(random, [1, 4, 9]))
             };
@@ -163,9 +165,78 @@ async fn a_success_after_an_unseen_end_is_listed_with_both_requests() {
         }
         wait(&mut shop, 2).await;
     }
-    let list = shop.api("/duplicates", None).await;
-    let ids = |entry: &Value| format!("{} {}", entry["earlier_request_id"], entry["request_id"]);
-    let mut listed: Vec<_> = list["entries"].as_array().unwrap().iter().map(ids).collect();
+    assert_eq!(listed(&shop).await, ["0 4", "1 5", "3"]);
+    assert_eq!(shop.api("/overview", None).await["duplicates"]["count"], 2);
+}
+
+/// The ids of the requests in each entry of the list of duplicates.
+async fn listed(shop: &Shop) -> Vec<String> {
+    let mut listed = Vec::new();
+    let mut path = "/duplicates".to_owned();
+    loop {
+        let page = shop.api(&path, None).await;
+        for entry in page["entries"].as_array().unwrap() {
+            let ids = [&entry["earlier_request_id"], &entry["request_id"]];
+            listed.push(Vec::from_iter(ids.into_iter().filter_map(Value::as_str)).join(" "));
+        }
+        let Some(next) = page["next"].as_str() else { break };
+        path = format!("/duplicates?before={next}");
+    }
     listed.sort();
-    assert_eq!(listed, [r#""0" "4""#, r#""1" "5""#], "{list}");
+    listed
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_unknown_outcome_is_found_the_next_morning_and_wakes_nobody() {
+    let fields = json!({"cooldown_s": 60, "outcomes": {"succeeded": [201]}});
+    for seed in 0..3 {
+        let mut shop = open(seed, &fields).await;
+        let answers = ["500", "200", "302 /error", "500", "502", "reset", "402", "422", "201"];
+        for (session, answer) in answers.into_iter().enumerate() {
+            shop.send(0, tab(session, 1, answer, MS)).await;
+        }
+        shop.send(1, tab(9, 1, "201", 999_999 * SECOND)).await;
+        shop.gateways[1].crash();
+        // The last of these customers comes back too late for a pair.
+        for (session, seconds) in [70, 140, 140, 20].into_iter().enumerate() {
+            wait(&mut shop, seconds).await;
+            shop.send(0, tab(session, 1, "201", MS)).await;
+        }
+        wait(&mut shop, 2).await;
+        shop.pass(12 * 3_600 * SECOND).await;
+        shop.server.driver.sweep(None, 100).await.unwrap();
+        assert_eq!(listed(&shop).await, ["0 10", "1 11", "2 12", "3", "4", "5", "9"]);
+        let status = shop.api("/status", None).await;
+        assert!(!status["findings"].to_string().contains("duplicates"), "{status}");
+        assert!(status["notes"].to_string().contains("7 requests of sessions"), "{status}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_flood_of_errors_is_cut_and_hides_no_alarm() {
+    let mut shop = open(0, &json!({"stranger_keys_max": 1_200})).await;
+    shop.send(0, tab(0, 1, "502", MS)).await;
+    for session in 1..150 {
+        shop.send(0, tab(session, 1, "500", MS)).await;
+    }
+    wait(&mut shop, 310).await;
+    shop.send(0, tab(0, 1, "201", MS)).await;
+    wait(&mut shop, 2).await;
+    let listed = listed(&shop).await;
+    assert_eq!((listed.len(), listed[0].as_str()), (121, "0 150"));
+    assert_eq!(shop.api("/overview", None).await["duplicates"]["count"], 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn under_reject_an_equal_notification_never_gets_the_first_ones_response() {
+    let fields = json!({"one_at_a_time": "body:order", "on_conflict": {"reject": {}}});
+    let mut shop = open(0, &fields).await;
+    for gateway in [0, 0, 1, 0] {
+        let headers =
+            vec![pair("content-type", b"application/json"), pair("cookie", b"sessionid=")];
+        shop.send_as(gateway, tab(0, 1, "200", 3 * SECOND), headers, &[br#"{"order": 7}"#]).await;
+        wait(&mut shop, 1).await;
+    }
+    let busy = || Some("idempotency-request-in-progress".to_owned());
+    assert_eq!(Vec::from_iter(shop.sent.iter().map(Sent::code)), [None, busy(), busy(), None]);
 }

@@ -123,7 +123,18 @@ async fn tabs_never_overlap_and_only_a_double_click_gets_an_earlier_response() {
             shop.pass(STEP_US).await;
         }
         seen.extend((0..shop.sent.len()).map(|number| judge(&shop.sent, number)));
-        assert_eq!(shop.api("/duplicates", None).await["entries"], json!([]));
+        assert_eq!(shop.api("/overview", None).await["duplicates"]["count"], 0);
+        let list = shop.api("/duplicates", None).await;
+        let mut listed = Vec::new();
+        for entry in list["entries"].as_array().unwrap() {
+            let id = entry.get("earlier_request_id").unwrap_or(&entry["request_id"]);
+            listed.push(id.as_str().unwrap().parse::<usize>().unwrap());
+        }
+        for (number, sent) in shop.sent.iter().enumerate() {
+            let is_unknown =
+                sent.began_us.is_some() && matches!(sent.payment.answer, "500" | "504" | "reset");
+            assert_eq!(listed.contains(&number), is_unknown, "{number}: {list}");
+        }
     }
     assert_eq!(seen.len(), 4, "{seen:?}");
 }

@@ -13,22 +13,26 @@ use crate::auth::scope::Scope;
 /// How many entries are read from the store at once.
 const CHUNK: usize = 500;
 
-/// Reads one list within a range of times, the latest entry first.
+/// The two lists that operators see.
+pub(super) const MAY_HAVE_RUN_TWICE: &[List] = &[List::Suspected, List::Sessions];
+pub(super) const AFTER_RELEASE: &[List] = &[List::AfterRelease];
+
+/// Reads stored lists as one, within a range of times, the latest entry first.
 pub(super) struct Reader {
-    list: List,
+    lists: &'static [List],
     start_us: u64,
     /// `None` at the end.
     after: Option<Name>,
 }
 
 impl Reader {
-    pub(super) fn new(list: List, times: &Range<u64>) -> Self {
-        Self { list, start_us: times.start, after: Some(list.before(times.end)) }
+    pub(super) fn new(lists: &'static [List], times: &Range<u64>) -> Self {
+        Self { lists, start_us: times.start, after: Some(lists[0].before(times.end)) }
     }
 
     /// Leaves out the entry with this name, and all later ones.
     pub(super) fn skip_to(&mut self, name: Name) {
-        self.after = self.after.map(|after| after.max(name));
+        self.after = self.after.map(|after| after.max(self.lists[0].place_of(name)));
     }
 
     /// Some entries, unless there are no more.
@@ -37,7 +41,13 @@ impl Reader {
         admin: &Admin,
     ) -> Result<Option<Vec<ListedDuplicate>>, StoreError> {
         let Some(after) = self.after else { return Ok(None) };
-        let mut chunk = admin.driver.bookkeeping().duplicates.page(self.list, after, CHUNK).await?;
+        let duplicates = &admin.driver.bookkeeping().duplicates;
+        let mut chunk = Vec::new();
+        for list in self.lists {
+            chunk.extend(duplicates.page(*list, list.place_of(after), CHUNK).await?);
+        }
+        chunk.sort_by_key(|listed| self.lists[0].place_of(listed.name));
+        chunk.truncate(CHUNK);
         chunk.retain(|listed| listed.at_us >= self.start_us);
         self.after = chunk.get(CHUNK - 1).map(|last| last.name);
         Ok(if chunk.is_empty() { None } else { Some(chunk) })
@@ -67,7 +77,7 @@ pub(super) fn view(name: Name, duplicate: Duplicate) -> DuplicateEntry {
         created_at_us: duplicate.created_at_us,
         at_us: duplicate.at_us,
         cause: match duplicate.cause {
-            Cause::UnknownOutcome => DuplicateCause::UnknownOutcome,
+            Cause::UnknownOutcome | Cause::UnclearResponse => DuplicateCause::UnknownOutcome,
             Cause::GatewayLost => DuplicateCause::GatewayLost,
             Cause::LateResponse => DuplicateCause::LateResponse,
             Cause::LateDone => DuplicateCause::LateDone,
@@ -76,7 +86,8 @@ pub(super) fn view(name: Name, duplicate: Duplicate) -> DuplicateEntry {
             Cause::DataLoss => DuplicateCause::DataLoss,
             Cause::Release => DuplicateCause::Release,
             Cause::NotDone => DuplicateCause::NotDone,
-            Cause::DailyLimit => DuplicateCause::DailyLimit,
+            Cause::DailyLimit | Cause::SessionLimit => DuplicateCause::DailyLimit,
+            Cause::SessionUnknown => DuplicateCause::SessionUnknown,
         }
         .into(),
         observed: duplicate.is_observed,

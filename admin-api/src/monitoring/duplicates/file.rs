@@ -8,7 +8,7 @@ use axum::response::Response;
 use latchkey_api::duplicates::{DuplicateCause, DuplicateEntry, DuplicateQuery};
 use latchkey_state::duplicates::List;
 
-use super::entries::{Reader, is_wanted, view};
+use super::entries::{AFTER_RELEASE, MAY_HAVE_RUN_TWICE, Reader, is_wanted, view};
 use crate::Admin;
 use crate::audit::days;
 use crate::audit::download::{self, Parts};
@@ -31,12 +31,12 @@ pub(crate) async fn export(
     QueryParams(query): QueryParams<DuplicateQuery>,
 ) -> ApiResult<Response> {
     let times = days::range(query.from.as_deref(), query.to.as_deref())?;
-    let lists: &[List] = match query.after_release {
-        None => &[List::Suspected, List::AfterRelease],
-        Some(false) => &[List::Suspected],
-        Some(true) => &[List::AfterRelease],
+    let lists: &[&[List]] = match query.after_release {
+        None => &[MAY_HAVE_RUN_TWICE, AFTER_RELEASE],
+        Some(false) => &[MAY_HAVE_RUN_TWICE],
+        Some(true) => &[AFTER_RELEASE],
     };
-    let readers = lists.iter().map(|list| Reader::new(*list, &times)).collect();
+    let readers = lists.iter().map(|list| Reader::new(list, &times)).collect();
     let file = File { readers, query, scope: actor.sees() };
     download::start(admin, &actor, file).await
 }

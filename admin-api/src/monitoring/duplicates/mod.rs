@@ -19,7 +19,7 @@ use crate::auth::extract::Viewer;
 use crate::auth::scope::Scope;
 use crate::http::problem::{ApiError, ApiResult};
 use crate::http::query::QueryParams;
-use entries::{Reader, is_wanted, view};
+use entries::{AFTER_RELEASE, MAY_HAVE_RUN_TWICE, Reader, is_wanted, view};
 
 /// The most entries of a page.
 const PAGE: usize = 100;
@@ -39,7 +39,7 @@ pub(crate) async fn list(
     Viewer(actor): Viewer,
     QueryParams(query): QueryParams<DuplicateQuery>,
 ) -> ApiResult<Json<DuplicatePage>> {
-    let list = if query.after_release == Some(true) { List::AfterRelease } else { List::Suspected };
+    let list = if query.after_release == Some(true) { AFTER_RELEASE } else { MAY_HAVE_RUN_TWICE };
     let mut reader = Reader::new(list, &days::range(query.from.as_deref(), query.to.as_deref())?);
     if let Some(id) = &query.before {
         let invalid =
@@ -69,6 +69,13 @@ pub(crate) async fn list(
     Ok(Json(page))
 }
 
+/// How many of the newest entries about sessions raise no alarm, and were not checked yet.
+pub(crate) async fn unchecked_of_sessions(admin: &Admin, scope: &Scope) -> Result<u64, StoreError> {
+    let newest = Reader::new(&[List::Sessions], &(0..u64::MAX)).next_chunk(admin).await?;
+    let entries = newest.into_iter().flatten().filter_map(|listed| listed.duplicate);
+    Ok(entries.filter(|entry| entry.check.is_none() && scope.has(&entry.namespace)).count() as u64)
+}
+
 /// How many requests in `scope` may have run twice, and were not checked yet.
 pub(crate) async fn unchecked(admin: &Admin, scope: &Scope) -> Result<Unchecked, StoreError> {
     let (names, is_cut) = unchecked_names(admin, scope).await?;
@@ -81,7 +88,7 @@ pub(crate) async fn unchecked_names(
     scope: &Scope,
 ) -> Result<(Vec<Name>, bool), StoreError> {
     let query = DuplicateQuery { checked: Some(false), ..DuplicateQuery::default() };
-    let mut reader = Reader::new(List::Suspected, &(0..u64::MAX));
+    let mut reader = Reader::new(&[List::Suspected], &(0..u64::MAX));
     let (mut scanned, mut names) = (0, Vec::new());
     while let Some(chunk) = reader.next_chunk(admin).await? {
         if scanned >= SCAN_MAX {

@@ -119,6 +119,11 @@ impl Facts {
                 many(self.unseen_sessions, "session")
             );
             notes.push(line(FindingKind::UnseenSessions, text, "/in-flight", ""));
+        } else if self.unknown_in_sessions > 0 {
+            let requests = many(self.unknown_in_sessions, "request");
+            let text =
+                format!("At least {requests} of sessions may have paid. See `latchkey duplicates`");
+            notes.push(line(FindingKind::UnseenSessions, text, UNCHECKED, ""));
         }
         notes.extend(self.many_conflicts());
         notes.extend(self.store_risk().filter(|finding| finding.remedy.is_empty()));

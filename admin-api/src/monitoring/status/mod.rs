@@ -61,6 +61,8 @@ pub(crate) struct Facts {
     write_failure: Option<String>,
     /// Sessions that stay taken, because nobody has seen the end of their request.
     unseen_sessions: u64,
+    /// Sessions' unchecked entries in the list of duplicates that raise no alarm.
+    unknown_in_sessions: u64,
     /// Stuck keys whose outcome is unknown because the service has answered 503.
     held_after_503: u64,
     /// The workers that have called any server.
@@ -136,6 +138,7 @@ impl Facts {
             budgets,
             observations,
             duplicates,
+            unknown_in_sessions,
             refused,
             stored_errors,
             workers,
@@ -147,6 +150,7 @@ impl Facts {
             budgets::read(admin, &scope, &first),
             observations::list(state(), viewer()).map_ok(|Json(list)| list),
             duplicates::unchecked(admin, &scope).err_into(),
+            duplicates::unchecked_of_sessions(admin, &scope).err_into(),
             refused_events::list(state(), viewer()).map_ok(|Json(list)| list),
             stored_errors::recent(admin, &scope),
             super::fleet::read(admin, &scope).err_into(),
@@ -160,6 +164,7 @@ impl Facts {
             open: count_open_keys(admin, &scope).await?,
             evidence,
             write_failure: admin.driver.write_failure(),
+            unknown_in_sessions,
             unseen_sessions: open
                 .within(&scope)
                 .filter(|key| key.frees_itself_at_us.is_some())

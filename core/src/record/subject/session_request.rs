@@ -18,6 +18,8 @@ pub struct SessionRequest {
     pub unstored: Option<FinalKind>,
     /// The rule's `stranger_keys_max`, unless that is the default.
     pub stranger_keys_max: Option<u32>,
+    /// Whether the rule has `outcomes.succeeded`.
+    pub names_success: bool,
 }
 
 /// The keyed digests of a cookie's name and value.

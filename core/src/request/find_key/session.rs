@@ -12,7 +12,6 @@ use crate::fingerprint::Secret;
 use crate::hex;
 use crate::http::part::names_caller;
 use crate::key::{KEY_LENGTH_MAX_BYTES, KeyError, checked, placeholder};
-use crate::record::Subject;
 use crate::record::order::OrderDigest;
 use crate::record::session::SessionRequest;
 use crate::request::cookies;
@@ -21,6 +20,9 @@ use crate::time::SECOND_US;
 
 /// A shorter credential is no secret. No list could have all that pages send for guests, such as `JWT null`.
 const SECRET_CHARACTERS_MIN: usize = 16;
+
+/// Shorter values, such as `0` and `-1`, stand for "no cart".
+const NUMBER_CHARACTERS_MIN: usize = 3;
 
 impl<T: AsRef<[u8]>> Request<'_, T> {
     /// The key for the request's session cookie or token. It is a digest, so a cookie can have any
@@ -33,7 +35,9 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         }
         let OrderDigest(digest) = OrderDigest::new(Some("one at a time"), &values);
         let found = Found::alone(checked(hex::encode(&digest), KEY_LENGTH_MAX_BYTES)?);
-        let is_of_guests = part.is_credential() && !values.iter().any(|value| is_secret(value));
+        let is_cookie = matches!(part, Part::Cookie(_));
+        let has_one_owner = |value: &Vec<u8>| is_secret(value) || (is_cookie && is_number(value));
+        let is_of_guests = part.is_credential() && !values.iter().any(has_one_owner);
         Ok(Some(Found { is_of_guests, ..found }))
     }
 
@@ -88,6 +92,7 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
                 Vec::new()
             },
             stranger_keys_max: (keys_max != KEYS_MAX_DEFAULT).then_some(keys_max),
+            names_success: rule.statuses.names_success(),
             ..SessionRequest::default()
         };
         (request != SessionRequest::default()).then(|| Box::new(request))
@@ -102,8 +107,11 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
     /// The request's headers that a double click must have too, whatever the rule's fingerprint says. The shared
     /// response has cookies, and a caller who only knows a cart's id must not get them.
     #[must_use]
-    pub fn headers_of_caller(&self, part: &Part, session: &Subject) -> Vec<&str> {
-        let is_secret = part.is_credential() && session.session_request().guest.is_empty();
+    pub fn headers_of_caller(&self, part: &Part) -> Vec<&str> {
+        let is_secret = part.is_credential()
+            && self
+                .session_values(part)
+                .is_ok_and(|values| values.iter().any(|value| is_secret(value)));
         let mut names = Vec::new();
         for (name, _) in self.headers {
             let name = name.as_ref();
@@ -116,6 +124,13 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         names.dedup();
         names
     }
+}
+
+/// Whether a cookie has a cart's short number, such as `48213` or `c-17`.
+fn is_number(cookie: &[u8]) -> bool {
+    let characters = String::from_utf8_lossy(cookie).chars().count();
+    (NUMBER_CHARACTERS_MIN..SECRET_CHARACTERS_MIN).contains(&characters)
+        && cookie.iter().any(u8::is_ascii_digit)
 }
 
 fn is_secret(credential: &[u8]) -> bool {

@@ -147,7 +147,7 @@ fn add_to_session(
         let ended = &mut session.trail.get_or_insert_default().ended;
         // Nothing stops observed requests, so a customer's new cooldown replaces the last one.
         ended.retain(|last| {
-            last.unseen.is_some()
+            last.unknown.is_some()
                 || last.guest != cooldown.guest
                 || last.cooldown_until > cooldown.cooldown_until
         });

@@ -2,7 +2,7 @@
 //! double click. Each request rewrites the record, so all of it is bounded.
 
 use crate::record::attempts::Fate;
-use crate::record::session::{Answered, Ended, Unseen};
+use crate::record::session::{Answered, Ended, Unknown};
 use crate::record::{CompletedBy, ExecutionId, Fence, Record, State, Subject};
 use crate::time::StoreTime;
 use crate::transition::Env;
@@ -14,7 +14,7 @@ const ANSWERED_US: u64 = 10_000_000;
 const ANSWERED_MAX: usize = 16;
 const ANSWERED_BYTES_MAX: usize = 1024 * 1024;
 
-/// How many requests a session keeps for their cookies, and how many for their unseen end, besides those with a
+/// How many requests a session keeps after a seen end, and how many after an unseen end, besides those with a
 /// cooldown or a lock.
 const ENDED_MAX: usize = 64;
 
@@ -38,7 +38,7 @@ impl Ended {
             } else {
                 StoreTime(0)
             },
-            unseen: None,
+            unknown: None,
         }
     }
 
@@ -50,8 +50,7 @@ impl Ended {
             // A lock's error invites retries, and the first retry after the lock would pay again.
             ended.cooldown_until = ended.cooldown_until.max(locked_until.plus(1));
         }
-        let request_id = record.subject.request_id.clone();
-        Self { unseen: Some(Unseen { request_id, locked_until, repeated_by: None }), ..ended }
+        Self { unknown: Some(Unknown::new(&record.subject, Some(locked_until))), ..ended }
     }
 }
 
@@ -60,7 +59,7 @@ impl Ended {
 pub(in crate::transition) fn ended(record: &Record, env: &Env) -> Vec<Ended> {
     let mut ended = record.ended().to_vec();
     let is_latest_unseen =
-        |earlier: &mut Ended| earlier.fence == record.fence && earlier.unseen.is_some();
+        |earlier: &mut Ended| earlier.fence == record.fence && earlier.is_unseen();
     let reported_at = ended.extract_if(.., is_latest_unseen).last().map(|latest| latest.at);
     match &record.state {
         State::InProgress { lease_until, .. } => {
@@ -93,7 +92,7 @@ fn trim(ended: &mut Vec<Ended>, now: StoreTime) {
         if now < earlier.cooldown_until || earlier.locks_at(now) {
             return true;
         }
-        let count = if earlier.unseen.is_some() { &mut unseen } else { &mut seen };
+        let count = if earlier.is_unseen() { &mut unseen } else { &mut seen };
         *count += 1;
         *count <= ENDED_MAX && now <= earlier.kept_until()
     });

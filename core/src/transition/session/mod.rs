@@ -9,12 +9,14 @@
 //! | `claim` | Whether a request runs, waits, gets a double click's response, or is refused. |
 //! | `report` | What the end of a request does to its session. |
 //! | `earlier` | What a session remembers of its earlier requests. |
+//! | `unknown` | Which requests go into the list of duplicates. |
 
 mod claim;
 pub(super) mod earlier;
 mod report;
+mod unknown;
 
-pub use report::{Repeat, repeats};
+pub use unknown::Entry;
 
 use super::{Env, Step};
 use crate::http::classify::Meaning;

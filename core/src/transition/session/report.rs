@@ -4,27 +4,12 @@
 //! seen, changes only what the session remembers of that request.
 
 use super::{earlier, is_running};
-use crate::operation::{Event, Fail, FailKind, FilterEvent, Reply, Ticket, Timing};
+use crate::operation::{Fail, FailKind, Reply, Ticket, Timing};
 use crate::record::attempts::{Fate, SERVICE_WORKS_US};
 use crate::record::counter::Counter;
-use crate::record::session::{Answered, Ended};
+use crate::record::session::{Answered, Ended, Unknown};
 use crate::record::{CompletedBy, ExecutionId, Fence, FinalKind, Record, Sealed, State, Subject};
-use crate::time::StoreTime;
-use crate::transition::duplicates::{Cause, Finding};
 use crate::transition::{Env, Step, report as key_report};
-
-/// A success that has followed a request whose end nobody saw. Both may have paid.
-#[derive(Clone, Copy, Debug)]
-pub struct Repeat<'a> {
-    /// The entry for the list of duplicates. It has the time at which the successful request began.
-    pub finding: Finding,
-    /// The successful request.
-    pub subject: &'a Subject,
-    /// The id of the request whose end nobody saw.
-    pub earlier_request_id: &'a str,
-    /// When that request began.
-    pub earlier_at: StoreTime,
-}
 
 pub(super) fn complete(
     record: Option<Record>,
@@ -94,7 +79,7 @@ fn awaited_fence(record: &Record, execution: ExecutionId) -> Option<Fence> {
     if is_running(record, execution) {
         return Some(record.fence);
     }
-    let mut unseen = record.ended().iter().filter(|earlier| earlier.unseen.is_some());
+    let mut unseen = record.ended().iter().filter(|earlier| earlier.is_unseen());
     unseen.find(|earlier| earlier.execution == execution).map(|earlier| earlier.fence)
 }
 
@@ -114,6 +99,8 @@ fn note_unseen_end(mut record: Record, fail: &Fail, env: &Env) -> Step {
     if record.ended().iter().all(|earlier| earlier.fence != record.fence) {
         let unseen = Ended::unseen(&record, env.now);
         record.trail.get_or_insert_default().ended.push(unseen);
+        // An operator who has seen the request running has got no warning yet.
+        record.revision = record.revision.saturating_add(1);
     }
     Step::changed(Some(record), Reply::Reported)
 }
@@ -129,57 +116,32 @@ fn note_response(
     let ended = &mut record.trail.get_or_insert_default().ended;
     let before = ended.extract_if(.., |earlier| earlier.fence == response.fence).last();
     // If the lock has ended and the next request has begun, this answer comes too late to clear anything.
-    response.unseen = before
+    response.unknown = before
         .filter(|before| !is_latest && !before.locks_at(response.at))
-        .and_then(|before| before.unseen);
+        .and_then(|before| before.unknown);
+    // Unless the rule names its success, a redirect is a shop's usual way to its receipt.
+    let fits_no_outcome = kind == FinalKind::Redirected && subject.session_request().names_success;
+    if kind == FinalKind::Unclear || fits_no_outcome {
+        response.unknown.get_or_insert_with(|| Unknown::new(subject, None));
+    }
 
     let mut repeated = 0;
     for earlier in ended.iter_mut().filter(|_| kind.may_be_receipt()) {
         if earlier.fence < response.fence
             && earlier.concerns(subject.session_request())
-            && let Some(unseen) = &mut earlier.unseen
-            && unseen.repeated_by.is_none()
+            && let Some(unknown) = &mut earlier.unknown
+            && unknown.repeated_by.is_none()
         {
-            unseen.repeated_by = Some(response.fence);
-            repeated += 1;
+            unknown.repeated_by = Some(response.fence);
+            // The count pages people, and most errors that a shop answers itself have charged nothing.
+            repeated += u64::from(earlier.is_unseen());
         }
     }
-    let matters_later =
-        subject.has_cooldown() || !response.set_cookies.is_empty() || response.unseen.is_some();
-    if Fate::of_result(kind).may_have_acted() && matters_later {
+    let matters_later = subject.has_cooldown() || !response.set_cookies.is_empty();
+    if Fate::of_result(kind).may_have_acted() && (matters_later || response.unknown.is_some()) {
         ended.push(response);
     }
     let mut step = Step::changed(Some(record), Reply::Reported);
     step.counts.add(Counter::SuspectedDuplicates, repeated);
     step
-}
-
-/// The unseen ends in `record` that the success in `event` has followed. A repeated report gives the same ones, so a
-/// server's crash loses no entry.
-#[must_use]
-pub fn repeats<'a>(event: &'a Event, record: &'a Record) -> Vec<Repeat<'a>> {
-    let (fence, subject) = match event {
-        Event::Filter { event: FilterEvent::Complete { ticket, .. }, .. } => {
-            (ticket.fence, &ticket.subject)
-        }
-        Event::Filter {
-            event: FilterEvent::Fail(Fail { fence: Some(fence), subject, .. }),
-            ..
-        } => (*fence, subject),
-        Event::Filter { .. } | Event::Operator { .. } => return Vec::new(),
-    };
-    let repeat = |earlier: &'a Ended| {
-        let unseen = earlier.unseen.as_ref().filter(|unseen| unseen.repeated_by == Some(fence))?;
-        Some(Repeat {
-            finding: Finding {
-                cause: Cause::UnknownOutcome,
-                fence: earlier.fence,
-                at: StoreTime(fence.0),
-            },
-            subject,
-            earlier_request_id: &unseen.request_id,
-            earlier_at: StoreTime(earlier.fence.0),
-        })
-    };
-    record.ended().iter().filter_map(repeat).collect()
 }

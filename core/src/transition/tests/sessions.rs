@@ -5,7 +5,9 @@ use super::fixture::{
     HOLD, SECOND, Store, claim, failure, granted, live, outcome, replay, session_claim,
 };
 use crate::http::classify::Meaning;
-use crate::operation::{Claim, Event, Fail, FailKind, FilterEvent, Reply, Ticket, Verdict};
+use crate::operation::{
+    Claim, Event, Fail, FailKind, FilterEvent, OperatorReply, Reply, Ticket, Verdict,
+};
 use crate::record::Sealed;
 use crate::record::counter::Counter;
 use crate::record::session::{CookieDigest, SessionRequest};
@@ -237,5 +239,47 @@ fn a_success_is_suspected_only_within_an_hour_after_an_unseen_end() {
             store.answer(&next, status);
         }
         assert_eq!(store.counts.get(Counter::SuspectedDuplicates), suspected);
+    }
+}
+
+#[test]
+fn an_operators_paid_starts_a_cooldown_and_a_release_or_a_failure_starts_none() {
+    let paid: fn(&mut Store) -> OperatorReply = |store| store.resolve(false);
+    for (decide, runs) in
+        [(paid, false), (Store::resolve_as_failed, true), (|store| store.release(false), true)]
+    {
+        let mut store = Store::new();
+        let first = run(&mut store, &cooling(1, 60, &[]));
+        assert_eq!(decide(&mut store), OperatorReply::Live);
+        lose_response(&mut store, &first);
+        assert_ne!(decide(&mut store), OperatorReply::Live);
+        assert_eq!(matches!(store.claim(cooling(2, 60, &[])), Reply::Claimed(_)), runs);
+    }
+}
+
+#[test]
+fn after_an_outage_a_guests_gateway_has_one_lease_to_come_back() {
+    let mut store = Store::new();
+    let first = run(&mut store, &cooling(1, 0, &[7]));
+    store.outage(60 * SECOND);
+    let other_guest = cooling(2, 0, &[8]);
+    assert!(matches!(
+        store.claim(other_guest.clone()),
+        Reply::NotClaimed(Verdict::InProgress { .. })
+    ));
+    store.pass(first.terms.lease_us);
+    run(&mut store, &other_guest);
+}
+
+/// 0.7.0 took a cart's short number for a guest's placeholder.
+#[test]
+fn old_and_new_filters_share_the_lock_and_the_cooldown_of_a_short_cart() {
+    for (first, second) in [(&[7][..], &[][..]), (&[], &[7])] {
+        for cooldown_s in [0, 60] {
+            let mut store = Store::new();
+            let ticket = run(&mut store, &cooling(1, cooldown_s, first));
+            lose_response(&mut store, &ticket);
+            assert!(matches!(store.claim(cooling(2, cooldown_s, second)), Reply::NotClaimed(_)));
+        }
     }
 }

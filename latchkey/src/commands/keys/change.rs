@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 
 use clap::Args;
 use latchkey_api::Named as _;
+use latchkey_api::Open;
 use latchkey_api::access::{Me, Role};
 use latchkey_api::keys::actions::{Effect, KeyAction, STILL_LISTENING};
 use latchkey_api::keys::doubts::{DoubtKind, kinds};
@@ -81,7 +82,7 @@ impl Wanted {
     }
 
     fn refusal(&self, client: &Client, key: &KeySummary) -> Result<Option<String>, Failure> {
-        match self.action.effect(key.state) {
+        match self.action.effect(state_to_decide(key)) {
             Effect::Impossible(why) => return Ok(Some(format!("{why} Nothing was changed."))),
             Effect::DoesByForce(_) if !self.force => return Ok(Some(NEEDS_FORCE.to_owned())),
             Effect::Does(_) | Effect::DoesByForce(_) => {}
@@ -196,11 +197,16 @@ fn check_role(client: &Client) -> Result<(), Failure> {
     Ok(())
 }
 
+/// A session stays in progress after an unseen end, but you decide it like a held key.
+fn state_to_decide(key: &KeySummary) -> Open<KeyState> {
+    if key.frees_itself_at_us.is_some() { KeyState::Held.into() } else { key.state }
+}
+
 /// What will happen to the keys in each state.
 pub(super) fn plan(keys: &[KeySummary], action: KeyAction, force: bool) -> String {
     let mut plan = String::new();
     for state in KeyState::all() {
-        let count = keys.iter().filter(|key| key.state == state).count();
+        let count = keys.iter().filter(|key| state_to_decide(key) == state).count();
         if count == 0 {
             continue;
         }

@@ -2,7 +2,8 @@
 
 use clap::{Args, Subcommand};
 use latchkey_api::duplicates::{
-    CheckDuplicates, CheckedDuplicates, DuplicateEntry, DuplicatePage, DuplicateQuery,
+    CheckDuplicates, CheckedDuplicates, DuplicateCause, DuplicateEntry, DuplicatePage,
+    DuplicateQuery,
 };
 use latchkey_api::text::count;
 
@@ -103,6 +104,9 @@ pub(crate) fn run(arguments: &DuplicatesArguments) -> Result<(), Failure> {
                     text::shown(&entry.request_id),
                     text::time(entry.at_us)
                 ));
+            } else if entry.cause == DuplicateCause::SessionUnknown {
+                let [id, request] = [&entry.id, &entry.request_id].map(|id| text::shown(id));
+                print_aside(&format!("{id}: request {request} has an unknown outcome.\n"));
             }
         }
     }

@@ -51,6 +51,27 @@ fn only_the_same_caller_has_a_double_clicks_fingerprint() {
 }
 
 #[test]
+fn a_short_cookie_with_a_digit_has_one_lock_and_shares_no_response_with_other_cookies() {
+    let config = rules(&json!([{ "paths": ["/payments"], "one_at_a_time": "cookie:cart" }]));
+    for (cart, is_guest) in [
+        ("48213", false),
+        ("100", false),
+        ("c-7", false),
+        ("123456789012345", false),
+        ("-1", true),
+        ("none", true),
+        ("JWT%20none", true),
+    ] {
+        let [first, second] = [1, 2].map(|visit| {
+            let cookies = format!("cart={cart}; visit={visit}");
+            complete(&config, &request(&[("cookie", cookies.as_bytes())]), b"").claim
+        });
+        assert_eq!(first.subject.session_request().guest.is_empty(), !is_guest, "{cart}");
+        assert!(!first.is_request_of(&second.candidates[0]), "{cart}");
+    }
+}
+
+#[test]
 fn a_request_without_a_session_goes_on_to_the_next_rule() {
     let rule =
         |name, session| json!({ "name": name, "paths": ["/payments"], "one_at_a_time": session });

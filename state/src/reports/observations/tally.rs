@@ -236,6 +236,7 @@ impl Tally<'_> {
             fence: at.0,
             cause,
             is_observed: true,
+            is_withdrawn: false,
             check: None,
             daily_limit: Some(DAILY_DUPLICATES_MAX),
         });

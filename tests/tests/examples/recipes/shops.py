@@ -106,6 +106,9 @@ def check(kind, stage):
     }
     if kind is customers.WithoutKey:
         cases[two_tabs] = (1, ["paid", "paid"])
+    if kind is customers.WebhookFirst:
+        # Each notification reaches the handler.
+        cases |= {double_click: (1, ["paid", "too late"]), lost_response: (1, ["too late"])}
     if kind is customers.Oscar:
         cases[failure_after_the_charge] = (1, ["error", "error"])
         if not IS_SLOW:
@@ -151,8 +154,7 @@ def check_crash(kinds, stage):
     with stage.server.expecting("/good"):
         expect(unguarded.retry(), "paid")
     for payment in declined:
-        despite = ["--force"] if payment.customer.has_session else []
-        stage.decide("release", payment.identity, "--despite", "still-working", *despite)
+        stage.decide("release", payment.identity, "--despite", "still-working")
         with stage.server.expecting("/declined", "/good"):
             expect(payment.retry(), "declined")
             expect(Payment(payment.customer, "good").retry(), "paid")
@@ -172,7 +174,7 @@ def check_duplicates(charged, stage):
     """A session frees itself, so the customer pays again. An operator must hear of that."""
 
     def listed():
-        return sorted(entry["identity"] for entry in stage.operate("duplicates")["entries"])
+        return sorted(entry["identity"] for entry in stage.operate("duplicates")["entries"] if "earlier_request_id" in entry)
 
     expect(listed(), [])
     for payment in charged:

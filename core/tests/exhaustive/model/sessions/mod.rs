@@ -9,6 +9,8 @@
 //! 4. A double click gets its twin's response, and no other request gets any.
 //! 5. No execution runs twice, and fencing tokens rise.
 
+mod operators;
+
 use std::collections::{HashSet, VecDeque};
 
 use crate::fixture::{SECOND, START, failure, outcome, session_claim};

@@ -1,0 +1,116 @@
+//! What the list of duplicates says about a session's requests with an unknown outcome.
+//!
+//! A session frees itself, so this list is the only place where an operator finds such a request later. The request
+//! first has an entry of its own. A late answer withdraws that entry, and a following success replaces it with a pair.
+
+use super::earlier;
+use crate::operation::{Event, Fail, FilterEvent, Reply};
+use crate::record::{ExecutionId, Fence, Record, State, Subject};
+use crate::time::StoreTime;
+use crate::transition::duplicates::{Cause, Finding};
+use crate::transition::{Env, Step};
+
+/// A session's entry in the list of duplicates.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Entry {
+    /// Its fence is that of the unknown request. Its time is when the entry's latest request began.
+    pub finding: Finding,
+    /// The rule of the entry's latest request.
+    pub rule: String,
+    /// The id of the entry's latest request.
+    pub request_id: String,
+    /// In a pair: the id of the unknown request.
+    pub earlier_request_id: Option<String>,
+    /// Whether the outcome has become known, so that the entry leaves the list.
+    pub is_withdrawn: bool,
+}
+
+impl Entry {
+    /// The entry for the session's latest request, if nobody has seen its end.
+    #[must_use]
+    pub fn of_unseen_end(record: &Record, env: &Env) -> Option<Self> {
+        let State::InProgress { .. } = record.state else { return None };
+        Self::of_request(record, record.execution, &record.subject, env)
+    }
+
+    /// The entry that `event` may change. Pass it to [`Self::changes`].
+    #[must_use]
+    pub fn before(event: &Event, record: &Record, env: &Env) -> Option<Self> {
+        match report_in(event) {
+            Some((execution, _, subject)) => Self::of_request(record, execution, subject, env),
+            None => Self::of_unseen_end(record, env),
+        }
+    }
+
+    /// The entries that `event` adds or withdraws. A repeated report adds the same ones, so a server's crash loses none.
+    #[must_use]
+    pub fn changes(before: Option<Self>, event: &Event, step: &Step, env: &Env) -> Vec<Self> {
+        let Some(record) = &step.record else { return Vec::new() };
+        let Some((execution, fence, subject)) = report_in(event) else {
+            // A lost gateway reports nothing. So its request is listed when another request or a decision replaces it.
+            let is_replaced = |entry: &Self| {
+                entry.finding.fence != record.fence
+                    || !matches!(record.state, State::InProgress { .. })
+            };
+            return Vec::from_iter(before.filter(is_replaced));
+        };
+        let mut entries = Vec::from_iter(Self::of_request(record, execution, subject, env));
+        if entries.is_empty() && step.reply == Reply::Reported {
+            entries.extend(before.map(|entry| Self { is_withdrawn: true, ..entry }));
+        }
+        for earlier in record.ended() {
+            if let Some(unknown) = &earlier.unknown
+                && let Some(success) = unknown.repeated_by.filter(|success| Some(*success) == fence)
+            {
+                let cause = if earlier.is_unseen() {
+                    Cause::UnknownOutcome
+                } else {
+                    Cause::UnclearResponse
+                };
+                let finding = Finding { cause, fence: earlier.fence, at: StoreTime(success.0) };
+                let earlier_request_id = Some(unknown.request_id.clone());
+                entries.push(Self { earlier_request_id, ..Self::new(finding, subject) });
+            }
+        }
+        entries
+    }
+
+    fn of_request(
+        record: &Record,
+        execution: ExecutionId,
+        subject: &Subject,
+        env: &Env,
+    ) -> Option<Self> {
+        if !record.subject.is_session {
+            return None;
+        }
+        let own = earlier::ended(record, env).into_iter().find(|own| own.execution == execution)?;
+        let finding =
+            Finding { cause: Cause::SessionUnknown, fence: own.fence, at: StoreTime(own.fence.0) };
+        own.unknown?.repeated_by.is_none().then(|| Self::new(finding, subject))
+    }
+
+    fn new(finding: Finding, subject: &Subject) -> Self {
+        Self {
+            finding,
+            rule: subject.rule.clone(),
+            request_id: subject.request_id.clone(),
+            earlier_request_id: None,
+            is_withdrawn: false,
+        }
+    }
+}
+
+/// The request whose end `event` reports.
+const fn report_in(event: &Event) -> Option<(ExecutionId, Option<Fence>, &Subject)> {
+    let Event::Filter { event, .. } = event else { return None };
+    match event {
+        FilterEvent::Complete { ticket, .. } => {
+            Some((ticket.execution, Some(ticket.fence), &ticket.subject))
+        }
+        FilterEvent::Fail(Fail { execution, fence, subject, .. }) => {
+            Some((*execution, *fence, subject))
+        }
+        FilterEvent::Claim(_) | FilterEvent::Renew(_) => None,
+    }
+}
