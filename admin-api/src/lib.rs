@@ -149,7 +149,7 @@ pub(crate) struct Admin {
     /// False if only other servers take the gateways' calls.
     serves_gateways: bool,
     statistics: StatisticsReader,
-    past_traffic: monitoring::evidence::PastTraffic,
+    past_traffic: statistics::cache::PeriodCache<monitoring::evidence::traffic::AllTraffic>,
     live_updates: Events,
     audit_exports: Slots,
     settlements: settlements::Settlements,
@@ -193,7 +193,7 @@ impl AdminPlane {
             question_counts: questions::counts::QuestionCounts::default(),
             addresses: questions::addresses::Addresses::default(),
             serves_gateways: true,
-            past_traffic: monitoring::evidence::PastTraffic::default(),
+            past_traffic: statistics::cache::PeriodCache::default(),
             live_updates: Events::default(),
             audit_exports: Slots::default(),
             settlements: settlements::Settlements::default(),

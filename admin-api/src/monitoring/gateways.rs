@@ -86,7 +86,7 @@ pub(super) fn is_rollout_stuck(seen: &[GatewaySeen]) -> bool {
 /// The gateways of these `ended` workers, unless a new one has started in their place.
 ///
 /// A live worker with the same name is not enough, because replicas often share a name. And a new name replaces only
-/// one gateway, so that one good pod does not hide the others of its rollout.
+/// one gateway, so that one good pod does not hide the others of its rollout. It needs one of that gateway's rules.
 pub(super) fn without_successor<'a, 'b>(
     ended: impl Iterator<Item = (&'a str, WorkerActivity)>,
     fleet: impl Iterator<Item = &'b GatewaySeen>,
@@ -96,7 +96,14 @@ pub(super) fn without_successor<'a, 'b>(
     let mut live_starts = BTreeMap::<&str, u64>::new();
     let mut fleet: Vec<_> = fleet.collect();
     fleet.sort_by_key(|worker| worker.first_seen);
+    let mut rules = BTreeMap::<&str, BTreeSet<&String>>::new();
     for worker in fleet {
+        if let Some(modes) = &worker.rules {
+            rules
+                .entry(&worker.node)
+                .or_default()
+                .extend(modes.enforcing.iter().chain(&modes.observing));
+        }
         let start_s = now_s.saturating_sub(worker.age().as_secs());
         first_starts.entry(&worker.node).or_insert(start_s);
         if is_live(worker) {
@@ -117,8 +124,11 @@ pub(super) fn without_successor<'a, 'b>(
     let mut gateways = Vec::from_iter(gateways);
     gateways.sort_by_key(|(_, calls)| Reverse(calls.last_request_s));
     gateways.retain(|(node, calls)| {
-        let new =
-            first_starts.iter().find(|(name, start_s)| *name != node && follows(**start_s, calls));
+        let is_related = |name: &str| {
+            rules.get(name).zip(rules.get(node)).is_none_or(|(new, old)| !new.is_disjoint(old))
+        };
+        let mut others = first_starts.iter().filter(|(name, _)| *name != node && is_related(name));
+        let new = others.find(|(_, start_s)| follows(**start_s, calls));
         let successor = new.map(|(name, _)| *name);
         successor.and_then(|name| first_starts.remove(name)).is_none()
     });
@@ -127,6 +137,8 @@ pub(super) fn without_successor<'a, 'b>(
 
 #[cfg(test)]
 mod tests {
+    use latchkey_state::endpoint::RuleModes;
+
     use super::*;
 
     const NOW_S: u64 = 1_000;
@@ -141,13 +153,17 @@ mod tests {
             if end_s < NOW_S {
                 ended.push((node, WorkerActivity::from([start_s + 5, end_s, end_s, 100])));
             }
+            let rule = if node == "hooks" { "events" } else { "payments" };
             fleet.push(GatewaySeen {
                 node: node.to_owned(),
                 worker: String::new(),
                 filter_version: String::new(),
                 configuration_hash: String::new(),
                 namespace: String::new(),
-                rules: None,
+                rules: Some(Arc::new(RuleModes {
+                    enforcing: vec![rule.to_owned()],
+                    observing: Vec::new(),
+                })),
                 reports_results: true,
                 executions_in_flight: 0,
                 last_seen: instant(end_s),
@@ -162,6 +178,7 @@ mod tests {
         for (what, others, expected) in [
             ("a restart", vec![("a", 700, NOW_S)], 0),
             ("a new name", vec![("b", 490, NOW_S)], 0),
+            ("a new gateway with other rules", vec![("hooks", 490, NOW_S)], 1),
             ("two rollouts", vec![("b", 500, 700), ("c", 700, NOW_S)], 0),
             ("a replica with the same name", vec![("a", 0, NOW_S)], 1),
             ("an earlier scale-up", vec![("b", 300, NOW_S)], 1),

@@ -3,6 +3,8 @@
 //! Each error adds two points, and each other result takes one away. So ten errors in a row make a run, and so do
 //! twenty among forty results. A status that fewer than a third of the results have does not.
 
+use std::collections::BTreeMap;
+
 use latchkey_core::time::{HOUR_US, StoreTime};
 
 const POINTS_OF_ERROR: u32 = 2;
@@ -18,25 +20,17 @@ pub(super) const GAP_MAX_US: u64 = HOUR_US;
 /// The most pairs of a rule and a status that are watched for error bursts at once.
 const WATCHED_MAX: usize = 256;
 
+#[derive(Debug, Default)]
 struct Watched {
-    namespace: String,
-    rule: String,
-    status: u16,
     points: u32,
     /// The errors that have not been reported as part of a burst yet.
     uncounted: u64,
     last_at: StoreTime,
 }
 
-/// Detects bursts among the error responses that this server has recently stored.
-#[derive(Default)]
-pub(super) struct ErrorRuns(Vec<Watched>);
-
-impl std::fmt::Debug for ErrorRuns {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("ErrorRuns").finish_non_exhaustive()
-    }
-}
+/// Detects bursts among the errors that this server has recently stored, by namespace, rule and status.
+#[derive(Debug, Default)]
+pub(super) struct ErrorRuns(BTreeMap<(String, String, u16), Watched>);
 
 impl ErrorRuns {
     /// Tracks a stored outcome of `rule`, with its status if it is an `error`. Returns how many errors newly count
@@ -48,18 +42,18 @@ impl ErrorRuns {
         error: Option<u16>,
         now: StoreTime,
     ) -> u64 {
-        let is_of_rule = |it: &Watched| it.rule == rule && it.namespace == namespace;
-        for other in self.0.iter_mut().filter(|it| is_of_rule(it) && Some(it.status) != error) {
-            other.points = other.points.saturating_sub(1);
-        }
-        self.0.retain(|it| it.points > 0 && now.since(it.last_at) <= GAP_MAX_US);
+        self.0.retain(|(its_namespace, its_rule, status), watched| {
+            if its_namespace == namespace && its_rule == rule && Some(*status) != error {
+                watched.points -= 1;
+            }
+            watched.points > 0 && now.since(watched.last_at) <= GAP_MAX_US
+        });
         let Some(status) = error else { return 0 };
-        let is_own = |it: &Watched| is_of_rule(it) && it.status == status;
-        if !self.0.iter().any(is_own) && self.0.len() < WATCHED_MAX {
-            let (namespace, rule) = (namespace.to_owned(), rule.to_owned());
-            self.0.push(Watched { namespace, rule, status, points: 0, uncounted: 0, last_at: now });
+        let key = (namespace.to_owned(), rule.to_owned(), status);
+        if self.0.len() >= WATCHED_MAX && !self.0.contains_key(&key) {
+            return 0;
         }
-        let Some(own) = self.0.iter_mut().find(|it| is_own(it)) else { return 0 };
+        let own = self.0.entry(key).or_default();
         own.points = (own.points + POINTS_OF_ERROR).min(POINTS_MAX);
         own.uncounted += 1;
         own.last_at = now;

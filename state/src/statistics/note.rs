@@ -15,7 +15,8 @@ use super::{Names, Statistic};
 /// The statistics that count granted claims.
 pub(super) const GRANTED: [Statistic; 2] = [Statistic::FirstExecutions, Statistic::ReExecutions];
 
-/// The length of an encrypted outcome that has nothing but a status: 5 bytes, and the cipher's tag.
+/// The length of an encrypted outcome that has nothing but a status: 5 bytes, and the cipher's tag. The server cannot
+/// decrypt it, so this is a guess for the seconds until the gateway reports: see `Sums::true_replays`.
 const SEALED_STATUS_BYTES: usize = 5 + 16;
 
 /// The details of an operation that statistics need. They are kept while the store applies the operation.

@@ -174,6 +174,23 @@ async fn a_shop_with_few_payments_hears_that_all_of_them_fail() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn failed_batches_stay_a_note_for_15_minutes() {
+    for (batches, size) in [(1, 30), (2, 9)] {
+        let mut shop = Shop::open(20).await;
+        for _ in 0..batches {
+            let broken = |number| payment(number).with_body(&json!({}));
+            shop.second(&|number| (0..size).map(|nth| broken(100 * number + nth)).collect()).await;
+            shop.site.pass(200).await;
+        }
+        let status = shop.status().await;
+        let figures = format!("{} of {} requests", batches * size, batches * size + 20);
+        assert!(status.notes.iter().any(|note| note.text.starts_with(&figures)), "{status:?}");
+        shop.site.pass(15 * 60).await;
+        assert!(shop.status().await.notes.iter().all(|note| note.kind == FindingKind::Idle));
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_idle_system_needs_nobody_and_says_that_nothing_was_guarded() {
     let is_idle = |status: &Status| status.notes.iter().any(|note| note.kind == FindingKind::Idle);
     let mut shop = Shop::open(10).await;

@@ -21,23 +21,17 @@ pub(super) const ATTEMPTS: [Statistic; 7] = [
     Statistic::Result(RequestResult::Replayed),
 ];
 
-#[derive(Clone, Copy)]
-pub(crate) struct Client<'a> {
-    pub(crate) name: &'a str,
-    pub(crate) caller: Caller,
-    pub(super) successes: &'a Series,
-    pub(super) counts: &'a BTreeMap<Statistic, Series>,
-}
-
-/// What a client's requests say about honest payments.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Caller {
-    /// It has succeeded.
-    Known,
+/// A client without successes is a *stranger*: a scanner, a bot, or a new customer.
+#[derive(Default)]
+pub(crate) struct Client {
+    pub(crate) name: String,
     /// Many callers have this name, and some have succeeded. A bot may be among them.
-    Shared,
-    /// It has never succeeded: a scanner, a bot, or a new customer.
-    Stranger,
+    pub(super) is_shared: bool,
+    /// Responses that show that payments work. Redirects count, because many shops
+    /// answer a payment with one. So does what ran behind a filter that reports no headlines.
+    pub(crate) successes: Series,
+    /// Each [`Setback`], and the [`ATTEMPTS`].
+    pub(super) counts: BTreeMap<Statistic, Series>,
 }
 
 /// The ways in which a guarded request does not succeed.
@@ -54,10 +48,14 @@ pub(super) enum Setback {
     Harmless,
 }
 
-impl Client<'_> {
-    /// The most failures of this client that count for its rule.
-    pub(crate) fn weight(&self) -> u64 {
-        self.successes.total() + 1
+impl Client {
+    /// The part of its `failures` that counts for the rule.
+    pub(crate) fn counted(&self, failures: Series) -> Series {
+        match self.successes.total() {
+            0 => failures.latest(1),
+            _ if self.is_shared => self.faults(),
+            _ => failures,
+        }
     }
 
     /// Keys whose last attempt has failed.
@@ -68,19 +66,18 @@ impl Client<'_> {
         Series::sum_of(&[open, stored, self.of(&[Statistic::RefusedByService])])
     }
 
-    pub(super) fn failed(&self) -> Series {
+    pub(crate) fn failed(&self) -> Series {
         use RequestResult::{Abandoned, KeyMissing, OrderCompleted};
-        let is_scanner = |what: Statistic| {
-            self.caller == Caller::Shared && what == Statistic::Result(KeyMissing)
-        };
-        let rejected =
-            self.sum(|what| Setback::of(what) == Some(Setback::Rejection) && !is_scanner(what));
+        let is_scanner = |what| self.is_shared && what == Statistic::Result(KeyMissing);
+        let mut rejections: Vec<_> = self.counts.keys().copied().collect();
+        rejections
+            .retain(|what| Setback::of(*what) == Some(Setback::Rejection) && !is_scanner(*what));
         let answers = self
             .of(&[Statistic::Result(RequestResult::Replayed), Statistic::Result(OrderCompleted)]);
         let abandoned =
             self.of(&[Statistic::Result(Abandoned)]).without(&answers, HANG_UPS_PER_ANSWER);
         let observed = self.of(&[Statistic::ObservedFailed]);
-        Series::sum_of(&[self.failed_at_service(), rejected, abandoned, observed])
+        Series::sum_of(&[self.failed_at_service(), self.of(&rejections), abandoned, observed])
     }
 
     pub(crate) fn failed_or_declined(&self) -> Series {
@@ -91,7 +88,7 @@ impl Client<'_> {
     }
 
     /// The failed payments that no caller can have caused.
-    pub(super) fn faults(&self) -> Series {
+    fn faults(&self) -> Series {
         let faults = self.of(&[
             Statistic::Unknown,
             Statistic::NotDone5xx,
@@ -104,11 +101,7 @@ impl Client<'_> {
     }
 
     pub(crate) fn of(&self, wanted: &[Statistic]) -> Series {
-        self.sum(|what| wanted.contains(&what))
-    }
-
-    pub(super) fn sum(&self, is_wanted: impl Fn(Statistic) -> bool) -> Series {
-        Series::sum_of(self.counts.iter().filter(|(what, _)| is_wanted(**what)).map(|(_, own)| own))
+        Series::sum_of(wanted.iter().filter_map(|what| self.counts.get(what)))
     }
 }
 

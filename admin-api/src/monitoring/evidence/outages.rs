@@ -22,11 +22,7 @@ impl Evidence {
     /// Those of the last day that customers have felt.
     pub(crate) fn outages(&self) -> Vec<Outage> {
         let rules: BTreeSet<_> = self.rules().map(|(name, _)| name).collect();
-        let is_felt = |outage: &Outage| {
-            outage.not_sent > 0
-                || !self.are_few(&outage.rule, &[UpstreamErrors], &(outage.from_s..outage.to_s))
-        };
-        rules.into_iter().flat_map(|rule| self.outages_of(rule)).filter(is_felt).collect()
+        rules.into_iter().flat_map(|rule| self.outages_of(rule)).collect()
     }
 
     pub(crate) fn total(&self, rule: &str, wanted: &[Statistic]) -> Series {
@@ -53,13 +49,15 @@ impl Evidence {
             let time = from_s..to_s;
             // Executions of the last seconds may still fail.
             let has_ended = has_worked(last_s, (self.now_s + 1).saturating_sub(STEP_S));
-            (failed.sum(&time) >= INCIDENT_MIN).then(|| Outage {
+            let unsent = not_sent.sum(&time) + unclaimed.sum(&time);
+            let is_felt = || unsent > 0 || !self.are_few(rule, &[UpstreamErrors], &time);
+            (failed.sum(&time) >= INCIDENT_MIN && is_felt()).then(|| Outage {
                 rule: rule.to_owned(),
                 from_s,
                 to_s,
                 ongoing: !rule.is_empty() && !has_ended && self.now_s <= to_s + SILENT_S,
                 upstream_errors: errors.sum(&time),
-                not_sent: not_sent.sum(&time) + unclaimed.sum(&time),
+                not_sent: unsent,
                 first_executions: firsts.sum(&time),
                 re_executions: retries.sum(&time),
                 over_budget: over_budget.sum(&time),

@@ -13,16 +13,16 @@ pub(super) const ALWAYS: Range<u64> = 0..u64::MAX;
 /// This many requests give their rate to within a tenth.
 const USUAL_REQUESTS: u64 = 120;
 /// A shorter time shows only a burst, and a longer one another time of day.
-pub(super) const USUAL_S: Range<u64> = 2 * MINUTE_S..2 * HOUR_S;
+const USUAL_S: Range<u64> = 2 * MINUTE_S..2 * HOUR_S;
 /// Requests have stopped once this many should have come. By chance, that happens to one gap in 3,000.
 const OVERDUE_REQUESTS: f64 = 8.0;
-/// Buckets and reports blur each end of a gap by a step. Half an hour is a pause at any rate.
+/// Buckets and reports blur each end of a gap by a step. Half an hour without a success is a pause at any rate.
 const PAUSE_S: Range<u64> = 2 * STEP_S..30 * MINUTE_S;
 /// Chance exceeds this many standard deviations once in 700 times.
 const SURE_DEVIATIONS: f64 = 3.0;
 
 /// The buckets that have requests, in their order: each bucket's start in s, and the requests up to its end.
-#[derive(Clone, Debug, Default)]
+#[derive(Default)]
 pub(crate) struct Series(Vec<(u64, u64)>);
 
 impl Series {
@@ -42,10 +42,7 @@ impl Series {
     }
 
     pub(crate) fn sum_of<'a>(all: impl IntoIterator<Item = &'a Self>) -> Self {
-        Self::of(all.into_iter().flat_map(|series| series.buckets(&ALWAYS)).collect())
-    }
-
-    fn of(mut buckets: Vec<(u64, u64)>) -> Self {
+        let mut buckets: Vec<_> = all.into_iter().flat_map(|one| one.buckets(&ALWAYS)).collect();
         buckets.sort_unstable();
         let mut sum = Self::default();
         buckets.into_iter().for_each(|(at_s, requests)| sum.add(at_s, requests));
@@ -59,9 +56,9 @@ impl Series {
         for (at_s, requests) in self.buckets(&ALWAYS).rev() {
             let retried = requests.min(each * retries.since(at_s) - taken);
             taken += retried;
-            left.push((at_s, requests - retried));
+            left.push(Self(vec![(at_s, requests - retried)]));
         }
-        Self::of(left)
+        Self::sum_of(&left)
     }
 
     /// Only the last `requests`.
@@ -138,40 +135,29 @@ impl Series {
     }
 
     /// Whether the next request was overdue at `at_s`.
-    pub(super) fn has_stopped(&self, at_s: u64) -> bool {
+    fn is_overdue(&self, at_s: u64, patience_max_s: u64) -> bool {
         let usual = self.usual(at_s);
-        is_pause(self.sum(&usual), &usual, at_s)
+        let patience_s = OVERDUE_REQUESTS * seconds(&usual) / (self.sum(&usual) + 1) as f64;
+        at_s > usual.end + (patience_s as u64).clamp(PAUSE_S.start, patience_max_s)
     }
 
-    /// A minute's grace keeps requests that come in bursts from ending a finding.
+    pub(super) fn has_stopped(&self, at_s: u64) -> bool {
+        self.is_overdue(at_s, PAUSE_S.end)
+    }
+
+    /// Failures get more patience than successes, so that neither bursts nor a slow client end a finding.
     pub(super) fn still_comes(&self, at_s: u64) -> bool {
-        self.sum(&(at_s.saturating_sub(MINUTE_S)..at_s + 1)) > 0 || !self.has_stopped(at_s)
+        self.end_before(at_s + 1) + MINUTE_S >= at_s + STEP_S || !self.is_overdue(at_s, USUAL_S.end)
     }
 
     /// Whether requests came more often in `busy` than in `quiet`, by more than chance.
     pub(super) fn is_surely_higher(&self, busy: &Range<u64>, quiet: &Range<u64>) -> bool {
         let share = seconds(busy) / (seconds(busy) + seconds(quiet));
-        is_surely_over(share, self.sum(busy), self.sum(busy) + self.sum(quiet))
+        let expected = share * (self.sum(busy) + self.sum(quiet)) as f64;
+        self.sum(busy) as f64 > expected + SURE_DEVIATIONS * (expected * (1.0 - share)).sqrt()
     }
-}
-
-/// Whether `some` are more than this `share` of `all`, by more than chance.
-pub(super) fn is_surely_over(share: f64, some: u64, all: u64) -> bool {
-    let expected = share * all as f64;
-    some as f64 > expected + SURE_DEVIATIONS * (expected * (1.0 - share)).sqrt()
-}
-
-/// Whether it is a pause if nothing follows the `requests` of the time `busy` until `at_s`.
-pub(super) fn is_pause(requests: u64, busy: &Range<u64>, at_s: u64) -> bool {
-    let patience_s = OVERDUE_REQUESTS * seconds(busy) / (requests + 1) as f64;
-    at_s > busy.end + (patience_s as u64).clamp(PAUSE_S.start, PAUSE_S.end)
 }
 
 fn seconds(time: &Range<u64>) -> f64 {
     time.end.saturating_sub(time.start).max(1) as f64
-}
-
-/// The end of the buckets that all gateways have reported by `now_s`.
-pub(super) const fn reported_until(now_s: u64) -> u64 {
-    Width::TenSeconds.start(now_s.saturating_sub(STEP_S / 2))
 }

@@ -20,7 +20,7 @@ const START_S: u64 = 1_000_000;
 /// Stands for a new name in each request.
 const CUSTOMERS: &str = "customers";
 
-#[derive(Clone, Default)]
+#[derive(Default)]
 struct Shop(Traffic);
 
 fn buckets(minutes: Range<u64>) -> impl Iterator<Item = u64> {
@@ -71,10 +71,18 @@ impl Shop {
         self
     }
 
+    /// Only a join completes the clients.
+    fn traffic(&self) -> Traffic {
+        let mut traffic = Traffic::default();
+        traffic.join(&self.0);
+        traffic
+    }
+
     fn level(&self, minute: u64) -> Option<Level> {
         let now_s = START_S + 60 * minute;
-        let failing = self.0.rules["payments"].failing(now_s).map(|found| found.level);
-        self.0.unguarded(now_s).iter().map(|found| found.level).chain(failing).min()
+        let traffic = self.traffic();
+        let failing = traffic.rules["payments"].failing(now_s).map(|found| found.level);
+        traffic.unguarded(now_s).iter().map(|found| found.level).chain(failing).min()
     }
 }
 
@@ -107,9 +115,9 @@ fn a_few_failures_are_an_accident() {
 
 #[test]
 fn a_finding_ends_at_a_lower_share_than_it_begins() {
-    let incident = healthy_until(20).with(10..12, "shop", 5, &[Failures]);
-    assert_eq!(incident.clone().with(12..20, "shop", 1, &[Failures]).level(20), Some(Urgent));
-    assert_eq!(incident.with(14..20, "shop", 1, &[Failures]).level(20), None);
+    let incident = || healthy_until(20).with(10..12, "shop", 5, &[Failures]);
+    assert_eq!(incident().with(12..20, "shop", 1, &[Failures]).level(20), Some(Urgent));
+    assert_eq!(incident().with(14..20, "shop", 1, &[Failures]).level(20), None);
 }
 
 #[test]
@@ -150,6 +158,37 @@ fn a_client_fails_after_twelve_different_payments_in_a_row() {
 fn a_small_client_that_fails_in_part_needs_a_person_but_is_not_urgent() {
     let shop = healthy_until(13).with(0..13, "partner", 1, &[Succeeded]);
     assert_eq!(shop.with(10..13, "partner", 1, &[Failures]).level(13), Some(Act));
+}
+
+#[test]
+fn a_fifth_of_a_slow_clients_payments_is_found_although_that_takes_hours() {
+    for gap_s in [10, 180, 600] {
+        let mut shop = healthy_until(70 * gap_s / 60 + 1);
+        let rule = shop.0.rules.get_mut("payments").unwrap();
+        let partner = rule.clients.entry("partner".to_owned()).or_default();
+        for nth in 1..=70 {
+            let failures = partner.counts.entry(Failures).or_default();
+            let series = if nth % 5 == 0 { failures } else { &mut partner.successes };
+            series.add(START_S + nth * gap_s, 1);
+        }
+        assert_eq!(shop.level(70 * gap_s / 60 + 1), Some(Act), "one payment in {gap_s} s");
+    }
+}
+
+#[test]
+fn a_few_lost_names_get_a_note_before_their_rise_is_sure() {
+    let shop = healthy_until(20).with(1..20, "", 1, &[Result(ClientUnknown)]);
+    assert_eq!(shop.level(20), Some(Note));
+}
+
+#[test]
+fn everyday_declines_are_not_named_as_the_cause_of_errors() {
+    let mut shop = healthy_until(13).with(0..13, "shop", 5, &[Declined]);
+    for (what, requests) in [(RefusedByService, 3), (Result(KeyReused), 1)] {
+        shop = shop.with(10..13, "shop", requests, &[what]);
+    }
+    let failing = shop.0.rules["payments"].failing(START_S + 13 * 60).unwrap();
+    assert_eq!(failing.leading, RefusedByService);
 }
 
 #[test]
@@ -194,8 +233,8 @@ fn misses_that_outlast_all_successes_get_a_note_although_they_never_rose() {
 #[test]
 fn only_a_client_with_most_of_the_failures_is_named() {
     for (client, named) in [("shop", "shop"), (CUSTOMERS, "")] {
-        let shop = healthy_until(10).with(10..12, client, 10, &[Declined]);
-        let failing = shop.0.rules["payments"].failing(START_S + 12 * 60).unwrap();
+        let shop = healthy_until(10).with(10..12, client, 10, &[Declined]).traffic();
+        let failing = shop.rules["payments"].failing(START_S + 12 * 60).unwrap();
         assert_eq!((failing.client, failing.leading, failing.failed), (named, Declined, 120));
     }
 }

@@ -5,12 +5,16 @@ use std::collections::BTreeMap;
 
 use latchkey_api::results::RequestResult;
 use latchkey_api::statistics::Sums;
-use latchkey_state::statistics::{Counted, MissKind, OTHERS, Sources, Statistic, WorkerActivity};
+use latchkey_state::statistics::{
+    Counted, MissKind, OTHERS, Statistic, StoredSources, WorkerActivity,
+};
 
-use super::clients::{ATTEMPTS, Caller, Client, Setback};
-use super::measures::ENOUGH;
+use super::clients::{ATTEMPTS, Client, Setback};
 use super::outages::TOTALS;
 use super::series::{STEP_S, Series};
+use crate::statistics::cache::Summary;
+
+pub(super) const PERIOD_S: u64 = 10 * 60;
 
 /// Of a past period, this many clients of a rule and this many paths keep all their buckets. Then [`NAMES_MAX`] keep
 /// their sums.
@@ -20,7 +24,9 @@ const NAMES_MAX: usize = 256;
 /// A client that has missed a response asks for it again within this time.
 const RETRY_WITHIN_S: u64 = 120;
 
-#[derive(Clone, Default)]
+pub(crate) type Namespaces = BTreeMap<String, Traffic>;
+
+#[derive(Default)]
 pub(crate) struct Traffic {
     pub(crate) rules: BTreeMap<String, RuleTraffic>,
     /// By their kind, and by their method and path.
@@ -31,32 +37,36 @@ pub(crate) struct Traffic {
     pub(super) workers: BTreeMap<(String, u32), WorkerActivity>,
 }
 
-#[derive(Clone, Default)]
+#[derive(Default)]
 pub(crate) struct RuleTraffic {
     pub(crate) successes: Series,
     /// The part of `successes` that is known to have succeeded.
     pub(crate) sure_successes: Series,
-    pub(super) clients: BTreeMap<String, ClientTraffic>,
+    pub(crate) clients: BTreeMap<String, Client>,
     /// The [`TOTALS`].
     pub(super) totals: BTreeMap<Statistic, Series>,
     pub(super) has_fixed_client: bool,
 }
 
-#[derive(Clone, Default)]
-pub(super) struct ClientTraffic {
-    /// Responses that show that payments work. Redirects count, because many shops
-    /// answer a payment with one. So does what ran behind a filter that reports no headlines.
-    pub(super) successes: Series,
-    /// Each [`Setback`], and the [`ATTEMPTS`].
-    pub(super) counts: BTreeMap<Statistic, Series>,
-}
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub(crate) struct AllTraffic;
 
-impl Traffic {
-    pub(super) fn add_counted(&mut self, counted: &Counted<'_>, sums: &Sums) {
+impl Summary for AllTraffic {
+    type Sums = Namespaces;
+    type Item = (String, Traffic);
+
+    fn period_s(&self) -> u64 {
+        PERIOD_S
+    }
+
+    fn add(&self, all: &mut Namespaces, _: u64, counted: Counted<'_>) {
         let at_s = counted.at_s;
-        let rule = self.rules.entry(counted.rule.to_owned()).or_default();
+        let traffic = all.entry(counted.namespace.to_owned()).or_default();
+        let rule = traffic.rules.entry(counted.rule.to_owned()).or_default();
         let client = rule.clients.entry(counted.client.to_owned()).or_default();
+        let mut sums = Sums::default();
         for (what, requests) in counted.numbers() {
+            sums.add(what, requests);
             if TOTALS.contains(&what) {
                 rule.totals.entry(what).or_default().add(at_s, requests);
             }
@@ -65,12 +75,9 @@ impl Traffic {
             }
         }
         // A replay shows that payments work only if its client has missed the first response.
-        let has_lately = |result| {
-            client.counts.get(&Statistic::Result(result)).and_then(Series::last)
-                >= Some(at_s.saturating_sub(RETRY_WITHIN_S))
-        };
-        let awaits_replays =
-            has_lately(RequestResult::Abandoned) || has_lately(RequestResult::OutcomeUnknown);
+        let missed =
+            [RequestResult::Abandoned, RequestResult::OutcomeUnknown].map(Statistic::Result);
+        let awaits_replays = client.of(&missed).since(at_s.saturating_sub(RETRY_WITHIN_S)) > 0;
         let replayed = if awaits_replays { sums.replayed_successes } else { 0 };
         let sure = sums.succeeded + sums.pending + replayed;
         let unclear = sums
@@ -85,27 +92,57 @@ impl Traffic {
         client.successes.add(at_s, successes);
     }
 
-    pub(super) fn add_sources(&mut self, start_s: u64, sources: Sources) {
-        for (miss, at_s, requests) in sources.misses(start_s) {
-            self.misses.entry(miss.clone()).or_default().add(at_s, requests);
+    fn add_sources(&self, all: &mut Namespaces, stored: StoredSources<'_>) {
+        let traffic = all.entry(stored.namespace.to_owned()).or_default();
+        let sources = stored.parse();
+        for (miss, at_s, requests) in sources.misses(stored.start_s) {
+            traffic.misses.entry(miss.clone()).or_default().add(at_s, requests);
         }
-        self.passed_since_s.extend(sources.passed_since_s);
+        traffic.passed_since_s.extend(sources.passed_since_s);
         for (node, workers) in sources.workers {
-            workers
-                .into_iter()
-                .for_each(|(worker, calls)| self.add_worker((node.clone(), worker), calls));
+            for (worker, calls) in workers {
+                traffic.add_worker((node.clone(), worker), calls);
+            }
         }
         for rule in sources.rules_with_fixed_client {
-            self.rules.entry(rule).or_default().has_fixed_client = true;
+            traffic.rules.entry(rule).or_default().has_fixed_client = true;
         }
     }
 
+    /// Bounds the memory of a past period.
+    fn items(&self, mut all: Namespaces) -> Vec<Self::Item> {
+        let weight = |client: &Client| (client.successes.total(), client.counts.len());
+        for traffic in all.values_mut() {
+            for rule in traffic.rules.values_mut() {
+                keep_heaviest(&mut rule.clients, weight, |client| {
+                    client.successes.collapse();
+                    client.counts.values_mut().for_each(Series::collapse);
+                });
+            }
+            keep_heaviest(&mut traffic.misses, Series::total, Series::collapse);
+            keep_heaviest(&mut traffic.workers, |calls| calls.requests, |_| ());
+        }
+        all.into_iter().collect()
+    }
+}
+
+impl RuleTraffic {
+    /// The rule's successes, and `with_clients` those of its largest clients. One burst says nothing when it ends.
+    pub(super) fn successes(&self, with_clients: bool) -> Vec<&Series> {
+        let clients = self.clients.values().take_while(|_| with_clients);
+        let mut all: Vec<_> = clients.map(|client| &client.successes).collect();
+        all.retain(|own| own.usual(u64::MAX).count() as u64 > 2 * STEP_S);
+        all.sort_by_key(|own| Reverse(own.total()));
+        [&self.successes].into_iter().chain(all).take(1 + DETAILED_MAX).collect()
+    }
+}
+
+impl Traffic {
     fn add_worker(&mut self, worker: (String, u32), calls: WorkerActivity) {
         self.workers.entry(worker).and_modify(|known| known.join(calls)).or_insert(calls);
     }
 
-    /// Adds a `later` period. Workers that were last heard before `workers_from_s` are left out.
-    pub(super) fn join(&mut self, later: &Self, workers_from_s: u64) {
+    pub(super) fn join(&mut self, later: &Self) {
         for (name, more) in &later.rules {
             let rule = self.rules.entry(name.clone()).or_default();
             rule.successes.join(&more.successes);
@@ -116,25 +153,16 @@ impl Traffic {
                 let client = rule.clients.entry(name.clone()).or_default();
                 client.successes.join(&more.successes);
                 join_all(&mut client.counts, &more.counts);
+                client.name.clone_from(name);
+                client.is_shared =
+                    (rule.has_fixed_client || name == OTHERS) && client.successes.total() > 0;
             }
         }
         self.passed_since_s.extend(&later.passed_since_s);
         join_all(&mut self.misses, &later.misses);
-        for (worker, calls) in
-            later.workers.iter().filter(|(_, calls)| calls.last_s >= workers_from_s)
-        {
+        for (worker, calls) in &later.workers {
             self.add_worker(worker.clone(), *calls);
         }
-    }
-
-    /// Bounds the memory of a past period.
-    pub(super) fn shorten(&mut self) {
-        for rule in self.rules.values_mut() {
-            let weight = |client: &ClientTraffic| (client.successes.total(), client.counts.len());
-            keep_heaviest(&mut rule.clients, weight, ClientTraffic::collapse);
-        }
-        keep_heaviest(&mut self.misses, Series::total, Series::collapse);
-        keep_heaviest(&mut self.workers, |calls| calls.requests, |_| ());
     }
 }
 
@@ -152,32 +180,4 @@ fn keep_heaviest<K: Ord, V, W: Ord>(
     ranked.truncate(NAMES_MAX);
     ranked.iter_mut().skip(DETAILED_MAX).for_each(|(_, value)| collapse(value));
     all.extend(ranked);
-}
-
-impl RuleTraffic {
-    pub(crate) fn callers(&self) -> impl Iterator<Item = Client<'_>> {
-        self.clients.iter().map(|(name, ClientTraffic { successes, counts })| {
-            let caller = match successes.total() {
-                0 => Caller::Stranger,
-                _ if self.has_fixed_client || name == OTHERS => Caller::Shared,
-                _ => Caller::Known,
-            };
-            Client { name, caller, successes, counts }
-        })
-    }
-
-    /// The successes of those of the largest clients that have stopped. A few successes, or one burst, just end.
-    pub(super) fn stopped_clients(&self, now_s: u64) -> Vec<&Series> {
-        let mut all: Vec<_> = self.clients.values().map(|client| &client.successes).collect();
-        all.retain(|own| own.total() >= ENOUGH && own.usual(now_s).count() as u64 > 2 * STEP_S);
-        all.sort_by_key(|own| Reverse(own.total()));
-        all.into_iter().take(DETAILED_MAX).filter(|own| own.has_stopped(now_s)).collect()
-    }
-}
-
-impl ClientTraffic {
-    fn collapse(&mut self) {
-        self.successes.collapse();
-        self.counts.values_mut().for_each(Series::collapse);
-    }
 }

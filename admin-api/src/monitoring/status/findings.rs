@@ -13,12 +13,13 @@ use latchkey_api::results::RequestResult;
 use latchkey_api::statistics::Sums;
 use latchkey_api::text::{many, quoted};
 use latchkey_core::config::ADVICE_ON_503;
-use latchkey_core::time::HOUR_S;
+use latchkey_core::time::{HOUR_S, MINUTE_S};
 use latchkey_state::statistics::Statistic;
 use latchkey_state::stores::StoreRisk;
 
 use super::Facts;
-use crate::monitoring::evidence::{Caller, Level, RECENT_MINUTES};
+use crate::monitoring::evidence::{Level, RECENT_MINUTES};
+use crate::monitoring::gateways::is_live;
 
 /// The share of conflicts that gets a note, in per cent.
 const CONFLICTS_HIGH: u64 = 10;
@@ -127,7 +128,7 @@ impl Facts {
         }
         notes.extend(self.many_conflicts());
         notes.extend(self.store_risk().filter(|finding| finding.remedy.is_empty()));
-        if self.has_old_filters {
+        if self.workers.iter().any(|worker| is_live(worker) && !worker.reports_results) {
             let text = "Some gateways have an older filter, so the errors that they decide alone are not counted";
             notes.push(line(FindingKind::Gateways, text.to_owned(), "/gateways", ""));
         }
@@ -186,18 +187,16 @@ impl Facts {
         Some(line(FindingKind::StoreAtRisk, text, "/", remedy))
     }
 
+    fn goes_on(&self, failures: fn(&Sums) -> u64) -> bool {
+        let spans = self.evidence.by_time.range(self.evidence.now_s.saturating_sub(MINUTE_S)..);
+        spans.filter(|(_, sums)| failures(sums) > 0).count() >= FAILING_SPANS_MIN
+    }
+
     /// Such a gateway cannot report the errors that its clients get.
     fn rejected_gateways(&self) -> Option<Finding> {
-        let spans = self
-            .evidence
-            .by_time
-            .iter()
-            .filter(|(at_s, _)| self.evidence.is_in_last_minute(**at_s));
-        let is_lasting =
-            spans.filter(|(_, sums)| sums.rejected_calls > 0).count() >= FAILING_SPANS_MIN;
         let text = "Servers keep rejecting a gateway, because its token or certificate is unknown or has expired";
         let remedy = "Give the gateway a token that the servers have. Its log says `the server rejected the token`.";
-        is_lasting
+        self.goes_on(|sums| sums.rejected_calls)
             .then(|| urgent(line(FindingKind::Unavailable, text.to_owned(), "/gateways", remedy)))
     }
 
@@ -239,17 +238,15 @@ impl Facts {
 
     /// It is urgent while it goes on.
     fn unavailable(&self) -> Option<Finding> {
-        let failing = self.evidence.by_time.iter().filter(|(_, sums)| sums.state_failures > 0);
+        let (&last_s, _) =
+            self.evidence.by_time.iter().rfind(|(_, sums)| sums.state_failures > 0)?;
         let spans = self.evidence.by_time.values();
         let rejected = match spans.map(|sums| sums.count_of(RequestResult::StateUnavailable)).sum()
         {
             0 => String::new(),
             requests => format!(": {} rejected", many(requests, "request")),
         };
-        let mut times_s: Vec<u64> = failing.map(|(at_s, _)| *at_s).collect();
-        let last_s = *times_s.last()?;
-        times_s.retain(|at_s| self.evidence.is_in_last_minute(*at_s));
-        if times_s.len() >= FAILING_SPANS_MIN {
+        if self.goes_on(|sums| sums.state_failures) {
             let text = format!("Gateways keep losing Latchkey{rejected}");
             let remedy =
                 "Check the servers, the store and the network. The gateways' logs say why.";
@@ -352,7 +349,7 @@ impl Facts {
                 continue;
             }
             let mut clients = Vec::new();
-            for client in self.evidence.rules_named(rule).flat_map(|rule| rule.callers()) {
+            for client in self.evidence.rules_named(rule).flat_map(|rule| rule.clients.values()) {
                 let rejected = client
                     .of(&[Statistic::OverBudget])
                     .since(self.evidence.now_s.saturating_sub(BUDGETS_S));
@@ -370,7 +367,7 @@ impl Facts {
                 text += &format!(" of the client {}", client.name);
                 if clients.len() > 1 {
                     text += &format!(" and {}", many(clients.len() as u64 - 1, "other"));
-                } else if client.caller == Caller::Stranger && self.evidence.has_worked(rule) {
+                } else if client.successes.total() == 0 && self.evidence.has_worked(rule) {
                     level = Level::Note;
                 }
             }

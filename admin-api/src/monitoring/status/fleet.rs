@@ -8,6 +8,8 @@ use super::findings::{line, since, urgent};
 use crate::monitoring::evidence::silent::Silent;
 use crate::monitoring::gateways::is_rollout_stuck;
 
+const DIFFERENT: &str = "Live gateways have different configurations or filter versions";
+
 impl Facts {
     /// A finding for the gateways whose requests are missing, and a note for the other silent ones.
     pub(super) fn silent_gateways(&self) -> (Option<Finding>, Option<Finding>) {
@@ -16,11 +18,11 @@ impl Facts {
         let describe = |all: &[Silent<'_>], consequence: &str, remedy: &str| {
             let &Silent { gateway, since_s, .. } =
                 all.iter().max_by_key(|silent| silent.since_s)?;
-            let text = format!(
-                "The gateway {gateway} has been silent since {}{consequence}{}",
-                clock(since_s),
-                more(all.len(), "gateway")
-            );
+            let at = clock(since_s);
+            let mut text = format!("The gateway {gateway} has been silent since {at}{consequence}");
+            if let others @ 1.. = all.len() as u64 - 1 {
+                text += &format!(". The same holds for {}", many(others, "more gateway"));
+            }
             Some(since(since_s, line(FindingKind::Gateways, text, "/gateways", remedy)))
         };
         let remedy = "Its clients may be getting errors. Check that it runs, has the filter, and reaches a server. If \
@@ -33,29 +35,16 @@ impl Facts {
 
     pub(super) fn gateways(&self) -> Option<Finding> {
         let fleet = self.gateways.as_ref()?;
+        let differ = fleet.configurations > 1 || fleet.versions > 1;
         let (text, remedy) = if fleet.workers == 0 {
             ("No gateways connected in the last minute", "Check Envoy with `latchkey check`.")
-        } else if fleet.configurations > 1 || fleet.versions > 1 {
-            let text = "Live gateways have different configurations or filter versions";
-            (
-                text,
-                if is_rollout_stuck(&self.workers) {
-                    "Finish the rollout, or roll it back."
-                } else {
-                    ""
-                },
-            )
+        } else if differ && is_rollout_stuck(&self.workers) {
+            (DIFFERENT, "Finish the rollout, or roll it back.")
+        } else if differ {
+            (DIFFERENT, "")
         } else {
             return None;
         };
         Some(line(FindingKind::Gateways, text.to_owned(), "/gateways", remedy))
-    }
-}
-
-fn more(all: usize, thing: &str) -> String {
-    if all > 1 {
-        format!(". The same holds for {}", many(all as u64 - 1, &format!("more {thing}")))
-    } else {
-        String::new()
     }
 }

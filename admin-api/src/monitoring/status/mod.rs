@@ -69,8 +69,6 @@ pub(crate) struct Facts {
     workers: Vec<GatewaySeen>,
     /// The rule of each retry budget that rejects retries.
     rejecting_rules: Vec<String>,
-    /// Whether a live gateway has a filter that does not report what its clients get.
-    has_old_filters: bool,
     failing_addresses: Vec<FailingAddress>,
     /// `None` if the gateways call only other servers, which do not share them.
     pub(super) gateways: Option<Fleet>,
@@ -178,9 +176,6 @@ impl Facts {
                 })
                 .count() as u64,
             rejecting_rules,
-            has_old_filters: workers
-                .iter()
-                .any(|worker| gateways::is_live(worker) && !worker.reports_results),
             failing_addresses,
             gateways: sums,
             workers,

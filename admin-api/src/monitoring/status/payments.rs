@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 use latchkey_api::outages::Outage;
 use latchkey_api::overview::status::{Finding, FindingKind, clock};
 use latchkey_api::results::{RequestResult, remedy};
+use latchkey_api::statistics::Sums;
 use latchkey_api::text::{count, many, span};
 use latchkey_core::request::misses::Reason;
 use latchkey_state::statistics::{NO_RULE, Statistic, Width};
@@ -13,6 +14,7 @@ use super::Facts;
 use super::findings::{OUTAGES, line, of_rule, since};
 use super::rules::{MISSES, explain, of_request};
 use crate::monitoring::evidence::failing::Failing;
+use crate::monitoring::evidence::measures::{ENOUGH, FAILING_SHARE};
 use crate::monitoring::evidence::unguarded::Unguarded;
 use crate::monitoring::evidence::{Level, RECENT_MINUTES, Series};
 
@@ -26,7 +28,7 @@ impl Facts {
         let from_s = self.evidence.recent.start;
         let succeeded: u64 = rules().map(|rule| rule.sure_successes.since(from_s)).sum();
         let ran: u64 = rules().map(|rule| rule.successes.since(from_s)).sum();
-        let clients = rules().flat_map(|rule| rule.callers());
+        let clients = rules().flat_map(|rule| rule.clients.values());
         let failed: u64 = clients.map(|client| client.failed_or_declined().since(from_s)).sum();
         let mut text = match ran + failed {
             0 => format!("no payment in {RECENT_MINUTES} minutes"),
@@ -60,12 +62,13 @@ impl Facts {
                 continue;
             }
             let is_cause = |outage: &&Outage| {
-                outage.rule == rule && outage.to_s > failing.since_s && is_outage(failing.leading)
+                outage.rule == *rule && outage.to_s > failing.since_s && is_outage(failing.leading)
             };
+            let errors = failures(rule, &failing, traffic.sure_successes.since(failing.since_s));
             let finding = match self.outages.outages.iter().find(is_cause) {
                 Some(outage) if outage.ongoing => ongoing(outage),
-                Some(_) => Finding { kind: FindingKind::Outage, ..failures(rule, &failing) },
-                None => failures(rule, &failing),
+                Some(_) => Finding { kind: FindingKind::Outage, ..errors },
+                None => errors,
             };
             lines.push(of_rule(rule, failing.level, finding));
         }
@@ -83,13 +86,35 @@ impl Facts {
             };
             lines.push(of_rule(&outage.rule, level, ongoing(outage)));
         }
+        for (rule, sums) in &self.evidence.by_rule {
+            lines.extend(self.recent_failures(rule, sums));
+        }
         lines
+    }
+
+    /// A failed batch ends its own finding, and replays may only seem to answer hang-ups. So the figures get a note.
+    fn recent_failures(&self, rule: &str, sums: &Sums) -> Option<Finding> {
+        let from_s = self.evidence.recent.start;
+        let clients = self.evidence.rules_named(rule).flat_map(|rule| rule.clients.values());
+        let failed = clients.map(|client| client.counted(client.failed()).since(from_s)).sum();
+        let failed = sums.count_of(RequestResult::Abandoned).max(failed);
+        let all = failed + sums.outcomes().succeeded + sums.observed.succeeded;
+        let has_outage =
+            self.outages.outages.iter().any(|outage| [rule, NO_RULE].contains(&&*outage.rule));
+        let text = format!(
+            "{} of {}{} failed or lost their client in {RECENT_MINUTES} minutes",
+            count(failed),
+            many(all, "request"),
+            named(" under", rule)
+        );
+        (!has_outage && failed >= ENOUGH && failed as f64 >= FAILING_SHARE * all as f64)
+            .then(|| of_rule(rule, Level::Note, line(FindingKind::Errors, text, "/traffic", "")))
     }
 
     pub(super) fn unguarded_payments(&self) -> Vec<Finding> {
         let now_s = self.evidence.now_s;
-        let mut all =
-            Vec::from_iter(self.evidence.traffic().flat_map(|traffic| traffic.unguarded(now_s)));
+        let namespaces = self.evidence.namespaces.values();
+        let mut all: Vec<_> = namespaces.flat_map(|traffic| traffic.unguarded(now_s)).collect();
         all.sort_by_key(|found| {
             Reverse((found.kind.may_pay, found.kind.rule == found.rule, found.requests))
         });
@@ -117,10 +142,10 @@ impl Facts {
 
     /// No list of duplicates has these requests, so the note stays for a day.
     pub(super) fn passed_without_server(&self) -> Option<Finding> {
-        let misses = self.evidence.traffic().flat_map(|traffic| &traffic.misses);
+        let misses = self.evidence.namespaces.values().flat_map(|traffic| &traffic.misses);
         let passed = misses.filter(|((kind, _), _)| kind.reason == Reason::NoServer.name());
         let passed = Series::sum_of(passed.map(|(_, series)| series));
-        let starts = self.evidence.traffic().flat_map(|traffic| &traffic.passed_since_s);
+        let starts = self.evidence.namespaces.values().flat_map(|traffic| &traffic.passed_since_s);
         let from_s = Width::TenSeconds.start(starts.copied().chain(passed.first_from(0)).min()?);
         let last_s = passed.last()?;
         // The last report of a long outage has the time of its first request. State failures count when they arrive.
@@ -153,12 +178,12 @@ const fn is_outage(leading: Statistic) -> bool {
     )
 }
 
-fn failures(rule: &str, failing: &Failing<'_>) -> Finding {
+fn failures(rule: &str, failing: &Failing<'_>, succeeded: u64) -> Finding {
     let (got, page, remedy) = describe(failing.leading);
     let text = format!(
         "{} of {}{} did not succeed since {}, mostly {got}{}",
         count(failing.failed),
-        many(failing.failed + failing.succeeded, "request"),
+        many(failing.failed + succeeded, "request"),
         named(" under", rule),
         clock(failing.since_s),
         named(" for the client", failing.client),

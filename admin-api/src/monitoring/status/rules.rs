@@ -66,8 +66,8 @@ impl Facts {
 
     fn misses(&self) -> Vec<MissRow> {
         let mut by_rule = BTreeMap::<&str, MissCounts<&str, 1>>::new();
-        for ((kind, request), series) in self.evidence.traffic().flat_map(|traffic| &traffic.misses)
-        {
+        let namespaces = self.evidence.namespaces.values();
+        for ((kind, request), series) in namespaces.flat_map(|traffic| &traffic.misses) {
             let sums = self.evidence.by_rule.get(&kind.rule);
             let guards =
                 sums.is_some_and(|sums| sums.outcomes().total() + sums.observed.requests > 0);
