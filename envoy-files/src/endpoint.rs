@@ -25,26 +25,22 @@ pub(crate) fn is_local(host: &str) -> bool {
     host.parse().map_or(host == "localhost", |it: IpAddr| it.is_loopback())
 }
 
-/// The text is not an endpoint.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("write a host and a port, as payments.internal:8080 or [::1]:8080")]
-pub struct EndpointError;
-
 impl FromStr for Endpoint {
-    type Err = EndpointError;
+    type Err = &'static str;
 
-    fn from_str(text: &str) -> Result<Self, EndpointError> {
-        let (host, port) = text.rsplit_once(':').ok_or(EndpointError)?;
-        let port = port.parse().ok().filter(|port| *port != 0).ok_or(EndpointError)?;
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        const ADVICE: &str = "write a host and a port, as payments.internal:8080 or [::1]:8080";
+        let (host, port) = text.rsplit_once(':').ok_or(ADVICE)?;
+        let port = port.parse().ok().filter(|port| *port != 0).ok_or(ADVICE)?;
         let literal = host.strip_prefix('[').and_then(|it| it.strip_suffix(']'));
         let is_name = |it: &str| {
             let ascii = |byte: u8| byte.is_ascii_alphanumeric() || b"-._".contains(&byte);
             !it.is_empty() && it.bytes().all(ascii)
         };
         let host = match literal {
-            Some(it) => it.parse::<std::net::Ipv6Addr>().map_err(|_| EndpointError)?.to_string(),
+            Some(it) => it.parse::<std::net::Ipv6Addr>().map_err(|_| ADVICE)?.to_string(),
             None if is_name(host) => host.to_owned(),
-            None => return Err(EndpointError),
+            None => return Err(ADVICE),
         };
         Ok(Self { host, port })
     }

@@ -226,6 +226,6 @@ fn flag(field: &str) -> String {
         None if field.contains(".once_per") => "--once-per".to_owned(),
         None if field.contains(".one_at_a_time") => "--one-at-a-time".to_owned(),
         None if field.contains(".label") => "--label".to_owned(),
-        None => String::new(),
+        None => field.to_owned(),
     }
 }

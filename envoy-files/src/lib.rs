@@ -48,19 +48,18 @@ mod yaml;
 
 pub use coverage::differences::{DIFFERENCES, Difference};
 pub use coverage::filters::{Filter, NamedRule, with_filters};
-pub use endpoint::{Endpoint, EndpointError};
+pub use endpoint::Endpoint;
 pub use finding::{Finding, Findings, Fix, Place};
 pub use input::{Document, InputError};
 pub use into::{Fitted, IntoError, IntoRequest, Removed, into, remove};
 pub use lint::{Lint, Severity};
 pub use network::Network;
 pub use order_flags::OrderFlags;
-pub use output::{Output, brief, human, json, report, report_for_people};
+pub use output::{EXIT_UNUSABLE, Output, as_lines, brief, human, json, report, report_for_people};
 pub use source::read_resources;
 pub use write::{
-    IMAGE, Local, Manifests, Platform, PlatformError, RouteName, RouteNameError, STATE_SERVICE,
-    Stage, StageError, Target, TargetError, UpstreamTls, Values, default_rules, envoy_config,
-    envoy_config_without_authentication, has_only_senders, local, manifests, needs_api_key,
+    IMAGE, Local, Manifests, Platform, RouteName, STATE_SERVICE, Stage, Target, UpstreamTls,
+    Values, default_rules, envoy_config, has_only_senders, local, manifests, needs_api_key,
     prints_api_keys, variables, with_servers,
 };
 

@@ -1,12 +1,15 @@
 //! Writes flags of `latchkey envoy-config` and `latchkey up` into a rule. An example is `--once-per`, which says where
 //! a request has the number of an order that may be paid only once.
 
-use latchkey_core::config::{ClientName, Config, Part, Rule};
+use latchkey_core::config::{ClientName, Part, Rule};
 use serde_json::{Value, json};
 
 use crate::edit::{self, Change};
 use crate::input::{Document, InputError};
 use crate::rules::{has_shared_client, with_waits};
+
+const UNCLEAR_ORDERS: &str = "another rule already has `once_per`, so write this one into rules.json. Rules that \
+    pay the same orders need the same name in `orders`, and a rule for refunds needs another";
 
 /// The values of the flags.
 #[derive(Clone, Debug, Default)]
@@ -62,8 +65,10 @@ impl OrderFlags {
         let config = rules.config()?;
         let rule = &config.rules[at];
         let written = &rules.json()["rules"][at];
-        if !self.fit_any_rule() {
-            self.validate(written)?;
+        // The filter would take `body:a,body:b` for one field, and reject every request.
+        if self.once_per.iter().any(|part| part.contains(',')) {
+            let reason = "--once-per: has a comma. Repeat the flag for each part".to_owned();
+            return Err(InputError::whole(Document::COMMAND_LINE, reason));
         }
         let mut fields = self.path_fields(written);
         fields.extend(self.client_fields(rule, written)?);
@@ -71,8 +76,9 @@ impl OrderFlags {
         fields.extend(self.on_store_loss.as_ref().map(|choice| ("on_store_loss", json!(choice))));
         fields.extend(self.timeout_ms.map(|ms| ("execute.timeout_ms", json!(ms))));
         if !self.once_per.is_empty() {
-            if let Some(reason) = unclear_group(&config, rule) {
-                return Err(InputError::whole(&rules.name, reason));
+            if rule.once_per.is_none() && config.rules.iter().any(|other| other.once_per.is_some())
+            {
+                return Err(InputError::whole(&rules.name, UNCLEAR_ORDERS.to_owned()));
             }
             // The filter demands this field. The finding `order-numbers-guessable` then warns the user.
             let is_shared = has_shared_client(rule) || !self.credentials.is_empty();
@@ -90,10 +96,8 @@ impl OrderFlags {
             }
         }
         let text = edit::apply(rules, &changes)?;
-        if let Err(errors) = Config::from_json(text.as_bytes()) {
-            let reason = format!("the flags do not fit the rule `{}`: {errors}", rule.name);
-            return Err(InputError::whole(&rules.name, reason));
-        }
+        // Under this name, an error names the flag.
+        Document { name: Document::COMMAND_LINE.to_owned(), text: text.clone() }.config()?;
         let rules = Document { name: rules.name.clone(), text };
         if self.timeout_ms.is_some() { with_waits(&config, &rules) } else { Ok(rules) }
     }
@@ -162,26 +166,6 @@ impl OrderFlags {
         fields.push(("fingerprint", fingerprint));
         Ok(fields)
     }
-
-    /// Lets the filter's own code judge the values, in a rule that has only the paths of the `written` one.
-    fn validate(&self, written: &Value) -> Result<(), InputError> {
-        // The filter would take `body:a,body:b` for one field, and reject every request.
-        if self.once_per.iter().any(|part| part.contains(',')) {
-            let reason = "--once-per: has a comma. Repeat the flag for each part".to_owned();
-            return Err(InputError::whole(Document::COMMAND_LINE, reason));
-        }
-        let mut rule = json!({ "paths": written["paths"], "client": { "jwt_claim": "sub" } });
-        if !self.whole_paths.is_empty() {
-            rule["paths"] = json!(self.whole_paths);
-        } else if let Some(matches) = written.get("match") {
-            rule["match"] = matches.clone();
-        }
-        for (field, value) in self.fields() {
-            rule[field] = value;
-        }
-        let text = json!({ "rules": [rule] }).to_string();
-        Document { name: Document::COMMAND_LINE.to_owned(), text }.config().map(drop)
-    }
 }
 
 /// A regular expression for a whole path. It has no names, because two paths can have the same `{name}`.
@@ -190,21 +174,4 @@ fn pattern(path: &str) -> String {
     // As for an entry of `paths`.
     let format = if texts.len() > 1 { r"(\.[^/.]+)?" } else { "" };
     texts.join("[^/]+") + format
-}
-
-/// Only the user knows whether a second rule is another way to pay the same orders, or a refund.
-fn unclear_group(config: &Config, rule: &Rule) -> Option<String> {
-    if rule.once_per.is_some() {
-        return None;
-    }
-    let (other, once_per) = config.rules.iter().find_map(|it| Some((it, it.once_per.as_ref()?)))?;
-    let (name, other) = (&rule.name, &other.name);
-    let group = Value::from(once_per.orders.as_deref().unwrap_or(other));
-    let rules = if once_per.orders.is_some() { "it" } else { "both rules" };
-    Some(format!(
-        "the rule `{other}` already has `once_per`, and flags cannot say whether `{name}` shares its \
-         orders. Write `once_per` into the rule `{name}` yourself. If it pays the same orders, give \
-         {rules} `\"orders\": {group}`. If it does something else, such as a refund, give each rule its \
-         own name in `orders`"
-    ))
 }

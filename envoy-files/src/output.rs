@@ -1,6 +1,6 @@
 //! Formats the findings of `latchkey check` as text or JSON. `Output` is what a command prints, with its exit code.
 
-use std::fmt::Write as _;
+use std::fmt::{Display, Write as _};
 
 use serde::Serialize;
 
@@ -9,8 +9,8 @@ use crate::input::InputError;
 use crate::lint::{Lint, Severity};
 use crate::route_list::RouteList;
 
-/// The exit code if a file is unreadable or invalid.
-const EXIT_UNUSABLE: u8 = 2;
+/// The exit code if a file is invalid, or cannot be read or written.
+pub const EXIT_UNUSABLE: u8 = 2;
 
 /// What a command prints, and its exit code.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,6 +24,12 @@ pub struct Output {
 }
 
 impl Output {
+    /// The output for a generated file.
+    pub(crate) fn generated(stdout: String, findings: &Findings, notes: &[impl Display]) -> Self {
+        let found = if findings.all().is_empty() { String::new() } else { human(findings) };
+        Self { stdout, stderr: found + &as_lines(notes), code: findings.exit_code(false) }
+    }
+
     /// The output for a file that cannot be checked.
     #[must_use]
     pub fn unusable(error: &InputError, as_json: bool) -> Self {
@@ -31,6 +37,16 @@ impl Output {
         let stdout = if as_json { json() } else { String::new() };
         Self { stdout, stderr: format!("latchkey: {error}\n"), code: EXIT_UNUSABLE }
     }
+}
+
+/// Messages for standard error.
+#[must_use]
+pub fn as_lines(notes: &[impl Display]) -> String {
+    let mut text = String::new();
+    for note in notes {
+        text += &format!("latchkey: {note}\n");
+    }
+    text
 }
 
 /// The routes and then the findings, as text.

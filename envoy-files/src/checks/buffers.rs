@@ -7,12 +7,12 @@ use super::{Case, Findings, Lint};
 use crate::node::Node;
 
 /// Envoy's default (`Listener.per_connection_buffer_limit_bytes`).
-const LIMIT_DEFAULT_BYTES: u64 = 1024 * 1024;
+pub(crate) const BUFFER_DEFAULT_BYTES: u64 = 1024 * 1024;
 
 /// Envoy's default for HTTP/2 and HTTP/3.
 const WINDOW_DEFAULT_BYTES: u64 = 16 * 1024 * 1024;
 
-const LIMIT: &str = "per_connection_buffer_limit_bytes";
+pub(crate) const BUFFER: &str = "per_connection_buffer_limit_bytes";
 const WINDOW: &str = "initial_stream_window_size";
 
 /// Routes and virtual hosts can raise every limit with these fields. The second is deprecated.
@@ -64,7 +64,7 @@ fn limits(case: &Case<'_>) -> Vec<Limit> {
         let fields = format!("{parents}{field}");
         Limit { field, path: node.path_of(&fields), bytes: node.number(&fields).unwrap_or(default) }
     };
-    let http1 = limit(listener, "", LIMIT, LIMIT_DEFAULT_BYTES);
+    let http1 = limit(listener, "", BUFFER, BUFFER_DEFAULT_BYTES);
     let http2 = limit(manager, "http2_protocol_options.", WINDOW, WINDOW_DEFAULT_BYTES);
     let quic = "udp_listener_config.quic_options.quic_protocol_options.";
     match manager.text("codec_type") {

@@ -4,13 +4,10 @@
 use super::{Case, Findings, Inner, Lint};
 use crate::endpoint::is_local;
 use crate::node::Node;
-use crate::read::{Manager, has_tls, protocol};
+use crate::read::{Manager, TOKEN, has_tls, lb_endpoints, protocol};
 use crate::rules::execute_cluster;
 
 const EXTENSION: &str = "InternalListener";
-
-/// The variable from which the server reads its token.
-const TOKEN: &str = "LATCHKEY_TOKEN";
 
 /// The solution if something is not in this document.
 const ELSEWHERE: &str = "check a document that contains it";
@@ -80,10 +77,8 @@ pub(super) fn check_enforced(case: &Case<'_>, found: &mut Findings) {
 
 /// An address of the cluster on another machine.
 fn remote_address<'a>(cluster: &Node<'a>) -> Option<&'a str> {
-    let localities = cluster.items("load_assignment.endpoints");
-    let endpoints = localities.iter().flat_map(|it| it.items("lb_endpoints"));
     let mut addresses =
-        endpoints.filter_map(|it| it.text("endpoint.address.socket_address.address"));
+        lb_endpoints(cluster).filter_map(|it| it.text("endpoint.address.socket_address.address"));
     addresses.find(|address| !is_local(address))
 }
 
@@ -135,8 +130,7 @@ fn check_tls(case: &Case<'_>, cluster: &Node<'_>, found: &mut Findings) {
 
 /// Checks that Envoy notices if one of several servers is down.
 fn check_health(case: &Case<'_>, cluster: &Node<'_>, found: &mut Findings) {
-    let localities = cluster.items("load_assignment.endpoints");
-    let servers = localities.iter().flat_map(|it| it.items("lb_endpoints")).count();
+    let servers = lb_endpoints(cluster).count();
     let notices =
         !cluster.items("health_checks").is_empty() || cluster.get("outlier_detection").is_some();
     if servers > 1 && !notices {

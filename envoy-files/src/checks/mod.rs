@@ -25,15 +25,16 @@ mod timeouts;
 
 use latchkey_core::config::{Config, Execute, Rule, RuleMode};
 
+pub(crate) use self::buffers::{BUFFER, BUFFER_DEFAULT_BYTES};
 pub(crate) use self::identity::{
-    DECLARE, EARLY, SAME_CLIENTS, SET_BY, is_written_by_filter, should_remove,
+    CERTIFICATE_HEADER, DECLARE, EARLY, SAME_CLIENTS, SET_BY, is_written_by_filter, should_remove,
 };
 pub(crate) use self::listening::listening_max_that_fits;
 pub(crate) use self::order::is_authentication;
 pub(crate) use self::paths::Widening;
 pub(crate) use self::repeats::Retries;
 pub(crate) use self::replies::{OWN_REPLIES, mappers_for_our_replies};
-pub(crate) use self::timeouts::ROUTE_TIMEOUT_DEFAULT_MS;
+pub(crate) use self::timeouts::{MARGIN_MS, ROUTE_TIMEOUT_DEFAULT_MS, STREAM_IDLE_DEFAULT_MS};
 use crate::finding::{Findings, Place};
 use crate::input::{Document, InputError};
 use crate::lint::Lint;

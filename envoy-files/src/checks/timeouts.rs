@@ -11,13 +11,13 @@ use crate::rules::{client_wait_ms, execute_cluster};
 pub(crate) const ROUTE_TIMEOUT_DEFAULT_MS: u64 = 15_000;
 
 /// Envoy's default (`HttpConnectionManager.stream_idle_timeout`).
-const STREAM_IDLE_TIMEOUT_DEFAULT_MS: u64 = 300_000;
+pub(crate) const STREAM_IDLE_DEFAULT_MS: u64 = 300_000;
 
 /// This request header overrides the timeout of every route.
 const NO_ROUTE_TIMEOUT: (&str, &str) = ("x-envoy-upstream-rq-timeout-ms", "0");
 
-/// The margin of suggested timeouts.
-const MARGIN_MS: u64 = 30_000;
+/// How much longer than a client's longest wait a suggested or raised timeout is.
+pub(crate) const MARGIN_MS: u64 = 30_000;
 
 pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     outer(case, found);
@@ -84,7 +84,7 @@ fn outer(case: &Case<'_>, found: &mut Findings) {
     }
     let limits = [
         ("request_timeout", None),
-        ("stream_idle_timeout", Some(STREAM_IDLE_TIMEOUT_DEFAULT_MS)),
+        ("stream_idle_timeout", Some(STREAM_IDLE_DEFAULT_MS)),
         ("common_http_protocol_options.max_stream_duration", None),
     ];
     for (field, default) in limits {
@@ -138,7 +138,7 @@ impl Limit {
 
 fn limits_of_listener(inner: &Manager<'_>) -> Vec<Limit> {
     let fields = [
-        ("stream_idle_timeout", Some(STREAM_IDLE_TIMEOUT_DEFAULT_MS)),
+        ("stream_idle_timeout", Some(STREAM_IDLE_DEFAULT_MS)),
         ("common_http_protocol_options.max_stream_duration", None),
     ];
     fields

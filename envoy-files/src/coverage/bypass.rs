@@ -11,7 +11,7 @@ use super::upstream::Rewrite;
 use crate::finding::Findings;
 use crate::lint::Lint;
 use crate::node::Node;
-use crate::read::{Gateway, RULE};
+use crate::read::{Gateway, RULE, lb_endpoints};
 
 /// A route that forwards requests upstream, with its path rewrite and the services that it leads to.
 struct Way<'r> {
@@ -126,9 +126,7 @@ fn ways<'r>(gateway: &Gateway<'_>, listeners: &'r [Listener<'r>]) -> Vec<Way<'r>
 
 /// A cluster's first endpoint address in sort order. It shows when two clusters lead to the same service.
 fn address(cluster: &Node<'_>) -> Option<String> {
-    let localities = cluster.items("load_assignment.endpoints");
-    let endpoints = localities.iter().flat_map(|it| it.items("lb_endpoints"));
-    let sockets = endpoints.filter_map(|it| it.at("endpoint.address.socket_address"));
+    let sockets = lb_endpoints(cluster).filter_map(|it| it.at("endpoint.address.socket_address"));
     sockets
         .filter_map(|it| Some(format!("{}:{}", it.text("address")?, it.number("port_value")?)))
         .min()

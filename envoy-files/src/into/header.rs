@@ -30,12 +30,6 @@ fn declare_proxy(target: &Target<'_>, proxy: Option<&str>, plan: &mut Plan) {
     let mut declared = earlier.clone();
     declared.retain(|name, _| headers.contains(&name.as_str()));
     if let Some(proxy) = proxy {
-        if headers.is_empty() {
-            plan.explain(format!(
-                "In {}, no client's name comes in a header from outside Envoy, so `--client-header-set-by` changes nothing.",
-                target.listener()
-            ));
-        }
         let new = headers.iter().find(|it| declared.get(**it).is_none_or(|old| old != proxy));
         if let Some(header) = new.filter(|_| plan.has_several_chains) {
             return refuse_several_chains(target, header, plan);

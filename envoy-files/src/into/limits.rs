@@ -6,21 +6,14 @@ use latchkey_core::config::{Config, Execute, Rule};
 use super::plan::{Plan, Target};
 use super::reach::Reach;
 use super::rules;
+use crate::checks::{BUFFER, BUFFER_DEFAULT_BYTES, MARGIN_MS, STREAM_IDLE_DEFAULT_MS};
 use crate::edit::Change;
 use crate::input::InputError;
 use crate::node::Node;
 use crate::rules::client_wait_ms;
 
-const BUFFER: &str = "per_connection_buffer_limit_bytes";
 const WINDOW: &str = "http2_protocol_options.initial_stream_window_size";
 const STREAM_IDLE: &str = "stream_idle_timeout";
-
-/// Envoy's defaults.
-const BUFFER_DEFAULT_BYTES: u64 = 1024 * 1024;
-const STREAM_IDLE_DEFAULT_MS: u64 = 300_000;
-
-/// How much longer than a client's longest wait a raised timeout is.
-const MARGIN_MS: u64 = 30_000;
 
 /// `reaches` has the routes of each rule.
 pub(super) fn plan(target: &Target<'_>, config: &Config, reaches: &[Reach<'_>], plan: &mut Plan) {

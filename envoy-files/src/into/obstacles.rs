@@ -14,7 +14,7 @@ use crate::execution::{
 };
 use crate::lint::Lint;
 use crate::node::Node;
-use crate::read::{RULE, Route, http_options};
+use crate::read::{RULE, Route, http_options, lb_endpoints};
 
 /// The way out of most obstacles.
 pub(super) const ATTACHED: &str = "`\"execute\": { \"mode\": \"attached\" }` in each rule, so that Envoy's own router \
@@ -251,9 +251,7 @@ pub(super) const SUBSETS: &str = "envoy.lb";
 
 /// A header carries a subset's value as a string, which equals no number and no boolean.
 fn has_typed_subsets(cluster: &Node<'_>) -> bool {
-    let localities = cluster.items("load_assignment.endpoints");
-    let endpoints = localities.iter().flat_map(|it| it.items("lb_endpoints"));
-    let namespaces = endpoints.filter_map(|it| it.at("metadata.filter_metadata"));
+    let namespaces = lb_endpoints(cluster).filter_map(|it| it.at("metadata.filter_metadata"));
     let mut values = namespaces.filter_map(|it| it.value().get(SUBSETS)?.as_object());
     values.any(|it| !it.values().all(Value::is_string))
 }

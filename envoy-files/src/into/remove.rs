@@ -11,19 +11,6 @@ use crate::source::Source;
 /// How many of the lines that still name Latchkey a message lists.
 const LINES_MAX: usize = 10;
 
-/// Words that the removal takes out of the file or leaves in it, and what follows for the user.
-const CONSEQUENCES: [(&str, &str); 2] = [
-    (
-        "idempotency-key",
-        "Your CORS policy may no longer allow `idempotency-key`. If web pages still send that header, add it \
-         to `allow_headers`, or browsers block their requests.",
-    ),
-    (
-        HEADER_REMOVAL,
-        "Envoy no longer removes the client's header before your authentication sets it.",
-    ),
-];
-
 /// Takes Latchkey out of the listener with this name, or else out of all of Envoy's configuration.
 ///
 /// # Errors
@@ -71,13 +58,6 @@ pub fn remove(
         let (rest, _) = fit(&old, &new, &IntoRequest::default())?;
         return Ok(Removed { text: rest.text, resources: rest.resources, reasons });
     }
-    if !has_record {
-        reasons.push(
-            "The file does not say what else was changed for Latchkey. Raised limits, idle timeouts and \
-             `payload_in_metadata` stay, and do no harm."
-                .to_owned(),
-        );
-    }
     reasons.extend(new.files.iter().filter_map(leftovers));
     Ok(Removed { text: new.file().text.clone(), resources: new.files[1..].to_vec(), reasons })
 }
@@ -96,11 +76,16 @@ fn consequences(old: &Source, new: &Source) -> Vec<String> {
                 .to_owned(),
         );
     }
-    for (word, consequence) in CONSEQUENCES {
-        let is_relevant = word == HEADER_REMOVAL || after.contains("cors");
-        if is_relevant && before.contains(word) && !after.contains(word) {
-            reasons.push(consequence.to_owned());
-        }
+    let is_gone = |word: &str| before.contains(word) && !after.contains(word);
+    if is_gone("idempotency-key") && after.contains("cors") {
+        let reason = "Your CORS policy may no longer allow `idempotency-key`. If web pages still send that header, \
+                      add it to `allow_headers`, or browsers block their requests.";
+        reasons.push(reason.to_owned());
+    }
+    if is_gone(HEADER_REMOVAL) {
+        let reason =
+            "Envoy no longer removes the client's header before your authentication sets it.";
+        reasons.push(reason.to_owned());
     }
     reasons
 }

@@ -34,15 +34,14 @@ pub(crate) use guard::Guard;
 pub(crate) use hosts::VirtualHosts;
 pub(crate) use manager::{Manager, is_set};
 pub(crate) use matcher::{ANY_METHOD, Matcher, Overlap, overlap};
-use resources::Resources;
 pub(crate) use routes::{RULE, Route, Traffic};
 pub(crate) use routing::{Choice, Handling, Routing, handling, handlings};
 
 /// The cluster of the internal listener, for rules that name none.
 pub(crate) const EXECUTE_CLUSTER: &str = "latchkey_execute";
 
-/// The listener in our manifests for Istio that only keeps the filter's VM alive. No request can reach it.
-const VM_LISTENER: &str = "latchkey_vm";
+/// The variable with the server's token, if the rules name no other.
+pub(crate) const TOKEN: &str = "LATCHKEY_TOKEN";
 
 /// A document with Envoy's configuration.
 pub(crate) struct Gateway<'a> {
@@ -50,6 +49,7 @@ pub(crate) struct Gateway<'a> {
     yaml: &'a Yaml,
     /// The bootstrap, if the document has one.
     pub(crate) bootstrap: Option<Node<'a>>,
+    /// Whether Envoy has no clusters and listeners from other sources.
     are_complete: bool,
     /// Whether it shows what an Envoy runs.
     pub(crate) is_dump: bool,
@@ -62,6 +62,7 @@ pub(crate) struct Gateway<'a> {
     pub(crate) rejected_updates: Vec<Node<'a>>,
     clusters: Vec<Node<'a>>,
     route_configs: Vec<Node<'a>>,
+    /// Filters that listeners only name (`config_discovery`).
     extensions: Vec<Node<'a>>,
 }
 
@@ -78,32 +79,6 @@ pub(crate) enum Inner<'a> {
 }
 
 impl<'a> Gateway<'a> {
-    pub(crate) fn new(document: &'a str, yaml: &'a Yaml) -> Self {
-        let resources = Resources::of(&Node::noting(&yaml.value, &yaml.unreadable));
-        let managers_of = |listeners: &[Node<'a>]| {
-            let serving = listeners.iter().filter(|it| it.text("name") != Some(VM_LISTENER));
-            serving.flat_map(|it| Manager::all_of(it, &resources.extensions)).collect()
-        };
-        let managers = managers_of(&resources.listeners);
-        let draining = managers_of(&resources.draining_listeners);
-        let draining_listeners = resources.draining_listeners.len();
-        let Resources { bootstrap, are_complete, is_dump, clusters, route_configs, .. } = resources;
-        Self {
-            document,
-            yaml,
-            bootstrap,
-            are_complete,
-            is_dump,
-            managers,
-            draining,
-            draining_listeners,
-            rejected_updates: resources.rejected_updates,
-            clusters,
-            route_configs,
-            extensions: resources.extensions,
-        }
-    }
-
     /// A place in this document.
     pub(crate) fn place(&self, path: &str, listener: Option<&str>) -> Place {
         Place {
@@ -214,9 +189,7 @@ impl<'a> Gateway<'a> {
     /// The target of executions through this cluster.
     pub(crate) fn inner(&'a self, cluster: &str) -> Inner<'a> {
         let Some(cluster) = self.cluster(cluster) else { return Inner::NoCluster };
-        let localities = cluster.items("load_assignment.endpoints");
-        let mut endpoints = localities.iter().flat_map(|it| it.items("lb_endpoints"));
-        let name = endpoints
+        let name = lb_endpoints(cluster)
             .find_map(|it| it.text("endpoint.address.envoy_internal_address.server_listener_name"));
         let Some(name) = name else { return Inner::Elsewhere(cluster.clone()) };
         let managers = self.managers.iter();
@@ -261,12 +234,12 @@ pub(crate) fn endpoints(cluster: &Node<'_>) -> Vec<Endpoint> {
         let port = address.number("port_value")?.try_into().ok()?;
         Some(Endpoint { host: address.text("address")?.to_owned(), port })
     };
-    cluster
-        .items("load_assignment.endpoints")
-        .iter()
-        .flat_map(|locality| locality.items("lb_endpoints"))
-        .filter_map(endpoint)
-        .collect()
+    lb_endpoints(cluster).filter_map(endpoint).collect()
+}
+
+pub(crate) fn lb_endpoints<'a>(cluster: &Node<'a>) -> impl Iterator<Item = Node<'a>> {
+    let localities = cluster.items("load_assignment.endpoints").into_iter();
+    localities.flat_map(|locality| locality.items("lb_endpoints"))
 }
 
 pub(crate) fn has_tls(cluster: &Node<'_>) -> bool {

@@ -4,10 +4,8 @@
 use latchkey_core::config::{ClientName, Config, Rule};
 use serde::Serialize;
 
+use crate::checks::CERTIFICATE_HEADER;
 use crate::rules::leaves_logins_to_service;
-
-/// Envoy writes the client's certificate to this header.
-pub(super) const CERTIFICATE_HEADER: &str = "x-forwarded-client-cert";
 
 /// The service needs these as its client has sent them.
 pub(super) const SERVICES_CREDENTIALS: [&str; 3] =
@@ -96,7 +94,8 @@ fn add_new<'a>(names: &mut Vec<&'a str>, name: &'a str) {
 }
 
 /// Whether a rule reads the client's name that the template's authentication sets.
-pub(super) fn needs_api_key(config: &Config) -> bool {
+#[must_use]
+pub fn needs_api_key(config: &Config) -> bool {
     config.rules.iter().flat_map(client_headers).next().is_some()
 }
 

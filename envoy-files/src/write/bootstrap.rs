@@ -6,14 +6,14 @@ use std::net::SocketAddr;
 use serde::Serialize;
 
 use super::authentication::{Authentication, has_only_senders};
-use super::default_rules::default_rules;
 use super::routes::Routing;
-use super::state::{TOKEN, with_state};
+use super::state::with_state;
 use super::surroundings::Surroundings;
 use super::template;
 use super::tls::{StateTls, UpstreamTls};
 use crate::endpoint::{Endpoint, is_local};
 use crate::input::{Document, InputError};
+use crate::read::TOKEN;
 use crate::rules::with_waits;
 
 /// The values to fill in.
@@ -92,15 +92,13 @@ struct ApiKey<'a> {
     key: &'a str,
 }
 
-/// Writes Envoy's configuration around the filter's configuration in `file`, or around the default rules.
+/// Writes Envoy's configuration around the filter's configuration in `document`.
 pub(super) fn render(
     values: &Values,
-    file: Option<&Document>,
+    document: &Document,
     variant: Variant,
 ) -> Result<String, InputError> {
     let Values { listen, upstream, upstream_tls, state, state_tls, filter, api_keys } = values;
-    let default = default_rules(None)?;
-    let document = file.unwrap_or(&default);
     let document = &with_waits(&document.config()?, document)?;
     let mut config = document.config()?;
     config.state.token_env.get_or_insert_with(|| TOKEN.to_owned());

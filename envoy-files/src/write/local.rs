@@ -17,9 +17,9 @@ pub struct Local {
 /// # Errors
 /// If the filter's configuration is invalid.
 pub fn local(values: &Values, config: &Document, admin_port: u16) -> Result<Local, InputError> {
-    let authenticates = needs_api_key(Some(config));
+    let authenticates = needs_api_key(&config.config()?);
     let variant = Variant { authenticates, admin_port, is_for_up: true };
-    let text = bootstrap::render(values, Some(config), variant)?;
+    let text = bootstrap::render(values, config, variant)?;
     let envoy = Document { name: "envoy.yaml".to_owned(), text };
     let mut findings = check(None, Some(&envoy))?;
     // `latchkey up` has its own warning, for the case that other machines can reach it.

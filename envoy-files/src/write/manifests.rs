@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use latchkey_core::config::{ClientName, Config, Execute, ExecuteTo, Rule};
 use serde::Serialize;
 
-use super::authentication::{CERTIFICATE_HEADER, client_headers};
+use super::authentication::client_headers;
 use super::choices::{Choice, with_choices};
 use super::default_rules::default_rules;
 use super::dump::{self, Question};
@@ -20,10 +20,11 @@ use super::state::with_state;
 use super::surroundings::Surroundings;
 use super::template::{self, yaml_string};
 use super::tls::StateTls;
+use crate::checks::CERTIFICATE_HEADER;
 use crate::coverage::differences;
 use crate::endpoint::Endpoint;
 use crate::rules::{execute_cluster, is_direct};
-use crate::{Document, Findings, InputError, Lint};
+use crate::{Document, Findings, InputError, Lint, Output};
 
 /// The port of the state endpoint in the chart's Services.
 const CHART_PORT: u16 = 7070;
@@ -56,15 +57,6 @@ pub struct Manifests {
     pub state_tls: Option<String>,
     /// The filter's image.
     pub filter: String,
-}
-
-/// The result for the user.
-pub(super) struct Printed {
-    /// Empty if the manifests would not be safe. `findings` then say why.
-    pub(super) text: String,
-    pub(super) findings: Findings,
-    /// What was chosen, and what is left to do.
-    pub(super) notes: Vec<String>,
 }
 
 /// The names that the templates can use.
@@ -137,7 +129,7 @@ impl SecretVariable {
 }
 
 /// Writes the manifests around the filter's configuration in `file`, or around the default rules.
-pub(super) fn print(values: &Manifests, file: Option<&Document>) -> Result<Printed, InputError> {
+pub(super) fn print(values: &Manifests, file: Option<&Document>) -> Result<Output, InputError> {
     check_flags(values)?;
     let rules = match file {
         Some(file) => file.clone(),
@@ -161,7 +153,7 @@ pub(super) fn print(values: &Manifests, file: Option<&Document>) -> Result<Print
     let mut notes = plan.notes;
     notes.extend(dropped_protection(values).map(str::to_owned));
     if !plan.refusals.all().is_empty() {
-        return Ok(Printed { text: String::new(), findings: plan.refusals, notes });
+        return Ok(Output::generated(String::new(), &plan.refusals, &notes));
     }
     let mut findings = crate::check(file, None)?;
     plan.warnings.all().iter().for_each(|it| findings.push(it.clone()));
@@ -182,7 +174,7 @@ pub(super) fn print(values: &Manifests, file: Option<&Document>) -> Result<Print
     if text.contains(&values.filter) {
         notes.extend(image::check(&values.filter, values.dump.is_some())?);
     }
-    Ok(Printed { text, findings, notes })
+    Ok(Output::generated(text, &findings, &notes))
 }
 
 /// Istio names the clusters of services, and balances and encrypts the way to them.

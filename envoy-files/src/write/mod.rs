@@ -25,52 +25,37 @@ mod tls;
 
 use crate::edit::{self, Change};
 use crate::endpoint::Endpoint;
-use crate::read::Gateway;
-use crate::{Document, Findings, InputError, Output, check, human};
+use crate::read::{Gateway, TOKEN};
+use crate::{Document, InputError, Output, check};
 use authentication::Authentication;
 pub(crate) use authentication::client_headers;
+pub use authentication::needs_api_key;
 pub use bootstrap::Values;
 use bootstrap::Variant;
 pub use default_rules::default_rules;
 pub use image::IMAGE;
 pub use local::{Local, local};
 pub use manifests::{Manifests, STATE_SERVICE};
-pub use platform::{
-    Platform, PlatformError, RouteName, RouteNameError, Stage, StageError, Target, TargetError,
-};
-pub(crate) use state::TOKEN;
+pub use platform::{Platform, RouteName, Stage, Target};
 pub use tls::UpstreamTls;
 
 /// Returns what `latchkey envoy-config` prints: the configuration, and what `latchkey check` finds
-/// in it. `config` is the filter's configuration.
-#[must_use]
-pub fn envoy_config(values: &Values, config: Option<&Document>) -> Output {
-    let mut next_steps = Vec::new();
-    let mut output = printed(|| {
-        let text = bootstrap::render(values, config, Variant::USUAL)?;
-        if let Some(document) = config {
-            let config = document.config()?;
-            next_steps = Authentication::new(&config).next_steps(&config);
-        }
-        checked(text)
-    });
-    for step in next_steps {
-        output.stderr += &format!("latchkey: {step}\n");
-    }
-    output
-}
-
-/// Like [`envoy_config`], for a gateway that asks nobody for an API key.
-#[must_use]
-pub fn envoy_config_without_authentication(values: &Values, config: Option<&Document>) -> Output {
-    let variant = Variant { authenticates: false, ..Variant::USUAL };
-    printed(|| checked(bootstrap::render(values, config, variant)?))
-}
-
-fn checked(text: String) -> Result<(String, Findings), InputError> {
+/// in it.
+///
+/// # Errors
+/// If the rules are invalid.
+pub fn envoy_config(
+    values: &Values,
+    rules: &Document,
+    authenticates: bool,
+) -> Result<Output, InputError> {
+    let text = bootstrap::render(values, rules, Variant { authenticates, ..Variant::USUAL })?;
     let envoy = Document { name: "envoy.yaml".to_owned(), text };
     let findings = check(None, Some(&envoy))?;
-    Ok((envoy.text, findings))
+    let config = rules.config()?;
+    let steps =
+        if authenticates { Authentication::new(&config).next_steps(&config) } else { Vec::new() };
+    Ok(Output::generated(envoy.text, &findings, &steps))
 }
 
 /// Whether all rules are for senders of events that have no API key.
@@ -89,43 +74,17 @@ pub fn prints_api_keys(config: &Document) -> bool {
 /// rules. It prints no manifests that would be unsafe in the Envoy of the dump.
 #[must_use]
 pub fn manifests(values: &Manifests, config: Option<&Document>) -> Output {
-    let mut notes = Vec::new();
-    let mut output = printed(|| {
-        let result = manifests::print(values, config)?;
-        notes = result.notes;
-        Ok((result.text, result.findings))
-    });
-    for note in notes {
-        output.stderr += &format!("latchkey: {note}\n");
-    }
-    output
-}
-
-/// Whether the gateway of `latchkey up` asks clients for an API key.
-#[must_use]
-pub fn needs_api_key(config: Option<&Document>) -> bool {
-    config.is_none_or(|it| it.config().is_ok_and(|it| authentication::needs_api_key(&it)))
+    manifests::print(values, config).unwrap_or_else(|error| Output::unusable(&error, false))
 }
 
 /// The environment variables that the filter reads with this configuration: its secrets, then the token.
 ///
 /// # Errors
 /// If the configuration is invalid.
-pub fn variables(config: Option<&Document>) -> Result<Vec<String>, InputError> {
-    let default = default_rules(None)?;
-    let config = config.unwrap_or(&default).config()?;
+pub fn variables(rules: &Document) -> Result<Vec<String>, InputError> {
+    let config = rules.config()?;
     let token = config.state.token_env.unwrap_or_else(|| TOKEN.to_owned());
     Ok(config.secrets.into_iter().map(|it| it.env).chain([token]).collect())
-}
-
-fn printed(render: impl FnOnce() -> Result<(String, Findings), InputError>) -> Output {
-    match render() {
-        Ok((stdout, findings)) => {
-            let stderr = if findings.all().is_empty() { String::new() } else { human(&findings) };
-            Output { stdout, stderr, code: findings.exit_code(false) }
-        }
-        Err(error) => Output::unusable(&error, false),
-    }
 }
 
 /// Adds `more` servers to the `text` that [`envoy_config`] has printed for these `values` and `rules`.

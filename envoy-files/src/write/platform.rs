@@ -18,21 +18,16 @@ pub enum Platform {
     IstioSidecar,
 }
 
-/// The text is not a platform.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("use envoy-gateway, istio-gateway, istio-gateway-api or istio-sidecar")]
-pub struct PlatformError;
-
 impl FromStr for Platform {
-    type Err = PlatformError;
+    type Err = &'static str;
 
-    fn from_str(text: &str) -> Result<Self, PlatformError> {
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
         match text {
             "envoy-gateway" => Ok(Self::EnvoyGateway),
             "istio-gateway" => Ok(Self::IstioGateway),
             "istio-gateway-api" => Ok(Self::IstioGatewayApi),
             "istio-sidecar" => Ok(Self::IstioSidecar),
-            _ => Err(PlatformError),
+            _ => Err("use envoy-gateway, istio-gateway, istio-gateway-api or istio-sidecar"),
         }
     }
 }
@@ -84,15 +79,10 @@ pub struct Target {
     pub listener: String,
 }
 
-/// The text is not a target.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("write three names, as default/eg/http or istio-ingress/ingress/80")]
-pub struct TargetError;
-
 impl FromStr for Target {
-    type Err = TargetError;
+    type Err = &'static str;
 
-    fn from_str(text: &str) -> Result<Self, TargetError> {
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
         match text.split('/').collect::<Vec<_>>()[..] {
             [namespace, workload, listener]
                 if [namespace, workload, listener].into_iter().all(is_name) =>
@@ -101,7 +91,7 @@ impl FromStr for Target {
                     [namespace, workload, listener].map(str::to_owned);
                 Ok(Self { namespace, workload, listener })
             }
-            _ => Err(TargetError),
+            _ => Err("write three names, as default/eg/http or istio-ingress/ingress/80"),
         }
     }
 }
@@ -125,17 +115,14 @@ impl RouteName {
     }
 }
 
-/// The text is not the name of a route.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("write the namespace and the name of an HTTPRoute, as default/payments")]
-pub struct RouteNameError;
-
 impl FromStr for RouteName {
-    type Err = RouteNameError;
+    type Err = &'static str;
 
-    fn from_str(text: &str) -> Result<Self, RouteNameError> {
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
         let names = text.split_once('/').filter(|(space, name)| is_name(space) && is_name(name));
-        names.map(|(namespace, name)| Self::http(namespace, name)).ok_or(RouteNameError)
+        names
+            .map(|(namespace, name)| Self::http(namespace, name))
+            .ok_or("write the namespace and the name of an HTTPRoute, as default/payments")
     }
 }
 
@@ -148,19 +135,14 @@ pub enum Stage {
     Switch,
 }
 
-/// The text is not a stage.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("use 1 to prepare the Envoys, and then 2 to switch the filter on")]
-pub struct StageError;
-
 impl FromStr for Stage {
-    type Err = StageError;
+    type Err = &'static str;
 
-    fn from_str(text: &str) -> Result<Self, StageError> {
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
         match text {
             "1" => Ok(Self::Prepare),
             "2" => Ok(Self::Switch),
-            _ => Err(StageError),
+            _ => Err("use 1 to prepare the Envoys, and then 2 to switch the filter on"),
         }
     }
 }

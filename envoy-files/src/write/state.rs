@@ -2,8 +2,7 @@
 
 use serde_json::{Deserializer, Map, Value};
 
-/// The variable with the server's token, if the configuration names no other.
-pub(crate) const TOKEN: &str = "LATCHKEY_TOKEN";
+use crate::read::TOKEN;
 
 /// Sets the state's cluster, and names the token's variable, which has to be set if `needs_token`. The rest
 /// of the text stays.

@@ -6,6 +6,7 @@ use latchkey_core::config::{ClientName, Config};
 use serde::Serialize;
 
 use super::authentication::SERVICES_CREDENTIALS;
+use crate::checks::MARGIN_MS;
 use crate::input::{Document, InputError};
 use crate::rules::{client_wait_ms, execute_cluster};
 
@@ -23,9 +24,6 @@ const DRAIN_S: u64 = 60;
 
 /// How long a pod that stops still gets new requests, and needs to store their outcomes.
 const DRAIN_MARGIN_MS: u64 = 25_000;
-
-/// How much longer than the longest execution a raised timeout is.
-const MARGIN_MS: u64 = 30_000;
 
 /// What the templates of all platforms know as `surroundings`.
 #[derive(Serialize)]

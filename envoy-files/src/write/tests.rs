@@ -13,7 +13,7 @@ const BOOTSTRAP: &str = include_str!("../../../deploy/envoy.yaml");
 const EXECUTE_LISTENER: &str = include_str!("../../../deploy/execute-listener.yaml");
 
 fn render(values: &Values, document: Option<&Document>) -> Result<String, InputError> {
-    bootstrap::render(values, document, Variant::USUAL)
+    bootstrap::render(values, document.unwrap_or(&super::default_rules(None)?), Variant::USUAL)
 }
 
 /// The values in `deploy/envoy.yaml`, with a private API key.
@@ -262,7 +262,8 @@ fn a_gateway_without_authentication_is_reported() {
     let open = |text: Option<String>| {
         let document = text.map(|text| Document { name: "filter.json".to_owned(), text });
         let variant = Variant { authenticates: false, ..Variant::USUAL };
-        let text = bootstrap::render(&values(), document.as_ref(), variant).unwrap();
+        let document = document.unwrap_or_else(|| super::default_rules(None).unwrap());
+        let text = bootstrap::render(&values(), &document, variant).unwrap();
         assert!(!text.contains("api_key_auth"), "{text}");
         ids(&text)
     };

@@ -144,7 +144,7 @@ fn flags_never_decide_whether_two_rules_share_their_orders() {
     assert!(error(&old, &[]).contains("several rules"));
     let with_orders = fitted(&old, &once_per(&["/v1/payments"]));
     let advice = error(&with_orders, &["/v1/refunds"]);
-    assert!(advice.contains(r#"both rules `"orders": "payments"`"#), "{advice}");
+    assert!(advice.contains("the same name in `orders`"), "{advice}");
 
     let both = run(&envoy(), &once_per(&["/v1/payments", "/v1/refunds"])).unwrap();
     assert!(both.reasons.iter().any(|it| it.contains("share their orders")), "{:?}", both.reasons);

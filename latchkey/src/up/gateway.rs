@@ -46,7 +46,7 @@ impl Gateway {
         upstream_tls: Option<UpstreamTls>,
         folder: PathBuf,
     ) -> Result<Self> {
-        let names = variables(Some(&rules))?;
+        let names = variables(&rules)?;
         let config = Config::from_json(rules.text.as_bytes())?;
         questions::check(&arguments.ask, &arguments.ask_trial, &config)?;
         let example = Example::new(&config, &arguments.path);
@@ -76,7 +76,7 @@ impl Gateway {
         }
         let endpoint = |it: SocketAddr| Endpoint { host: it.ip().to_string(), port: it.port() };
         let filter = FILTER_FILE.to_owned();
-        let needs_key = needs_api_key(Some(&rules));
+        let needs_key = needs_api_key(&config);
         let api_keys = needs_key.then(|| api_keys::find(listen, Some(&folder))).transpose();
         let api_keys = api_keys.map_err(anyhow::Error::msg)?.unwrap_or_default();
         let api_key =

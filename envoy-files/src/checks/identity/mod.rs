@@ -24,7 +24,7 @@ use crate::read::{Filter, Overlap, Route, overlap};
 use crate::rules::OWN_LOGINS;
 
 /// Envoy writes the client's certificate to this header.
-const CERTIFICATE_HEADER: &str = "x-forwarded-client-cert";
+pub(crate) const CERTIFICATE_HEADER: &str = "x-forwarded-client-cert";
 
 /// The example API keys of `deploy/envoy.yaml`, which anybody can read.
 const PUBLIC_KEYS: [&str; 2] = ["acme-demo-key", "globex-demo-key"];

@@ -24,10 +24,8 @@ use crate::execution::hashes_by_address;
 use crate::input::InputError;
 use crate::node::Node;
 pub(super) use crate::read::is_generated;
-use crate::read::{Manager, Route, http_options};
+use crate::read::{EXECUTE_CLUSTER, Manager, Route, http_options};
 use crate::write::parts;
-
-const NAME: &str = "latchkey_execute";
 
 /// Settings of the user's connection manager that its router follows.
 const MANAGER: [&str; 2] = ["scheme_header_transformation", "tracing"];
@@ -75,13 +73,13 @@ pub(super) fn name(target: &Target<'_>, kept: &[String], plan: &Plan) -> String 
     let listeners = gateway.bootstrap.iter().flat_map(|it| it.items("static_resources.listeners"));
     let mut listeners: Vec<&str> = listeners.filter_map(|it| it.text("name")).collect();
     listeners.extend(gateway.managers.iter().map(Manager::listener_name));
-    let (mut name, mut number) = (NAME.to_owned(), 1);
+    let (mut name, mut number) = (EXECUTE_CLUSTER.to_owned(), 1);
     while is_planned(&name)
         || gateway.cluster(&name).is_some()
         || listeners.contains(&name.as_str())
     {
         number += 1;
-        name = format!("{NAME}_{number}");
+        name = format!("{EXECUTE_CLUSTER}_{number}");
     }
     name
 }

@@ -13,9 +13,8 @@ use crate::coverage::path_text;
 use crate::edit::{self, Change};
 use crate::input::{Document, InputError};
 use crate::order_flags::OrderFlags;
-use crate::read::Guard;
+use crate::read::{Guard, TOKEN};
 use crate::rules::execute_cluster;
-use crate::write::TOKEN;
 
 /// New rules keep these from the file unless they name them. Stored keys are found and read by them.
 const INHERITED: [&str; 5] = ["namespace", "previous_namespace", "secrets", "state", "limits"];
@@ -87,11 +86,7 @@ pub(super) fn ensure_removable<'g>(
         (None, Some(name)) => format!("no rule is named `{name}`"),
         (None, None) => return Ok(()),
     };
-    let mut known: Vec<String> =
-        rules().map(|it| format!("`{}` for {}", it.name, paths_of(it))).collect();
-    known.dedup();
-    let known = if known.is_empty() { "no valid rules".to_owned() } else { known.join(", and ") };
-    Err(InputError::whole(&envoy.name, format!("{missing}. The file has {known}")))
+    Err(InputError::whole(&envoy.name, format!("{missing}. `latchkey check --envoy` lists them")))
 }
 
 /// The indexes of the rule's paths that have this text. The list of routes shows a prefix with a `*`.

@@ -10,12 +10,11 @@ use crate::checks::running::HIDDEN_SERVER;
 use crate::input::{Document, InputError};
 use crate::node::Node;
 use crate::read::{
-    Gateway, Inner, Manager, NOT_INTERNAL, RULE, SIDECAR_LISTENER, http_options, protocol,
+    Gateway, Inner, Manager, NOT_INTERNAL, RULE, SIDECAR_LISTENER, TOKEN, http_options, protocol,
 };
 use crate::rules::is_direct;
 use crate::write::platform::{Platform, Stage, Target};
 use crate::write::site::{Inbound, Site};
-use crate::write::state::TOKEN;
 use crate::write::surroundings::first_execute_cluster;
 
 /// Stage 1 lists the names of the secrets' variables in `ISTIO_META_LATCHKEY`, because no dump shows variables.

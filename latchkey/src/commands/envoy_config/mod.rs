@@ -15,8 +15,8 @@ use clap::builder::ArgPredicate::IsPresent;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgGroup, Args};
 use latchkey_envoy_files::{
-    Document, Endpoint, IMAGE, InputError, Manifests, Output, Platform, STATE_SERVICE, Target,
-    Values, default_rules, envoy_config, envoy_config_without_authentication, has_only_senders,
+    Document, EXIT_UNUSABLE, Endpoint, IMAGE, InputError, Manifests, Output, Platform,
+    STATE_SERVICE, Target, Values, as_lines, default_rules, envoy_config, has_only_senders,
     manifests, prints_api_keys, variables, with_servers,
 };
 
@@ -24,9 +24,6 @@ use crate::api_keys;
 use crate::environment::hide_from_git;
 use crate::order_arguments::OrderArguments;
 use crate::upstream::Upstream;
-
-/// The exit code if a file cannot be read or written.
-const EXIT_UNUSABLE: u8 = 2;
 
 pub(crate) const HELP: &str = "\
 Exit codes are those of `latchkey check`. Exit code 1 still prints the configuration, except with --into,
@@ -219,23 +216,18 @@ fn print(arguments: EnvoyConfigArguments) -> Result<Output, Box<dyn Error>> {
         api_keys::find(listen, folder.as_deref())?
     };
     let has_keys = !api_keys.is_empty();
-    let render = if arguments.no_authentication {
-        envoy_config_without_authentication
-    } else {
-        envoy_config
-    };
     let values = Values { listen, upstream, upstream_tls, state, state_tls, filter, api_keys };
-    let mut output = render(&values, Some(rules));
-    if !more_servers.is_empty() && !output.stdout.is_empty() {
+    let mut output = envoy_config(&values, rules, !arguments.no_authentication)?;
+    if !more_servers.is_empty() {
         output.stdout = with_servers(output.stdout, &values, rules, more_servers)?;
     }
     if has_keys {
         files::file_of_output().inspect(|file| hide_from_git(file));
         output.stderr += "latchkey: the configuration contains API keys, so keep it private\n";
     }
-    if let Some(folder) = folder.filter(|_| !output.stdout.is_empty()) {
+    if let Some(folder) = folder {
         output.stderr += &as_lines(replacement.map(|new| new.note).as_slice());
-        let names = variables(Some(rules)).unwrap_or_default();
+        let names = variables(rules)?;
         let notes =
             files::write(&folder, written_filter.as_deref(), &names).unwrap_or_else(|why| {
                 output.code = EXIT_UNUSABLE;
@@ -254,12 +246,4 @@ fn print(arguments: EnvoyConfigArguments) -> Result<Output, Box<dyn Error>> {
 
 fn unusable(why: &str) -> Output {
     Output { stdout: String::new(), stderr: format!("latchkey: {why}\n"), code: EXIT_UNUSABLE }
-}
-
-fn as_lines(notes: &[String]) -> String {
-    let mut text = String::new();
-    for note in notes {
-        text += &format!("latchkey: {note}\n");
-    }
-    text
 }
