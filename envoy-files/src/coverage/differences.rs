@@ -1,7 +1,7 @@
 //! The table of what Latchkey changes for guarded requests, compared with the same Envoy without it.
 //!
-//! `envoy-config` prints the rows that concern a file, and `docs/modes.md` has all of them. The twin test in
-//! `tests/tests/gateway/twin/` fails on a difference for which the command has printed no row.
+//! `envoy-config` prints the rows that concern a file, and `docs/modes.md` has all with their reasons. The twin
+//! test in `tests/tests/gateway/twin/` fails on a difference for which the command has printed no row.
 
 use latchkey_core::config::{ADVICE_ON_503, Config, Execute, OnStateFailure, Rule};
 use latchkey_core::record::OnAmbiguous;
@@ -18,10 +18,6 @@ pub struct Difference {
     pub id: &'static str,
     /// What changes. The commands print only this line.
     pub what: &'static str,
-    /// The reason, and the details, as Markdown.
-    pub why: &'static str,
-    /// Which files it concerns.
-    pub files: &'static str,
     concerns: fn(&Guarded<'_>) -> bool,
 }
 
@@ -30,115 +26,71 @@ pub const DIFFERENCES: &[Difference] = &[
     Difference {
         id: "held",
         what: "After a 5xx or a lost response, retries get 409.",
-        why: "The payment may have run, so its key [waits for a decision](stuck-keys.md).",
-        files: "`hold` or `ask`",
         concerns: |guarded| guarded.holds(),
     },
     Difference {
         id: "shedding",
         what: ADVICE_ON_503,
-        why: "Otherwise each request that your service sheds becomes a stuck key.",
-        files: "the same, unless `outcomes` name 503",
         concerns: |guarded| guarded.holds() && guarded.rule.statuses.word(503).is_none(),
     },
     Difference {
         id: "store",
         what: "Without Latchkey's store, requests get 503.",
-        why: "Nobody can tell whether a request has already run.",
-        files: "`on_state_failure: reject`",
         concerns: |guarded| guarded.rule.on_state_failure == OnStateFailure::Reject,
     },
     Difference {
         id: "attached",
         what: "Failed connections are not retried, and `per_try_timeout` is off.",
-        why: "The filter makes no call of its own, and cannot limit Envoy to safe retries.",
-        files: "attached, with a retry policy",
         concerns: |guarded| !guarded.is_detached() && guarded.has("retry_policy"),
     },
     Difference {
         id: "retries",
         what: "Envoy's retries and hedging are off.",
-        why: "Each could pay again. For requests without a key, \
-              [`unkeyed_retries`](filter.md#unkeyed_retries) decides.",
-        files: "a retry policy",
         concerns: |guarded| guarded.has("retry_policy"),
     },
     Difference {
         id: "repeats",
         what: "Latchkey repeats unsent requests, but may pick the same host.",
-        why: "Each call is a new request to Envoy, so `previous_hosts`, `retry_priority`, \
-              `num_retries` and backoff do not apply. Under load, `LEAST_REQUEST` even prefers a \
-              dead host, and a quarter of first tries can fail. Use `ROUND_ROBIN` or outlier \
-              detection.",
-        files: "detached, with a retry policy",
         concerns: |guarded| guarded.is_detached() && guarded.has("retry_policy"),
     },
     Difference {
         id: "hashing",
         what: "Hashed requests fail until Envoy removes their dead host.",
-        why: "Each repeat has the same hash.",
-        files: "`hash_policy`, with a retry policy",
         concerns: |guarded| guarded.has("hash_policy") && guarded.has("retry_policy"),
     },
     Difference {
         id: "timeout",
         what: "The rule's timeout replaces the route's.",
-        why: "A call that Envoy ends has an unknown outcome. So only [the rule](timeouts.md) \
-              answers 504, also with `timeout: 0s`, and Envoy logs and counts no timeout then. A \
-              slow call keeps its place in your circuit breakers for longer.",
-        files: "detached",
         concerns: |guarded| guarded.is_detached(),
     },
     Difference {
         id: "ejection",
         what: "Envoy's outlier detection no longer ejects a frozen host.",
-        why: "Only hedging counts a timeout without ending the call, and a retry policy that \
-              Latchkey cannot remove could then pay twice. Use health checks or readiness probes.",
-        files: "detached, with outlier detection: `--for`, `cluster_header`, or a cluster that has \
-                a retry policy or upstream filters, or comes by discovery",
         concerns: |guarded| guarded.is_detached() && guarded.loses_ejection,
     },
     Difference {
         id: "bodies",
         what: "Bodies are buffered, and limited in size.",
-        why: "The filter compares and stores them. A request over `request_body_max_bytes`, by \
-              default 1 MiB, gets 413. Unless [attached](#attached), a stream arrives only at its \
-              end, and a response over 32 MiB has an unknown outcome.",
-        files: "all",
         concerns: |_| true,
     },
     Difference {
         id: "messages",
         what: "Some headers and errors differ. Your service stops compressing.",
-        why: "Every retry must be able to read the stored response. Envoy's compression still \
-              works. [Latchkey's errors](problems.md) replace the router's, and say whether to \
-              retry. See [the headers](headers.md#headers-that-differ).",
-        files: "all",
         concerns: |_| true,
     },
     Difference {
         id: "counters",
         what: "Envoy counts failed connections as 503s.",
-        why: "Clusters and routes count Latchkey's calls, and not what clients get. So a repeat is \
-              no retry, `x-envoy-attempt-count` stays 1, and a call can count as `internal`.",
-        files: "detached",
         concerns: |guarded| guarded.is_detached(),
     },
     Difference {
         id: "log-line",
         what: "The access log has host and flags on a second line.",
-        why: "A call can end after the client's line is written. Its own line has the method \
-              `LATCHKEY` and the request's id. Your log's filter judges each line by itself.",
-        files: "detached, with a log that `--into` copies",
         concerns: |guarded| guarded.logs_calls,
     },
     Difference {
         id: "log-gaps",
         what: "The access log cannot name the host or the flags.",
-        why: "Only the internal listener knows them. It gets no copy of a control plane's log, a \
-              gRPC log, or a log with its format in another file. Under a control plane, the log \
-              can also name the wrong weighted cluster.",
-        files: "detached, with another log",
         concerns: |guarded| {
             guarded.is_detached() && guarded.has("access_log") && !guarded.logs_calls
         },
@@ -146,17 +98,11 @@ pub const DIFFERENCES: &[Difference] = &[
     Difference {
         id: "traces",
         what: "A trace that Envoy starts is split in two.",
-        why: "The filter's call has no parent span, unless you add \
-              [these settings](../deploy/trace.yaml).",
-        files: "detached, with tracing",
         concerns: |guarded| guarded.is_detached() && guarded.has("tracing.provider"),
     },
     Difference {
         id: "cookies",
         what: "New clients share the cookies that Envoy generates for hashing.",
-        why: "Envoy makes them from the connection's addresses. After `--into` there are 64 \
-              values, and under a control plane only one.",
-        files: "detached, with `cookie.ttl`",
         concerns: |guarded| {
             let mut hashes = guarded.settings.iter().flat_map(|node| node.items("hash_policy"));
             guarded.is_detached() && hashes.any(|hash| hash.at("cookie.ttl").is_some())
@@ -165,10 +111,6 @@ pub const DIFFERENCES: &[Difference] = &[
     Difference {
         id: "connections",
         what: "Upstream connections no longer follow the client's connection or protocol.",
-        why: "A call outlives the client's connection. Clients share connections, and \
-              `use_downstream_protocol_config` means HTTP/1.1. If your service authenticates \
-              connections, use attached mode.",
-        files: "detached, with a pool or a protocol for each client",
         concerns: |guarded| {
             let follows = |node: &Node<'_>| {
                 node.is_true("connection_pool_per_downstream_connection")

@@ -20,8 +20,13 @@ fn the_manual_has_every_finding_with_its_fix() {
 #[test]
 fn the_manual_has_the_table_of_differences() {
     let mut table = "\n| row | what changes | why | files |\n|---|---|---|---|\n".to_owned();
-    for Difference { id, what, why, files, .. } in DIFFERENCES {
-        writeln!(table, "| {id} | {what} | {why} | {files} |").unwrap();
+    let page = include_str!("../../../docs/modes.md");
+    for Difference { id, what, .. } in DIFFERENCES {
+        // The program prints neither of the last two columns, so they are written in the page.
+        let row = page.lines().find(|line| line.starts_with(&format!("| {id} | ")));
+        let rest = row.and_then(|row| row.splitn(3, " | ").nth(2));
+        let rest = rest.unwrap_or_else(|| panic!("Add the row `{id}` with its reason to modes.md"));
+        writeln!(table, "| {id} | {what} | {rest}").unwrap();
     }
     table.push('\n');
     assert_generated("modes.md", "differences.rs", &table);
