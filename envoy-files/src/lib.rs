@@ -63,7 +63,42 @@ pub use write::{
     prints_api_keys, variables, with_servers,
 };
 
-/// Checks files, as [`check_against`] does. `resources` are those from which `envoy` loads listeners and clusters.
+/// Like [`check_files_against`], with nothing to compare the files with.
+#[must_use]
+#[deprecated = "use `check_files_against`"]
+pub fn check_files(
+    filter: Option<&Path>,
+    envoy: Option<&Path>,
+    strict: bool,
+    as_json: bool,
+) -> Output {
+    check_files_against(filter, envoy, &[], None, Network::default(), strict, as_json)
+}
+
+/// Checks files, and returns what `latchkey check` prints. `strict` makes warnings errors.
+/// The files are compared with the configuration in `old` and with `network`.
+/// `resources` are the files from which `envoy` loads listeners, routes and clusters.
+#[must_use]
+pub fn check_files_against(
+    filter: Option<&Path>,
+    envoy: Option<&Path>,
+    resources: &[PathBuf],
+    old: Option<&Path>,
+    network: Network,
+    strict: bool,
+    as_json: bool,
+) -> Output {
+    let checked = findings_in_files(filter, envoy, resources, old, network);
+    match checked {
+        Ok(findings) => {
+            let stdout = if as_json { json(&findings) } else { report(&findings) };
+            Output { stdout, stderr: String::new(), code: findings.exit_code(strict) }
+        }
+        Err(error) => Output::unusable(&error, as_json),
+    }
+}
+
+/// The findings of [`check_files_against`].
 ///
 /// # Errors
 /// If a file is unreadable or invalid.
@@ -157,6 +192,15 @@ fn check_source(
             .map_err(|error| source.locate(error))?;
         let versions = change::Version::all_in(&gateway, document, filter)?;
         coverage::check(&gateway, &versions, &mut found);
+        // A rule without `execute` would call directly, but `--into` gives it the generated listener.
+        let mut all_rules = config.iter().flat_map(|config| &config.rules);
+        let leaves_choice =
+            all_rules.all(|rule| rule.has_default_execute || !rules::is_direct(rule));
+        let is_outdated = found.all().iter().any(|finding| finding.lint == Lint::RulesOutdated);
+        if is_outdated && leaves_choice && gateway.clusters().iter().any(read::is_generated) {
+            found.remove(Lint::DirectSkipsRoute);
+            found.remove(Lint::ClientsLookInternal);
+        }
         into::check(&gateway, source, filter, &mut found);
         checks::running::check(&gateway, source.statistics.as_ref(), &mut found);
         gateway.report_unreadable(&mut found);

@@ -103,7 +103,7 @@ pub(super) fn check(from: usize, to: usize, report: &mut Report<'_>) {
         // Users observe in order to fit the remaining fields to their traffic.
         return;
     }
-    if old.key.required && passes_without_key(new) {
+    if old.key.required && passes_without_key(new) && old.key.is_session == new.key.is_session {
         dropped("key.required", json!(true), "requests without a key pass unguarded");
     }
     if old.client.missing == MissingClient::Reject && new.client.missing != MissingClient::Reject {
@@ -118,7 +118,7 @@ pub(super) fn check(from: usize, to: usize, report: &mut Report<'_>) {
             dropped(field, json!(old_us / 1_000_000), "keys expire sooner, so a late retry runs");
         }
     }
-    for word in ["succeeded", "pending", "final", "ambiguous"] {
+    for word in ["succeeded", "pending", "declined", "final", "ambiguous"] {
         let entries = &written["outcomes"][word];
         let is_kept = |entry| outcomes[word].as_array().is_some_and(|kept| kept.contains(entry));
         if !entries.as_array().into_iter().flatten().all(is_kept) {

@@ -21,7 +21,8 @@ pub(super) fn check(case: &Case<'_>, embedded: Option<&Embedded>, found: &mut Fi
         }
         Some(Embedded { at, config, .. }) if config != case.config => {
             let what = "the embedded configuration differs from the file";
-            found.add(Lint::ConfigurationDiffers, place(at), what, "embed the file");
+            let instead = "run `latchkey envoy-config` with the file as `--config`";
+            found.add(Lint::ConfigurationDiffers, place(at), what, instead);
         }
         Some(_) => {}
     }

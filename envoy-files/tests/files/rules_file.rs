@@ -54,6 +54,7 @@ const DROPS: &[(&str, &str, &str)] = &[
     ("", "client: {missing: bypass}", r#""client": { "missing": "reject" }"#),
     ("ttl_s: 604800", "", r#""ttl_s": 604800"#),
     ("", "held_ttl_s: 604800", r#""held_ttl_s": 2592000"#),
+    ("outcomes: {declined: [200]}", "", r#""outcomes": { "declined": [200] }"#),
     ("outcomes: {ambiguous: [429]}", "", r#""outcomes": { "ambiguous": [429] }"#),
 ];
 
@@ -137,6 +138,8 @@ fn envoys_file_is_out_of_date_only_if_the_command_would_give_it_other_rules() {
 
     let refused = file(&same).replace("sub", "email");
     for other in [file(&rule("")), reformatted.replace("enforce", "observe"), refused] {
-        assert!(ids(&found(&other)).contains(&"rules-outdated"), "{other}");
+        let findings = found(&other);
+        assert_eq!(ids(&findings)[0], "rules-outdated", "{other}");
+        assert_eq!([false, true].map(|strict| findings.exit_code(strict)), [0, 1]);
     }
 }

@@ -448,6 +448,9 @@ fn write_files(
         return Ok(notes);
     };
     notes.extend(files::write(&folder, needs_filter.then_some(filter), &names)?);
+    if needs_filter && Path::new(filter).is_relative() {
+        notes.push("Envoy seeks the filter where it starts. --filter sets another path".to_owned());
+    }
     Ok(notes)
 }
 
