@@ -8,9 +8,14 @@ use serde_json::{Value, json};
 use super::tls::StateTls;
 use super::*;
 use crate::yaml::Yaml;
+use crate::{Findings, human};
 
 const BOOTSTRAP: &str = include_str!("../../../deploy/envoy.yaml");
 const EXECUTE_LISTENER: &str = include_str!("../../../deploy/execute-listener.yaml");
+
+fn checked(text: String) -> Findings {
+    check(None, Some(&Document { name: "envoy.yaml".to_owned(), text })).unwrap()
+}
 
 fn render(values: &Values, document: Option<&Document>) -> Result<String, InputError> {
     bootstrap::render(values, document.unwrap_or(&super::default_rules(None)?), Variant::USUAL)
@@ -308,7 +313,7 @@ fn no_kind_of_client_makes_an_error_in_the_output() {
     for one in &clients {
         for other in &clients {
             let (text, _) = with_rules(&json!([rule("a", one), rule("b", other), sender]));
-            let (_, findings) = checked(text).unwrap();
+            let findings = checked(text);
             assert_eq!(findings.exit_code(false), 0, "{one} {other}: {}", human(&findings));
         }
     }
@@ -335,7 +340,7 @@ fn an_attached_rule_takes_the_same_route_as_other_requests_and_has_no_timeout_of
     let everything = json!({ "name": "all", "paths": ["/"], "client": client });
     for direct in [rule("payments", &client), everything] {
         let (text, manager) = with_rules(&json!([attached, direct]));
-        assert_eq!(checked(text).unwrap().1.exit_code(false), 0);
+        assert_eq!(checked(text).exit_code(false), 0);
         let routes = manager["route_config"]["virtual_hosts"][0]["routes"].as_array().unwrap();
         let timeouts: Vec<_> = routes.iter().map(|route| &route["route"]["timeout"]).collect();
         assert_eq!(timeouts, ["0s"]);
