@@ -26,7 +26,7 @@ struct Change {
     task: Task,
     reason: String,
     force: bool,
-    /// For `resolve`.
+    /// For `resolve`: the status and the response to record.
     result: (u16, Option<SuppliedResponse>),
     /// For `keep`.
     days: u32,
@@ -37,10 +37,11 @@ struct Change {
 impl Form {
     /// Changes the keys, and shows the results.
     pub(super) fn submit(self) {
-        let (app, it) = (self.app, self.app.acting);
-        it.busy.set(true);
-        it.wrong.set(None);
-        it.has_met_new_doubt.set(false);
+        let app = self.app;
+        let acting = app.acting;
+        acting.busy.set(true);
+        acting.wrong.set(None);
+        acting.has_met_new_doubt.set(false);
         let leaving = window_event_listener(ev::beforeunload, |event| event.prevent_default());
         let escape = window_event_listener(ev::keydown, move |event| {
             if event.key() == "Escape" {
@@ -55,37 +56,41 @@ impl Form {
             };
             leaving.remove();
             escape.remove();
-            it.busy.set(false);
-            let has_started = it.started.with_untracked(Option::is_some);
+            acting.busy.set(false);
+            let has_started = acting.started.with_untracked(Option::is_some);
             if has_started
                 || !results.is_empty()
-                || failure.as_ref().is_some_and(|it| it.leaves_change_unknown())
+                || failure.as_ref().is_some_and(|error| error.leaves_change_unknown())
             {
-                it.done.update(|done| *done += 1);
+                acting.done.update(|done| *done += 1);
             }
             if let Some(failure) = &failure {
                 app.note(failure);
             }
-            it.wrong.set(failure.filter(|it| !it.is_signed_out()));
+            acting.wrong.set(failure.filter(|error| !error.is_signed_out()));
             if !results.is_empty() {
                 app.say(words::sentence(&results));
-                it.results.set(results);
+                acting.results.set(results);
             }
         });
     }
 
     /// Returns no results for a large selection, which the server changes in the background.
     async fn send(self) -> fetch::ApiResult<Vec<Operated>> {
-        let it = self.app.acting;
+        let acting = self.app.acting;
         let change = Change {
-            task: it.task.get_untracked(),
-            reason: it.reason.get_untracked().trim().to_owned(),
-            force: it.force.get_untracked(),
-            result: (it.proposal.get_untracked().and_then(|it| Some((it.status?, it.response))))
-                .unwrap_or_else(|| it.supplied.result()),
-            days: keep::valid_days(&it.days.get_untracked()).unwrap_or_default(),
+            task: acting.task.get_untracked(),
+            reason: acting.reason.get_untracked().trim().to_owned(),
+            force: acting.force.get_untracked(),
+            result: (acting
+                .proposal
+                .get_untracked()
+                .and_then(|proposed| Some((proposed.status?, proposed.response))))
+            .unwrap_or_else(|| acting.supplied.result()),
+            days: keep::valid_days(&acting.days.get_untracked()).unwrap_or_default(),
         };
-        let keys: Vec<_> = it.keys.with_untracked(|keys| keys.iter().map(Selected::of).collect());
+        let keys: Vec<_> =
+            acting.keys.with_untracked(|keys| keys.iter().map(Selected::of).collect());
         if let (Task::Decide(action), [key]) = (change.task, keys.as_slice()) {
             return Ok(self.decide_one_key(&change, action, key).await?.into_iter().collect());
         }
@@ -94,11 +99,11 @@ impl Form {
         };
         let start = StartSelection { keys, reason: change.reason, change: in_background };
         let started: Settlement = fetch::upload("/settlements/selection", &start).await?;
-        it.started.set(Some(started));
+        acting.started.set(Some(started));
         Ok(Vec::new())
     }
 
-    /// Returns no result if there is a doubt that you have not ticked. The form then stays, and shows it.
+    /// Returns no result if there is a doubt that you have not ticked. The form then stays, and shows that doubt.
     async fn decide_one_key(
         self,
         change: &Change,
@@ -107,19 +112,22 @@ impl Form {
     ) -> fetch::ApiResult<Option<Operated>> {
         let acting = self.app.acting;
         let status = untrack(|| acting.status());
-        let ticked_kinds = || acting.overrides.with_untracked(|it| it.despite(status));
-        let add = |doubts: &[Doubt]| acting.overrides.update(|it| it.add_late(status, doubts));
-        if ticked_kinds().is_some_and(|kinds| !kinds.is_empty()) {
-            // `despite` has only kinds. It would also override a second payment that you have not seen.
+        // Each doubt has a checkbox. This is `None` while one is not ticked, and empty if there is no doubt.
+        let kinds_if_all_ticked = || acting.overrides.with_untracked(|boxes| boxes.despite(status));
+        let show =
+            |doubts: &[Doubt]| acting.overrides.update(|boxes| boxes.add_late(status, doubts));
+        if kinds_if_all_ticked().is_some_and(|kinds| !kinds.is_empty()) {
+            // The request overrides doubts by their kind, so a tick for one payment would also cover a second payment
+            // that you have not seen. Read the doubts again: a new doubt gets an empty checkbox, and stops the request.
             let detail: KeyDetail = fetch::get(&format!("/keys/{}", key.identity)).await?;
-            add(detail.doubts.against(status));
+            show(detail.doubts.against(status));
         }
-        if let Some(despite) = ticked_kinds() {
+        if let Some(despite) = kinds_if_all_ticked() {
             let result = change.send_one(action, key, despite).await?;
             if result.doubts.is_empty() {
                 return Ok(Some(result));
             }
-            add(&result.doubts);
+            show(&result.doubts);
         }
         acting.has_met_new_doubt.set(true);
         request_animation_frame(|| dom::focus("overrides"));
