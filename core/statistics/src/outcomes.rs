@@ -26,9 +26,9 @@ pub struct Outcomes {
 impl Outcomes {
     /// The names that people see, in the order of [`Self::numbers`].
     pub const LABELS: [&str; 6] =
-        ["Succeeded", "Declined", "Failed", "Unknown", "Duplicates stopped", "Other"];
+        ["Succeeded", "Declined", "Not done", "Unknown", "Duplicates stopped", "Other"];
 
-    /// The numbers that people see. A payment that its key's page calls "Unknown" is never shown as "Failed".
+    /// The numbers that people see. A payment that its key's page calls "Unknown" is never shown as "Not done".
     #[must_use]
     pub const fn numbers(self) -> [u64; 6] {
         let failed = self.failed.saturating_sub(self.unknown);

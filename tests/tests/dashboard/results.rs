@@ -66,7 +66,7 @@ async fn a_rules_row_has_what_clients_got_and_leads_to_the_clients_and_the_reaso
             act.send(&Request::new(hyper::Method::PUT, "/payments/7?card=4242")).await?;
             let anna = visit.sign_in(act, "viewer", "/").await?;
             let figure = |label: &str| format!("#rules tr:last-child [data-label='{label}']");
-            for label in ["Succeeded", "Declined", "Failed", "Duplicates stopped", "Missed"] {
+            for label in ["Succeeded", "Declined", "Not done", "Duplicates stopped", "Missed"] {
                 anna.sees_named(&figure(label), "1").await?;
             }
             let metrics =
@@ -87,7 +87,7 @@ async fn a_rules_row_has_what_clients_got_and_leads_to_the_clients_and_the_reaso
             is_readable(&anna, "overview-rules").await?;
             ensure!(anna.count("#rules td a").await? == 1, "only the miss is a link");
             anna.click_named("#rules th a", "payments").await?;
-            anna.sees_named("#clients [data-label=Failed]", "1").await?;
+            anna.sees_named("#clients [data-label='Not done']", "1").await?;
             anna.goto(&visit.url).await?;
             anna.click("#rules td a").await?;
             anna.sees_named("#missed th", "PUT /payments/{id}").await?;

@@ -91,7 +91,7 @@ async fn a_double_click_is_a_conflict_a_lost_response_is_stuck_and_a_slow_paymen
     tour.pay("its response was lost").await?;
     dashboard.sees_text(IN_FLIGHT, "0 running, 1 stuck").await?;
     dashboard.sees_named("#rules [data-label=Unknown]", "1").await?;
-    dashboard.sees_named("#rules [data-label=Failed]", "0").await?;
+    dashboard.sees_named("#rules [data-label='Not done']", "0").await?;
     dashboard.sees_named("#rules [data-label=Missed]", "0").await?;
 
     // One slow payment follows the other, however long the dashboard takes to show one.

@@ -132,7 +132,7 @@ mod tests {
             got(&[(missing, 150), (completed, 5), ("executed", 2), ("of-a-later-version", 1)]);
         assert_eq!(
             bars(&outcomes(&points)),
-            [("Failed", 151), ("Duplicates stopped", 5), ("Other", 2)]
+            [("Not done", 151), ("Duplicates stopped", 5), ("Other", 2)]
         );
         assert_eq!(
             bars(&errors(&points)),
