@@ -20,6 +20,8 @@ const CHANGE: f64 = 3.0;
 const FALLEN_SHARE: f64 = 0.25;
 /// Only the first buckets of a rise are judged, because traffic changes with the time of day.
 const JUDGED_BUCKETS: usize = 30;
+/// All gateways have reported a bucket this long after its start. Until then, it looks like a fall.
+const REPORTED_S: u64 = STEP_S + STEP_S / 2;
 
 /// How serious a rise is, and when it began.
 type Rise = (Level, u64);
@@ -54,7 +56,7 @@ pub(super) fn rise(bad: &Series, goods: &[&Series], look_honest: bool, now_s: u6
     let since_s = onset(bad, good, share_now / CHANGE).filter(|_| bad.still_comes(now_s))?;
     let before = good.usual(since_s.max(good.first_from(0)? + STEP_S));
     let judged =
-        bad.buckets(&(since_s + STEP_S..now_s.saturating_sub(STEP_S))).take(JUDGED_BUCKETS);
+        bad.buckets(&(since_s + STEP_S..now_s.saturating_sub(REPORTED_S))).take(JUDGED_BUCKETS);
     let after = since_s + STEP_S..judged.last()?.0 + STEP_S;
     let bad_before = bad.rate(&(before.start..before.end.min(since_s)));
     let is_sure = bad.is_surely_higher(&after, &before);

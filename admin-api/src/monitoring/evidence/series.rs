@@ -2,12 +2,11 @@
 
 use std::ops::Range;
 
-use latchkey_core::time::HOUR_S;
+pub(super) use latchkey_core::time::{HOUR_S, MINUTE_S};
 use latchkey_state::statistics::Width;
 
 /// The width of a bucket, in s.
 pub(super) const STEP_S: u64 = Width::TenSeconds.seconds();
-pub(super) const MINUTE_S: u64 = Width::Minute.seconds();
 pub(super) const ALWAYS: Range<u64> = 0..u64::MAX;
 
 /// This many requests give their rate to within a tenth.

@@ -3,14 +3,13 @@
 
 use std::collections::BTreeMap;
 
-use latchkey_core::time::HOUR_S;
 use latchkey_core::wire::{SIGN_OF_LIFE_EVERY_S, SIGNS_OF_LIFE_FOR_S};
 use latchkey_state::endpoint::GatewaySeen;
 use latchkey_state::statistics::{Width, WorkerActivity};
 
 use super::Evidence;
 use super::measures::{CALM_SUCCESSES, ENOUGH, has_fallen};
-use super::series::{MINUTE_S, STEP_S, Series};
+use super::series::{HOUR_S, MINUTE_S, STEP_S, Series};
 use super::traffic::Traffic;
 use crate::monitoring::fleet::REMOVED_AFTER_S;
 use crate::monitoring::gateways::without_successor;
