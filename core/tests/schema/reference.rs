@@ -30,7 +30,7 @@ const GUIDES: [(&str, &str); 23] = [
     ("profile", "[the fields that each profile sets](#profiles)"),
     ("retry.budget", "[Retry budgets](rule-details.md#retry-budgets)"),
     ("rules", "[Fields of a rule](#fields-of-a-rule)"),
-    ("secrets", "[Rotating secrets](rule-details.md#rotating-secrets-and-fingerprints)"),
+    ("secrets", "[Rotating secrets](rotating.md)"),
     ("source", "[Webhooks and events](events.md)"),
     ("state.timeout_ms", "[Two regions](regions.md)"),
     ("stranger_keys_max", "[Forged events](event-details.md#forged-events)"),

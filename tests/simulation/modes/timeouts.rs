@@ -13,8 +13,10 @@ use crate::plan::{EXECUTE_TIMEOUT_US, Plan, SECOND};
 #[tokio::test(start_paused = true)]
 async fn a_504_invites_a_retry_unless_that_retry_could_pass_unguarded() {
     for policy in [OnAmbiguous::Hold, OnAmbiguous::Ask, OnAmbiguous::Reexecute] {
-        for (fields, hint) in [(json!({}), "true"), (json!({"on_state_failure": "pass"}), "false")]
-        {
+        for (fields, hint) in [
+            (json!({}), "true"),
+            (json!({"on_state_failure": "pass", "key": {"required": false}}), "false"),
+        ] {
             let plan = Plan {
                 policy,
                 once_per: false,
