@@ -12,7 +12,7 @@ use latchkey_core::record::{Record, State};
 use latchkey_core::time::StoreTime;
 use latchkey_state::StoreError;
 use latchkey_state::driver::ReadLimits;
-use latchkey_state::duplicates::id_of;
+use latchkey_state::duplicates::{List, id_of};
 use serde::Serialize;
 use sha2::{Digest as _, Sha256};
 
@@ -158,7 +158,7 @@ pub(super) async fn data_loss(admin: &Admin) -> Result<Situation, StoreError> {
 /// The entries that nobody has checked.
 pub(super) async fn suspected_duplicates(admin: &Admin) -> Result<Situation, StoreError> {
     let mut situation = Situation::empty(Kind::SuspectedDuplicates, admin.driver.moment().now);
-    for name in unchecked_names(admin, &Scope::ALL).await?.0 {
+    for name in unchecked_names(admin, &Scope::ALL, &[List::Suspected]).await?.0 {
         situation.items.push(Item { digest: digest(&id_of(name)), details: Details::Duplicate });
     }
     Ok(situation)

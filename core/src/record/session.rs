@@ -58,6 +58,14 @@ pub struct Unknown {
 }
 
 impl Unknown {
+    /// The `locked_until` of a request that an operator has released, or has called failed.
+    pub(crate) const RELEASED: Option<StoreTime> = Some(StoreTime(0));
+
+    /// Whether a following success pages people. Most errors that a shop answers itself have charged nothing.
+    pub(crate) fn is_alarming(&self) -> bool {
+        self.locked_until.is_some() && self.locked_until != Self::RELEASED
+    }
+
     pub(crate) fn new(subject: &Subject, locked_until: Option<StoreTime>) -> Self {
         Self { request_id: subject.request_id.clone(), locked_until, repeated_by: None }
     }

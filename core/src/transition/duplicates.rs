@@ -42,8 +42,8 @@ pub enum Cause {
     DailyLimit,
     /// A session's request may have paid, and no success has followed. This cause and the next two raise no alarm.
     SessionUnknown,
-    /// A session has succeeded soon after a response that may have paid, such as a 500.
-    UnclearResponse,
+    /// A session has succeeded soon after a response that may have paid, such as a 500, or after a release.
+    SessionRetried,
     /// Like [`Self::DailyLimit`], for the two causes above.
     SessionLimit,
 }

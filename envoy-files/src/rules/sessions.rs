@@ -76,11 +76,13 @@ fn cooldown(rule: &Rule, place: &dyn Fn(&str) -> Place, found: &mut Findings) {
     }
     let is_several = |path: &PathMatch| match path {
         PathMatch::Prefix(_) => true,
-        PathMatch::Regex(regex) => {
-            regex.template().is_none()
-                && ["|", ".*", ".+", ")?", ")*"].iter().any(|open| regex.pattern().contains(open))
+        PathMatch::Regex(regex) if regex.template().is_none() => {
+            let pattern = regex.pattern().trim_start_matches('^');
+            let start = pattern.split(['.', '[', '(', '\\']).next().unwrap_or_default();
+            let takes = |step: &&str| has_path(path, &format!("{start}{step}"));
+            pattern.contains('|') || pattern.ends_with(".*") || ["step", "/step"].iter().any(takes)
         }
-        PathMatch::Exact(_) => false,
+        PathMatch::Regex(_) | PathMatch::Exact(_) => false,
     };
     if matches.paths.len() > 1 || matches.paths.iter().any(is_several) {
         let what = format!(

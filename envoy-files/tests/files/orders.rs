@@ -174,6 +174,8 @@ const FINDINGS: &[(&str, &[&str])] = &[
     ("one_at_a_time: 'cookie:a', cooldown_s: 9, outcomes: {declined: [402]}, match: {}, paths: ['/{language}/pay']", &[]),
     ("one_at_a_time: 'cookie:a', cooldown_s: 9, outcomes: {declined: [402]}", &["cooldown-refuses-honest"]),
     ("one_at_a_time: 'cookie:a', cooldown_s: 9, outcomes: {declined: [402]}, match: {path_regex: '/pay/.*'}", &["cooldown-refuses-honest"]),
+    ("one_at_a_time: 'cookie:a', cooldown_s: 9, outcomes: {declined: [402]}, match: {path_regex: '/pay(/[a-z]+)?'}", &["cooldown-refuses-honest"]),
+    ("one_at_a_time: 'cookie:a', cooldown_s: 9, outcomes: {declined: [402]}, match: {path_regex: '/pay/[0-9]+'}", &[]),
     ("one_at_a_time: 'body:id'", &["notification-swallowed"]),
     ("one_at_a_time: 'query:id'", &["notification-swallowed"]),
     ("one_at_a_time: 'body:id', on_conflict: {reject: {}}", &[]),

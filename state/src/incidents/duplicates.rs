@@ -163,10 +163,8 @@ impl Duplicate {
     /// Which list has the entry.
     #[must_use]
     pub fn list(&self) -> List {
-        if matches!(
-            self.cause,
-            Cause::SessionUnknown | Cause::UnclearResponse | Cause::SessionLimit
-        ) {
+        if matches!(self.cause, Cause::SessionUnknown | Cause::SessionRetried | Cause::SessionLimit)
+        {
             return List::Sessions;
         }
         if self.cause.is_release() { List::AfterRelease } else { List::Suspected }

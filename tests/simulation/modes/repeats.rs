@@ -213,6 +213,26 @@ async fn each_unknown_outcome_is_found_the_next_morning_and_wakes_nobody() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_release_needs_its_doubt_and_is_an_alarm_only_after_a_late_success() {
+    let mut shop = open(0, &json!({"cooldown_s": 60})).await;
+    shop.send(0, tab(0, 1, "201", 60 * SECOND)).await;
+    wait(&mut shop, 30).await;
+    let key = shop.api("/keys", None).await["keys"][0].take();
+    let path = format!("/keys/{}/release", key["identity"].as_str().unwrap());
+    for (despite, is_released) in [(json!([]), false), (json!(["still_working"]), true)] {
+        let body = json!({"seen": key["seen"], "reason": "no charge", "despite": despite});
+        let result = shop.api(&path, Some(body)).await;
+        assert_eq!(result["outcome"] == "released", is_released, "{result}");
+    }
+    shop.send(0, tab(0, 1, "201", MS)).await;
+    for (entries, alarms) in [(&["0 1"][..], 0), (&["0", "0 1"], 1)] {
+        wait(&mut shop, 20).await;
+        assert_eq!(listed(&shop).await, entries);
+        assert_eq!(shop.api("/overview", None).await["duplicates"]["count"], alarms);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_flood_of_errors_is_cut_and_hides_no_alarm() {
     let mut shop = open(0, &json!({"stranger_keys_max": 1_200})).await;
     shop.send(0, tab(0, 1, "502", MS)).await;

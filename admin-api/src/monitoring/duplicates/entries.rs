@@ -77,7 +77,7 @@ pub(super) fn view(name: Name, duplicate: Duplicate) -> DuplicateEntry {
         created_at_us: duplicate.created_at_us,
         at_us: duplicate.at_us,
         cause: match duplicate.cause {
-            Cause::UnknownOutcome | Cause::UnclearResponse => DuplicateCause::UnknownOutcome,
+            Cause::UnknownOutcome | Cause::SessionRetried => DuplicateCause::UnknownOutcome,
             Cause::GatewayLost => DuplicateCause::GatewayLost,
             Cause::LateResponse => DuplicateCause::LateResponse,
             Cause::LateDone => DuplicateCause::LateDone,

@@ -69,16 +69,13 @@ pub(crate) async fn list(
     Ok(Json(page))
 }
 
-/// How many of the newest entries about sessions raise no alarm, and were not checked yet.
-pub(crate) async fn unchecked_of_sessions(admin: &Admin, scope: &Scope) -> Result<u64, StoreError> {
-    let newest = Reader::new(&[List::Sessions], &(0..u64::MAX)).next_chunk(admin).await?;
-    let entries = newest.into_iter().flatten().filter_map(|listed| listed.duplicate);
-    Ok(entries.filter(|entry| entry.check.is_none() && scope.has(&entry.namespace)).count() as u64)
-}
-
-/// How many requests in `scope` may have run twice, and were not checked yet.
-pub(crate) async fn unchecked(admin: &Admin, scope: &Scope) -> Result<Unchecked, StoreError> {
-    let (names, is_cut) = unchecked_names(admin, scope).await?;
+/// How many entries of `lists` in `scope` were not checked yet.
+pub(crate) async fn unchecked(
+    admin: &Admin,
+    scope: &Scope,
+    lists: &'static [List],
+) -> Result<Unchecked, StoreError> {
+    let (names, is_cut) = unchecked_names(admin, scope, lists).await?;
     Ok(Unchecked { count: names.len() as u64, is_cut })
 }
 
@@ -86,9 +83,10 @@ pub(crate) async fn unchecked(admin: &Admin, scope: &Scope) -> Result<Unchecked,
 pub(crate) async fn unchecked_names(
     admin: &Admin,
     scope: &Scope,
+    lists: &'static [List],
 ) -> Result<(Vec<Name>, bool), StoreError> {
     let query = DuplicateQuery { checked: Some(false), ..DuplicateQuery::default() };
-    let mut reader = Reader::new(&[List::Suspected], &(0..u64::MAX));
+    let mut reader = Reader::new(lists, &(0..u64::MAX));
     let (mut scanned, mut names) = (0, Vec::new());
     while let Some(chunk) = reader.next_chunk(admin).await? {
         if scanned >= SCAN_MAX {

@@ -29,6 +29,7 @@ use latchkey_api::overview::status::{Finding, Status};
 use latchkey_api::problem::Code;
 use latchkey_api::refused_events::RefusedEventList;
 use latchkey_api::statistics::Open;
+use latchkey_state::duplicates::List;
 use latchkey_state::endpoint::GatewaySeen;
 use latchkey_state::stores::StoreRisk;
 
@@ -147,8 +148,8 @@ impl Facts {
             failing_addresses(admin, &scope),
             budgets::read(admin, &scope, &first),
             observations::list(state(), viewer()).map_ok(|Json(list)| list),
-            duplicates::unchecked(admin, &scope).err_into(),
-            duplicates::unchecked_of_sessions(admin, &scope).err_into(),
+            duplicates::unchecked(admin, &scope, &[List::Suspected]).err_into(),
+            duplicates::unchecked(admin, &scope, &[List::Sessions]).err_into(),
             refused_events::list(state(), viewer()).map_ok(|Json(list)| list),
             stored_errors::recent(admin, &scope),
             super::fleet::read(admin, &scope).err_into(),
@@ -162,7 +163,7 @@ impl Facts {
             open: count_open_keys(admin, &scope).await?,
             evidence,
             write_failure: admin.driver.write_failure(),
-            unknown_in_sessions,
+            unknown_in_sessions: unknown_in_sessions.count,
             unseen_sessions: open
                 .within(&scope)
                 .filter(|key| key.frees_itself_at_us.is_some())

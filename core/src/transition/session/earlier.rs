@@ -79,7 +79,13 @@ pub(in crate::transition) fn ended(record: &Record, env: &Env) -> Vec<Ended> {
                 record.changed_at,
             ));
         }
-        State::Completed { .. } | State::Retryable { .. } | State::Held { .. } => {}
+        State::Completed { .. } | State::Retryable { .. } | State::Held { .. } => {
+            // An operator has lifted the lock and the cooldown, and may be wrong.
+            let unknown = Some(Unknown::new(&record.subject, Unknown::RELEASED));
+            let released =
+                |at| Ended { cooldown_until: StoreTime(0), unknown, ..Ended::unseen(record, at) };
+            ended.extend(reported_at.map(released));
+        }
     }
     trim(&mut ended, env.now);
     ended

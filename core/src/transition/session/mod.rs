@@ -22,6 +22,7 @@ use super::{Env, Step};
 use crate::http::classify::Meaning;
 use crate::operation::{Event, FilterEvent};
 use crate::record::attempts::Fate;
+use crate::record::session::Ended;
 use crate::record::{ExecutionId, FinalKind, Record, State};
 
 /// Classifies the service's response under a `one_at_a_time` rule. If the service has finished the request,
@@ -41,13 +42,28 @@ pub fn meaning(for_key: Meaning, status: Option<u16>) -> Meaning {
 }
 
 pub(super) fn apply(record: Option<Record>, event: &Event, env: &Env) -> Step {
-    let Event::Filter { event, .. } = event else { return super::apply_to_key(record, event, env) };
+    let Event::Filter { event, .. } = event else { return decide(record, event, env) };
     match event {
         FilterEvent::Claim(claim) => claim::claim(record, claim, env),
         FilterEvent::Renew(ticket) => super::report::renew(record, ticket, env),
         FilterEvent::Complete { ticket, outcome } => report::complete(record, ticket, outcome, env),
         FilterEvent::Fail(fail) => report::fail(record, fail, env),
     }
+}
+
+/// An operator's decision does not end the service's work, so the session still awaits that request's answer.
+fn decide(record: Option<Record>, event: &Event, env: &Env) -> Step {
+    let running = record.as_ref().filter(|record| is_running(record, record.execution));
+    let unseen = running.map(|record| Ended::unseen(record, env.now));
+    let mut step = super::apply_to_key(record, event, env);
+    if let Some((record, unseen)) = step.record.as_mut().zip(unseen)
+        && !is_running(record, unseen.execution)
+    {
+        let ended = &mut record.trail.get_or_insert_default().ended;
+        ended.retain(|earlier| earlier.fence != unseen.fence);
+        ended.push(unseen);
+    }
+    step
 }
 
 fn is_running(record: &Record, execution: ExecutionId) -> bool {

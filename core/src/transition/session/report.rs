@@ -9,6 +9,7 @@ use crate::record::attempts::{Fate, SERVICE_WORKS_US};
 use crate::record::counter::Counter;
 use crate::record::session::{Answered, Ended, Unknown};
 use crate::record::{CompletedBy, ExecutionId, Fence, FinalKind, Record, Sealed, State, Subject};
+use crate::time::StoreTime;
 use crate::transition::{Env, Step, report as key_report};
 
 pub(super) fn complete(
@@ -125,16 +126,24 @@ fn note_response(
         response.unknown.get_or_insert_with(|| Unknown::new(subject, None));
     }
 
+    let is_success = kind.may_be_receipt() && !fits_no_outcome;
     let mut repeated = 0;
-    for earlier in ended.iter_mut().filter(|_| kind.may_be_receipt()) {
+    if let Some(own) = &mut response.unknown
+        && own.locked_until == Unknown::RELEASED
+        && is_success
+    {
+        // The release was wrong. So this counts as an unseen end whose lock has run out.
+        own.locked_until = Some(StoreTime(response.fence.0));
+        repeated += u64::from(own.repeated_by.is_some());
+    }
+    for earlier in ended.iter_mut().filter(|_| is_success) {
         if earlier.fence < response.fence
             && earlier.concerns(subject.session_request())
             && let Some(unknown) = &mut earlier.unknown
             && unknown.repeated_by.is_none()
         {
             unknown.repeated_by = Some(response.fence);
-            // The count pages people, and most errors that a shop answers itself have charged nothing.
-            repeated += u64::from(earlier.is_unseen());
+            repeated += u64::from(unknown.is_alarming());
         }
     }
     let matters_later = subject.has_cooldown() || !response.set_cookies.is_empty();

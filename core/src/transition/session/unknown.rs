@@ -52,20 +52,30 @@ impl Entry {
                 entry.finding.fence != record.fence
                     || !matches!(record.state, State::InProgress { .. })
             };
-            return Vec::from_iter(before.filter(is_replaced));
+            let is_decided = step.changed && matches!(event, Event::Operator { .. });
+            let decided = || {
+                is_decided
+                    .then(|| Self::of_request(record, record.execution, &record.subject, env))?
+            };
+            return Vec::from_iter(before.filter(is_replaced).or_else(decided));
         };
         let mut entries = Vec::from_iter(Self::of_request(record, execution, subject, env));
         if entries.is_empty() && step.reply == Reply::Reported {
             entries.extend(before.map(|entry| Self { is_withdrawn: true, ..entry }));
         }
         for earlier in record.ended() {
-            if let Some(unknown) = &earlier.unknown
-                && let Some(success) = unknown.repeated_by.filter(|success| Some(*success) == fence)
-            {
-                let cause = if earlier.is_unseen() {
+            let Some(unknown) = &earlier.unknown else { continue };
+            let Some(success) = unknown.repeated_by else { continue };
+            if earlier.execution == execution && step.counts.suspected_duplicates > 0 {
+                // A released request has succeeded after its retry.
+                let finding =
+                    Finding { cause: Cause::LateResponse, fence: earlier.fence, at: env.now };
+                entries.push(Self::new(finding, subject));
+            } else if Some(success) == fence {
+                let cause = if unknown.is_alarming() {
                     Cause::UnknownOutcome
                 } else {
-                    Cause::UnclearResponse
+                    Cause::SessionRetried
                 };
                 let finding = Finding { cause, fence: earlier.fence, at: StoreTime(success.0) };
                 let earlier_request_id = Some(unknown.request_id.clone());

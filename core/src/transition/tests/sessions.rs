@@ -283,3 +283,23 @@ fn old_and_new_filters_share_the_lock_and_the_cooldown_of_a_short_cart() {
         }
     }
 }
+
+#[test]
+fn a_released_request_raises_one_alarm_only_if_it_succeeds_next_to_its_retry() {
+    for (status, alarms) in [(201, 1), (500, 0), (402, 0)] {
+        for has_retry_ended in [false, true] {
+            let mut store = Store::new();
+            let first = run(&mut store, &cooling(1, 60, &[]));
+            store.release(true);
+            let retry = run(&mut store, &cooling(2, 60, &[]));
+            if has_retry_ended {
+                store.complete(&retry);
+            }
+            for _copy in 0..2 {
+                store.answer(&first, status);
+                store.complete(&retry);
+            }
+            assert_eq!(store.counts.get(Counter::SuspectedDuplicates), alarms, "{status}");
+        }
+    }
+}

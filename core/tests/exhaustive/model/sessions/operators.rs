@@ -169,6 +169,10 @@ impl World {
             assert_eq!(has_doubt, is_locked, "{:?}", self.history);
             self.expected_list.insert((request.ticket.fence, false));
         }
+        if !is_refused && matches!(result, None | Some(FinalKind::Declined)) {
+            self.expected_list.insert((request.ticket.fence, false));
+            self.awaiting_success.push((request.ticket.fence, self.now.plus(HOUR), false));
+        }
         (!is_refused).then(|| self.end(request, result))
     }
 
