@@ -16,6 +16,7 @@
 //! | `change`, `removal` | Compare two configurations, and take Latchkey out of one. |
 //! | `coverage`, `write` | List which routes are guarded and what that changes, hand the rules to other commands, and print our files from templates. |
 //! | `into` | Plans `--into` and `--remove`. |
+//! | `deprecated` | The functions that only programs for earlier releases call. |
 
 #![forbid(unsafe_code)]
 
@@ -26,6 +27,7 @@ use source::Source;
 mod change;
 mod checks;
 mod coverage;
+mod deprecated;
 mod edit;
 mod endpoint;
 mod execution;
@@ -47,7 +49,8 @@ mod write;
 mod yaml;
 
 pub use coverage::differences::{DIFFERENCES, Difference};
-pub use coverage::filters::{Filter, NamedRule, with_filters};
+pub use coverage::filters::{Filter, NamedRule, with_filters_of_files};
+pub use deprecated::*;
 pub use endpoint::Endpoint;
 pub use finding::{Finding, Findings, Fix, Place};
 pub use input::{Document, InputError};
@@ -59,46 +62,12 @@ pub use output::{EXIT_UNUSABLE, Output, as_lines, brief, human, json, report, re
 pub use source::read_resources;
 pub use write::{
     IMAGE, Local, Manifests, Platform, RouteName, STATE_SERVICE, Stage, Target, UpstreamTls,
-    Values, default_rules, envoy_config, has_only_senders, local, manifests, needs_api_key,
-    prints_api_keys, variables, with_servers,
+    Values, default_rules, has_only_senders, local, manifests, new_envoy_file, prints_api_keys,
+    reads_client_header, secret_variables, with_servers,
 };
 
-/// Like [`check_files_against`], with nothing to compare the files with.
-#[must_use]
-#[deprecated = "use `check_files_against`"]
-pub fn check_files(
-    filter: Option<&Path>,
-    envoy: Option<&Path>,
-    strict: bool,
-    as_json: bool,
-) -> Output {
-    check_files_against(filter, envoy, &[], None, Network::default(), strict, as_json)
-}
-
-/// Checks files, and returns what `latchkey check` prints. `strict` makes warnings errors.
-/// The files are compared with the configuration in `old` and with `network`.
+/// Checks files, and compares them with the configuration in `old` and with `network`.
 /// `resources` are the files from which `envoy` loads listeners, routes and clusters.
-#[must_use]
-pub fn check_files_against(
-    filter: Option<&Path>,
-    envoy: Option<&Path>,
-    resources: &[PathBuf],
-    old: Option<&Path>,
-    network: Network,
-    strict: bool,
-    as_json: bool,
-) -> Output {
-    let checked = findings_in_files(filter, envoy, resources, old, network);
-    match checked {
-        Ok(findings) => {
-            let stdout = if as_json { json(&findings) } else { report(&findings) };
-            Output { stdout, stderr: String::new(), code: findings.exit_code(strict) }
-        }
-        Err(error) => Output::unusable(&error, as_json),
-    }
-}
-
-/// The findings of [`check_files_against`].
 ///
 /// # Errors
 /// If a file is unreadable or invalid.

@@ -80,6 +80,20 @@ pub(crate) fn init_command(settings: &Path, url: &StoreUrl) -> String {
     format!("{start} --store '{}'", url.clone().absolute().without_password())
 }
 
+/// Opens the store, and waits for up to `wait` if it is unavailable.
+///
+/// # Errors
+/// If the store is unavailable or unfit.
+#[deprecated = "use `latchkey_state::open`"]
+pub async fn open(url: &StoreUrl, wait: Duration) -> Result<Arc<Driver>, OpenError> {
+    let attempt = || async {
+        let store = latchkey_state::open::connect(url).await?;
+        admit(&find(&*store).await?, None, false)?;
+        drive(store).await
+    };
+    patiently(url, wait, attempt).await
+}
+
 /// The store of a server.
 pub(crate) struct ServedStore {
     pub(crate) driver: Arc<Driver>,

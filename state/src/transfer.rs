@@ -63,13 +63,21 @@ impl<'a> Pages<'a> {
 // === impl Filling ===
 
 impl<'a> Filling<'a> {
+    /// Like [`Self::begin_from`], without a source.
+    ///
+    /// # Errors
+    /// If the store cannot be read or written.
+    pub async fn begin(store: &'a dyn Inventory) -> Result<Option<Self>, StoreError> {
+        Self::begin_from(store, None).await
+    }
+
     /// Prepares `store` to receive a copy: marks it as incomplete, and empties it. Returns `None` if a server
     /// uses it or it has keys, tokens or an audit log, unless an interrupted copy has left them. A store that has moved
     /// takes only a `source` that includes it.
     ///
     /// # Errors
     /// If the store cannot be read or written.
-    pub async fn begin(
+    pub async fn begin_from(
         store: &'a dyn Inventory,
         source: Option<&Found>,
     ) -> Result<Option<Self>, StoreError> {
@@ -185,6 +193,18 @@ pub async fn find(store: &dyn Store) -> Result<Found, StoreError> {
     // Older versions wrote no stamp. Tokens do not count, because they need no server.
     let served = [Collection::Records, Collection::Statistics, Collection::Namespaces];
     Ok(Found { stamp: first, has_data: !listed.is_empty() || lists_any(store, &served).await? })
+}
+
+/// If `store` has moved: its new place, and the stamp that it had before.
+///
+/// # Errors
+/// If the store cannot be read.
+#[deprecated = "use `find`"]
+pub async fn moved(store: &dyn Store) -> Result<Option<(String, StoreStamp)>, StoreError> {
+    Ok(stamps_of(store).await?.into_iter().find_map(|mut stamp| {
+        stamp.incomplete = false;
+        Some((stamp.moved_to.take()?, stamp))
+    }))
 }
 
 /// Like [`has_any`], but only for listed entries. A server may lack the right to scan.

@@ -47,7 +47,7 @@ pub(super) fn add_defaults(rules: &[raw::Rule], config: &mut Value) {
 }
 
 fn session_defaults(rule: &raw::Rule, part: &str) -> Value {
-    // The fingerprint of 0.6.0. Each request adds its own `headers_of_caller`.
+    // The fingerprint of 0.6.0. Each request adds its own `identifying_headers`.
     let is_secret = part.parse().is_ok_and(|part: Part| part.is_credential());
     let credentials: &[&str] =
         if is_secret { &["authorization"] } else { &["authorization", "cookie"] };

@@ -34,7 +34,7 @@ pub struct NamedRule<'a> {
 ///
 /// # Errors
 /// If a file is invalid, or has no filter.
-pub fn with_filters<T>(
+pub fn with_filters_of_files<T>(
     filter: Option<&Path>,
     envoy: Option<&Path>,
     resources: &[PathBuf],

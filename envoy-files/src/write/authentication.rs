@@ -95,7 +95,7 @@ fn add_new<'a>(names: &mut Vec<&'a str>, name: &'a str) {
 
 /// Whether a rule reads the client's name that the template's authentication sets.
 #[must_use]
-pub fn needs_api_key(config: &Config) -> bool {
+pub fn reads_client_header(config: &Config) -> bool {
     config.rules.iter().flat_map(client_headers).next().is_some()
 }
 

@@ -1,7 +1,7 @@
 //! Generates and checks the bootstrap of the local Envoy that `latchkey up` runs.
 
 use super::bootstrap::{self, Values, Variant};
-use super::needs_api_key;
+use super::reads_client_header;
 use crate::{Document, Findings, InputError, Lint, check};
 
 /// A configuration of Envoy that logs each request.
@@ -17,7 +17,7 @@ pub struct Local {
 /// # Errors
 /// If the filter's configuration is invalid.
 pub fn local(values: &Values, config: &Document, admin_port: u16) -> Result<Local, InputError> {
-    let authenticates = needs_api_key(&config.config()?);
+    let authenticates = reads_client_header(&config.config()?);
     let variant = Variant { authenticates, admin_port, is_for_up: true };
     let text = bootstrap::render(values, config, variant)?;
     let envoy = Document { name: "envoy.yaml".to_owned(), text };

@@ -29,7 +29,7 @@ use crate::read::{Gateway, TOKEN};
 use crate::{Document, InputError, Output, check};
 use authentication::Authentication;
 pub(crate) use authentication::client_headers;
-pub use authentication::needs_api_key;
+pub use authentication::reads_client_header;
 pub use bootstrap::Values;
 use bootstrap::Variant;
 pub use default_rules::default_rules;
@@ -44,7 +44,7 @@ pub use tls::UpstreamTls;
 ///
 /// # Errors
 /// If the rules are invalid.
-pub fn envoy_config(
+pub fn new_envoy_file(
     values: &Values,
     rules: &Document,
     authenticates: bool,
@@ -64,7 +64,7 @@ pub fn has_only_senders(config: &Document) -> bool {
     config.config().is_ok_and(|it| authentication::has_only_senders(&it))
 }
 
-/// Whether [`envoy_config`] asks clients for API keys. Tokens or certificates can replace them.
+/// Whether [`new_envoy_file`] asks clients for API keys. Tokens or certificates can replace them.
 #[must_use]
 pub fn prints_api_keys(config: &Document) -> bool {
     config.config().is_ok_and(|it| Authentication::new(&it).has_api_keys())
@@ -81,13 +81,13 @@ pub fn manifests(values: &Manifests, config: Option<&Document>) -> Output {
 ///
 /// # Errors
 /// If the configuration is invalid.
-pub fn variables(rules: &Document) -> Result<Vec<String>, InputError> {
+pub fn secret_variables(rules: &Document) -> Result<Vec<String>, InputError> {
     let config = rules.config()?;
     let token = config.state.token_env.unwrap_or_else(|| TOKEN.to_owned());
     Ok(config.secrets.into_iter().map(|it| it.env).chain([token]).collect())
 }
 
-/// Adds `more` servers to the `text` that [`envoy_config`] has printed for these `values` and `rules`.
+/// Adds `more` servers to the `text` that [`new_envoy_file`] has printed for these `values` and `rules`.
 ///
 /// # Errors
 /// If `text` is not such a configuration.

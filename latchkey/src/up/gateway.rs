@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result, bail, ensure};
 use latchkey_core::config::Config;
 use latchkey_envoy_files::{
-    Document, Endpoint, Findings, Lint, UpstreamTls, Values, human, local, needs_api_key, variables,
+    Document, Endpoint, Findings, Lint, UpstreamTls, Values, human, local, reads_client_header,
+    secret_variables,
 };
 use latchkey_state::stores::tls::certificates;
 
@@ -46,7 +47,7 @@ impl Gateway {
         upstream_tls: Option<UpstreamTls>,
         folder: PathBuf,
     ) -> Result<Self> {
-        let names = variables(&rules)?;
+        let names = secret_variables(&rules)?;
         let config = Config::from_json(rules.text.as_bytes())?;
         questions::check(&arguments.ask, &arguments.ask_trial, &config)?;
         let example = Example::new(&config, &arguments.path);
@@ -76,7 +77,7 @@ impl Gateway {
         }
         let endpoint = |it: SocketAddr| Endpoint { host: it.ip().to_string(), port: it.port() };
         let filter = FILTER_FILE.to_owned();
-        let needs_key = needs_api_key(&config);
+        let needs_key = reads_client_header(&config);
         let api_keys = needs_key.then(|| api_keys::find(listen, Some(&folder))).transpose();
         let api_keys = api_keys.map_err(anyhow::Error::msg)?.unwrap_or_default();
         let api_key =

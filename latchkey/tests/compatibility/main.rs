@@ -4,6 +4,7 @@
 
 mod commands;
 mod facts;
+mod functions;
 mod names;
 mod releases;
 mod schemas;

@@ -112,7 +112,7 @@ impl Digests {
             body: request.body,
             matches: &rule.matches,
         };
-        let of_caller = found.headers_of_caller(part);
+        let of_caller = found.identifying_headers(part);
         let stricter: Vec<_> =
             rule.fingerprints.iter().map(|recipe| recipe.with_headers(&of_caller)).collect();
         let recipes = stricter

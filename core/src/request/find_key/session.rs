@@ -107,7 +107,7 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
     /// The request's headers that a double click must have too, whatever the rule's fingerprint says. The shared
     /// response has cookies, and a caller who only knows a cart's id must not get them.
     #[must_use]
-    pub fn headers_of_caller(&self, part: &Part) -> Vec<&str> {
+    pub fn identifying_headers(&self, part: &Part) -> Vec<&str> {
         let is_secret = part.is_credential()
             && self
                 .session_values(part)
@@ -123,6 +123,13 @@ impl<T: AsRef<[u8]>> Request<'_, T> {
         sort(&mut names);
         names.dedup();
         names
+    }
+
+    /// The name of [`Self::identifying_headers`] up to 0.7.0.
+    #[deprecated = "use `identifying_headers`"]
+    #[must_use]
+    pub fn headers_of_caller(&self, part: &Part, _: &crate::record::Subject) -> Vec<&str> {
+        self.identifying_headers(part)
     }
 }
 

@@ -112,7 +112,7 @@ impl Entry {
 }
 
 /// The request whose end `event` reports.
-const fn report_in(event: &Event) -> Option<(ExecutionId, Option<Fence>, &Subject)> {
+pub(super) const fn report_in(event: &Event) -> Option<(ExecutionId, Option<Fence>, &Subject)> {
     let Event::Filter { event, .. } = event else { return None };
     match event {
         FilterEvent::Complete { ticket, .. } => {

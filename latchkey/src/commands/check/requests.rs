@@ -5,7 +5,7 @@ use std::fmt::Display;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use latchkey_envoy_files::{Filter, Findings, InputError, Output, Severity, with_filters};
+use latchkey_envoy_files::{Filter, Findings, InputError, Output, Severity, with_filters_of_files};
 use latchkey_recordings::har::Recording;
 use latchkey_recordings::survey::Survey;
 use latchkey_recordings::verdict::Verdict;
@@ -19,11 +19,15 @@ const PROGRESS_EVERY: Duration = Duration::from_secs(5);
 
 pub(super) fn run(file: &Path, arguments: &CheckArguments) -> Result<Output, InputError> {
     let CheckArguments { filter, envoy, resources, .. } = arguments;
-    let checked =
-        with_filters(filter.as_deref(), envoy.as_deref(), resources, |filters, findings| {
+    let checked = with_filters_of_files(
+        filter.as_deref(),
+        envoy.as_deref(),
+        resources,
+        |filters, findings| {
             check(file, filters, findings, arguments)
                 .map_err(|error| InputError::whole(&file.display().to_string(), error.to_string()))
-        });
+        },
+    );
     checked.flatten()
 }
 

@@ -9,7 +9,7 @@ use latchkey_core::config::{DEFAULT_RULE, NO_RULE};
 use latchkey_core::request::misses::is_words;
 use latchkey_envoy_files::{
     Document, Fitted, IntoError, IntoRequest, OrderFlags, Output, brief, human, read_resources,
-    variables,
+    secret_variables,
 };
 use serde_json::{Value, json};
 use similar::TextDiff;
@@ -429,7 +429,7 @@ fn write_files(
     let is_ours = pairing::is_own_name(filter)
         || arguments.filter.as_deref().is_some_and(pairing::is_name_of_a_release);
     let needs_filter = replacement.is_some() || (is_ours && is_wanted(filter));
-    let mut names = variables(&new.rules).map_err(|error| error.to_string())?;
+    let mut names = secret_variables(&new.rules).map_err(|error| error.to_string())?;
     names.retain(|name| is_wanted(name));
 
     let mut notes = Vec::from_iter(replacement.map(|new| new.note));

@@ -16,8 +16,8 @@ use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgGroup, Args};
 use latchkey_envoy_files::{
     Document, EXIT_UNUSABLE, Endpoint, IMAGE, InputError, Manifests, Output, Platform,
-    STATE_SERVICE, Target, Values, as_lines, default_rules, envoy_config, has_only_senders,
-    manifests, prints_api_keys, variables, with_servers,
+    STATE_SERVICE, Target, Values, as_lines, default_rules, has_only_senders, manifests,
+    new_envoy_file, prints_api_keys, secret_variables, with_servers,
 };
 
 use crate::api_keys;
@@ -217,7 +217,7 @@ fn print(arguments: EnvoyConfigArguments) -> Result<Output, Box<dyn Error>> {
     };
     let has_keys = !api_keys.is_empty();
     let values = Values { listen, upstream, upstream_tls, state, state_tls, filter, api_keys };
-    let mut output = envoy_config(&values, rules, !arguments.no_authentication)?;
+    let mut output = new_envoy_file(&values, rules, !arguments.no_authentication)?;
     if !more_servers.is_empty() {
         output.stdout = with_servers(output.stdout, &values, rules, more_servers)?;
     }
@@ -227,7 +227,7 @@ fn print(arguments: EnvoyConfigArguments) -> Result<Output, Box<dyn Error>> {
     }
     if let Some(folder) = folder {
         output.stderr += &as_lines(replacement.map(|new| new.note).as_slice());
-        let names = variables(rules)?;
+        let names = secret_variables(rules)?;
         let notes =
             files::write(&folder, written_filter.as_deref(), &names).unwrap_or_else(|why| {
                 output.code = EXIT_UNUSABLE;

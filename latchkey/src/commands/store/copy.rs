@@ -159,7 +159,7 @@ async fn fill<'a>(
     to: &'a Opened,
     source: Option<&Found>,
 ) -> Result<(Filling<'a>, usize), Failure> {
-    let filling = to.ask(Filling::begin(&*to.store, source)).await?.ok_or_else(|| {
+    let filling = to.ask(Filling::begin_from(&*to.store, source)).await?.ok_or_else(|| {
         Failure::NotDone(format!(
             "{} has a server, keys or tokens. Nothing was changed. Name an empty store, or add to \
              this one with `latchkey store backup` and `latchkey store restore --merge`.",

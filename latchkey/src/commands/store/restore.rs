@@ -91,7 +91,7 @@ pub(super) async fn restore(
     to.verify(false).await?;
     let driver = to.ask(drive(to.store.clone())).await?;
     let log = audit_log_to_append(&driver, arguments).await?;
-    let filling = to.ask(Filling::begin(&*to.store, None)).await?;
+    let filling = to.ask(Filling::begin(&*to.store)).await?;
     let is_own = to.ask(driver.stamps()).await?.first().is_none_or(|it| it.follows(&stamp));
     if filling.is_none() && is_named && !is_own && !merge {
         return Err(of_another_store());
