@@ -1,9 +1,11 @@
 //! Takes a recorded request and its response apart, and tells words from ids.
 
+use std::iter::once;
+
 use latchkey_core::request::misses::is_words;
 
 use crate::har::Exchange;
-use crate::parts::{Parts, has_any};
+use crate::parts::{Parts, decoded, has_any};
 use crate::secrets::{Secrets, Typed};
 
 pub(crate) struct Call {
@@ -24,12 +26,31 @@ impl Call {
         Self { path, request, response, secrets }
     }
 
-    /// The kind and the first field of a GraphQL operation.
-    pub(crate) fn graphql(&self) -> Option<(&'static str, String)> {
+    /// `mutation save pay` for `mutation Buy($id: ID!) { save { id } result: pay(id: $id) { state } }`.
+    pub(crate) fn graphql(&self) -> Option<String> {
         let places = ["body:query", "body:0.query", "query:query"];
-        let (kind, field) =
-            graphql_operation(places.iter().find_map(|part| self.request.get(part))?)?;
-        Some((kind, self.secrets.shown(field)))
+        let document = places.iter().find_map(|part| self.request.get(part))?;
+        let unescaped = document.replace(r"\\", "").replace(r#"\""#, "");
+        let code = String::from_iter(unescaped.split('"').step_by(2));
+        let is_gap = |character: char| !character.is_ascii_alphanumeric() && character != '_';
+        let has = |keyword: &&str| code.split(is_gap).any(|word| word == *keyword);
+        let shorthand = code.trim_start().starts_with('{').then_some("query");
+        let kind = shorthand.or_else(|| ["mutation", "query"].into_iter().find(has))?;
+        let start = if shorthand.is_some() { 0 } else { code.find(kind)? };
+        let mut words = vec![kind];
+        let mut depth = 0;
+        for token in code[start..].split_once('{')?.1.split_inclusive(is_gap) {
+            if depth == 0 && !token.starts_with(is_gap) && !token.ends_with(':') {
+                words.push(token.trim_end_matches(is_gap));
+            }
+            match token.chars().last() {
+                Some('}') if depth == 0 => break,
+                Some('(' | '{') => depth += 1,
+                Some(')' | '}') => depth -= 1,
+                _ => {}
+            }
+        }
+        Some(self.secrets.shown(&words.join(" ")))
     }
 }
 
@@ -62,15 +83,12 @@ pub(crate) fn template(path: &str, secrets: &Secrets) -> (String, Vec<(String, S
 /// a form may have sent such a word as its button.
 pub(crate) fn without_typed(path: &str, typed: &Typed) -> String {
     let has_lower_case = path.split('/').nth(1).is_some_and(is_identifier);
-    let segments = path.split('/').map(|segment| {
+    let segments = path.split('/').zip(once("").chain(path.split('/'))).map(|(segment, before)| {
         let text = decoded(segment);
-        if has_lower_case && !is_identifier(&text) && typed.is_in(&text) { "{id}" } else { segment }
+        let is_typed = has_lower_case && !is_identifier(&text) && typed.is_in(&text);
+        if is_typed || has_any(before, "customers users members") { "{id}" } else { segment }
     });
     Vec::from_iter(segments).join("/")
-}
-
-fn decoded(segment: &str) -> String {
-    form_urlencoded::parse(segment.as_bytes()).next().unwrap_or_default().0.into_owned()
 }
 
 /// Such as `checkout/step2`, `CHARGE_FAILURE` or `Karte ungültig`, but no id, token or email address.
@@ -89,7 +107,7 @@ pub(crate) fn reads_like_words(text: &str) -> bool {
         && text.split(|character: char| !character.is_alphanumeric()).all(is_word)
 }
 
-/// Whether a programmer has chosen `text`, as `pay`, `PlaceOrder` or `Invoice.pay`. A buyer writes `York` or `Ann Lee`.
+/// Whether a programmer may have chosen `text`, as `pay`, `PlaceOrder` or `Invoice.pay`. A buyer writes `York` or `Ann Lee`.
 pub(crate) fn is_identifier(text: &str) -> bool {
     let is_proper_name = text.split(['-', '\'']).any(|word| {
         word.starts_with(char::is_uppercase) && word.chars().skip(1).all(char::is_lowercase)
@@ -100,22 +118,4 @@ pub(crate) fn is_identifier(text: &str) -> bool {
 /// In lower case, a buyer's town looks like an identifier. Only the name of its part can then give it away.
 pub(crate) fn is_public(part: &str, value: &str) -> bool {
     is_identifier(value) && !has_any(part, "addr billing shipping city town street first last user")
-}
-
-/// `("mutation", "pay")` for `mutation Buy($id: ID!) { result: pay(id: $id) { state } }`.
-fn graphql_operation(document: &str) -> Option<(&'static str, &str)> {
-    let is_in_name = |character: char| character.is_ascii_alphanumeric() || character == '_';
-    let start_of = |keyword: &'static str| {
-        let mut starts = document.match_indices(keyword).map(|(start, _)| start);
-        Some((keyword, starts.find(|start| !document[..*start].ends_with(is_in_name))?))
-    };
-    let (kind, start) = match start_of("mutation") {
-        None if document.trim_start().starts_with('{') => ("query", 0),
-        mutation => mutation.or_else(|| start_of("query"))?,
-    };
-    let first = document[start..].split_once('{')?.1.split(['(', '{', '}']).next()?;
-    Some((
-        kind,
-        first.rsplit(':').next()?.trim_start().split(|character| !is_in_name(character)).next()?,
-    ))
 }

@@ -1,14 +1,15 @@
 //! Names a recording's requests, so that all requests for one purpose have one name: `POST /orders/{id}/pay`.
 //!
-//! Calls on one path are told apart by what differs in them: `POST /rpc (body:method=invoice.pay)`. No name of a part
-//! is special. A value is printed only if it differs and is an identifier, which keeps the buyer's details out.
+//! Calls on one path are told apart by what differs in them: `POST /rpc (body:method=invoice.pay)`. A value can be a
+//! password or a buyer's name. So it gets a number, unless something shows that a programmer has chosen it.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::call::{Call, is_public, reads_like_words, without_typed};
+use crate::call::{Call, is_identifier, reads_like_words, without_typed};
 use crate::har::{Exchange, HarError, Recording};
 use crate::parts::{COMPARED_PARTS_MAX, is_standard_header};
+use crate::response_kind::ResponseKind;
 use crate::secrets::{Typed, is_credential, is_secret_part, printable};
 
 /// The guide's buyer pays three times. Many more requests on a path are not all payments.
@@ -16,6 +17,9 @@ const PAYMENTS_MAX: usize = 5;
 /// A number that has more values is an id, and no step of a checkout.
 const STEPS_MAX: usize = 6;
 const SHOWN_NAMES_MAX: usize = 4;
+/// Last words in the names of parts whose values a programmer chooses.
+const SELECTORS: &str = "action soapaction act do op operation operationname method methodname paymentmethod \
+    function cmd command task event eventtarget route controller dispatch handler ajax page view step override";
 
 #[derive(Clone, Default)]
 pub(crate) struct Name {
@@ -29,24 +33,26 @@ pub(crate) struct Name {
 pub(crate) struct Names {
     pub(crate) by_entry: BTreeMap<usize, Name>,
     pub(crate) typed: Typed,
+    pub(crate) failed: BTreeSet<usize>,
 }
 
 struct Request {
     entry: usize,
-    method: String,
     operation: String,
     /// The parts that can choose an action. A secret's value is empty.
     parts: BTreeMap<String, String>,
+    has_failed: bool,
 }
 
 /// Says for each request how it differs from the others.
 type Comparison = fn(&[&Request]) -> Vec<String>;
 
-/// Values come twice, for a method and its step.
-const COMPARISONS: [Comparison; 5] = [
+/// Values come three times, as for a service, a model and its method.
+const COMPARISONS: [Comparison; 6] = [
     |group| own_parts(group, "header:"),
-    own_values,
-    own_values,
+    |group| own_values(group, true),
+    |group| own_values(group, false),
+    |group| own_values(group, false),
     |group| own_parts(group, "body:"),
     |group| own_parts(group, ""),
 ];
@@ -64,16 +70,12 @@ impl Names {
                 request.parts.clear();
                 request.operation += " (too many to tell apart)";
             }
+            names.failed.extend(request.has_failed.then_some(request.entry));
             names.typed.add(&call.request);
-            by_path.entry((exchange.host, call.path)).or_default().push(request);
+            by_path.entry((exchange.host, exchange.method, call.path)).or_default().push(request);
         })?;
-        for ((_, path), requests) in &by_path {
-            let mut constant = requests[0].parts.clone();
-            constant.retain(|part, value| {
-                requests.iter().all(|other| other.parts.get(part) == Some(value))
-            });
-            let addresses =
-                requests.iter().map(|request| request.address(path, &constant, &names.typed));
+        for ((_, method, path), requests) in &by_path {
+            let addresses = requests.iter().map(|own| own.address(method, path, &names.typed));
             for (text, group) in grouped(addresses.zip(requests)) {
                 names.split(&Name { action: format!("{path} {text}"), text }, &group, &COMPARISONS);
             }
@@ -86,7 +88,8 @@ impl Names {
             return self.by_entry.extend(group.iter().map(|request| (request.entry, name.clone())));
         };
         let labels = compare(group);
-        let are_steps = alternate(&labels) && !labels.iter().any(|label| label.contains('#'));
+        let may_be_cards = group.len() < PAYMENTS_MAX && labels.concat().contains('#');
+        let are_steps = alternate(&labels) && !may_be_cards;
         for (label, members) in grouped(labels.into_iter().zip(group.iter().copied())) {
             let mut name = name.clone();
             if !label.is_empty() {
@@ -104,39 +107,36 @@ impl Request {
     fn of(exchange: &Exchange, call: &Call) -> Self {
         let mut parts = BTreeMap::new();
         for (part, value) in &call.request.0 {
-            // What lies deeper in a body is data.
-            let depth_max = usize::from(is_public(part, value));
-            let is_data = part.starts_with("body:") && part.matches('.').count() > depth_max;
-            if !(is_data
-                || is_credential(part)
-                || is_standard_header(part)
-                || call.secrets.are_in(part))
-            {
-                let is_secret = is_secret_part(part) || call.secrets.are_in(value);
-                parts.insert(part.clone(), printable(if is_secret { "" } else { value }));
+            if is_credential(part) || is_standard_header(part) || call.secrets.are_in(part) {
+                continue;
+            }
+            let is_secret = is_secret_part(part) || call.secrets.are_in(value);
+            let value = printable(if is_secret { "" } else { value });
+            let is_nested = part.starts_with("body:") && part.contains('.');
+            if !is_nested || is_identifier(&value) || is_selector(part) {
+                parts.insert(part.clone(), value);
             }
         }
         // A script can make up a parameter to get past a cache.
         parts.retain(|part, _| part.strip_prefix("query:").is_none_or(reads_like_words));
-        let operation =
-            call.graphql().map(|(kind, field)| format!(" ({kind} {field})")).unwrap_or_default();
-        Self { entry: exchange.number, method: exchange.method.clone(), operation, parts }
+        let operation = call.graphql().map(|text| format!(" ({text})")).unwrap_or_default();
+        let response = ResponseKind::of(exchange, call, &Typed::default());
+        let has_failed = response.reads_like_failure || exchange.status >= Some(400);
+        Self { entry: exchange.number, operation, parts, has_failed }
     }
 
-    /// Such as `GET /order?confirmed=true&id`. All requests on the path have the `constant` parts.
-    fn address(&self, path: &str, constant: &BTreeMap<String, String>, typed: &Typed) -> String {
+    /// Such as `GET /order?confirmed=true&id`.
+    fn address(&self, method: &str, path: &str, typed: &Typed) -> String {
         let mut query = Vec::new();
         for (part, value) in &self.parts {
-            let is_shown =
-                is_public(part, value) && !constant.contains_key(part) && !typed.is_in(value);
-            let parameter = if is_shown { format!("{part}={value}") } else { part.clone() };
+            let parameter = spelled_out(part, value).unwrap_or_else(|| part.clone());
             query.extend(parameter.strip_prefix("query:").map(str::to_owned));
         }
         query.sort_by_key(|parameter| !parameter.contains('='));
         query.truncate(SHOWN_NAMES_MAX);
-        let path = if self.method == "GET" { &without_typed(path, typed) } else { path };
+        let path = if method == "GET" { &without_typed(path, typed) } else { path };
         let address = format!("{path}?{}", query.join("&"));
-        printable(&format!("{} {}{}", self.method, address.trim_end_matches('?'), self.operation))
+        printable(&format!("{method} {}{}", address.trim_end_matches('?'), self.operation))
     }
 }
 
@@ -145,30 +145,58 @@ fn own_parts(group: &[&Request], place: &str) -> Vec<String> {
     let values = grouped(group.iter().flat_map(|request| &request.parts));
     let is_own = |part: &&String| part.starts_with(place) && values[*part].len() < group.len();
     let label = |request: &&Request| {
-        let own = request.parts.keys().filter(is_own).take(SHOWN_NAMES_MAX);
-        Vec::from_iter(own.map(String::as_str)).join(", ")
+        let own = request.parts.keys().filter(is_own).filter(|part| !is_argument(part));
+        Vec::from_iter(own.take(SHOWN_NAMES_MAX).map(String::as_str)).join(", ")
     };
     group.iter().map(label).collect()
 }
 
-/// Each request's value of the part that most likely chooses the action. A value that may be private gets a number.
-fn own_values(group: &[&Request]) -> Vec<String> {
+/// Most of what lies deep in a body is data.
+fn is_argument(part: &str) -> bool {
+    part.starts_with("body:") && part.matches('.').count() > 1 && !is_selector(part)
+}
+
+fn is_selector(part: &str) -> bool {
+    let name = part.rsplit([':', '.', '-', '_']).next().unwrap_or(part);
+    SELECTORS.split(' ').any(|selector| name.eq_ignore_ascii_case(selector))
+}
+
+/// `part=value`, if a programmer has chosen the value.
+fn spelled_out(part: &str, value: &str) -> Option<String> {
+    let is_element = part.starts_with("xml:") && value.starts_with('<');
+    let is_chosen = is_selector(part) || is_element || matches!(value, "true" | "false");
+    let is_text = reads_like_words(value) || reads_like_words(&value.to_lowercase());
+    (is_chosen && is_text).then(|| format!("{part}={value}"))
+}
+
+/// Each request's value of the part that most likely chooses the action. Arguments and ids would fill the list, so
+/// they count less in a group without a decline.
+fn own_values(group: &[&Request], is_first: bool) -> Vec<String> {
+    let has_failure = group.iter().any(|request| request.has_failed);
     let mut candidates = Vec::new();
     for (part, values) in grouped(group.iter().flat_map(|request| &request.parts)) {
         let distinct = Vec::from_iter(BTreeSet::from_iter(values.iter().copied()));
         let words = distinct.iter().filter(|value| reads_like_words(value)).count();
-        let are_words = words > 1 && 2 * words > distinct.len() && !part.starts_with("path:");
-        if are_words || (distinct.len() <= STEPS_MAX && alternate(&values)) {
-            let identifiers = values.iter().filter(|value| is_public(part, value)).count();
-            candidates.push((identifiers, values.len(), Reverse(part), distinct));
+        let is_id = part.starts_with("path:");
+        let are_words = words > 1 && 2 * words > distinct.len() && !is_id;
+        let are_steps =
+            alternate(&values) && (distinct.len() <= STEPS_MAX || has_failure && !is_id);
+        let selects = is_selector(part) && (2..values.len()).contains(&distinct.len());
+        let may_be_argument = (is_first || has_failure) && 2 * values.len() > group.len();
+        if (are_words || are_steps || selects) && (may_be_argument || !is_argument(part)) {
+            let identifiers = values.iter().filter(|value| is_identifier(value)).count();
+            let rank = (!is_argument(part), is_selector(part), identifiers, values.len());
+            candidates.push((rank, Reverse(part), distinct));
         }
     }
     let best = candidates.into_iter().max();
     let label = |request: &Request| {
-        let (.., Reverse(part), distinct) = best.as_ref()?;
-        Some(match request.parts.get(*part)? {
-            value if is_public(part, value) || value.len() <= 1 => format!("{part}={value}"),
-            value => format!("{part}=#{}", distinct.binary_search(&value).ok()? + 1),
+        let (_, Reverse(part), distinct) = best.as_ref()?;
+        let value = request.parts.get(*part)?;
+        let number = distinct.binary_search(&value).ok()? + 1;
+        Some(match value.as_bytes() {
+            [] | [b'0'..=b'9'] => format!("{part}={value}"),
+            _ => spelled_out(part, value).unwrap_or_else(|| format!("{part}=#{number}")),
         })
     };
     group.iter().map(|request| label(request).unwrap_or_default()).collect()

@@ -163,3 +163,7 @@ pub(crate) fn has_any(text: &str, words: &str) -> bool {
 pub(crate) fn last_name(part: &str) -> &str {
     part.rsplit([':', '.']).next().unwrap_or(part)
 }
+
+pub(crate) fn decoded(text: &str) -> String {
+    form_urlencoded::parse(text.as_bytes()).next().unwrap_or_default().0.into_owned()
+}

@@ -84,7 +84,7 @@ pub(crate) fn is_result(part: &str, value: &str) -> bool {
     let name = last_name(part);
     let is_named = name == "ok" || has_any(name, RESULT_NAMES);
     match value.len() {
-        _ if is_secret_part(part) || has_any(part, "address") => false,
+        _ if is_secret_part(part) || has_any(part, "addr billing shipping") => false,
         _ if reads_like_words(value) => is_named || has_any(value, FAILURE_WORDS),
         // Digits in a plain `result`, or many digits in a plain `code`, can be an order's number.
         1..=3 => has_any(name, "code status error success"),
@@ -93,11 +93,11 @@ pub(crate) fn is_result(part: &str, value: &str) -> bool {
     }
 }
 
-/// An address without what differs between two orders. A short code of an order can read like a word, so only
-/// segments in lower case stay.
+/// An address without what differs between two orders. In capitals alone, a word can be an order's code.
 fn page_of(address: &str, call: &Call) -> String {
     let (path, query) = address.split_once('?').unwrap_or((address, ""));
     let template = template(path, &call.secrets).0;
     let pieces = template.split('/').chain(query.split(['&', '=']).take(32));
-    pieces.filter(|piece| reads_like_words(piece) && *piece == piece.to_ascii_lowercase()).collect()
+    let words = pieces.filter(|piece| reads_like_words(piece));
+    words.filter(|word| *word != word.to_uppercase() || has_any(word, FAILURE_WORDS)).collect()
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use latchkey_core::config::Part;
 
-use crate::parts::{COMPARED_PARTS_MAX, Parts, has_any, last_name};
+use crate::parts::{COMPARED_PARTS_MAX, Parts, decoded, has_any, last_name};
 
 pub(crate) const HIDDEN: &str = "(hidden)";
 
@@ -30,11 +30,7 @@ impl Secrets {
             if is_credential(name) || is_secret_part(name) && !is_word {
                 let without_scheme = value.rsplit(' ').next().unwrap_or(value).trim_matches('"');
                 values.push(without_scheme.to_owned());
-                values.extend(
-                    form_urlencoded::parse(without_scheme.as_bytes())
-                        .take(1)
-                        .map(|(decoded, _)| decoded.into_owned()),
-                );
+                values.push(decoded(without_scheme));
             }
         }
         values.retain(|value| value.len() >= SECRET_BYTES_MIN);

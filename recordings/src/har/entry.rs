@@ -292,11 +292,13 @@ impl Exchange {
         let content_type = self.response.content_type();
         let (path, query) = self.path_and_query();
         let purpose = self.request.header("sec-fetch-dest");
+        // A call can end in `.js`, or return JavaScript, as with JSONP.
+        let is_script = path.strip_suffix(".js").is_some() && !content_type.contains("json")
+            || content_type.contains("javascript") && query.is_empty();
         let is_file = matches!(purpose, Some("image" | "style" | "font"))
-            || [".js", ".css", ".map", ".ico", ".woff2"].iter().any(|end| path.ends_with(end))
+            || [".css", ".map", ".ico", ".woff2"].iter().any(|end| path.ends_with(end))
             || ASSETS.iter().any(|kind| content_type.contains(kind))
-            // A call can return JavaScript too, as with JSONP.
-            || (content_type.contains("javascript") && query.is_empty() && purpose != Some("empty"));
+            || is_script && purpose != Some("empty") && !query.contains("callback=");
         self.method == "OPTIONS" || (self.method == "GET" && is_file)
     }
 

@@ -1,8 +1,8 @@
 //! Reads a recorded request's key, order and session as the filter does, for the output of `latchkey check --requests`.
 //! A secret value is shown as a number instead.
 
-use std::collections::BTreeMap;
-use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::collections::{BTreeMap, HashMap};
+use std::hash::BuildHasher as _;
 
 use latchkey_core::config::{Part, Rule};
 use latchkey_core::request::find_key::Request;
@@ -21,7 +21,7 @@ pub(crate) struct Labels {
 
 /// Numbers the different values of each kind, by their hashes.
 #[derive(Default)]
-pub(super) struct Numbering(BTreeMap<String, BTreeMap<u64, usize>>);
+pub(super) struct Numbering(BTreeMap<String, HashMap<u64, usize>>);
 
 impl Numbering {
     pub(super) fn labels(&mut self, rule: &Rule, exchange: &Exchange, call: &Call) -> Labels {
@@ -52,9 +52,8 @@ impl Numbering {
 
     fn number(&mut self, kind: &str, value: &str) -> String {
         let numbers = self.0.entry(kind.to_owned()).or_default();
-        let mut hasher = DefaultHasher::new();
-        value.hash(&mut hasher);
+        let hash = numbers.hasher().hash_one(value);
         let next = numbers.len() + 1;
-        format!("#{}", numbers.entry(hasher.finish()).or_insert(next))
+        format!("#{}", numbers.entry(hash).or_insert(next))
     }
 }

@@ -63,7 +63,7 @@ pub(super) fn describe(
                 }
             }
             (Some(rule), Reason::Condition) => add_unsent_part(&mut miss, rule, call),
-            (Some(rule), Reason::NoSession) => add_cookies(&mut miss, rule, exchange, call),
+            (Some(rule), Reason::NoSession) => add_session(&mut miss, rule, exchange, call),
             (Some(_), Reason::UndecidedBody) => miss.is_candidate = true,
             (Some(_), Reason::NoKey | Reason::NoClient | Reason::NoServer) => {
                 miss.is_payment = true
@@ -90,7 +90,8 @@ fn add_unsent_part(miss: &mut Miss, rule: &Rule, call: &Call) {
     });
     let Some((part, choices)) = unsent else { return };
     miss.why = format!("{}, because the request has no `{part}`", miss.why);
-    if let Some(("mutation", field)) = call.graphql() {
+    if let Some(operation) = call.graphql().filter(|text| text.starts_with("mutation ")) {
+        let field = operation.rsplit(' ').next().unwrap_or_default();
         let query = call.request.get("body:query").unwrap_or_default().to_lowercase();
         let mut names = choices.iter().filter_map(Choice::text);
         miss.is_candidate = names.any(|name| query.contains(&name.to_lowercase()));
@@ -100,21 +101,11 @@ fn add_unsent_part(miss: &mut Miss, rule: &Rule, call: &Call) {
     }
 }
 
-fn add_cookies(miss: &mut Miss, rule: &Rule, exchange: &Exchange, call: &Call) {
+fn add_session(miss: &mut Miss, rule: &Rule, exchange: &Exchange, call: &Call) {
     let part = rule.one_at_a_time().map(ToString::to_string).unwrap_or_default();
     miss.why = format!("{}, because the request has no `{part}`", miss.why);
     // The request that begins a session cannot have it yet.
     miss.is_payment = exchange.is_action() && call.response.get(&part).is_none();
     miss.is_candidate = true;
-    let names = call.request.0.keys().map(String::as_str);
-    let sent: Vec<_> = names
-        .filter(|name| name.starts_with("cookie:") || *name == "header:authorization")
-        .take(20)
-        .collect();
-    if !sent.is_empty() {
-        miss.remedy = format!(
-            "Let `one_at_a_time` name the session. The request has `{}`.",
-            sent.join("`, `")
-        );
-    }
+    miss.remedy += " `latchkey check --requests FILE` lists the cookies without rules.";
 }

@@ -5,7 +5,7 @@ mod labels;
 mod misses;
 mod repeats;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use latchkey_core::config::{Part, Rule, plain_host};
 use latchkey_plugin::responses::EXECUTED;
@@ -80,7 +80,6 @@ struct Player<'a> {
     names: Names,
     gateway: Gateway<'a>,
     numbering: Numbering,
-    first_site: Option<Vec<u8>>,
     last_began_us: u64,
     steps: Vec<Step>,
 }
@@ -91,7 +90,6 @@ pub(crate) fn play(recording: &mut Recording, rules: &Rules<'_>) -> Result<Vec<S
         names: Names::of(recording)?,
         gateway: Gateway::new(rules, recording.began_us()),
         numbering: Numbering::default(),
-        first_site: None,
         last_began_us: 0,
         steps: Vec::new(),
     };
@@ -101,7 +99,6 @@ pub(crate) fn play(recording: &mut Recording, rules: &Rules<'_>) -> Result<Vec<S
 
 impl Player<'_> {
     fn take(&mut self, exchange: &Exchange) {
-        self.first_site.get_or_insert_with(|| site(&exchange.host));
         // Equal times come from a coarse clock, and do not show that two requests have overlapped.
         if std::mem::replace(&mut self.last_began_us, exchange.began_us) == exchange.began_us {
             self.gateway.finish();
@@ -112,7 +109,7 @@ impl Player<'_> {
         let stream = exchange.status.map(|_| self.gateway.send(exchange));
         let handling = match stream {
             Some(stream) => self.gateway.handling(stream),
-            None => repeats::lost_response(self.rules, exchange).first,
+            None => repeats::lost_response(self.rules, exchange)[0].clone(),
         };
         if !exchange.is_asset() || handling.rule.is_some() {
             let step = self.step(exchange, stream, handling);
@@ -186,10 +183,10 @@ impl Player<'_> {
         step.facts.lacks_response_body =
             exchange.response.body.is_none() && rule.statuses.needs_body(status, &headers);
 
-        let lost = repeats::lost_response(self.rules, exchange);
-        let is_unknown = lost.first.headline.is_empty() || step.facts.lacks_response_body;
-        step.meaning = Some(if is_unknown { "unknown" } else { lost.first.headline });
-        step.lost_response = Some(lost.retry.result);
+        let [first, retry] = repeats::lost_response(self.rules, exchange);
+        let is_unknown = first.headline.is_empty() || step.facts.lacks_response_body;
+        step.meaning = Some(if is_unknown { "unknown" } else { first.headline });
+        step.lost_response = Some(retry.result);
         step.double_click = Some(repeats::double_click(self.rules, exchange).result);
     }
 
@@ -205,11 +202,10 @@ impl Player<'_> {
             }
         }
         // A rule without hosts also fits the calls to a provider or a tracker, which never pass the gateway.
-        let mut own_sites: Vec<_> =
-            steps.iter().filter(|step| step.is_guarded()).map(|step| site(&step.host)).collect();
-        own_sites.dedup();
+        let guarded = steps.iter().filter(|step| step.is_guarded());
+        let mut own_sites = BTreeSet::from_iter(guarded.map(|step| site(&step.host)));
         if !own_sites.is_empty() {
-            own_sites.extend(self.first_site);
+            own_sites.insert(site(&steps[0].host));
             for step in steps.iter_mut().filter(|step| !own_sites.contains(&site(&step.host))) {
                 let rule = self.rules.named(step.rule.as_deref());
                 if rule.is_none_or(|rule| rule.matches.hosts.is_empty()) {

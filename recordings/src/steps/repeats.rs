@@ -10,20 +10,15 @@ use crate::har::Exchange;
 /// How long a customer takes to notice a lost response, and to try again.
 const RETRY_AFTER_US: u64 = 3 * SECOND_US;
 
-pub(super) struct LostResponse {
-    pub(super) first: Handling,
-    pub(super) retry: Handling,
-}
-
-/// The response gets lost on its way from the gateway, with its cookies.
-pub(super) fn lost_response(rules: &Rules<'_>, exchange: &Exchange) -> LostResponse {
+/// The response gets lost on its way from the gateway, with its cookies. Returns the request and its retry.
+pub(super) fn lost_response(rules: &Rules<'_>, exchange: &Exchange) -> [Handling; 2] {
     let mut gateway = Gateway::new(rules, exchange.began_us);
     let first = gateway.send(exchange);
     gateway.finish();
     gateway.wait(RETRY_AFTER_US);
     let retry = gateway.send(exchange);
     gateway.finish();
-    LostResponse { first: gateway.handling(first), retry: gateway.handling(retry) }
+    [gateway.handling(first), gateway.handling(retry)]
 }
 
 /// The second click comes while the service works. If the click submits a form, the browser cancels the first request.

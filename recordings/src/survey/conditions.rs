@@ -5,7 +5,8 @@ use serde_json::{Value, json};
 
 use crate::call::{is_identifier, is_public, reads_like_words, template, without_typed};
 use crate::har::Exchange;
-use crate::response_kind::is_result;
+use crate::parts::has_any;
+use crate::response_kind::{FAILURE_WORDS, is_result};
 use crate::secrets::{Secrets, Typed, is_secret_part, printable};
 
 /// `None` if only the presence of the part may be shown.
@@ -18,7 +19,8 @@ pub(super) fn on(
 ) -> Option<Value> {
     let is_result = is_result(part, value);
     // A GET can read the buyer's profile, and a receipt has it in nested fields.
-    let is_message = exchange.method != "GET" && !part.contains('.') && reads_like_words(value);
+    let is_word = is_public(part, value) || !part.contains('.') && reads_like_words(value);
+    let may_have_name = value.contains(',') || value.chars().skip(1).any(char::is_uppercase);
     let is_shown = match value {
         "true" | "false" => return Some(json!(value == "true")),
         _ if part == "header:location" => {
@@ -29,9 +31,12 @@ pub(super) fn on(
             return address(value, secrets, typed);
         }
         _ if secrets.are_in(value) || printable(value) != value => false,
-        _ if is_result && !value.contains(' ') => true,
+        _ if value.contains(' ') && (!is_result || may_have_name || typed.is_in(value)) => {
+            let mut words = value.split(|character: char| !character.is_alphabetic());
+            return Some(json!({"contains": words.find(|word| has_any(word, FAILURE_WORDS))?}));
+        }
         "" | "0" | "00" => true,
-        _ => !typed.is_in(value) && (is_result || is_message || is_public(part, value)),
+        _ => is_result || exchange.method != "GET" && is_word && !typed.is_in(value),
     };
     is_shown.then(|| serde_json::from_str::<i16>(value).map_or_else(|_| json!(value), Value::from))
 }

@@ -7,22 +7,23 @@ mod text;
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, RandomState};
 use std::iter::repeat;
+use std::mem::take;
 
 use latchkey_core::config::Part;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
 pub(crate) use self::text::list;
-use crate::call::Call;
+use crate::call::{Call, reads_like_words};
 use crate::har::{
     Exchange, HarError, Recording, SAFARI_LOSES_FORMS, SAVE_WITH_BODIES, SAVE_WITH_COOKIES,
 };
 use crate::names::{Names, grouped};
 use crate::parts::{COMPARED_PARTS_MAX, has_any, is_standard_header};
-use crate::response_kind::FAILURE_WORDS;
+use crate::response_kind::{FAILURE_WORDS, is_result};
 use crate::secrets::{HIDDEN, Typed, printable};
 
-/// How many requests of an action are compared.
+/// How many requests of an action are compared. New responses get as much room again, and so do new failures.
 const COMPARED_MAX: usize = 12;
 
 /// The calls of a recording.
@@ -37,11 +38,11 @@ struct SurveyedCall {
     host: String,
     request: String,
     entries: Vec<usize>,
-    /// The parts of its action's requests, by the entries in which they have one value. Only an action's first call
-    /// has the comparisons.
+    /// The parts of its action's requests, by the entries in which they have one value. Of an action's calls, only
+    /// the one with the decline has the comparisons.
     same_parts: Vec<SameParts>,
     /// Empty unless they differ.
-    responses: Vec<Response>,
+    responses: Vec<Sample>,
 }
 
 #[derive(Serialize)]
@@ -50,20 +51,17 @@ struct SameParts {
     parts: Vec<String>,
 }
 
-#[derive(Serialize)]
-struct Response {
-    entry: usize,
-    /// The parts in which it differs from another response, as a condition.
-    condition: Map<String, Value>,
-    lacks_body: bool,
-}
-
 /// One request of a call. It has no value that must not be printed.
+#[derive(Serialize)]
 struct Sample {
     entry: usize,
-    request_hashes: BTreeMap<String, u64>,
-    response: BTreeMap<String, Value>,
+    /// The parts in which its response differs from another, as a condition. Without its status, that fits no error.
+    condition: Map<String, Value>,
     lacks_body: bool,
+    #[serde(skip)]
+    request_hashes: BTreeMap<String, u64>,
+    #[serde(skip)]
+    response: BTreeMap<String, Value>,
 }
 
 impl Survey {
@@ -82,22 +80,26 @@ impl Survey {
             let (entries, samples) =
                 by_action.entry((printable(&exchange.host), name.action)).or_default();
             entries.push((name.text, exchange.number));
-            let has_room = samples.len() < COMPARED_MAX && parts < COMPARED_PARTS_MAX;
+            let sample = Sample::of(&exchange, &names.typed, &hasher);
+            let is_new = samples.iter().all(|other| other.response != sample.response);
+            let has_failed = names.failed.contains(&sample.entry);
+            let shares = if is_new { 2 + usize::from(has_failed) } else { 1 };
+            let has_room = samples.len() < shares * COMPARED_MAX && parts < COMPARED_PARTS_MAX;
             if has_room && exchange.status.is_some() {
-                let sample = Sample::of(&exchange, &names.typed, &hasher);
                 parts += sample.request_hashes.len() + sample.response.len();
                 samples.push(sample);
             }
         })?;
 
         let mut calls = Vec::new();
-        let mut lacks_bodies = false;
-        for ((host, _), (entries, samples)) in by_action {
-            lacks_bodies |= samples.iter().any(|sample| sample.lacks_body);
-            let first = entries[0].1;
+        let lacks_bodies = by_action.values().flat_map(|(_, all)| all).any(|own| own.lacks_body);
+        for ((host, _), (entries, mut samples)) in by_action {
+            // A decline that does not say so is still followed by the good card.
+            let decline = samples.iter().rfind(|sample| names.failed.contains(&sample.entry));
+            let decline = decline.or_else(|| samples.iter().nth_back(1)).map_or(0, |own| own.entry);
             for (request, entries) in grouped(entries.into_iter()) {
-                let samples = if entries[0] == first { &samples[..] } else { &[] };
-                let same_parts = same_parts(samples);
+                let samples = if entries.contains(&decline) { take(&mut samples) } else { vec![] };
+                let same_parts = same_parts(&samples);
                 let responses = differing(samples);
                 let host = host.clone();
                 calls.push(SurveyedCall { host, request, entries, same_parts, responses });
@@ -134,10 +136,13 @@ impl Sample {
         let hashes = request.0.into_iter().map(|(name, value)| (name, hasher.hash_one(value)));
         let conditions = response.0.into_iter().map(|(name, value)| {
             let condition = conditions::on(&name, &value, exchange, &secrets, typed);
-            (name, condition.unwrap_or_else(|| json!({"present": true})))
+            // Hidden words can still tell a decline from a receipt. Ids always differ.
+            let hash = reads_like_words(&value).then(|| hasher.hash_one(&value));
+            (name, condition.unwrap_or_else(|| json!({"present": hash})))
         });
         Self {
             entry: exchange.number,
+            condition: Map::from_iter([("status".to_owned(), json!(exchange.status))]),
             request_hashes: hashes.collect(),
             response: conditions.collect(),
             lacks_body: exchange.response.body.is_none()
@@ -163,38 +168,39 @@ fn same_parts(samples: &[Sample]) -> Vec<SameParts> {
     all
 }
 
-fn differing(samples: &[Sample]) -> Vec<Response> {
-    let mut responses = Vec::new();
-    for &Sample { entry, lacks_body, ref response, .. } in samples {
-        // Without its status, a condition fits no error.
-        let condition = Map::from_iter([("status".to_owned(), response["status"].clone())]);
-        responses.push(Response { entry, condition, lacks_body });
-    }
+fn differing(mut samples: Vec<Sample>) -> Vec<Sample> {
     let mut do_differ = false;
-    for (name, values) in grouped(samples.iter().flat_map(|sample| &sample.response)) {
+    for (name, values) in grouped(samples.iter().flat_map(|sample| sample.response.clone())) {
         let is_field = name.starts_with("body:");
-        let is_known = |sample: &&Sample| !(sample.lacks_body && is_field);
-        let is_always_present = values.len() == samples.iter().filter(is_known).count();
+        let is_known = |sample: &Sample| !(sample.lacks_body && is_field);
+        let is_always_present = values.len() == samples.iter().filter(|own| is_known(own)).count();
         let is_constant = values.iter().all(|value| *value == values[0]);
         if is_always_present && is_constant {
             continue;
         }
         do_differ = true;
-        // What each receipt repeats can be the buyer's town.
-        let is_private = is_constant
-            && name != "header:location"
-            && !has_any(&values[0].to_string(), FAILURE_WORDS);
-        for (sample, response) in samples.iter().zip(&mut responses) {
-            let condition = match sample.response.get(name) {
-                None if !is_known(&sample) => continue,
+        // What each receipt repeats can be the buyer's town or state.
+        let text = values[0].as_str().unwrap_or_default();
+        let is_place = has_any(&name, "state") && text.starts_with(char::is_uppercase);
+        let is_outcome = is_result(&name, text) && !is_place || has_any(text, FAILURE_WORDS);
+        let is_public = is_outcome || values[0].is_boolean() || name == "header:location";
+        let is_private = is_constant && !is_public;
+        for sample in &mut samples {
+            let condition = match sample.response.get(&name) {
+                None if !is_known(sample) => continue,
                 None => json!({"present": false}),
                 // Copied into a rule, that would fit the other responses too.
-                Some(value) if is_always_present && value.get("present").is_some() => json!(HIDDEN),
-                Some(_) if is_private => json!({"present": true}),
+                Some(value) if is_always_present && value.get("present").is_some() => {
+                    let number = values.iter().take_while(|other| *other != value).count() + 1;
+                    json!(format!("{HIDDEN} #{number}"))
+                }
+                Some(value) if is_private || value.get("present").is_some() => {
+                    json!({"present": true})
+                }
                 Some(value) => value.clone(),
             };
-            response.condition.insert(name.clone(), condition);
+            sample.condition.insert(name.clone(), condition);
         }
     }
-    if do_differ { responses } else { Vec::new() }
+    if do_differ { samples } else { Vec::new() }
 }

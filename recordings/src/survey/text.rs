@@ -5,7 +5,7 @@
 
 use std::fmt;
 
-use super::{Response, SameParts, Survey, SurveyedCall};
+use super::{SameParts, Sample, Survey, SurveyedCall};
 use crate::names::grouped;
 use crate::response_kind::is_result;
 use crate::secrets::HIDDEN;
@@ -21,7 +21,7 @@ A recording cannot show which call moves the money. Look for the call whose resp
   Name that call in `match`. A rule guards POST and PATCH, unless `match.methods` names others.
   An order's number goes into `once_per`. It is the same for both cards, and differs between two equal purchases.
   Otherwise name the session in `one_at_a_time`. Add `cooldown_s`, unless your shop refuses a repeat itself.
-  Put what marks a decline under `outcomes.declined`. --json has the whole comparison for each call.
+  Put what marks a decline under `outcomes.declined`. --json has the whole comparison. #1 is a hidden value.
 Then try your rule: latchkey check rules.json --requests FILE. See docs/recording.md.";
 
 impl fmt::Display for Survey {
@@ -82,7 +82,7 @@ impl SurveyedCall {
         }
         let kinds = self.responses.iter().map(|response| (self.marks(response), response.entry));
         let mut kinds = Vec::from_iter(grouped(kinds));
-        kinds.sort_by_key(|(_, entries)| entries[0]);
+        kinds.sort_by_key(|(_, entries)| (entries.len(), entries[0]));
         for (marks, entries) in kinds.iter().take(SHOWN_MAX) {
             text += &format!("\n  response {}: {marks}", list(entries, 16));
         }
@@ -90,13 +90,13 @@ impl SurveyedCall {
     }
 
     /// A condition with the status, and with as few parts as tell `response` from the others.
-    fn marks(&self, response: &Response) -> String {
+    fn marks(&self, response: &Sample) -> String {
         let mut parts =
             Vec::from_iter(response.condition.iter().filter(|(name, _)| *name != "status"));
         parts.sort_by_key(|&(name, value)| {
             let is_absent = value.get("present").map(|is_present| is_present == false);
             let is_result = is_result(name, value.to_string().trim_matches('"'));
-            (value == HIDDEN, is_absent, !is_result, name.len())
+            (value.to_string().contains(HIDDEN), is_absent, !is_result, name.len())
         });
         let mut marks = vec![format!("\"status\": {}", response.condition["status"])];
         let mut alike = Vec::from_iter(&self.responses);

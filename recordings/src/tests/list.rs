@@ -17,7 +17,7 @@ fn calls_are_told_apart_by_whatever_differs_in_them() {
     let script = |target| with(get(target), "response", "Content-Type", "text/javascript");
     for (other, payment, mark) in [
         (get("/order?form="), get("/order?next=&confirmed=true"), "confirmed=true"),
-        (get("/?seite=korb"), get("/?seite=kaufen"), "seite=kaufen"),
+        (get("/?seite=korb"), get("/?seite=kaufen"), "query:seite=#1"),
         (get("/?s=1"), get("/?s=2"), "query:s=2"),
         (get("/kasse/warenkorbansicht"), get("/kasse/zahlungspflichtig"), "/zahlungspflichtig"),
         (get("/%D0%BD%D0%B5%D1%82"), get("/%D0%B4%D0%B0"), "/%D0%B4%D0%B0"),
@@ -25,10 +25,21 @@ fn calls_are_told_apart_by_whatever_differs_in_them() {
         (get("/17/step1"), get("/17/step2"), "/{id}/step2"),
         (get("/step/1"), get("/step/2"), "path:id=2"),
         (get("/cart"), script("/buy?callback=f17"), "/buy?callback"),
-        (post("paso=ver"), post("paso=pagar"), "body:paso=pagar"),
-        (post("op=Go+back"), post("op=Place+order"), "body:op=#2"),
+        (post("paso=ver"), post("paso=pagar"), "body:paso=#1"),
+        (post("op=Go+back"), post("op=Place+order"), "body:op=Place order"),
+        (get("/?Action=Review"), get("/?Action=Confirm"), "Action=Confirm"),
+        (get("/cart"), script("/buy.js?callback=f17"), "/buy.js"),
+        (get("/cart"), entry("GET /buy.js", "", 200, "{}"), "/buy.js"),
+        (post("a[0][b][method]=save"), post("a[0][b][method]=goToPay"), "a.0.b.method=goToPay"),
+        (post("a=1"), post("a=1&calls[0][method]=pay"), "body:calls.0.method"),
+        (post("p[args][4]=read"), post("p[args][4]=pay"), "body:p.args.4=#1"),
+        (
+            post("query=mutation{save{id}}"),
+            post(r#"query=mutation{save(a:"\") Ann"){id} b: pay{id}} fragment F on A{c}"#),
+            "(mutation save pay)",
+        ),
         (post("back=1"), post("acheter=1"), "body:acheter"),
-        (post(r#"{"p": {"m": "a.read"}}"#), post(r#"{"p": {"m": "a.pay"}}"#), "body:p.m=a.pay"),
+        (post(r#"{"p": {"m": "a.read"}}"#), post(r#"{"p": {"m": "a.pay"}}"#), "body:p.m=#1"),
         (
             post(r#"{"query": "{ cart }"}"#),
             post(r#"{"query": "mutation { buy }"}"#),
@@ -38,7 +49,7 @@ fn calls_are_told_apart_by_whatever_differs_in_them() {
         (header("SOAPAction", "urn:Get"), header("SOAPAction", "urn:Pay"), "soapaction=urn:Pay"),
         (header("Next-Action", "40ab17"), header("Next-Action", "7f03c2"), "next-action=#2"),
         (xml("<s:Body><m:Get/></s:Body>"), xml("<s:Body><m:Pay/></s:Body>"), "<Pay>"),
-        (xml("<call><name>get</name></call>"), xml("<call><name>pay</name></call>"), "name=pay"),
+        (xml("<call><name>get</name></call>"), xml("<call><name>pay</name></call>"), "name=#2"),
     ] {
         let entries = [other.clone(), payment.clone(), other, payment];
         let list = survey(&entries).to_string();
@@ -118,4 +129,71 @@ fn a_long_recording_gives_a_short_list_that_has_each_call() {
             "{list}"
         );
     }
+}
+
+#[test]
+fn a_value_gets_a_number_unless_a_programmer_has_chosen_it() {
+    for secret in ["correcthorse", "CorrectHorse", "MUELLER", "ann_lee", "ann.lee"] {
+        let requests = [secret, "other"].map(|value| {
+            [
+                entry("POST /login", &format!("pass={value}"), 200, ""),
+                entry("POST /save", &format!("a[b][value]={value}"), 200, ""),
+                get(&format!("/suggest?q={value}")),
+                get(&format!("/customers/{value}/cart")),
+                with(get("/cart"), "request", "X-Who", value),
+            ]
+        });
+        let rules = json!([{"paths": ["/login"], "one_at_a_time": "cookie:sessionid"}]);
+        for entries in (0..5).map(|at| [requests[0][at].clone(), requests[1][at].clone()]) {
+            let output = json!([survey(&entries), verdict(&rules, &entries)]);
+            assert_eq!(output[0]["calls"][1]["entries"], json!([2]), "{output}");
+            assert!(!output.to_string().contains(secret), "{output}");
+        }
+    }
+}
+
+#[test]
+fn a_response_shows_its_result_and_no_name() {
+    for (decline, receipt, mark) in [
+        (
+            json!({"text": "Ann, it was declined"}),
+            json!({"text": "Thank you, Ann"}),
+            r#"{"contains":"declined"}"#,
+        ),
+        (json!({"text": "Leider nicht, Ann"}), json!({"text": "Danke Ann"}), "(hidden) #2"),
+        (json!({"error": "Sorry Ann"}), json!({"status": "paid"}), r#""body:status": "paid""#),
+        (json!({}), json!({"ok": true, "state": "Annam"}), r#""body:ok": true"#),
+    ] {
+        let bodies = [&decline, &receipt, &receipt];
+        let list = survey(&bodies.map(|body| entry("POST /pay", "", 200, &body.to_string())));
+        let output = format!("{list}{}", json!(list));
+        assert!(output.contains(mark) && !output.contains("Ann"), "{output}");
+    }
+}
+
+#[test]
+fn the_comparison_stands_under_the_call_with_the_decline() {
+    for decline in [r#"{"error": "no"}"#, r#"{"fehler": "nein"}"#] {
+        let pay = |response| entry("POST /shop", "knopf=Kaufen", 200, response);
+        let look = || post("knopf=Ansehen");
+        let entries = [look(), pay(decline), pay(r#"{"id": 1}"#), look(), pay(r#"{"id": 2}"#)];
+        for count in [3, 5] {
+            let calls = &json!(survey(&entries[..count]))["calls"];
+            assert_eq!(calls[0]["responses"], json!([]), "{calls}");
+            assert_ne!(calls[1]["responses"], json!([]), "{calls}");
+        }
+    }
+}
+
+#[test]
+fn many_earlier_requests_hide_neither_a_payment_nor_its_decline() {
+    let mut entries = vec![post("a=1"); 50];
+    entries.push(entry("POST /shop", "a=1", 402, ""));
+    assert!(survey(&entries).to_string().contains(r#"response 51: {"status": 402"#));
+
+    let entries = Vec::from_iter((1..=20).map(|at| {
+        let status = if at == 10 { 402 } else { 200 };
+        entry("POST /shop", &format!("f=7f3a{}9c2", at % 10), status, "")
+    }));
+    assert_eq!(json!(survey(&entries))["calls"][9]["entries"], json!([10, 20]));
 }

@@ -54,6 +54,11 @@ fn a_cooldown_fails_after_a_decline_and_only_warns_after_a_receipt() {
             r#"{"ergebnis": "bezahlt"}"#,
             r#"{"ergebnis": "bezahlt"}"#,
         ],
+        [
+            r#"{"redirect": "/Shop/Payment"}"#,
+            r#"{"redirect": "/Shop/Done/KAFE"}"#,
+            r#"{"redirect": "/Shop/Done/BUXO"}"#,
+        ],
         ["Your card was declined", "Thank you for order 1", "Thank you for order 2"],
     ] {
         assert_eq!(ids(&sessions(&json!({})), &[pay(decline), pay(first)]), ["step-stopped"]);
@@ -176,6 +181,7 @@ fn each_condition_that_the_survey_prints_fits_its_own_response_only() {
         [pay(r#"{"result": "Karte ungültig"}"#), pay(r#"{"result": "ok"}"#)],
         [pay(r#"{"ergebnis": "Abgelehnt"}"#), pay(r#"{"ergebnis": "Bezahlt"}"#)],
         [pay(r#"{"pago": {"estado": "rechazado"}}"#), pay(r#"{"pago": {"estado": "pagado"}}"#)],
+        [pay(r#"{"text": "Declined, Ann"}"#), pay(r#"{"text": "Thanks, Ann"}"#)],
         [pay(r#"{"code": 51, "paid": false}"#), pay(r#"{"code": 0, "paid": true}"#)],
     ] {
         let list = survey(&entries).to_string();
@@ -207,11 +213,14 @@ fn a_rule_fails_if_it_guards_only_a_step_before_the_payment() {
 
 #[test]
 fn a_part_that_changes_with_each_card_gets_a_warning() {
-    let entries = [entry("POST /pay", "try=1", 402, ""), entry("POST /pay", "try=2", 200, "")];
-    assert_eq!(
-        ids(&sessions(&json!({"one_at_a_time": "body:try"})), &entries),
-        ["next-card-is-unrelated"]
-    );
+    for status in [400, 402, 422] {
+        let entries =
+            [entry("POST /pay", "try=1", status, ""), entry("POST /pay", "try=2", 200, "")];
+        assert_eq!(
+            ids(&sessions(&json!({"one_at_a_time": "body:try"})), &entries),
+            ["next-card-is-unrelated"]
+        );
+    }
 }
 
 #[test]
@@ -273,5 +282,30 @@ fn a_recording_by_safari_gets_a_warning() {
         for text in [verdict, Survey::of(&mut recording).unwrap().to_string()] {
             assert_eq!(text.contains("Safari loses redirected forms"), is_safari, "{text}");
         }
+    }
+}
+
+#[test]
+fn a_decline_in_a_step_before_the_guarded_call_only_warns() {
+    let good = || entry("PUT /pay", "card=1", 200, "{}");
+    let bad = || entry("PUT /pay", "card=2", 422, r#"{"error": "declined"}"#);
+    for entries in
+        [[bad(), good(), pay(""), good(), pay("")], [good(), pay(""), bad(), good(), pay("")]]
+    {
+        let verdict = verdict(&sessions(&json!({})), &entries);
+        assert!(verdict.passed && verdict.to_string().contains("sees no decline"), "{verdict}");
+    }
+}
+
+#[test]
+fn the_second_purchase_may_have_another_address_but_a_second_step_may_not() {
+    let rules = sessions(&json!({"paths": ["/pay", "/pay/{method}"]}));
+    for [card, other] in
+        [["/pay/card", "/pay/invoice"], ["/pay?method=card", "/pay?method=invoice"]]
+    {
+        let entries = [(card, 402), (card, 200), (other, 200), (card, 200), (other, 200)]
+            .map(|(target, status)| entry(&format!("POST {target}"), "a=1", status, ""));
+        assert_eq!(ids(&rules, &entries[..3]), ["cooldown-delays-purchase"]);
+        assert_eq!(ids(&rules, &entries)[0], "step-stopped");
     }
 }

@@ -12,6 +12,7 @@ use super::FindingKind::{self, *};
 use crate::gateway::Rules;
 use crate::har::{Recording, SAFARI_LOSES_FORMS, SAVE_WITH_BODIES};
 use crate::steps::{Step, UNGUARDED};
+use crate::survey::list;
 
 /// One finding for each kind, call and remedy.
 #[derive(Default)]
@@ -89,9 +90,12 @@ impl Findings {
 
     fn unguarded_payments(&mut self, rule: &Rule, guarded: &[&Step], steps: &[Step]) {
         let mut paying = BTreeSet::from_iter(guarded.iter().map(|step| &step.facts.action));
-        // A recording has a decline. If the guarded calls show none, then the call that does is the payment.
+        // If the guarded calls show no decline, then a call that follows them with one is the payment.
         if !differ(guarded) {
-            paying.extend(calls_that_fail_and_succeed(steps.iter()));
+            let is_other = |step: &&Step| step.rule.as_ref() != Some(&rule.name);
+            let declining = calls_that_fail_and_succeed(steps.iter().skip_while(is_other));
+            let last_calls = steps.iter().rev().take_while(is_other).map(|step| &step.facts.action);
+            paying.extend(last_calls.filter(|action| declining.contains(action)));
         }
         let is_nothing_guarded = !steps.iter().any(Step::is_guarded);
         for step in steps.iter().filter(|step| step.result == UNGUARDED) {
@@ -112,6 +116,7 @@ impl Findings {
         // For each key, order and session: the request that ran last.
         let mut last_runs = BTreeMap::<&str, &Step>::new();
         let mut good_cards = BTreeSet::new();
+        let last = steps.iter().rfind(|step| step.is_guarded()).map(|step| step.entry);
         for step in steps.iter().filter(|step| step.result != UNGUARDED) {
             let identity = step.facts.identity.as_deref();
             let earlier = identity.and_then(|identity| last_runs.get(identity).copied());
@@ -125,7 +130,11 @@ impl Findings {
                     identity.filter(|_| step.status.is_some()).map(|identity| (identity, step)),
                 ),
                 (_, Some((earlier, rule))) => {
-                    self.stopped_after(rule, earlier, step, good_cards.contains(&earlier.entry))
+                    // The last purchase can have another payment method, and thus another address.
+                    let may_pay =
+                        earlier.facts.action == step.facts.action || last == Some(step.entry);
+                    let buys_again = may_pay && good_cards.contains(&earlier.entry);
+                    self.stopped_after(rule, earlier, step, buys_again);
                 }
                 (code, None) => {
                     let instead = match &step.facts.refusal {
@@ -146,11 +155,11 @@ impl Findings {
     /// A cooldown refuses both the next card and the next purchase. The responses tell them apart: two purchases get
     /// the same kind of response, and a decline and a good card do not. But the good card after a known decline is
     /// no decline, even if the next purchase has another payment method and thus another response.
-    fn stopped_after(&mut self, rule: &Rule, earlier: &Step, step: &Step, was_good_card: bool) {
+    fn stopped_after(&mut self, rule: &Rule, earlier: &Step, step: &Step, buys_again: bool) {
         let differences = earlier.facts.response.differences(&step.facts.response);
         let is_same_call = earlier.facts.action == step.facts.action;
         let follows_decline = is_same_call
-            && !was_good_card
+            && !buys_again
             && !differences.is_empty()
             && earlier.may_have_paid()
             && step.may_have_paid();
@@ -159,8 +168,9 @@ impl Findings {
             code => format!("would get {code} because of entry {}", earlier.entry),
         };
         let is_in_cooldown = rule.cooldown_s > 0 && step.result == Kind::MayHavePaid.slug();
-        if is_in_cooldown && is_same_call && !follows_decline {
-            return self.add(CooldownDelaysPurchase, step, &what, None);
+        if is_in_cooldown && (is_same_call || buys_again) && !follows_decline {
+            let doubt = "If both calls belong to one purchase, guard only the call that pays.";
+            return self.add(CooldownDelaysPurchase, step, &what, (!is_same_call).then_some(doubt));
         }
         let is_session =
             rule.once_per.iter().flat_map(|once_per| &once_per.parts).any(Part::is_credential);
@@ -169,7 +179,7 @@ impl Findings {
             SAVE_WITH_BODIES
         } else if follows_decline {
             what += &format!(", which counts as {}. ", earlier.meaning.unwrap_or_default());
-            what += &format!("Their responses differ in {}", names(&differences));
+            what += &format!("Their responses differ in {}", list(&differences, 50));
             "If the earlier response is a decline, add it to `outcomes.declined`. If its request pays nothing, exclude it with `match.when`."
         } else if !is_same_call {
             StepStopped.explained().1
@@ -218,8 +228,8 @@ impl Findings {
         if is_reported || rule.cooldown_s == 0 && rule.once_per.is_none() {
             return;
         }
-        let (mut firsts, declining_calls) =
-            (BTreeMap::new(), calls_that_fail_and_succeed(guarded.iter().copied()));
+        let mut firsts = BTreeMap::new();
+        let declining_calls = calls_that_fail_and_succeed(guarded.iter().copied());
         for step in guarded.iter().filter(|step| {
             step.result == EXECUTED && step.counts_as_paid() && step.meaning != Some("pending")
         }) {
@@ -235,26 +245,23 @@ impl Findings {
             let differences = first.facts.response.differences(&step.facts.response);
             let what = format!("counts as paid like entry {}, but", first.entry);
             if first.facts.action != *action {
-                let instead = Some("Let the rule guard only the call that pays.");
+                let instead = Some("Let the rule guard only calls that pay.");
                 self.add(SuccessesDiffer, step, &format!("{what} is another call"), instead);
             } else if !differences.is_empty() {
-                let what = format!("{what} their responses differ in {}", names(&differences));
+                let what = format!("{what} their responses differ in {}", list(&differences, 50));
                 self.add(SuccessesDiffer, step, &what, None);
             }
         }
     }
 
     fn unrelated_cards(&mut self, guarded: &[&Step]) {
-        for [decline, next] in
-            guarded.array_windows().filter(|[first, _]| first.meaning == Some("declined"))
-        {
-            if (&decline.labels.order, &decline.labels.session)
-                != (&next.labels.order, &next.labels.session)
-            {
-                let what = format!(
-                    "has another order or session than the decline in entry {}",
-                    decline.entry
-                );
+        for [decline, next] in guarded.array_windows() {
+            let Step { entry, labels, .. } = decline;
+            let is_same =
+                labels.order == next.labels.order && labels.session == next.labels.session;
+            if !decline.may_have_paid() && !is_same {
+                let what =
+                    format!("has another order or session than the decline in entry {entry}");
                 self.add(NextCardIsUnrelated, next, &what, None);
             }
         }
@@ -305,8 +312,4 @@ fn calls_that_fail_and_succeed<'a>(steps: impl Iterator<Item = &'a Step>) -> BTr
         calls.insert(&step.facts.action);
     }
     &failing & &others
-}
-
-fn names(parts: &[&str]) -> String {
-    format!("`{}`", parts[..parts.len().min(4)].join("`, `"))
 }
