@@ -10,8 +10,8 @@
 //! |---|---|
 //! | `lint`, `node`, `yaml`, `endpoint`, `route_list` | The kinds of findings, reading values, YAML with its lines, addresses, and the list of routes. |
 //! | `finding`, `input`, `output` | Findings, reading files, and printing. |
-//! | `edit`, `read`, `rules` | Change a text and keep its layout, understand Envoy's configuration, and check the filter's rules. |
-//! | `source`, `execution`, `network`, `order_flags` | The files of one Envoy, what a detached execution lacks, slow links, and flags such as `--once-per`. |
+//! | `edit`, `read`, `rules` | Change a text and keep its layout, understand Envoy's configuration, and check or edit the filter's rules. |
+//! | `source`, `execution`, `network` | The files of one Envoy, what a detached execution lacks, and slow links. |
 //! | `checks` | What `latchkey check` finds around each filter. |
 //! | `change`, `removal` | Compare two configurations, and take Latchkey out of one. |
 //! | `coverage`, `write` | List which routes are guarded and what that changes, hand the rules to other commands, and print our files from templates. |
@@ -38,7 +38,6 @@ mod into;
 mod lint;
 mod network;
 mod node;
-mod order_flags;
 mod output;
 mod read;
 mod removal;
@@ -57,8 +56,8 @@ pub use input::{Document, InputError};
 pub use into::{Fitted, IntoError, IntoRequest, Removed, into, remove};
 pub use lint::{Lint, Severity};
 pub use network::Network;
-pub use order_flags::OrderFlags;
 pub use output::{EXIT_UNUSABLE, Output, as_lines, brief, human, json, report, report_for_people};
+pub use rules::flags::OrderFlags;
 pub use source::read_resources;
 pub use write::{
     IMAGE, Local, Manifests, Platform, RouteName, STATE_SERVICE, Stage, Target, UpstreamTls,

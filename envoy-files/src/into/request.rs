@@ -3,7 +3,7 @@
 use crate::endpoint::Endpoint;
 use crate::finding::Findings;
 use crate::input::{Document, InputError};
-use crate::order_flags::OrderFlags;
+use crate::rules::flags::OrderFlags;
 
 /// What the user asks for.
 #[derive(Clone, Debug, Default)]

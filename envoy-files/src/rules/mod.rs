@@ -2,6 +2,7 @@
 //! reads keys and compares retries (its *fingerprint*), and rules that an earlier rule shadows.
 
 mod effect;
+pub(crate) mod flags;
 mod logins;
 mod losses;
 mod orders;

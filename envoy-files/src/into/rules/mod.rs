@@ -12,9 +12,9 @@ use super::request::IntoRequest;
 use crate::coverage::path_text;
 use crate::edit::{self, Change};
 use crate::input::{Document, InputError};
-use crate::order_flags::OrderFlags;
 use crate::read::{Guard, TOKEN};
 use crate::rules::execute_cluster;
+use crate::rules::flags::OrderFlags;
 
 /// New rules keep these from the file unless they name them. Stored keys are found and read by them.
 const INHERITED: [&str; 5] = ["namespace", "previous_namespace", "secrets", "state", "limits"];
