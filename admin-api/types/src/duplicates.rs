@@ -34,8 +34,6 @@ pub enum DuplicateCause {
     /// A retry ran, and its rule is open to strangers and has reached its daily limit of entries. For up to a
     /// day, the rule's further retries are only in the server's log.
     DailyLimit,
-    /// Under `one_at_a_time`: a request may have paid, and no success of its session has followed.
-    SessionUnknown,
 }
 
 impl DuplicateCause {
@@ -53,7 +51,6 @@ impl DuplicateCause {
             Self::Release => "Retried after a release",
             Self::NotDone => "Retried after the service said not done",
             Self::DailyLimit => "Daily limit reached: more retries are in the server's log",
-            Self::SessionUnknown => "A session's request may have paid",
         }
     }
 }
@@ -84,6 +81,7 @@ pub struct DuplicateEntry {
     /// When the key was first used, in µs since the Unix epoch. After a loss of data, its first use since then.
     pub created_at_us: u64,
     /// When the second attempt began, or when the late answer came, in µs since the Unix epoch.
+    /// It equals `created_at_us` if no success has followed a session's unknown outcome.
     pub at_us: u64,
     /// Why the request may have run twice.
     #[cfg_attr(feature = "openapi", schema(value_type = DuplicateCause))]
@@ -96,6 +94,14 @@ pub struct DuplicateEntry {
 }
 
 impl DuplicateEntry {
+    /// Whether this is a session's request with an unknown outcome, and no success has followed.
+    #[must_use]
+    pub fn is_single_request(&self) -> bool {
+        self.cause == DuplicateCause::UnknownOutcome
+            && !self.observed
+            && self.at_us == self.created_at_us
+    }
+
     /// The cause, for people.
     #[must_use]
     pub fn cause_label(&self) -> &'static str {
@@ -109,6 +115,7 @@ impl DuplicateEntry {
             Some(DuplicateCause::UnknownOutcome) if self.earlier_request_id.is_some() => {
                 "A session succeeded after an unknown outcome"
             }
+            _ if self.is_single_request() => "A session's request may have paid",
             _ => self.cause.text(DuplicateCause::label),
         }
     }

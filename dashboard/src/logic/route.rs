@@ -167,7 +167,7 @@ impl Route {
             Self::Settle => "settling.md",
             Self::Missed => "status.md#missed-requests",
             Self::StoredErrors => "stored-errors.md",
-            Self::Traffic => "access-details.md#charts",
+            Self::Traffic => "dashboard.md#charts",
             Self::Outages => "dashboard.md#outages",
             Self::Budgets => "rule-details.md#retry-budgets",
             Self::Audit => "security.md#the-audit-log",

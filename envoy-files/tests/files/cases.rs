@@ -60,11 +60,13 @@ const CASES: &[Case] = &[
     ("session-guessable", |it| {
         it.filters(0).remove(0);
         session(it, "body:cart");
+        it.rule(|rule| rule["on_conflict"] = json!({ "reject": {} }));
         it.rule(|rule| (rule["fingerprint"], rule["client"]) = (json!({ "headers": [] }), json!({ "fixed": "shop" })));
     }),
     ("notification-swallowed", |it| session(it, "body:data.object.id")),
     ("clients-collide", |it| {
         session(it, "body:cart");
+        it.rule(|rule| rule["on_conflict"] = json!({ "reject": {} }));
         it.rule(|rule| rule["client"] = json!({ "fixed": "shop" }));
     }),
     ("clients-collide", |it| {
@@ -89,7 +91,7 @@ const CASES: &[Case] = &[
     }),
     ("cooldown-refuses-honest", |it| {
         session(it, "cookie:sid");
-        it.rule(|rule| rule["cooldown_s"] = json!(60));
+        it.rule(|rule| (rule["cooldown_s"], rule["match"]) = (json!(60), json!({ "methods": ["POST"], "path_exact": "/payments" })));
     }),
     ("clients-collide", |it| {
         session(it, "header:authorization");

@@ -21,7 +21,7 @@ pub(super) const fn finding(kind: FindingKind) -> (&'static str, &'static str) {
         FindingKind::Unavailable => (
             "This server cannot write to the store. Or gateways have reported requests that could not reach Latchkey, \
             or servers have rejected a gateway's token, in three spans of ten seconds within the last minute.",
-            "Check the store, the network and the gateway's token. The finding ends with its cause.",
+            "Check the store, the network and the gateway's token.",
         ),
         FindingKind::Errors => (
             "[Payments fail](status.md#payments-that-stop-succeeding). The finding names the \

@@ -177,6 +177,8 @@ async fn listed(shop: &Shop) -> Vec<String> {
         let page = shop.api(&path, None).await;
         for entry in page["entries"].as_array().unwrap() {
             let ids = [&entry["earlier_request_id"], &entry["request_id"]];
+            let is_single = ids[0].is_null() && entry["cause"] == "unknown_outcome";
+            assert!(!is_single || entry["at_us"] == entry["created_at_us"], "{entry}");
             listed.push(Vec::from_iter(ids.into_iter().filter_map(Value::as_str)).join(" "));
         }
         let Some(next) = page["next"].as_str() else { break };
@@ -220,7 +222,8 @@ async fn a_release_needs_its_doubt_and_is_an_alarm_only_after_a_late_success() {
     let key = shop.api("/keys", None).await["keys"][0].take();
     let path = format!("/keys/{}/release", key["identity"].as_str().unwrap());
     for (despite, is_released) in [(json!([]), false), (json!(["still_working"]), true)] {
-        let body = json!({"seen": key["seen"], "reason": "no charge", "despite": despite});
+        let seen = json!({"fence": key["fence"], "revision": key["revision"]});
+        let body = json!({"seen": seen, "reason": "no charge", "despite": despite});
         let result = shop.api(&path, Some(body)).await;
         assert_eq!(result["outcome"] == "released", is_released, "{result}");
     }

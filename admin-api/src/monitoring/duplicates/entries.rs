@@ -77,7 +77,9 @@ pub(super) fn view(name: Name, duplicate: Duplicate) -> DuplicateEntry {
         created_at_us: duplicate.created_at_us,
         at_us: duplicate.at_us,
         cause: match duplicate.cause {
-            Cause::UnknownOutcome | Cause::SessionRetried => DuplicateCause::UnknownOutcome,
+            Cause::UnknownOutcome | Cause::SessionUnknown | Cause::SessionRetried => {
+                DuplicateCause::UnknownOutcome
+            }
             Cause::GatewayLost => DuplicateCause::GatewayLost,
             Cause::LateResponse => DuplicateCause::LateResponse,
             Cause::LateDone => DuplicateCause::LateDone,
@@ -87,7 +89,6 @@ pub(super) fn view(name: Name, duplicate: Duplicate) -> DuplicateEntry {
             Cause::Release => DuplicateCause::Release,
             Cause::NotDone => DuplicateCause::NotDone,
             Cause::DailyLimit | Cause::SessionLimit => DuplicateCause::DailyLimit,
-            Cause::SessionUnknown => DuplicateCause::SessionUnknown,
         }
         .into(),
         observed: duplicate.is_observed,

@@ -2,8 +2,7 @@
 
 use clap::{Args, Subcommand};
 use latchkey_api::duplicates::{
-    CheckDuplicates, CheckedDuplicates, DuplicateCause, DuplicateEntry, DuplicatePage,
-    DuplicateQuery,
+    CheckDuplicates, CheckedDuplicates, DuplicateEntry, DuplicatePage, DuplicateQuery,
 };
 use latchkey_api::text::count;
 
@@ -104,7 +103,7 @@ pub(crate) fn run(arguments: &DuplicatesArguments) -> Result<(), Failure> {
                     text::shown(&entry.request_id),
                     text::time(entry.at_us)
                 ));
-            } else if entry.cause == DuplicateCause::SessionUnknown {
+            } else if entry.is_single_request() {
                 let [id, request] = [&entry.id, &entry.request_id].map(|id| text::shown(id));
                 print_aside(&format!("{id}: request {request} has an unknown outcome.\n"));
             }
