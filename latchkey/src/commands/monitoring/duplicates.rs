@@ -93,21 +93,7 @@ pub(crate) fn run(arguments: &DuplicatesArguments) -> Result<(), Failure> {
         print_json(&serde_json::to_string(&page).unwrap_or_default());
     } else {
         table(&page.entries).print("No entries.\n");
-        for entry in &page.entries {
-            if let Some(earlier) = &entry.earlier_request_id {
-                print_aside(&format!(
-                    "{}: request {} at {} has an unknown outcome. Request {} at {} succeeded.\n",
-                    text::shown(&entry.id),
-                    text::shown(earlier),
-                    text::time(entry.created_at_us),
-                    text::shown(&entry.request_id),
-                    text::time(entry.at_us)
-                ));
-            } else if entry.is_single_request() {
-                let [id, request] = [&entry.id, &entry.request_id].map(|id| text::shown(id));
-                print_aside(&format!("{id}: request {request} has an unknown outcome.\n"));
-            }
-        }
+        print_aside(&String::from_iter(page.entries.iter().filter_map(requests)));
     }
     if page.unreadable > 0 {
         let number = count(page.unreadable);
@@ -118,6 +104,27 @@ pub(crate) fn run(arguments: &DuplicatesArguments) -> Result<(), Failure> {
         print_aside(&format!("This list is cut. More: --before {next}. --csv has all entries.\n"));
     }
     Ok(())
+}
+
+/// A line with the requests of an entry that no key and no order leads to.
+fn requests(entry: &DuplicateEntry) -> Option<String> {
+    let [id, request] = [&entry.id, &entry.request_id].map(|id| text::shown(id));
+    let is_nameless = entry.label.is_empty() && entry.upstream_key.is_empty();
+    Some(match &entry.earlier_request_id {
+        Some(earlier) => format!(
+            "{id}: request {} at {} has an unknown outcome. Request {request} at {} succeeded.\n",
+            text::shown(earlier),
+            text::time(entry.created_at_us),
+            text::time(entry.at_us)
+        ),
+        None if entry.is_single_request() => {
+            format!("{id}: request {request} has an unknown outcome.\n")
+        }
+        None if is_nameless && !entry.request_id.is_empty() => {
+            format!("{id}: request {request}.\n")
+        }
+        None => return None,
+    })
 }
 
 /// The server reads a limited number of entries for each page, so a page can be empty.
