@@ -94,6 +94,25 @@ fn a_key_is_shown_by_any_of_its_names() {
 }
 
 #[test]
+fn a_key_that_has_its_result_still_says_why_retries_were_rejected() {
+    let world = World::start();
+    let ticket = world.claim("double-click");
+    world.retry("double-click");
+    world.succeed("double-click", ticket);
+    world.hold("resolved");
+    world.retry("resolved");
+    world.run(&[&["keys", "resolve", "resolved", "--status", "201"][..], &WHY].concat()).ok();
+    world.complete("replayed");
+    world.retry("replayed");
+
+    let show = |key| world.run(&["keys", "show", &identity(key)]).ok().out;
+    for (key, why) in [("double-click", "had not finished yet"), ("resolved", "had no result")] {
+        eventually(why, || show(key).find(why));
+    }
+    assert!(!show("replayed").contains("were rejected"));
+}
+
+#[test]
 fn keys_that_are_left_on_standard_input_are_an_error_and_nothing_changes() {
     let world = World::start();
     world.hold("order-1");

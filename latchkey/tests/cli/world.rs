@@ -125,7 +125,10 @@ impl World {
 
     /// A key that has an outcome.
     pub(crate) fn complete(&self, key: &str) {
-        let ticket = self.claim(key);
+        self.succeed(key, self.claim(key));
+    }
+
+    pub(crate) fn succeed(&self, key: &str, ticket: Ticket) {
         let outcome = Sealed { status: 201, kind: FinalKind::of(201, None), ..Sealed::default() };
         self.filter(key, FilterEvent::Complete { ticket, outcome });
     }

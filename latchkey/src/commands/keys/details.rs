@@ -72,11 +72,14 @@ pub(super) fn with_tries(detail: &KeyDetail, tries_max: usize) -> String {
             (true, None) => "an operator's",
             (false, _) => "the service's",
         };
-        let lock = if detail.summary.is_order { "" } else { " with the client's key" };
-        output += &format!(
-            "\nOutcome: {by}, status {}. The response is encrypted{lock}.\n",
-            response.status
-        );
+        let kept = match (detail.summary.observed && !response.by_operator, detail.summary.is_order)
+        {
+            (true, _) => "not stored",
+            (false, true) => "encrypted",
+            (false, false) => "encrypted with the client's key",
+        };
+        output +=
+            &format!("\nOutcome: {by}, status {}. The response is {kept}.\n", response.status);
     }
     if let Some(proposal) = &detail.proposal {
         output += &format!("\nNeeds approval: {}\n", text::shown(&proposal.sentence()));
@@ -126,7 +129,7 @@ fn facts(detail: &KeyDetail) -> String {
         ("key", name),
         ("label", key.label.clone()),
         ("state", format!("{}{too_long}: {}", key.state_label_without_proposal(), meaning(key))),
-        ("why", key.why().unwrap_or_default()),
+        ("why", key.why().unwrap_or_else(|| why_rejected(detail).to_owned())),
         ("request", key.request.clone()),
         ("request id", key.request_id.clone()),
         ("upstream key", key.upstream_key.clone()),
@@ -176,6 +179,23 @@ fn facts(detail: &KeyDetail) -> String {
     fields(&rows)
 }
 
+/// Why retries got an error, for a key that has no cause to show. Empty if none did.
+fn why_rejected(detail: &KeyDetail) -> &'static str {
+    let key = &detail.summary;
+    let is_resolved = detail.response.as_ref().is_some_and(|response| response.by_operator);
+    // An order also rejects requests after its result, and so does a session, which has no upstream key.
+    let is_plain = !key.is_order && !key.upstream_key.is_empty();
+    if key.observed && key.state == KeyState::Completed && !is_resolved {
+        "The request ran while its rule only observed, so retries cannot get a replay."
+    } else if !is_plain || detail.rejected_retries == 0 {
+        ""
+    } else if key.attempt == 1 && !is_resolved {
+        "Retries were rejected because the first request had not finished yet."
+    } else {
+        "Retries were rejected while the key had no result. The timeline has its attempts."
+    }
+}
+
 /// What a state means, in few words.
 fn meaning(key: &KeySummary) -> &'static str {
     let Some(state) = key.state.known() else { return "a state of a newer version" };
@@ -191,6 +211,7 @@ fn meaning(key: &KeySummary) -> &'static str {
         KeyState::Retryable => "the next retry is sent to the service",
         KeyState::Exhausted => "retries are rejected until you release the key",
         KeyState::Held => "we don't know whether the request went through",
+        KeyState::Completed if key.observed => "no retry runs under an enforcing rule",
         KeyState::Completed => "all retries get the stored result",
     }
 }

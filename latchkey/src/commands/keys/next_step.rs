@@ -41,6 +41,9 @@ pub(super) fn next_step(key: &KeySummary) -> (&'static str, String) {
             "Ask your provider",
             "Ask your provider if you need to know. Retries get the stored result.",
         ),
+        Some(KeyState::Completed) if key.observed => {
+            ("", "If the client needs the result, look it up in your service.")
+        }
         Some(KeyState::Completed) => ("", "Nothing. Retries get the stored result."),
         None => ("", "Upgrade the command line, which does not know this key's state."),
     };
