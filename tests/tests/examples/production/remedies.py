@@ -148,7 +148,9 @@ def traffic(api):
     with api.server.closed():
         expect({api.pay() for _ in range(5)}, {504})
     api.follow("timeout", 60000, after="fail")
-    expect({api.pay("too-long" * 200) for _ in range(10)}, {400})
+    expect({api.pay("too-long" * 200) for _ in range(9)}, {400})
+    assert "your own tests" in api.wait_for("client-keys", "question")["what"]
+    expect(api.pay("too-long" * 200), 400)
     # Both items judge the whole last hour.
     with api.following("client-keys"):
         for number in range(500):

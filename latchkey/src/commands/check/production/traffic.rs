@@ -6,7 +6,11 @@ use latchkey_api::statistics::{Sums, Whole};
 use latchkey_core::config::Rule;
 
 use super::facts::{Facts, known};
-use super::judgement::{ItemResult::Fail, Judgement, RUN_STATUS, fails_if, unknown_if};
+use super::judgement::ItemResult::{Fail, Question};
+use super::judgement::{Judgement, RUN_STATUS, fails_if, unknown_if};
+
+/// Before a rule has real traffic, somebody who tries its errors sends most of its requests.
+const TESTS_BY_HAND_MAX: u64 = 9;
 
 pub(super) fn routes(facts: &Facts<'_>) -> Judgement {
     facts.filters()?;
@@ -41,15 +45,19 @@ pub(super) fn client_keys(facts: &Facts<'_>, Rule { name, key, .. }: &Rule) -> J
         + named.count_of(RequestResult::KeyInvalid)
         + named.count_of(RequestResult::KeyReused)
         + named.observed.key_reused;
-    fails_if(
-        are_many(wrong, &named) && !key.is_session,
-        format!("{wrong} requests under the rule {name} lacked a valid key in the last hour."),
-    )?;
+    let are_many_wrong = are_many(wrong, &named) && !key.is_session;
+    let what =
+        format!("{wrong} requests under the rule {name} lacked a valid key in the last hour.");
+    fails_if(are_many_wrong && wrong > TESTS_BY_HAND_MAX, &what)?;
     let sums = last_hour(facts, |whole| whole.rule == *name)?;
     unknown_if(
         sums.outcomes().succeeded + sums.redirected + sums.observed.succeeded == 0,
         format!("No request under the rule {name} has succeeded in the last hour."),
-    )
+    )?;
+    if are_many_wrong {
+        return Err(Question.because(format!("{what} Were they all your own tests?")));
+    }
+    Ok(())
 }
 
 fn last_hour(facts: &Facts<'_>, is_wanted: impl Fn(&Whole) -> bool) -> Judgement<Sums> {
