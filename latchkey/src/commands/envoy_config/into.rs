@@ -28,6 +28,9 @@ const EXIT_REFUSED: u8 = 1;
 /// After this time, a diff is still right but may be longer than needed.
 const DIFF_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// Envoy exits at once. Its running payments would get stuck, and its last observations would be lost.
+const RESTART: &str = "drain and restart Envoy (docs/upgrading.md#the-drain)";
+
 /// The flags that give rules.
 const NEW_RULES: [&str; 7] =
     ["path", "exact", "config", "once_per", "label", "one_at_a_time", "credential"];
@@ -179,7 +182,7 @@ pub(super) fn run(file: &Path, arguments: &EnvoyConfigArguments) -> Result<Outpu
             Ok(new) => {
                 let files = users_files(&new.text, &new.resources);
                 ensure_printable(&files, arguments)?;
-                finish(&files, arguments, new.reasons, "restart Envoy")
+                finish(&files, arguments, new.reasons, RESTART)
             }
             Err(error) => refuse(error, &format!("take Latchkey out of {}", old.name)),
         };
@@ -218,12 +221,8 @@ pub(super) fn run(file: &Path, arguments: &EnvoyConfigArguments) -> Result<Outpu
             old.name
         ));
     }
-    let next = if is_new(&files, &new.filter) {
-        "start `latchkey serve`, and restart Envoy"
-    } else {
-        "restart Envoy"
-    };
-    let mut output = finish(&files, arguments, notes, next)?;
+    let start = if is_new(&files, &new.filter) { "start `latchkey serve`. Then " } else { "" };
+    let mut output = finish(&files, arguments, notes, &format!("{start}{RESTART}"))?;
     output.stderr += &warnings;
     Ok(output)
 }
