@@ -2,11 +2,12 @@
 //!
 //! `forecasts` plays one history in both modes. `lives` switches between them, and has operators and restores.
 //! `sessions` has tabs under `one_at_a_time`, and `repeats` a shop that charges each of them. `conditions` has
-//! bodies and responses that are hard to read.
+//! bodies and responses that are hard to read. `moves` has a store that has moved.
 
 mod conditions;
 mod forecasts;
 mod lives;
+mod moves;
 mod repeats;
 mod sessions;
 mod timeouts;
@@ -71,6 +72,10 @@ struct Shop {
     working: BTreeMap<(u64, usize), u32>,
     /// One for each observed request that the server has not got yet, with the time at which it was sent.
     reports: Vec<(u64, Observations)>,
+    /// How many of the next calls to the service find no host.
+    refusals: usize,
+    /// Whether the server may refuse a gateway's call.
+    is_moving: bool,
 }
 
 /// `reset`, or a status with a word, a result in the body, a location, an emptied cookie, or seconds to wait:
@@ -139,6 +144,8 @@ impl Shop {
             sent,
             working,
             reports,
+            refusals: 0,
+            is_moving: false,
         }
     }
 
@@ -246,6 +253,11 @@ impl Shop {
         let gateway = &self.gateways[at];
         let call = gateway.envoy.calls.borrow().get(&id).cloned();
         let Some(call) = call.as_ref().filter(|call| call.is_to_server()) else {
+            if self.refusals > 0 {
+                self.refusals -= 1;
+                self.gateways[at].upstream_answers(id, &Upstream::unreachable(), 0);
+                return;
+            }
             let headers = call
                 .map(|call| call.headers.clone())
                 .or(gateway.model(id, |model| model.request.clone()))
@@ -259,18 +271,19 @@ impl Shop {
         };
         let mut report = Observations::default();
         let reply = if header(&call.headers, ":path") == Some(BATCH_PATH.as_bytes()) {
-            self.server.call(BATCH_PATH, call.body.clone()).await
+            self.server.answer(BATCH_PATH, call.body.clone()).await
         } else {
             report.merge(&call.body[..]).unwrap();
-            Vec::new()
+            Upstream::answer(200, &[])
         };
+        assert!(reply.status == Some(200) || self.is_moving, "{:?}", reply.body);
         for observation in std::mem::take(&mut report.observations) {
             self.reports.push((
                 self.clock.now().0,
                 Observations { observations: vec![observation], id: Vec::new(), ..report.clone() },
             ));
         }
-        self.gateways[at].end_call(id, &Upstream::answer(200, &reply));
+        self.gateways[at].end_call(id, &reply);
     }
 
     /// The server gets the reports so far, in a random order.

@@ -169,6 +169,23 @@ async fn a_success_after_an_unseen_end_is_listed_with_both_requests() {
     assert_eq!(shop.api("/overview", None).await["duplicates"]["count"], 2);
 }
 
+#[tokio::test(start_paused = true)]
+async fn refused_calls_are_repeated_within_one_click_and_start_no_cooldown() {
+    for (seed, refusals) in [(0, 1), (0, 4), (0, 5), (1, 1), (1, 4), (1, 5)] {
+        let mut shop = open(seed, &json!({"cooldown_s": 60})).await;
+        shop.refusals = refusals;
+        for card in 0..3 {
+            shop.send(card % 2, tab(0, card, "201", SECOND)).await;
+            wait(&mut shop, 8).await;
+        }
+        let paying_click = usize::from(refusals == 5);
+        let charged = (0..3).filter(|click| shop.sent[*click].is_charged());
+        assert_eq!(Vec::from_iter(charged), [paying_click], "{refusals} refusals");
+        assert_eq!(shop.sent[2].code().unwrap(), MAY_HAVE_PAID);
+        assert_eq!((shop.refusals, listed(&shop).await.len()), (0, 0));
+    }
+}
+
 /// The ids of the requests in each entry of the list of duplicates.
 async fn listed(shop: &Shop) -> Vec<String> {
     let mut listed = Vec::new();
