@@ -126,7 +126,7 @@ fn invitation(arguments: &UpArguments, gateway: &Gateway, dashboard: &str, token
         "Latchkey asks your service. The key's page shows the answers"
     };
     // Keys are kept, so each start needs its own.
-    let key = format!("order-{}", getrandom::u32().unwrap_or_default());
+    let key = format!("payment-{}", getrandom::u32().unwrap_or_default());
     let curl = gateway.example.curl(&address.to_string(), &key, gateway.api_key.as_deref());
     format!(
         "

@@ -79,7 +79,7 @@ pub(in crate::config) struct Rule {
     pub(in crate::config) once_per: Option<Parts>,
     /// Names the orders of `once_per`. Rules with the same name share their orders, as card and wallet should.
     /// Refunds need another name. Each rule with `once_per` needs this field if there are several such rules.
-    /// A rule that gets a name still finds the orders that it had without one.
+    /// If you add this field later, the rule still finds its earlier orders.
     ///
     /// ```json
     /// "once_per": "body:order.id",
