@@ -44,7 +44,7 @@ pub(super) async fn of_rejected_request(
         // The last day names more clients than the hours do.
         for minutes in [MINUTES_MAX, HISTORY_MINUTES] {
             let mut wholes = admin.statistics.wholes(scope, By::Client, minutes).await?;
-            wholes.retain(|whole| whole.sums.rejected() > 0);
+            wholes.retain(|whole| whole.sums.rejected() + whole.sums.status_only > 0);
             wholes.sort_by_key(|whole| Reverse(whole.sums.rejected()));
             let room = CLIENTS_MAX - clients.len();
             clients.extend(wholes.into_iter().take(room).map(|whole| whole.client));
@@ -54,7 +54,8 @@ pub(super) async fn of_rejected_request(
     let mut identities = BTreeSet::new();
     for history in histories(admin, scope, &clients).await? {
         for example in history.examples.values().flatten() {
-            if example.request_id.eq_ignore_ascii_case(query.text.trim()) {
+            let mut ids = example.earlier_request_ids.iter().chain([&example.request_id]);
+            if ids.any(|id| id.eq_ignore_ascii_case(query.text.trim())) {
                 identities.extend(Identity::from_hex(&example.identity));
             }
         }

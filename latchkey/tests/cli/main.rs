@@ -98,7 +98,8 @@ fn a_key_that_has_its_result_still_says_why_retries_were_rejected() {
     let world = World::start();
     let ticket = world.claim("double-click");
     world.retry("double-click");
-    world.succeed("double-click", ticket);
+    world.finish("double-click", ticket, 201);
+    world.finish("own-error", world.claim("own-error"), 409);
     world.hold("resolved");
     world.retry("resolved");
     world.run(&[&["keys", "resolve", "resolved", "--status", "201"][..], &WHY].concat()).ok();
@@ -109,6 +110,7 @@ fn a_key_that_has_its_result_still_says_why_retries_were_rejected() {
     for (key, why) in [("double-click", "had not finished yet"), ("resolved", "had no result")] {
         eventually(why, || show(key).find(why));
     }
+    assert!(show("own-error").contains("itself answered 409"));
     assert!(!show("replayed").contains("were rejected"));
 }
 

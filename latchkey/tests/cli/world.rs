@@ -125,11 +125,11 @@ impl World {
 
     /// A key that has an outcome.
     pub(crate) fn complete(&self, key: &str) {
-        self.succeed(key, self.claim(key));
+        self.finish(key, self.claim(key), 201);
     }
 
-    pub(crate) fn succeed(&self, key: &str, ticket: Ticket) {
-        let outcome = Sealed { status: 201, kind: FinalKind::of(201, None), ..Sealed::default() };
+    pub(crate) fn finish(&self, key: &str, ticket: Ticket, status: u16) {
+        let outcome = Sealed { status, kind: FinalKind::of(status, None), ..Sealed::default() };
         self.filter(key, FilterEvent::Complete { ticket, outcome });
     }
 

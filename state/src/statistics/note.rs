@@ -237,7 +237,7 @@ impl Note {
     }
 
     /// A second statistic to increment, if the operation counts at all.
-    pub(super) fn detail(&self) -> Option<Statistic> {
+    pub(crate) fn detail(&self) -> Option<Statistic> {
         self.what.and(self.detail)
     }
 

@@ -175,6 +175,20 @@ async fn a_rejected_requests_id_finds_its_key_but_is_not_its_name() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_six_latest_rejected_retries_of_a_key_are_found_by_their_ids() {
+    let mut site = Site::with_two_gateways(&json!({})).await;
+    site.send(0, pay("stuck").with("x-answer", "reset")).await;
+    for number in 0..7 {
+        site.send(number % 2, pay("stuck").with("x-request-id", format!("retry-{number}"))).await;
+        site.pass(4).await;
+    }
+    for number in 0..7 {
+        let found = site.search(&format!("retry-{number}")).await;
+        assert_eq!(found.keys.len(), usize::from(number > 0), "{number}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_clients_name_finds_its_open_keys_and_its_ten_latest() {
     let mut site = Site::with_two_gateways(&json!({"once_per": "body:order"})).await;
     for order in 0..15 {

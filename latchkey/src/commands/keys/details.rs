@@ -187,6 +187,8 @@ fn why_rejected(detail: &KeyDetail) -> &'static str {
     let is_plain = !key.is_order && !key.upstream_key.is_empty();
     if key.observed && key.state == KeyState::Completed && !is_resolved {
         "The request ran while its rule only observed, so retries cannot get a replay."
+    } else if key.last_status == Some(409) && !is_resolved {
+        "Your service itself answered 409."
     } else if !is_plain || detail.rejected_retries == 0 {
         ""
     } else if key.attempt == 1 && !is_resolved {

@@ -190,9 +190,9 @@ pub(super) fn query(filters: &Filters) -> KeyQuery {
 
 fn not_found(name: &str) -> Failure {
     Failure::NotDone(format!(
-        "Key not found: {}. It never existed, expired or was deleted. For a completed key, use a whole name: \
-         its label, key, event id, the upstream key, or the id of the request that ran. \
-         The id of a rejected request is found while `latchkey report CLIENT` has it: add --client.",
+        "Key not found: {}. It may have expired, or no rule has guarded its request. For a completed key, use a \
+         whole name: its label, key, event id, the upstream key, or the id of the request that ran. Ids of replays \
+         and of older rejected requests are not kept, so ask the client for its key.",
         text::shown(name)
     ))
 }

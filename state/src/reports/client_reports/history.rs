@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use latchkey_core::time::{DAY_S, DAY_US, StoreTime};
 use serde::{Deserialize, Serialize};
 
-use crate::statistics::{ResultCount, Statistic, Who, seconds};
+use crate::statistics::{Note, ResultCount, Statistic, Who, seconds};
 use crate::tables::buffered::Mergeable;
 
 /// How many days of a client's request outcomes are kept, including today.
@@ -21,6 +21,9 @@ const NAMESPACES_MAX: usize = 64;
 
 /// The most example keys for each reason of rejection.
 const EXAMPLES_MAX: usize = 5;
+
+/// A client's library retries a few times, and its developer may ask about any of these requests.
+const EARLIER_IDS_MAX: usize = 5;
 
 /// How many of its latest keys a search for a client's name finds. In the search index, one large client would fill
 /// a whole partition.
@@ -53,6 +56,9 @@ pub struct Example {
     pub request: String,
     /// The request's id in logs and traces.
     pub request_id: String,
+    /// The ids of the rejected requests before it, the latest first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub earlier_request_ids: Vec<String>,
     /// A lower bound of how many requests with this key were rejected.
     pub count: u64,
     /// When the last request was rejected, in µs.
@@ -64,8 +70,14 @@ pub struct Example {
 pub(super) struct Histories(BTreeMap<String, History>);
 
 impl Histories {
-    pub(super) fn add(&mut self, now: StoreTime, what: Statistic, who: &Who) {
-        self.of(&who.namespace).into_iter().for_each(|it| it.add(now, what, who));
+    pub(super) fn add(&mut self, now: StoreTime, note: &Note) {
+        let Some((who, what)) = note.seen_by_client() else { return };
+        let Some(history) = self.of(&who.namespace) else { return };
+        history.add(now, what, who);
+        // The server counts this retry as a replay, but the gateway has no response for it, and answers 409.
+        if note.detail() == Some(Statistic::StatusOnly) {
+            history.add_example(now, Statistic::StatusOnly, who);
+        }
     }
 
     pub(super) fn add_errors(&mut self, now: StoreTime, namespace: &str, errors: &ResultCount) {
@@ -143,17 +155,22 @@ impl History {
             self.add_latest(who.identity.to_hex());
         }
         if Statistic::REJECTIONS.contains(&what) {
-            let example = Example {
-                identity: who.identity.to_hex(),
-                key_start: who.key_start.clone(),
-                label: who.label.clone(),
-                request: who.request.clone(),
-                request_id: who.request_id.clone(),
-                count: 1,
-                last_at_us: now.0,
-            };
-            self.show(what.position(), example);
+            self.add_example(now, what, who);
         }
+    }
+
+    fn add_example(&mut self, now: StoreTime, reason: Statistic, who: &Who) {
+        let example = Example {
+            identity: who.identity.to_hex(),
+            key_start: who.key_start.clone(),
+            label: who.label.clone(),
+            request: who.request.clone(),
+            request_id: who.request_id.clone(),
+            earlier_request_ids: Vec::new(),
+            count: 1,
+            last_at_us: now.0,
+        };
+        self.show(reason.position(), example);
     }
 
     fn add_latest(&mut self, identity: String) {
@@ -166,8 +183,12 @@ impl History {
 
     fn show(&mut self, reason: usize, mut example: Example) {
         let examples = self.examples.entry(reason).or_default();
-        let earlier = examples.extract_if(.., |it| it.identity == example.identity);
-        example.count += earlier.map(|it| it.count).sum::<u64>();
+        for earlier in examples.extract_if(.., |known| known.identity == example.identity) {
+            example.count += earlier.count;
+            example.earlier_request_ids.push(earlier.request_id);
+            example.earlier_request_ids.extend(earlier.earlier_request_ids);
+        }
+        example.earlier_request_ids.truncate(EARLIER_IDS_MAX);
         // Always make room for the newest key among the examples, so that its count of rejections can grow.
         examples.truncate(EXAMPLES_MAX - 1);
         examples.insert(0, example);

@@ -28,10 +28,11 @@ pub struct ClientReports {
 
 impl ClientReports {
     pub(crate) fn note(&self, now: StoreTime, notes: &[Note]) {
-        for (who, what) in notes.iter().filter_map(Note::seen_by_client) {
-            if self.may_have_history(now, who) {
-                self.clients
-                    .add(who.client.as_bytes(), now, |histories| histories.add(now, what, who));
+        for note in notes {
+            if let Some((who, _)) = note.seen_by_client()
+                && self.may_have_history(now, who)
+            {
+                self.clients.add(who.client.as_bytes(), now, |histories| histories.add(now, note));
             }
         }
     }
