@@ -25,7 +25,7 @@ pub struct Difference {
 pub const DIFFERENCES: &[Difference] = &[
     Difference {
         id: "held",
-        what: "After a 5xx or a lost response, retries get 409.",
+        what: "After a lost response, or by default a 5xx, retries get 409.",
         concerns: |guarded| guarded.holds(),
     },
     Difference {

@@ -16,6 +16,8 @@ const IDLE_TIMEOUT: &str = "common_http_protocol_options.idle_timeout";
 
 /// Below the keep-alive timeout of gunicorn, which is 2 s.
 const IDLE: &str = "1s";
+/// It affects all requests of the cluster, so the command also prints the value.
+const IDLE_SETTING: &str = "idle_timeout: 1s";
 
 /// What releases up to 0.7.0 wrote.
 const EARLIER_IDLE: &str = "4s";
@@ -58,7 +60,7 @@ fn close_idle_connections(cluster: &Node<'_>, plan: &mut Plan) {
             plan,
         ),
     }
-    plan.adjusted.insert("idle_timeout");
+    plan.adjusted.insert(IDLE_SETTING);
 }
 
 /// Shortens the idle timeouts that an earlier release wrote. The user's own are those that a removal leaves.
@@ -77,7 +79,7 @@ pub(super) fn update_idle_timeouts(gateway: &Gateway<'_>, source: &Source, plan:
         let is_ours = own.cluster(name).is_some_and(|own| earlier(own).is_none());
         if let Some(path) = earlier(cluster).filter(|_| is_ours) {
             plan.change(Change::set(path, IDLE));
-            plan.adjusted.insert("idle_timeout");
+            plan.adjusted.insert(IDLE_SETTING);
             plan.gains.insert("an idle timeout below gunicorn's keep-alive timeout");
         }
     }

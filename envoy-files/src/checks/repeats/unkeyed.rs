@@ -66,7 +66,7 @@ impl<'a> Retries<'a> {
             Self::Unknown => "a cluster outside this file may send a request twice",
         };
         Some(format!(
-            "Requests without a key lose Envoy's retries, because {why}. To choose, give the rule `{}` \
+            "Enforcing ends Envoy's retries also for requests without a key, because {why}. To choose, give the rule `{}` \
              `\"unkeyed_retries\": \"keep\"` or `\"strip\"`.",
             rule.name
         ))
