@@ -165,6 +165,9 @@ fn explain(address: &Address, error: &RedisError) -> StoreError {
         (_, Some("ERR")) if error.to_string().contains("DB index") => {
             server("has no such database. Check its number in the URL")
         }
+        (_, Some("ERR")) if error.to_string().contains("SELECT is not allowed") => {
+            server("has only one database. Remove the number from the URL")
+        }
         (_, Some("NOAUTH" | "WRONGPASS")) => {
             server("refused the login. Check the user and the password")
         }
