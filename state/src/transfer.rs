@@ -88,6 +88,7 @@ impl<'a> Filling<'a> {
         {
             return Err(StoreError::Unfit(format!(
                 "it has moved to {address}, and takes back only all of its keys, from `latchkey store copy --move`. \
+                 If the new store distrusts its tokens after a loss, first run `latchkey token confirm`. \
                  For anything else, name an empty store"
             )));
         }

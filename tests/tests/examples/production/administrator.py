@@ -304,7 +304,12 @@ class Administrator:
             other.process.send_signal(signal.SIGSTOP)
         else:
             other.stop()
-        host.command(f"store copy --move {source.url} {target.url}")
+        move = f"store copy --move {source.url} {target.url}"
+        done = host.command(move, None)
+        if done.returncode != 0:
+            assert self.moved_from and "`latchkey token confirm`" in done.stderr, done
+            host.command(f"token confirm --store {source.url}")
+            host.command(move)
         self.live, self.moved_from = target, source
         if other.is_up():
             other.process.send_signal(signal.SIGCONT)
