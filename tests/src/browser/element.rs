@@ -19,7 +19,8 @@ const AIM: &str = "(element => {
     if (!element) return 'it is not there';
     if (element.disabled) return 'it is disabled';
     element.scrollIntoView({ block: 'center', inline: 'center', behavior: 'instant' });
-    const box = element.getBoundingClientRect();
+    // The middle of a link that wraps may lie next to its text.
+    const box = element.getClientRects()[0] ?? element.getBoundingClientRect();
     const [x, y] = [box.left + box.width / 2, box.top + box.height / 2];
     const hit = document.elementFromPoint(x, y);
     if (!hit) return 'it is outside the window';
