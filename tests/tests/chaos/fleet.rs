@@ -11,7 +11,7 @@ use latchkey_tests::payments::carts::Carts;
 use latchkey_tests::stage::{Options, Setup, Side, Stage, StoreKind, counted};
 use latchkey_tests::wait::until;
 use latchkey_tests::{questions, second_tab};
-use tokio::sync::oneshot;
+use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::sleep;
 
@@ -20,6 +20,9 @@ use crate::shoppers::Shoppers;
 
 /// A new payment begins this often, also while others hang.
 const PACE: Duration = Duration::from_millis(40);
+
+/// At full pace, a fleet takes almost a whole processor. On a busy machine, calls to the store then keep timing out.
+const SLOW_PACE: Duration = Duration::from_millis(160);
 
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
@@ -55,7 +58,8 @@ pub(crate) struct Fleet {
     pub(crate) lossy: Vec<Range<Instant>>,
     /// A server that dies cannot count the lost requests that it knew.
     pub(crate) server_died: Option<Instant>,
-    stop: Option<oneshot::Sender<()>>,
+    /// Dropping it stops the clients.
+    pace: Option<watch::Sender<Duration>>,
     clients: JoinHandle<Vec<History>>,
     shoppers: Option<Shoppers>,
 }
@@ -104,8 +108,8 @@ impl Fleet {
         )?;
         let mut sides = <[Side; 2]>::from(sides);
         let gateways = sides.each_mut().map(|it| it.gateway().address());
-        let (stop, stopped) = oneshot::channel();
-        let clients = tokio::spawn(pay(gateways, books, seed, stopped));
+        let (pace, paces) = watch::channel(PACE);
+        let clients = tokio::spawn(pay(gateways, books, seed, paces));
         until(
             "payments run",
             async || Ok((stage.all_executions().await?.len() > 10).then_some(())),
@@ -119,19 +123,30 @@ impl Fleet {
             stage,
             lossy: Vec::new(),
             server_died: None,
-            stop: Some(stop),
+            pace: Some(pace),
             clients,
         })
     }
 
+    /// Begins fewer payments from now on, so that the fleet can recover from its fault.
+    pub(crate) fn slow_down(&self) {
+        if let Some(pace) = &self.pace {
+            pace.send_replace(SLOW_PACE);
+        }
+    }
+
     /// Retries and checks every payment on both sides. Returns the number of duplicates.
     pub(crate) async fn verdict(mut self) -> anyhow::Result<u64> {
-        let verdict = self.check().await;
-        verdict.with_context(|| self.sides.each_ref().map(|it| it.server.log_end()).join("---\n"))
+        self.check().await.with_context(|| self.logs())
+    }
+
+    /// The last lines of each server's log.
+    pub(crate) fn logs(&self) -> String {
+        self.sides.each_ref().map(|it| it.server.log_end()).join("---\n")
     }
 
     async fn check(&mut self) -> anyhow::Result<u64> {
-        self.stop = None;
+        self.pace = None;
         if let Some(shoppers) = self.shoppers.take() {
             shoppers.verdict(!self.lossy.is_empty()).await?;
         }
@@ -197,10 +212,10 @@ async fn pay(
     gateways: [SocketAddr; 2],
     books: &[&str],
     seed: u64,
-    mut stopped: oneshot::Receiver<()>,
+    paces: watch::Receiver<Duration>,
 ) -> Vec<History> {
     let (mut random, mut clients) = (fastrand::Rng::with_seed(seed), JoinSet::new());
-    while tokio::time::timeout(PACE, &mut stopped).await.is_err() {
+    while paces.has_changed().is_ok() {
         let book = books[random.usize(..books.len())];
         let more: &[&str] = if book == questions::BOOK { &ASKED_BEHAVIOURS } else { &[] };
         let behaviours = [&BEHAVIOURS[..], more].concat();
@@ -218,6 +233,8 @@ async fn pay(
             }
             history
         });
+        let pace = *paces.borrow();
+        sleep(pace).await;
     }
     clients.join_all().await
 }

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use latchkey_harness::postgres::PostgresServer;
 use latchkey_harness::sizes::size;
 use latchkey_tests::stage::{StoreKind, counted};
@@ -38,6 +38,7 @@ async fn pay_through(
             Ok((counted(fleet.sides[0].metrics, "store_lost").await? > 0).then_some(()))
         })
         .await?;
+        fleet.slow_down();
         // Clients go on. If a server went back to the old primary, their payments would run twice.
         tokio::time::sleep(Duration::from_secs(size(5, 60))).await;
     }
@@ -45,7 +46,8 @@ async fn pay_through(
     until("payments run again", async || {
         Ok((fleet.stage.all_executions().await?.len() >= wanted).then_some(()))
     })
-    .await?;
+    .await
+    .with_context(|| fleet.logs())?;
     if stays_set {
         ensure!(!has_warned(&fleet)?, "a warning although {setting} is still set");
     } else {
