@@ -15,9 +15,9 @@
   rows:
     execute to direct: { new: &direct { execute: { cluster: null, direct: true } } }
     execute from direct: { old: *direct }
-    execute to attached: { new: &attached { execute: { cluster: null, timeout_ms: null, mode: attached } } }
+    execute to attached: { new: &attached { execute: { cluster: null, timeout_ms: null, mode: attached } }, check: [protection-dropped] }
     execute from attached: { old: *attached }
-    execute.timeout_ms: { new: { execute: { timeout_ms: 300000 } } }
+    execute.timeout_ms: { new: { execute: { timeout_ms: 300000 } }, check: [protection-dropped] }
     lease_ms: { new: { lease_ms: 300000 } }
     on_conflict: { new: { on_conflict: { wait: { timeout_ms: 1 } } } }
     outcomes to final: { new: { outcomes: { final: [429, 500] } } }
@@ -25,22 +25,22 @@
     retry.budget: { new: { retry: { budget: { min_per_s: 1000 } } } }
     store.no_store: { new: { store: { no_store: tombstone } }, newer: replay-unavailable }
     store.response_body_max_bytes: { new: { store: { response_body_max_bytes: 4 } }, newer: replay-unavailable }
-    profile to stripe: { new: { profile: stripe } }
+    profile to stripe: { new: { profile: stripe }, check: [protection-dropped] }
 
 - change: "`ttl_s`, `held_ttl_s`, `retry.attempts_max`, `on_ambiguous`, `key.upstream`"
   keys: kept
   check: [keys-keep-old-terms]
-  advice: "Stored keys keep their expiry and their upstream key. The lower `attempts_max` counts, and so does the stricter `on_ambiguous`: `hold` wins over `ask`, and `ask` over `reexecute`. Give the servers their [address](asking.md) before a rule asks."
+  advice: "Stored keys keep their expiry and upstream key. The lower `attempts_max` and the stricter `on_ambiguous` count: `hold` wins over `ask`, and `ask` over `reexecute`. Give the servers their [address](asking.md) before a rule asks."
   rows:
     ttl_s up: { new: { ttl_s: 172800 } }
-    ttl_s down: { new: { ttl_s: 3600 } }
+    ttl_s down: { new: { ttl_s: 3600 }, check: [keys-keep-old-terms, protection-dropped] }
     held_ttl_s up: { new: { held_ttl_s: 5184000 } }
-    held_ttl_s down: { new: { held_ttl_s: 86400 } }
+    held_ttl_s down: { new: { held_ttl_s: 86400 }, check: [keys-keep-old-terms, protection-dropped] }
     key.upstream to client: { both: &reexecute { on_ambiguous: reexecute }, new: { key: { upstream: client } }, except: { held: next attempt } }
     key.upstream to derived: { both: *reexecute, old: { key: { upstream: client } }, except: { held: next attempt } }
     attempts_max up: { both: *reexecute, old: { retry: { attempts_max: 1 } }, except: { held: attempts-exhausted } }
     attempts_max down: { both: *reexecute, new: { retry: { attempts_max: 1 } }, except: { held: attempts-exhausted } }
-    on_ambiguous to reexecute: { new: *reexecute }
+    on_ambiguous to reexecute: { new: *reexecute, check: [keys-keep-old-terms, protection-dropped] }
     on_ambiguous to hold: { old: *reexecute }
 
 - change: Secrets or `fingerprint`, [in steps](rule-details.md#rotating-secrets-and-fingerprints). `key.header`, with the old one in `key.also`.
@@ -109,8 +109,8 @@
     client in a claim: { both: { envoy: { jwt: true } }, new: { client: { header: null, jwt_claim: tenant, jwt_payload: verified } } }
     client fixed: { new: { client: { header: null, fixed: all } } }
     client in a certificate: { both: { envoy: { tls: true } }, new: { client: { header: null, uri_san: true } } }
-    client anonymous: { new: { client: { header: x-never, missing: anonymous } } }
-    client bypassed: { new: { client: { header: x-never, missing: bypass } }, needs_previous: true }
+    client anonymous: { new: { client: { header: x-never, missing: anonymous } }, check: [keys-forgotten, protection-dropped] }
+    client bypassed: { new: { client: { header: x-never, missing: bypass } }, needs_previous: true, check: [keys-forgotten, protection-dropped] }
     scope client to endpoint: { new: *endpoint }
     scope client to url: { new: &url { key: { scope: url } } }
     scope endpoint to client: { old: *endpoint }
@@ -129,8 +129,8 @@
   rows:
     # Duplicates get an answer at once, and the limit of bodies stays.
     source added: { both: &plain { on_conflict: { reject: {} }, request_body_max_bytes: 1048576 }, old: { key: { body: id } }, new: { source: stripe-events } }
-    source removed: { both: *plain, old: { source: stripe-events }, new: { key: { body: id } } }
-    source replaced: { both: { on_conflict: { reject: {} }, request: { headers: { webhook-id: hook-KEY } } }, old: { source: stripe-events }, new: { source: standard-webhooks } }
+    source removed: { both: *plain, old: { source: stripe-events }, new: { key: { body: id } }, check: [keys-forgotten, keys-keep-old-terms, protection-dropped] }
+    source replaced: { both: { on_conflict: { reject: {} }, request: { headers: { webhook-id: hook-KEY } } }, old: { source: stripe-events }, new: { source: standard-webhooks }, check: [keys-forgotten, keys-keep-old-terms, protection-dropped] }
     profile to acp: { new: { profile: acp } }
     profile to ucp: { new: { profile: ucp } }
 
@@ -199,7 +199,7 @@
 - change: "You remove a secret, or change its `id`. A lower `request_body_max_bytes`. No rule matches, with `on_unmatched: reject`."
   keys: rejected
   check: [keys-refused]
-  advice: Go back, and wait until the keys have expired.
+  advice: Go back, and wait until the keys expire.
   rows:
     secret removed early: { old: *added, new: *second, error: rule-changed }
     secret with another id: { new: { file: { secrets: [{ id: "3", env: LATCHKEY_SECRET }] } }, error: rule-changed }
