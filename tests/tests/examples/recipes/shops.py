@@ -11,7 +11,7 @@ import time
 
 import customers
 import providers
-from stage import HERE, RECIPES, GatedServer, Stage, expect, until
+from stage import HERE, RECIPES, Call, GatedServer, Stage, expect, until
 
 
 class OscarStage(Stage):
@@ -167,20 +167,27 @@ def check_crash(kinds, stage):
             else:
                 expect([payment.retry(), Payment(payment.customer, "good").retry()], ["unknown", "unknown"])
     if IS_SLOW and kinds[0].has_session:
-        check_duplicates(charged, stage)
+        check_duplicates(charged, declined, stage)
 
 
-def check_duplicates(charged, stage):
+def check_duplicates(charged, released, stage):
     """A session frees itself, so the customer pays again. An operator must hear of that."""
 
     def listed():
         return sorted(entry["identity"] for entry in stage.operate("duplicates")["entries"] if "earlier_request_id" in entry)
 
-    expect(listed(), [])
+    def alarms():
+        overview = Call(stage.admin_port, "GET /api/v1/overview", headers={"Authorization": f"Bearer {stage.token}"})
+        return json.loads(overview.response().text)["duplicates"]["count"]
+
+    # A success after a release is listed too, but only as a note.
+    expect(listed(), sorted(payment.identity for payment in released))
+    expect(alarms(), 0)
     for payment in charged:
         with stage.server.expecting("/good"):
             until("the session is free", lambda send=payment.send: send().response().status != 409, 2 * SESSION_LOCK_S)
-    until("each second charge is listed", lambda: listed() == sorted(payment.identity for payment in charged))
+    until("each second charge is listed", lambda: listed() == sorted(payment.identity for payment in charged + released))
+    until("each second charge raises an alarm", lambda: alarms() == len(charged))
 
 
 def check_expiry(stage):
