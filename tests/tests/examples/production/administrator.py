@@ -1,6 +1,6 @@
-"""Plays an administrator of two servers, each on its own machine. Usage: administrator.py NUMBER_OF_SEEDS
+"""Plays an administrator of two servers, each on its own machine. Usage: administrator.py SEEDS
 
-LATCHKEY_SEEDS=7 or LATCHKEY_SEEDS=100..200 chooses other seeds. A seed repeats the steps, but not their timing.
+The test takes them from LATCHKEY_SEEDS, such as 7 or 100..200. A seed repeats the steps, but not their timing.
 
 After each step, a server that has exited starts again, and each paid key is retried at each server. These must hold:
 
@@ -349,7 +349,7 @@ class Administrator:
 
 
 def main():
-    first, _, end = os.environ.pop("LATCHKEY_SEEDS", f"0..{sys.argv[1]}").partition("..")
+    first, _, end = sys.argv[1].partition("..")
     for seed in range(int(first), int(end or int(first) + 1)):
         print(f"LATCHKEY_SEEDS={seed}")
         with Machine() as stores, Host("a") as one, Host("b") as other:

@@ -50,7 +50,8 @@ async fn windows_line_ends_and_a_protected_redis_are_named() -> anyhow::Result<(
 #[tokio::test]
 async fn whatever_an_administrator_does_no_remembered_key_runs_again_unreported()
 -> anyhow::Result<()> {
-    run("administrator.py", &size(6, 60).to_string()).await
+    let seeds = std::env::var("LATCHKEY_SEEDS").unwrap_or_else(|_| format!("0..{}", size(6, 60)));
+    run("administrator.py", &seeds).await
 }
 
 #[tokio::test]
