@@ -13,6 +13,9 @@ mod uploads;
 mod workbooks;
 mod world;
 
+use std::io::{BufRead as _, BufReader};
+use std::process::Stdio;
+
 use latchkey_harness::wait::eventually;
 use world::{CLIENT, World, identity};
 
@@ -112,6 +115,22 @@ fn a_key_that_has_its_result_still_says_why_retries_were_rejected() {
     }
     assert!(show("own-error").contains("itself answered 409"));
     assert!(!show("replayed").contains("were rejected"));
+}
+
+#[test]
+fn only_a_person_waits_for_an_id_that_the_store_does_not_have_yet() {
+    let world = World::start();
+    let show = ["keys", "show", "request-of-late"];
+    assert!(!world.run(&show).code(1).err.contains("Waiting"));
+
+    let mut command = world.at_terminal(&show);
+    let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().unwrap();
+    let mut lines = BufReader::new(child.stdout.take().unwrap()).lines().map(Result::unwrap);
+    assert!(lines.any(|line| line.contains("Waiting")));
+    world.hold("late");
+    let shown: String = lines.collect();
+    child.wait().unwrap();
+    assert!(shown.contains(&identity("late")), "{shown}");
 }
 
 #[test]

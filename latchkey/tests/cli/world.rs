@@ -65,6 +65,10 @@ impl World {
 
     /// What a command shows the operator at a terminal.
     pub(crate) fn shown_at_terminal(&self, arguments: &[&str]) -> String {
+        String::from_utf8(self.at_terminal(arguments).output().unwrap().stdout).unwrap()
+    }
+
+    pub(crate) fn at_terminal(&self, arguments: &[&str]) -> Command {
         let mut python = Command::new("python3");
         python.args([
             "-c",
@@ -73,8 +77,9 @@ impl World {
         ]);
         python
             .env("LATCHKEY_SERVER", self.server.url())
-            .env("LATCHKEY_ADMIN_TOKEN", &self.operator);
-        String::from_utf8(python.args(arguments).output().unwrap().stdout).unwrap()
+            .env("LATCHKEY_ADMIN_TOKEN", &self.operator)
+            .args(arguments);
+        python
     }
 
     pub(crate) fn json(&self, arguments: &[&str]) -> Value {

@@ -1,6 +1,7 @@
 //! Looks up the keys that a `latchkey keys` command works on: by name, or by filters such as `--rule`.
 
 use std::collections::HashSet;
+use std::time::{Duration, Instant};
 
 use clap::Args;
 use latchkey_api::keys::list::{FindKeys, FoundKeys, KeyPage, KeyQuery, PAGE_MAX};
@@ -15,6 +16,10 @@ use crate::commands::shared::http::{ApiResponse, Client};
 use crate::commands::shared::terminal;
 use crate::output::print_aside;
 use crate::text;
+
+/// Within this time, each server has written the ids of its rejected requests to the store.
+const SHARED_WITHIN: Duration = Duration::from_secs(15);
+const SEARCH_PAUSE: Duration = Duration::from_secs(3);
 
 /// Which keys, by what they have in common.
 #[derive(Args, Clone, Debug, Default, PartialEq, Eq)]
@@ -88,7 +93,7 @@ fn one(
 ) -> Result<(KeySummary, u64), Failure> {
     let text = terminal::name_or_input(name)?;
     let query = FindKeys { text, client: of_client.map(str::to_owned), namespace: None };
-    let found = client.post::<FoundKeys>("/keys/find", &query)?;
+    let found = search(client, &query, !whole && terminal::is_there())?;
     match found.keys.as_slice() {
         [] if found.more => Err(Failure::NotDone(format!(
             "Key not found: {}. The store has more keys than a search looks at, so it may exist. Use its \
@@ -130,6 +135,21 @@ fn one(
             Err(Failure::Usage(why))
         }
     }
+}
+
+fn search(client: &Client, query: &FindKeys, may_wait: bool) -> Result<FoundKeys, Failure> {
+    let mut found: FoundKeys = client.post("/keys/find", query)?;
+    if may_wait && found.keys.is_empty() && found.client.is_none() {
+        print_aside(&format!(
+            "Not found yet. Waiting up to {SHARED_WITHIN:?} for the latest requests of all servers.\n"
+        ));
+        let began = Instant::now();
+        while found.keys.is_empty() && began.elapsed() < SHARED_WITHIN {
+            std::thread::sleep(SEARCH_PAUSE);
+            found = client.post("/keys/find", query)?;
+        }
+    }
+    Ok(found)
 }
 
 /// Up to 10,000 keys that match.
@@ -192,7 +212,8 @@ fn not_found(name: &str) -> Failure {
     Failure::NotDone(format!(
         "Key not found: {}. It may have expired, or no rule has guarded its request. For a completed key, use a \
          whole name: its label, key, event id, the upstream key, or the id of the request that ran. Ids of replays \
-         and of older rejected requests are not kept, so ask the client for its key.",
+         and of older rejected requests are not kept, so ask the client for its key. A new id can take \
+         {SHARED_WITHIN:?} to appear.",
         text::shown(name)
     ))
 }
