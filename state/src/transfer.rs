@@ -87,9 +87,8 @@ impl<'a> Filling<'a> {
             && !source.is_some_and(|source| source.includes(&moved))
         {
             return Err(StoreError::Unfit(format!(
-                "it has moved to {address}, and takes back only all of its keys, from `latchkey store copy --move`. \
-                 If the new store distrusts its tokens after a loss, first run `latchkey token confirm`. \
-                 For anything else, name an empty store"
+                "it has moved to {address}, and only `latchkey store copy --move` from there brings all keys back. \
+                 For any other source, name an empty store"
             )));
         }
         let is_left_over = stamps.iter().any(|stamp| stamp.incomplete);

@@ -4,36 +4,19 @@
 
 use std::path::PathBuf;
 
-use latchkey_core::data_loss::{Expected, Found, Verdict, judge};
-use latchkey_state::open::connect;
-use latchkey_state::transfer::{find, has_any, is_served, lists_any};
-use latchkey_state::{Collection, StoreError, StoreUrl};
+use latchkey_core::data_loss::{Verdict, judge};
+use latchkey_state::{StoreError, StoreUrl};
 
 use super::files;
 use super::settings::Settings;
 use super::target::Target;
 use crate::commands::shared::failure::Failure;
-use crate::commands::shared::open_store::wait_for_store;
+use crate::commands::shared::former_store::{Former, look, warn_of_gone};
 use crate::config::{
     Flags, Prepared, SQLITE_FILE, Variables, default_data_dir, parse_store, resolve_store, table,
 };
 use crate::output::print_aside;
 use crate::stamp_file;
-
-/// The marks of restored files could lead in a circle.
-const MOVES_MAX: usize = 8;
-
-/// What is at an address that this machine has used so far.
-enum Former {
-    /// The target has all of it.
-    Included,
-    /// Or a server runs on it, and may store one at any moment.
-    HasKeys(StoreUrl),
-    NoKeys,
-    Unreadable,
-    /// To a store that cannot be read.
-    Moved(String),
-}
 
 /// Returns whether the target has been used before.
 pub(super) async fn examine(
@@ -113,74 +96,6 @@ pub(super) async fn examine(
     Ok(is_in_use)
 }
 
-/// What is at `url`, and whether it has keys or tokens.
-async fn look(url: &StoreUrl) -> Result<(Found, bool), StoreError> {
-    let store = match wait_for_store(connect(&url.clone().patient().existing())).await {
-        Err(StoreError::Absent) => return Ok((Found::default(), false)),
-        opened => opened?,
-    };
-    let used = [Collection::Tokens, Collection::Namespaces, Collection::Records];
-    Ok((find(&*store).await?, lists_any(&*store, &used).await?))
-}
-
-impl Former {
-    /// With `ours`, the keys of another installation do not count. `moves` marks have led to `url`.
-    async fn at(url: &StoreUrl, target: &StoreUrl, ours: Option<&Expected>, moves: usize) -> Self {
-        let read = async {
-            let store = wait_for_store(connect(&url.clone().patient().existing())).await?;
-            // This waits for a server's next stamp, which a second address of the store gets, and a copy does not.
-            let is_served = is_served(&*store).await?;
-            let old = find(&*store).await?;
-            let (new, _) = look(target).await?;
-            let is_included = new.includes(&old);
-            Ok(match judge(&old, ours) {
-                Verdict::Moved(address) => {
-                    let next = match StoreUrl::at(&address).filter(|_| moves < MOVES_MAX) {
-                        Some(next) if next.address() == target.address() => target.clone(),
-                        Some(next) => next,
-                        None => return Ok(Self::Moved(address)),
-                    };
-                    // A mark has no login. The target may be a second address of that store, or its restored backup.
-                    let may_be_next =
-                        is_included && next.file().is_some() == target.file().is_some();
-                    let reports_loss = new.stamp.as_ref().is_some_and(|stamp| stamp.loss.is_some());
-                    match Box::pin(Self::at(&next, target, ours, moves + 1)).await {
-                        Self::NoKeys | Self::Unreadable if may_be_next => {
-                            warn_of_gone(&address);
-                            Self::Included
-                        }
-                        Self::Unreadable if reports_loss => Self::Unreadable,
-                        Self::Unreadable => Self::Moved(address),
-                        former @ (Self::Included
-                        | Self::HasKeys(_)
-                        | Self::NoKeys
-                        | Self::Moved(_)) => former,
-                    }
-                }
-                _ if is_included => {
-                    if !is_served && moves == 0 {
-                        print_aside(&format!(
-                            "{url} stays usable. If that is a separate store, and a server starts on it, payments can run \
-                             twice. Close it now with `latchkey store copy --move`.\n"
-                        ));
-                    }
-                    Self::Included
-                }
-                Verdict::Another => Self::NoKeys,
-                _ if is_served || has_any(&*store, &[Collection::Records]).await? => {
-                    Self::HasKeys(url.clone())
-                }
-                Verdict::Same | Verdict::New | Verdict::Older => Self::NoKeys,
-            })
-        };
-        match read.await {
-            Ok(former) => former,
-            Err(StoreError::Absent) => Self::NoKeys,
-            Err(_) => Self::Unreadable,
-        }
-    }
-}
-
 /// The stores that the settings name and were prepared for, or else the one that `latchkey serve` would use today.
 fn former_stores(
     settings: &Settings,
@@ -206,13 +121,6 @@ fn former_stores(
         .into_iter()
         .chain(prepared.map(|prepared| prepared.url))
         .collect())
-}
-
-fn warn_of_gone(address: &str) {
-    print_aside(&format!(
-        "The former address, {address}, has no keys, or cannot be read. If that is a separate store, \
-         and was used after this copy was made, stop: retries of its payments would run again.\n"
-    ));
 }
 
 fn how_to_leave(old: &StoreUrl, settings: &Settings) -> String {

@@ -7,6 +7,7 @@ pub(crate) mod csv;
 mod deprecated;
 pub(crate) mod failure;
 mod find_up;
+pub(crate) mod former_store;
 pub(crate) mod http;
 pub(crate) mod open_store;
 pub(crate) mod response;

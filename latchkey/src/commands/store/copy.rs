@@ -7,7 +7,7 @@ use latchkey_admin_api::setup;
 use latchkey_core::data_loss::{Found, StoreStamp};
 use latchkey_state::open::drive;
 use latchkey_state::transfer::{
-    Filling, copy_log_since, is_served, latest_block_number, mark_as_moved, put, whole_stamp,
+    Filling, copy_log_since, find, is_served, latest_block_number, mark_as_moved, put, whole_stamp,
 };
 use latchkey_state::{Entry, StoreUrl};
 use serde_json::json;
@@ -15,6 +15,7 @@ use serde_json::json;
 use super::opened::Opened;
 use super::{count_keys, report};
 use crate::commands::shared::failure::Failure;
+use crate::commands::shared::former_store::Former;
 use crate::commands::shared::open_store::{Absent, Located, StoreArguments, announce, locate};
 use crate::config::parse_store;
 use crate::data_loss;
@@ -51,9 +52,8 @@ pub(super) async fn copy(from: &str, to: &str, moves: bool, json: bool) -> Resul
         .await?;
     } else {
         let filling;
-        // Only a move from the live store may open a moved store again. A backup doubts its tokens.
-        let is_live = moves && stamp.doubts_tokens_before_us == 0;
-        let source = is_live.then_some(from.find().await?);
+        let moves_back = moves && is_successor(&from, &stamp, &to).await;
+        let source = moves_back.then_some(from.find().await?);
         (filling, keys) = fill(&from, &to, source.as_ref()).await?;
         if from.ask(whole_stamp(&*from.store)).await? != before {
             return Err(served());
@@ -75,6 +75,23 @@ pub(super) async fn copy(from: &str, to: &str, moves: bool, json: bool) -> Resul
     );
     report(json, &json!({ "keys": keys }), &text);
     Ok(())
+}
+
+/// Whether `to` has moved, and its keys are in `from` today. No other source may open `to` again, because servers that
+/// still name `to` would start without the latest keys.
+async fn is_successor(from: &Opened, from_stamp: &StoreStamp, to: &Opened) -> bool {
+    let mark = find(&*to.store).await.ok().and_then(|found| found.stamp);
+    let Some(moved_to) = mark.and_then(|mark| mark.moved_to) else { return false };
+    if moved_to == from.url.address() {
+        return true;
+    }
+    // The store may have moved on, or have a new address.
+    let may_be_backup = from_stamp.doubts_tokens_before_us != 0;
+    !may_be_backup
+        && matches!(
+            Former::at(&to.url, &from.url, None, 0).await,
+            Former::Included | Former::NoKeys
+        )
 }
 
 /// Whether a move was interrupted after its copy. Two URLs of one store have equal stamps too, so a write must tell

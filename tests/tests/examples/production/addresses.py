@@ -7,6 +7,7 @@ import subprocess
 import sys
 from pathlib import Path
 
+import claims
 from machine import (
     ANY_PORTS,
     LATCHKEY,
@@ -17,6 +18,7 @@ from machine import (
     postgres_tool,
     redis,
     sql,
+    until,
 )
 
 SERVE = f"serve --listen 127.0.0.1:0 {ANY_PORTS}"
@@ -115,6 +117,52 @@ def copy_from_before_a_move():
             machine.run("store backup backup.sqlite")
             for source in "sqlite:stale.sqlite", "--move sqlite:backup.sqlite":
                 machine.run(f"store copy {source} sqlite:first.sqlite", 3, "has moved")
+
+
+def moving_back():
+    def move(source, target, code=0, says=""):
+        machine.run(f"store copy --move sqlite:{source}.sqlite sqlite:{target}.sqlite", code, says)
+
+    def pay_at(store):
+        machine.run(f"init --store sqlite:{store}.sqlite")
+        port = machine.reserve_port()
+        machine.serve(port=port)
+        token = machine.secrets()["LATCHKEY_TOKEN"]
+        assert not any(claims.pay(port, token, key) for key in paid)
+        paid.append(f"key-{len(paid)}")
+        until("a payment runs", lambda: claims.pay(port, token, paid[-1]))
+        server = machine.processes["server"]
+        server.terminate()
+        server.wait()
+
+    with Machine() as machine:
+        paid = []
+        pay_at("first")
+        move("first", "second")
+        pay_at("second")
+        machine.run("store copy sqlite:second.sqlite sqlite:stale.sqlite")
+        machine.run("store backup backup.sqlite")
+        machine.run("store backup confirmed.sqlite")
+        machine.run("token confirm --store sqlite:confirmed.sqlite")
+        pay_at("second")
+        for outdated in "stale", "backup", "confirmed":
+            move(outdated, "first", 3, "name an empty store")
+
+        move("second", "third")
+        pay_at("third")
+        move("stale", "first", 3, "name an empty store")
+        move("third", "first")
+        pay_at("first")
+
+        # A restored store distrusts its tokens as a backup does, but the mark names its address.
+        move("first", "fourth")
+        pay_at("fourth")
+        machine.run("store backup latest.sqlite")
+        for file in machine.folder.glob("fourth.sqlite*"):
+            file.unlink()
+        move("backup", "first", 3, "name an empty store")
+        machine.run("store restore latest.sqlite")
+        move("fourth", "first")
 
 
 def replaced():

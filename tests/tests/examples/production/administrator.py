@@ -82,7 +82,8 @@ class Administrator:
     def __init__(self, seed, folder, hosts):
         self.random, self.folder, self.hosts, self.numbers = Random(seed), folder, hosts, count(1)
         self.kinds, self.places = [Sqlite, Postgres, Redis], count(1)
-        self.live, self.moved_from = self.new_place(self.kinds[seed % 3]), None
+        self.live = self.new_place(self.kinds[seed % 3])
+        self.moved_from = self.moved_to = None
         self.paid, self.stored = set(), set()
         self.has_gone_back = self.has_run_again = False
         first, second = hosts
@@ -239,7 +240,11 @@ class Administrator:
     def try_move(self, host):
         target = self.new_place()
         if host.command(f"store copy --move {self.live.url} {target.url}", None).returncode == 0:
-            self.live, self.moved_from = target, self.live
+            self.note_move(target)
+
+    def note_move(self, target):
+        self.moved_from = self.live
+        self.live = self.moved_to = target
 
     def restore_elsewhere(self, host, other):
         backup, keys = self.folder / "elsewhere.sqlite", set(self.stored)
@@ -304,13 +309,13 @@ class Administrator:
             other.process.send_signal(signal.SIGSTOP)
         else:
             other.stop()
-        move = f"store copy --move {source.url} {target.url}"
-        done = host.command(move, None)
+        done = host.command(f"store copy --move {source.url} {target.url}", None)
         if done.returncode != 0:
-            assert self.moved_from and "`latchkey token confirm`" in done.stderr, done
-            host.command(f"token confirm --store {source.url}")
-            host.command(move)
-        self.live, self.moved_from = target, source
+            # A restore or a new address has come in between.
+            assert self.moved_from and source is not self.moved_to and "name an empty store" in done.stderr, done
+            target = self.new_place()
+            host.command(f"store copy --move {source.url} {target.url}")
+        self.note_move(target)
         if other.is_up():
             other.process.send_signal(signal.SIGCONT)
             other.wait_for_exit_or("has moved")

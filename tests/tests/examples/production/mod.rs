@@ -105,6 +105,11 @@ async fn init_follows_a_move_and_refuses_a_copy_from_before_it() -> anyhow::Resu
 }
 
 #[tokio::test]
+async fn only_the_store_with_the_latest_keys_moves_back() -> anyhow::Result<()> {
+    run("addresses.py", "moving_back").await
+}
+
+#[tokio::test]
 async fn the_files_of_init_protect_their_store_if_damaged_or_in_a_renamed_folder()
 -> anyhow::Result<()> {
     run("addresses.py", "damaged_and_renamed").await
