@@ -122,6 +122,8 @@ fn only_a_person_waits_for_an_id_that_the_store_does_not_have_yet() {
     let world = World::start();
     let show = ["keys", "show", "request-of-late"];
     assert!(!world.run(&show).code(1).err.contains("Waiting"));
+    let for_script = world.shown_at_terminal(&[&show[..], &["--json"]].concat());
+    assert!(for_script.contains("not found") && !for_script.contains("Waiting"), "{for_script}");
 
     let mut command = world.at_terminal(&show);
     let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().unwrap();

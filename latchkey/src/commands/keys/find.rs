@@ -21,6 +21,17 @@ use crate::text;
 const SHARED_WITHIN: Duration = Duration::from_secs(15);
 const SEARCH_PAUSE: Duration = Duration::from_secs(3);
 
+/// How a name finds its key.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Lookup {
+    /// To change a key, you need its whole name.
+    Whole,
+    /// A part of the name is enough.
+    Part,
+    /// Like `Part`, and waits for a request's id that a server has not written to the store yet.
+    Patient,
+}
+
 /// Which keys, by what they have in common.
 #[derive(Args, Clone, Debug, Default, PartialEq, Eq)]
 pub struct Filters {
@@ -72,10 +83,20 @@ pub(super) fn detail(
     name: &str,
     of_client: Option<&str>,
 ) -> Result<ApiResponse<KeyDetail>, Failure> {
+    detail_by(client, name, of_client, Lookup::Part)
+}
+
+/// Like [`detail`], with another `lookup`.
+pub(super) fn detail_by(
+    client: &Client,
+    name: &str,
+    of_client: Option<&str>,
+    lookup: Lookup,
+) -> Result<ApiResponse<KeyDetail>, Failure> {
     let identity = if is_identity(name) {
         name.to_owned()
     } else {
-        one(client, name, of_client, false)?.0.identity
+        one(client, name, of_client, lookup)?.0.identity
     };
     client.get(&format!("/keys/{identity}"), &()).map_err(|failure| {
         let is_absent =
@@ -84,16 +105,17 @@ pub(super) fn detail(
     })
 }
 
-/// The one key that `name` names, and the store's time. To change a key you need its `whole` name.
+/// The one key that `name` names, and the store's time.
 fn one(
     client: &Client,
     name: &str,
     of_client: Option<&str>,
-    whole: bool,
+    lookup: Lookup,
 ) -> Result<(KeySummary, u64), Failure> {
+    let whole = lookup == Lookup::Whole;
     let text = terminal::name_or_input(name)?;
     let query = FindKeys { text, client: of_client.map(str::to_owned), namespace: None };
-    let found = search(client, &query, !whole && terminal::is_there())?;
+    let found = search(client, &query, lookup == Lookup::Patient)?;
     match found.keys.as_slice() {
         [] if found.more => Err(Failure::NotDone(format!(
             "Key not found: {}. The store has more keys than a search looks at, so it may exist. Use its \
@@ -190,7 +212,7 @@ pub(super) fn selected(client: &Client, which: &Which) -> Result<(Vec<KeySummary
             let detail = detail(client, name, None)?.body;
             (detail.summary, detail.now_us)
         } else {
-            one(client, name, filters.client.as_deref(), true)?
+            one(client, name, filters.client.as_deref(), Lookup::Whole)?
         };
         now_us = now;
         if found.iter().all(|known| known.identity != key.identity) {

@@ -3,12 +3,13 @@
 use clap::Args;
 
 use super::deprecated::KeyFlags;
+use super::find::Lookup;
 use super::{deprecated, details, find};
 use crate::commands::shared::arguments::ServerArguments;
 use crate::commands::shared::failure::Failure;
 use crate::commands::shared::http::Client;
 use crate::commands::shared::terminal;
-use crate::output::{print, print_json};
+use crate::output::{is_for_people, print, print_json};
 
 /// The arguments of `keys show`.
 #[derive(Args, Debug)]
@@ -39,7 +40,10 @@ pub(super) fn run(arguments: &ShowArguments) -> Result<(), Failure> {
     let client = Client::new(&arguments.server)?;
     let identity = deprecated::identity(&arguments.deprecated, arguments.client.as_deref())?;
     let name = identity.or_else(|| arguments.key.clone()).unwrap_or_default();
-    let response = find::detail(&client, &name, arguments.client.as_deref())?;
+    // A script that starts from a terminal must not wait.
+    let is_for_person = terminal::is_there() && is_for_people() && !arguments.server.json;
+    let lookup = if is_for_person { Lookup::Patient } else { Lookup::Part };
+    let response = find::detail_by(&client, &name, arguments.client.as_deref(), lookup)?;
     terminal::check_no_key_is_left(arguments.key.iter().chain(&arguments.deprecated.client_key))?;
     if arguments.server.json {
         print_json(&response.text);
