@@ -129,7 +129,8 @@ impl Driver {
                 Err(error) => result = Err(error),
             }
         }
-        result
+        // The status hears of failed writes only from the probe.
+        result.inspect_err(|_| self.proven.doubt())
     }
 
     /// Waits until this server has seen that its store has moved, and returns the new address.

@@ -3,6 +3,7 @@
 use latchkey_core::operation::{Claim, FilterEvent, Reply, Verdict};
 use latchkey_core::transition::duplicates::Cause;
 use latchkey_state::duplicates::List;
+use latchkey_state::faulty::Fault;
 use latchkey_state::{Collection, Name};
 
 use crate::support::{SECOND_US, World, claim, identity, in_time, response};
@@ -33,6 +34,17 @@ async fn the_loss_of_an_outcome_written_after_the_stores_last_heartbeat_is_detec
     assert_eq!(driver.find_repeated().await[0].identity, identity(2));
     assert_eq!(driver.find_repeated().await, []);
     assert_eq!(driver.counts().await.unwrap().suspected_duplicates, 1);
+}
+
+#[tokio::test]
+async fn an_idle_server_probes_its_store_as_soon_as_a_stamp_fails() {
+    let world = World::start().await;
+    let driver = world.driver();
+    driver.probe().await.unwrap();
+    world.store.fail_all(Fault::IsDown);
+    assert_eq!(driver.probe().await, Ok(()), "a proven store gets no write");
+    driver.watch().await.unwrap_err();
+    driver.probe().await.unwrap_err();
 }
 
 #[tokio::test]

@@ -41,10 +41,6 @@ impl Task for WatchDataLoss {
     async fn run(&mut self) -> Result<(), TaskError> {
         let stamped = self.driver.watch().await;
         let failure = stamped.as_ref().err().map(ToString::to_string);
-        if failure.is_some() {
-            // The status hears of failed writes only from the probe.
-            self.driver.forget_proof_of_space();
-        }
         self.health.note_write(Writes::Changes, failure, Instant::now());
         let open_loss = match &stamped {
             Err(damage @ StoreError::Damaged(_)) => {
