@@ -52,7 +52,7 @@ pub(super) async fn copy(from: &str, to: &str, moves: bool, json: bool) -> Resul
         .await?;
     } else {
         let filling;
-        let moves_back = moves && is_successor(&from, &stamp, &to).await;
+        let moves_back = moves && is_successor(&from, &stamp, &to).await?;
         let source = moves_back.then_some(from.find().await?);
         (filling, keys) = fill(&from, &to, source.as_ref()).await?;
         if from.ask(whole_stamp(&*from.store)).await? != before {
@@ -79,19 +79,28 @@ pub(super) async fn copy(from: &str, to: &str, moves: bool, json: bool) -> Resul
 
 /// Whether `to` has moved, and its keys are in `from` today. No other source may open `to` again, because servers that
 /// still name `to` would start without the latest keys.
-async fn is_successor(from: &Opened, from_stamp: &StoreStamp, to: &Opened) -> bool {
+async fn is_successor(from: &Opened, stamp: &StoreStamp, to: &Opened) -> Result<bool, Failure> {
     let mark = find(&*to.store).await.ok().and_then(|found| found.stamp);
-    let Some(moved_to) = mark.and_then(|mark| mark.moved_to) else { return false };
-    if moved_to == from.url.address() {
-        return true;
+    let Some(moved_to) = mark.and_then(|mark| mark.moved_to) else { return Ok(false) };
+    // A backup distrusts all tokens up to its last write. A server's next write is later.
+    let distrusted_until_us = stamp.doubts_tokens_before_us;
+    if moved_to != from.url.address() {
+        // The store may have moved on, or have a new address.
+        let trusts_tokens = distrusted_until_us == 0;
+        return Ok(trusts_tokens
+            && matches!(
+                Former::at(&to.url, &from.url, None, 0).await,
+                Former::Included | Former::NoKeys
+            ));
     }
-    // The store may have moved on, or have a new address.
-    let may_be_backup = from_stamp.doubts_tokens_before_us != 0;
-    !may_be_backup
-        && matches!(
-            Former::at(&to.url, &from.url, None, 0).await,
-            Former::Included | Former::NoKeys
-        )
+    if distrusted_until_us >= stamp.written_at_us() {
+        return Err(Failure::NotDone(format!(
+            "{} is a backup, and may lack the latest keys. Nothing was changed. Run a server on it first, which \
+             reports lost keys, or name an empty store.",
+            from.url
+        )));
+    }
+    Ok(true)
 }
 
 /// Whether a move was interrupted after its copy. Two URLs of one store have equal stamps too, so a write must tell

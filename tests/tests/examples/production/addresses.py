@@ -154,14 +154,16 @@ def moving_back():
         move("third", "first")
         pay_at("first")
 
-        # A restored store distrusts its tokens as a backup does, but the mark names its address.
+        # A backup takes the place of the store that the mark names.
         move("first", "fourth")
         pay_at("fourth")
         machine.run("store backup latest.sqlite")
         for file in machine.folder.glob("fourth.sqlite*"):
             file.unlink()
-        move("backup", "first", 3, "name an empty store")
-        machine.run("store restore latest.sqlite")
+        move("latest", "first", 3, "name an empty store")
+        (machine.folder / "latest.sqlite").rename(machine.folder / "fourth.sqlite")
+        move("fourth", "first", 1, "is a backup")
+        serve_and_stop(machine)
         move("fourth", "first")
 
 
