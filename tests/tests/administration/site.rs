@@ -46,7 +46,7 @@ pub(crate) async fn with(
 ) {
     let rules = |setup: &mut Setup| {
         setup.rule("payments")["on_store_loss"] = on_store_loss.into();
-        Ok(())
+        setup.be_patient()
     };
     with_rules(url, rules, proof).await;
 }
