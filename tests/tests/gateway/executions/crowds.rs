@@ -26,6 +26,9 @@ const STATE_TIMEOUT: Duration = Duration::from_secs(3);
 /// A claim is tried three times.
 const CLAIM_TIMEOUT: Duration = STATE_TIMEOUT.saturating_mul(3);
 
+/// The other client's payments run during a whole test, also on a busy machine.
+const PAYMENT_TIMEOUT_MS: u64 = 120_000;
+
 #[expect(clippy::unnecessary_wraps, reason = "a change may fail")]
 fn one_worker(setup: &mut Setup) -> anyhow::Result<()> {
     setup.workers = 1;
@@ -34,6 +37,7 @@ fn one_worker(setup: &mut Setup) -> anyhow::Result<()> {
     for rule in ["payments", "orders", "direct"] {
         setup.rule(rule)["lease_ms"] = json!(10 * STATE_TIMEOUT.as_millis());
     }
+    setup.rule("payments")["execute"]["timeout_ms"] = json!(PAYMENT_TIMEOUT_MS);
     setup.rule("payments")["on_conflict"] = json!({ "wait": { "timeout_ms": 60_000 } });
     Ok(())
 }
