@@ -218,6 +218,15 @@ pub(crate) fn resolve_guards(
     Ok((url, must_exist(&settings, variables)? || prepared.is_some(), prepared))
 }
 
+/// What `latchkey init` has prepared for a settings file, even if that file names another store by now.
+pub(crate) fn resolve_prepared(
+    config: &Path,
+    variables: &Variables,
+) -> Result<Option<Prepared>, ConfigError> {
+    let settings = Settings::read(Some(config), &Flags::default(), variables)?;
+    prepared_store(&settings, Some(config), variables)
+}
+
 /// The gateways' secrets of a server with these settings.
 ///
 /// # Errors

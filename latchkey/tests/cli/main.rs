@@ -122,8 +122,10 @@ fn only_a_person_waits_for_an_id_that_the_store_does_not_have_yet() {
     let world = World::start();
     let show = ["keys", "show", "request-of-late"];
     assert!(!world.run(&show).code(1).err.contains("Waiting"));
-    let for_script = world.shown_at_terminal(&[&show[..], &["--json"]].concat());
-    assert!(for_script.contains("not found") && !for_script.contains("Waiting"), "{for_script}");
+    let as_json = world.shown_at_terminal(&[&show[..], &["--json"]].concat());
+    for shown in [as_json, world.shown_through_pipe(&show)] {
+        assert!(shown.contains("not found") && !shown.contains("Waiting"), "{shown}");
+    }
 
     let mut command = world.at_terminal(&show);
     let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().unwrap();

@@ -69,13 +69,21 @@ impl World {
     }
 
     pub(crate) fn at_terminal(&self, arguments: &[&str]) -> Command {
+        self.program_at_terminal(&[env!("CARGO_BIN_EXE_latchkey")], arguments)
+    }
+
+    /// What the terminal shows for `latchkey ARGUMENTS | cat`.
+    pub(crate) fn shown_through_pipe(&self, arguments: &[&str]) -> String {
+        let shell = ["sh", "-c", r#""$0" "$@" | cat"#, env!("CARGO_BIN_EXE_latchkey")];
+        let output = self.program_at_terminal(&shell, arguments).output().unwrap();
+        String::from_utf8(output.stdout).unwrap()
+    }
+
+    fn program_at_terminal(&self, program: &[&str], arguments: &[&str]) -> Command {
         let mut python = Command::new("python3");
-        python.args([
-            "-c",
-            "import pty, signal, sys; signal.alarm(120); pty.spawn(sys.argv[1:])",
-            env!("CARGO_BIN_EXE_latchkey"),
-        ]);
         python
+            .args(["-c", "import pty, signal, sys; signal.alarm(120); pty.spawn(sys.argv[1:])"])
+            .args(program)
             .env("LATCHKEY_SERVER", self.server.url())
             .env("LATCHKEY_ADMIN_TOKEN", &self.operator)
             .args(arguments);

@@ -11,7 +11,7 @@ use super::files;
 use super::settings::Settings;
 use super::target::Target;
 use crate::commands::shared::failure::Failure;
-use crate::commands::shared::former_store::{Former, look, warn_of_gone};
+use crate::commands::shared::former_store::{Former, look};
 use crate::config::{
     Flags, Prepared, SQLITE_FILE, Variables, default_data_dir, parse_store, resolve_store, table,
 };
@@ -49,6 +49,10 @@ pub(super) async fn examine(
             .await
         {
             Former::Included => continue,
+            Former::Gone(next) => {
+                warn_of_gone(&next);
+                continue;
+            }
             Former::NoKeys if names_none => continue,
             Former::NoKeys | Former::Unreadable if is_ours => {
                 warn_of_gone(&address);
@@ -121,6 +125,13 @@ fn former_stores(
         .into_iter()
         .chain(prepared.map(|prepared| prepared.url))
         .collect())
+}
+
+fn warn_of_gone(address: &str) {
+    print_aside(&format!(
+        "The former address, {address}, has no keys, or cannot be read. If that is a separate store, \
+         and was used after this copy was made, stop: retries of its payments would run again.\n"
+    ));
 }
 
 fn how_to_leave(old: &StoreUrl, settings: &Settings) -> String {

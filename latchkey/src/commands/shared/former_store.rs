@@ -22,6 +22,8 @@ pub(crate) enum Former {
     Unreadable,
     /// To a store that cannot be read.
     Moved(String),
+    /// It has moved to this address, which has no keys or cannot be read. The target may be that store.
+    Gone(String),
 }
 
 /// What is at `url`, and whether it has keys or tokens.
@@ -61,23 +63,23 @@ impl Former {
                         is_included && next.file().is_some() == target.file().is_some();
                     let reports_loss = new.stamp.as_ref().is_some_and(|stamp| stamp.loss.is_some());
                     match Box::pin(Self::at(&next, target, ours, moves + 1)).await {
-                        Self::NoKeys | Self::Unreadable if may_be_next => {
-                            warn_of_gone(&address);
-                            Self::Included
-                        }
+                        Self::NoKeys | Self::Unreadable if may_be_next => Self::Gone(address),
                         Self::Unreadable if reports_loss => Self::Unreadable,
                         Self::Unreadable => Self::Moved(address),
                         former @ (Self::Included
                         | Self::HasKeys(_)
                         | Self::NoKeys
-                        | Self::Moved(_)) => former,
+                        | Self::Moved(_)
+                        | Self::Gone(_)) => former,
                     }
                 }
                 _ if is_included => {
                     if !is_served && moves == 0 {
                         print_aside(&format!(
                             "{url} stays usable. If that is a separate store, and a server starts on it, payments can run \
-                             twice. Close it now with `latchkey store copy --move`.\n"
+                             twice. Close it now:\n  latchkey store copy --move '{}' '{}'\n",
+                            url.without_password(),
+                            target.without_password()
                         ));
                     }
                     Self::Included
@@ -95,11 +97,4 @@ impl Former {
             Err(_) => Self::Unreadable,
         }
     }
-}
-
-pub(crate) fn warn_of_gone(address: &str) {
-    print_aside(&format!(
-        "The former address, {address}, has no keys, or cannot be read. If that is a separate store, \
-         and was used after this copy was made, stop: retries of its payments would run again.\n"
-    ));
 }

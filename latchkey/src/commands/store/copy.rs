@@ -7,15 +7,15 @@ use latchkey_admin_api::setup;
 use latchkey_core::data_loss::{Found, StoreStamp};
 use latchkey_state::open::drive;
 use latchkey_state::transfer::{
-    Filling, copy_log_since, find, is_served, latest_block_number, mark_as_moved, put, whole_stamp,
+    Filling, copy_log_since, is_served, latest_block_number, mark_as_moved, put, whole_stamp,
 };
 use latchkey_state::{Entry, StoreUrl};
 use serde_json::json;
 
+use super::move_back::is_successor;
 use super::opened::Opened;
 use super::{count_keys, report};
 use crate::commands::shared::failure::Failure;
-use crate::commands::shared::former_store::Former;
 use crate::commands::shared::open_store::{Absent, Located, StoreArguments, announce, locate};
 use crate::config::parse_store;
 use crate::data_loss;
@@ -75,32 +75,6 @@ pub(super) async fn copy(from: &str, to: &str, moves: bool, json: bool) -> Resul
     );
     report(json, &json!({ "keys": keys }), &text);
     Ok(())
-}
-
-/// Whether `to` has moved, and its keys are in `from` today. No other source may open `to` again, because servers that
-/// still name `to` would start without the latest keys.
-async fn is_successor(from: &Opened, stamp: &StoreStamp, to: &Opened) -> Result<bool, Failure> {
-    let mark = find(&*to.store).await.ok().and_then(|found| found.stamp);
-    let Some(moved_to) = mark.and_then(|mark| mark.moved_to) else { return Ok(false) };
-    // A backup distrusts all tokens up to its last write. A server's next write is later.
-    let distrusted_until_us = stamp.doubts_tokens_before_us;
-    if moved_to != from.url.address() {
-        // The store may have moved on, or have a new address.
-        let trusts_tokens = distrusted_until_us == 0;
-        return Ok(trusts_tokens
-            && matches!(
-                Former::at(&to.url, &from.url, None, 0).await,
-                Former::Included | Former::NoKeys
-            ));
-    }
-    if distrusted_until_us >= stamp.written_at_us() {
-        return Err(Failure::NotDone(format!(
-            "{} is a backup, and may lack the latest keys. Nothing was changed. Run a server on it first, which \
-             reports lost keys, or name an empty store.",
-            from.url
-        )));
-    }
-    Ok(true)
 }
 
 /// Whether a move was interrupted after its copy. Two URLs of one store have equal stamps too, so a write must tell

@@ -3,6 +3,7 @@
 mod acknowledge;
 mod copy;
 mod inspect;
+mod move_back;
 mod opened;
 mod restore;
 

@@ -119,9 +119,26 @@ def copy_from_before_a_move():
                 machine.run(f"store copy {source} sqlite:first.sqlite", 3, "has moved")
 
 
+def copy_of_an_unreadable_store():
+    # The mark has no login for this Postgres.
+    with Machine() as machine:
+        stale = f"{POSTGRES}&schema=stale"
+        machine.run("init --store sqlite:first.sqlite")
+        machine.run(f"store copy --move sqlite:first.sqlite {POSTGRES}")
+        machine.run(f"store copy {POSTGRES} {stale}")
+        machine.run(f"init --store {POSTGRES}")
+        serve_and_stop(machine)
+        machine.run(f"store copy --move {stale} sqlite:first.sqlite", 3, "name an empty store")
+        machine.run(f"store copy --move {POSTGRES} sqlite:first.sqlite")
+
+
 def moving_back():
     def move(source, target, code=0, says=""):
         machine.run(f"store copy --move sqlite:{source}.sqlite sqlite:{target}.sqlite", code, says)
+
+    def rename(old, new):
+        for file in machine.folder.glob(f"{old}.sqlite*"):
+            file.rename(file.with_name(file.name.replace(old, new)))
 
     def pay_at(store):
         machine.run(f"init --store sqlite:{store}.sqlite")
@@ -154,17 +171,41 @@ def moving_back():
         move("third", "first")
         pay_at("first")
 
-        # A backup takes the place of the store that the mark names.
+        # The address that the mark names is empty, and then gets each outdated file.
         move("first", "fourth")
         pay_at("fourth")
+        machine.run("store copy sqlite:fourth.sqlite sqlite:old.sqlite")
+        machine.run("store backup old-confirmed.sqlite")
+        machine.run("token confirm --store sqlite:old-confirmed.sqlite")
+        pay_at("fourth")
         machine.run("store backup latest.sqlite")
-        for file in machine.folder.glob("fourth.sqlite*"):
-            file.unlink()
-        move("latest", "first", 3, "name an empty store")
-        (machine.folder / "latest.sqlite").rename(machine.folder / "fourth.sqlite")
-        move("fourth", "first", 1, "is a backup")
-        serve_and_stop(machine)
+        rename("fourth", "live")
+        for outdated in "old", "old-confirmed", "latest":
+            move(outdated, "first", 3, "name an empty store")
+            rename(outdated, "fourth")
+            move("fourth", "first", 1, "is a backup or an old copy")
+            rename("fourth", outdated)
+
+        rename("latest", "fourth")
+        pay_at("fourth")
         move("fourth", "first")
+        pay_at("first")
+
+        # The live store has a new address, and an old copy is at the one that the mark names.
+        move("first", "fifth")
+        machine.run("store copy sqlite:fifth.sqlite sqlite:copied.sqlite")
+        pay_at("copied")
+        move("fifth", "first", 1, "is a backup or an old copy")
+        rename("fifth", "left")
+        move("copied", "first")
+        pay_at("first")
+
+        # No server has used these two.
+        move("first", "sixth")
+        move("sixth", "seventh")
+        (machine.folder / "link").symlink_to(".")
+        move("link/seventh", "first")
+        pay_at("first")
 
 
 def replaced():
@@ -187,8 +228,8 @@ def replaced():
             machine.run(init, code, says)
         serve_and_stop(machine)
         machine.run("store copy sqlite:state.sqlite sqlite:copy.sqlite")
-        machine.run("init --store sqlite:copy.sqlite", says="stays usable")
-        machine.run("store copy --move sqlite:state.sqlite sqlite:copy.sqlite")
+        warning = machine.run("init --store sqlite:copy.sqlite", says="stays usable").stderr
+        run_printed(machine, warning, "latchkey store copy --move")
 
 
 def damaged_and_renamed():

@@ -110,6 +110,11 @@ async fn only_the_store_with_the_latest_keys_moves_back() -> anyhow::Result<()> 
 }
 
 #[tokio::test]
+async fn a_copy_of_an_unreadable_store_does_not_move_back() -> anyhow::Result<()> {
+    run("addresses.py", "copy_of_an_unreadable_store").await
+}
+
+#[tokio::test]
 async fn the_files_of_init_protect_their_store_if_damaged_or_in_a_renamed_folder()
 -> anyhow::Result<()> {
     run("addresses.py", "damaged_and_renamed").await

@@ -1,0 +1,64 @@
+//! Decides whether `store copy --move` may open a moved store again. Servers that still name that store would start
+//! on it, so only the store with the latest keys may move back.
+
+use std::path::PathBuf;
+
+use latchkey_core::data_loss::{SeenStamp, StoreStamp};
+use latchkey_state::transfer::find;
+
+use super::opened::Opened;
+use crate::commands::shared::failure::Failure;
+use crate::commands::shared::former_store::Former;
+use crate::config::prepared::find_settings;
+use crate::config::{Prepared, process_variables, resolve_prepared};
+use crate::stamp_file;
+
+/// Whether `to` has moved, and its keys are in `from` today. `stamp` is that of `from`.
+pub(super) async fn is_successor(
+    from: &Opened,
+    stamp: &StoreStamp,
+    to: &Opened,
+) -> Result<bool, Failure> {
+    let mark = find(&*to.store).await.ok().and_then(|found| found.stamp);
+    let Some(moved_to) = mark.and_then(|mark| mark.moved_to) else { return Ok(false) };
+    let saved = saved_stamps(stamp.id)?;
+    if moved_to != from.url.address() {
+        // The store may have moved on, or have a new address.
+        let is_live = match Former::at(&to.url, &from.url, None, 0).await {
+            Former::Included => true,
+            // Any old copy could claim a store that cannot be compared with it.
+            Former::Gone(_) | Former::NoKeys => {
+                saved.iter().any(|(prepared, _)| prepared.is_at(&from.url))
+            }
+            Former::HasKeys(_) | Former::Unreadable | Former::Moved(_) => false,
+        };
+        if !is_live {
+            return Ok(false);
+        }
+    }
+    // A backup distrusts all tokens up to its last write. A server's next write is later.
+    let is_backup = stamp.doubts_tokens_before_us >= stamp.written_at_us();
+    if is_backup || saved.iter().any(|(_, seen)| stamp.unrecorded_loss(seen, None).is_some()) {
+        return Err(Failure::NotDone(format!(
+            "{url} is a backup or an old copy, and may lack the latest keys. Nothing was changed. Move the live \
+             store instead. If that is lost, first start a server on {url}. The server reports any lost keys.",
+            url = from.url
+        )));
+    }
+    Ok(true)
+}
+
+/// The last stamps that this machine's servers have saved of the store with this `id`, at whichever address.
+fn saved_stamps(id: u64) -> Result<Vec<(Prepared, SeenStamp)>, Failure> {
+    let variables = process_variables();
+    let named = variables.get("LATCHKEY_CONFIG").map(PathBuf::from);
+    let mut saved = Vec::new();
+    for settings in find_settings(&variables).into_iter().chain(named) {
+        let prepared = resolve_prepared(&settings, &variables)?;
+        let expected = stamp_file::expected(prepared.as_ref())
+            .map_err(|why| Failure::NotDone(format!("{why}. Nothing was changed.")))?;
+        let seen = expected.and_then(|expected| expected.seen).filter(|seen| seen.store == id);
+        saved.extend(prepared.zip(seen));
+    }
+    Ok(saved)
+}
