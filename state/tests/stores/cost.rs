@@ -19,6 +19,7 @@ use latchkey_core::record::counter::Counts;
 use latchkey_core::record::order::OrderDigest;
 use latchkey_core::record::{FinalKind, OnAmbiguous, Subject, Terms};
 use latchkey_core::seal::Sealed;
+use latchkey_core::time::StoreTime;
 use latchkey_state::stores::memory::MemoryStore;
 use latchkey_state::{
     Addition, Answers, Collection, Driver, Name, Store, StoreClock, StoreError, SwapResult, Value,
@@ -54,6 +55,9 @@ impl Store for Counted {
 
     async fn swap_and_add(&self, of: Collection, writes: Vec<Write>, new: &[Addition]) -> Answers {
         let before = self.round_trips.load(Ordering::SeqCst);
+        // On a slow machine, a write would miss its deadline and be sent again.
+        let without_deadline = |write| Write { void_after: StoreTime(u64::MAX), ..write };
+        let writes = writes.into_iter().map(without_deadline).collect();
         // Yield, so that concurrent requests start before this request ends, however fast the store is.
         tokio::task::yield_now().await;
         let answers = self.store.swap_and_add(of, writes, new).await;
