@@ -57,7 +57,8 @@ async fn check_out_in_five_tabs(carts: &Carts, gateways: [SocketAddr; 2]) -> any
     let session = async |cart| {
         try_join_all((0..5).map(|tab| open_tab(cart, tab, gateways[tab % 2]))).await.map(drop)
     };
-    stream::iter(0..100).map(Ok).try_for_each_concurrent(25, &session).await?;
+    // Waiting tabs keep calling the servers, and no gateway waits longer than 3 s for an answer.
+    stream::iter(0..100).map(Ok).try_for_each_concurrent(size(AT_ONCE, 25), &session).await?;
     let all = carts.all().await;
     ensure!(
         all.len() == 100 && all.values().all(|cart| (cart.overlaps, cart.charges) == (0, 1)),
