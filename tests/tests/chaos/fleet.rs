@@ -108,9 +108,6 @@ impl Fleet {
         )?;
         let mut sides = <[Side; 2]>::from(sides);
         let gateways = sides.each_mut().map(|it| it.gateway().address());
-        // Shoppers leave if an answer is slow, so their first carts must not compete with the clients.
-        let shoppers =
-            if has_orders { Some(Shoppers::start(carts, gateways).await?) } else { None };
         let (pace, paces) = watch::channel(PACE);
         let clients = tokio::spawn(pay(gateways, books, seed, paces));
         until(
@@ -118,6 +115,8 @@ impl Fleet {
             async || Ok((stage.all_executions().await?.len() > 10).then_some(())),
         )
         .await?;
+        let shoppers =
+            if has_orders { Some(Shoppers::start(carts, gateways).await?) } else { None };
         Ok(Self {
             shoppers,
             sides,
