@@ -10,6 +10,8 @@ from pathlib import Path
 import yaml
 from results import Results
 
+FILES = ("deploy/alerts.yaml", "deploy/status-alerts.yaml")
+
 TOKEN = re.compile(r'\{[^}]*\}|\[[^\]]*\]|"[^"]*"|[\w:.]+|[=!<>]=|\S')
 
 # From the weakest binding to the strongest.
@@ -99,7 +101,8 @@ def labels(nodes: list[Node]) -> Labels:
 
 def run(root: Path) -> Results:
     results: Results = {}
-    for group in yaml.safe_load((root / "deploy/alerts.yaml").read_text())["groups"]:
+    groups = [group for file in FILES for group in yaml.safe_load((root / file).read_text())["groups"]]
+    for group in groups:
         for rule in group["rules"]:
             if "alert" in rule:
                 # One value for all of them: a new label splits an alert, so it is a difference too.

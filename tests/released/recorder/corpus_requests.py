@@ -241,6 +241,8 @@ def cooldowns() -> Iterator[Json]:
     answers: dict[str, Json] = {str(status): {"status": status} for status in (201, 202, 302, 402, 409, 422, 429, 500, 502)}
     answers["hang-up"] = {"hang_up": True}
     answers["refused"] = {"status": 200, "body": '{"result": "card refused by the bank"}'}
+    answers["refused-in-list"] = {"status": 200, "body": '{"result": ["no funds", "card refused"]}'}
+    answers["refused-in-object"] = {"status": 200, "body": '{"result": {"text": "card refused"}}'}
     answers["not-done"] = {"status": 500, "headers": {"idempotency-outcome": "not_done"}}
     for name, answer in answers.items():
         yield cooldown_case(f"other-card-after-{name}", "cooldown-reject", answer=answer, retry=other_card)
@@ -248,6 +250,10 @@ def cooldowns() -> Iterator[Json]:
     guest = {"authorization": "JWT guest"}
     for name, retry in {"same-guest": guest, "other-guest": guest | other_cookie}.items():
         yield cooldown_case(name, "cooldown-token", request={"more_headers": guest}, retry={"more_headers": retry})
+    # A cart's number is no guest's placeholder, so other cookies do not matter.
+    cart = {"more_headers": {"cookie": "session=1$SHORT_ID"}}
+    other_browser = {"more_headers": {"cookie": "session=1$SHORT_ID; visitor=other-$ID"}}
+    yield cooldown_case("short-cart", "cooldown-reject", request=cart, retry=other_browser)
     yield cooldown_case("double-click-overlaps", "cooldown", timing="overlap")
 
 

@@ -28,6 +28,8 @@ Json = dict[str, Any]
 
 # In a request, this stands for the digits that make its key new.
 ID, ID_DIGITS = "$ID", 16
+# The first of these digits, which are too few for a secret.
+SHORT_ID, SHORT_ID_DIGITS = "$SHORT_ID", 8
 
 # A busy machine can cause these results. The case then starts again with a new key, and the last try counts.
 DISTURBANCES = ("upstream-unavailable", "gateway-overloaded", "unstored")
@@ -92,7 +94,7 @@ class Sender:
         self.id = str(secrets.randbelow(10**ID_DIGITS)).zfill(ID_DIGITS)
 
     def send(self, port: int, request: Json, visit: Visit) -> Response:
-        request = json.loads(json.dumps(request).replace(ID, self.id))
+        request = json.loads(json.dumps(request).replace(ID, self.id).replace(SHORT_ID, self.id[:SHORT_ID_DIGITS]))
         headers = {"content-type": "application/json", VISIT_HEADER: visit.id}
         headers |= request["credentials"] | request["headers"] | request.get("more_headers", {})
         body = request["body"].encode().ljust(request.get("size", 0))
