@@ -4,15 +4,14 @@
 
 use std::path::{Path, PathBuf};
 
+use latchkey_core::config::{PathMatch, Rule};
+
 use crate::{Document, Filter, InputError, Network, Output, Values, default_rules, json, report};
 
-pub use self::{
-    EndpointError as PlatformError, EndpointError as RouteNameError, EndpointError as StageError,
-    EndpointError as TargetError,
-};
+pub use crate::endpoint::deprecated::*;
 
-/// Says how to write a flag's value.
-pub type EndpointError = &'static str;
+/// How many rules [`suggest_order`] names.
+const NAMES_MAX: usize = 3;
 
 /// Like [`check_files_against`], with nothing to compare the files with.
 #[must_use]
@@ -82,10 +81,66 @@ pub fn variables(config: Option<&Document>) -> Result<Vec<String>, InputError> {
     crate::secret_variables(&or_default(config)?)
 }
 
-/// Has no advice, because a rule for keys needs no order.
+/// A note for rules that do not know their orders. `takes_flags` is false if they have their own
+/// file. `path_flags` are those with which the command takes a whole path.
 #[must_use]
-pub const fn suggest_order(_: &Document, _: bool, _: Option<&str>) -> Option<String> {
-    None
+pub fn suggest_order(
+    rules: &Document,
+    takes_flags: bool,
+    path_flags: Option<&str>,
+) -> Option<String> {
+    let config = rules.config().ok()?;
+    let without_order: Vec<&Rule> = config.rules.iter().filter(|rule| lacks_order(rule)).collect();
+    let noun = match without_order.len() {
+        0 => return None,
+        1 => "rule",
+        _ => "rules",
+    };
+
+    let mut names: Vec<_> = without_order.iter().map(|rule| format!("`{}`", rule.name)).collect();
+    if names.len() > NAMES_MAX {
+        names.truncate(NAMES_MAX);
+        names.push("…".to_owned());
+    }
+
+    let takes_flags = takes_flags && config.rules.len() == 1;
+    let [whole_path, session] = match path_flags {
+        Some(flags) if takes_flags => [flags, "--one-at-a-time cookie:NAME"],
+        Some(_) | None => ["match.path_exact", "one_at_a_time"],
+    };
+    let [once_per, label] = if takes_flags {
+        ["--once-per body:order.id", "--label body:order.id"]
+    } else {
+        [r#""once_per": "body:order.id""#, r#""label": "body:order.id""#]
+    };
+
+    let narrower = if without_order.into_iter().any(has_prefix) {
+        format!(
+            " Requests without that number then get 400, so name only the payment's path, with \
+             `{whole_path}`."
+        )
+    } else {
+        String::new()
+    };
+    Some(format!(
+        "under the {noun} {}, a new key can pay an order again. To prevent that, say where the \
+         order's number is, as in `{once_per}`.{narrower} For a cart in a session, use \
+         `{session}`. To only find keys by their order, use `{label}`",
+        names.join(", ")
+    ))
+}
+
+fn lacks_order(rule: &Rule) -> bool {
+    // Events and sessions are not orders, and cannot have `once_per`.
+    if rule.is_for_events() || rule.key.is_session {
+        return false;
+    }
+    rule.once_per.is_none() && rule.label.is_empty()
+}
+
+fn has_prefix(rule: &Rule) -> bool {
+    rule.matches.when.is_none()
+        && rule.matches.paths.iter().any(|path| matches!(path, PathMatch::Prefix(_)))
 }
 
 fn or_default(rules: Option<&Document>) -> Result<Document, InputError> {

@@ -16,6 +16,7 @@
 #![forbid(unsafe_code)]
 
 mod call;
+mod deprecated;
 mod gateway;
 pub mod har;
 mod names;

@@ -1,11 +1,69 @@
-//! Reads what filters up to 0.5.0 report about a request in observe mode.
+//! Reads and writes what filters up to 0.5.0 report about a request in observe mode.
 
 use crate::key::identity::Identity;
-use crate::record::journal::ObservedRun;
+use crate::operation::FailKind;
+use crate::record::attempts::Fate;
+use crate::record::journal::{CannotTell, ObservedRun};
 use crate::record::order::OrderDigest;
-use crate::record::{ExecutionId, OnAmbiguous, Redirect, Subject};
+use crate::record::{ExecutionId, FinalKind, OnAmbiguous, Redirect, Subject};
 use crate::time::StoreTime;
-use crate::wire::state_v1::{Observation, OrderResult};
+use crate::wire::state_v1::{Observation, ObservedOrder, OrderResult};
+
+/// Copies `run` into the fields of `observation` that servers up to 0.5.0 read. Only programs for
+/// 0.6.0 call this function.
+pub fn describe(observation: &mut Observation, run: &ObservedRun) {
+    let subject = &run.claim.subject;
+    let terms = &run.claim.terms;
+    observation.ttl_us = terms.ttl_us;
+    observation.strangers = terms.strangers.map(Into::into);
+
+    if subject.is_session {
+        // Report that the request did not run: older servers would mistake the login session for
+        // an idempotency key, and the session's next purchase for a duplicate.
+        observation.ran = false;
+        observation.failed = false;
+        return;
+    }
+
+    match &run.result {
+        Ok(outcome) => {
+            // Older servers keep only a status, so send a status that has the outcome's meaning.
+            observation.status = match outcome.kind {
+                kind if kind == FinalKind::of(outcome.status, None) => outcome.status.into(),
+                FinalKind::Succeeded => 200,
+                FinalKind::Pending => 202,
+                FinalKind::Declined => 402,
+                FinalKind::Unclear if FinalKind::of(outcome.status, None).is_success() => 0,
+                FinalKind::Refused
+                | FinalKind::Moved
+                | FinalKind::Redirected
+                | FinalKind::Unclear => outcome.status.into(),
+            };
+            observation.redirects =
+                outcome.redirect.as_ref().is_some_and(|redirect| redirect.from != redirect.to);
+        }
+        Err(fail) if fail.kind == FailKind::Ambiguous => {
+            observation.may_rerun =
+                !terms.on_ambiguous.holds() && run.cannot_tell != Some(CannotTell::HungUp);
+        }
+        Err(_) => return,
+    }
+    observation.ran |= !subject.key.is_empty() && !observation.may_rerun;
+
+    let result = match run.fate() {
+        _ if observation.redirects => OrderResult::Unspecified,
+        Fate::Succeeded => OrderResult::Paid,
+        Fate::Declined | Fate::NoEffect => OrderResult::Declined,
+        Fate::MayRun | Fate::Partial | Fate::Unknown => OrderResult::Unknown,
+    };
+    observation.order =
+        subject.order.and(run.claim.candidates.first()).map(|candidate| ObservedOrder {
+            identity: Identity::of(subject).0.to_vec(),
+            label: subject.label.clone(),
+            fingerprint: candidate.fingerprint.digest.to_vec(),
+            result: result.into(),
+        });
+}
 
 /// Converts an older filter's `observation`, received at `now`, into observed requests and their records' ids.
 /// Such a filter does not send the client's key, so the key and its order get a record each. `execution` must

@@ -31,7 +31,7 @@ pub(crate) mod subject;
 pub(crate) mod terms;
 mod trail;
 
-pub use deprecated::*;
+pub use deprecated::mark;
 pub use execution::{ExecutionId, Fence};
 pub use final_kind::FinalKind;
 pub use history::{HISTORY_MAX, History, Past};

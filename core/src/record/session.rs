@@ -1,6 +1,7 @@
 //! What is stored for a login session, under a rule with `one_at_a_time`. `transition::session` has the rules.
 
 use super::attempts::SERVICE_WORKS_US;
+pub use super::deprecated::Unseen;
 pub use super::subject::{CookieDigest, SessionRequest};
 use super::{ExecutionId, Fence, Record, Sealed, State, Subject};
 use crate::fingerprint::Candidate;

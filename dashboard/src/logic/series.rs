@@ -9,6 +9,8 @@ use latchkey_api::latency::{BOUNDS_MS, percentile};
 
 use latchkey_api::statistics::{Statistics, Sums, Whole};
 
+pub use super::deprecated::count_of;
+
 /// The most points of a chart: with a width of a few pixels each.
 pub const POINTS_MAX: u64 = 120;
 
@@ -140,11 +142,11 @@ pub fn quantile_ms(counts: &[u64], percent: u64) -> Option<u64> {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
     use latchkey_api::statistics::{Ever, Open, Span};
 
-    fn statistics(width_s: u64, minutes: u64, spans: &[(u64, u64)]) -> Statistics {
+    pub(crate) fn statistics(width_s: u64, minutes: u64, spans: &[(u64, u64)]) -> Statistics {
         let span = |(start_s, conflicts): &(u64, u64)| Span {
             start_s: *start_s,
             rule: "payments".to_owned(),

@@ -5,6 +5,8 @@ use std::str::FromStr;
 
 use serde::Serialize;
 
+use crate::endpoint::deprecated::{PlatformError, RouteNameError, StageError, TargetError};
+
 /// A control plane that configures Envoy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Platform {
@@ -19,7 +21,7 @@ pub enum Platform {
 }
 
 impl FromStr for Platform {
-    type Err = &'static str;
+    type Err = PlatformError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         match text {
@@ -27,7 +29,7 @@ impl FromStr for Platform {
             "istio-gateway" => Ok(Self::IstioGateway),
             "istio-gateway-api" => Ok(Self::IstioGatewayApi),
             "istio-sidecar" => Ok(Self::IstioSidecar),
-            _ => Err("use envoy-gateway, istio-gateway, istio-gateway-api or istio-sidecar"),
+            _ => Err(PlatformError),
         }
     }
 }
@@ -80,7 +82,7 @@ pub struct Target {
 }
 
 impl FromStr for Target {
-    type Err = &'static str;
+    type Err = TargetError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         match text.split('/').collect::<Vec<_>>()[..] {
@@ -91,7 +93,7 @@ impl FromStr for Target {
                     [namespace, workload, listener].map(str::to_owned);
                 Ok(Self { namespace, workload, listener })
             }
-            _ => Err("write three names, as default/eg/http or istio-ingress/ingress/80"),
+            _ => Err(TargetError),
         }
     }
 }
@@ -116,13 +118,11 @@ impl RouteName {
 }
 
 impl FromStr for RouteName {
-    type Err = &'static str;
+    type Err = RouteNameError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let names = text.split_once('/').filter(|(space, name)| is_name(space) && is_name(name));
-        names
-            .map(|(namespace, name)| Self::http(namespace, name))
-            .ok_or("write the namespace and the name of an HTTPRoute, as default/payments")
+        names.map(|(namespace, name)| Self::http(namespace, name)).ok_or(RouteNameError)
     }
 }
 
@@ -136,13 +136,13 @@ pub enum Stage {
 }
 
 impl FromStr for Stage {
-    type Err = &'static str;
+    type Err = StageError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         match text {
             "1" => Ok(Self::Prepare),
             "2" => Ok(Self::Switch),
-            _ => Err("use 1 to prepare the Envoys, and then 2 to switch the filter on"),
+            _ => Err(StageError),
         }
     }
 }

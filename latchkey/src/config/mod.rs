@@ -58,6 +58,9 @@ pub struct Config {
     pub store_must_exist: bool,
     /// The store that `latchkey init` has prepared. The server starts on no other.
     pub prepared: Option<Prepared>,
+    /// Where the server saves the time of the prepared store's last write. Programs for 0.7.0 read
+    /// this field. The server itself takes the path from `prepared`.
+    pub stamp_file: Option<PathBuf>,
     /// The tokens of filters.
     pub tokens: Tokens,
     /// The file that they are from.
@@ -151,6 +154,7 @@ pub fn resolve(
         store: deprecated::with_synchronous(store(&settings, variables)?, &settings)?,
         store_wait: settings.get(table::STORE_WAIT_S).parse(value::seconds(0..=3600))?,
         store_must_exist: must_exist(&settings, variables)? || prepared.is_some(),
+        stamp_file: prepared.as_ref().map(Prepared::stamp_file),
         prepared,
         tokens,
         token_file: file.is_set().then(|| file.parse(value::path)).transpose()?,

@@ -92,6 +92,7 @@ fn defaults_use_a_file_in_the_home_directory() {
         store_wait: 30s,
         store_must_exist: false,
         prepared: None,
+        stamp_file: None,
         tokens: Tokens(0),
         token_file: None,
         tls: None,

@@ -148,6 +148,29 @@ fn observe_mode_counts_an_orders_second_success_as_a_second_payment_with_any_key
 }
 
 #[test]
+fn a_forecast_says_whether_envoy_has_resent_its_request() {
+    for is_resent in [false, true] {
+        let request = ObservedRun { is_resent, ..run(key_claim(1, HOLD), "201") };
+        assert_eq!(Store::new().observes(request)[0].forecast.is_resent, is_resent);
+    }
+}
+
+#[test]
+fn an_observed_order_can_be_described_for_older_servers() {
+    use crate::wire::state_v1::{Observation, OrderResult};
+
+    for (status, result) in [(201, OrderResult::Paid), (402, OrderResult::Declined)] {
+        let request = run(order_claim(1, "key", 1, HOLD), &status.to_string());
+        let mut observation = Observation::default();
+        crate::observe::deprecated::describe(&mut observation, &request);
+
+        assert!(observation.ran);
+        assert_eq!(observation.status, status);
+        assert_eq!(observation.order.unwrap().result(), result);
+    }
+}
+
+#[test]
 fn a_request_that_envoy_retried_without_a_connection_is_not_known_to_have_run() {
     let retried = Some(CannotTell::EnvoyRetried);
     let mut store = Store::new();
