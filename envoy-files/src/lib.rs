@@ -8,6 +8,7 @@
 //!
 //! | modules | job |
 //! |---|---|
+//! | `restart` | The last step of many remedies. |
 //! | `lint`, `node`, `yaml`, `endpoint`, `route_list` | The kinds of findings, reading values, YAML with its lines, addresses, and the list of routes. |
 //! | `finding`, `input`, `output` | Findings, reading files, and printing. |
 //! | `edit`, `read`, `rules` | Change a text and keep its layout, understand Envoy's configuration, and check or edit the filter's rules. |
@@ -23,6 +24,9 @@
 use std::path::{Path, PathBuf};
 
 use source::Source;
+
+#[macro_use]
+mod restart;
 
 mod change;
 mod checks;
@@ -57,6 +61,7 @@ pub use into::{Fitted, IntoError, IntoRequest, Removed, into, remove};
 pub use lint::{Lint, Severity};
 pub use network::Network;
 pub use output::{EXIT_UNUSABLE, Output, as_lines, brief, human, json, report, report_for_people};
+pub use restart::RESTART;
 pub use rules::flags::OrderFlags;
 pub use source::read_resources;
 pub use write::{

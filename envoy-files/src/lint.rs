@@ -30,7 +30,7 @@ impl Severity {
 
 /// Declares the lints, in the order of the documentation.
 macro_rules! lints {
-    ($($lint:ident = ($id:literal, $severity:ident): $why:literal $(=> $fix:literal)?;)*) => {
+    ($($lint:ident = ($id:literal, $severity:ident): $why:literal $(=> $fix:expr)?;)*) => {
         /// A kind of finding.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum Lint {
@@ -220,8 +220,9 @@ lints! {
     DrainingUnguarded = ("draining-unguarded", Error):
         "After a change, Envoy serves open connections with the old listener until its drain time ends. If that \
          listener does not run the filter, a retry on such a connection is charged again."
-        => "Wait for the drain, and check again. It takes 60 s in Envoy Gateway and 45 s in Istio. Otherwise it \
-         takes `--drain-time-s`, which is 600 s by default. Replacing the pods ends it too.";
+        => concat!("Wait for the drain, and check again. It takes 60 s in Envoy Gateway and 45 s in Istio. Otherwise it \
+         takes `--drain-time-s`, which is 600 s by default. To end it sooner, ",
+         drain_and_restart!(), ".");
     RouteWithoutFilter = ("route-without-filter", Error):
         "The control plane has got a route or a listener for a guarded path after you printed the manifests. The \
          filter does not run there, so a retry is charged again."
@@ -232,7 +233,8 @@ lints! {
         => "Embed the file in Envoy's configuration. To check what Envoy runs, pass only `--envoy`.";
     RulesOutdated = ("rules-outdated", Warning):
         "Envoy reads the rules from its own file, so your latest change has no effect yet."
-        => "Run `latchkey envoy-config --into envoy.yaml --config rules.json --write`, and restart Envoy.";
+        => concat!("Run `latchkey envoy-config --into envoy.yaml --config rules.json --write`. \
+         Then ", drain_and_restart!(), ".");
     RouteNamesNoRule = ("route-names-no-rule", Error):
         "The filter rejects every request on a route that names an unknown rule."
         => "Set the route's `metadata.filter_metadata.latchkey.rule` to the name of a rule, or to `off`.";
@@ -381,7 +383,8 @@ lints! {
     FileOutdated = ("file-outdated", Note):
         "The file is safe as it is. But it is from an earlier release, or you have changed it since, and \
          `--into` would now improve it."
-        => "Run `latchkey envoy-config --into envoy.yaml --config rules.json --write`, and restart Envoy.";
+        => concat!("Run `latchkey envoy-config --into envoy.yaml --config rules.json --write`. \
+         Then ", drain_and_restart!(), ".");
     InnerNeedsFirstListener = ("inner-needs-first-listener", Error):
         "The internal listener has neither the client's connection nor the metadata of its request. \
          Envoy skips an empty value, so a header that a client has forged reaches your service."

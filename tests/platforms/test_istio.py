@@ -74,7 +74,7 @@ class ChartGatewayUnderIstio(AtGateway, unittest.TestCase):
         finally:
             self.cluster.registry.is_down = False
         self.assert_only_guarded_paths_fail()
-        self.assertIn("restart the pod", site.wait_for_error("filter-not-loaded")["instead"])
+        self.assertIn("replacing its pod", site.wait_for_error("filter-not-loaded")["instead"])
         recording.save(site, "no-download")
         site.replace_pod()
         site.assert_guards()

@@ -15,6 +15,7 @@ use crate::checks::Retries;
 use crate::edit::Change;
 use crate::input::{Document, InputError};
 use crate::read::Route;
+use crate::restart::RESTART;
 use crate::rules::{execute_cluster, is_direct, with_waits};
 
 /// How a rule executes.
@@ -63,7 +64,7 @@ pub(super) fn plan(
             } else {
                 plan.explain(format!(
                     "The rule `{}` stays direct, so Envoy's logs and counters miss its calls. To change that, \
-                     give it `\"execute\": {{ \"cluster\": \"latchkey_execute\" }}`, and restart Envoy.",
+                     give it `\"execute\": {{ \"cluster\": \"latchkey_execute\" }}`. Then {RESTART}.",
                     rule.name
                 ));
             }

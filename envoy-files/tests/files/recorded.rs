@@ -201,7 +201,7 @@ fn check_names_the_cause_and_the_remedy_of_each_fault() {
         ("envoy-gateway", "draining", "draining-unguarded", "wait"),
         ("envoy-gateway", "renamed-listener", "inner-routes-unused", "both stages"),
         ("envoy-gateway", "new-route", "route-without-filter", "both stages"),
-        ("istio-gateway", "no-download", "filter-not-loaded", "restart the pod"),
+        ("istio-gateway", "no-download", "filter-not-loaded", "replacing its pod"),
         ("istio-gateway", "two-issuers", "clients-collide", "outputClaimToHeaders"),
         ("istio-sidecar", "hidden-server", "cluster-missing", "latchkey/*"),
     ] {

@@ -2,13 +2,17 @@
 //! The last five items are questions to the user, because no program can verify them.
 
 use clap::ValueEnum;
+use latchkey_envoy_files::drain_and_restart;
 use serde::Serialize;
 
 /// Its table has the texts. A test demands a row for each item.
 const PAGE: &str = include_str!("../../../docs/production.md");
 
-const APPLY_RULES: &str =
-    " Run `latchkey envoy-config --into FILE --config rules.json --write`, and restart Envoy.";
+const APPLY_RULES: &str = concat!(
+    " Run `latchkey envoy-config --into FILE --config rules.json --write`. Then ",
+    drain_and_restart!(),
+    "."
+);
 
 /// An item of the checklist. Its id is its name in kebab case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize)]

@@ -89,8 +89,12 @@ pub(super) const fn gateway_error(kind: Kind) -> (&'static str, &'static str) {
         ),
         Kind::BodyUnavailable => (
             "500",
-            "The filter cannot read the body. Set `allow_on_headers_stop_iteration: true` in Envoy. Before Envoy \
-            1.40, also change `vm_id` or restart.",
+            concat!(
+                "The filter cannot read the body. Set `allow_on_headers_stop_iteration: true` in \
+                Envoy. Before Envoy 1.40, also change `vm_id`, or ",
+                latchkey_envoy_files::drain_and_restart!(),
+                "."
+            ),
         ),
         Kind::RuleUnknown => ("500", "The route names an unknown rule."),
         Kind::RuleMissing => ("403", "No rule matches, and `on_unmatched` is `reject`."),

@@ -11,6 +11,8 @@ mod errors;
 mod files;
 mod findings;
 #[cfg(test)]
+mod restart_tests;
+#[cfg(test)]
 mod tests;
 
 use clap::ValueEnum as _;

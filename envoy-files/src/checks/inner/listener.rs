@@ -13,6 +13,7 @@ use crate::execution::{
 };
 use crate::node::Node;
 use crate::read::{Filter, Manager, Route, http_options};
+use crate::restart::RESTART;
 use crate::rules::execute_cluster;
 
 /// Fields of filters, and functions of scripts, that look at the client's connection.
@@ -201,7 +202,7 @@ fn hedged_clusters(case: &Case<'_>, inner: &Manager<'_>, found: &mut Findings) {
         let clusters = route.clusters().into_iter().filter_map(|name| case.gateway.cluster(name));
         for cluster in clusters.filter(|cluster| has_retry_policy(cluster)) {
             let what = "with this cluster's `retry_policy`, Envoy can try to hedge, which ends a slow payment's call";
-            let instead = "run `latchkey envoy-config --into` again, and restart Envoy";
+            let instead = format!("run `latchkey envoy-config --into` again. Then {RESTART}");
             found.add(Lint::RouteHedges, case.gateway.place(cluster.path(), None), what, instead);
         }
     }

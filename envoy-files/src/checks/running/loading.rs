@@ -21,8 +21,12 @@ pub(crate) const POLICY_STATUS: &str = "`kubectl describe envoyextensionpolicy -
     filter's image could not be downloaded, correct its name with `kubectl edit`. After an outage of the registry, \
     restart Envoy Gateway. Otherwise see the status of the route, and of its other policies";
 
-const DOWNLOAD_IN_ISTIO: &str = "see the log of `istio-proxy`. Each pod downloads the image when it starts, and Istio \
-    does not try again. So correct the image's name or wait for the registry, and then restart the pod";
+const DOWNLOAD_IN_ISTIO: &str = concat!(
+    "see the log of `istio-proxy`. Each pod downloads the image when it starts, and Istio \
+    does not try again. So correct the image's name or wait for the registry. Then ",
+    drain_and_restart!(),
+    " by replacing its pod"
+);
 
 pub(super) fn check<'a>(
     gateway: &'a Gateway<'a>,
@@ -95,17 +99,24 @@ fn rejected_update(
             Lint::FilterNotLoaded,
             gateway.place(guard.filter().node.path(), Some(listener)),
             "Envoy has rejected the last update of this filter or its listener, and keeps the old rules",
-            "see Envoy's log. If a secret's variable is not set, set it, and restart Envoy or its pod",
+            concat!("see Envoy's log. If a secret's variable is not set, set it. Then ", drain_and_restart!()),
         );
     }
 }
 
 fn why_not_loaded(gateway: &Gateway<'_>, statistics: &Statistics) -> &'static str {
     if statistics.get(FETCH_FAILURES).is_some_and(|it| it > 0) {
-        "Envoy could not fetch the module, and does not try again. Let it reach the source, which is port 18002 \
-         of Envoy Gateway, and then restart it"
+        concat!(
+            "Envoy could not fetch the module, and does not try again. Let it reach the source, which is port 18002 \
+             of Envoy Gateway. Then ",
+            drain_and_restart!()
+        )
     } else if gateway.control_plane().is_some() {
-        "see Envoy's log. If a variable is not set, finish stage 1, and restart the pod"
+        concat!(
+            "see Envoy's log. If a variable is not set, finish stage 1. Then ",
+            drain_and_restart!(),
+            " by replacing its pod"
+        )
     } else {
         "see Envoy's log"
     }

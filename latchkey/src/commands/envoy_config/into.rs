@@ -8,8 +8,8 @@ use clap::Args;
 use latchkey_core::config::{DEFAULT_RULE, NO_RULE};
 use latchkey_core::request::misses::is_words;
 use latchkey_envoy_files::{
-    Document, Fitted, IntoError, IntoRequest, OrderFlags, Output, brief, human, read_resources,
-    secret_variables,
+    Document, Fitted, IntoError, IntoRequest, OrderFlags, Output, RESTART, brief, human,
+    read_resources, secret_variables,
 };
 use serde_json::{Value, json};
 use similar::TextDiff;
@@ -27,9 +27,6 @@ const EXIT_REFUSED: u8 = 1;
 
 /// After this time, a diff is still right but may be longer than needed.
 const DIFF_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// Envoy exits at once. Its running payments would get stuck, and its last observations would be lost.
-const RESTART: &str = "drain and restart Envoy (docs/upgrading.md#the-drain)";
 
 /// The flags that give rules.
 const NEW_RULES: [&str; 7] =
@@ -345,8 +342,9 @@ fn write(files: &[UsersFile]) -> Result<Vec<String>, String> {
         written.push(file);
     }
     if files[1..].iter().any(UsersFile::is_changed) {
-        let note = "these files only work together. Let Envoy load them with a restart, and not by discovery";
-        notes.push(note.to_owned());
+        notes.push(format!(
+            "these files only work together. Do not load them by discovery, but {RESTART}"
+        ));
     }
     Ok(notes)
 }
