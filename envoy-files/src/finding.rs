@@ -106,6 +106,21 @@ impl Findings {
         }
     }
 
+    /// Adds the findings about the rules that Envoy runs to those about the file `rules_file`.
+    /// A mistake that both have is listed once, with the higher severity.
+    pub(crate) fn merge(&mut self, running: Self, rules_file: &str) {
+        for finding in running.all {
+            let twin = self.all.iter_mut().find(|known| {
+                let is_there = known.place == finding.place || known.place.document == rules_file;
+                is_there && known.lint == finding.lint && known.what == finding.what
+            });
+            match twin {
+                Some(twin) => twin.is_after_switch &= finding.is_after_switch,
+                None => self.all.push(finding),
+            }
+        }
+    }
+
     /// Drops the findings of this kind.
     pub(crate) fn remove(&mut self, lint: Lint) {
         self.all.retain(|it| it.lint != lint);

@@ -134,25 +134,65 @@ pub fn check_against(
 }
 
 fn check_source(
-    mut filter: Option<&Document>,
+    filter: Option<&Document>,
     envoy: Option<&Source>,
     old: Option<&Document>,
     network: Network,
 ) -> Result<Findings, InputError> {
     let mut found = Findings::default();
-    if let Some((rules, source)) = filter.zip(envoy) {
-        match into::has_rules(source, rules) {
-            // Envoy's copy also has the fields that `--into` fills in.
-            Some(true) => filter = None,
-            // With `--against`, the user tries a change that is yet to be made.
-            Some(false) if old.is_none() => found.push(into::rules_outdated(source, rules)),
-            Some(false) | None => {}
-        }
+    match filter.zip(envoy) {
+        Some((rules, source)) => check_both(rules, source, old, network, &mut found)?,
+        None => check_with(filter, envoy, old, network, &mut found)?,
     }
+    found.sort();
+    Ok(found)
+}
+
+/// Envoy runs the rules in its own file, so a file with other `rules` must hide nothing about them.
+fn check_both(
+    rules: &Document,
+    source: &Source,
+    old: Option<&Document>,
+    network: Network,
+    found: &mut Findings,
+) -> Result<(), InputError> {
+    if into::has_exact_copy(source, &rules.config()?) {
+        return check_with(Some(rules), Some(source), old, network, found);
+    }
+
+    // With `--against`, the user tries a change that is yet to be made.
+    let is_trial = old.is_some();
+    match into::has_rules(source, rules) {
+        // Envoy's copy also has the fields that `--into` fills in.
+        Some(true) => return check_with(None, Some(source), old, network, found),
+        Some(false) if !is_trial => found.push(into::rules_outdated(source, rules)),
+        Some(false) | None => {}
+    }
+    check_with(Some(rules), Some(source), old, network, found)?;
+
+    // After the check above, this fails only for a filter that has no configuration to judge.
+    let Ok(mut running) = check_source(None, Some(source), None, network) else { return Ok(()) };
+    if is_trial {
+        running.take(|finding| finding.severity() != Severity::Error);
+    } else {
+        found.routes = std::mem::take(&mut running.routes);
+    }
+    found.merge(running, &rules.name);
+    Ok(())
+}
+
+/// Checks one set of rules: those of `filter`, or else those in `envoy`.
+fn check_with(
+    filter: Option<&Document>,
+    envoy: Option<&Source>,
+    old: Option<&Document>,
+    network: Network,
+    found: &mut Findings,
+) -> Result<(), InputError> {
     let config = filter.map(Document::config).transpose()?;
     if let (Some(document), Some(config)) = (filter, &config) {
-        rules::check(config, &document.text, &document.places(), &mut found);
-        network.check_filter(config, &document.places(), &mut found);
+        rules::check(config, &document.text, &document.places(), found);
+        network.check_filter(config, &document.places(), found);
     }
     if let Some(source) = envoy {
         let document = source.file();
@@ -161,10 +201,10 @@ fn check_source(
             // The filter may be in a part that we could not read.
             gateway.ensure_readable()?;
         }
-        checks::check(&gateway, document, config.as_ref(), network, &mut found)
+        checks::check(&gateway, document, config.as_ref(), network, found)
             .map_err(|error| source.locate(error))?;
         let versions = change::Version::all_in(&gateway, document, filter)?;
-        coverage::check(&gateway, &versions, &mut found);
+        coverage::check(&gateway, &versions, found);
         // A rule without `execute` would call directly, but `--into` gives it the generated listener.
         let mut all_rules = config.iter().flat_map(|config| &config.rules);
         let leaves_choice =
@@ -174,13 +214,12 @@ fn check_source(
             found.remove(Lint::DirectSkipsRoute);
             found.remove(Lint::ClientsLookInternal);
         }
-        into::check(&gateway, source, filter, &mut found);
-        checks::running::check(&gateway, source.statistics.as_ref(), &mut found);
-        gateway.report_unreadable(&mut found);
+        into::check(&gateway, source, filter, found);
+        checks::running::check(&gateway, source.statistics.as_ref(), found);
+        gateway.report_unreadable(found);
     }
     if let Some(old) = old {
-        change::check(filter, envoy, old, &mut found)?;
+        change::check(filter, envoy, old, found)?;
     }
-    found.sort();
-    Ok(found)
+    Ok(())
 }

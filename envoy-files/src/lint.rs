@@ -229,7 +229,7 @@ lints! {
         => "Print both stages again with `--envoy`, and apply them. If the route should be unguarded, narrow the \
          rule's paths or hosts.";
     ConfigurationDiffers = ("configuration-differs", Note):
-        "Envoy runs the embedded configuration. This check used the file."
+        "Envoy runs the embedded configuration, and not the file. This check has judged both."
         => "Embed the file in Envoy's configuration. To check what Envoy runs, pass only `--envoy`.";
     RulesOutdated = ("rules-outdated", Warning):
         "Envoy reads the rules from its own file, so your latest change has no effect yet."

@@ -59,12 +59,13 @@ pub(crate) fn check<'a>(
     }
 }
 
-/// Whether `--into` has brought `rules` into the file. `None` if it refuses the file, or the file has an exact copy.
+/// Whether no filter in the file has another configuration.
+pub(crate) fn has_exact_copy(source: &Source, config: &Config) -> bool {
+    configs(&source.clone()).iter().all(|embedded| embedded == config)
+}
+
+/// Whether `--into` has brought `rules` into the file. `None` if it refuses the file.
 pub(crate) fn has_rules(source: &Source, rules: &Document) -> Option<bool> {
-    let config = rules.config().ok()?;
-    if configs(&source.clone()).iter().all(|embedded| *embedded == config) {
-        return None;
-    }
     // Both sides pass `--into`, so a field that an earlier release did not fill in is no difference.
     let configs_with = |rules: Option<Document>| {
         let copy = source.clone();

@@ -3,7 +3,8 @@
 use latchkey_envoy_files::{Document, Fitted, Network, check, check_against, into};
 use serde_json::{Value, json};
 
-use crate::bootstrap::{document, ids};
+use crate::bootstrap::{Bootstrap, document, http_options, ids};
+use crate::control_planes::dump;
 use crate::into::{envoy, run, with_rules};
 
 fn rule(fields: &str) -> Value {
@@ -142,4 +143,54 @@ fn envoys_file_is_out_of_date_only_if_the_command_would_give_it_other_rules() {
         assert_eq!(ids(&findings)[0], "rules-outdated", "{other}");
         assert_eq!([false, true].map(|strict| findings.exit_code(strict)), [0, 1]);
     }
+}
+
+fn editable(rules: &str) -> Bootstrap {
+    Bootstrap(serde_json::from_str(&guarded(rules).text).unwrap())
+}
+
+#[test]
+fn other_rules_hide_no_finding_about_the_rules_that_envoy_has() {
+    let mistakes: [fn(&mut Bootstrap); 4] = [
+        |envoy| *envoy.route(0, "route.prefix_rewrite") = json!("/b/"),
+        |envoy| *envoy.plugin("failure_policy") = json!("FAIL_OPEN"),
+        |envoy| envoy.rule(|rule| rule["client"] = json!({ "header": "x-forged" })),
+        |envoy| http_options(envoy, 0)["request_mirror_policies"] = json!([{ "cluster": "a" }]),
+    ];
+    for mistake in mistakes {
+        let mut envoy = editable(&file(&rule("")));
+        mistake(&mut envoy);
+        let alone = envoy.findings();
+        assert_eq!(alone.exit_code(false), 1);
+
+        for fields in ["ttl_s: 604800", "mode: observe", "execute: {mode: attached}"] {
+            let rules = document("rules.json", &file(&rule(fields)));
+            let both = envoy.findings_with_file(Some(&rules.text));
+            for finding in alone.all() {
+                assert!(both.all().contains(finding), "{fields}: {finding:?}");
+            }
+
+            let envoy = document("envoy.yaml", &envoy.0.to_string());
+            let trial = check_against(Some(&rules), Some(&envoy), Some(&rules), Network::default());
+            assert_eq!(trial.unwrap().exit_code(false), 1, "{fields}");
+        }
+    }
+}
+
+#[test]
+fn a_route_is_listed_as_guarded_only_if_envoy_enforces_its_rule() {
+    let observing = editable(&file(&rule("mode: observe")));
+    for envoy in [dump(observing.clone()), observing] {
+        let found = envoy.findings_with_file(Some(&file(&rule(""))));
+        let printed: Value = serde_json::from_str(&latchkey_envoy_files::json(&found)).unwrap();
+        assert_eq!(printed["routes"][0]["coverage"], "partly_observed");
+    }
+}
+
+#[test]
+fn a_mistake_in_both_files_is_listed_once() {
+    let envoy = editable(&file(&rule("client: {missing: anonymous}")));
+    let longer = file(&rule("client: {missing: anonymous}, ttl_s: 604800"));
+    let found = ids(&envoy.findings_with_file(Some(&longer)));
+    assert_eq!(found.iter().filter(|id| **id == "clients-anonymous").count(), 1);
 }
