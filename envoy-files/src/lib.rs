@@ -159,6 +159,7 @@ fn check_both(
     if into::has_exact_copy(source, &rules.config()?) {
         return check_with(Some(rules), Some(source), old, network, found);
     }
+    into::note_inherited(source, rules, None, found);
 
     // With `--against`, the user tries a change that is yet to be made.
     let is_trial = old.is_some();

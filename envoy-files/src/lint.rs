@@ -235,6 +235,12 @@ lints! {
         "Envoy reads the rules from its own file, so your latest change has no effect yet."
         => concat!("Run `latchkey envoy-config --into envoy.yaml --config rules.json --write`. \
          Then ", drain_and_restart!(), ".");
+    FieldInherited = ("field-inherited", Note):
+        "If you delete `namespace`, `previous_namespace`, `secrets`, `state` or `limits` from \
+         your rules, the value in Envoy's file stays in force."
+        => "Copy the field into `rules.json`. To drop it, write the value that the finding prints, \
+         such as `\"limits\": {}`, and apply the rules. Stored keys depend on [the \
+         namespace](rule-details.md#changes-of-a-rule) and [the secrets](rotating.md).";
     RouteNamesNoRule = ("route-names-no-rule", Error):
         "The filter rejects every request on a route that names an unknown rule."
         => "Set the route's `metadata.filter_metadata.latchkey.rule` to the name of a rule, or to `off`.";

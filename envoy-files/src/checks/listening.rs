@@ -82,12 +82,16 @@ pub(crate) fn listening_max_that_fits(
     let mut rooms = Vec::new();
     for guard in guards.iter().filter(|guard| gateway.may_run(guard)) {
         let Some(embedded) = embedded(guard, document)? else { continue };
-        let case = Case { gateway, guard, config: &embedded.config };
-        for (cluster, priority) in clusters(&case) {
-            rooms.extend(limits_too_low(&case, cluster, priority).iter().map(Limit::room));
-        }
+        rooms.extend(listening_room(&Case { gateway, guard, config: &embedded.config }));
     }
     Ok(rooms.into_iter().min())
+}
+
+/// [`listening_max_that_fits`] for one filter.
+pub(crate) fn listening_room(case: &Case<'_>) -> Option<u64> {
+    let clusters = clusters(case).into_iter();
+    let limits = clusters.flat_map(|(cluster, priority)| limits_too_low(case, cluster, priority));
+    limits.map(|limit| limit.room()).min()
 }
 
 /// The clusters in which calls stay open after their timeout, each with the priority of these calls.

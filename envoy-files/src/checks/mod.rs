@@ -29,7 +29,7 @@ pub(crate) use self::buffers::{BUFFER, BUFFER_DEFAULT_BYTES};
 pub(crate) use self::identity::{
     CERTIFICATE_HEADER, DECLARE, EARLY, SAME_CLIENTS, SET_BY, is_written_by_filter, should_remove,
 };
-pub(crate) use self::listening::listening_max_that_fits;
+pub(crate) use self::listening::{listening_max_that_fits, listening_room};
 pub(crate) use self::order::is_authentication;
 pub(crate) use self::paths::Widening;
 pub(crate) use self::repeats::Retries;

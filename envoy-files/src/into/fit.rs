@@ -2,6 +2,7 @@
 
 use super::listeners;
 use super::request::{Fitted, IntoError, IntoRequest};
+use super::rules::inherited::note_inherited;
 use crate::coverage::differences;
 use crate::finding::{Finding, Findings, Place};
 use crate::input::Document;
@@ -28,6 +29,16 @@ pub fn into(envoy: &Document, request: &IntoRequest) -> Result<Fitted, IntoError
         fitted.unchanged_findings = fitted.findings.take(is_known).len();
         if refreshed.has_same_text(&source) && !new.has_same_text(&source) {
             fitted.reasons.retain(|reason| !told.reasons.contains(reason));
+        }
+    }
+
+    if let Some(rules) = &request.rules
+        && !request.is_from_flags
+    {
+        let mut inherited = Findings::default();
+        note_inherited(&source, rules, request.listener.as_deref(), &mut inherited);
+        for Finding { lint, what, instead, .. } in inherited.all() {
+            fitted.reasons.push(format!("note[{}]: {what}: {instead}.", lint.id()));
         }
     }
     Ok(fitted)

@@ -39,3 +39,4 @@ pub(crate) use findings::{check, has_exact_copy, has_rules, rules_outdated};
 pub use fit::into;
 pub use remove::remove;
 pub use request::{Fitted, IntoError, IntoRequest, Removed};
+pub(crate) use rules::inherited::note_inherited;

@@ -8,7 +8,8 @@ use crate::bootstrap::{Bootstrap, document, filter, ids, jwt};
 pub(crate) const RULES: &str =
     r#"{ "rules": [{ "paths": ["/v1/payments"], "client": { "jwt_claim": "sub" } }] }"#;
 
-pub(crate) const LINTS: [&str; 5] = [
+pub(crate) const LINTS: [&str; 6] = [
+    "field-inherited",
     "file-outdated",
     "rules-outdated",
     "protection-dropped",

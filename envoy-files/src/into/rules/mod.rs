@@ -1,6 +1,7 @@
 //! `envoy-config --into`: builds the Latchkey filter's JSON configuration from `--config`, from flags, and from the
 //! rules that Envoy's file already has.
 
+pub(super) mod inherited;
 pub(super) mod summary;
 
 use std::collections::BTreeSet;
@@ -15,9 +16,6 @@ use crate::input::{Document, InputError};
 use crate::read::{Guard, TOKEN};
 use crate::rules::execute_cluster;
 use crate::rules::flags::OrderFlags;
-
-/// New rules keep these from the file unless they name them. Stored keys are found and read by them.
-const INHERITED: [&str; 5] = ["namespace", "previous_namespace", "secrets", "state", "limits"];
 
 /// The fields of `match` that `paths` replaces.
 const PATH_FIELDS: [&str; 3] = ["path_prefix", "path_exact", "path_regex"];
@@ -53,12 +51,7 @@ pub(super) fn for_manager(
     }
     let written = requested.json();
     let before = existing.as_ref().map(Document::json).unwrap_or_default();
-    let mut changes = Vec::new();
-    for field in INHERITED {
-        if let (None, Some(value)) = (written.get(field), before.get(field)) {
-            changes.push(Change::set(field, value.clone()));
-        }
-    }
+    let mut changes = inherited::changes(&written, &before);
     // The server makes a token when it first starts, and then rejects gateways without it.
     if config.state.token_env.is_none() {
         changes.push(Change::set("state.token_env", TOKEN));

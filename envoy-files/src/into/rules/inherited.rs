@@ -1,0 +1,124 @@
+//! The fields that stay in Envoy's file if `rules.json` lacks them, and the notes that name them.
+
+use latchkey_core::config::{Config, Limits};
+use serde_json::{Value, json};
+
+use crate::checks::listening_room;
+use crate::edit::Change;
+use crate::finding::{Finding, Findings};
+use crate::input::Document;
+use crate::lint::Lint;
+use crate::read::{Case, Gateway};
+use crate::source::Source;
+
+/// Stored keys are found and read by these fields, so new rules must not drop one by accident.
+const FIELDS: [&str; 5] = ["namespace", "previous_namespace", "secrets", "state", "limits"];
+
+/// The fields of Envoy's `embedded` configuration that the `written` one lacks.
+fn fields<'a>(written: &Value, embedded: &'a Value) -> Vec<(&'static str, &'a Value)> {
+    let missing = FIELDS.into_iter().filter(|field| written.get(field).is_none());
+    missing.filter_map(|field| Some((field, embedded.get(field)?))).collect()
+}
+
+pub(super) fn changes(written: &Value, embedded: &Value) -> Vec<Change> {
+    let fields = fields(written, embedded).into_iter();
+    fields.map(|(field, value)| Change::set(field, value.clone())).collect()
+}
+
+/// Notes each inherited field that has another value than `rules` alone would get.
+/// Without `listener`, it looks at all filters.
+pub(crate) fn note_inherited(
+    source: &Source,
+    rules: &Document,
+    listener: Option<&str>,
+    found: &mut Findings,
+) {
+    let envoy = &source.file().name;
+    let gateway = Gateway::new(envoy, &source.yaml);
+    let Ok(defaults) = rules.config() else { return };
+    if gateway.is_dump {
+        return;
+    }
+
+    let mut guards = gateway.guards();
+    guards.retain(|guard| listener.is_none_or(|name| name == guard.manager.listener_name()));
+    for guard in &guards {
+        let Some((config, embedded)) = guard.config().zip(guard.filter().our_rules()) else {
+            continue;
+        };
+        for (field, value) in fields(&rules.json(), &embedded) {
+            if value.is_null() {
+                continue;
+            }
+            let Some(way_out) = way_out(field, &config, &defaults, &gateway) else { continue };
+            let name = &rules.name;
+            let what = format!("{envoy} keeps `\"{field}\": {value}`, which {name} does not have");
+            let instead = format!("copy that field into {name} if you want it. {way_out}");
+            found.push(Finding::new(Lint::FieldInherited, rules.places()(""), what, instead));
+        }
+    }
+}
+
+/// How to get rid of a `field` of `config`. `None` if it changes nothing.
+fn way_out(
+    field: &str,
+    config: &Config,
+    defaults: &Config,
+    gateway: &Gateway<'_>,
+) -> Option<String> {
+    let migrate = |page| format!("Stored keys depend on it, so follow docs/{page} to change it");
+    match field {
+        "namespace" if config.namespace != defaults.namespace => {
+            Some(migrate("rule-details.md#changes-of-a-rule"))
+        }
+        "secrets" if config.secrets != defaults.secrets => Some(migrate("rotating.md")),
+        "previous_namespace" => {
+            Some(format!("Once its keys have expired, {}", reset(field, &Value::Null)))
+        }
+        "limits" if !are_usual(&config.limits, defaults, gateway) => {
+            Some(format!("Otherwise {}", reset(field, &json!({}))))
+        }
+        "state" => way_out_of_state(config, defaults),
+        _ => None,
+    }
+}
+
+fn reset(field: &str, value: &Value) -> String {
+    format!("write `\"{field}\": {value}` there, and apply the rules with `--config` again")
+}
+
+/// The advice keeps the cluster and the token, without which the filter would lose its server.
+fn way_out_of_state(config: &Config, defaults: &Config) -> Option<String> {
+    let state = &config.state;
+    let usual = &defaults.state;
+    let has_usual_server = state.cluster == usual.cluster
+        && (state.token_env.is_none() || state.token_env == usual.token_env);
+
+    if state.timeout_ms == usual.timeout_ms && state.stream == usual.stream {
+        let advice = "The filter reaches its server by it, so change it there only with the server";
+        return (!has_usual_server).then(|| advice.to_owned());
+    }
+
+    let mut kept = json!({});
+    if !has_usual_server {
+        kept["cluster"] = json!(state.cluster);
+        kept["token_env"] = json!(state.token_env);
+        kept["token_optional"] = json!(state.token_optional);
+    }
+    Some(format!("Otherwise {}", reset("state", &kept)))
+}
+
+/// Whether these are the default limits, or what `--into` makes of them for low circuit breakers.
+fn are_usual(limits: &Limits, defaults: &Config, gateway: &Gateway<'_>) -> bool {
+    let mut rooms = Vec::new();
+    for guard in &gateway.guards() {
+        let Some(Config { rules, .. }) = guard.config() else { continue };
+        let config = &Config { rules, ..defaults.clone() };
+        rooms.extend(listening_room(&Case { gateway, guard, config }));
+    }
+
+    let listening_max = limits.listening_max;
+    let is_lowered = rooms.into_iter().min() == Some(listening_max.into());
+    *limits == defaults.limits
+        || is_lowered && *limits == Limits { listening_max, ..defaults.limits }
+}
