@@ -165,7 +165,13 @@ fn check_both(
     let is_trial = old.is_some();
     match into::has_rules(source, rules) {
         // Envoy's copy also has the fields that `--into` fills in.
-        Some(true) => return check_with(None, Some(source), old, network, found),
+        Some(true) => {
+            check_with(None, Some(source), old, network, found)?;
+            if found.count(Severity::Error) == 0 {
+                into::note_chosen_timeouts(source, rules, found);
+            }
+            return Ok(());
+        }
         Some(false) if !is_trial => found.push(into::rules_outdated(source, rules)),
         Some(false) | None => {}
     }

@@ -4,7 +4,7 @@ use latchkey_core::config::{Config, Execute, RuleMode};
 use serde_json::Value;
 
 use super::fit::fit;
-use super::inner::{self, Listener};
+use super::inner::{self, Listener, Monitoring, ejection};
 use super::plan::{Plan, Target};
 use super::reach::Reach;
 use super::request::{IntoError, IntoRequest};
@@ -37,6 +37,7 @@ pub(crate) fn check<'a>(
             add(&refusals, false, found);
         }
     }
+    let has_rules_file = rules.is_some();
     for guard in &guards {
         let embedded =
             guard.embedded().map(|(_, text)| Document { name: source.file().name.clone(), text });
@@ -45,7 +46,14 @@ pub(crate) fn check<'a>(
         let is_after_switch = config.rules.iter().all(|it| it.mode == RuleMode::Observe);
         let mut plan = Plan::default();
         existing(
-            &Target { gateway, manager: guard.manager, guard: Some(guard), rules, config },
+            &Target {
+                gateway,
+                manager: guard.manager,
+                guard: Some(guard),
+                rules,
+                config,
+                has_rules_file,
+            },
             &mut plan,
         );
         add(&plan.refusals, is_after_switch, found);
@@ -84,8 +92,25 @@ fn configs(source: &Source) -> Vec<Config> {
 pub(crate) fn rules_outdated(source: &Source, rules: &Document) -> Finding {
     let envoy = &source.file().name;
     let what = format!("{envoy} is out of date: it has other rules than {}", rules.name);
-    let instead = format!("latchkey envoy-config --into {envoy} --config {} --write", rules.name);
-    Finding::new(Lint::RulesOutdated, rules.places()(""), what, instead)
+    Finding::new(Lint::RulesOutdated, rules.places()(""), what, apply_command(source, rules))
+}
+
+fn apply_command(source: &Source, rules: &Document) -> String {
+    format!("latchkey envoy-config --into {} --config {} --write", source.file().name, rules.name)
+}
+
+/// Notes a timeout that outlier detection ignores. If that timeout equals its route's, only the
+/// user's own `rules` show that it was chosen, so [`gains`] misses it.
+pub(crate) fn note_chosen_timeouts(source: &Source, rules: &Document, found: &mut Findings) {
+    let source = source.clone();
+    let gateway = Gateway::new(&source.file().name, &source.yaml);
+    let request = IntoRequest { rules: Some(rules.clone()), ..IntoRequest::default() };
+    let Ok(plan) = listeners::plan(&gateway, &source, &request, None) else { return };
+
+    if plan.gains.contains(ejection::GAIN) {
+        let what = format!("this file would gain {}", ejection::GAIN);
+        found.add(Lint::FileOutdated, gateway.place("", None), what, apply_command(&source, rules));
+    }
 }
 
 /// Notes what another run of `--into` would improve.
@@ -126,11 +151,11 @@ fn existing(target: &Target<'_>, plan: &mut Plan) -> Option<()> {
         }
     }
     let reaches: Vec<_> = reaches.iter().collect();
-    let mut wanted = Listener::generate(target, name?, &reaches).ok()?;
+    let mut wanted = Listener::build(target, name?, &reaches, Monitoring::ByRoutes).ok()?;
     wanted.obstacles.drain(..).for_each(|it| it.refuse(target, plan));
     let path = outdated(target, &wanted)?;
     // A listener that only lacks the monitoring is safe, and gets a note.
-    outdated(target, &Listener::build(target, name?, &reaches, false).ok()?)?;
+    outdated(target, &Listener::build(target, name?, &reaches, Monitoring::Off).ok()?)?;
     let what = format!(
         "the listener `{}` no longer follows the routes of {}",
         wanted.name,
@@ -170,7 +195,10 @@ fn stale_route(target: &Target<'_>, plan: &mut Plan) -> Option<()> {
 fn outdated(target: &Target<'_>, wanted: &Listener) -> Option<String> {
     let Inner::Managers(managers) = target.gateway.inner(&wanted.name) else { return None };
     let actual = managers.first().filter(|it| inner::is_generated(&it.listener))?;
-    let routes = &wanted.value["filter_chains"][0]["filters"][0]["typed_config"]["route_config"];
+    let mut listener = wanted.value.clone();
+    ejection::allow_longer_times(&mut listener, actual.listener.value());
+
+    let routes = &listener["filter_chains"][0]["filters"][0]["typed_config"]["route_config"];
     let of_routes = difference(&actual.node.get("route_config")?, routes);
     let carrier = |name: &str, wanted: &Option<Value>| {
         let actual = target.manager.filters.iter().find(|it| it.name() == name);

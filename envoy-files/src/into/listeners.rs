@@ -118,7 +118,9 @@ fn targets<'a>(
     for manager in candidates {
         let guard = guards.iter().find(|it| std::ptr::eq(it.manager, manager));
         let rules = rules::for_manager(guard, guards, envoy, request)?;
-        let target = Target { gateway, manager, guard, config: rules.config()?, rules };
+        let has_rules_file = request.rules.is_some() && !request.is_from_flags;
+        let target =
+            Target { gateway, manager, guard, config: rules.config()?, rules, has_rules_file };
         if guard.is_some() || is_reached(&target) {
             targets.push(target);
         } else {

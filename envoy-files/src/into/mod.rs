@@ -35,7 +35,7 @@ mod request;
 mod resources;
 mod rules;
 
-pub(crate) use findings::{check, has_exact_copy, has_rules, rules_outdated};
+pub(crate) use findings::{check, has_exact_copy, has_rules, note_chosen_timeouts, rules_outdated};
 pub use fit::into;
 pub use remove::remove;
 pub use request::{Fitted, IntoError, IntoRequest, Removed};

@@ -57,6 +57,8 @@ pub(super) struct Target<'a> {
     /// The filter's configuration, before `execute` is chosen.
     pub(super) rules: Document,
     pub(super) config: Config,
+    /// Whether `rules` come from the user's own file, in which `--into` has filled in nothing.
+    pub(super) has_rules_file: bool,
 }
 
 impl Target<'_> {

@@ -95,8 +95,9 @@ fn name_node(bootstrap: &Node<'_>, plan: &mut Plan) {
 fn put(bootstrap: &Node<'_>, list: &str, item: &Value, comment: &str, plan: &mut Plan) {
     let all = bootstrap.items(list);
     let old = all.iter().find(|old| old.text("name") == item["name"].as_str());
-    if old.is_some_and(|old| old.value() != item) {
-        plan.gains.insert(inner::GAIN);
+    if let Some(old) = old.filter(|old| old.value() != item) {
+        let waits_longer = inner::ejection::waits_longer(item, old.value());
+        plan.gains.insert(if waits_longer { inner::ejection::GAIN } else { inner::GAIN });
     }
     plan.change(match old {
         Some(old) => Change::set(old.path(), item.clone()),

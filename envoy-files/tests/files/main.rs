@@ -9,6 +9,7 @@ mod control_planes;
 mod coverage;
 mod differences;
 mod dumps;
+mod ejection;
 mod inherited;
 mod inputs;
 mod into;

@@ -2,6 +2,7 @@
 //! calls skip the user's router, so they go through this listener to get the same rewrites and headers.
 
 mod carried;
+pub(super) mod ejection;
 mod logs;
 mod monitoring;
 mod mutations;
@@ -12,7 +13,7 @@ use serde_json::{Value, json};
 
 use self::carried::Carried;
 pub(super) use self::carried::Carriers;
-pub(super) use self::monitoring::is_monitored;
+pub(super) use self::monitoring::{Monitoring, is_monitored};
 use self::responses::Responses;
 use self::routes::Routes;
 use super::obstacles::{self, Obstacle, SUBSETS};
@@ -91,15 +92,15 @@ impl Listener {
         name: &str,
         reaches: &[&Reach<'_>],
     ) -> Result<Self, InputError> {
-        Self::build(target, name, reaches, true)
+        Self::build(target, name, reaches, Monitoring::ByRules)
     }
 
-    /// Without [`monitoring`], it has the routes that releases up to 0.7.0 wrote.
+    /// With a lower `level`, it has the routes that earlier releases wrote.
     pub(super) fn build(
         target: &Target<'_>,
         name: &str,
         reaches: &[&Reach<'_>],
-        has_monitoring: bool,
+        level: Monitoring,
     ) -> Result<Self, InputError> {
         let certain: Vec<Route<'_>> = reaches.iter().flat_map(|it| it.routes.clone()).collect();
         let fallbacks = reaches.iter().flat_map(|it| it.fallbacks.clone());
@@ -113,9 +114,9 @@ impl Listener {
         let responses = Responses::of(&copied, &certain);
 
         let mut carried = Carried::default();
-        let mut routes = Routes::new(target, &responses, &mut carried, has_monitoring);
+        let mut routes = Routes::new(target, &responses, &mut carried, level);
         let mut route_config = routes.copy(name, &copied, &blocked);
-        let Routes { changes, mut obstacles, .. } = routes;
+        let Routes { changes, mut obstacles, ejection, .. } = routes;
         let clusters: Vec<&Node<'_>> = copied
             .iter()
             .flat_map(Route::clusters)
@@ -131,7 +132,7 @@ impl Listener {
         }
         // A carried value moves every direct rule to this listener.
         let may_carry = !target.config.rules.iter().any(|rule| target.reloads_direct(rule));
-        if has_monitoring
+        if level != Monitoring::Off
             && may_carry
             && !target.manager.node.items_if_list("access_log").is_empty()
         {
@@ -141,6 +142,7 @@ impl Listener {
         let mut value = parts::execute_listener()?;
         value["name"] = name.into();
         value["metadata"] = generated();
+        ejection.record(&mut value);
         let manager = &mut value["filter_chains"][0]["filters"][0]["typed_config"];
         manager["stat_prefix"] = name.into();
         manager["route_config"] = route_config;

@@ -5,13 +5,23 @@ use serde_json::{Value, json};
 
 use super::carried::Carried;
 use super::logs;
-use super::mutations::overwrite;
 use crate::checks::ROUTE_TIMEOUT_DEFAULT_MS;
 use crate::execution::{HEDGE, may_hedge};
 use crate::into::plan::Target;
 use crate::into::reach::Reach;
 use crate::node::Node;
 use crate::read::Route;
+
+/// What a generated listener tells Envoy. Each level includes the one before it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(in crate::into) enum Monitoring {
+    /// Nothing, as up to 0.7.0.
+    Off,
+    /// Logs and counters see each call, and a host fails after its route's timeout, as in 0.8.0.
+    ByRoutes,
+    /// A longer timeout that the user has given a rule replaces that of the route.
+    ByRules,
+}
 
 /// An upstream filter, which runs for each try. Its response leaves the outcome unknown.
 const ONE_TRY: &str = r#"function envoy_on_request(request)
@@ -26,10 +36,15 @@ pub(in crate::into) fn is_monitored(target: &Target<'_>, reach: &Reach<'_>) -> b
     let has_log = !logs::copies(target.manager).is_empty();
     reach.routes.iter().any(|route| {
         has_log
-            || outlier_detection(target, route).and(timeout_ms(route)).is_some()
+            || failure_ms(target, route).is_some()
             || route.node.get("stat_prefix").is_some()
             || !route.host.items_if_list("virtual_clusters").is_empty()
     })
+}
+
+/// The time after which the user's route reports a failure, if outlier detection can learn of it.
+pub(super) fn failure_ms(target: &Target<'_>, route: &Route<'_>) -> Option<u64> {
+    outlier_detection(target, route).and(timeout_ms(route))
 }
 
 /// The outlier detection to which the route can report timeouts.
@@ -47,21 +62,6 @@ fn timeout_ms(route: &Route<'_>) -> Option<u64> {
     let per_try =
         route.inherited("retry_policy").and_then(|policy| read(policy, "per_try_timeout"));
     per_try.into_iter().chain([whole]).filter(|ms| *ms != 0).min()
-}
-
-/// Lets the `copy` of a route report a timeout to outlier detection, and still wait for the answer.
-///
-/// With hedging, a per-try timeout ends no request, and without a retry policy Envoy sends no second one. On all
-/// other routes, the listener turns this timeout off.
-pub(super) fn report_timeouts(target: &Target<'_>, route: &Route<'_>, copy: &mut Value) {
-    let Some(timeout_ms) = outlier_detection(target, route).and(timeout_ms(route)) else { return };
-    copy["typed_per_filter_config"]["latchkey_execute"] = json!({
-        "@type": "type.googleapis.com/envoy.extensions.filters.http.header_mutation.v3.HeaderMutationPerRoute",
-        "mutations": { "request_mutations": [
-            overwrite(HEDGE, "true"),
-            overwrite("x-envoy-upstream-rq-per-try-timeout-ms", &timeout_ms.to_string()),
-        ] },
-    });
 }
 
 /// If a route of the `manager` hedges, stops each second try. Somebody may give its cluster a retry policy later.

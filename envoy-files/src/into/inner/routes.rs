@@ -5,7 +5,8 @@ use latchkey_core::request::headers::{RETRY_CONTROLS, SENT_ONCE};
 use serde_json::{Map, Value, json};
 
 use super::carried::Carried;
-use super::monitoring;
+use super::ejection::Ejection;
+use super::monitoring::Monitoring;
 use super::responses::Responses;
 use crate::edit::{Action, Change};
 use crate::execution::{Edit, HeaderChange, Level, Role, Side, header_changes, is_forwarded};
@@ -40,6 +41,7 @@ pub(super) struct Routes<'r, 'a> {
     responses: &'r Responses,
     carried: &'r mut Carried,
     has_monitoring: bool,
+    pub(super) ejection: Ejection<'a>,
     /// The filters of the router and of clusters, which run in the internal listener too.
     upstream_filters: Vec<&'a str>,
     /// The names that the user's routes get.
@@ -52,18 +54,23 @@ impl<'r, 'a> Routes<'r, 'a> {
         target: &'r Target<'a>,
         responses: &'r Responses,
         carried: &'r mut Carried,
-        has_monitoring: bool,
+        level: Monitoring,
     ) -> Self {
         let router = target.manager.filters.last().and_then(|it| it.config());
         let mut filters = router.map(|it| it.items("upstream_http_filters")).unwrap_or_default();
         let options = target.gateway.clusters().iter().filter_map(http_options);
         filters.extend(options.flat_map(|it| it.items("http_filters")));
         let upstream_filters = filters.iter().filter_map(|it| it.text("name")).collect();
+        let ejection = match level {
+            Monitoring::ByRules => Ejection::by_rules(target),
+            Monitoring::ByRoutes | Monitoring::Off => Ejection::default(),
+        };
         Self {
             target,
             responses,
             carried,
-            has_monitoring,
+            has_monitoring: level != Monitoring::Off,
+            ejection,
             upstream_filters,
             changes: Vec::new(),
             obstacles: Vec::new(),
@@ -132,7 +139,7 @@ impl<'r, 'a> Routes<'r, 'a> {
             follows_gap |= has_gap;
             copy["match"] = self.conditions(&route);
             if self.has_monitoring && has(copied, &route) {
-                monitoring::report_timeouts(self.target, &route, &mut copy);
+                self.ejection.report(self.target, &route, &mut copy);
             }
             copies.push(copy);
         }
