@@ -546,6 +546,11 @@ lints! {
         "An attached attempt ends with its route's timeout, which is 15 s by default. A slower \
          payment has an unknown outcome."
         => "Set the route's `timeout` above the time of your slowest payment.";
+    AttachedTimeoutMissing = ("attached-timeout-missing", Warning):
+        "Latchkey turns `per_try_timeout` off for an attached attempt, because Envoy could \
+         otherwise hedge it. This route has no other deadline, so a frozen service keeps its \
+         clients waiting."
+        => "Set the route's `timeout` above the time of your slowest payment.";
     ListeningCutShort = ("listening-cut-short", Note):
         "After a timeout, the gateway listens for a late answer. Envoy would end that call early, so the \
          outcome would stay unknown."

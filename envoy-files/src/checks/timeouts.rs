@@ -4,7 +4,7 @@ use latchkey_core::config::{EXECUTE_TIMEOUT_MAX_MS, Execute, Rule};
 
 use super::{Case, Findings, Lint, executing};
 use crate::node::Node;
-use crate::read::{Manager, is_generated};
+use crate::read::{Manager, Route, http_options, is_generated};
 use crate::rules::{client_wait_ms, execute_cluster};
 
 /// Envoy's default (`RouteAction.timeout`).
@@ -64,8 +64,50 @@ fn attached(case: &Case<'_>, rule: &Rule, found: &mut Findings) {
                 what,
                 "timeout: 30s, or as long as a payment can take",
             );
+        } else if let Some(lost) = lost_deadline(case, route) {
+            let time = seconds(lost.ms);
+            let what = format!(
+                "the `per_try_timeout` of {time} does not end attempts of the rule `{}`",
+                rule.name
+            );
+            let instead = format!("timeout: {time}, or as long as a payment can take");
+            let place = case.place(&route.node.path_of("route.timeout"));
+            found.add(Lint::AttachedTimeoutMissing, place, what, instead);
         }
     }
+}
+
+/// The `per_try_timeout` that the filter turns off, if the route has no other deadline.
+/// A stream's idle timeout is none: each stream has one, usually of minutes.
+fn lost_deadline(case: &Case<'_>, route: &Route<'_>) -> Option<Limit> {
+    const DURATION: &str = "common_http_protocol_options.max_stream_duration";
+
+    // A route's duration replaces the listener's, also if it is 0.
+    let of_route = route.node.milliseconds("route.max_stream_duration.max_stream_duration");
+    let duration_ms = of_route.or_else(|| case.guard.manager.node.milliseconds(DURATION));
+    if route.node.milliseconds("route.timeout") != Some(0) || duration_ms.unwrap_or(0) != 0 {
+        return None;
+    }
+
+    let clusters = case.gateway.clusters_of(route);
+    if clusters.is_empty() {
+        return only_per_try_timeout(&route.inherited("retry_policy")?);
+    }
+    clusters.into_iter().find_map(|cluster| {
+        let options = http_options(cluster).unwrap_or_else(|| cluster.clone());
+        if Limit::of(&options, DURATION, None).is_some() {
+            return None;
+        }
+        let policy = options.get("retry_policy").or_else(|| route.inherited("retry_policy"))?;
+        only_per_try_timeout(&policy)
+    })
+}
+
+fn only_per_try_timeout(policy: &Node<'_>) -> Option<Limit> {
+    if Limit::of(policy, "per_try_idle_timeout", None).is_some() {
+        return None;
+    }
+    Limit::of(policy, "per_try_timeout", None)
 }
 
 fn outer(case: &Case<'_>, found: &mut Findings) {

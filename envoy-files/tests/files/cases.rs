@@ -306,6 +306,18 @@ const CASES: &[Case] = &[
         it.execute_attached();
         remove(it.route(0, "route"), "timeout");
     }),
+    ("attached-timeout-missing", |envoy| {
+        attach_without_timeout(envoy);
+        *envoy.route(0, "route.retry_policy.per_try_timeout") = json!("2s");
+    }),
+    ("attached-timeout-missing", |envoy| {
+        attach_without_timeout(envoy);
+        *envoy.manager(0, "route_config.virtual_hosts.0.retry_policy.per_try_timeout") = json!("2s");
+    }),
+    ("attached-timeout-missing", |envoy| {
+        attach_without_timeout(envoy);
+        cluster_policy(envoy, "retry_policy", &json!({ "per_try_timeout": "2s" }));
+    }),
     ("state-token-missing", without_token),
     ("state-without-token", |it| {
         without_token(it);
@@ -749,5 +761,26 @@ fn a_condition_on_the_body_needs_at_least_envoys_default_buffer() {
         it.rule(|rule| rule["match"]["when"] = json!({ "body:op": "Pay" }));
         it.listener(0)["per_connection_buffer_limit_bytes"] = json!(bytes);
         assert_eq!(it.ids().contains(&"upload-stalls"), hangs);
+    }
+}
+
+fn attach_without_timeout(envoy: &mut Bootstrap) {
+    envoy.execute_attached();
+    *envoy.route(0, "route.timeout") = json!("0s");
+}
+
+#[test]
+fn an_attached_route_that_keeps_a_deadline_or_never_had_one_is_no_finding() {
+    for (field, time) in [
+        ("route.timeout", "2s"),
+        ("route.max_stream_duration.max_stream_duration", "60s"),
+        ("route.retry_policy.per_try_idle_timeout", "2s"),
+        ("route.retry_policy.per_try_timeout", "0s"),
+    ] {
+        let mut envoy = Bootstrap::new();
+        attach_without_timeout(&mut envoy);
+        *envoy.route(0, "route.retry_policy.per_try_timeout") = json!("2s");
+        *envoy.route(0, field) = json!(time);
+        assert_eq!(envoy.ids(), [""; 0], "{field}");
     }
 }

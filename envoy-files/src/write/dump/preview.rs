@@ -37,7 +37,8 @@ const MENDED: [Lint; 6] = [
 ];
 
 /// Warnings that no part of the manifests can mend.
-const SHOWN: [Lint; 4] = [
+const SHOWN: [Lint; 5] = [
+    Lint::AttachedTimeoutMissing,
     Lint::ClientMayBeGateway,
     Lint::ClusterUpdateCuts,
     Lint::ProxyContinue,
