@@ -493,8 +493,16 @@ lints! {
         => "Add the header_mutation filter of `deploy/execute-listener.yaml` to the internal listener. \
          It sets `x-envoy-max-retries: 0`.";
     RouteRetriesUnsent = ("route-retries-unsent", Note):
-        "Envoy retries only what did not reach the service. Nothing runs twice."
+        "Envoy retries only what did not reach the service. Nothing runs twice, unless \
+         HAProxy refuses an HTTP/2 stream that it has passed on."
         => "You do not need to change anything.";
+    RefusedStreamTrusted = ("refused-stream-trusted", Note):
+        "A refused HTTP/2 stream counts as not sent, so its request runs again. HAProxy also \
+         refuses a stream after it has passed the request on, if your service then dies. That \
+         payment can run twice."
+        => "If the cluster leads to HAProxy, [call it over \
+         HTTP/1.1](guarantees.md#haproxy-and-http2). Otherwise you do not need to change \
+         anything.";
     InnerFilterRunsAgain = ("inner-filter-runs-again", Warning):
         "After a failed connection, Latchkey calls again, and each call passes the internal listener's filters. \
          It cannot see whether such a filter has already moved money."
@@ -503,7 +511,8 @@ lints! {
     UnkeyedRetries = ("unkeyed-retries", Note):
         "The rule has `\"unkeyed_retries\": \"keep\"`, and Envoy can repeat a request that the service has got. \
          A request without a key can then pay twice."
-        => "Retry only on `connect-failure,refused-stream,reset-before-request`, or set `\"unkeyed_retries\": \"strip\"`.";
+        => "Retry only on `connect-failure,refused-stream,reset-before-request`, or set `\"unkeyed_retries\": \"strip\"`. \
+         `refused-stream` is [not safe towards HAProxy](guarantees.md#haproxy-and-http2).";
     RouteHedges = ("route-hedges", Error):
         "Envoy could run a request several times at once under one claim."
         => "Add the header_mutation filter of `deploy/execute-listener.yaml` to the internal listener. \
@@ -518,7 +527,8 @@ lints! {
         "An observing rule leaves Envoy's retries on. Envoy can send a payment to your service twice, \
          although the client sent it once."
         => "Limit `retry_on` to `connect-failure,refused-stream,reset-before-request`, and do not hedge. \
-         Or switch the rule to enforce, which turns off Envoy's retries for guarded requests.";
+         Or switch the rule to enforce, which turns off Envoy's retries for guarded requests. \
+         `refused-stream` is [not safe towards HAProxy](guarantees.md#haproxy-and-http2).";
     OuterTimeoutMissing = ("outer-timeout-missing", Warning):
         "Route timeouts do not cover a client that waits for its claim or its response. If the \
          filter fails meanwhile, nothing ends the request."

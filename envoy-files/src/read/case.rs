@@ -4,7 +4,7 @@
 use latchkey_core::config::{Config, PathMatch, Rule};
 
 use super::routes::{RULE, Route, Traffic};
-use super::{Filter, Gateway, Guard, Manager, Node, http_options, protocol};
+use super::{Filter, Gateway, Guard, Manager, negotiates_protocol, protocol};
 use crate::finding::Place;
 
 /// What a lint checks: a Latchkey filter with its configuration.
@@ -66,18 +66,12 @@ impl<'a> Case<'a> {
 
     /// Whether a service of the rule may speak gRPC: its cluster can use HTTP/2, or is not in this document.
     pub(crate) fn may_lead_to_grpc(&self, rule: &Rule) -> bool {
-        let negotiates = |cluster: &Node<'_>| {
-            let fields = ["auto_config", "use_downstream_protocol_config"];
-            http_options(cluster)
-                .is_some_and(|it| fields.iter().any(|field| it.get(field).is_some()))
-                || cluster.text("protocol_selection") == Some("USE_DOWNSTREAM_PROTOCOL")
-        };
         let routes = self.routes(rule);
         let mut clusters =
             routes.iter().flat_map(Route::clusters).map(|it| self.gateway.cluster(it));
         self.leads_to_http2(rule)
             || self.gateway.route_config(self.guard.manager).is_none()
-            || clusters.any(|it| it.is_none_or(negotiates))
+            || clusters.any(|it| it.is_none_or(negotiates_protocol))
     }
 
     /// A manager's routes for the rule's executions.

@@ -227,6 +227,14 @@ pub(crate) fn protocol<'a>(cluster: &Node<'a>, version: u8) -> Option<Node<'a>> 
     }
 }
 
+/// Whether the host or the client chooses the cluster's protocol, which can then be HTTP/2.
+pub(crate) fn negotiates_protocol(cluster: &Node<'_>) -> bool {
+    let Some(options) = http_options(cluster) else {
+        return cluster.text("protocol_selection") == Some("USE_DOWNSTREAM_PROTOCOL");
+    };
+    options.get("auto_config").is_some() || options.get("use_downstream_protocol_config").is_some()
+}
+
 /// The hosts and ports that a cluster lists itself.
 pub(crate) fn endpoints(cluster: &Node<'_>) -> Vec<Endpoint> {
     let endpoint = |listed: Node<'_>| {

@@ -302,6 +302,9 @@ const CASES: &[Case] = &[
         observe(it);
         cluster_policy(it, "retry_policy", &json!({ "retry_on": "reset" }));
     }),
+    ("refused-stream-trusted", |envoy| {
+        cluster_policy(envoy, "explicit_http_config", &json!({ "http2_protocol_options": {} }));
+    }),
     ("attached-timeout-default", |it| {
         it.execute_attached();
         remove(it.route(0, "route"), "timeout");
@@ -696,7 +699,9 @@ fn each_change_causes_one_finding() {
     for (at, (expected, change)) in CASES.iter().enumerate() {
         let mut bootstrap = Bootstrap::new();
         change(&mut bootstrap);
-        let found = bootstrap.ids();
+        let mut found = bootstrap.ids();
+        // Some mistakes need HTTP/2, which always gets this note.
+        found.retain(|id| id == expected || *id != "refused-stream-trusted");
         if found != [*expected] {
             wrong += &format!("change {at} makes {found:?}, not {expected}\n");
         }

@@ -24,6 +24,7 @@ mod orders;
 mod output;
 mod recorded;
 mod recorded_changes;
+mod refused_streams;
 mod removal;
 mod rerouting;
 mod retries;

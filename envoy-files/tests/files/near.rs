@@ -372,15 +372,15 @@ fn a_certificate_replaces_the_token() {
 
 #[test]
 fn http_2_needs_no_idle_timeout() {
-    clean(|it| {
-        let options = http_options(it, 0);
-        options["common_http_protocol_options"] = json!({});
-        options["explicit_http_config"] = json!({ "http2_protocol_options": {} });
-    });
-    clean(|it| {
-        remove(it.at("static_resources.clusters.0"), "typed_extension_protocol_options");
-        *it.at("static_resources.clusters.0.http2_protocol_options") = json!({});
-    });
+    let mut envoy = Bootstrap::new();
+    let options = http_options(&mut envoy, 0);
+    options["common_http_protocol_options"] = json!({});
+    options["explicit_http_config"] = json!({ "http2_protocol_options": {} });
+    assert_eq!(envoy.ids(), ["refused-stream-trusted"]);
+
+    remove(envoy.at("static_resources.clusters.0"), "typed_extension_protocol_options");
+    *envoy.at("static_resources.clusters.0.http2_protocol_options") = json!({});
+    assert_eq!(envoy.ids(), ["refused-stream-trusted"]);
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! `latchkey check`: finds retry, hedge, mirror and internal redirect policies by which Envoy could send a request
 //! upstream twice, although Latchkey has allowed it to run once.
 
+mod refused_streams;
 mod unkeyed;
 
 use latchkey_core::config::{Execute, ExecuteTo, RuleMode};
@@ -13,6 +14,7 @@ use crate::node::Node;
 use crate::read::{Manager, Route, http_options};
 
 /// The `retry_on` conditions under which the upstream has not seen the request, so that a retry is safe.
+/// [`refused_streams`] reports the exception.
 const UNSENT: [&str; 3] = ["connect-failure", "refused-stream", "reset-before-request"];
 
 /// An internal listener must set `x-envoy-max-retries` again, because the first router consumes the filter's header.
@@ -25,6 +27,7 @@ type PlaceOf<'a> = &'a dyn Fn(&str) -> Place;
 
 pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
     unkeyed::check(case, found);
+    refused_streams::check(case, found);
     for rule in &case.config.rules {
         for manager in executing(case, rule) {
             let place = |path: &str| case.place_in(manager, path);

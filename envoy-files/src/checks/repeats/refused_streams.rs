@@ -1,0 +1,41 @@
+//! `latchkey check`: notes each guarded cluster that can use HTTP/2.
+//!
+//! A refused stream was not processed (RFC 9113, section 8.7), and each graceful restart of a
+//! service depends on that. HAProxy breaks this promise, and no file shows whether it is there.
+
+use crate::checks::{Case, Findings, Lint, executing};
+use crate::node::Node;
+use crate::read::{Inner, negotiates_protocol, protocol};
+
+const USE_HTTP1: &str = "if this cluster leads to HAProxy, replace its protocol with HTTP/1.1: \
+    `explicit_http_config: { http_protocol_options: {} }` in its HttpProtocolOptions, and no `h2` \
+    in `alpn_protocols`. Otherwise no change is needed";
+
+pub(super) fn check(case: &Case<'_>, found: &mut Findings) {
+    for rule in &case.config.rules {
+        let mut routes = case.routes(rule);
+        for manager in executing(case, rule) {
+            routes.extend(case.routes_in(manager, rule));
+        }
+
+        for cluster in routes.iter().flat_map(|route| case.gateway.clusters_of(route)) {
+            note(case, cluster, found);
+        }
+    }
+}
+
+fn note(case: &Case<'_>, cluster: &Node<'_>, found: &mut Findings) {
+    if protocol(cluster, 2).is_none() && !negotiates_protocol(cluster) {
+        return;
+    }
+
+    let name = cluster.text("name").unwrap_or_default();
+    let leaves_envoy = matches!(case.gateway.inner(name), Inner::Elsewhere(_));
+    if !leaves_envoy || name == case.config.state.cluster {
+        return;
+    }
+
+    let what = format!("the cluster `{name}` can use HTTP/2, which is not safe towards HAProxy");
+    let place = case.gateway.place(cluster.path(), None);
+    found.add(Lint::RefusedStreamTrusted, place, what, USE_HTTP1);
+}
