@@ -1,6 +1,7 @@
 //! Plays a browser's recording of a purchase through the filter. Each relevant request becomes a `Step`, with the facts
 //! by which `latchkey check --requests` judges the rules.
 
+mod disagreement;
 mod labels;
 mod misses;
 mod repeats;
@@ -64,6 +65,8 @@ pub(crate) struct Facts {
     pub(crate) lacks_request_body: bool,
     /// Whether the rule would read the response's body, which the recording lacks.
     pub(crate) lacks_response_body: bool,
+    /// The lists of `outcomes` whose conditions fit the response, if there are several.
+    pub(crate) disagreeing_lists: Vec<&'static str>,
     pub(crate) has_stand_in: bool,
     pub(crate) is_status_assumed: bool,
     pub(crate) is_route_uncertain: bool,
@@ -182,6 +185,7 @@ impl Player<'_> {
         let headers = Vec::from_iter(headers.map(|(name, value)| (name, value.into_bytes())));
         step.facts.lacks_response_body =
             exchange.response.body.is_none() && rule.statuses.needs_body(status, &headers);
+        step.facts.disagreeing_lists = disagreement::lists(rule, exchange, status, &headers);
 
         let [first, retry] = repeats::lost_response(self.rules, exchange);
         let is_unknown = first.headline.is_empty() || step.facts.lacks_response_body;

@@ -9,6 +9,9 @@ use crate::parts::has_any;
 use crate::response_kind::{FAILURE_WORDS, is_result};
 use crate::secrets::{Secrets, Typed, is_secret_part, printable};
 
+/// Bounds the memory for each part of a recording.
+const COMPARED_CHARACTERS_MAX: usize = 512;
+
 /// `None` if only the presence of the part may be shown.
 pub(super) fn on(
     part: &str,
@@ -39,6 +42,12 @@ pub(super) fn on(
         _ => is_result || exchange.method != "GET" && is_word && !typed.is_in(value),
     };
     is_shown.then(|| serde_json::from_str::<i16>(value).map_or_else(|_| json!(value), Value::from))
+}
+
+/// The text of a part that the conditions of other responses are tried on.
+pub(super) fn compared_text(part: &str, value: &str, exchange: &Exchange) -> String {
+    let text = if part == "header:location" { on_own_host(value, &exchange.host) } else { value };
+    text.chars().take(COMPARED_CHARACTERS_MAX).collect()
 }
 
 /// In `Location`, a path means the request's own host.

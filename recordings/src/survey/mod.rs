@@ -2,6 +2,7 @@
 //! what their requests share, and how their responses differ.
 
 mod conditions;
+mod marks;
 mod text;
 
 use std::collections::BTreeMap;
@@ -51,13 +52,19 @@ struct SameParts {
     parts: Vec<String>,
 }
 
-/// One request of a call. It has no value that must not be printed.
+/// One request of a call. Its JSON has no value that must not be printed.
 #[derive(Serialize)]
 struct Sample {
     entry: usize,
     /// The parts in which its response differs from another, as a condition. Without its status, that fits no error.
     condition: Map<String, Value>,
+    /// The entries with another `condition` whose responses fit this one too.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    also_fits: Vec<usize>,
     lacks_body: bool,
+    /// The response's own values, which may be private.
+    #[serde(skip)]
+    texts: BTreeMap<String, String>,
     #[serde(skip)]
     request_hashes: BTreeMap<String, u64>,
     #[serde(skip)]
@@ -134,6 +141,10 @@ impl Sample {
         request.0.retain(|name, value| is_usable(name) && !value.is_empty());
         response.0.retain(|name, _| is_usable(name) && !name.starts_with("cookie:"));
         let hashes = request.0.into_iter().map(|(name, value)| (name, hasher.hash_one(value)));
+        let mut texts = BTreeMap::new();
+        for (name, value) in &response.0 {
+            texts.insert(name.clone(), conditions::compared_text(name, value, exchange));
+        }
         let conditions = response.0.into_iter().map(|(name, value)| {
             let condition = conditions::on(&name, &value, exchange, &secrets, typed);
             // Hidden words can still tell a decline from a receipt. Ids always differ.
@@ -143,11 +154,30 @@ impl Sample {
         Self {
             entry: exchange.number,
             condition: Map::from_iter([("status".to_owned(), json!(exchange.status))]),
+            also_fits: Vec::new(),
+            texts,
             request_hashes: hashes.collect(),
             response: conditions.collect(),
             lacks_body: exchange.response.body.is_none()
                 && exchange.response.header("location").is_none(),
         }
+    }
+
+    /// Whether the response fits one part of another response's condition.
+    fn fits(&self, part: &str, wanted: &Value) -> bool {
+        if self.condition.get(part) == Some(wanted) {
+            return true;
+        }
+
+        let Some(text) = self.texts.get(part) else { return false };
+        wanted["present"] == true
+            || wanted["prefix"].as_str().is_some_and(|prefix| text.starts_with(prefix))
+            || wanted["contains"].as_str().is_some_and(|word| text.contains(word))
+    }
+
+    fn is_too_wide_for(&self, other: &Self) -> bool {
+        self.condition != other.condition
+            && self.condition.iter().all(|(part, wanted)| other.fits(part, wanted))
     }
 }
 
@@ -202,5 +232,13 @@ fn differing(mut samples: Vec<Sample>) -> Vec<Sample> {
             sample.condition.insert(name.clone(), condition);
         }
     }
-    if do_differ { samples } else { Vec::new() }
+    if !do_differ {
+        return Vec::new();
+    }
+
+    for index in 0..samples.len() {
+        let others = samples.iter().filter(|other| samples[index].is_too_wide_for(other));
+        samples[index].also_fits = others.map(|other| other.entry).collect();
+    }
+    samples
 }

@@ -5,15 +5,13 @@
 
 use std::fmt;
 
-use super::{SameParts, Sample, Survey, SurveyedCall};
+use super::{SameParts, Survey, SurveyedCall, marks};
 use crate::names::grouped;
-use crate::response_kind::is_result;
-use crate::secrets::HIDDEN;
 
 const WIDTH: usize = 120;
 const LINES_MAX: usize = 80;
 const COMPARED_CALLS_MAX: usize = 4;
-/// Of a comparison's lines of one kind, and of a condition's parts.
+/// Of a comparison's lines of one kind.
 const SHOWN_MAX: usize = 3;
 
 const NEXT_STEPS: &str = "\
@@ -80,35 +78,14 @@ impl SurveyedCall {
             let width = cookies.map(|name| name.len() + 2).sum::<usize>() + WIDTH / 2;
             text += &format!("\n  the same in {}: {}", which.join(", and in "), list(parts, width));
         }
-        let kinds = self.responses.iter().map(|response| (self.marks(response), response.entry));
+        let entries = self.responses.iter().map(|response| response.entry);
+        let kinds = marks::offers(&self.responses).into_iter().zip(entries);
         let mut kinds = Vec::from_iter(grouped(kinds));
         kinds.sort_by_key(|(_, entries)| (entries.len(), entries[0]));
         for (marks, entries) in kinds.iter().take(SHOWN_MAX) {
             text += &format!("\n  response {}: {marks}", list(entries, 16));
         }
         text
-    }
-
-    /// A condition with the status, and with as few parts as tell `response` from the others.
-    fn marks(&self, response: &Sample) -> String {
-        let mut parts =
-            Vec::from_iter(response.condition.iter().filter(|(name, _)| *name != "status"));
-        parts.sort_by_key(|&(name, value)| {
-            let is_absent = value.get("present").map(|is_present| is_present == false);
-            let is_result = is_result(name, value.to_string().trim_matches('"'));
-            (value.to_string().contains(HIDDEN), is_absent, !is_result, name.len())
-        });
-        let mut marks = vec![format!("\"status\": {}", response.condition["status"])];
-        let mut alike = Vec::from_iter(&self.responses);
-        for (name, value) in parts {
-            let count = alike.len();
-            alike.retain(|other| other.condition.get(name) == Some(value));
-            if alike.len() < count && marks.len() < SHOWN_MAX {
-                marks.push(format!("{name:?}: {value}"));
-            }
-        }
-        let remark = if response.lacks_body { ", whose body was not recorded" } else { "" };
-        format!("{{{}}}{remark}", marks.join(", "))
     }
 }
 

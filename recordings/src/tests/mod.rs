@@ -1,3 +1,4 @@
+mod disagreements;
 mod list;
 mod reading;
 mod secrets;

@@ -177,6 +177,8 @@ impl Findings {
         let instead = if earlier.facts.lacks_response_body && !is_session {
             what += ", whose response lacks its body";
             SAVE_WITH_BODIES
+        } else if !earlier.facts.disagreeing_lists.is_empty() {
+            "Mend the conditions that disagree about the earlier response."
         } else if follows_decline {
             what += &format!(", which counts as {}. ", earlier.meaning.unwrap_or_default());
             what += &format!("Their responses differ in {}", list(&differences, 50));
@@ -273,6 +275,9 @@ impl Findings {
         if step.is_guarded() && step.status.is_none() {
             let what = "failed or was cancelled, so its outcome is unknown. Later requests were played without it";
             add(RecordingIncomplete, what, Some("If this request pays, record it again."));
+        } else if !step.facts.disagreeing_lists.is_empty() {
+            let lists = step.facts.disagreeing_lists.join("` and `");
+            add(ConditionsDisagree, &format!("got a {status} that fits `{lists}`"), None);
         } else if step.facts.lacks_response_body {
             let what = "lacks the body of its response, so its meaning is unknown";
             add(RecordingIncomplete, what, Some(SAVE_WITH_BODIES));

@@ -9,6 +9,7 @@ use strum::{EnumIter, IntoStaticStr};
 pub enum FindingKind {
     NothingGuarded,
     PaymentUnguarded,
+    ConditionsDisagree,
     StepStopped,
     SessionChanges,
     DeclineCountsAsPaid,
@@ -41,6 +42,10 @@ impl FindingKind {
             Self::PaymentUnguarded => (
                 "A request looks like a rule's payment, but passes unguarded.",
                 "Correct the rule. If the request pays nothing, narrow the rule's `paths` or `match.when`.",
+            ),
+            Self::ConditionsDisagree => (
+                "A response fits conditions in two lists of `outcomes`, so its meaning is unknown. It can block its order until a person decides.",
+                "Narrow the wider condition, so that it fits only its own responses. If no part allows that, replace it with its bare status, such as `[302]`: the other condition then wins. Under `declined` or `not_done`, that is safe only if no other response with this status can follow a charge.",
             ),
             Self::StepStopped => (
                 "A request that reached your shop in the recording would be refused or replayed.",

@@ -1,0 +1,83 @@
+//! Chooses the condition that the list of calls offers for each response.
+//!
+//! Users paste these into different lists of `outcomes`, and a response that fits two lists is
+//! unknown. So no offer may fit a response that has another offer.
+
+use serde_json::Value;
+
+use super::Sample;
+use crate::response_kind::is_result;
+use crate::secrets::HIDDEN;
+
+/// Responses that agree in this many marks count as one kind.
+const USUAL_PARTS: usize = 3;
+
+/// A rule allows no longer condition.
+const PARTS_MAX: usize = 8;
+
+/// A part of a response, and what it must be.
+type Mark<'a> = (&'a str, &'a Value);
+
+/// One text for each of the `responses`.
+pub(super) fn offers(responses: &[Sample]) -> Vec<String> {
+    let all: Vec<_> = responses.iter().map(|response| marks(response, responses)).collect();
+
+    let mut offers = Vec::new();
+    for (response, own) in responses.iter().zip(&all) {
+        let others = responses.iter().zip(&all).filter(|(_, marks)| kind(marks) != kind(own));
+        let others: Vec<_> = others.map(|(other, _)| other).collect();
+        offers.push(offer(response, own, &others));
+    }
+    offers
+}
+
+fn kind<'a>(marks: &'a [Mark<'a>]) -> &'a [Mark<'a>] {
+    &marks[..marks.len().min(USUAL_PARTS)]
+}
+
+fn offer(response: &Sample, marks: &[Mark<'_>], others: &[&Sample]) -> String {
+    if response.lacks_body {
+        return format!("{}, whose body was not recorded", condition(kind(marks)));
+    }
+
+    for length in kind(marks).len()..=marks.len().min(PARTS_MAX) {
+        let marks = &marks[..length];
+        let fits = |other: &&Sample| marks.iter().all(|(part, wanted)| other.fits(part, wanted));
+        if !others.iter().any(fits) {
+            return condition(marks);
+        }
+    }
+
+    let status = &response.condition["status"];
+    format!(
+        "no condition fits only this response. List the other responses, and the bare status \
+         [{status}] for this one. For a decline, that is safe only if no unlisted {status} can \
+         follow a charge."
+    )
+}
+
+/// The status, and as few parts as tell `response` from the others, with the clearest first.
+fn marks<'a>(response: &'a Sample, responses: &[Sample]) -> Vec<Mark<'a>> {
+    let mut parts = Vec::from_iter(response.condition.iter().filter(|(name, _)| *name != "status"));
+    parts.sort_by_key(|&(name, value)| {
+        let is_absent = value.get("present").map(|is_present| is_present == false);
+        let is_result = is_result(name, value.to_string().trim_matches('"'));
+        (value.to_string().contains(HIDDEN), is_absent, !is_result, name.len())
+    });
+
+    let mut marks = vec![("status", &response.condition["status"])];
+    let mut alike = Vec::from_iter(responses);
+    for (name, value) in parts {
+        let differs = alike.iter().any(|other| other.condition.get(name) != Some(value));
+        if differs {
+            marks.push((name, value));
+            alike.retain(|other| other.fits(name, value));
+        }
+    }
+    marks
+}
+
+fn condition(marks: &[Mark<'_>]) -> String {
+    let members = marks.iter().map(|(name, value)| format!("{name:?}: {value}"));
+    format!("{{{}}}", Vec::from_iter(members).join(", "))
+}
