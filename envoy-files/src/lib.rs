@@ -8,7 +8,6 @@
 //!
 //! | modules | job |
 //! |---|---|
-//! | `restart` | The last step of many remedies. |
 //! | `lint`, `node`, `yaml`, `endpoint`, `route_list` | The kinds of findings, reading values, YAML with its lines, addresses, and the list of routes. |
 //! | `finding`, `input`, `output` | Findings, reading files, and printing. |
 //! | `edit`, `read`, `rules` | Change a text and keep its layout, understand Envoy's configuration, and check or edit the filter's rules. |
@@ -26,7 +25,7 @@ use std::path::{Path, PathBuf};
 use source::Source;
 
 #[macro_use]
-mod restart;
+mod lint;
 
 mod change;
 mod checks;
@@ -39,7 +38,6 @@ mod execution;
 mod finding;
 mod input;
 mod into;
-mod lint;
 mod network;
 mod node;
 mod output;
@@ -58,10 +56,9 @@ pub use endpoint::Endpoint;
 pub use finding::{Finding, Findings, Fix, Place};
 pub use input::{Document, InputError};
 pub use into::{Fitted, IntoError, IntoRequest, Removed, into, remove};
-pub use lint::{Lint, Severity};
+pub use lint::{Lint, RESTART, Severity};
 pub use network::Network;
 pub use output::{EXIT_UNUSABLE, Output, as_lines, brief, human, json, report, report_for_people};
-pub use restart::RESTART;
 pub use rules::flags::OrderFlags;
 pub use source::read_resources;
 pub use write::{

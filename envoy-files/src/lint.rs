@@ -28,6 +28,19 @@ impl Severity {
     }
 }
 
+/// [`RESTART`] for `concat!`, which takes no constants.
+#[macro_export]
+macro_rules! drain_and_restart {
+    () => {
+        "drain and restart Envoy (docs/upgrading.md#the-drain)"
+    };
+}
+
+/// The last step of each remedy that Envoy only applies when it starts.
+///
+/// Envoy exits without waiting. That cuts off running payments, and loses the last observations.
+pub const RESTART: &str = drain_and_restart!();
+
 /// Declares the lints, in the order of the documentation.
 macro_rules! lints {
     ($($lint:ident = ($id:literal, $severity:ident): $why:literal $(=> $fix:expr)?;)*) => {

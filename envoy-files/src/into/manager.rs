@@ -14,8 +14,8 @@ use super::{
 use crate::checks::Retries;
 use crate::edit::Change;
 use crate::input::{Document, InputError};
+use crate::lint::RESTART;
 use crate::read::Route;
-use crate::restart::RESTART;
 use crate::rules::{execute_cluster, is_direct, with_waits};
 
 /// How a rule executes.

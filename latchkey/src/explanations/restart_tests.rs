@@ -55,9 +55,7 @@ fn each_finding_that_restarts_envoy_drains_it() {
     let mut wrong = Vec::new();
     for file in folders.iter().flat_map(|folder| sources(&root.join(folder))) {
         for line in fs::read_to_string(&file).unwrap().lines().map(str::trim) {
-            let is_text = !line.starts_with("//") && !line.starts_with("mod ");
-            let without_names = line.replace("restart::", "").replace("RESTART", "");
-            if is_text && restarts_without_drain(&without_names) {
+            if !line.starts_with("//") && restarts_without_drain(&line.replace("RESTART", "")) {
                 wrong.push(format!("{}: {line}", file.display()));
             }
         }

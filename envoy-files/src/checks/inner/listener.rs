@@ -11,9 +11,9 @@ use crate::execution::{
     Command, HEDGE, Side, commands, commands_within, first_listener_conditions, has_retry_policy,
     hashes_by_address, header_changes, levels,
 };
+use crate::lint::RESTART;
 use crate::node::Node;
 use crate::read::{Filter, Manager, Route, http_options};
-use crate::restart::RESTART;
 use crate::rules::execute_cluster;
 
 /// Fields of filters, and functions of scripts, that look at the client's connection.
