@@ -4,12 +4,15 @@ use std::fs;
 use std::path::Path;
 use std::process::{Command, ExitCode};
 
-use crate::command::{output, workspace};
+use crate::command::{self, output, workspace};
 use crate::{Outcome, fail, test};
 
 /// The programs and tests that write a recording. The quick one is first, so that its failure costs no time.
 const STEPS: [(&str, &str); 2] =
     [("compatibility", "record_the_names"), ("behaviour", "record_the_behaviour_and_the_stores")];
+
+/// Lists the public items of our crates, and fails if a released one is gone.
+const PUBLIC_ITEMS: &str = "tests/released/recorder/public_items.py";
 
 /// Tells the [`STEPS`] where to write. The folder's name is the version.
 const FOLDER_VARIABLE: &str = "LATCHKEY_RECORDING";
@@ -32,6 +35,11 @@ pub(crate) fn run(arguments: &[String]) -> Outcome<ExitCode> {
     record(&workspace()?.join("tests/released"), version, |folder| {
         fs::write(folder.join(COMMIT_FILE), &commit)
             .map_err(|error| fail!("cannot write {COMMIT_FILE}: {error}"))?;
+
+        let mut python = Command::new("python3");
+        python.current_dir(workspace()?).args(["-B", PUBLIC_ITEMS, "--record"]).arg(folder);
+        command::run(&mut python, "record the public items")?;
+
         for (program, step) in STEPS {
             let arguments = ["--test", program, step, "--", "--ignored"].map(str::to_owned);
             let code = test::run(&arguments, &[(FOLDER_VARIABLE, folder.display().to_string())])?;
