@@ -14,6 +14,7 @@ mod debian;
 mod envoy;
 mod envoy_gateway;
 mod folder;
+mod maven;
 mod npm;
 mod python;
 mod site;
@@ -47,6 +48,7 @@ type Fetch = fn() -> Outcome<PathBuf>;
 const TOOLS: &[(&str, Fetch)] = &[
     ("actionlint", actionlint),
     ("axe", axe),
+    ("caddy", || any_version("caddy")),
     ("cargo-deny", || any_version("cargo-deny")),
     ("chromium", chromium),
     ("clients", || packages("clients")),
@@ -81,6 +83,7 @@ const TOOLS: &[(&str, Fetch)] = &[
     ("shops", || python::modules("shops")),
     ("site", site),
     ("skopeo", || any_version("skopeo")),
+    ("spring", || maven::jars("spring")),
     ("sqlite3", || any_version("sqlite3")),
     ("stripe", || python::modules("stripe")),
     ("valkey", valkey),
